@@ -19,9 +19,8 @@
 #include <utlist.h>
 
 static int pool_make(struct rpc *rpc, struct rpc_message_pool *pool,
-                     size_t count, size_t size, bool is_large)
+                     size_t count, size_t size)
 {
-    size_t i;
     int rc;
 
     rc = pool_init(&pool->buffers, count, size);
@@ -31,16 +30,10 @@ static int pool_make(struct rpc *rpc, struct rpc_message_pool *pool,
                     NET_MEM_HOST, NET_LOCAL, &pool->mr);
     if (rc != 0)
         goto err_buffers;
-    pool->all = mem_calloc(count, sizeof(*pool->all));
+    pool->all = mem_grow(NULL, count, sizeof(*pool->all));
     if (pool->all == NULL) {
         rc = -ENOMEM;
         goto err_mr;
-    }
-    for (i = 0; i < count; i++) {
-        pool->all[i].rpc = rpc;
-        pool->all[i].is_large = is_large;
-        pool->all[i].bytes = pool_get(&pool->buffers);
-        LL_PREPEND(pool->free, &pool->all[i]);
     }
     return 0;
 
@@ -64,13 +57,13 @@ int message_pools_init(struct rpc *rpc)
 {
     int rc;
 
-    rc = pool_make(rpc, &rpc->small, RPC_SMALL_COUNT, RPC_SMALL_SIZE, false);
+    rc = pool_make(rpc, &rpc->small, RPC_SMALL_COUNT, RPC_SMALL_SIZE);
     if (rc != 0)
         return rc;
     rc = pool_make(rpc, &rpc->large,
                    rpc->config.serve == NULL ? RPC_LARGE_COUNT
                                              : RPC_LARGE_COUNT_SERVER,
-                   PROTO_MESSAGE_MAX, true);
+                   PROTO_MESSAGE_MAX);
     if (rc != 0)
         pool_unmake(rpc, &rpc->small);
     return rc;
@@ -82,13 +75,28 @@ void message_pools_fini(struct rpc *rpc)
     pool_unmake(rpc, &rpc->small);
 }
 
+/* Most endpoints need few, so each is set up at its first use. */
+static struct rpc_message *message_make(struct rpc *rpc,
+                                        struct rpc_message_pool *pool)
+{
+    uint8_t *bytes = pool_get(&pool->buffers);
+    struct rpc_message *message;
+
+    if (bytes == NULL)
+        return NULL;
+    message = &pool->all[pool_index(&pool->buffers, bytes)];
+    *message = (struct rpc_message){
+        .rpc = rpc, .bytes = bytes, .is_large = pool == &rpc->large};
+    return message;
+}
+
 struct rpc_message *message_get(struct rpc *rpc, bool is_large)
 {
     struct rpc_message_pool *pool = is_large ? &rpc->large : &rpc->small;
     struct rpc_message *message = pool->free;
 
     if (message == NULL)
-        return NULL;
+        return message_make(rpc, pool);
     LL_DELETE(pool->free, message);
     message->link = NULL;
     message->session = 0;

@@ -77,7 +77,7 @@ static int make_jobs(struct data *data, size_t n)
 
     data->jobs_all = mem_calloc(n, sizeof(*data->jobs_all));
     data->lines_all = mem_calloc(n, sizeof(*data->lines_all));
-    data->job_sums = mem_calloc(n * PROTO_SUMS_MAX, sizeof(*data->job_sums));
+    data->job_sums = mem_pages(n * PROTO_SUMS_MAX * sizeof(*data->job_sums));
     if (data->jobs_all == NULL || data->lines_all == NULL ||
         data->job_sums == NULL)
         return -ENOMEM;
