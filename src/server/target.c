@@ -114,6 +114,7 @@ static int open_checked(struct srv_target *target,
         .clock = target->clock,
         .boot = target->config.boot,
         .machine = target->config.machine,
+        .term = target->record.state.view.term,
         .units_max = target->config.limits.sums_units,
         .objects_max = target->config.limits.sums_objects,
     };

@@ -31,6 +31,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/rng.h"
 
 #include <errno.h>
 #include <string.h>
@@ -731,9 +732,11 @@ static void boots_read(struct obj_io *io)
     ((struct boots_read *)io)->is_done = true;
 }
 
-/* Whose sums are to be trusted? Of another start of the machine: nobody's. */
+/* Whose sums are to be trusted? Of another start of the machine: nobody's. Nor
+ * after a term in which another place served: its sums have replaced these. */
 static int read_boots(struct sums_store *store)
 {
+    uint64_t machine = store->config.machine, term = store->config.term;
     struct boots_read read = {.io = {.verb = OBJ_READ,
                                      .part = 1,
                                      .ino = SUMS_BOOTS_INO,
@@ -748,9 +751,10 @@ static int read_boots(struct sums_store *store)
         return (int)read.io.result;
     if (sums_boots_decode(read.sector, (size_t)read.io.result, &store->boots) !=
             0 ||
-        store->boots.machine != store->config.machine ||
-        store->config.machine == 0)
-        store->boots = (struct sums_boots){.machine = store->config.machine};
+        store->boots.machine != (machine ^ rng_mix(term - (term > 0))) ||
+        machine == 0)
+        store->boots = (struct sums_boots){0};
+    store->boots.machine = machine ^ rng_mix(term);
     return 0;
 }
 

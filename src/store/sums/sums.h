@@ -14,7 +14,7 @@
  * object has no valid header yet. Who opens a store finds such regions `stale`
  * and sums them again at the first touch. A region is clean again when its
  * bytes and then its sums are durable. Sums of a process that ended in order
- * hold as long as the machine runs.
+ * hold as long as the machine runs, and no other place has served meanwhile.
  *
  * Reads and writes of one object that share a block go one after the other, in
  * the order of their coming, if one of them writes.
@@ -67,6 +67,7 @@ struct sums_config {
     struct sums_others others;
     uint64_t boot;             /* differs at each start, not 0 */
     uint64_t machine;     /* differs at each start of the machine; 0: unknown */
+    uint64_t term;        /* with other places: counts the starts of all */
     unsigned ops_max;     /* reads and writes at once [256] */
     unsigned units_max;   /* sums in memory, 1 MiB of data each [8192] */
     unsigned objects_max; /* objects known in memory [8192] */
