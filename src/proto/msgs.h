@@ -121,8 +121,13 @@
     U64(dir) U64(after) /* place, as an entry's; 0: from the start */
 #define PROTO_REQ_set_striped(U8, U16, U32, U64, INODE, BYTES)                 \
     U64(ino)
-#define PROTO_REQ_freeze(U8, U16, U32, U64, INODE, BYTES) U64(dir)
-#define PROTO_REQ_thaw(U8, U16, U32, U64, INODE, BYTES) U64(dir)
+/* Steps of a change of several targets begin with the target that leads it, and
+ * its term; 0: it has no copies. */
+#define PROTO_STEP(U16, U64) U16(leader) U64(term)
+#define PROTO_REQ_freeze(U8, U16, U32, U64, INODE, BYTES)                      \
+    PROTO_STEP(U16, U64) U64(dir)
+#define PROTO_REQ_thaw(U8, U16, U32, U64, INODE, BYTES)                        \
+    PROTO_STEP(U16, U64) U64(dir)
 /* The runs speak of file offsets; the server takes what lies on `column`. */
 #define PROTO_REQ_read(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(ino)                                                                   \
@@ -224,11 +229,13 @@
     BYTES(inos, PROTO_HOLDS_MAX * 8) U8(is_drop)
 /* Between targets, for changes of several: op_change.c. */
 #define PROTO_REQ_entry_lock(U8, U16, U32, U64, INODE, BYTES)                  \
+    PROTO_STEP(U16, U64)                                                       \
     U64(parent)                                                                \
     BYTES(text, 255)                                                           \
     U64(ino) /* that it must stand for; 0: only lock */                        \
     U64(id)
 #define PROTO_REQ_entry_settle(U8, U16, U32, U64, INODE, BYTES)                \
+    PROTO_STEP(U16, U64)                                                       \
     U64(parent)                                                                \
     BYTES(text, 255)                                                           \
     U64(id)                                                                    \
@@ -237,6 +244,7 @@
     U8(type)                                                                   \
     U64(now_ns)
 #define PROTO_REQ_inode_settle(U8, U16, U32, U64, INODE, BYTES)                \
+    PROTO_STEP(U16, U64)                                                       \
     U64(ino)                                                                   \
     U8(what) /* enum names_settle */                                           \
     U64(id)                                                                    \
@@ -308,7 +316,8 @@
 #define PROTO_REQ_copy_lead(U8, U16, U32, U64, INODE, BYTES)                   \
     U8(to)                                                                     \
     U8(is_forced)   /* though it may lack something */                         \
-    U8(is_released) /* from the one that serves: it has ended */
+    U8(is_released) /* from the one that serves: it has ended */              \
+    U64(floor)      /* then: changes below are on all listed copies */
 /* What a copy holds, to be compared. */
 #define PROTO_REQ_copy_read(U8, U16, U32, U64, INODE, BYTES)                   \
     U64(term) /* 0: the copy need not have every change */                     \
@@ -432,7 +441,9 @@
     U64(run)                                                                   \
     U64(batch)
 #define PROTO_REP_copy_list(U8, U16, U32, U64, INODE, BYTES)                   \
-    U8(is_end) BYTES(inos, 8 * PROTO_COPY_INOS_MAX)
+    U8(is_end)                                                                 \
+    U32(empty_until) /* later shards below this one have no objects */         \
+    BYTES(inos, 8 * PROTO_COPY_INOS_MAX)
 #define PROTO_REP_copy_lead(U8, U16, U32, U64, INODE, BYTES) U64(term)
 #define PROTO_REP_copy_read(U8, U16, U32, U64, INODE, BYTES)                   \
     BYTES(data, PROTO_INLINE_MAX) /* up to the object's end */

@@ -21,7 +21,7 @@
 #include <stdint.h>
 
 #define PROTO_MAGIC 0x4e415043u /* "CPAN" */
-#define PROTO_VERSION 11
+#define PROTO_VERSION 12
 #define PROTO_HEADER_SIZE 64
 #define PROTO_MESSAGE_MAX 65536u /* header and body */
 #define PROTO_NAME_MAX 128u

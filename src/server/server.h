@@ -89,6 +89,7 @@ struct srv_target {
     struct adopt *adopt; /* until the store has a list of targets; else NULL */
     struct changes *changes;
     struct change_task *changes_free;
+    uint64_t *leader_terms; /* the latest in steps of changes, by target id */
     unsigned nwaiting; /* changes that try again later */
     struct orphans *orphans;
     struct check_page *check_page;

@@ -79,6 +79,10 @@ static void ask_there(struct change_ask *ask, uint16_t id)
 {
     struct srv_target *target = ask->task->target;
 
+    if (ask->opcode != PROTO_OP_getattr) { /* all others begin alike */
+        ask->req.thaw.leader = target->config.target;
+        ask->req.thaw.term = target->record.state.view.term;
+    }
     ask->call = (struct rpc_call){
         .target = id,
         .opcode = ask->opcode,
@@ -175,7 +179,11 @@ static void ask_lock(struct change_task *task, const struct name *name,
     struct change_ask *ask = new_ask(task, PROTO_OP_entry_lock);
 
     ask->req.entry_lock = (struct proto_req_entry_lock){
-        name->parent, bytes_of(name), ino, task->intent.id};
+        .parent = name->parent,
+        .text = bytes_of(name),
+        .ino = ino,
+        .id = task->intent.id,
+    };
     address(ask, owner_of(task, name));
 }
 

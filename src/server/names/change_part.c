@@ -126,14 +126,30 @@ static bool is_ours(const struct srv_target *target,
     }
 }
 
-/* ENTRY_LOCK and ENTRY_SETTLE both begin with parent and text. */
+/* A step of a replaced primary may arrive after its successor has undone the
+ * change: nobody would undo it again. Memory suffices for the terms, for no
+ * session outlives this process. */
+static bool take_term(struct srv_target *target, uint16_t leader, uint64_t term)
+{
+    if (term == 0 || cluster_target(target->cluster, leader) == NULL)
+        return true;
+    if (term < target->leader_terms[leader])
+        return false;
+    target->leader_terms[leader] = term;
+    return true;
+}
+
+/* All steps begin alike; ENTRY_LOCK and ENTRY_SETTLE go on with parent and text.
+ */
 void op_part(struct srv_target *target, struct rpc_request *request)
 {
     static const struct names_plan plan = {
         .run = run_part, .done = part_done, .is_write = true,
         .wants_sync = true};
+    const union proto_req *body = &request->body;
 
-    if (is_ours(target, request))
+    if (is_ours(target, request) &&
+        take_term(target, body->thaw.leader, body->thaw.term))
         names_task_submit(target, request, &plan);
     else
         rpc_reply(request, -ESTALE, NULL, NULL);

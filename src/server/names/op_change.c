@@ -28,7 +28,8 @@
  *
  * - A part cannot be settled, or undone, now: the request is answered all the
  *   same, and the change WAITs and tries again until that target is back. The
- *   names stay locked until then.
+ *   names stay locked until then. A rename is "busy, later" for so long: its
+ *   caller must not find the old name afterwards.
  *
  * - This target dies: the intent is found at the next start. Committed, it is
  *   settled; not committed, it is undone (presumed abort). A retry of the
@@ -159,6 +160,8 @@ static void run_begin(struct names_op *op, struct names *names)
     task->is_over = op->rc == 0;
     if (op->rc == -ENOENT)
         op->rc = change_begin(task, names);
+    else if (op->rc == 0 && task->intent.kind == NAMES_RENAME)
+        op->rc = names_lock_check(names, &task->intent.name); /* settled? */
 }
 
 /* What the transaction did, it did not when it failed. */
@@ -243,6 +246,8 @@ static void answer(struct change_task *task)
 
 static void enter_wait(struct change_task *task)
 {
+    if (task->intent.kind == NAMES_RENAME && change_is_committed(task))
+        task->rc = -ERR_BUSY;
     answer(task);
     task->target->nwaiting++;
     task->again_ns = clock_now(task->target->clock) + RETRY_NS;
@@ -468,10 +473,12 @@ void changes_recover(struct srv_target *target)
 int changes_init(struct srv_target *target)
 {
     unsigned i, n = target->config.limits.requests_max;
+    size_t last_id = target->cluster->target_ids[target->cluster->ntargets - 1];
 
+    target->leader_terms = mem_calloc(last_id + 1, sizeof(uint64_t));
     target->changes = mem_calloc(1, sizeof(*target->changes) +
                                         n * sizeof(target->changes->tasks[0]));
-    if (target->changes == NULL)
+    if (target->changes == NULL || target->leader_terms == NULL)
         return -ENOMEM;
     for (i = 0; i < n; i++) {
         target->changes->tasks[i].next = target->changes_free;
@@ -483,6 +490,7 @@ int changes_init(struct srv_target *target)
 void changes_fini(struct srv_target *target)
 {
     free(target->changes);
+    free(target->leader_terms);
 }
 
 int changes_poll(struct srv_target *target, uint64_t now)
