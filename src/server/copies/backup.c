@@ -38,7 +38,7 @@
 
 #define BUFFERS 32u
 #define FILL_SPARE ((uint64_t)16 << 20) /* bytes */
-#define LEAD_AFTER_NS (20 * NS_PER_MS) /* the answer goes out first */
+#define LEAD_AFTER_NS (20 * NS_PER_MS)  /* the answer goes out first */
 #define LEAVE_NS (COPY_BEACON_NS + 100 * NS_PER_MS)
 
 /* One COPY_OBJECT. */
@@ -286,6 +286,19 @@ static void op_object(struct backup *backup, struct rpc_request *request)
         wait_for_more(backup, job);
 }
 
+/* The first shard after this one that may have objects, or OBJ_SHARDS. */
+static unsigned next_in_use(struct obj_store *objects, unsigned shard)
+{
+    unsigned count;
+    uint64_t ino;
+
+    while (++shard < OBJ_SHARDS)
+        if (obj_list(objects, shard, true, 0, &ino, 1, &count) != 0 ||
+            count > 0)
+            break;
+    return shard;
+}
+
 static void op_list(struct backup *backup, struct rpc_request *request)
 {
     const struct proto_req_copy_list *req = &request->body.copy_list;
@@ -303,6 +316,9 @@ static void op_list(struct backup *backup, struct rpc_request *request)
     for (unsigned i = 0; i < count; i++)
         wire_put_u64(&out, inos[i]);
     rep.copy_list.is_end = count < PROTO_COPY_INOS_MAX;
+    if (count == 0 && req->after == 0)
+        rep.copy_list.empty_until =
+            next_in_use(backup->objects, req->shard % OBJ_SHARDS);
     rep.copy_list.inos =
         (struct proto_bytes){bytes, (uint32_t)(out.at - bytes)};
     rpc_reply(request, rc, &rep, NULL);
@@ -435,11 +451,10 @@ static void put_flights(const struct backup *backup,
 
     flights_lanes(&backup->record->lanes->flights, &lanes);
     rep->is_crowded = lanes.count > PROTO_COPY_LANES_MAX;
-    for (unsigned i = 0; i < LANES && !rep->is_crowded && lanes.count > 0; i++)
-        if (lane_has(&lanes, i)) {
-            wire_put_u32(&out, i);
-            lane_remove(&lanes, i);
-        }
+    for (unsigned i = 0, lane = 0; !rep->is_crowded && i < lanes.count; i++) {
+        lane = lanes_next(&lanes, lane);
+        wire_put_u32(&out, lane++);
+    }
     rep->lanes = (struct proto_bytes){at, (uint32_t)(out.at - at)};
 }
 
@@ -473,8 +488,10 @@ static void op_tell(struct backup *backup, struct rpc_request *request)
     }
     if (state->id == 0)
         state->id = rng_mix(backup->target->config.boot) | 1;
-    if (!record_has_memory(record))
+    if (!record_has_memory(record)) { /* perhaps only since it was asked */
         state->is_whole = 0;
+        flights_doubt_all(&record->lanes->flights);
+    }
     if (req->is_whole)
         state->is_whole = 1;
     take_view(req, &state->view);
@@ -498,6 +515,11 @@ static void op_lead(struct backup *backup, struct rpc_request *request)
 bool backup_has_names(const struct backup *backup)
 {
     return names_apply_is_whole(backup->names);
+}
+
+bool backup_is_taking_over(const struct backup *backup)
+{
+    return backup->election.is_claiming || backup->election.is_won;
 }
 
 void backup_leave(struct backup *backup)

@@ -64,4 +64,7 @@ bool backup_has_failed(const struct backup *backup);
 /** Is this copy to serve the target? */
 bool backup_is_over(const struct backup *backup);
 
+/** Has it claimed the next term, and not been refused? */
+bool backup_is_taking_over(const struct backup *backup);
+
 #endif

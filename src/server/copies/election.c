@@ -333,16 +333,14 @@ static void found(struct election *election)
 }
 
 /* The others stay in sync, but for the one that is silent, and unless changes
- * were under way. One that hands over has ended them all. */
+ * were under way. */
 static void succeed(struct election *election, bool is_released)
 {
     struct flights *flights = &election->record->lanes->flights;
     const struct view *now = &election->store.now;
     struct view next = *now;
 
-    if (is_released)
-        flights_end(flights, flights_start(now->term + 1));
-    else if (now->leader != self_of(election))
+    if (!is_released && now->leader != self_of(election))
         next.synced[now->leader] = 0;
     claim(election, now->epoch, flights_any(flights) ? NULL : next.synced);
 }
@@ -357,6 +355,7 @@ static void obey(struct election *election)
     if (is_ready &&
         (req->is_released ||
          !election_is_heard(election, clock_now(election->target->clock)))) {
+        flights_end(&record->lanes->flights, req->floor);
         succeed(election, req->is_released);
         return;
     }

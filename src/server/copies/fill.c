@@ -46,6 +46,7 @@ static void listed(struct rpc_call *call, int rc, const union proto_rep *rep)
            wire_get_u64(&in, &fill->inos[fill->ninos]))
         fill->ninos++;
     fill->is_last_page = rep->copy_list.is_end || fill->ninos == 0;
+    fill->empty_until = rep->copy_list.empty_until;
 }
 
 static void list_there(struct fill *fill)
@@ -91,7 +92,7 @@ static void next_shard(struct fill *fill)
     while (fill->shard < OBJ_SHARDS &&
            !lanes_add_shard(&fill->wanted, missing(fill), fill->shard))
         fill->shard++;
-    begin_list(fill, false);
+    begin_list(fill, fill->shard < fill->empty_until && !fill->has_missed);
 }
 
 /* Get the next page when this one is over. @return false: the fill is no more.
@@ -143,8 +144,10 @@ static int settle(struct fill *fill)
 
 void fill_again(struct fill *fill, unsigned lane)
 {
-    if (fill != NULL)
-        lane_remove(&fill->wanted, lane);
+    if (fill == NULL)
+        return;
+    lane_remove(&fill->wanted, lane);
+    fill->has_missed = true;
 }
 
 /* Take the next file of a lane that is to be filled into an idle item. */

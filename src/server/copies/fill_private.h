@@ -35,8 +35,9 @@ struct fill_item {
     enum fill_stage stage;
     uint64_t offset; /* of the next piece */
     uint64_t size;   /* at the beginning: later changes reach the copy anyway */
-    unsigned nsteps; /* under way */
-    bool is_new;     /* the copy's file was found empty */
+    uint64_t unsynced; /* bytes sent since the last sync began */
+    unsigned nsteps;   /* under way */
+    bool is_new;       /* the copy's file was found empty */
 };
 
 struct fill_step {
@@ -73,6 +74,8 @@ struct fill {
     /* The walk. */
     unsigned shard;         /* OBJ_SHARDS: all were listed */
     unsigned settled;       /* the copy has all of the shards below this */
+    unsigned empty_until;   /* the copy had no objects from `shard` to this */
+    bool has_missed;        /* a change since: it may have stale ones there */
     struct lane_set wanted; /* those that the copy may lack */
     bool is_copying; /* ours are listed; else the copy's, to be removed */
     uint64_t after;  /* the last object listed */

@@ -11,6 +11,9 @@
  * What differs may be damaged here and good there. So the bytes are read
  * through the checksums first, without the lane: these mend what is damaged,
  * bytes and sums.
+ *
+ * A large file is synced as it comes. So the copy's device works beside the
+ * network, its time counts for the pace, and no sync outlasts COPY_CALL_NS.
  */
 #include "server/copies/fill_private.h"
 
@@ -24,7 +27,8 @@
 
 #include <string.h>
 
-#define CHECK_MAX (64u << 20) /* bytes, for one piece */
+#define CHECK_MAX (64u << 20)  /* bytes, for one piece */
+#define SYNC_EVERY (32u << 20) /* bytes */
 
 typedef void take_fn(struct fill_step *step);
 
@@ -101,7 +105,7 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         step->item->stage = FILL_SYNC;
         end_step(step);
     } else if (step->req.verb == PROTO_COPY_DESTROY ||
-               step->req.verb == PROTO_COPY_SYNC || step->item->is_removal)
+               step->item->stage == FILL_SYNC || step->item->is_removal)
         end_item(step);
     else if (step->req.verb == PROTO_COPY_TRUNCATE)
         end_stage(step);
@@ -172,6 +176,7 @@ static void send_bytes(struct fill_step *step, size_t from, size_t to)
     step->call = (struct rpc_call){0};
     step->req.offset = step->io.offset + from;
     step->req.length = len;
+    step->item->unsynced += len;
     srv_count(fill->target, COUNTER_copied_bytes, len);
     if (len <= PROTO_WRITE_INLINE_MAX) {
         step->req.data = (struct proto_bytes){(uint8_t *)at, (uint32_t)len};
@@ -383,7 +388,8 @@ uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
     step->began_ns = clock_now(fill->target->clock);
     step->call = (struct rpc_call){0};
     step->req = (struct proto_req_copy_object){0};
-    if (item->stage == FILL_SYNC) {
+    if (item->stage == FILL_SYNC || item->unsynced >= SYNC_EVERY) {
+        item->unsynced = 0;
         send(step, PROTO_COPY_SYNC);
         return 0;
     }

@@ -27,6 +27,12 @@ void flights_end(struct flights *flights, uint64_t floor)
         lanes_clear(&flights->crowd);
 }
 
+void flights_doubt_all(struct flights *flights)
+{
+    flights->floor = flights->crowd_end = 0;
+    lanes_fill(&flights->crowd);
+}
+
 void flights_lanes(const struct flights *flights, struct lane_set *lanes)
 {
     for (unsigned i = 0; i < FLIGHTS; i++)

@@ -39,6 +39,9 @@ void flights_add(struct flights *flights, uint64_t number, uint64_t ino);
 /** All changes below have ended everywhere. A lower floor changes nothing. */
 void flights_end(struct flights *flights, uint64_t floor);
 
+/** Any object may differ, until a floor comes: a primary has taken note then. */
+void flights_doubt_all(struct flights *flights);
+
 /** The lanes of all that have not ended. */
 void flights_lanes(const struct flights *flights, struct lane_set *lanes);
 

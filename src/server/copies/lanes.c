@@ -7,7 +7,8 @@ void lanes_recount(struct lane_set *set)
 {
     set->count = 0;
     for (unsigned i = 0; i < LANES / 64; i++)
-        set->count += (unsigned)__builtin_popcountll(set->word[i]);
+        if (set->word[i] != 0)
+            set->count += (unsigned)__builtin_popcountll(set->word[i]);
 }
 
 void lanes_fill(struct lane_set *set)
@@ -29,6 +30,17 @@ void lanes_add(struct lane_set *set, const struct lane_set *more)
     for (unsigned i = 0; i < LANES / 64; i++)
         set->word[i] |= more->word[i];
     lanes_recount(set);
+}
+
+unsigned lanes_next(const struct lane_set *set, unsigned from)
+{
+    for (; from < LANES; from += 64 - from % 64) {
+        uint64_t word = set->word[from / 64] >> from % 64;
+
+        if (word != 0)
+            return from + (unsigned)__builtin_ctzll(word);
+    }
+    return LANES;
 }
 
 #define SHARD_WORDS (LANES_IN_SHARD / 64)

@@ -57,6 +57,9 @@ void lanes_fill(struct lane_set *set);
 void lanes_clear(struct lane_set *set);
 void lanes_add(struct lane_set *set, const struct lane_set *more);
 
+/** @return the first lane of the set that is not below `from`, or LANES. */
+unsigned lanes_next(const struct lane_set *set, unsigned from);
+
 /** Add those of one shard. @return were there any? */
 bool lanes_add_shard(struct lane_set *set, const struct lane_set *more,
                      unsigned shard);

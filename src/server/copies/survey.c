@@ -7,12 +7,19 @@
 
 #define MARK_NS (2 * NS_PER_SEC) /* between looks at the speed */
 
+/* The first shard from this one on that has lanes to be filled. */
+static unsigned shard_from(const struct survey *survey, unsigned shard)
+{
+    return lanes_next(&survey->lanes, shard * LANES_IN_SHARD) / LANES_IN_SHARD;
+}
+
 void survey_start(struct survey *survey, struct obj_store *objects,
                   const struct lane_set *lanes, uint64_t now)
 {
     survey->objects = objects;
     survey->lanes = *lanes;
-    survey->shard = survey->ninos = survey->next = 0;
+    survey->shard = shard_from(survey, 0);
+    survey->ninos = survey->next = 0;
     survey->is_last_page = false;
     survey->is_stale = survey->is_asking;
     survey->found = survey->mark_filled = survey->rate = 0;
@@ -48,7 +55,7 @@ static void next_page(struct survey *survey)
     uint64_t after = survey->ninos > 0 ? survey->inos[survey->ninos - 1] : 0;
 
     if (survey->is_last_page) {
-        survey->shard++;
+        survey->shard = shard_from(survey, survey->shard + 1);
         after = 0;
     }
     survey->ninos = survey->next = 0;
@@ -87,7 +94,9 @@ int survey_poll(struct survey *survey, uint64_t filled, uint64_t now)
             return 1;
         }
     }
-    next_page(survey);
+    do
+        next_page(survey);
+    while (survey->ninos == 0 && survey->shard < OBJ_SHARDS);
     return 1;
 }
 
