@@ -28,7 +28,8 @@ void model_fini(struct model *model)
 struct model_node *model_find(struct model *model, const char *path)
 {
     for (size_t i = 0; i < MODEL_NODES_MAX; i++)
-        if (strcmp(model->nodes[i].path, path) == 0)
+        if (model->nodes[i].path[0] == path[0] &&
+            strcmp(model->nodes[i].path, path) == 0)
             return &model->nodes[i];
     return NULL;
 }
@@ -117,15 +118,40 @@ int model_rmdir(struct model *model, const char *path)
     return 0;
 }
 
+static void move_tree(struct model *model, const char *from, const char *to)
+{
+    size_t len = strlen(from);
+
+    for (size_t i = 0; i < MODEL_NODES_MAX; i++) {
+        char *path = model->nodes[i].path, moved[sizeof(model->nodes->path)];
+
+        if (strncmp(path, from, len) != 0 ||
+            (path[len] != '\0' && path[len] != '/'))
+            continue;
+        snprintf(moved, sizeof(moved), "%s%s", to, path + len);
+        memcpy(path, moved, sizeof(moved));
+    }
+}
+
+int model_rename(struct model *model, const char *from, const char *to)
+{
+    int rc = check_parent(model, to);
+
+    if (rc == 0 && model_find(model, to) != NULL)
+        rc = model_find(model, from)->is_dir ? model_rmdir(model, to)
+                                             : model_unlink(model, to);
+    if (rc == 0)
+        move_tree(model, from, to);
+    return rc;
+}
+
 void model_resize(struct model_node *node, uint64_t size)
 {
-    if (node->data == NULL) {
-        node->data = calloc(1, MODEL_SIZE_MAX);
-        if (node->data == NULL)
-            abort();
-    }
-    if (size < node->size)
-        memset(node->data + size, 0, node->size - size);
+    node->data = realloc(node->data, size + 1);
+    if (node->data == NULL)
+        abort();
+    if (size > node->size)
+        memset(node->data + node->size, 0, size - node->size);
     node->size = size;
 }
 

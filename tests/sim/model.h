@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MODEL_NODES_MAX 256
+#define MODEL_NODES_MAX 96
 #define MODEL_SIZE_MAX (1u << 18)
 
 struct model_node {
@@ -34,6 +34,8 @@ struct model_node *model_find(struct model *model, const char *path);
 int model_make(struct model *model, const char *path, bool is_dir);
 int model_unlink(struct model *model, const char *path);
 int model_rmdir(struct model *model, const char *path);
+/** `from` exists, and neither path lies below the other. */
+int model_rename(struct model *model, const char *from, const char *to);
 unsigned model_children(struct model *model, const char *path);
 void model_resize(struct model_node *node, uint64_t size);
 void model_write(struct model_node *node, uint64_t offset, const void *data,

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/player.h"
 
+#include "capstan/namespace.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define RUNS_MAX 8
+#define MODE (0755 | CAPSTAN_MODE_EXACT)
 
 void player_fail(struct player *p, const char *why, long long got,
                  long long wanted)
@@ -51,16 +54,37 @@ static void any_path(struct player *p)
                  (unsigned)rng_below(&p->rng, 6));
 }
 
+/* Of a file or a directory that there is, if there is any. */
+static void known_path(struct player *p, bool is_dir)
+{
+    const struct model_node *found[MODEL_NODES_MAX];
+    size_t n = 0;
+
+    for (size_t i = 1; i < MODEL_NODES_MAX; i++)
+        if (p->model.nodes[i].path[0] != '\0' &&
+            p->model.nodes[i].is_dir == is_dir)
+            found[n++] = &p->model.nodes[i];
+    if (n == 0)
+        any_path(p);
+    else
+        memcpy(p->path, found[rng_below(&p->rng, n)]->path, sizeof(p->path));
+}
+
+static uint64_t any_size(struct player *p, uint64_t below)
+{
+    return rng_below(&p->rng, below / p->scale);
+}
+
 static void play_mkdir(struct player *p)
 {
     p->what = "mkdir";
-    check(p, "answer", capstan_mkdir(any_client(p), p->path, 0),
+    check(p, "answer", capstan_mkdir(any_client(p), p->path, MODE),
           model_make(&p->model, p->path, true));
 }
 
 static void play_create(struct player *p)
 {
-    struct capstan_layout layout = {0};
+    struct capstan_layout layout = {.mode = MODE};
     struct capstan_file *file;
     bool is_exclusive = rng_chance(&p->rng, 50);
     struct model_node *node = model_find(&p->model, p->path);
@@ -109,19 +133,18 @@ static struct capstan_file *open_known(struct player *p, unsigned flags,
 static size_t any_runs(struct player *p, struct capstan_run *runs,
                        uint64_t *bytes_out)
 {
-    size_t n = 1 + rng_below(&p->rng, RUNS_MAX);
-    uint64_t at = rng_below(&p->rng, MODEL_SIZE_MAX / 4);
+    size_t n = 1 + rng_below(&p->rng, p->scale == 1 ? RUNS_MAX : 2);
+    uint64_t at = any_size(p, MODEL_SIZE_MAX / 4);
     uint64_t mem = 0;
 
     for (size_t i = 0; i < n; i++) {
         struct capstan_run *run = &runs[i];
 
         run->offset = at;
-        run->length =
-            1 + rng_below(&p->rng, rng_chance(&p->rng, 50) ? 100 : 20000);
-        run->count = rng_chance(&p->rng, 40) ? 1 + rng_below(&p->rng, 20) : 1;
-        run->stride = run->length + rng_below(&p->rng, 3000);
-        at += run->stride * run->count + rng_below(&p->rng, 5000);
+        run->length = 1 + any_size(p, rng_chance(&p->rng, 50) ? 100 : 20000);
+        run->count = rng_chance(&p->rng, 40) ? 1 + any_size(p, 20) : 1;
+        run->stride = run->length + any_size(p, 3000);
+        at += run->stride * run->count + any_size(p, 5000);
         if (at > MODEL_SIZE_MAX) {
             n = i;
             break;
@@ -140,8 +163,11 @@ static size_t any_bytes(struct player *p, struct capstan_run *runs,
 {
     size_t n = any_runs(p, runs, bytes_out);
 
-    for (uint64_t i = 0; i < *bytes_out; i++)
-        p->buffer[i] = (uint8_t)rng_next(&p->rng);
+    for (uint64_t i = 0; i < *bytes_out; i += sizeof(uint64_t)) {
+        uint64_t word = rng_next(&p->rng);
+
+        memcpy(&p->buffer[i], &word, sizeof(word));
+    }
     return n;
 }
 
@@ -154,6 +180,24 @@ static void write_model(struct model_node *node, const struct capstan_run *runs,
                         (char *)runs[r].memory +
                             (int64_t)i * runs[r].mem_stride,
                         runs[r].length);
+}
+
+/* Close a file that was changed. @return false: power was lost before its sync,
+ * and the file is open anew. */
+static bool is_kept(struct player *p, struct capstan_file **file)
+{
+    int rc = p->is_unsure ? capstan_file_sync(*file) : 0;
+    struct model_node *node;
+
+    if (rc != -EIO) {
+        check(p, "sync", rc, 0);
+        check(p, "close", capstan_file_close(file), 0);
+        return true;
+    }
+    p->is_unsure = false;
+    capstan_file_close(file);
+    *file = open_known(p, CAPSTAN_OPEN_WRITE, &node);
+    return false;
 }
 
 static void play_write(struct player *p)
@@ -169,11 +213,12 @@ static void play_write(struct player *p)
     if (file == NULL)
         return;
     n = any_bytes(p, runs, &bytes);
-    check(p, capstan_session_error(any_client(p)),
-          capstan_file_writev(file, runs, n, &done), 0);
-    check(p, "bytes", (long long)done, (long long)bytes);
+    do {
+        check(p, capstan_session_error(any_client(p)),
+              capstan_file_writev(file, runs, n, &done), 0);
+        check(p, "bytes", (long long)done, (long long)bytes);
+    } while (!is_kept(p, &file));
     write_model(node, runs, n);
-    check(p, "close", capstan_file_close(&file), 0);
 }
 
 /* What a read should bring: bytes to the first that is beyond the end. */
@@ -225,6 +270,9 @@ static void check_met(struct player *p, const struct model_node *node,
 {
     if (bytes < size_before || bytes > node->size)
         player_fail(p, "bytes", (long long)bytes, (long long)node->size);
+    if (bytes == 0 || memcmp(data, p->before, bytes) == 0 ||
+        memcmp(data, node->data, bytes) == 0)
+        return;
     for (uint64_t i = 0; i < bytes; i++)
         if (data[i] != p->before[i] && data[i] != node->data[i])
             player_fail(p, "neither the old nor the new byte at", (long long)i,
@@ -253,7 +301,6 @@ static void play_overlapped(struct player *p)
             return;
     }
     size = node->size;
-    memset(p->before, 0, sizeof(p->before));
     if (size > 0)
         memcpy(p->before, node->data, size);
     n = any_bytes(p, runs, &bytes);
@@ -269,6 +316,7 @@ static void play_overlapped(struct player *p)
         check(p, "answer", capstan_request_wait(&request[i], &done[i]), 0);
     check(p, "bytes written", (long long)done[2], (long long)bytes);
     write_model(node, runs, n);
+    memset(p->before + size, 0, node->size - size);
     for (i = 0; i < 2; i++)
         check_met(p, node, memory[i], done[i], size);
     for (i = 0; i < 3; i++)
@@ -279,15 +327,16 @@ static void play_truncate(struct player *p)
 {
     struct capstan_file *file;
     struct model_node *node;
-    uint64_t size = rng_below(&p->rng, MODEL_SIZE_MAX / 2);
+    uint64_t size = any_size(p, MODEL_SIZE_MAX / 2);
 
     p->what = "truncate";
     file = open_known(p, CAPSTAN_OPEN_WRITE, &node);
     if (file == NULL)
         return;
-    check(p, "answer", capstan_file_truncate(file, size), 0);
+    do
+        check(p, "answer", capstan_file_truncate(file, size), 0);
+    while (!is_kept(p, &file));
     model_resize(node, size);
-    check(p, "close", capstan_file_close(&file), 0);
 }
 
 static void play_stat(struct player *p)
@@ -325,6 +374,45 @@ static void play_rmdir(struct player *p)
         forget_caches(p);
 }
 
+/* A directory keeps its depth and its letter, so the model has room for all. */
+static bool may_move(const struct model_node *node, const char *to)
+{
+    size_t len = strlen(to), own = strlen(node->path);
+
+    if (strncmp(node->path, to, len < own ? len : own) == 0)
+        return false;
+    return !node->is_dir || (len == own && to[len - 2] == node->path[len - 2]);
+}
+
+static void play_rename(struct player *p)
+{
+    const struct model_node *node = model_find(&p->model, p->path);
+    char from[sizeof(p->path)];
+    struct capstan_stat stat;
+    int wanted;
+
+    p->what = "rename to";
+    memcpy(from, p->path, sizeof(from));
+    if (node == NULL) {
+        check(p, "fails", capstan_rename(any_client(p), from, "/new", 0) < 0,
+              1);
+        return;
+    }
+    do
+        any_path(p);
+    while (!may_move(node, p->path));
+    wanted = model_rename(&p->model, from, p->path);
+    check(p, from, capstan_rename(any_client(p), from, p->path, 0), wanted);
+    if (wanted == 0 && (node->is_dir || p->is_unsure))
+        forget_caches(p);
+    /* Names of the last second may be lost with the power. */
+    if (wanted == 0 && p->is_unsure &&
+        capstan_stat(any_client(p), from, &stat) == 0) {
+        check(p, "again", capstan_rename(any_client(p), from, p->path, 0), 0);
+        forget_caches(p);
+    }
+}
+
 static void play_list(struct player *p)
 {
     struct model_node *node = model_find(&p->model, p->path);
@@ -343,7 +431,8 @@ static void play_list(struct player *p)
     }
     check(p, "open", rc, 0);
     while ((rc = capstan_dir_read(dir, &entry)) == 0) {
-        snprintf(full, sizeof(full), "%s/%s", p->path, entry.name);
+        snprintf(full, sizeof(full), "%s/%s", p->path[1] != '\0' ? p->path : "",
+                 entry.name);
         if (model_find(&p->model, full) == NULL)
             player_fail(p, "an entry that should not be", 0, 0);
         n++;
@@ -353,19 +442,31 @@ static void play_list(struct player *p)
     capstan_dir_close(&dir);
 }
 
-typedef void play_fn(struct player *p);
-static play_fn *const plays[] = {
-    play_mkdir,  play_mkdir, play_create,     play_create, play_create,
-    play_write,  play_write, play_write,      play_write,  play_read,
-    play_read,   play_read,  play_overlapped, play_stat,   play_truncate,
-    play_unlink, play_rmdir, play_list,       play_list,   play_stat,
+/* How often each operation comes, and how often it gets the path of a file or
+ * of a directory that exists instead of a random one: all in percent. */
+static const struct play {
+    void (*run)(struct player *p);
+    unsigned share, on_file, on_dir;
+} plays[] = {
+    [PLAYER_WRITE] = {play_write, 18, 90, 0},
+    [PLAYER_TRUNCATE] = {play_truncate, 4, 90, 0},
+    [PLAYER_RENAME] = {play_rename, 5, 80, 10},
+    {play_read, 22, 90, 0},
+    {play_overlapped, 2, 90, 0},
+    {play_create, 15, 0, 0},
+    {play_mkdir, 8, 0, 0},
+    {play_stat, 12, 50, 10},
+    {play_unlink, 4, 50, 0},
+    {play_rmdir, 4, 0, 15},
+    {play_list, 6, 0, 50},
 };
 
 void player_init(struct player *p, const struct sim_config *config)
 {
     rng_init(&p->rng, config->seed);
     p->seed = config->seed;
-    p->step = p->operations = 0;
+    p->step = 0;
+    p->scale = 1;
     sim_init(&p->sim, config);
     model_init(&p->model);
 }
@@ -377,20 +478,77 @@ void player_fini(struct player *p)
     sim_fini(&p->sim);
 }
 
-void player_write(struct player *p)
+static void perform(struct player *p, const struct play *play)
 {
-    any_path(p);
-    play_write(p);
-    p->operations++;
-}
+    uint64_t lot = rng_below(&p->rng, 100);
 
-void player_step(struct player *p)
-{
-    any_path(p);
-    plays[rng_below(&p->rng, sizeof(plays) / sizeof(plays[0]))](p);
+    if (lot < play->on_file + play->on_dir)
+        known_path(p, lot >= play->on_file);
+    else
+        any_path(p);
+    play->run(p);
     if (p->is_verbose)
         printf("%u at %.6f s: %s %s\n", p->step,
                (double)p->sim.clock.now_ns / NS_PER_SEC, p->what, p->path);
     p->step++;
-    p->operations++;
+}
+
+void player_change(struct player *p, enum player_change change)
+{
+    perform(p, &plays[change]);
+}
+
+void player_step(struct player *p)
+{
+    const struct play *play = plays;
+
+    for (uint64_t lot = rng_below(&p->rng, 100); lot >= play->share; play++)
+        lot -= play->share;
+    perform(p, play);
+}
+
+static void for_each(struct player *p, bool is_dir,
+                     void (*run)(struct player *p))
+{
+    for (size_t i = 0; i < MODEL_NODES_MAX; i++) {
+        memcpy(p->path, p->model.nodes[i].path, sizeof(p->path));
+        if (p->path[0] != '\0' && p->model.nodes[i].is_dir == is_dir)
+            run(p);
+    }
+}
+
+static void sync_file(struct player *p)
+{
+    struct model_node *node;
+    struct capstan_file *file = open_known(p, CAPSTAN_OPEN_WRITE, &node);
+
+    check(p, "answer", capstan_file_sync(file), 0);
+    check(p, "close", capstan_file_close(&file), 0);
+}
+
+void player_sync(struct player *p)
+{
+    p->what = "sync";
+    for_each(p, false, sync_file);
+}
+
+static void verify_file(struct player *p)
+{
+    struct model_node *node;
+    struct capstan_file *file = open_known(p, CAPSTAN_OPEN_READ, &node);
+    size_t room = node->size < MODEL_SIZE_MAX ? node->size + 1 : node->size;
+    size_t done = 0;
+
+    check(p, "answer", capstan_file_read(file, 0, p->buffer, room, &done), 0);
+    check(p, "bytes", (long long)done, (long long)node->size);
+    if (done > 0 && memcmp(p->buffer, node->data, done) != 0)
+        player_fail(p, "data differ", 0, 0);
+    check(p, "close", capstan_file_close(&file), 0);
+}
+
+void player_verify(struct player *p)
+{
+    for_each(p, true, play_list);
+    p->what = "read all of";
+    for_each(p, false, verify_file);
 }

@@ -19,9 +19,10 @@ struct player {
     uint64_t seed;
     unsigned long kills; /* all seeds */
     unsigned step;
-    unsigned operations; /* steps, and writes between them */
     bool is_verbose;
-    bool is_troubled; /* links are cut, processes stand still */
+    unsigned scale; /* files and accesses are so many times smaller; 1 */
+    bool is_unsure; /* power may go everywhere: changes are synced, and made
+                       again if that fails */
     const char *what;
     char path[64];
     uint8_t buffer[MODEL_SIZE_MAX];
@@ -33,10 +34,17 @@ struct player {
 void player_init(struct player *p, const struct sim_config *config);
 void player_fini(struct player *p);
 
-/** One operation. */
+enum player_change { PLAYER_WRITE, PLAYER_TRUNCATE, PLAYER_RENAME };
+
+/** One operation, mostly on a name that exists. */
 void player_step(struct player *p);
-/** Write to some file, if the path that is chosen is one. */
-void player_write(struct player *p);
+/** One of this kind. */
+void player_change(struct player *p, enum player_change change);
+
+/** Sync every file. */
+void player_sync(struct player *p);
+/** Compare every directory and every byte with the model. */
+void player_verify(struct player *p);
 
 void player_fail(struct player *p, const char *why, long long got,
                  long long wanted);

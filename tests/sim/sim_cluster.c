@@ -95,10 +95,10 @@ static void start_server(struct sim_server *server)
 static uint64_t rest_until(const struct sim_server *server)
 {
     const struct sim_clock *clock = &server->sim->clocks[server->machine];
-    uint64_t until =
-        srv_target_rest_until(server->target, clock_now(&clock->clock));
+    uint64_t now = clock_now(&clock->clock);
+    uint64_t until = srv_target_rest_until(server->target, now);
 
-    return until > clock->ahead_ns ? until - clock->ahead_ns : 0;
+    return until > now ? until - clock->ahead_ns : 0;
 }
 
 static void kill_server(struct sim_server *server, uint64_t restart_ns)
@@ -155,7 +155,7 @@ static int server_turn(void *ctx)
         net_sim_rest(sim->fabric, NULL, NET_SIM_NEVER);
         return 0;
     }
-    if (server->target != NULL && sim->clock.now_ns < server->frozen_ns) {
+    if (sim->clock.now_ns < server->frozen_ns) {
         net_sim_rest(sim->fabric, NULL, server->frozen_ns);
         return 0;
     }
@@ -179,14 +179,20 @@ static int server_turn(void *ctx)
     if (ndone == 0)
         net_sim_rest(sim->fabric, srv_target_net(server->target),
                      rest_until(server));
+    else if (sim->watch != NULL)
+        sim->watch(sim->watch_ctx, server);
     return ndone;
 }
 
 void sim_kill(struct sim_cluster *sim, unsigned index)
 {
+    bool is_alive = false;
     uint64_t restart_ns;
 
-    if (sim->servers[index].target == NULL)
+    for (unsigned i = 0; i < sim->nservers; i++)
+        if (sim->servers[i].machine == index)
+            is_alive |= sim->servers[i].target != NULL;
+    if (!is_alive)
         return;
     restart_ns = sim->clock.now_ns + rng_below(&sim->rng, 800) * NS_PER_MS;
     for (unsigned i = 0; i < sim->nservers; i++)
@@ -244,10 +250,10 @@ static uint64_t link_of(void *ctx, const struct net *from, const struct net *to)
     return sim->holds ? sim->parted_ns : NET_SIM_NEVER;
 }
 
-void sim_part_somehow(struct sim_cluster *sim, uint64_t for_ns)
+void sim_part_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
 {
     for (unsigned i = 0; i < SIM_TARGETS_MAX + SIM_CLIENTS_MAX; i++)
-        sim->is_parted[i] = rng_chance(&sim->rng, 30);
+        sim->is_parted[i] = i == index || rng_chance(&sim->rng, 30);
     sim->holds = rng_chance(&sim->rng, 50);
     sim_part(sim, for_ns);
 }
@@ -271,8 +277,16 @@ static void unite(struct sim_cluster *sim)
 void sim_freeze(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
 {
     for (unsigned i = 0; i < sim->nservers; i++)
-        if (sim->servers[i].machine == index)
+        if (sim->servers[i].machine == index &&
+            sim->servers[i].frozen_ns < sim->clock.now_ns + for_ns)
             sim->servers[i].frozen_ns = sim->clock.now_ns + for_ns;
+}
+
+/* No process sees the clock until it is back where it stood. */
+void sim_pause(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
+{
+    sim_freeze(sim, index, for_ns);
+    sim->clocks[index].ahead_ns -= for_ns;
 }
 
 bool sim_is_troubled(const struct sim_cluster *sim)
@@ -282,6 +296,15 @@ bool sim_is_troubled(const struct sim_cluster *sim)
     for (unsigned i = 0; i < sim->nservers; i++)
         is_troubled |= sim->clock.now_ns < sim->servers[i].frozen_ns;
     return is_troubled;
+}
+
+bool sim_is_idle(const struct sim_cluster *sim)
+{
+    for (unsigned i = 0; i < sim->nservers; i++)
+        if (sim->servers[i].target == NULL ||
+            !srv_target_is_idle(sim->servers[i].target))
+            return false;
+    return true;
 }
 
 /*
@@ -495,6 +518,7 @@ void sim_init(struct sim_cluster *sim, const struct sim_config *config)
         .break_percent = config->break_percent,
         .flip_percent = config->flip_percent,
         .eager_max = config->seed % 3 == 0 ? PROTO_MESSAGE_MAX : 0,
+        .is_buffered = config->is_buffered,
     };
     const struct cred root = {.uid = 0};
     unsigned i;
@@ -544,6 +568,18 @@ void sim_fini(struct sim_cluster *sim)
     cluster_destroy(&sim->cluster);
     registry_world_destroy(&sim->registry);
     net_sim_destroy(&sim->fabric);
+}
+
+struct view sim_view(const struct sim_cluster *sim, unsigned target)
+{
+    char key[REGISTRY_KEY_MAX];
+    struct view view = {0};
+    const char *text;
+
+    snprintf(key, sizeof(key), "targets/%u", target);
+    text = registry_world_look(sim->registry, key);
+    must(text == NULL || view_parse(text, &view) ? 0 : -EINVAL, key);
+    return view;
 }
 
 void sim_run(struct sim_cluster *sim, uint64_t ns)

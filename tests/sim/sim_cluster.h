@@ -26,7 +26,7 @@
 #define SIM_CLIENTS_MAX 8
 #define SIM_PLACES_MAX (3 * SIM_TARGETS_MAX)
 
-/* The clock of a machine: it may jump ahead, as after a sleep. */
+/* The clock of a machine: it may jump ahead, as after a sleep, or fall behind. */
 struct sim_clock {
     struct clock clock; /* first */
     const struct clock_virtual *world;
@@ -66,6 +66,7 @@ struct sim_config {
     uint64_t delay_ns; /* of everything sent; 0: random, 5 to 200 us */
     bool knows_users;  /* `auth: munge': clients are who sim_client_be() says */
     unsigned late_percent; /* of requests to the registry, and of its answers */
+    bool is_buffered;      /* as net_sim_config has it */
 };
 
 struct sim_cluster {
@@ -89,6 +90,10 @@ struct sim_cluster {
     bool is_parted[SIM_TARGETS_MAX + SIM_CLIENTS_MAX]; /* on the other side */
     bool holds; /* what is sent across comes later, else never */
     struct auth_driver auth;
+
+    /* Called after each turn in which a server did something; may kill it. */
+    void (*watch)(void *ctx, struct sim_server *server);
+    void *watch_ctx;
 };
 
 void sim_init(struct sim_cluster *sim, const struct sim_config *config);
@@ -124,17 +129,26 @@ void sim_add_copy(struct sim_cluster *sim, unsigned index);
 
 /** Cut the network in two, as is_parted says, for so long. */
 void sim_part(struct sim_cluster *sim, uint64_t for_ns);
-/** The same, at random. */
-void sim_part_somehow(struct sim_cluster *sim, uint64_t for_ns);
+/** The same, with this machine and random others cut off. */
+void sim_part_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns);
 
 /** The processes on a machine stand still for so long, and do not know it. */
 void sim_freeze(struct sim_cluster *sim, unsigned index, uint64_t for_ns);
 
+/** The same, and so does its clock: a virtual machine is paused. */
+void sim_pause(struct sim_cluster *sim, unsigned index, uint64_t for_ns);
+
 /** Is a machine cut off, or does one stand still? */
 bool sim_is_troubled(const struct sim_cluster *sim);
 
+/** Does every server run, with nothing under way? */
+bool sim_is_idle(const struct sim_cluster *sim);
+
 /** The clock of a machine jumps. */
 void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns);
+
+/** The view of a target that the registry has; zeroed if there is none. */
+struct view sim_view(const struct sim_cluster *sim, unsigned target);
 
 /** Let virtual time pass. */
 void sim_run(struct sim_cluster *sim, uint64_t ns);

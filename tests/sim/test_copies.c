@@ -1,84 +1,85 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Targets with copies: random operations, each compared with a model, while
- * machines are killed and lose power, one or all at once, devices are lost, and
- * copies leave the cluster map and come back. Nothing that a client was told
- * may ever be missing, and copies that count as in sync must be equal.
+ * faults strike (nemesis.h), servers are stopped, devices fail, targets are
+ * handed over, and copies leave the cluster map and come back. Nothing that a
+ * client was told may ever be missing, and copies that count as in sync must be
+ * equal.
  *
- *     test_copies [SEED [COUNT [OPERATIONS [v]]]]    seeds SEED .. SEED + COUNT
- * - 1
+ *     test_copies [FIRST_SEED [COUNT [OPERATIONS [PER_MILLE [v]]]]]
  *
+ * PER_MILLE of the operations begin a disturbance, of one to three faults.
  * COPIES_FAULT=N plants a fault (copies.h), which some of 200 seeds find.
  */
-#include "sim/player.h"
+#include "sim/nemesis.h"
 #include "tests/base/unit.h"
 
 #include "capstan/copies.h"
 #include "client/session/call.h"
 #include "server/copies/copies.h"
+#include "server/server.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#define QUIET_MS 200
-#define SYNC_TRIES 1500 /* pauses until everything is in sync */
+#define QUIET_NS (200 * NS_PER_MS)
+#define SYNC_TRIES 1500              /* pauses until everything is in sync */
+#define SETTLE_NS (2500 * NS_PER_MS) /* names and sums are written by then */
+
+static struct nemesis nemesis;
 
 static struct capstan_session *client(struct player *p)
 {
     return p->sim.clients[0];
 }
 
-/* Is a target served, and every copy in sync? */
-static bool is_whole(struct player *p, uint16_t target)
+static unsigned draw(struct player *p, unsigned below)
 {
-    struct capstan_copy copies[CAPSTAN_COPIES_MAX];
-    size_t count, nsynced = 0;
-    bool is_served = false;
-
-    if (capstan_target_copies(client(p), target, copies, &count) != 0)
-        player_fail(p, capstan_session_error(client(p)), 0, 0);
-    for (size_t i = 0; i < count; i++) {
-        nsynced += copies[i].rc == 0 && copies[i].is_synced;
-        is_served |= copies[i].rc == 0 && copies[i].leads;
-    }
-    return is_served && nsynced == count;
+    return (unsigned)rng_below(&p->rng, below);
 }
 
-static struct view view_of(struct player *p, uint16_t target)
+/* Is a copy in sync: by its own record, the registry and its primary? */
+static bool is_in_sync(const struct sim_server *server)
 {
-    char key[REGISTRY_KEY_MAX];
-    struct view view;
+    const struct srv_target *target = server->target;
+    struct view view, told;
 
-    snprintf(key, sizeof(key), "targets/%u", target);
-    if (!view_parse(registry_world_look(p->sim.registry, key), &view))
-        player_fail(p, "no view", target, 0);
-    return view;
+    if (target == NULL || !record_is_sound(&target->record))
+        return false;
+    view = sim_view(server->sim, server->id);
+    if (view.term != target->record.state.view.term ||
+        view.synced[server->copy] != target->record.state.id)
+        return false;
+    if (target->copies == NULL)
+        return view.leader != server->copy;
+    told = copies_in_sync(target->copies);
+    return view_is_same(&told, &view) && copies_may_answer(target->copies);
 }
 
-/* Does the registry list all copies of a target as in sync? */
-static bool is_listed(struct player *p, uint16_t target)
+static bool is_whole(const struct sim_cluster *sim)
 {
-    struct view view = view_of(p, target);
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        n += view.synced[i] != 0;
-    return n == p->sim.config.ncopies;
+    if (sim_is_troubled(sim) || !registry_world_is_quiet(sim->registry))
+        return false;
+    for (unsigned i = 0; i < sim->nservers; i++)
+        if (!is_in_sync(&sim->servers[i]))
+            return false;
+    return true;
 }
 
-/* The one that serves a target notices within a second what happened to others.
- */
 static void await_sync(struct player *p)
 {
-    unsigned tries = 0;
+    for (unsigned tries = 0; !is_whole(&p->sim); tries++) {
+        if (tries == SYNC_TRIES)
+            player_fail(p, "a target is still without all copies", 0, 0);
+        sim_run(&p->sim, QUIET_NS);
+    }
+}
 
-    sim_run(&p->sim, 2500 * NS_PER_MS);
-    for (uint16_t id = 1; id <= p->sim.config.ntargets; id++)
-        while (!is_whole(p, id) || !is_listed(p, id)) {
-            if (++tries == SYNC_TRIES)
-                player_fail(p, "target still without all copies", id, 0);
-            sim_run(&p->sim, QUIET_MS * NS_PER_MS);
-        }
+/* Armed faults have their chance, and then no more come. */
+static void calm_down(struct player *p)
+{
+    await_sync(p);
+    nemesis_disarm(&nemesis);
 }
 
 /* Copies that have had a moment of quiet are the same, byte for byte. */
@@ -87,117 +88,103 @@ static void check_equal(struct player *p)
     unsigned n = p->sim.config.ntargets;
     uint64_t ino;
 
-    for (unsigned i = 0; i < 2; i++) { /* a fill has sums written later */
-        sim_run(&p->sim, 5000 * NS_PER_MS);
+    p->what = "compare copies";
+    p->path[0] = '\0';
+    net_sim_set_odds(p->sim.fabric, 0, 0, 0);
+    do {
         await_sync(p);
+        sim_run(&p->sim, SETTLE_NS);
+    } while (!is_whole(&p->sim) || !sim_is_idle(&p->sim));
+    for (unsigned i = n; i < p->sim.nservers; i++) {
+        const struct sim_server *a = &p->sim.servers[i % n];
+        const struct sim_server *b = &p->sim.servers[i];
+
+        if (!obj_mem_disk_is_same(a->disk, b->disk, &ino))
+            player_fail(p, "an object differs", (long long)ino, a->id);
+        if (!kv_mem_disk_is_same(a->names, b->names))
+            player_fail(p, "names differ", a->id, 0);
     }
-    for (unsigned i = n; i < p->sim.nservers; i++)
-        if (!obj_mem_disk_is_same(p->sim.servers[i % n].disk,
-                                  p->sim.servers[i].disk, &ino))
-            player_fail(p, "an object differs between copies", (long long)ino,
-                        0);
-    for (unsigned i = n; i < p->sim.nservers; i++)
-        if (!kv_mem_disk_is_same(p->sim.servers[i % n].names,
-                                 p->sim.servers[i].names))
-            player_fail(p, "names differ between copies", i % n + 1, 0);
 }
 
-static unsigned any_machine(struct player *p)
+/*
+ * Disturbances.
+ */
+
+/* More faults may meet what follows from the first. */
+static void arm_aftermath(struct player *p)
 {
-    return (unsigned)rng_below(&p->rng, p->sim.config.ntargets);
+    if (rng_chance(&p->rng, 30))
+        nemesis_arm(&nemesis, NEMESIS_FILL);
+    if (rng_chance(&p->rng, 30))
+        nemesis_arm(&nemesis, NEMESIS_TAKEOVER);
 }
 
-static bool are_listed(struct player *p)
+static void any_change(struct player *p)
 {
-    for (uint16_t id = 1; id <= p->sim.config.ntargets; id++)
-        if (!is_listed(p, id))
-            return false;
-    return registry_world_is_quiet(p->sim.registry);
+    player_change(p, (enum player_change)draw(p, PLAYER_RENAME + 1));
 }
 
-/* A machine loses power: the other copies have all that it forgets, unless one
- * has just left. Or its servers are stopped. */
-static void lose_power(struct player *p)
+/* Operations take less than a millisecond: without a pause, copies would seldom
+ * be back before the next fault. */
+static void strike_change(struct player *p)
 {
-    unsigned index = any_machine(p);
-
-    if (p->step % 2 != 0)
-        sim_stop(&p->sim, index);
-    else if (are_listed(p))
-        sim_power_loss(&p->sim, index);
+    if (rng_chance(&p->rng, 60))
+        await_sync(p);
+    nemesis_arm(&nemesis, NEMESIS_OPERATION);
+    arm_aftermath(p);
+    any_change(p);
 }
 
-/* All lose it: what was synced is there, and names of more than a second. */
+static void stop_servers(struct player *p)
+{
+    calm_down(p);
+    arm_aftermath(p);
+    sim_stop(&p->sim, draw(p, p->sim.config.ntargets));
+}
+
+/* What was synced is there afterwards, and names of more than a second. */
 static void lose_all_power(struct player *p)
 {
-    struct model_node *node = p->model.nodes;
-    struct capstan_file *file;
+    enum nemesis_phase phase = NEMESIS_OPERATION;
 
-    sim_run(&p->sim, 2500 * NS_PER_MS);
-    for (unsigned i = 0; i < 30; i++)
-        player_write(p);
-    p->what = "sync before the power goes";
-    for (; node < p->model.nodes + MODEL_NODES_MAX; node++) {
-        if (node->path[0] == '\0' || node->is_dir)
-            continue;
-        if (capstan_file_open(client(p), node->path, CAPSTAN_OPEN_WRITE, NULL,
-                              &file) != 0 ||
-            capstan_file_sync(file) != 0 || capstan_file_close(&file) != 0)
-            player_fail(p, capstan_session_error(client(p)), 0, 0);
-    }
-    for (unsigned i = 0; i < p->sim.config.ntargets; i++)
-        sim_power_loss(&p->sim, i);
-}
-
-static int copy_that_leads(struct player *p, uint16_t target)
-{
-    struct capstan_copy copies[CAPSTAN_COPIES_MAX];
-    size_t count;
-
-    capstan_target_copies(client(p), target, copies, &count);
-    for (size_t i = 0; i < count; i++)
-        if (copies[i].rc == 0 && copies[i].leads)
-            return (int)copies[i].copy;
-    return -1;
-}
-
-/* A device is lost: if it served, another copy does so by itself. */
-static void lose_device(struct player *p)
-{
-    unsigned index = (unsigned)rng_below(&p->rng, p->sim.nservers);
-
-    if (is_listed(p, p->sim.servers[index].id) &&
-        registry_world_is_quiet(p->sim.registry))
-        sim_device_loss(&p->sim, index);
+    calm_down(p);
+    sim_run(&p->sim, SETTLE_NS);
+    for (unsigned n = draw(p, 5); n > 0; n--)
+        player_change(p, PLAYER_WRITE);
+    player_sync(p);
+    if (rng_chance(&p->rng, 30))
+        phase = rng_chance(&p->rng, 50) ? NEMESIS_FILL : NEMESIS_TAKEOVER;
+    if (phase != NEMESIS_OPERATION)
+        sim_kill(&p->sim, draw(p, p->sim.config.ntargets));
+    nemesis_arm_blackout(&nemesis, phase);
+    p->is_unsure = true;
+    any_change(p);
+    p->is_unsure = false;
+    nemesis_disarm(&nemesis);
+    arm_aftermath(p);
 }
 
 /* A device fails for a moment. Changes that follow see to it that it is
- * noticed. Not while a machine may be cut off: two losses at once are one too
- * many. */
+ * noticed. */
 static void fault_device(struct player *p)
 {
-    unsigned index = (unsigned)rng_below(&p->rng, p->sim.nservers);
+    unsigned index = draw(p, p->sim.nservers);
 
-    if (!are_listed(p) || sim_is_troubled(&p->sim))
-        return;
+    calm_down(p);
     sim_device_fault(&p->sim, index, true);
-    for (unsigned i = 0; i < 30; i++)
-        player_write(p);
+    for (unsigned i = 0; i < 10; i++)
+        player_change(p, PLAYER_WRITE);
     sim_device_fault(&p->sim, index, false);
 }
 
 static void hand_over(struct player *p)
 {
-    uint16_t target = (uint16_t)(1 + any_machine(p));
-    unsigned copy = (unsigned)rng_below(&p->rng, p->sim.config.ncopies);
+    const struct sim_server *heir = &p->sim.servers[draw(p, p->sim.nservers)];
 
+    await_sync(p);
+    arm_aftermath(p);
     p->what = "hand over";
-    capstan_copy_lead(client(p), target, copy, 0); /* it may be away just now */
-}
-
-static uint64_t some_seconds(struct player *p)
-{
-    return rng_below(&p->rng, 15000) * NS_PER_MS;
+    capstan_copy_lead(client(p), heir->id, heir->copy, 0); /* it may fail */
 }
 
 /* Another copy of the target. */
@@ -213,130 +200,153 @@ static unsigned copy_beside(const struct player *p, uint16_t target,
  * clients but one go on with their old map. */
 static void move_copy(struct player *p)
 {
-    unsigned index = (unsigned)rng_below(&p->rng, p->sim.nservers);
+    unsigned index = draw(p, p->sim.nservers);
     const struct sim_server *server = &p->sim.servers[index];
     unsigned other = copy_beside(p, server->id, server->copy);
 
+    calm_down(p);
     p->what = "move a copy";
-    if (copy_that_leads(p, server->id) == server->copy)
+    if (sim_view(&p->sim, server->id).leader == server->copy)
         capstan_copy_lead(client(p), server->id, other, 0);
-    if (view_of(p, server->id).leader == server->copy)
+    if (sim_view(&p->sim, server->id).leader == server->copy)
         return;
     sim_remove_copy(&p->sim, index);
-    for (uint64_t n = rng_below(&p->rng, 8); n > 0; n--)
+    for (unsigned n = draw(p, 8); n > 0; n--)
         player_step(p);
     if (rng_chance(&p->rng, 30))
-        sim_run(&p->sim, some_seconds(p));
+        sim_run(&p->sim, draw(p, 15000) * NS_PER_MS);
     sim_add_copy(&p->sim, index);
-    sim_client_be(&p->sim, 0, 0, 0); /* the one that asks how copies are */
-}
-
-/* What loses nothing may come at any time, and several at once. */
-static void trouble(struct player *p)
-{
-    switch (rng_below(&p->rng, 4)) {
-    case 0:
-        sim_part_somehow(&p->sim, some_seconds(p));
-        break;
-    case 1:
-        sim_freeze(&p->sim, any_machine(p), some_seconds(p));
-        break;
-    case 2:
-        sim_jump(&p->sim, any_machine(p), some_seconds(p));
-        break;
-    default:
-        registry_world_stop(p->sim.registry,
-                            p->sim.clock.now_ns + some_seconds(p));
-    }
+    sim_client_be(&p->sim, 0, 0, 0); /* the one that hands over */
 }
 
 static void disturb(struct player *p)
 {
-    static void (*const losses[])(struct player * p) = {
-        lose_power,   lose_device, hand_over,
-        fault_device, move_copy,   lose_all_power};
-    unsigned kill_ms = p->sim.config.kill_ms;
+    static const struct {
+        const char *name;
+        void (*run)(struct player *p);
+    } others[] = {
+        {"stop servers", stop_servers},  {"lose all power", lose_all_power},
+        {"fail a device", fault_device}, {"hand over", hand_over},
+        {"move a copy", move_copy},
+    };
+    unsigned n = sizeof(others) / sizeof(others[0]), lot = draw(p, 3 * n);
 
-    if (p->is_troubled && rng_chance(&p->rng, 3))
-        trouble(p);
-    if (!rng_chance(&p->rng, 3))
+    if (lot >= n) {
+        strike_change(p);
         return;
-    p->sim.config.kill_ms = 0;
-    await_sync(p);
-    /* What was just answered must be there, too. */
-    for (uint64_t n = rng_below(&p->rng, 6); n > 0; n--)
-        player_step(p);
-    losses[rng_below(&p->rng, sizeof(losses) / sizeof(losses[0]))](p);
-    p->sim.config.kill_ms = kill_ms;
+    }
+    if (p->is_verbose)
+        puts(others[lot].name);
+    others[lot].run(p);
 }
+
+/* Now and then time passes until a copy is filled, so that operations meet
+ * that.
+ */
+static void await_fill(struct player *p)
+{
+    uint64_t until_ns = p->sim.clock.now_ns + NS_PER_SEC;
+
+    if (is_whole(&p->sim))
+        return;
+    while (p->sim.clock.now_ns < until_ns && nemesis.phase != NEMESIS_FILL)
+        net_sim_step(p->sim.fabric, until_ns);
+}
+
+/*
+ * Seeds.
+ */
 
 /* A primary that was replaced must not reach the copies of the new one. */
 static void check_old_term(struct player *p)
 {
     struct cli_call call = {
         .target = 1,
+        .place = copy_beside(p, 1, sim_view(&p->sim, 1).leader) + 1,
         .opcode = PROTO_OP_copy_object,
         .req.copy_object = {.verb = PROTO_COPY_DESTROY, .ino = 1}};
-    int rc;
+    int rc = rpc_reach_copies(client(p)->rpc, 1);
 
-    call.place = copy_beside(p, 1, (unsigned)copy_that_leads(p, 1)) + 1;
-    rc = cli_call(client(p), &call, cli_deadline(client(p)));
+    if (rc == 0)
+        rc = cli_call(client(p), &call, cli_deadline(client(p)));
     if (rc != -ERR_ELSEWHERE)
         player_fail(p, "a change of an old term", rc, -ERR_ELSEWHERE);
 }
 
-static void play(struct player *p, uint64_t seed, unsigned operations)
+/* Most are small: faults that need more are rare, and seeds are many. */
+static void make_cluster(struct player *p, uint64_t seed)
 {
     struct sim_config config = {
         .seed = seed, .stripe_size = 4096, .timeout_ms = 600000};
-    struct rng rng;
 
-    rng_init(&rng, seed);
-    config.ntargets = 2 + (unsigned)rng_below(&rng, 3);
-    config.ncopies = config.ntargets > 2 && rng_chance(&rng, 30) ? 3 : 2;
-    config.nclients = 1 + (unsigned)rng_below(&rng, 3);
-    if (rng_chance(&rng, 50))
-        config.kill_ms = 1000 + (unsigned)rng_below(&rng, 5000);
-    if (rng_chance(&rng, 50)) {
-        config.drop_percent = (unsigned)rng_below(&rng, 5);
-        config.duplicate_percent = (unsigned)rng_below(&rng, 10);
-        config.reorder_percent = (unsigned)rng_below(&rng, 20);
-        config.break_percent = (unsigned)rng_below(&rng, 5);
+    rng_init(&p->rng, ~seed);
+    config.ntargets = rng_chance(&p->rng, 60) ? 2 : 3 + (draw(p, 4) == 0);
+    config.ncopies = config.ntargets > 2 && rng_chance(&p->rng, 30) ? 3 : 2;
+    config.nclients = 1 + draw(p, 3);
+    config.is_buffered = rng_chance(&p->rng, 90);
+    if (rng_chance(&p->rng, 50)) {
+        config.duplicate_percent = draw(p, 10);
+        config.reorder_percent = draw(p, 20);
+        config.break_percent = draw(p, 5);
     }
-    if (rng_chance(&rng, 30))
-        config.late_percent = (unsigned)rng_below(&rng, 20);
-    p->is_troubled = rng_chance(&rng, 50);
+    if (rng_chance(&p->rng, 30))
+        config.late_percent = draw(p, 20);
     player_init(p, &config);
+    p->scale = seed % 64 == 1 ? 1 : 10;
+}
+
+/* Messages get lost in spells: each loss costs a second of beacons. */
+static void set_losses(struct player *p, unsigned percent)
+{
+    net_sim_set_odds(p->sim.fabric, percent, p->sim.config.duplicate_percent,
+                     p->sim.config.reorder_percent);
+}
+
+static void play(struct player *p, unsigned operations, unsigned per_mille)
+{
+    nemesis_start(&nemesis, p);
     await_sync(p);
-    while (p->operations < operations) {
+    while (p->step < operations) {
         player_step(p);
+        if (rng_chance(&p->rng, 3))
+            await_fill(p);
+        if (rng_chance(&p->rng, 10))
+            set_losses(p, 0);
+        if (draw(p, 1000) >= per_mille)
+            continue;
+        if (rng_chance(&p->rng, 20))
+            set_losses(p, 1 + draw(p, 4));
         disturb(p);
     }
-    p->sim.config.kill_ms = 0;
+    calm_down(p);
     check_equal(p);
     check_old_term(p);
-    player_fini(p);
+    player_verify(p);
 }
 
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
-    uint64_t usual = UNIT_IS_ASAN ? 4 : 12;
+    uint64_t usual = UNIT_IS_ASAN ? 4 : 30;
     uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 0) : usual;
-    unsigned operations = argc > 3 ? (unsigned)atoi(argv[3]) : 100;
+    unsigned operations = argc > 3 ? (unsigned)atoi(argv[3]) : 200;
+    unsigned per_mille = argc > 4 ? (unsigned)atoi(argv[4]) : 40;
     struct player *p = calloc(1, sizeof(*p));
 
     if (p == NULL)
         return 1;
-    p->is_verbose = argc > 4;
+    p->is_verbose = argc > 5;
     if (getenv("COPIES_FAULT") != NULL)
         copies_fault = (enum copies_fault)atoi(getenv("COPIES_FAULT"));
-    printf("seeds %llu .. %llu\n", (unsigned long long)first,
-           (unsigned long long)(first + count - 1));
-    fflush(stdout);
-    for (uint64_t seed = first; seed < first + count; seed++)
-        play(p, seed, operations);
-    printf("all as the model says, through %lu kills\n", p->kills);
+    setlinebuf(stdout);
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        printf("seed %llu\n", (unsigned long long)seed);
+        make_cluster(p, seed);
+        play(p, operations, per_mille);
+        player_fini(p);
+    }
+    nemesis_report(&nemesis);
+    puts("all as the model says");
     free(p);
     return 0;
 }

@@ -7,7 +7,9 @@
 #include "sim/sim_cluster.h"
 #include "tests/base/unit.h"
 
+#include "capstan/copies.h"
 #include "capstan/file.h"
+#include "capstan/namespace.h"
 #include "client/session/call.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
@@ -30,25 +32,12 @@ static void init(struct sim_cluster *sim)
     sim_init(sim, &config);
 }
 
-static struct view view_of(const struct sim_cluster *sim, unsigned target)
-{
-    struct view view = {0};
-    char key[REGISTRY_KEY_MAX];
-    const char *text;
-
-    snprintf(key, sizeof(key), "targets/%u", target);
-    text = registry_world_look(sim->registry, key);
-    if (text != NULL)
-        view_parse(text, &view);
-    return view;
-}
-
 /* Until both copies of all targets are in sync. */
 static void await_copies(struct sim_cluster *sim)
 {
     for (unsigned target = 1; target <= TARGETS; target++)
         for (unsigned i = 0; i < 600; i++) {
-            struct view view = view_of(sim, target);
+            struct view view = sim_view(sim, target);
 
             if (view.synced[0] != 0 && view.synced[1] != 0)
                 break;
@@ -109,7 +98,7 @@ static unsigned lose_devices(enum copies_fault fault)
         await_copies(&sim);
         write_all(file, (char)('a' + i));
         sim_device_loss(&sim,
-                        view_of(&sim, target).leader * TARGETS + target - 1);
+                        sim_view(&sim, target).leader * TARGETS + target - 1);
         nlost += count_others(file, (char)('a' + i));
     }
     capstan_file_close(&file);
@@ -197,7 +186,7 @@ static void test_a_copy_whose_device_is_slow_stays(void)
     init(&sim);
     file = open_file(&sim, 1);
     await_copies(&sim);
-    other = (1 - view_of(&sim, 1).leader) * TARGETS;
+    other = (1 - sim_view(&sim, 1).leader) * TARGETS;
     began = sim.clock.now_ns;
     obj_mem_disk_hold_syncs(sim.servers[other].disk, began + 5 * NS_PER_SEC);
     cli_call_start(sim.clients[0], &sync, began + 60 * NS_PER_SEC);
@@ -241,7 +230,7 @@ static void test_a_copy_that_cannot_serve_ends_alone(void)
 
     init(&sim);
     await_copies(&sim);
-    leader = view_of(&sim, 1).leader;
+    leader = sim_view(&sim, 1).leader;
     other = &sim.servers[(1 - leader) * TARGETS];
     net_sim_actor_remove(sim.fabric, other);
     other->target->config.net = &broken;
@@ -280,6 +269,176 @@ static void test_copies_take_nothing_of_an_older_term(void)
     CU_ASSERT_EQUAL(change_late(COPIES_OLD_TERMS), 0);
 }
 
+static void cut_when_flushing(void *ctx, struct sim_server *server)
+{
+    const struct copies *copies = server->target->copies;
+
+    if (copies == NULL || copies->handover.stage != HANDOVER_WRITE)
+        return;
+    server->sim->watch = NULL;
+    server->sim->is_parted[server->machine] = true;
+    sim_part(server->sim, 5 * NS_PER_SEC);
+}
+
+/* A primary writes its sums for a handover that fails, and is then filled with
+ * the older ones of its successor. */
+static void test_a_replaced_primary_trusts_its_sums_no_more(void)
+{
+    struct capstan_file *file;
+    struct sim_cluster sim;
+    char bytes[TARGETS * BLOCK];
+    size_t done;
+
+    init(&sim);
+    file = open_file(&sim, 0);
+    await_copies(&sim);
+    write_all(file, 'a');
+    sim_run(&sim, 5 * NS_PER_SEC);
+    write_all(file, 'b');
+    sim.watch = cut_when_flushing;
+    capstan_session_set_timeout(sim.clients[1], 4500);
+    capstan_copy_lead(sim.clients[1], 1, 1, 0);
+    await_copies(&sim);
+    sim_freeze(&sim, 1, 60 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(capstan_file_read(file, 0, bytes, sizeof(bytes), &done), 0);
+    CU_ASSERT_EQUAL(count_others(file, 'b'), 0);
+    capstan_file_close(&file);
+    sim_fini(&sim);
+}
+
+static void lose_power_when_told(void *ctx, struct sim_server *server)
+{
+    const struct copies *copies = server->target->copies;
+
+    if (server->id != 1 || copies == NULL || !copies->peers[1].is_asking ||
+        copies->peers[1].ask.opcode != PROTO_OP_copy_tell)
+        return;
+    server->sim->watch = NULL;
+    sim_power_loss(server->sim, 1);
+}
+
+/* It has just said that it lost nothing. Removed files come back there. */
+static void test_a_copy_that_loses_power_as_it_joins_is_compared(void)
+{
+    struct sim_cluster sim;
+    uint64_t ino;
+
+    init(&sim);
+    await_copies(&sim);
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        struct capstan_file *file = open_file(&sim, 0);
+
+        write_all(file, 'a');
+        capstan_file_close(&file);
+        CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f"), 0);
+    }
+    sim_run(&sim, 5 * NS_PER_SEC);
+    sim_freeze(&sim, 1, 5 * NS_PER_SEC);
+    sim.watch = lose_power_when_told;
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_PTR_NULL(sim.watch);
+    CU_ASSERT(obj_mem_disk_is_same(sim.servers[0].disk,
+                                   sim.servers[TARGETS].disk, &ino));
+    sim_fini(&sim);
+}
+
+/* The third copy misses the sums that a handover writes, and etcd is not there
+ * to take it off the view. */
+static void test_a_handover_tells_what_a_third_copy_lacks(void)
+{
+    const struct sim_config config = {.seed = 1,
+                                      .ntargets = 3,
+                                      .ncopies = 3,
+                                      .nclients = 1,
+                                      .stripe_size = BLOCK,
+                                      .timeout_ms = 60000};
+    struct capstan_file *file;
+    struct sim_cluster sim;
+    uint64_t ino;
+    size_t done;
+
+    sim_init(&sim, &config);
+    file = open_file(&sim, 0);
+    sim_run(&sim, 5 * NS_PER_SEC);
+    for (unsigned i = 0; i < 3; i++)
+        CU_ASSERT_EQUAL(capstan_file_write(file, i * BLOCK, "a", 1, &done), 0);
+    sim_run(&sim, NS_PER_SEC);
+    sim.is_parted[2] = true;
+    sim_part(&sim, 3 * NS_PER_SEC);
+    registry_world_cut(sim.registry, 0, true);
+    capstan_copy_lead(sim.clients[0], 1, 1, 0);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_view(&sim, 1).leader, 1);
+    CU_ASSERT(
+        obj_mem_disk_is_same(sim.servers[3].disk, sim.servers[6].disk, &ino));
+    capstan_file_close(&file);
+    sim_fini(&sim);
+}
+
+/* Without etcd, its targets are away for longer than others wait for them. */
+static void kill_at_turn(void *turns, struct sim_server *server)
+{
+    struct sim_cluster *sim = server->sim;
+
+    if (--*(int *)turns != 0)
+        return;
+    sim_kill(sim, server->machine);
+    registry_world_stop(sim->registry, sim->clock.now_ns + 6 * NS_PER_SEC);
+}
+
+/* What it has just sent arrives when another copy has taken over. */
+static void cut_at_turn(void *turns, struct sim_server *server)
+{
+    struct sim_cluster *sim = server->sim;
+
+    if (--*(int *)turns != 0)
+        return;
+    for (unsigned i = 0; i < TARGETS; i++)
+        sim->is_parted[i] = i == server->machine;
+    sim->holds = true;
+    sim_part(sim, 3200 * NS_PER_MS);
+}
+
+static void rename_through(void (*fault)(void *turns,
+                                         struct sim_server *server))
+{
+    struct capstan_file *file;
+    struct capstan_stat stat;
+    struct sim_cluster sim;
+    char to[16];
+    int turns = -1;
+
+    init(&sim);
+    sim.watch = fault;
+    sim.watch_ctx = &turns;
+    for (int i = 0; i < 120; i++) {
+        snprintf(to, sizeof(to), "/to%d", i);
+        file = open_file(&sim, 0);
+        capstan_file_close(&file);
+        await_copies(&sim);
+        for (uint16_t target = 1; target <= TARGETS; target++)
+            capstan_copy_lead(sim.clients[0], target, 0, 0);
+        sim_run(&sim, 2 * NS_PER_SEC);
+        CU_ASSERT_EQUAL(capstan_rename(sim.clients[0], "/f", to, 0), 0);
+        CU_ASSERT_EQUAL(capstan_rename(sim.clients[0], to, "/f", 0), 0);
+        turns = 1 + i / 2;
+        CU_ASSERT_EQUAL(capstan_rename(sim.clients[0], "/f", to, 0), 0);
+        turns = -1;
+        CU_ASSERT_EQUAL(capstan_stat(sim.clients[1], "/f", &stat), -ENOENT);
+    }
+    sim_fini(&sim);
+}
+
+static void test_the_old_name_is_gone_when_a_rename_returns(void)
+{
+    rename_through(kill_at_turn);
+}
+
+static void test_a_late_step_of_a_replaced_primary_locks_no_name(void)
+{
+    rename_through(cut_at_turn);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -289,6 +448,11 @@ int main(void)
         UNIT_TEST(test_a_copy_whose_device_is_slow_stays),
         UNIT_TEST(test_a_copy_that_cannot_serve_ends_alone),
         UNIT_TEST(test_copies_take_nothing_of_an_older_term),
+        UNIT_TEST(test_a_replaced_primary_trusts_its_sums_no_more),
+        UNIT_TEST(test_a_copy_that_loses_power_as_it_joins_is_compared),
+        UNIT_TEST(test_a_handover_tells_what_a_third_copy_lacks),
+        UNIT_TEST(test_the_old_name_is_gone_when_a_rename_returns),
+        UNIT_TEST(test_a_late_step_of_a_replaced_primary_locks_no_name),
     };
 
     return UNIT_MAIN("sim/takeover", tests);

@@ -447,7 +447,9 @@ static int sim_send(struct net *net, struct net_op *op, uint64_t peer,
         return -EAGAIN;
     done->op = op;
     done->rc = done->to == NULL ? -ERR_LINK : 0;
-    if (sim_queue_push(&ep->fabric->queue, done) != 0) {
+    if (ep->fabric->config.is_buffered && done->rc == 0) {
+        sim_ep_ready(ep, done);
+    } else if (sim_queue_push(&ep->fabric->queue, done) != 0) {
         free(done);
         return -EAGAIN;
     }
@@ -527,6 +529,8 @@ static void append(struct sim_event ***end, struct sim_event *event)
 void sim_ep_ready(struct sim_ep *ep, struct sim_event *event)
 {
     append(event->kind == SIM_MESSAGE ? &ep->inbox_end : &ep->ready_end, event);
+    if (sim_ep_has_news(ep))
+        sim_wake_actors(ep->fabric, ep);
 }
 
 static struct sim_event *take(struct sim_event **first, struct sim_event ***end)

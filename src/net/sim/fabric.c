@@ -155,8 +155,8 @@ void net_sim_rest(struct net_sim_fabric *fabric, const struct net *net,
 {
     struct sim_actor *actor = &fabric->actors[fabric->running];
 
-    actor->rest_ns = until_ns;
     actor->ep = (const struct sim_ep *)net;
+    actor->rest_ns = net != NULL && sim_ep_has_news(actor->ep) ? 0 : until_ns;
 }
 
 void sim_wake_actors(struct net_sim_fabric *fabric, const struct sim_ep *ep)
@@ -166,13 +166,6 @@ void sim_wake_actors(struct net_sim_fabric *fabric, const struct sim_ep *ep)
             fabric->actors[i].ep = NULL;
             fabric->actors[i].rest_ns = 0;
         }
-}
-
-static bool is_resting(const struct net_sim_fabric *fabric,
-                       const struct sim_actor *actor)
-{
-    return fabric->clock->now_ns < actor->rest_ns &&
-           (actor->ep == NULL || !sim_ep_has_news(actor->ep));
 }
 
 /* The array may move meanwhile. */
@@ -196,8 +189,8 @@ static int run_actors(struct net_sim_fabric *fabric)
     int ndone = 0;
 
     for (size_t i = 0; i < fabric->nactors; i++)
-        if (fabric->actors[i].run != NULL && !fabric->actors[i].is_running &&
-            !is_resting(fabric, &fabric->actors[i]))
+        if (fabric->actors[i].rest_ns <= fabric->clock->now_ns &&
+            fabric->actors[i].run != NULL && !fabric->actors[i].is_running)
             ndone += run_actor(fabric, i);
     sweep_actors(fabric);
     return ndone;

@@ -127,7 +127,7 @@ int sim_ep_rma(struct sim_event *event);
 /** Would a poll find anything? */
 bool sim_ep_has_news(const struct sim_ep *ep);
 
-/** An endpoint goes: whoever rests until something comes to it has a turn. */
+/** An endpoint has news, or goes: actors that wait for it have a turn. */
 void sim_wake_actors(struct net_sim_fabric *fabric, const struct sim_ep *ep);
 
 /** Does RMA to and from it hang? NULL: it does not. */

@@ -36,6 +36,7 @@ struct net_sim_config {
     unsigned break_percent;     /* of RMA: the connection breaks under it */
     unsigned flip_percent;      /* of messages and RMA: a bit is flipped */
     size_t eager_max;           /* what net_eager_max() says */
+    bool is_buffered; /* a send ends at once, as into a socket; else later */
 };
 
 /** One turn of a loop; returns how many things it did. */
