@@ -249,6 +249,7 @@ fail() {
 
 # --- a cluster whose targets get copies when there are data --------------------
 mkdir -p "$logs" "$work/mount"
+touch "$logs/job" "$logs/h5" "$logs/h6" # read before their programs may have started
 cat >"$work/agent" <<END
 #!/bin/sh
 host=\$1
