@@ -11,6 +11,7 @@ They are started beforehand, but open the file when there are two copies: ranks 
 know of one find the servers no more.
 """
 import json
+import mmap
 import re
 import signal
 import statistics
@@ -28,10 +29,17 @@ from ranks import command
 
 SECONDS_MAX = 600  # until a copy is filled
 SECONDS_AFTER = 2
+LOOK_SECONDS = 0.05  # between looks at the counters
 # Waits for a file; then it becomes the other words.
 WAIT = 'until [ -e "$0" ]; do sleep 0.02; done; exec "$@"'
 PASS_MAX = 32  # transfers of a rank between two looks at its speed
 FOREVER = 1 << 20  # repeats
+
+
+def warm_memory(mib: int) -> None:
+    """Use and free more than a copy will take. A virtual machine may have given free
+    pages back to its host: their first use then costs more than copying does."""
+    mmap.mmap(-1, (2 * mib) << 20, mmap.MAP_PRIVATE | mmap.MAP_POPULATE).close()
 
 
 class Readers:
@@ -64,7 +72,7 @@ class Readers:
                 self.passes.append((time.monotonic(), json.loads(line)["read_mib_s"]))
 
     def speed(self, since: float, until: float) -> float:
-        """@return the median of passes that were under way then, without the first:
+        """@return the mean of passes that were under way then, without the first:
         it has the start of the libraries in it."""
         deadline = time.monotonic() + 60
         while len(self.passes) < 2 or self.passes[-1][0] < until:
@@ -74,7 +82,7 @@ class Readers:
             time.sleep(0.05)
         within = [speed for (begin, _), (end, speed) in
                   zip(self.passes, self.passes[1:]) if begin < until and end > since]
-        return statistics.median(within or [self.passes[1][1]])
+        return statistics.harmonic_mean(within or [self.passes[1][1]])
 
     def stop(self) -> None:
         self.process.send_signal(signal.SIGTERM)
@@ -114,6 +122,7 @@ class Filling:
               readers: Optional[Readers] = None) -> tuple[float, float, float]:
         """Make second copies, and look until all are in sync.
         @return from when to when bytes were seen to flow, and MiB/s."""
+        warm_memory(self.mib)
         cluster.up("--copies", 2)
         if readers:
             readers.begin()
@@ -122,7 +131,7 @@ class Filling:
         while not is_whole:
             if looks[-1][0] > looks[0][0] + SECONDS_MAX:
                 raise RuntimeError(f"no copy in {SECONDS_MAX} s")
-            time.sleep(0.05)
+            time.sleep(LOOK_SECONDS)
             targets = cluster.targets()
             looks.append((time.monotonic(), sum(t["copied_bytes"] for t in targets)))
             is_whole = bool(targets) and all(
@@ -149,6 +158,9 @@ class Filling:
         readers = Readers(self.bench, way, min(mib // self.bench.args.ranks, PASS_MAX))
         try:
             began, ended, filling = self.watch(cluster, readers)
+            while time.monotonic() < ended + SECONDS_AFTER:  # looks cost readers, too
+                time.sleep(LOOK_SECONDS)
+                cluster.targets()
             return {"read_meanwhile_mib_s": readers.speed(began, ended),
                     "read_mib_s": readers.speed(ended, ended + SECONDS_AFTER),
                     "fill_meanwhile_mib_s": filling}
@@ -160,10 +172,12 @@ class Filling:
         """@return what one host can copy there with blocks as large, and a sync."""
         host = self.bench.servers[0]
         place = "/dev/shm" if self.is_in_memory else str(self.bench.work)
-        said = host.run("sh", "-c", f"""cd {place} && mkdir plain && cd plain &&
+        host.run("sh", "-c", f"""cd {place} && mkdir plain && cd plain &&
             dd if=/dev/urandom of=part bs=1M count=32 2>/dev/null &&
             for i in $(seq {-(-self.mib // 32)}); do cat part; done >from &&
-            sync from &&
+            sync from""")
+        warm_memory(self.mib)
+        said = host.run("sh", "-c", f"""cd {place}/plain &&
             LC_ALL=C dd if=from of=to bs=1M conv=fsync 2>&1
             cd .. && rm -r plain""")
         found = re.search(r"(\d+) bytes.*, ([\d.]+) s", said)
