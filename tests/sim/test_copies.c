@@ -75,6 +75,17 @@ static void await_sync(struct player *p)
     }
 }
 
+/* Time passes until a copy is filled, so that operations meet that. */
+static void await_fill(struct player *p)
+{
+    uint64_t until_ns = p->sim.clock.now_ns + NS_PER_SEC;
+
+    if (is_whole(&p->sim))
+        return;
+    while (p->sim.clock.now_ns < until_ns && nemesis.phase != NEMESIS_FILL)
+        net_sim_step(p->sim.fabric, until_ns);
+}
+
 /* Armed faults have their chance, and then no more come. */
 static void calm_down(struct player *p)
 {
@@ -135,6 +146,14 @@ static void strike_change(struct player *p)
     any_change(p);
 }
 
+/* Servers sync objects and write their sums when these have been quiet. */
+static void strike_cleaning(struct player *p)
+{
+    sim_run(&p->sim, 2 * NS_PER_SEC);
+    nemesis_arm(&nemesis, NEMESIS_OPERATION);
+    sim_run(&p->sim, COPY_BEACON_NS);
+}
+
 static void stop_servers(struct player *p)
 {
     calm_down(p);
@@ -145,18 +164,24 @@ static void stop_servers(struct player *p)
 /* What was synced is there afterwards, and names of more than a second. */
 static void lose_all_power(struct player *p)
 {
-    enum nemesis_phase phase = NEMESIS_OPERATION;
+    unsigned index = draw(p, p->sim.nservers);
+    const struct sim_server *server = &p->sim.servers[index];
 
     calm_down(p);
     sim_run(&p->sim, SETTLE_NS);
     for (unsigned n = draw(p, 5); n > 0; n--)
         player_change(p, PLAYER_WRITE);
     player_sync(p);
-    if (rng_chance(&p->rng, 30))
-        phase = rng_chance(&p->rng, 50) ? NEMESIS_FILL : NEMESIS_TAKEOVER;
-    if (phase != NEMESIS_OPERATION)
-        sim_kill(&p->sim, draw(p, p->sim.config.ntargets));
-    nemesis_arm_blackout(&nemesis, phase);
+    if (rng_chance(&p->rng, 60) || !is_whole(&p->sim)) {
+        nemesis_arm_blackout(&nemesis, NEMESIS_OPERATION);
+    } else if (server->target->copies != NULL) {
+        sim_kill(&p->sim, server->machine);
+        nemesis_arm_blackout(&nemesis, NEMESIS_TAKEOVER);
+    } else {
+        sim_device_loss(&p->sim, index);
+        nemesis_arm_blackout(&nemesis, NEMESIS_FILL);
+        await_fill(p);
+    }
     p->is_unsure = true;
     any_change(p);
     p->is_unsure = false;
@@ -227,7 +252,7 @@ static void disturb(struct player *p)
     } others[] = {
         {"stop servers", stop_servers},  {"lose all power", lose_all_power},
         {"fail a device", fault_device}, {"hand over", hand_over},
-        {"move a copy", move_copy},
+        {"move a copy", move_copy},      {"strike a cleaning", strike_cleaning},
     };
     unsigned n = sizeof(others) / sizeof(others[0]), lot = draw(p, 3 * n);
 
@@ -238,19 +263,6 @@ static void disturb(struct player *p)
     if (p->is_verbose)
         puts(others[lot].name);
     others[lot].run(p);
-}
-
-/* Now and then time passes until a copy is filled, so that operations meet
- * that.
- */
-static void await_fill(struct player *p)
-{
-    uint64_t until_ns = p->sim.clock.now_ns + NS_PER_SEC;
-
-    if (is_whole(&p->sim))
-        return;
-    while (p->sim.clock.now_ns < until_ns && nemesis.phase != NEMESIS_FILL)
-        net_sim_step(p->sim.fabric, until_ns);
 }
 
 /*
