@@ -54,7 +54,10 @@ class Program:
     def write(self, piece: int) -> None:
         version = abs(self.versions[piece]) + 1
         self.versions[piece] = -version  # until all of it has succeeded
-        data = self.data(piece, version)
+        self.put(piece, self.data(piece, version))
+        self.versions[piece] = version
+
+    def put(self, piece: int, data: bytes) -> None:
         path = self.top / str(piece // self.pieces)
         is_whole = self.pieces == 1
         name = path.with_suffix(".new") if is_whole else path
@@ -68,15 +71,16 @@ class Program:
             self.call(os.close, fd)
         if is_whole:
             self.call(os.rename, name, path)
-        self.versions[piece] = version
 
-    def read(self, piece: int) -> None:
+    def get(self, piece: int) -> bytes:
         fd = self.call(os.open, self.top / str(piece // self.pieces), os.O_RDONLY)
         try:
-            data = self.call(os.pread, fd, self.size, piece % self.pieces * self.size)
+            return self.call(os.pread, fd, self.size, piece % self.pieces * self.size)
         finally:
             self.call(os.close, fd)
-        wanted = self.data(piece, self.versions[piece])
+
+    def read(self, piece: int) -> None:
+        data, wanted = self.get(piece), self.data(piece, self.versions[piece])
         if data != wanted:
             self.wrong += self.size - sum(a == b for a, b in zip(data, wanted))
 
@@ -91,32 +95,33 @@ class Program:
             time.sleep(AFTER_ERROR_S)
 
     def begin(self) -> None:
-        self.call(os.makedirs, self.top, 0o755, True)
         for piece, version in enumerate(self.versions):
             self.attempt(self.read if version > 0 else self.write, piece)
 
-    def go_on(self, stop: pathlib.Path) -> None:
-        while not stop.exists():
-            piece = random.randrange(len(self.versions))
-            is_read = self.versions[piece] > 0 and random.random() < 0.5
-            self.attempt(self.read if is_read else self.write, piece)
-            time.sleep(REST_S)
+    def step(self) -> None:
+        piece = random.randrange(len(self.versions))
+        is_read = self.versions[piece] > 0 and random.random() < 0.5
+        self.attempt(self.read if is_read else self.write, piece)
 
-    def end(self) -> None:
+    def end(self) -> str:
+        """@return the line of JSON."""
         self.state.write_text(json.dumps(self.versions))
-        print(json.dumps({"errors": self.nerrors, "first_errors": self.errors,
-                          "wrong_bytes": self.wrong, "pieces": self.done,
-                          "slowest": self.slowest}))
+        return json.dumps({"errors": self.nerrors, "first_errors": self.errors,
+                           "wrong_bytes": self.wrong, "pieces": self.done,
+                           "slowest": self.slowest})
 
 
 def main() -> None:
     top, files, pieces, size, state, stop = sys.argv[1:]
     program = Program(pathlib.Path(top), int(files), int(pieces), int(size),
                       pathlib.Path(state))
+    os.makedirs(top, 0o755, True)
     program.begin()
     print("ready", flush=True)
-    program.go_on(pathlib.Path(stop))
-    program.end()
+    while not pathlib.Path(stop).exists():
+        program.step()
+        time.sleep(REST_S)
+    print(program.end())
 
 
 if __name__ == "__main__":

@@ -5,10 +5,11 @@ hosts of benchmarks/hosts.py have the copies in their memory, others a mount.
 Failure: Missing, if this machine lacks what a side needs; RuntimeError, if a command
 of it fails.
 """
+import os
 import pathlib
 import sys
 
-from cluster_hosts import ClusterHosts
+from cluster_hosts import ClusterHosts, Way
 from gluster_hosts import GlusterHosts, stack
 from hosts import Host, Hosts
 
@@ -34,6 +35,9 @@ class Capstan:
             host.run("env", f"HOME={work}", self.cluster.tool, "mount", "--root",
                      self.cluster.root, "--log", work / f"capstan.{host.name}",
                      self.top)
+
+    def way(self) -> Way:
+        return self.cluster.env(), "capstan:/shared"
 
     def up(self) -> None:
         self.cluster.up("--copies", COPIES)
@@ -71,6 +75,9 @@ class Gluster(GlusterHosts):
             text + stack({"debug/io-stats": ()}, below, {}))
         for host in servers:
             self.start_healer(host)
+
+    def way(self) -> Way:
+        return dict(os.environ, OMPI_MCA_io="romio321"), f"{self.top}/shared"
 
     def start_healer(self, host: Host) -> None:
         host.run("glusterfs", "-f", self.work / "healer.vol", "-l",
