@@ -37,6 +37,12 @@ AM_TESTS_ENVIRONMENT = \
 	top_builddir='$(abs_top_builddir)'; export top_builddir; \
 	MPIRUN='$(MPIRUN)'; export MPIRUN;
 
+# Hundreds of jobs start. None needs to look for adapters and accelerators, which takes
+# half of a start, nor threads of numerical libraries that spin beside other ranks.
+AM_TESTS_ENVIRONMENT += \
+	export OMPI_MCA_pml="$${OMPI_MCA_pml:-ob1}" HWLOC_PLUGINS_PATH=/nonexistent; \
+	export OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1;
+
 # A convenience library names no other: whoever links lists them, once each.
 rpc_libs = src/rpc/librpc.la src/auth/libauth.la src/net/libnet.la \
 	src/proto/libproto.la src/base/libbase.la
