@@ -31,9 +31,9 @@ sed -i '/- id: 4/,$d' "$root/cluster.yaml"
 up_refused "target 4, which the cluster file does not list"
 cp "$work/right.yaml" "$root/cluster.yaml"
 
-for start in first second; do
-    cluster_up
-    "$capstan" fsck || fail "fsck after the $start start"
+# check_and_stop WHEN
+check_and_stop() {
+    "$capstan" fsck || fail "fsck $1"
     mkdir -p "$work/mnt"
     "$capstan" mount "$work/mnt" || skip "no mount here"
     python3 "$top_srcdir/tests/released/listing.py" "$work/mnt" >"$work/listing"
@@ -41,8 +41,27 @@ for start in first second; do
     diff "$sample.txt" "$work/listing" || fail "not what was stored"
     "$capstan" scrub || fail scrub
     "$capstan" down
+}
+
+for start in first second; do
+    cluster_up
+    check_and_stop "after the $start start"
 done
 
 # The list is kept: now it is compared with that.
 sed -i '/- id: 4/,$d' "$root/cluster.yaml"
 up_refused "only one side has target 4"
+
+# It gets second copies at its first start, and these have everything.
+command -v etcd >/dev/null || exit 0
+unpack
+cluster_up --copies 2
+for id in 1 2 3 4; do
+    tries=0
+    until "$capstan" target handover $id; do
+        tries=$((tries + 1))
+        [ $tries -lt 300 ] || fail "the copy of target $id is not in sync"
+        sleep 0.2
+    done
+done
+check_and_stop "on second copies"
