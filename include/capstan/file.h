@@ -139,7 +139,8 @@ int capstan_file_plan(struct capstan_file *file, const struct capstan_run *runs,
 
 /**
  * Write at the end of the file, as O_APPEND does: what several programs append
- * at once stands one behind the other, nothing is overwritten.
+ * at once stands one behind the other, nothing is overwritten, unless a server
+ * is lost meanwhile (doc/guarantees.md).
  *
  * @param end_out  where the file's end was put; may be NULL.
  */
