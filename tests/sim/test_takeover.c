@@ -342,9 +342,8 @@ static void test_a_copy_that_loses_power_as_it_joins_is_compared(void)
     sim_fini(&sim);
 }
 
-/* The third copy misses the sums that a handover writes, and etcd is not there
- * to take it off the view. */
-static void test_a_handover_tells_what_a_third_copy_lacks(void)
+/* Three copies of a file whose sums are written in a second or so. */
+static void init_three(struct sim_cluster *sim)
 {
     const struct sim_config config = {.seed = 1,
                                       .ntargets = 3,
@@ -353,26 +352,60 @@ static void test_a_handover_tells_what_a_third_copy_lacks(void)
                                       .stripe_size = BLOCK,
                                       .timeout_ms = 60000};
     struct capstan_file *file;
-    struct sim_cluster sim;
-    uint64_t ino;
     size_t done;
 
-    sim_init(&sim, &config);
-    file = open_file(&sim, 0);
-    sim_run(&sim, 5 * NS_PER_SEC);
+    sim_init(sim, &config);
+    file = open_file(sim, 0);
+    sim_run(sim, 5 * NS_PER_SEC);
     for (unsigned i = 0; i < 3; i++)
         CU_ASSERT_EQUAL(capstan_file_write(file, i * BLOCK, "a", 1, &done), 0);
-    sim_run(&sim, NS_PER_SEC);
+    capstan_file_close(&file);
+    sim_run(sim, NS_PER_SEC);
+}
+
+/* In the end this copy serves target 1, and copies 1 and 2 are the same. */
+static void fini_three(struct sim_cluster *sim, unsigned leader)
+{
+    uint64_t ino;
+
+    sim_run(sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_view(sim, 1).leader, leader);
+    CU_ASSERT(
+        obj_mem_disk_is_same(sim->servers[3].disk, sim->servers[6].disk, &ino));
+    sim_fini(sim);
+}
+
+/* The third copy misses the sums that a handover writes, and etcd is not there
+ * to take it off the view. */
+static void test_a_handover_tells_what_a_third_copy_lacks(void)
+{
+    struct sim_cluster sim;
+
+    init_three(&sim);
     sim.is_parted[2] = true;
     sim_part(&sim, 3 * NS_PER_SEC);
     registry_world_cut(sim.registry, 0, true);
     capstan_copy_lead(sim.clients[0], 1, 1, 0);
-    sim_run(&sim, 20 * NS_PER_SEC);
-    CU_ASSERT_EQUAL(sim_view(&sim, 1).leader, 1);
-    CU_ASSERT(
-        obj_mem_disk_is_same(sim.servers[3].disk, sim.servers[6].disk, &ino));
-    capstan_file_close(&file);
-    sim_fini(&sim);
+    fini_three(&sim, 1);
+}
+
+/* Copy 1 misses sums and takes over. Before it can take copy 2 off the view,
+ * that takes over in turn. */
+static void test_a_listed_copy_remembers_how_it_differs(void)
+{
+    struct sim_cluster sim;
+
+    init_three(&sim);
+    sim.is_parted[1] = true;
+    sim_part(&sim, 1600 * NS_PER_MS);
+    sim_run(&sim, 1600 * NS_PER_MS);
+    sim_freeze(&sim, 0, 60 * NS_PER_SEC);
+    for (unsigned i = 0; i < 3000 && !sim.servers[3].target->leads; i++)
+        sim_run(&sim, NS_PER_MS);
+    registry_world_cut(sim.registry, 1, true);
+    sim_run(&sim, NS_PER_SEC);
+    sim_freeze(&sim, 1, 5 * NS_PER_SEC);
+    fini_three(&sim, 2);
 }
 
 /* Without etcd, its targets are away for longer than others wait for them. */
@@ -451,6 +484,7 @@ int main(void)
         UNIT_TEST(test_a_replaced_primary_trusts_its_sums_no_more),
         UNIT_TEST(test_a_copy_that_loses_power_as_it_joins_is_compared),
         UNIT_TEST(test_a_handover_tells_what_a_third_copy_lacks),
+        UNIT_TEST(test_a_listed_copy_remembers_how_it_differs),
         UNIT_TEST(test_the_old_name_is_gone_when_a_rename_returns),
         UNIT_TEST(test_a_late_step_of_a_replaced_primary_locks_no_name),
     };

@@ -315,7 +315,16 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         peer_leave(peer, "it came back without what it held");
 }
 
-/* One that has not joined anew has changes that are not yet dealt with. */
+/* One that has not joined anew has changes that are not yet dealt with. A listed
+ * one must remember them until it is in sync, for it may begin to serve. */
+uint64_t peer_floor(const struct peer *peer)
+{
+    if (peer->standing == PEER_AWAY ||
+        (peer->standing == PEER_FILLING && peer->is_listed))
+        return 0;
+    return peer->copies->record->lanes->flights.floor;
+}
+
 static void ask(struct peer *peer)
 {
     const struct copies *copies = peer->copies;
@@ -323,8 +332,8 @@ static void ask(struct peer *peer)
     peer->ask_req.copy_ask = (struct proto_req_copy_ask){
         .term = state_of(copies)->view.term,
         .is_beacon = 1,
-        .floor =
-            peer_has_joined(peer) ? copies->record->lanes->flights.floor : 0};
+        .floor = peer_floor(peer),
+    };
     call_asking(peer, PROTO_OP_copy_ask, answered);
 }
 

@@ -157,6 +157,9 @@ static inline bool peer_has_joined(const struct peer *peer)
     return peer->standing != PEER_AWAY;
 }
 
+/** The floor of changes that it may be told (flights.h); 0: none. */
+uint64_t peer_floor(const struct peer *peer);
+
 /** Is a copy that had everything still to come, after this one has started? */
 bool copies_are_expected(const struct copies *copies);
 

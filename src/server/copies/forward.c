@@ -280,7 +280,7 @@ static void forward(struct relay *change, struct peer *peer)
     forward->req = (struct proto_req_copy_object){
         .term = peer->copies->record->state.view.term,
         .number = change->number,
-        .floor = peer->copies->record->lanes->flights.floor,
+        .floor = peer_floor(peer),
         .verb = verb_of(io->verb),
         .part = io->part,
         .is_durable = io->is_durable,
