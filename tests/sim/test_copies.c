@@ -9,7 +9,7 @@
  *     test_copies [FIRST_SEED [COUNT [OPERATIONS [PER_MILLE [v]]]]]
  *
  * PER_MILLE of the operations begin a disturbance, of one to three faults.
- * COPIES_FAULT=N plants a fault (copies.h), which some of 200 seeds find.
+ * COPIES_FAULT=N plants a fault (copies.h), which some of 1,000 seeds find.
  */
 #include "sim/nemesis.h"
 #include "tests/base/unit.h"
