@@ -242,6 +242,28 @@ static void test_a_copy_that_cannot_serve_ends_alone(void)
     sim_fini(&sim);
 }
 
+/* The heir has heard that it is out of the map, and the primary has not. */
+static void test_a_removed_copy_refuses_a_handover_at_once(void)
+{
+    struct capstan_file *file;
+    struct sim_cluster sim;
+    unsigned heir;
+    uint64_t began;
+
+    init(&sim);
+    file = open_file(&sim, 0);
+    await_copies(&sim);
+    heir = 1 - sim_view(&sim, 1).leader;
+    srv_target_retire(sim.servers[heir * TARGETS].target);
+    began = sim.clock.now_ns;
+    CU_ASSERT_EQUAL(capstan_copy_lead(sim.clients[1], 1, heir, 0), -EINVAL);
+    CU_ASSERT(sim.clock.now_ns - began < COPY_LEASE_NS);
+    write_all(file, 'a');
+    CU_ASSERT_EQUAL(count_others(file, 'a'), 0);
+    capstan_file_close(&file);
+    sim_fini(&sim);
+}
+
 /* A change by one who served the target in an earlier term. */
 static int change_late(enum copies_fault fault)
 {
@@ -480,6 +502,7 @@ int main(void)
         UNIT_TEST(test_a_read_outlasts_a_lost_copy_without_etcd),
         UNIT_TEST(test_a_copy_whose_device_is_slow_stays),
         UNIT_TEST(test_a_copy_that_cannot_serve_ends_alone),
+        UNIT_TEST(test_a_removed_copy_refuses_a_handover_at_once),
         UNIT_TEST(test_copies_take_nothing_of_an_older_term),
         UNIT_TEST(test_a_replaced_primary_trusts_its_sums_no_more),
         UNIT_TEST(test_a_copy_that_loses_power_as_it_joins_is_compared),

@@ -479,6 +479,9 @@ int election_poll(struct election *election, uint64_t now)
 
     note_time(election, now);
     n = view_store_poll(&election->store);
+    /* The copy that hands over serves nobody until it has an answer. */
+    if (atomic_load(&election->target->is_retired) && !election->is_claiming)
+        end_order(election, -EINVAL, "this copy is not in the cluster map");
     if (election->is_won || election->store.is_busy ||
         atomic_load(&election->target->is_retired) || now < election->next_ns ||
         (election->order == NULL && election_is_heard(election, now)))
