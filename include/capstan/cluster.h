@@ -34,6 +34,11 @@ size_t capstan_target_count(const struct capstan_session *session);
 void capstan_target_info(const struct capstan_session *session, size_t index,
                          struct capstan_target *target_out);
 
+/** The same for the copy that serves the target, as of the session's last answer
+ *  from it. Without one it is the target's own entry, as above. */
+void capstan_target_primary(const struct capstan_session *session, size_t index,
+                            struct capstan_target *target_out);
+
 /* Which cluster a session belongs to: for processes that must use the same one. */
 struct capstan_cluster {
     uint64_t digest; /* of its id and list of targets */

@@ -26,18 +26,32 @@ size_t capstan_target_count(const struct capstan_session *session)
     return session->cluster->ntargets;
 }
 
-void capstan_target_info(const struct capstan_session *session, size_t index,
-                         struct capstan_target *target_out)
+static void describe(const struct cluster_target *target,
+                     struct capstan_target *target_out)
 {
-    const struct cluster_target *target;
-
-    assert(index < session->cluster->ntargets);
-    target = session->cluster->targets[index];
     target_out->id = target->id;
     target_out->server = target->server->name;
     target_out->node = target->server->node;
     target_out->service = target->service;
     target_out->directory = target->directory;
+}
+
+void capstan_target_info(const struct capstan_session *session, size_t index,
+                         struct capstan_target *target_out)
+{
+    assert(index < session->cluster->ntargets);
+    describe(session->cluster->targets[index], target_out);
+}
+
+void capstan_target_primary(const struct capstan_session *session, size_t index,
+                            struct capstan_target *target_out)
+{
+    const struct cluster_target *copy;
+
+    capstan_target_info(session, index, target_out);
+    copy = rpc_reached(session->rpc, target_out->id);
+    if (copy != NULL)
+        describe(copy, target_out);
 }
 
 void capstan_session_cluster(const struct capstan_session *session,

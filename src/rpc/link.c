@@ -562,6 +562,13 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
         send_call(link, call);
 }
 
+const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
+{
+    const struct rpc_link *link = find_link(rpc, target);
+
+    return link != NULL && link->state == LINK_READY ? link->target : NULL;
+}
+
 size_t rpc_eager_max(const struct rpc *rpc, uint16_t target)
 {
     const struct rpc_link *link = find_link(rpc, target);

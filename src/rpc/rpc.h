@@ -192,6 +192,10 @@ int rpc_reach_copies(struct rpc *rpc, uint16_t target);
  *  way to places that are gone go to the new ones. @param next  borrowed. */
 void rpc_follow(struct rpc *rpc, const struct cluster *next);
 
+/** The copy that calls to a target go to; NULL: none is connected. */
+const struct cluster_target *rpc_reached(const struct rpc *rpc,
+                                         uint16_t target);
+
 /** How long a request to a target may be for what it carries to cost less than
  *  by RMA (net_eager_max()); 0 also when there is no connection yet. */
 size_t rpc_eager_max(const struct rpc *rpc, uint16_t target);

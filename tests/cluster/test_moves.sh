@@ -85,14 +85,19 @@ look "$work/old.yaml"
 sed '/^    copies:/,/^  - name:/{/^  - name:/!d}' "$work/old.yaml" >"$work/older.yaml"
 (export CAPSTAN_CLUSTER="$work/older.yaml"; on 1 s3 s4) || exit 1
 
-# The program that began before is told by any server of a place that it cannot know.
+# The program that began before is told by any server of a place that it cannot know. It
+# names the server that serves, and so does `status`.
 run 0 "" "$capstan" target handover 1 s4
 tries=0
-until tail -n 4 "$work/top" | grep -q "^ *1 s[34] .*[0-9]"; do
+until tail -n 4 "$work/top" | grep -q "^ *1 s4 .*[0-9]"; do
     tries=$((tries + 1))
     [ $tries -lt 600 ] || { tail "$work/top"; fail "an old program does not find target 1"; }
     sleep 0.1
 done
+run 0 "" "$capstan" target handover 1 s3
+"$capstan" status | grep "^ *1  *s3 " || fail "status does not name s3"
+run 0 "" "$capstan" target handover 1 s4
+"$capstan" status | grep "^ *1  *s4 " || fail "status does not name s4"
 
 # soon WORDS COMMAND...: it says them at last
 soon() {

@@ -53,7 +53,7 @@ static int status_open(struct status *status)
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < count; i++) {
-        capstan_target_info(status->session, i, &status->targets[i].where);
+        capstan_target_primary(status->session, i, &status->targets[i].where);
         status->targets[i].answer = &status->answers[i];
         status->targets[i].copies = &status->copies[i];
     }

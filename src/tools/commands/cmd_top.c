@@ -85,7 +85,7 @@ static void print_table(struct capstan_session *session,
            "server", "reads/s", "writes/s", "names/s", "MB/s out", "MB/s in",
            "queue", "read", "99%", "write", "99%", "errors");
     for (size_t i = 0; i < count; i++) {
-        capstan_target_info(session, i, &target);
+        capstan_target_primary(session, i, &target);
         print_row(&target, &before[i], &after[i]);
     }
     fflush(stdout);
