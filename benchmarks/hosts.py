@@ -50,6 +50,10 @@ class Host:
             self.stop()
             raise Missing(f"no namespaces here: {said}")
 
+    def mac(self) -> str:
+        """Its card has the same address after each boot."""
+        return "02:00:" + ":".join(f"{int(part):02x}" for part in self.address.split("."))
+
     def words(self, *command: object) -> list[str]:
         """The command as the machine starts it on this host."""
         return ["nsenter", "-t", self.pid, *SPACES, *map(str, command)]
@@ -86,7 +90,9 @@ class Hosts:
         self.all: list[Host] = []
         try:
             self.switch = self.add("switch", f"{NET}.254")
-            self.switch.run("ip", "link", "add", "eth0", "type", "bridge")
+            # Else it takes that of a port, and changes it when a host crashes.
+            self.switch.run("ip", "link", "add", "eth0", "address", self.switch.mac(),
+                            "type", "bridge")
             self.connect(self.switch)
             for name, address in addresses.items():
                 self.add(name, address)
@@ -121,10 +127,8 @@ class Hosts:
         host.run("ip", "link", "set", "eth0", "up")
 
     def plug_in(self, host: Host) -> None:
-        """Its card has the same address after each boot."""
-        mac = "02:00:" + ":".join(f"{int(part):02x}" for part in host.address.split("."))
         run("nsenter", "-t", self.switch.pid, "--net", "ip", "link", "add",
-            host.name, "type", "veth", "peer", "name", "eth0", "address", mac,
+            host.name, "type", "veth", "peer", "name", "eth0", "address", host.mac(),
             "netns", host.pid)
         self.switch.run("ip", "link", "set", host.name, "master", "eth0", "up")
         self.connect(host)
