@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Capstan and GlusterFS with two copies of everything, for benchmarks/failover: three
-hosts of benchmarks/hosts.py have the copies in their memory, others a mount.
+hosts of benchmarks/hosts.py have the copies on a disk each, others a mount.
 
 Failure: Missing, if this machine lacks what a side needs; RuntimeError, if a command
 of it fails.
@@ -9,6 +9,7 @@ import os
 import pathlib
 import sys
 
+import failover_disk
 from cluster_hosts import ClusterHosts, Way
 from gluster_hosts import GlusterHosts, stack
 from hosts import Host, Hosts
@@ -27,7 +28,10 @@ class Capstan:
 
     def __init__(self, build: pathlib.Path, hosts: Hosts, servers: list[Host],
                  clients: list[Host], work: pathlib.Path) -> None:
-        self.cluster = ClusterHosts(build, hosts, servers, work / "capstan")
+        self.disk = work / "capstan"
+        self.cluster = ClusterHosts(build, hosts, servers, self.disk, is_in_memory=False)
+        for host in servers:
+            failover_disk.insert(host, self.disk)
         self.up()
         self.top = work / "capstan-mount"
         self.top.mkdir()
@@ -42,17 +46,16 @@ class Capstan:
     def up(self) -> None:
         self.cluster.up("--copies", COPIES)
 
-    def kill(self, host: Host) -> None:
-        """The server's processes."""
-        host.run("sh", "-c", f"kill -9 $(cat {self.cluster.root}/s*.pid)")
+    def daemons(self, host: Host) -> list[str]:
+        """@return the pids of the server and of the member of etcd."""
+        return host.run("sh", "-c", 'cat "$1"/*.pid', "sh", self.disk).split()
 
     def restart(self, _: Host) -> None:
         """What the host's init system would start."""
         self.up()
 
-    def replace(self, host: Host) -> None:
-        """The host has lost everything, and is back."""
-        self.cluster.add_memory(host)
+    def replace(self, _: Host) -> None:
+        """Its disk is empty, and nothing runs there."""
         self.up()
 
     def is_whole(self) -> bool:
@@ -60,15 +63,26 @@ class Capstan:
         return len(targets) == len(self.cluster.servers) and all(
             target["copies_in_sync"] == target["copies"] for target in targets)
 
+    def check(self) -> None:
+        """Names and bytes are right, and equal on both copies."""
+        self.cluster.capstan("fsck")
+        said = self.cluster.capstan("scrub", "--quiet")
+        if "mended" in said:
+            raise RuntimeError(f"copies differ: {said}")
+
 
 class Gluster(GlusterHosts):
     """A self-heal daemon on each host, with a volume file as GlusterFS's management
-    daemon writes it. It looks for work when a brick comes back, and every 10 minutes."""
+    daemon writes it. It looks for work when a brick comes back, and then every 10 s:
+    by default what its first look has missed would wait for 10 minutes."""
+    disk = pathlib.Path("/dev/shm/disk")
     healer = ("iam-self-heal-daemon yes", "self-heal-daemon on", "data-self-heal on",
-              "metadata-self-heal on", "entry-self-heal on")
+              "metadata-self-heal on", "entry-self-heal on", "heal-timeout 10")
 
     def __init__(self, servers: list[Host], clients: list[Host],
                  work: pathlib.Path) -> None:
+        for host in servers:
+            failover_disk.insert(host, self.disk)
         super().__init__(servers, clients, len(servers), work, COPIES)
         text, below = self.united(*self.healer)
         (self.work / "healer.vol").write_text(
@@ -84,12 +98,11 @@ class Gluster(GlusterHosts):
                  self.work / f"healer.{host.name}.log", "-p",
                  self.work / f"healer.{host.name}.pid")
 
-    def kill(self, host: Host) -> None:
-        """The processes of its bricks, and the healer."""
+    def daemons(self, host: Host) -> list[str]:
+        """@return the pids of its bricks and of the healer."""
         names = [name for where, name, _ in self.bricks if where is host]
-        files = [str(self.work / f"{name}.pid")
-                 for name in (*names, f"healer.{host.name}")]
-        host.run("sh", "-c", f"kill -9 $(cat {' '.join(files)})")
+        return [(self.work / f"{name}.pid").read_text().strip()
+                for name in (*names, f"healer.{host.name}")]
 
     def restart(self, host: Host) -> None:
         for brick in self.bricks:
@@ -109,3 +122,6 @@ class Gluster(GlusterHosts):
             host.run("sh", "-c", f"ls {values['directory']}/.glusterfs/indices/xattrop"
                      " | grep -v ^xattrop-", check=False)
             for host, _, values in self.bricks)
+
+    def check(self) -> None:
+        """It has no command that compares copies."""

@@ -63,6 +63,7 @@ class GlusterHosts:
     """A volume whose bricks lie in the memory of some hosts, mounted on others."""
     port = 49152  # of the first brick of a volume; the next volume has others
     ports = 100
+    disk = pathlib.Path("/dev/shm")  # where each host has its bricks
 
     def __init__(self, servers: list[Host], clients: list[Host], bricks: int,
                  work: pathlib.Path, copies: int = 1) -> None:
@@ -83,7 +84,7 @@ class GlusterHosts:
                 host = servers[(i + k) % len(servers)]
                 values = {"address": host.address,
                           "port": self.port + copies * self.ports + i * copies + k,
-                          "directory": f"/dev/shm/{name}"}
+                          "directory": self.disk / name}
                 self.bricks.append((host, name, values))
                 self.start_brick(*self.bricks[-1])
                 self.same[-1].append(f"client{i}-{k}")

@@ -96,19 +96,22 @@ assert fill["place"] == "memory"
 assert all(fill[key] > 0 for key in fill if key != "place"), fill
 PY
 
-if [ "$(id -u)" = 0 ] && [ -c /dev/fuse ] && command -v etcd >/dev/null; then
+if [ "$(id -u)" = 0 ] && [ -c /dev/fuse ] && losetup -f >/dev/null 2>&1 &&
+    command -v etcd >/dev/null; then
     timeout 120 python3 "$top/benchmarks/failover" --quick --sides capstan \
-        --faults host --seconds 1 --mib 4 --files 10 --build "$build" \
+        --faults disk,host --seconds 1 --mib 4 --files 10 --build "$build" \
         --json "$dir/json" >"$dir/out" 2>"$dir/err" || fail "$(cat "$dir/err")"
     cat "$dir/out"
     python3 - "$dir/json" <<'PY'
 import json, sys
-figure, = json.load(open(sys.argv[1]))["figures"]
-assert figure["errors"] == figure["wrong_bytes"] == 0, figure
-assert figure["longest_s"] > 0 and figure["whole_s"] > 0, figure
-assert figure["pieces"] > 2 * (4 + 10), figure
+figures = json.load(open(sys.argv[1]))["figures"]
+assert [figure["fault"] for figure in figures] == ["disk", "host"], figures
+for figure in figures:
+    assert figure["errors"] == figure["wrong_bytes"] == figure["differences"] == 0, figure
+    assert figure["longest_s"] > 0 and figure["whole_s"] > 0, figure
+    assert figure["pieces"] > 2 * (4 + 10) and figure["seeds"] >= 2, figure
 PY
 else
-    echo "no failover: it needs root, /dev/fuse and etcd"
+    echo "no failover: it needs root, /dev/fuse, a loop device and etcd"
 fi
 echo ok
