@@ -6,9 +6,9 @@ usage: failover_model.py MODEL DIR OTHER SEED STOP
 
 It says "ready", and runs one seed after the other in DIR until there is a file STOP.
 OTHER is DIR on another host, where the result of each seed is looked at. Then it
-repeats the seeds that failed, without faults. A seed that passes now is an *error*,
-caused by a fault. One that fails again is a *difference* from a local file system.
-One line of JSON tells both.
+repeats the seeds that failed, without faults. One line of JSON counts those that pass
+now as `failed_seeds`, and those that fail again as `differences` from a local file
+system.
 """
 import json
 import pathlib
@@ -18,7 +18,7 @@ import tempfile
 import time
 
 OPERATIONS = 200  # of a seed
-REST_S = 0.2
+REST_S = 1
 
 
 def complaint(model: str, top: str, other: str, seed: int) -> str:
@@ -43,8 +43,8 @@ def main() -> None:
         time.sleep(REST_S)
     failed = [seed for seed in said if said[seed]]
     errors = [said[seed] for seed in failed if not complaint(model, top, other, seed)]
-    print(json.dumps({"errors": len(errors), "first_errors": errors, "seeds": len(said),
-                      "differences": len(failed) - len(errors)}))
+    print(json.dumps({"seeds": len(said), "failed_seeds": len(errors),
+                      "first_errors": errors, "differences": len(failed) - len(errors)}))
 
 
 if __name__ == "__main__":

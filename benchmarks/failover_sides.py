@@ -73,11 +73,11 @@ class Capstan:
 
 class Gluster(GlusterHosts):
     """A self-heal daemon on each host, with a volume file as GlusterFS's management
-    daemon writes it. It looks for work when a brick comes back, and then every 10 s:
+    daemon writes it. It looks for work when a brick comes back, and then every 5 s:
     by default what its first look has missed would wait for 10 minutes."""
     disk = pathlib.Path("/dev/shm/disk")
     healer = ("iam-self-heal-daemon yes", "self-heal-daemon on", "data-self-heal on",
-              "metadata-self-heal on", "entry-self-heal on", "heal-timeout 10")
+              "metadata-self-heal on", "entry-self-heal on", "heal-timeout 5")
 
     def __init__(self, servers: list[Host], clients: list[Host],
                  work: pathlib.Path) -> None:

@@ -107,7 +107,8 @@ import json, sys
 figures = json.load(open(sys.argv[1]))["figures"]
 assert [figure["fault"] for figure in figures] == ["disk", "host"], figures
 for figure in figures:
-    assert figure["errors"] == figure["wrong_bytes"] == figure["differences"] == 0, figure
+    assert figure["errors"] == figure["wrong_bytes"] == 0, figure
+    assert figure["failed_seeds"] == figure["differences"] == 0, figure
     assert figure["longest_s"] > 0 and figure["whole_s"] > 0, figure
     assert figure["pieces"] > 2 * (4 + 10) and figure["seeds"] >= 2, figure
 PY
