@@ -19,6 +19,7 @@
 #define BLOCK 4096u
 #define TARGETS 2u
 #define ROUNDS 12u
+#define PAUSE_NS (15 * NS_PER_SEC)
 
 static void init(struct sim_cluster *sim)
 {
@@ -146,6 +147,48 @@ static void test_who_is_cut_off_answers_nothing_old(void)
 {
     CU_ASSERT_EQUAL(cut_off(COPIES_SOUND), 0);
     CU_ASSERT(cut_off(COPIES_NO_LEASE) > 0);
+}
+
+/* A virtual machine is paused, clock and all, until others serve its targets.
+ * It wakes with a lease that looks valid, and a client that knows no better. */
+static unsigned pause_primaries(enum copies_fault fault)
+{
+    struct capstan_file *file[2];
+    struct sim_cluster sim;
+    unsigned nlost = 0;
+
+    copies_fault = fault;
+    init(&sim);
+    for (unsigned i = 0; i < 2; i++)
+        file[i] = open_file(&sim, i);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        uint64_t wake_ns;
+        struct view view;
+
+        await_copies(&sim);
+        write_all(file[0], 'a');
+        view = sim_view(&sim, 1);
+        wake_ns = sim.clock.now_ns + PAUSE_NS;
+        sim_pause(&sim, sim.servers[view.leader * TARGETS].machine, PAUSE_NS);
+        write_all(file[1], 'b');
+        CU_ASSERT(sim_view(&sim, 1).term > view.term);
+        /* The next write is waiting when the machine wakes. */
+        sim_run(&sim, wake_ns - sim.clock.now_ns - (round + 1) * NS_PER_MS);
+        write_all(file[0], 'c');
+        nlost += count_others(file[1], 'c');
+        sim_run(&sim, PAUSE_NS);
+    }
+    for (unsigned i = 0; i < 2; i++)
+        capstan_file_close(&file[i]);
+    sim_fini(&sim);
+    copies_fault = COPIES_SOUND;
+    return nlost;
+}
+
+static void test_a_paused_primary_loses_no_write(void)
+{
+    CU_ASSERT_EQUAL(pause_primaries(COPIES_SOUND), 0);
+    CU_ASSERT(pause_primaries(COPIES_HASTE) > 0);
 }
 
 /* A copy is silent, and etcd is not there to have the others go on without it:
@@ -499,6 +542,7 @@ int main(void)
     static const struct unit_test tests[] = {
         UNIT_TEST(test_what_was_answered_survives_the_device),
         UNIT_TEST(test_who_is_cut_off_answers_nothing_old),
+        UNIT_TEST(test_a_paused_primary_loses_no_write),
         UNIT_TEST(test_a_read_outlasts_a_lost_copy_without_etcd),
         UNIT_TEST(test_a_copy_whose_device_is_slow_stays),
         UNIT_TEST(test_a_copy_that_cannot_serve_ends_alone),
