@@ -452,7 +452,7 @@ static void write_json(const char *path)
 static void help(void)
 {
     printf(
-        "usage: fabric [--provider P]... [--quick] [--json FILE]\n\n"
+        "usage: fabric [--provider P]... [--quick] [--seconds S] [--json FILE]\n\n"
         "Measures latency, message rate and RMA bandwidth between two\n"
         "processes of this machine, by the provider alone and through\n"
         "src/net.\n\n"
@@ -460,6 +460,7 @@ static void help(void)
         "  --crowd N:M   instead N processes that ask and M that answer, by\n"
         "                the provider alone, up to 16 of each\n"
         "  --quick       shorter and fewer repeats: about ten seconds\n"
+        "  --seconds S   of one repeat of a figure; give it after --quick\n"
         "  --json FILE   write the figures to FILE too\n"
         "  --help        this text\n");
 }
@@ -470,6 +471,7 @@ static int parse(int argc, char **argv, struct options *options)
         {"provider", required_argument, NULL, 'p'},
         {"crowd", required_argument, NULL, 'c'},
         {"quick", no_argument, NULL, 'q'},
+        {"seconds", required_argument, NULL, 's'},
         {"json", required_argument, NULL, 'j'},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0}};
@@ -481,6 +483,10 @@ static int parse(int argc, char **argv, struct options *options)
         } else if (option == 'q') {
             options->repeats = 3;
             options->seconds = 0.05;
+        } else if (option == 's') {
+            options->seconds = atof(optarg);
+            if (!(options->seconds > 0))
+                return 2;
         } else if (option == 'c') {
             if (sscanf(optarg, "%u:%u", &options->initiators,
                        &options->responders) != 2 ||
