@@ -41,6 +41,7 @@ AM_TESTS_ENVIRONMENT = \
 # half of a start, nor threads of numerical libraries that spin beside other ranks.
 AM_TESTS_ENVIRONMENT += \
 	export OMPI_MCA_pml="$${OMPI_MCA_pml:-ob1}" HWLOC_PLUGINS_PATH=/nonexistent; \
+	export HWLOC_COMPONENTS=-linux:pci,-linux:io; \
 	export OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1;
 
 # A convenience library names no other: whoever links lists them, once each.

@@ -97,9 +97,12 @@ hdf5_have() {
 
 find_python() {
     for python in ${CAPSTAN_TEST_PYTHON:-python3 /usr/bin/python3} none; do
-        find_imports=$(printf ', %s' "$@")
-        "$python" -c "import mpi4py, numpy$find_imports" 2>/dev/null && break
+        # Without importing them: PyTorch takes seconds.
+        "$python" -c 'import importlib.util, sys
+sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' mpi4py numpy "$@" \
+            2>/dev/null && break
     done
+    find_imports=$(printf ', %s' "$@")
     python_lacks="no Python with mpi4py, numpy$find_imports"
     CAPSTAN_LOADER_LIBRARY=$top_builddir/src/loader/.libs/libcapstan_loader.so.0
     PYTHONPATH=$top_srcdir/src/python
