@@ -151,17 +151,16 @@ static void test_who_is_cut_off_answers_nothing_old(void)
 
 /* A virtual machine is paused, clock and all, until others serve its targets.
  * It wakes with a lease that looks valid, and a client that knows no better. */
-static unsigned pause_primaries(enum copies_fault fault)
+static void test_a_paused_primary_loses_no_write(void)
 {
     struct capstan_file *file[2];
     struct sim_cluster sim;
-    unsigned nlost = 0;
 
-    copies_fault = fault;
     init(&sim);
     for (unsigned i = 0; i < 2; i++)
         file[i] = open_file(&sim, i);
     for (unsigned round = 0; round < ROUNDS; round++) {
+        struct sim_server *old;
         uint64_t wake_ns;
         struct view view;
 
@@ -169,26 +168,20 @@ static unsigned pause_primaries(enum copies_fault fault)
         write_all(file[0], 'a');
         view = sim_view(&sim, 1);
         wake_ns = sim.clock.now_ns + PAUSE_NS;
-        sim_pause(&sim, sim.servers[view.leader * TARGETS].machine, PAUSE_NS);
+        old = &sim.servers[view.leader * TARGETS];
+        sim_pause(&sim, old->machine, PAUSE_NS);
         write_all(file[1], 'b');
         CU_ASSERT(sim_view(&sim, 1).term > view.term);
         /* The next write is waiting when the machine wakes. */
         sim_run(&sim, wake_ns - sim.clock.now_ns - (round + 1) * NS_PER_MS);
+        CU_ASSERT(copies_may_answer(old->target->copies));
         write_all(file[0], 'c');
-        nlost += count_others(file[1], 'c');
+        CU_ASSERT_EQUAL(count_others(file[1], 'c'), 0);
         sim_run(&sim, PAUSE_NS);
     }
     for (unsigned i = 0; i < 2; i++)
         capstan_file_close(&file[i]);
     sim_fini(&sim);
-    copies_fault = COPIES_SOUND;
-    return nlost;
-}
-
-static void test_a_paused_primary_loses_no_write(void)
-{
-    CU_ASSERT_EQUAL(pause_primaries(COPIES_SOUND), 0);
-    CU_ASSERT(pause_primaries(COPIES_HASTE) > 0);
 }
 
 /* A copy is silent, and etcd is not there to have the others go on without it:
