@@ -160,7 +160,7 @@ static void copy_blocks(void *arg)
         if (io->is_long && length >= PAST_CACHES_PIECE)
             copy_past_caches(mem, page, length);
         else
-            memcpy(mem, page, length);
+            copy_bytes(mem, page, length);
         posix_io_advance(io, length);
         copy->slice -= length;
     }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Copies of more than caches hold. An ordinary store fetches the line that it
- * overwrites, and drives out another; these do neither.
+ * Copies into a program's memory, for the cases in which memcpy(3) is slow.
  *
  * Units    bytes.
  * Threads  any.
@@ -11,10 +10,33 @@
 #define CAPSTAN_BASE_COPY_H
 
 #include <stddef.h>
+#include <stdint.h>
+#include <string.h>
 
-/** As memcpy(3), past the caches where the processor can. For pieces from about
- *  32 KiB on, of copies of which nothing would stay in a cache anyway: pieces of
- *  some hundred bytes take five times as long as by memcpy(3). */
+#define COPY_SHORT_BYTES 2048u /* glibc copies these without REP MOVSB */
+
+/** As memcpy(3), by ordinary loads and stores. */
+void copy_by_lines(void *to, const void *from, size_t length);
+
+/**
+ * As memcpy(3). On AMD Zen 3 its REP MOVSB takes nine times as long if, within
+ * their pages, `to` lies 1 to 31 bytes behind `from`. Large blocks of malloc(3)
+ * begin 16 bytes into a page, so ordinary reads meet that.
+ */
+static inline void copy_bytes(void *to, const void *from, size_t length)
+{
+    size_t distance = ((uintptr_t)to - (uintptr_t)from) % 4096;
+
+    if (length > COPY_SHORT_BYTES && distance > 0 && distance < 32)
+        copy_by_lines(to, from, length);
+    else
+        memcpy(to, from, length);
+}
+
+/** As memcpy(3), past the caches where the processor can: an ordinary store
+ *  fetches the line that it overwrites, and drives out another. For pieces from
+ *  about 32 KiB on, of copies of which nothing would stay in a cache anyway:
+ *  pieces of some hundred bytes take five times as long as by memcpy(3). */
 void copy_past_caches(void *to, const void *from, size_t length);
 
 #endif

@@ -16,11 +16,11 @@ static bool is_only(const char *bytes, size_t n, char value)
     return true;
 }
 
-static void test_copies_what_it_was_given(void)
+static void check(void (*copy)(void *, const void *, size_t))
 {
     static const size_t lengths[] = {0,  1,   15,   63,   64,   65,
                                      96, 127, 4095, 4096, 4097, 2 * 4096 + 33};
-    static char from[ROOM], to[ROOM];
+    static _Alignas(4096) char from[ROOM], to[ROOM];
 
     for (size_t i = 0; i < ROOM; i++)
         from[i] = (char)(i * 7 + i / 256);
@@ -29,11 +29,18 @@ static void test_copies_what_it_was_given(void)
             size_t source = (at * 5) % 131, length = lengths[n];
 
             memset(to, 'x', ROOM);
-            copy_past_caches(to + at, from + source, length);
+            copy(to + at, from + source, length);
             CU_ASSERT(memcmp(to + at, from + source, length) == 0);
             CU_ASSERT(is_only(to, at, 'x'));
             CU_ASSERT(is_only(to + at + length, ROOM - at - length, 'x'));
         }
+}
+
+static void test_copies_what_it_was_given(void)
+{
+    check(copy_past_caches);
+    check(copy_by_lines);
+    check(copy_bytes);
 }
 
 int main(void)

@@ -31,6 +31,7 @@ int __wrap_posix_memalign(void **memory_out, size_t alignment, size_t size);
 char *__wrap_strdup(const char *text);
 void *__wrap_memcpy(void *to, const void *from, size_t size);
 void *__wrap_memmove(void *to, const void *from, size_t size);
+void __wrap_copy_by_lines(void *to, const void *from, size_t size);
 #pragma GCC visibility pop
 
 void *__wrap_malloc(size_t size)
@@ -79,4 +80,10 @@ void *__wrap_memmove(void *to, const void *from, size_t size)
 {
     total.copied += size;
     return __real_memmove(to, from, size);
+}
+
+/* Whether it stands in for memcpy depends on addresses; the counts must not. */
+void __wrap_copy_by_lines(void *to, const void *from, size_t size)
+{
+    __wrap_memcpy(to, from, size);
 }

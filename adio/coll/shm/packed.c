@@ -12,6 +12,8 @@
  */
 #include "adio/coll/shm/packed.h"
 
+#include "base/copy.h"
+
 #include <string.h>
 
 /* Move on by bytes that do not reach beyond a run. */
@@ -81,8 +83,8 @@ uint64_t coll_packed_copy(const struct coll_list *mine,
         uint64_t bytes = least(run->length - within, hi - place->at);
         int64_t disp = (int64_t)block * run->mem_stride;
 
-        memcpy((char *)(uintptr_t)(run->mem + (uint64_t)disp + within),
-               data + (place->at - lo), bytes);
+        copy_bytes((char *)(uintptr_t)(run->mem + (uint64_t)disp + within),
+                   data + (place->at - lo), bytes);
         advance(mine, place, bytes);
     }
     return hi > lo ? hi - lo : 0;

@@ -20,6 +20,7 @@
  */
 #include "adio/coll/shm/stream.h"
 
+#include "base/copy.h"
 #include "base/mem.h"
 
 #include <errno.h>
@@ -295,7 +296,7 @@ static uint64_t copy_run(const struct run *run, enum coll_verb verb,
         if (length > hi - at)
             length = hi - at;
         if (data != NULL && verb == COLL_READ)
-            memcpy(mem, data + (at - lo), length);
+            copy_bytes(mem, data + (at - lo), length);
         else if (data != NULL)
             memcpy(data + (at - lo), mem, length);
         bytes += length;

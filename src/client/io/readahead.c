@@ -21,6 +21,7 @@
  */
 #include "client/io/readahead.h"
 
+#include "base/copy.h"
 #include "base/mem.h"
 #include "client/io/io.h"
 
@@ -315,10 +316,10 @@ enum cli_window_state cli_window_take(const struct capstan_file *file,
     settle(ahead, window);
     if (window->count == 0 || run->offset + run->length > window->eof)
         return CLI_WINDOW_MISSED;
-    memcpy((void *)run->mem,
-           window->memory + (run->offset - window->first) / ahead->stride *
-                                ahead->length,
-           run->length);
+    copy_bytes((void *)run->mem,
+               window->memory + (run->offset - window->first) / ahead->stride *
+                                    ahead->length,
+               run->length);
     window->is_used = true;
     ahead->current = window;
     if (ahead->wanted > STEADY_MIN)
