@@ -60,11 +60,8 @@ run_flake8() {
     flake8 --max-line-length=100 --extend-ignore=E127,E128 "$@"
 }
 
-# PyTorch's own sources are not read: they would take five times as long as the rest.
 run_mypy() {
-    printf '%s\n' '[mypy]' '[mypy-torch.*]' follow_imports=skip \
-        follow_imports_for_stubs=True >"$dir/mypy.ini"
-    mypy --config-file="$dir/mypy.ini" --follow-imports=silent --ignore-missing-imports \
+    mypy --follow-imports=silent --ignore-missing-imports \
         --disable-error-code annotation-unchecked --cache-dir="$dir/mypy" "$@"
 }
 
