@@ -42,8 +42,7 @@ build_configure() {
     mkdir -p "$dir" || return 1
     find "$dir" -mindepth 1 -maxdepth 1 ! -name logs -exec rm -rf {} + ||
         return 1
-    # Else bash runs each recipe, test and wrapper of a program, and starts slowly.
-    (cd "$dir" && CONFIG_SHELL=/bin/sh "$top/configure" "$@") || return 1
+    (cd "$dir" && "$top/configure" "$@") || return 1
     printf '%s\n' "$stamp" >"$dir/.configured"
 }
 
