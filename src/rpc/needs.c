@@ -89,6 +89,8 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->mkdir.parent, CHANGES_NAMES);
         break;
     case PROTO_OP_make:
+        if (req->make.type == INODE_CHAR || req->make.type == INODE_BLOCK)
+            return NEEDS_TRUST;
         add(list, req->make.parent, CHANGES_NAMES);
         break;
     case PROTO_OP_link:

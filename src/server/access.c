@@ -18,6 +18,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define RENEW_S (24u * 3600) /* the pass of a file in use is then made anew */
 
@@ -171,19 +172,28 @@ static void set_owner(const struct access *access,
         *gid = cred->gid;
 }
 
+/* As Linux: only a member of a group makes a set-group-id program of it. */
+static void drop_foreign_set_gid(const struct rpc_request *request,
+                                 uint32_t gid, uint32_t *mode)
+{
+    if ((*mode & S_IXGRP) && !cred_is_in_group(&request->caller->cred, gid))
+        *mode &= ~(uint32_t)S_ISGID;
+}
+
 /* Open files keep their rights, also in another process: a caller that says
  * that the rights were checked, and shows a pass with them, is believed. */
 static bool has_checked(const struct access *access,
                         const struct rpc_request *request)
 {
     const struct proto_req_getattr *req = &request->body.getattr;
+    unsigned asked = access_asked(req->may, req->want);
     struct cred stated;
     struct pass pass;
 
     return proto_cred_decode(&req->cred, &stated) == 0 && stated.is_checked &&
            find_pass(access, request, req->ino, &pass) &&
            pass.type != INODE_DIR && pass_is_current(&pass, now_s(access)) &&
-           (pass.rights & req->may) == req->may;
+           (pass.rights & asked) == asked;
 }
 
 static void set_identity(const struct access *access,
@@ -197,9 +207,8 @@ static void set_identity(const struct access *access,
         body->lookup.cred = cred;
         break;
     case PROTO_OP_getattr:
-        if (has_checked(access, request))
-            body->getattr.may = 0;
-        body->getattr.cred = cred;
+        if (!has_checked(access, request))
+            body->getattr.cred = cred;
         break;
     case PROTO_OP_setattr:
         body->setattr.cred = cred;
@@ -214,6 +223,7 @@ static void set_identity(const struct access *access,
         body->create.cred = cred;
         set_owner(access, request, body->create.parent, &body->create.uid,
                   &body->create.gid);
+        drop_foreign_set_gid(request, body->create.gid, &body->create.mode);
         break;
     case PROTO_OP_mkdir:
         set_owner(access, request, body->mkdir.parent, &body->mkdir.uid,
@@ -222,6 +232,7 @@ static void set_identity(const struct access *access,
     case PROTO_OP_make:
         set_owner(access, request, body->make.parent, &body->make.uid,
                   &body->make.gid);
+        drop_foreign_set_gid(request, body->make.gid, &body->make.mode);
         break;
     }
 }
@@ -309,16 +320,24 @@ static void add_inode(struct access *access, const struct rpc_request *request,
         add_reached(access, request, inode->parent, INODE_DIR);
 }
 
+bool access_may_search(const struct access *access,
+                       const struct rpc_request *request, uint64_t dir)
+{
+    struct pass pass;
+
+    return request->caller == NULL ||
+           (find_pass(access, request, dir, &pass) &&
+            (pass.rights & PASS_EXEC));
+}
+
 /* Only who may search the directory gets at what it lists. */
 static void add_page(struct access *access, const struct rpc_request *request,
                      const struct proto_rep_readdir *page)
 {
     const uint8_t *at = page->entries.data, *end = at + page->entries.len;
     struct proto_entry entry;
-    struct pass dir;
 
-    if (!find_pass(access, request, request->body.readdir.dir, &dir) ||
-        !(dir.rights & PASS_EXEC))
+    if (!access_may_search(access, request, request->body.readdir.dir))
         return;
     while (proto_entry_decode(&at, end, &entry) == 0)
         add_reached(access, request, entry.inode.ino, entry.inode.type);

@@ -34,6 +34,17 @@ void access_destroy(struct access **access_p);
 int access_admit(struct access *access, struct rpc_request *request,
                  char *text);
 
+/** The CRED_* bits that a LOOKUP or GETATTR needs: inline bytes are a read. */
+static inline unsigned access_asked(unsigned may, uint32_t want)
+{
+    return want != 0 ? may | CRED_READ : may;
+}
+
+/** May the caller of an admitted request see more of a directory's entries than
+ *  names, numbers and types? */
+bool access_may_search(const struct access *access,
+                       const struct rpc_request *request, uint64_t dir);
+
 /** rpc_config.issue; ctx is the target. */
 rpc_issue_fn access_issue;
 

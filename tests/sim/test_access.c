@@ -572,6 +572,8 @@ static struct hand {
     struct rpc *rpc;
     bool is_done;
     int rc;
+    union proto_rep rep;  /* without the bytes that it points to */
+    unsigned attributes;  /* entries of a READDIR that have some */
     struct passes *stolen; /* shown if set */
 } hand;
 
@@ -611,17 +613,33 @@ static void hand_close(void)
     net_close(hand.net);
 }
 
+static unsigned count_attributes(const struct proto_bytes *entries)
+{
+    const uint8_t *at = entries->data;
+    struct proto_entry entry;
+    unsigned count = 0;
+
+    while (proto_entry_decode(&at, entries->data + entries->len, &entry) == 0)
+        count += entry.inode.uid != 0 || entry.inode.mode != 0 ||
+                 entry.inode.mtime_ns != 0 || entry.object_size != 0;
+    return count;
+}
+
 static void hand_done(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
-    (void)call;
-    (void)rep;
+    memset(&hand.rep, 0, sizeof(hand.rep));
+    if (rc == 0)
+        hand.rep = *rep;
+    if (rc == 0 && call->opcode == PROTO_OP_readdir)
+        hand.attributes += count_attributes(&rep->readdir.entries);
     hand.rc = rc;
     hand.is_done = true;
 }
 
-static int ask(uint16_t opcode, const union proto_req *req, uint32_t user)
+static int ask_at(uint16_t target, uint16_t opcode, const union proto_req *req,
+                  uint32_t user)
 {
-    struct rpc_call call = {.target = 1,
+    struct rpc_call call = {.target = target,
                             .opcode = opcode,
                             .user = user,
                             .req = req,
@@ -635,6 +653,21 @@ static int ask(uint16_t opcode, const union proto_req *req, uint32_t user)
         sim_run(&sim, 50 * NS_PER_US);
     }
     return hand.rc;
+}
+
+static int ask(uint16_t opcode, const union proto_req *req, uint32_t user)
+{
+    return ask_at(1, opcode, req, user);
+}
+
+/* Targets that do not keep the name or inode answer ESTALE. */
+static int ask_keeper(uint16_t opcode, const union proto_req *req)
+{
+    int rc = -ESTALE;
+
+    for (uint16_t target = 1; target <= 4 && rc == -ESTALE; target++)
+        rc = ask_at(target, opcode, req, OTHER);
+    return rc;
 }
 
 /* Each request that names an inode names one that is closed; the others are
@@ -755,6 +788,160 @@ static void test_an_exchange_says_what_it_moves(void)
     req.rename.victim = 0;
     CU_ASSERT_EQUAL(ask(PROTO_OP_rename, &req, OTHER), -EPERM);
     hand_close();
+    stop();
+}
+
+/* The other user has found the path, and the hand shows that user's passes. */
+static uint64_t hand_finds(const char *path)
+{
+    struct capstan_stat stat = {.ino = 0};
+
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[2], path, &stat), 0);
+    hand.stolen = sim.clients[2]->passes;
+    return stat.ino;
+}
+
+/* @return the bytes of /open/NAME that LOOKUP and GETATTR give away together. */
+static unsigned inline_bytes(const char *path, uint8_t may, bool is_checked)
+{
+    const char *name = strrchr(path, '/') + 1;
+    struct cred cred = {.uid = OTHER, .gid = OTHER, .is_checked = is_checked};
+    uint8_t room[PROTO_CRED_MAX];
+    struct proto_bytes stated = {room, proto_cred_encode(&cred, room)};
+    union proto_req req = {.getattr = {hand_finds(path), 100, may, stated}};
+    unsigned bytes;
+
+    ask_keeper(PROTO_OP_getattr, &req);
+    bytes = hand.rep.getattr.data.len;
+    req.lookup = (struct proto_req_lookup){
+        ino_of("/open"),
+        {(const uint8_t *)name, (uint32_t)strlen(name)},
+        100,
+        may,
+        stated};
+    ask_keeper(PROTO_OP_lookup, &req);
+    return bytes + hand.rep.lookup.data.len;
+}
+
+static void test_inline_bytes_need_the_right_to_read(void)
+{
+    start();
+    make_file("/open/private", 0600);
+    make_file("/open/dropbox", 0623);
+    make_file("/open/public", 0644);
+    hand_open(OTHER);
+    for (uint8_t may = 0; may < 8; may++) {
+        CU_ASSERT_EQUAL(inline_bytes("/open/private", may, false), 0);
+        CU_ASSERT_EQUAL(inline_bytes("/open/private", may, true), 0);
+        CU_ASSERT_EQUAL(inline_bytes("/open/dropbox", may, false), 0);
+        CU_ASSERT_EQUAL(inline_bytes("/open/dropbox", may, true), 0);
+    }
+    CU_ASSERT_EQUAL(inline_bytes("/open/public", 0, false), 12);
+    CU_ASSERT_EQUAL(inline_bytes("/open/public", CRED_READ, true), 12);
+    hand_close();
+    stop();
+}
+
+/* @return how many entries of /closed come with attributes. */
+static unsigned listed_attributes(uint32_t mode)
+{
+    union proto_req req;
+    unsigned names = 0;
+
+    start();
+    give("/closed", mode);
+    hand_open(OTHER);
+    req.readdir = (struct proto_req_readdir){.dir = hand_finds("/closed")};
+    hand.attributes = 0;
+    for (uint16_t target = 1; target <= 4; target++)
+        if (ask_at(target, PROTO_OP_readdir, &req, OTHER) == 0)
+            names += hand.rep.readdir.count;
+    CU_ASSERT_EQUAL(names, 3);
+    CU_ASSERT_EQUAL(dir_open(sim.clients[2]), 0);
+    hand_close();
+    stop();
+    return hand.attributes;
+}
+
+static void test_attributes_in_a_listing_need_the_right_to_search(void)
+{
+    CU_ASSERT_EQUAL(listed_attributes(0744), 0);
+    CU_ASSERT_EQUAL(listed_attributes(0755), 3);
+}
+
+static void test_trusted_attributes_are_listed_for_root_alone(void)
+{
+    char names[64];
+    size_t len;
+
+    start();
+    CU_ASSERT_EQUAL(capstan_xattr_set(root(), ino.file, "trusted.x", "", 0, 0),
+                    0);
+    CU_ASSERT_EQUAL(capstan_xattr_list(root(), ino.file, names, 64, &len), 0);
+    CU_ASSERT_EQUAL(len, sizeof("trusted.x") + sizeof("user.a"));
+    look_around(sim.clients[1]);
+    CU_ASSERT_EQUAL(
+        capstan_xattr_list(sim.clients[1], ino.file, names, 64, &len), 0);
+    CU_ASSERT_EQUAL(len, sizeof("user.a"));
+    CU_ASSERT_STRING_EQUAL(names, "user.a");
+    stop();
+}
+
+static void test_users_make_no_devices(void)
+{
+    union proto_req req;
+
+    start();
+    hand_open(OTHER);
+    req.make = (struct proto_req_make){.parent = hand_finds("/open"),
+                                       .text = {(const uint8_t *)"disk", 4},
+                                       .type = INODE_BLOCK,
+                                       .mode = 0666};
+    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_make, &req), -EPERM);
+    req.make.type = INODE_CHAR;
+    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_make, &req), -EPERM);
+    req.make.type = INODE_FIFO;
+    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_make, &req), 0);
+    hand_close();
+    stop();
+}
+
+/* A directory hands its group on also to files of users outside that group. */
+static void test_users_make_no_set_gid_programs_of_other_groups(void)
+{
+    union proto_req req;
+
+    start();
+    give("/open", 02777);
+    hand_open(OTHER);
+    req.create = (struct proto_req_create){.parent = hand_finds("/open"),
+                                           .text = {(const uint8_t *)"sh", 2},
+                                           .mode = 02755};
+    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_create, &req), 0);
+    CU_ASSERT_EQUAL(hand.rep.create.inode.gid, OWNER);
+    CU_ASSERT_EQUAL(hand.rep.create.inode.mode, 0755);
+    hand_close();
+    stop();
+}
+
+/* Passes are made from the reply's inode, and a reply outlasts a restart. */
+static void test_a_repeated_request_brings_back_no_old_rights(void)
+{
+    union proto_req req;
+
+    start();
+    for (unsigned round = 0; round < 2; round++) {
+        hand_open(OTHER);
+        req.mkdir = (struct proto_req_mkdir){.parent = hand_finds("/open"),
+                                             .text = {(const uint8_t *)"d", 1},
+                                             .mode = 0700};
+        CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_mkdir, &req), 0);
+        CU_ASSERT_EQUAL(hand.rep.mkdir.inode.uid, round == 0 ? OTHER : OWNER);
+        hand_close();
+        give("/open/d", 0700);
+        for (unsigned i = 0; i < 4; i++)
+            sim_kill(&sim, i);
+    }
     stop();
 }
 
@@ -921,6 +1108,12 @@ int main(void)
         UNIT_TEST(test_nor_under_a_false_name),
         UNIT_TEST(test_messages_made_by_hand_get_nothing),
         UNIT_TEST(test_an_exchange_says_what_it_moves),
+        UNIT_TEST(test_inline_bytes_need_the_right_to_read),
+        UNIT_TEST(test_attributes_in_a_listing_need_the_right_to_search),
+        UNIT_TEST(test_trusted_attributes_are_listed_for_root_alone),
+        UNIT_TEST(test_users_make_no_devices),
+        UNIT_TEST(test_users_make_no_set_gid_programs_of_other_groups),
+        UNIT_TEST(test_a_repeated_request_brings_back_no_old_rights),
         UNIT_TEST(test_open_files_keep_their_rights),
         UNIT_TEST(test_a_directory_closes_within_a_second),
         UNIT_TEST(test_sticky_directories_ask_for_the_owner),

@@ -20,6 +20,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "base/placement.h"
+#include "server/access.h"
 #include "server/names/task.h"
 #include "server/server.h"
 
@@ -145,6 +146,21 @@ bool names_task_is_decided(struct names_task *task, struct names *names)
     return task->op.rc != -ENOENT;
 }
 
+/* As names_task_is_decided(), for a reply with an inode. A user's pass is made
+ * from that inode, so a kept reply gets today's owner and mode. */
+static bool is_decided(struct names_task *task, struct names *names,
+                       struct inode *inode_inout)
+{
+    struct inode current;
+
+    if (!names_task_is_decided(task, names))
+        return false;
+    if (task->op.rc == 0 && task->request->caller != NULL &&
+        names_inode_get(names, inode_inout->ino, &current) == 0)
+        *inode_inout = current;
+    return true;
+}
+
 void names_task_keep(struct names_task *task, struct names *names)
 {
     struct reply_key key = key_of(task);
@@ -219,7 +235,8 @@ static void run_lookup(struct names_op *op, struct names *names)
     rep->is_away = !names_is_home(names, rep->inode.ino);
     if (rep->is_away)
         return;
-    op->rc = check_may(&rep->inode, req->may, &req->cred);
+    op->rc =
+        check_may(&rep->inode, access_asked(req->may, req->want), &req->cred);
     if (op->rc == 0)
         op->rc = add_link_text(task, names);
 }
@@ -232,7 +249,8 @@ static void run_getattr(struct names_op *op, struct names *names)
 
     op->rc = names_inode_get(names, req->ino, &rep->inode);
     if (op->rc == 0)
-        op->rc = check_may(&rep->inode, req->may, &req->cred);
+        op->rc = check_may(&rep->inode, access_asked(req->may, req->want),
+                           &req->cred);
     if (op->rc == 0)
         op->rc = add_link_text(task, names);
 }
@@ -347,7 +365,7 @@ static void run_setattr(struct names_op *op, struct names *names)
     uint64_t object_ns = task->stat.mtime_ns_out;
     struct cred cred;
 
-    if (names_task_is_decided(task, names))
+    if (is_decided(task, names, &rep->inode))
         return;
     op->rc = proto_cred_decode(&req->cred, &cred);
     if (op->rc == 0)
@@ -463,7 +481,8 @@ static void run_create(struct names_op *op, struct names *names)
         .gid = req->gid,
     };
 
-    if (names_task_is_decided(task, names) || is_refused(task, names, &name))
+    if (is_decided(task, names, &task->rep.create.inode) ||
+        is_refused(task, names, &name))
         return;
     op->rc = choose_layout(task->target, req, &inode.layout);
     if (op->rc != 0)
@@ -514,7 +533,8 @@ static void run_mkdir(struct names_op *op, struct names *names)
         .gid = req->gid,
     };
 
-    if (names_task_is_decided(task, names) || is_refused(task, names, &name))
+    if (is_decided(task, names, &task->rep.mkdir.inode) ||
+        is_refused(task, names, &name))
         return;
     stamp(task->target, &inode);
     op->rc = names_insert(names, &name, &inode);
@@ -565,7 +585,8 @@ static void run_make(struct names_op *op, struct names *names)
         .special = is_link ? req->link.len : req->special,
     };
 
-    if (names_task_is_decided(task, names) || is_refused(task, names, &name))
+    if (is_decided(task, names, &task->rep.make.inode) ||
+        is_refused(task, names, &name))
         return;
     op->rc = make_inode(task, &inode);
     if (op->rc != 0)

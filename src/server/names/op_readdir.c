@@ -13,6 +13,7 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
+#include "server/access.h"
 #include "server/server.h"
 
 #include <assert.h>
@@ -35,6 +36,7 @@ struct listing {
     uint8_t *at;   /* the next entry to look at */
     uint32_t count;
     bool is_end;
+    bool has_attributes; /* else entries look like those kept elsewhere */
     unsigned waiting;
     struct listing *next;
     struct listing_stat stats[STATS_MAX];
@@ -76,6 +78,10 @@ static bool add_entry(void *ctx, const char *text, size_t len,
     size_t passes =
         listing->request->caller != NULL ? (listing->count + 1) * PASS_SIZE : 0;
 
+    if (!listing->has_attributes) {
+        entry.is_away = true;
+        entry.inode = (struct inode){.ino = inode->ino, .type = inode->type};
+    }
     if (proto_entry_encode(&entry, &listing->fill,
                            listing->page + sizeof(listing->page) - passes) != 0)
         return false;
@@ -203,6 +209,8 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     listing->fill = listing->at = listing->page;
     listing->count = 0;
     listing->is_end = false;
+    listing->has_attributes =
+        access_may_search(target->access, request, request->body.readdir.dir);
     listing->waiting = 0;
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];

@@ -27,21 +27,24 @@ static bool is_in(const struct proto_bytes *name, const char *space)
     return name->len > len && memcmp(name->data, space, len) == 0;
 }
 
+static bool is_super(const struct cred *cred)
+{
+    return cred->is_checked || cred->uid == 0;
+}
+
 /* May they read it, or write it? */
 static int check(const struct cred *cred, const struct inode *inode,
                  const struct proto_bytes *name, bool is_write)
 {
-    bool is_super = cred->is_checked || cred->uid == 0;
-
     if (is_in(name, "user.")) {
         if (inode->type != INODE_FILE && inode->type != INODE_DIR)
             return is_write ? -EPERM : -ENODATA;
         return cred_may(cred, inode, is_write ? CRED_WRITE : CRED_READ);
     }
     if (is_in(name, "trusted."))
-        return is_super ? 0 : is_write ? -EPERM : -ENODATA;
+        return is_super(cred) ? 0 : is_write ? -EPERM : -ENODATA;
     if (is_in(name, "security."))
-        return !is_write || is_super ? 0 : -EPERM;
+        return !is_write || is_super(cred) ? 0 : -EPERM;
     return -EOPNOTSUPP;
 }
 
@@ -60,6 +63,27 @@ static int judge(struct names *names, uint64_t ino,
     return rc;
 }
 
+/* As Linux, list "trusted." names for root alone. @return the new length. */
+static size_t hide_trusted(const struct proto_bytes *cred_bytes, uint8_t *list,
+                           size_t len)
+{
+    struct proto_bytes name;
+    struct cred cred;
+    size_t kept = 0;
+
+    if (proto_cred_decode(cred_bytes, &cred) == 0 && is_super(&cred))
+        return len;
+    for (size_t at = 0; at < len; at += name.len + 1) {
+        name.data = list + at;
+        name.len = (uint32_t)strnlen((const char *)name.data, len - at - 1);
+        if (is_in(&name, "trusted."))
+            continue;
+        memmove(list + kept, name.data, name.len + 1);
+        kept += name.len + 1;
+    }
+    return kept;
+}
+
 static void run_get(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -76,6 +100,8 @@ static void run_get(struct names_op *op, struct names *names)
     else
         op->rc = names_xattr_get(names, req->ino, text, req->name.len,
                                  task->data, sizeof(task->data), &len);
+    if (op->rc == 0 && req->name.len == 0)
+        len = hide_trusted(&req->cred, task->data, len);
     task->rep.xattr_get.value.data = task->data;
     task->rep.xattr_get.value.len = (uint32_t)len;
 }
