@@ -16,6 +16,7 @@
 #ifndef CAPSTAN_MPIIO_FACE_H
 #define CAPSTAN_MPIIO_FACE_H
 
+#include "gpu_stage.h"
 #include "mca_compat.h"
 
 #include "adio/coll/coll.h"
@@ -36,6 +37,7 @@ enum {
     FACE_READ_ONLY,
     FACE_ARG,
     FACE_CONVERSION,
+    FACE_ROUNDS, /* no failure: a rank wants gpu_stage_rounds() */
 };
 
 /* What collectives did so far: read by tools through MPI_T (pvars.c). */
@@ -88,9 +90,10 @@ struct face_rw {
 
 struct face_rep; /* datarep.h */
 
-/* Memory in the file's form; NULL when the representation is native. */
+/* Memory between the program's and the file. */
 struct face_stage {
-    uint8_t *memory;
+    struct gpu_stage *gpu; /* NULL: the program's memory is the host's */
+    uint8_t *memory; /* in the file's form; NULL: the representation is native */
     uint64_t bytes;
     const struct face_rep *rep;
     struct face_rw rw; /* its type is retained */
@@ -233,10 +236,10 @@ int face_rw_begin(ompi_file_t *fh, const struct face_rw *rw);
 int face_rw_end(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status);
 
 /** The steps around a transfer: runs of a call, and what it leaves behind.
- *  Under the file's lock. */
+ *  Under the file's lock. @param chunk_bytes  for memory on a GPU. */
 int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
-                    struct run_list *list, struct face_stage *stage,
-                    struct adio_error *error);
+                    uint64_t chunk_bytes, struct run_list *list,
+                    struct face_stage *stage, struct adio_error *error);
 void face_rw_move(struct adio_file *adio, enum coll_verb verb,
                   const struct run_list *list, uint64_t *bytes_out,
                   struct adio_error *error);

@@ -76,6 +76,9 @@ static bool step(struct face_pending *pending)
         coll_finish(&pending->op, &pending->bytes, &pending->error);
         face_pvars_count(adio);
         face_info_refresh(pending->fh);
+    } else if (gpu_stage_is_chunked(pending->stage.gpu)) {
+        return gpu_stage_step(pending->stage.gpu, &pending->bytes,
+                              &pending->error);
     } else if (pending->io != NULL) {
         rc = adio->driver->test(adio, &pending->io, &is_over, &pending->bytes,
                                 &pending->error);
@@ -226,6 +229,8 @@ static void start_alone(struct face_pending *pending, struct adio_file *adio)
     struct run_list *list = &pending->list;
     int rc;
 
+    if (gpu_stage_is_chunked(pending->stage.gpu))
+        step(pending);
     if (pending->error.code != 0 || list->nruns == 0)
         return;
     if (adio->is_atomic) {
@@ -266,7 +271,9 @@ static int start(ompi_file_t *fh, const struct face_rw *rw, start_fn *how,
 
     *request_out = pending->request;
     OPAL_THREAD_LOCK(&face->lock);
-    face_rw_prepare(face, rw, &pending->list, &pending->stage, &pending->error);
+    /* Rounds that start later would have no common order on all ranks. */
+    face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
+                    &pending->list, &pending->stage, &pending->error);
     how(pending, face->adio);
     face_rw_moved(face, rw, &pending->list, pending->error.code);
     __atomic_add_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);

@@ -91,8 +91,8 @@ static int make_runs(struct face_file *face, const struct face_rw *rw,
 }
 
 int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
-                    struct run_list *list, struct face_stage *stage,
-                    struct adio_error *error)
+                    uint64_t chunk_bytes, struct run_list *list,
+                    struct face_stage *stage, struct adio_error *error)
 {
     struct adio_file *adio = face->adio;
     uint64_t at, bytes = 0;
@@ -112,12 +112,16 @@ int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
         rc = view_runs(adio->view, at, stage->memory, face->byte, bytes, list);
     else
         rc = make_runs(face, rw, at, list);
-    if (rc == 0)
-        return 0;
-    list->nruns = 0;
-    adio_error_set(error, rc, "%s: %s at offset %lld", adio->display,
-                   verb_name(rw->verb), (long long)start);
-    return rc;
+    if (adio->is_atomic || adio->pipe != 0)
+        chunk_bytes = UINT64_MAX; /* the access must be one step */
+    if (rc != 0)
+        adio_error_set(error, rc, "%s: %s at offset %lld", adio->display,
+                       verb_name(rw->verb), (long long)start);
+    else if (stage->memory == NULL)
+        stage->gpu = gpu_stage_create(adio, rw->verb, chunk_bytes, list, error);
+    if (error->code != 0)
+        list->nruns = 0;
+    return error->code;
 }
 
 void face_rw_moved(struct face_file *face, const struct face_rw *rw,
@@ -197,12 +201,37 @@ int face_rw_alone(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
     uint64_t bytes = 0;
 
     OPAL_THREAD_LOCK(&face->lock);
-    if (face_rw_prepare(face, rw, &face->list, &face->stage, &error) == 0)
+    face_rw_prepare(face, rw, GPU_CHUNK_BYTES, &face->list, &face->stage,
+                    &error);
+    if (gpu_stage_is_chunked(face->stage.gpu)) {
+        while (!gpu_stage_step(face->stage.gpu, &bytes, &error))
+            face->adio->driver->idle(face->adio);
+    } else if (error.code == 0) {
         face_rw_move(face->adio, rw->verb, &face->list, &bytes, &error);
+    }
     face_stage_end(face, &face->stage, &bytes, &error);
     settle(face, rw, bytes, error.code, status);
     OPAL_THREAD_UNLOCK(&face->lock);
     return face_code(&error);
+}
+
+/* A rank with many chunks on a GPU needs all ranks for as many rounds. It says
+ * so as it would report an error, which costs other collectives nothing. */
+static int move_in_rounds(struct face_file *face, enum coll_verb verb,
+                          const struct adio_error *local, uint64_t *bytes_out,
+                          struct adio_error *error)
+{
+    static const struct adio_error rounds = {-FACE_ROUNDS, "rounds"};
+    struct gpu_stage *gpu = face->stage.gpu;
+    int rc = move_together(face->adio, verb, &face->list,
+                           gpu_stage_is_chunked(gpu) ? &rounds : local,
+                           bytes_out, error);
+
+    if (rc != -FACE_ROUNDS)
+        return rc;
+    *error = *local;
+    return gpu_stage_rounds(gpu, face->adio, verb, &face->list, bytes_out,
+                            error);
 }
 
 /* Under the lock. */
@@ -213,9 +242,9 @@ static int rw_all(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
     uint64_t bytes = 0;
     int rc;
 
-    face_rw_prepare(face, rw, &face->list, &face->stage, &local);
-    rc = move_together(face->adio, rw->verb, &face->list, &local, &bytes,
-                       &error);
+    face_rw_prepare(face, rw, GPU_ROUND_BYTES, &face->list, &face->stage,
+                    &local);
+    rc = move_in_rounds(face, rw->verb, &local, &bytes, &error);
     face_stage_end(face, &face->stage, &bytes, &error);
     settle(face, rw, bytes, rc, status);
     face_pvars_count(face->adio);

@@ -12,6 +12,7 @@
  * instances of the memory type only.
  */
 #include "datarep.h"
+#include "gpu.h"
 
 #include "base/mem.h"
 
@@ -42,8 +43,16 @@ int face_stage_fill(const struct face_file *face, const struct face_rw *rw,
                     uint64_t bytes, struct face_stage *stage,
                     struct adio_error *error)
 {
+    struct gpu_memory gpu;
+    MPI_Count lb, extent;
     int rc = 0;
 
+    PMPI_Type_get_true_extent_x(rw->type, &lb, &extent);
+    if (bytes > 0 && gpu_find((uintptr_t)rw->buf + (uint64_t)lb, &gpu)) {
+        adio_error_set(error, -ENOTSUP, "%s: \"%s\" with a buffer on a GPU",
+                       face->adio->display, face->rep->name);
+        return error->code;
+    }
     stage->rw = *rw;
     stage->rep = face->rep;
     stage->bytes = bytes;
@@ -72,6 +81,7 @@ void face_stage_end(const struct face_file *face, struct face_stage *stage,
     uint64_t form, whole;
     int rc = 0;
 
+    gpu_stage_end(&stage->gpu, bytes_inout, error);
     if (stage->memory == NULL)
         return;
     form = rw->count > 0 ? stage->bytes / (uint64_t)rw->count : 0;

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Memory on a GPU, by the CUDA or ROCm library that the program has loaded.
+ * Capstan links neither, and loads neither.
+ *
+ * Units    bytes.
+ * Threads  any.
+ * Failure  a copy returns NULL, or the vendor's name of the error.
+ */
+#ifndef CAPSTAN_MPIIO_GPU_H
+#define CAPSTAN_MPIIO_GPU_H
+
+#include "base/run.h"
+
+/* An allocation: who made it, and where. */
+struct gpu_memory {
+    bool is_hip;
+    void *context; /* CUDA's; NULL for memory of pools and of cuMemMap() */
+    int device;
+};
+
+/** Is this address on a GPU? Managed memory is; pinned host memory is not. */
+bool gpu_find(uint64_t address, struct gpu_memory *memory_out);
+
+/** Copy between the blocks of a run, at run->mem on the GPU, and packed host
+ *  memory. After copies to the GPU call gpu_wait(). */
+const char *gpu_copy(const struct gpu_memory *memory, const struct run *run,
+                     void *host, bool is_to_gpu);
+
+/** Wait until the copies to the GPU have arrived. */
+const char *gpu_wait(const struct gpu_memory *memory);
+
+#endif

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * How a test controls the stand-in for CUDA's and ROCm's libraries: by the
+ * library's variable "stand_in".
+ *
+ * Threads  one at a time.
+ * Failure  a call that breaks the vendor's rules returns the vendor's error.
+ */
+#ifndef CAPSTAN_TESTS_GPU_STAND_IN_H
+#define CAPSTAN_TESTS_GPU_STAND_IN_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct stand_in {
+    unsigned char *device;  /* the addresses that programs get: no access */
+    unsigned char *content; /* what the GPU has there */
+    size_t size;
+    int hip_version;     /* 0: the memory is CUDA's */
+    bool is_pooled;      /* CUDA: the memory belongs to no context */
+    int fail_countdown;  /* the n-th copy from now fails; 0: none */
+    size_t ncopies;      /* so far */
+    size_t largest_copy; /* bytes */
+    bool is_in_flight;   /* CUDA: a copy to the GPU was not waited for */
+    int npushed, nretained;
+    int last_error; /* HIP's */
+};
+
+#endif

@@ -1,0 +1,21 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# shellcheck disable=SC2154
+# Buffers on a GPU, with a stand-in under the names of the vendors' libraries: on
+# local files and on servers.
+# shellcheck source=tests/mpi/lib.sh
+. "$top_srcdir/tests/mpi/lib.sh"
+
+program=$top_builddir/tests/mpi/test_gpu
+capstan=$top_builddir/src/tools/capstan
+cuda=$work/libcuda.so.1 hip=$work/libamdhip64.so.6
+cp "$top_builddir/tests/mpi/.libs/gpu_stand_in.so" "$cuda" && cp "$cuda" "$hip" || exit 99
+
+mpi 1 "$program" "$files" "$cuda" pool || exit 1
+mpi 1 "$program" "$files" "$hip" hip5 || exit 1
+mpi 3 "$program" "$files" "$hip" hip6 long || exit 1
+
+trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
+timeout 120 "$capstan" up --root "$work/root" >"$work/up" 2>&1 || { cat "$work/up"; exit 1; }
+eval "$("$capstan" env --root "$work/root")"
+CAPSTAN_TIMEOUT_MS=120000 mpi 2 "$program" capstan:/ "$cuda" cuda long
