@@ -36,6 +36,8 @@ enum capstan_copy_state {
                                   answer nobody for that reason */
     CAPSTAN_COPY_WAITS_NEWER,  /* the copy `awaited` has newer data */
     CAPSTAN_COPY_WAITS_SILENT, /* it may have, and does not answer */
+    CAPSTAN_COPY_WAITS_STALE,  /* it lacks data that it had, as after a restore
+                                  from a backup, and no other one is in sync */
 };
 
 struct capstan_copy {
@@ -46,15 +48,16 @@ struct capstan_copy {
     enum capstan_copy_state state;
     unsigned awaited; /* the number of another copy: see the states */
     int rc; /* 0, or why it did not answer; then nothing below is known */
-    char error[CAPSTAN_ERROR_TEXT_MAX]; /* the same in words, or why etcd does
-                                           not answer, or "" */
+    char error[CAPSTAN_ERROR_TEXT_MAX]; /* the same in words, or what is wrong
+                                           with etcd, or "" */
     int leads;                          /* it serves the target */
     int is_synced; /* it has everything: by the word of the copy that serves,
                       or, if none does, by its own */
     int is_empty;  /* it never held anything */
     uint64_t id;   /* of what it holds */
     uint64_t term; /* the latest that it knows; the higher one is newer */
-    uint64_t heard_ns; /* how long ago it heard the copy that serves */
+    uint64_t heard_ns; /* how long ago it last heard a copy that served, or, as
+                          that one, another copy; 0: not known */
     uint64_t space_free;
 };
 
@@ -89,6 +92,19 @@ int capstan_cluster_copies(struct capstan_session *session,
  */
 int capstan_target_copies(struct capstan_session *session, uint16_t target,
                           struct capstan_copy *copies, size_t *count_out);
+
+/**
+ * Find the copy to promote: of those that answer and do not serve, one that
+ * etcd lists as in sync, or else the one that has everything up to the latest
+ * change.
+ *
+ * @param why  set with 0: the reason in words, and which copies were silent.
+ * @return 0, -ENOENT (none answers and holds anything), or as
+ *         capstan_target_copies().
+ */
+int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
+                          struct capstan_copy *copy_out,
+                          char why[CAPSTAN_ERROR_TEXT_MAX]);
 
 /**
  * Have a copy serve the target from now on. If another copy serves it, that one

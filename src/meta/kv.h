@@ -160,6 +160,9 @@ struct kv_mem_disk;
 int kv_mem_disk_create(struct kv_mem_disk **disk_out);
 void kv_mem_disk_destroy(struct kv_mem_disk **disk_p);
 
+/** Give a new disk what another one has committed. @return 0 or -ENOMEM. */
+int kv_mem_disk_copy(const struct kv_mem_disk *from, struct kv_mem_disk *to);
+
 /** Lose power: commits after the last sync are lost from some point on
  *  (a log is cut at its end: a seeded prefix of them survives). */
 void kv_mem_disk_power_loss(struct kv_mem_disk *disk, uint64_t seed);

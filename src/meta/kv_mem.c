@@ -401,6 +401,23 @@ void kv_mem_disk_destroy(struct kv_mem_disk **disk_p)
     *disk_p = NULL;
 }
 
+int kv_mem_disk_copy(const struct kv_mem_disk *from, struct kv_mem_disk *to)
+{
+    if (pairs_reserve(&to->pairs, from->pairs.n) != 0)
+        return -ENOMEM;
+    for (size_t i = 0; i < from->pairs.n; i++) {
+        const struct pair *pair = from->pairs.list[i];
+        struct pair *copy =
+            pair_create(pair->bytes, pair->key_len, pair->bytes + pair->key_len,
+                        pair->value_len);
+
+        if (copy == NULL)
+            return -ENOMEM;
+        free(pairs_exchange(&to->pairs, copy));
+    }
+    return 0;
+}
+
 void kv_mem_disk_power_loss(struct kv_mem_disk *disk, uint64_t seed)
 {
     struct rng rng;

@@ -102,7 +102,10 @@
       "what copies that are being filled have by now of what they lacked")     \
     X(fill_left, "bytes", "what they are still to get, as far as is known")    \
     X(fill_seconds, "s",                                                       \
-      "until they have it, as fast as it goes now; 0: not known")
+      "until they have it, as fast as it goes now; 0: not known")              \
+    X(unreached_target, "id", "a target that this one does not reach; 0: none")\
+    X(unreached_copies, "bits",                                                \
+      "copies of this target that it does not reach, a bit for each number")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -127,7 +130,9 @@
     X(serves)                                                                  \
     X(fill_done)                                                               \
     X(fill_left)                                                               \
-    X(fill_seconds)
+    X(fill_seconds)                                                            \
+    X(unreached_target)                                                        \
+    X(unreached_copies)
 
 enum counter_index {
 #define X(name, unit, prose) COUNTER_##name,

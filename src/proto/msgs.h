@@ -276,19 +276,25 @@
 #define PROTO_REQ_obj_allocate(U8, U16, U32, U64, INODE, BYTES)                \
     U64(ino) U64(offset) U64(length) U8(keeps_size) /* else it may grow */
 /* Between the copies of a target: server/copies. `term` is the sender's; an
- * older one than the receiver knows is refused. */
+ * older one than the receiver knows is refused. A message of the primary has a
+ * new mark, and the last one that the receiver has confirmed (marks.h). */
+#define PROTO_MARKS(U64) U64(mark) U64(confirmed)
 #define PROTO_REQ_copy_ask(U8, U16, U32, U64, INODE, BYTES)                    \
     U64(term)                                                                  \
     U8(is_beacon) /* from the one that serves: it counts on the answer */      \
-    U64(floor)    /* as in copy_object; 0: not told */
+    U64(floor)    /* as in copy_object; 0: not told */                         \
+    PROTO_MARKS(U64) /* mark 0: the receiver has not joined */                 \
+    BYTES(marks, PROTO_COPIES_MAX) /* u64: what all have confirmed, by number */
 #define PROTO_REQ_copy_tell(U8, U16, U32, U64, INODE, BYTES)                   \
     U64(term)                                                                  \
+    PROTO_MARKS(U64)                                                           \
     U64(epoch)                                                                 \
     U8(leader)                      /* the number of the sender */             \
     U8(is_whole)                    /* the receiver has everything */          \
     BYTES(synced, PROTO_COPIES_MAX) /* u64 ids of copies in sync, by number */
 #define PROTO_REQ_copy_object(U8, U16, U32, U64, INODE, BYTES)                 \
     U64(term)                                                                  \
+    PROTO_MARKS(U64)                                                           \
     U64(number) /* of the change; 0: a step of filling */                      \
     U64(floor)  /* all changes below have ended on all copies */               \
     U8(verb)    /* enum proto_copy_verb */                                     \
@@ -304,6 +310,7 @@
     BYTES(data, PROTO_WRITE_INLINE_MAX)
 #define PROTO_REQ_copy_names(U8, U16, U32, U64, INODE, BYTES)                  \
     U64(term)                                                                  \
+    PROTO_MARKS(U64)                                                           \
     U64(number) /* of the last batch in the part that this belongs to */       \
     U32(offset) /* in that part */                                             \
     U8(is_end)  /* the part is complete: apply it */                           \
@@ -316,11 +323,13 @@
 #define PROTO_REQ_copy_lead(U8, U16, U32, U64, INODE, BYTES)                   \
     U8(to)                                                                     \
     U8(is_forced)   /* though it may lack something */                         \
-    U8(is_released) /* from the one that serves: it has ended */              \
+    U8(is_released) /* from the one that serves: it has ended */               \
+    U8(is_plea)     /* from another target, which does not reach that one */   \
     U64(floor)      /* then: changes below are on all listed copies */
 /* What a copy holds, to be compared. */
 #define PROTO_REQ_copy_read(U8, U16, U32, U64, INODE, BYTES)                   \
     U64(term) /* 0: the copy need not have every change */                     \
+    U64(confirmed) /* as in PROTO_MARKS */                                     \
     U8(part)                                                                   \
     U8(what) /* enum proto_copy_part */                                        \
     U64(ino)                                                                   \
@@ -421,7 +430,14 @@
     U8(has_memory) /* it lost nothing since it was told of a term */           \
     U8(is_whole)   /* nor since it was last in sync */                         \
     U64(space_free)                                                            \
-    U64(heard_ns) /* how long ago it heard the one that serves */              \
+    U64(heard_ns) /* since its last beacon; 0: unknown */                      \
+    U8(is_stale)  /* it lacks something that it has confirmed */               \
+    U8(has_gaps)  /* it is stale, or being filled */                           \
+    U8(is_listed) /* in the view that it has read last */                      \
+    U8(is_wanted) /* it has got a plea to serve just now */                    \
+    U64(progress) /* the mark up to which it has everything */                 \
+    U64(view_age) /* of the newest view that it knows */                       \
+    BYTES(marks, PROTO_COPIES_MAX) /* as in the request */                     \
     BYTES(synced, PROTO_COPIES_MAX)                                            \
     U8(waits)    /* enum proto_copy_wait */                                    \
     U8(awaited)  /* the number of that other copy */                           \

@@ -21,7 +21,7 @@
 #include <stdint.h>
 
 #define PROTO_MAGIC 0x4e415043u /* "CPAN" */
-#define PROTO_VERSION 12
+#define PROTO_VERSION 13
 #define PROTO_HEADER_SIZE 64
 #define PROTO_MESSAGE_MAX 65536u /* header and body */
 #define PROTO_NAME_MAX 128u
@@ -86,6 +86,7 @@ enum proto_copy_wait {
     PROTO_COPY_ETCD,   /* etcd does not answer */
     PROTO_COPY_NEWER,  /* another copy has newer data */
     PROTO_COPY_SILENT, /* another copy may have, and does not answer */
+    PROTO_COPY_STALE,  /* this one is stale, and no other one is in sync */
 };
 
 /* How another copy is, for the one that serves. */

@@ -14,7 +14,8 @@
  *
  * With a password each request carries a token, which etcd forgets after five
  * minutes without use or when it is started anew. It refuses the request then,
- * and the thread logs in again.
+ * and the thread logs in again. So it does after silence: a token names a place
+ * in etcd's log, for which an etcd that has lost its data would wait.
  */
 #include "registry/etcd_json.h"
 #include "registry/http.h"
@@ -179,8 +180,8 @@ static int ask_op(struct attempt *attempt, struct etcd_answer *answer)
 {
     const struct registry_op *op = attempt->op;
     char key[KEY_MAX], guard[KEY_MAX];
-    const struct etcd_condition conditions[] = {{key, op->version},
-                                                {guard, op->guard_version}};
+    const struct etcd_condition conditions[] = {
+        {key, op->version, op->expected}, {guard, op->guard_version, NULL}};
 
     write_key(attempt, op->key, key);
     if (op->guard != NULL)
@@ -218,6 +219,8 @@ static int ask_member(struct attempt *attempt)
         if (rc == 0)
             rc = ask_op(attempt, &answer);
     }
+    if (rc == -ETIMEDOUT)
+        self->token[0] = '\0';
     if (rc != 0)
         return rc;
     take_answer(attempt->op, &answer);

@@ -46,19 +46,32 @@ char *etcd_json_get(const char *key, bool wants_value)
                            "keys_only", !wants_value));
 }
 
+static json_t *pack_compare(const char *key, const char *target,
+                            const char *field, json_t *wanted)
+{
+    return json_pack("{s:s, s:s, s:o, s:o}", "target", target, "result",
+                     "EQUAL", "key", pack_bytes(key, strlen(key)), field,
+                     wanted);
+}
+
 static json_t *pack_conditions(const struct etcd_condition *conditions,
                                size_t count)
 {
     json_t *list = json_array();
+    int rc = 0;
 
-    for (size_t i = 0; i < count; i++)
-        json_array_append_new(
-            list,
-            json_pack("{s:s, s:s, s:o, s:o}", "target", "MOD", "result",
-                      "EQUAL", "key",
-                      pack_bytes(conditions[i].key, strlen(conditions[i].key)),
-                      "mod_revision", pack_number(conditions[i].version)));
-    if (json_array_size(list) == count)
+    for (size_t i = 0; i < count; i++) {
+        const char *key = conditions[i].key, *value = conditions[i].value;
+
+        rc |= json_array_append_new(
+            list, pack_compare(key, "MOD", "mod_revision",
+                               pack_number(conditions[i].version)));
+        if (value != NULL)
+            rc |= json_array_append_new(
+                list, pack_compare(key, "VALUE", "value",
+                                   pack_bytes(value, strlen(value))));
+    }
+    if (rc == 0)
         return list;
     json_decref(list);
     return NULL;

@@ -45,6 +45,7 @@ char *etcd_json_get(const char *key, bool wants_value);
 struct etcd_condition {
     const char *key;
     uint64_t version;
+    const char *value; /* NULL: any */
 };
 
 /** Of /v3/kv/txn: put the value at the first key if all are as they must be,

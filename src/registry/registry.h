@@ -50,6 +50,8 @@ struct registry_op {
     const void *value; /* PUT */
     size_t len;
     uint64_t version; /* PUT: the key must have it; 0: there is no such key */
+    const char *expected; /* PUT: and this text, or NULL. A registry that was
+                             emptied gives its versions out again */
     const char *guard; /* PUT: another key, which must have guard_version; or
                           NULL */
     uint64_t guard_version;

@@ -36,6 +36,7 @@ struct letter {
     char *value; /* to be put; then what was found */
     size_t len;
     uint64_t version;
+    char *expected;               /* or NULL */
     char guard[REGISTRY_KEY_MAX]; /* or "" */
     uint64_t guard_version;
     uint64_t due_ns;
@@ -53,6 +54,7 @@ struct registry_world {
     struct letter *letters;
     uint64_t stopped_ns;
     bool is_cut[REGISTRY_MEMBERS_MAX];
+    bool is_deaf[REGISTRY_MEMBERS_MAX];
 };
 
 struct sim_registry {
@@ -97,18 +99,15 @@ struct registry_world *registry_world_create(const struct clock *clock,
 static void drop(struct registry_world *world, struct letter *letter)
 {
     DL_DELETE(world->letters, letter);
+    free(letter->expected);
     free(letter->value);
     free(letter);
 }
 
-void registry_world_destroy(struct registry_world **world_p)
+void registry_world_empty(struct registry_world *world)
 {
-    struct registry_world *world = *world_p;
     struct entry *entry;
 
-    *world_p = NULL;
-    if (world == NULL)
-        return;
     while (world->letters != NULL)
         drop(world, world->letters);
     while ((entry = world->entries) != NULL) {
@@ -116,7 +115,15 @@ void registry_world_destroy(struct registry_world **world_p)
         free(entry->value);
         free(entry);
     }
-    free(world);
+    world->version = 0;
+}
+
+void registry_world_destroy(struct registry_world **world_p)
+{
+    if (*world_p != NULL)
+        registry_world_empty(*world_p);
+    free(*world_p);
+    *world_p = NULL;
 }
 
 void registry_world_stop(struct registry_world *world, uint64_t until_ns)
@@ -128,6 +135,12 @@ void registry_world_cut(struct registry_world *world, unsigned member,
                         bool is_cut)
 {
     world->is_cut[member] = is_cut;
+}
+
+void registry_world_deafen(struct registry_world *world, unsigned member,
+                           bool is_deaf)
+{
+    world->is_deaf[member] = is_deaf;
 }
 
 static struct entry *find(const struct registry_world *world, const char *key)
@@ -210,6 +223,8 @@ static void take_effect(struct registry_world *world, struct letter *letter)
                  (letter->guard[0] == '\0' ||
                   letter->guard_version == version_of(world, letter->guard));
 
+    if (letter->expected != NULL)
+        is_so &= entry != NULL && strcmp(entry->value, letter->expected) == 0;
     if (letter->verb == REGISTRY_PUT && !is_so)
         letter->rc = -ESTALE;
     else if (letter->verb == REGISTRY_PUT)
@@ -234,6 +249,7 @@ static void answer(struct registry_world *world, struct letter *letter)
     op->found.len = letter->len;
     op->found.version = letter->version;
     op->done(op);
+    free(letter->expected);
     free(letter->value);
     free(letter);
 }
@@ -242,7 +258,8 @@ static bool is_reached(const struct registry_world *world,
                        const struct letter *letter)
 {
     return clock_now(world->clock) >= world->stopped_ns &&
-           !world->is_cut[letter->member];
+           !world->is_cut[letter->member] &&
+           !(letter->is_answer && world->is_deaf[letter->member]);
 }
 
 /* An answer is left for its sender's own poll. */
@@ -313,6 +330,8 @@ static void sim_submit(struct registry *registry, struct registry_op *op)
     letter->value = copy_of(op->value, op->len);
     letter->len = op->len;
     letter->version = op->version;
+    if (op->expected != NULL)
+        letter->expected = copy_of(op->expected, strlen(op->expected));
     if (op->guard != NULL)
         snprintf(letter->guard, sizeof(letter->guard), "%s", op->guard);
     letter->guard_version = op->guard_version;

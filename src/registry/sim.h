@@ -31,9 +31,17 @@ void registry_world_destroy(struct registry_world **world_p);
 /** Nobody is answered until then: it is down, or starts again. */
 void registry_world_stop(struct registry_world *world, uint64_t until_ns);
 
+/** It starts again without its data: versions begin anew, and requests under
+ * way are lost. */
+void registry_world_empty(struct registry_world *world);
+
 /** A member cannot reach it. */
 void registry_world_cut(struct registry_world *world, unsigned member,
                         bool is_cut);
+
+/** Its requests arrive, but no answer does. */
+void registry_world_deafen(struct registry_world *world, unsigned member,
+                           bool is_deaf);
 
 /** Is no change on its way that nobody may wait for any more? */
 bool registry_world_is_quiet(const struct registry_world *world);

@@ -38,6 +38,7 @@
 #define RPC_FIRST_COPY_NS (12 * NS_PER_SEC) /* another copy may take over */
 #define RPC_NEW_NS (10 * NS_PER_SEC)
 #define RPC_HELLO_TRIES_COPY 1 /* or another copy is asked */
+#define RPC_UNREACHED_NS (4 * NS_PER_SEC) /* longer than a takeover needs */
 #define RPC_BUSY_NS (10 * NS_PER_MS)
 #define RPC_BUSY_MAX_NS (500 * NS_PER_MS)
 #define RPC_IDLE_NS (600 * NS_PER_SEC) /* an idle session may be forgotten */
@@ -107,6 +108,8 @@ struct rpc_link {
     unsigned hello_tries;  /* without an answer, over this connection */
     uint64_t begun_ns;     /* to connect, after it was idle */
     int unreached;         /* why there is no connection; 0: there was one */
+    uint64_t failing_ns;   /* since when it is tried in vain; 0: it is not */
+    uint64_t tried_ns;     /* and when last */
     uint64_t retry_ns;
     uint64_t retry_step_ns;
     struct rpc_call *calls;           /* all */
@@ -188,6 +191,7 @@ struct rpc {
     struct rpc_message **reserved; /* request i's small message */
     unsigned active;
     bool is_draining;
+    bool is_redirecting;
     bool is_doubted;              /* a caller claims to know of a later term */
     bool is_trusted;              /* by some server */
     struct auth_checker *checker; /* of credentials, or NULL */
@@ -208,6 +212,8 @@ void message_send(struct rpc_message *message, uint64_t peer);
 int message_flush(struct rpc *rpc);
 /** Send the answers that were held, if they may leave now. */
 int message_release(struct rpc *rpc);
+/** Drop the answers that are held, and have their callers join anew. */
+void message_redirect(struct rpc *rpc);
 /** Write header and set the length; the body is in place. */
 void message_seal(struct rpc_message *message, struct proto_header *header,
                   size_t body_len);

@@ -316,14 +316,14 @@ static void judge(struct rpc *rpc, const struct proto_header *to,
                    : "the cluster file of the server has 'auth: secret'");
 }
 
-/* True if another copy serves the target. Calls to a particular copy are never
- * sent on. */
+/* True if another copy serves the target, or may. Calls to a particular copy
+ * are never sent on. */
 static bool is_elsewhere(struct rpc *rpc, const struct rpc_session *session,
                          const struct proto_bytes *more)
 {
     if (session->address >> 16 != 0)
         return false;
-    if (rpc->config.is_backup)
+    if (rpc->config.is_backup || rpc->is_redirecting)
         return true;
     if (number_find(more, MORE_TERM) <= rpc->config.term)
         return false;

@@ -569,6 +569,37 @@ const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
     return link != NULL && link->state == LINK_READY ? link->target : NULL;
 }
 
+static bool is_unreached(const struct rpc_link *link, uint64_t now)
+{
+    return link->failing_ns != 0 &&
+           now >= link->failing_ns + RPC_UNREACHED_NS &&
+           now < link->tried_ns + RPC_UNREACHED_NS;
+}
+
+bool rpc_is_unreached(const struct rpc *rpc, uint16_t target, unsigned place)
+{
+    const struct rpc_link *link =
+        find_link(rpc, target | (uint64_t)place << 16);
+
+    return link != NULL && is_unreached(link, clock_now(rpc->config.clock));
+}
+
+uint16_t rpc_next_unreached(const struct rpc *rpc, uint16_t after)
+{
+    uint64_t now = clock_now(rpc->config.clock);
+    uint16_t first = 0, id;
+
+    for (unsigned i = 0; i < rpc->nlinks; i++) {
+        id = rpc->config.cluster->target_ids[i];
+        if (!is_unreached(&rpc->links[i], now))
+            continue;
+        if (id > after)
+            return id;
+        first = first != 0 ? first : id;
+    }
+    return first;
+}
+
 size_t rpc_eager_max(const struct rpc *rpc, uint16_t target)
 {
     const struct rpc_link *link = find_link(rpc, target);

@@ -225,6 +225,16 @@ void link_turn(struct rpc_link *link, const struct cluster_target *copy)
         link->retry_ns = rpc_later(link->rpc, 0);
 }
 
+/* Tries that lie far apart are no lasting failure. */
+static void note_try(struct rpc_link *link)
+{
+    uint64_t now = clock_now(link->rpc->config.clock);
+
+    if (link->failing_ns == 0 || now >= link->tried_ns + RPC_UNREACHED_NS)
+        link->failing_ns = now;
+    link->tried_ns = now;
+}
+
 /* A peer that failed is resolved anew. One that is only slow keeps its
  * connection, lest each HELLO undo the one before. */
 void link_connect(struct rpc_link *link)
@@ -233,6 +243,7 @@ void link_connect(struct rpc_link *link)
     const struct cluster_target *target;
     int rc = 0;
 
+    note_try(link);
     if (link->hello_tries > 0 || link->unreached != 0 || link->nmoves > 1)
         map_doubt(rpc);
     if (link->state == LINK_BACKOFF ||
@@ -283,6 +294,7 @@ static void refused(struct rpc_link *link, int rc,
         log_warn("target %u cannot work with its neighbours: %s",
                  link->rpc->config.target, text);
     link->is_refusal_told = true;
+    link->failing_ns = 0;
     link->state = LINK_IDLE;
     link_fail(link, rc, text);
 }
@@ -351,6 +363,7 @@ void link_join_answered(struct rpc_link *link,
         __atomic_store_n(&worked_since_ns, clock_now(link->rpc->config.clock),
                          __ATOMIC_RELAXED);
     link->is_refusal_told = false;
+    link->failing_ns = 0;
     link->retry_step_ns = 0;
     link->hello_tries = 0;
     link->nmoves = 0;

@@ -188,6 +188,26 @@ int message_release(struct rpc *rpc)
     return moved;
 }
 
+/* A request that takes effect once has left its reply in the session. */
+void message_redirect(struct rpc *rpc)
+{
+    struct rpc_message *message;
+    struct rpc_session *session;
+    struct proto_header header;
+    int rc;
+
+    while ((message = rpc->held) != NULL) {
+        DL_DELETE(rpc->held, message);
+        rpc->nheld--;
+        session = session_find(rpc, message->session);
+        rc = proto_header_decode(message->bytes, message->len, &header);
+        message_put(message);
+        if (session != NULL && rc == 0)
+            serve_refuse(rpc, &header, session->peer, -ERR_SESSION, NULL,
+                         false);
+    }
+}
+
 void message_send(struct rpc_message *message, uint64_t peer)
 {
     struct rpc *rpc = message->rpc;

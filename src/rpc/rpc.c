@@ -123,6 +123,13 @@ void rpc_drain(struct rpc *rpc, bool is_draining)
     rpc->is_draining = is_draining;
 }
 
+void rpc_redirect(struct rpc *rpc, bool is_redirecting)
+{
+    rpc->is_redirecting = is_redirecting;
+    if (is_redirecting)
+        message_redirect(rpc);
+}
+
 bool rpc_is_trusted(const struct rpc *rpc)
 {
     return rpc->is_trusted;

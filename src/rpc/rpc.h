@@ -227,6 +227,17 @@ bool rpc_take_doubt(struct rpc *rpc);
 /** Would an answer leave now, or be held? */
 bool rpc_may_answer(const struct rpc *rpc);
 
+/** Answers have been held for long, and another copy may serve: send callers to
+ *  the others, but for requests of PROTO_FREE. Or do so no more. */
+void rpc_redirect(struct rpc *rpc, bool is_redirecting);
+
+/** Have calls tried in vain for some seconds to connect, and do they still?
+ *  @param place  as in struct rpc_call. */
+bool rpc_is_unreached(const struct rpc *rpc, uint16_t target, unsigned place);
+
+/** The next such target after this id, and from the first again; 0: none. */
+uint16_t rpc_next_unreached(const struct rpc *rpc, uint16_t after);
+
 /** The peer of a request's session, for RMA. */
 uint64_t rpc_request_peer(const struct rpc_request *request);
 

@@ -9,6 +9,7 @@
  * Possible failure modes are: a repeat of a request under way (dropped: its
  * answer will come) or of one that took effect (its kept reply is sent again);
  * an old repeat (below the client's floor: dropped); no room ("busy, later");
+ * a primary that may not answer (the caller joins anew, and is sent elsewhere);
  * a message that is not ours (counted, dropped); a version, cluster or target
  * that is not ours (said in the answer to HELLO); another list of targets (said
  * in the answer to JOIN, before which nothing else is served).
@@ -262,6 +263,10 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     if (header->floor > session->floor)
         session->floor = header->floor;
     rpc_count(rpc, COUNTER_requests);
+    if (rpc->is_redirecting && !(proto_op_flags(header->opcode) & PROTO_FREE)) {
+        serve_refuse(rpc, header, session->peer, -ERR_SESSION, NULL, false);
+        return false;
+    }
     if (!is_fresh(rpc, session, header))
         return false;
     slot = &session->slot[rpc_slot_of(header->opcode, header->request)];

@@ -11,23 +11,24 @@
 void op_copy_ask(struct srv_target *target, struct rpc_request *request)
 {
     const struct copy_state *state = &target->record.state;
-    union proto_rep rep = {.copy_ask = {.id = state->id,
-                                        .term = state->view.term,
-                                        .epoch = state->view.epoch,
-                                        .leads = true,
+    union proto_rep rep = {.copy_ask = {.leads = true,
                                         .has_memory = true,
-                                        .is_whole = true}};
-    uint8_t ids[PROTO_COPIES_MAX], standings[COPIES_MAX];
+                                        .is_whole = true,
+                                        .is_listed = true}};
+    uint8_t ids[PROTO_COPIES_MAX], marks[PROTO_COPIES_MAX];
+    uint8_t standings[COPIES_MAX];
     const char *why;
     struct view view;
     uint64_t total;
 
+    record_describe(&target->record, target->config.copy, &rep.copy_ask, marks);
     view =
         target->copies != NULL ? copies_in_sync(target->copies) : state->view;
     rep.copy_ask.synced = record_synced(&view, ids);
     if (target->copies != NULL) {
         why = copies_lack(target->copies);
-        rep.copy_ask.waits = *why != '\0' ? PROTO_COPY_ETCD : PROTO_COPY_READY;
+        if (*why != '\0' && !copies_may_answer(target->copies))
+            rep.copy_ask.waits = PROTO_COPY_ETCD;
         rep.copy_ask.why =
             (struct proto_bytes){(const uint8_t *)why, (uint32_t)strlen(why)};
         copies_standings(target->copies, standings);

@@ -115,6 +115,8 @@ static void take_sums(struct srv_target *target)
     obj_stats(target->objects, &stats);
     value[COUNTER_sums_mismatches] = stats.mismatches;
     value[COUNTER_sums_mended] = stats.mended;
+    if (target->copies != NULL)
+        value[COUNTER_sums_mended] += target->copies->nrestored;
     value[COUNTER_sums_resummed] = stats.bytes_resummed;
     value[COUNTER_sums_intents] = stats.intents;
     value[COUNTER_sums_cleanings] = stats.cleanings;
@@ -182,6 +184,10 @@ void srv_target_counters(struct srv_target *target,
     value[COUNTER_is_full] = !space_take(&target->space, 0, now);
     value[COUNTER_queued] = target->data->njobs;
     value[COUNTER_device_queue] = obj_pending(target->objects);
+    if (rpc_is_unreached(target->rpc, target->unreached.target, 0))
+        value[COUNTER_unreached_target] = target->unreached.target;
+    else
+        value[COUNTER_unreached_target] = 0;
     if (target->copies != NULL)
         copies_count(target->copies, &target->counters);
     take_sums(target);

@@ -26,6 +26,7 @@
 #include "server/names/exec.h"
 #include "server/names/reply_cache.h"
 #include "server/target_config.h"
+#include "server/unreached.h"
 #include "store/obj.h"
 
 #include <stdatomic.h>
@@ -55,6 +56,7 @@ struct srv_target {
     int wake_fd; /* an eventfd that is never read */
     bool leads;  /* this copy serves the target */
     bool was_alone; /* it did, when there was no other */
+    bool gives_way; /* it has stopped serving so that another copy does */
     bool has_failed;
     _Atomic(const struct cluster *) next_map; /* to go on with; or NULL */
     atomic_bool is_retired;                   /* it is not to begin to serve */
@@ -96,6 +98,7 @@ struct srv_target {
     struct reaper *reaper;
     struct scrub *scrub;
     struct locks *locks;
+    struct unreached unreached;
 
     struct names_op sync_op; /* once a second while there is something new */
     bool is_syncing;

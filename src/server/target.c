@@ -549,6 +549,7 @@ static int poll_timers(struct srv_target *target)
         n += copies_poll(target->copies, now);
     if (target->adopt != NULL)
         return n + adopt_poll(target->adopt, now);
+    n += unreached_poll(target, now);
     n += reaper_poll(target->reaper, now);
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
@@ -632,7 +633,7 @@ void srv_target_drain(struct srv_target *target)
         return;
     }
     if (target->copies != NULL)
-        target->copies->is_ending = true;
+        copies_end(target->copies);
     rpc_drain(target->rpc, true);
     if (target->locks != NULL)
         locks_dismiss(target->locks);
@@ -644,6 +645,8 @@ bool srv_target_is_idle(const struct srv_target *target)
         return backup_has_left(target->backup) &&
                rpc_active(target->rpc) == 0 &&
                backup_pending(target->backup) == 0;
+    if (target->copies != NULL && !copies_have_ended(target->copies))
+        return false;
     return rpc_active(target->rpc) == 0 && names_exec_is_idle(target->exec) &&
            target->data->njobs == 0 && obj_pending(target->objects) == 0;
 }

@@ -272,6 +272,16 @@ void obj_mem_disk_hold_syncs(struct obj_mem_disk *disk, uint64_t until_ns);
 /** Lose power: a seeded subset of unsynced writes is undone, some torn. */
 void obj_mem_disk_power_loss(struct obj_mem_disk *disk, uint64_t seed);
 
+/** Give a device, on which no store is open, what another one holds now, all of
+ *  it durable. @return 0 or -ENOMEM. */
+int obj_mem_disk_copy(const struct obj_mem_disk *from, struct obj_mem_disk *to);
+
+/** Lose an object's bytes behind `size`; with 0 its file, and perhaps that of
+ *  its sums. All else becomes durable.
+ *  @return 0, -ENODATA (it has no such bytes, and stays) or -ENOMEM. */
+int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
+                      bool with_sums);
+
 /** Flip a bit of a page that is there, of bytes or of sums, from a seed. @return
  *  whether there was one. */
 bool obj_mem_disk_flip(struct obj_mem_disk *disk, uint64_t seed);

@@ -116,6 +116,36 @@ static void wait_until_it_serves(struct player *player)
         nanosleep(&pause, NULL);
 }
 
+static int put_expecting(struct player *player, const char *expected,
+                         uint64_t version)
+{
+    player->op = (struct registry_op){.verb = REGISTRY_PUT,
+                                      .key = "expected",
+                                      .value = "new",
+                                      .len = 3,
+                                      .version = version,
+                                      .expected = expected,
+                                      .done = ended,
+                                      .ctx = player};
+    player->is_busy = true;
+    registry_submit(player->registry, &player->op);
+    return finish(player);
+}
+
+static void test_the_right_version_of_another_text_is_stale(void)
+{
+    struct player player;
+    uint64_t version;
+
+    open_player(&player, CLUSTER);
+    wait_until_it_serves(&player);
+    CU_ASSERT_EQUAL(put(&player, "expected", "old", 3, 0), 0);
+    version = player.op.found.version;
+    CU_ASSERT_EQUAL(put_expecting(&player, "other", version), -ESTALE);
+    CU_ASSERT_EQUAL(put_expecting(&player, "old", version), 0);
+    close_player(&player);
+}
+
 static void test_values_come_back_as_they_were(void)
 {
     static unsigned char large[REGISTRY_VALUE_MAX];
@@ -351,6 +381,7 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_values_come_back_as_they_were),
+        UNIT_TEST(test_the_right_version_of_another_text_is_stale),
         UNIT_TEST(test_of_several_writers_one_wins),
         UNIT_TEST(test_a_change_can_depend_on_another_key),
         UNIT_TEST(test_operations_keep_their_order),

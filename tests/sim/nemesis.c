@@ -27,6 +27,13 @@ static uint64_t some_time(struct nemesis *self)
     return draw(self, draw(self, 4) == 0 ? LASTS_MAX_NS : LASTS_MAX_NS / 3);
 }
 
+/* A copy that was restored may not know it yet. */
+static bool is_up_to_date(const struct sim_server *server)
+{
+    return server->target != NULL && !server->record->marks.is_stale &&
+           server->record->marks.own >= server->restored_from;
+}
+
 /* Is another copy of its target in sync, and not about to leave the view? */
 static bool is_spare(const struct sim_server *victim)
 {
@@ -37,7 +44,7 @@ static bool is_spare(const struct sim_server *victim)
         const struct sim_server *other = &sim->servers[i];
 
         if (other != victim && other->id == victim->id &&
-            other->target != NULL && record_is_sound(&other->target->record) &&
+            is_up_to_date(other) && record_is_sound(&other->target->record) &&
             view.synced[other->copy] == other->target->record.state.id)
             return registry_world_is_quiet(sim->registry);
     }
@@ -81,6 +88,13 @@ static bool lose_device(struct nemesis *self, struct sim_server *victim)
 static bool cut_links(struct nemesis *self, struct sim_server *victim)
 {
     sim_part_somehow(victim->sim, victim->machine, some_time(self));
+    return true;
+}
+
+/* Some last long enough for targets to be moved around the cut. */
+static bool cut_single_links(struct nemesis *self, struct sim_server *victim)
+{
+    sim_cut_somehow(victim->sim, victim->machine, 2 * some_time(self));
     return true;
 }
 
@@ -133,6 +147,26 @@ static bool stop_registry(struct nemesis *self, struct sim_server *victim)
     return true;
 }
 
+/* Without its last primary a target would wait for an administrator. */
+static bool empty_registry(struct nemesis *self, struct sim_server *victim)
+{
+    struct sim_cluster *sim = victim->sim;
+
+    (void)self;
+    for (unsigned i = 0; i < sim->nservers; i++) {
+        const struct sim_server *server = &sim->servers[i];
+        struct view view = sim_view(sim, server->id);
+
+        if (view.term == 0 ||
+            (view.leader == server->copy &&
+             (!is_up_to_date(server) ||
+              server->target->record.state.view.term != view.term)))
+            return false;
+    }
+    sim_empty_registry(sim);
+    return true;
+}
+
 static bool black_out(struct nemesis *self, struct sim_server *victim)
 {
     for (unsigned i = 0; i < victim->sim->config.ntargets; i++)
@@ -150,10 +184,12 @@ static const struct {
     {"lost power", lose_power},
     {"lost device", lose_device},
     {"cut or slow links", cut_links},
+    {"single links", cut_single_links},
     {"frozen process", freeze},
     {"clock jumps", jump_clock},
     {"clock stands still", stop_clock},
     {"etcd restarts", stop_registry},
+    {"etcd is emptied", empty_registry},
     [BLACKOUT] = {"lost power everywhere", black_out},
 };
 

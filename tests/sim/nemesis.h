@@ -25,7 +25,7 @@ enum nemesis_phase {
     NEMESIS_PHASES
 };
 
-#define NEMESIS_FAULTS 9
+#define NEMESIS_FAULTS 11
 
 struct nemesis {
     struct player *player;

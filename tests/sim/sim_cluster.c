@@ -115,8 +115,11 @@ static void kill_server(struct sim_server *server, uint64_t restart_ns)
 static void lose_unsynced(struct sim_server *server)
 {
     struct rng *rng = &server->sim->rng;
+    struct copy_marks *marks = &server->record->marks;
 
     server->power_losses++;
+    if (marks->own > marks->kept && rng_chance(rng, 50))
+        marks->own = marks->kept;
     obj_mem_disk_power_loss(server->disk, rng_next(rng));
     kv_mem_disk_power_loss(server->names, rng_next(rng));
 }
@@ -243,9 +246,9 @@ static unsigned place_of(const struct sim_cluster *sim, const struct net *net)
 static uint64_t link_of(void *ctx, const struct net *from, const struct net *to)
 {
     const struct sim_cluster *sim = ctx;
+    unsigned a = place_of(sim, from), b = place_of(sim, to);
 
-    if (sim->is_parted[place_of(sim, from)] ==
-        sim->is_parted[place_of(sim, to)])
+    if (sim->is_parted[a] == sim->is_parted[b] && !sim->is_cut[a][b])
         return 0;
     return sim->holds ? sim->parted_ns : NET_SIM_NEVER;
 }
@@ -258,10 +261,44 @@ void sim_part_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
     sim_part(sim, for_ns);
 }
 
+/* A machine, a client or the registry. */
+static unsigned any_party(struct sim_cluster *sim)
+{
+    unsigned machines = sim->config.ntargets;
+    unsigned lot =
+        (unsigned)rng_below(&sim->rng, machines + sim->config.nclients + 1);
+
+    if (lot < machines)
+        return lot;
+    lot -= machines;
+    return lot < sim->config.nclients ? SIM_TARGETS_MAX + lot : SIM_REGISTRY;
+}
+
+void sim_cut_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns)
+{
+    memset(sim->is_parted, 0, sizeof(sim->is_parted));
+    do {
+        unsigned other = any_party(sim);
+        uint64_t ways = 1 + rng_below(&sim->rng, 3);
+
+        if (other != index) {
+            sim->is_cut[index][other] |= (ways & 1) != 0;
+            sim->is_cut[other][index] |= (ways & 2) != 0;
+        }
+        if (rng_chance(&sim->rng, 30))
+            index = (unsigned)rng_below(&sim->rng, sim->config.ntargets);
+    } while (rng_chance(&sim->rng, 60));
+    sim->holds = rng_chance(&sim->rng, 50);
+    sim_part(sim, for_ns);
+}
+
 void sim_part(struct sim_cluster *sim, uint64_t for_ns)
 {
-    for (unsigned i = 0; i < sim->config.ntargets; i++)
-        registry_world_cut(sim->registry, i, sim->is_parted[i]);
+    for (unsigned i = 0; i < sim->config.ntargets; i++) {
+        registry_world_cut(sim->registry, i,
+                           sim->is_parted[i] || sim->is_cut[i][SIM_REGISTRY]);
+        registry_world_deafen(sim->registry, i, sim->is_cut[SIM_REGISTRY][i]);
+    }
     sim->parted_ns = sim->clock.now_ns + for_ns;
     net_sim_set_links(sim->fabric, link_of, sim);
 }
@@ -269,8 +306,11 @@ void sim_part(struct sim_cluster *sim, uint64_t for_ns)
 static void unite(struct sim_cluster *sim)
 {
     sim->parted_ns = 0;
-    for (unsigned i = 0; i < sim->config.ntargets; i++)
+    memset(sim->is_cut, 0, sizeof(sim->is_cut));
+    for (unsigned i = 0; i < sim->config.ntargets; i++) {
         registry_world_cut(sim->registry, i, false);
+        registry_world_deafen(sim->registry, i, false);
+    }
     net_sim_set_links(sim->fabric, NULL, NULL);
 }
 
@@ -342,9 +382,25 @@ void sim_device_fault(struct sim_cluster *sim, unsigned index, bool is_failing)
     obj_mem_disk_fault(sim->servers[index].disk, -1, 0);
 }
 
+bool sim_lose_object(struct sim_server *server, uint64_t ino, uint64_t size,
+                     bool with_sums)
+{
+    kill_server(server, server->sim->clock.now_ns + 100 * NS_PER_MS);
+    return obj_mem_disk_lose(server->disk, ino, size, with_sums) == 0;
+}
+
 /*
  * The map.
  */
+
+/* The servers' processes put their map there again. */
+void sim_empty_registry(struct sim_cluster *sim)
+{
+    registry_world_empty(sim->registry);
+    if (sim->map_version != 0)
+        sim->map_version =
+            registry_world_put(sim->registry, REGISTRY_MAP, sim->cluster->text);
+}
 
 static void change_map(struct sim_cluster *sim, const struct cluster_edit *edit)
 {
@@ -580,6 +636,19 @@ struct view sim_view(const struct sim_cluster *sim, unsigned target)
     text = registry_world_look(sim->registry, key);
     must(text == NULL || view_parse(text, &view) ? 0 : -EINVAL, key);
     return view;
+}
+
+uint64_t sim_view_marked(const struct sim_cluster *sim,
+                         const struct sim_server *server)
+{
+    char key[REGISTRY_KEY_MAX];
+    uint64_t marks[COPIES_MAX];
+    const char *text;
+
+    snprintf(key, sizeof(key), "targets/%u", server->id);
+    text = registry_world_look(sim->registry, key);
+    view_parse_marks(text != NULL ? text : "", marks);
+    return marks[server->copy] >> MARK_TERM_SHIFT;
 }
 
 void sim_run(struct sim_cluster *sim, uint64_t ns)

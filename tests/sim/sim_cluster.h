@@ -24,6 +24,7 @@
 
 #define SIM_TARGETS_MAX 16
 #define SIM_CLIENTS_MAX 8
+#define SIM_REGISTRY (SIM_TARGETS_MAX + SIM_CLIENTS_MAX) /* after those two */
 #define SIM_PLACES_MAX (3 * SIM_TARGETS_MAX)
 
 /* The clock of a machine: it may jump ahead, as after a sleep, or fall behind. */
@@ -46,6 +47,7 @@ struct sim_server {
     uint16_t id;
     uint64_t boots;
     uint64_t power_losses;
+    uint64_t restored_from; /* the highest mark that it had before a restore */
     uint64_t restart_ns; /* while dead */
     uint64_t frozen_ns;  /* until then its process stands still */
     bool is_failing;     /* its device: see sim_device_fault() */
@@ -88,6 +90,7 @@ struct sim_cluster {
     /* Some machines and clients cannot reach the others, nor the registry. */
     uint64_t parted_ns; /* until then; 0: all is well */
     bool is_parted[SIM_TARGETS_MAX + SIM_CLIENTS_MAX]; /* on the other side */
+    bool is_cut[SIM_REGISTRY + 1][SIM_REGISTRY + 1];   /* beside: from, to */
     bool holds; /* what is sent across comes later, else never */
     struct auth_driver auth;
 
@@ -127,10 +130,21 @@ void sim_remove_copy(struct sim_cluster *sim, unsigned index);
 /** It comes back, with the directory that it had. */
 void sim_add_copy(struct sim_cluster *sim, unsigned index);
 
-/** Cut the network in two, as is_parted says, for so long. */
+/** The server is killed, and its device loses what obj_mem_disk_lose() says.
+ *  @return false: it has no such bytes. */
+bool sim_lose_object(struct sim_server *server, uint64_t ino, uint64_t size,
+                     bool with_sums);
+
+/** The registry comes back without its views. */
+void sim_empty_registry(struct sim_cluster *sim);
+
+/** Cut the network, as is_parted and is_cut say, for so long. */
 void sim_part(struct sim_cluster *sim, uint64_t for_ns);
 /** The same, with this machine and random others cut off. */
 void sim_part_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns);
+
+/** The same for single links, some in one direction; one is this machine's. */
+void sim_cut_somehow(struct sim_cluster *sim, unsigned index, uint64_t for_ns);
 
 /** The processes on a machine stand still for so long, and do not know it. */
 void sim_freeze(struct sim_cluster *sim, unsigned index, uint64_t for_ns);
@@ -149,6 +163,10 @@ void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns);
 
 /** The view of a target that the registry has; zeroed if there is none. */
 struct view sim_view(const struct sim_cluster *sim, unsigned target);
+
+/** The term of a copy's mark in that view. */
+uint64_t sim_view_marked(const struct sim_cluster *sim,
+                         const struct sim_server *server);
 
 /** Let virtual time pass. */
 void sim_run(struct sim_cluster *sim, uint64_t ns);

@@ -2,16 +2,18 @@
 /*
  * Targets with copies: random operations, each compared with a model, while
  * faults strike (nemesis.h), servers are stopped, devices fail, targets are
- * handed over, and copies leave the cluster map and come back. Nothing that a
- * client was told may ever be missing, and copies that count as in sync must be
- * equal.
+ * handed over, and copies leave the cluster map and come back, and an
+ * administrator acts (incidents.h). Nothing that a client was told may ever be
+ * missing, and copies that count as in sync must be equal.
  *
  *     test_copies [FIRST_SEED [COUNT [OPERATIONS [PER_MILLE [v]]]]]
  *
  * PER_MILLE of the operations begin a disturbance, of one to three faults.
- * COPIES_FAULT=N plants a fault (copies.h), which some of 1,000 seeds find.
+ * COPIES_FAULT=N plants a fault (planted.h), which some of 1,000 seeds find.
  */
+#include "sim/incidents.h"
 #include "sim/nemesis.h"
+#include "sim/planted.h"
 #include "tests/base/unit.h"
 
 #include "capstan/copies.h"
@@ -22,11 +24,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define QUIET_NS (200 * NS_PER_MS)
-#define SYNC_TRIES 1500              /* pauses until everything is in sync */
-#define SETTLE_NS (2500 * NS_PER_MS) /* names and sums are written by then */
-
 static struct nemesis nemesis;
+static struct incidents incidents;
 
 static struct capstan_session *client(struct player *p)
 {
@@ -38,49 +37,12 @@ static unsigned draw(struct player *p, unsigned below)
     return (unsigned)rng_below(&p->rng, below);
 }
 
-/* Is a copy in sync: by its own record, the registry and its primary? */
-static bool is_in_sync(const struct sim_server *server)
-{
-    const struct srv_target *target = server->target;
-    struct view view, told;
-
-    if (target == NULL || !record_is_sound(&target->record))
-        return false;
-    view = sim_view(server->sim, server->id);
-    if (view.term != target->record.state.view.term ||
-        view.synced[server->copy] != target->record.state.id)
-        return false;
-    if (target->copies == NULL)
-        return view.leader != server->copy;
-    told = copies_in_sync(target->copies);
-    return view_is_same(&told, &view) && copies_may_answer(target->copies);
-}
-
-static bool is_whole(const struct sim_cluster *sim)
-{
-    if (sim_is_troubled(sim) || !registry_world_is_quiet(sim->registry))
-        return false;
-    for (unsigned i = 0; i < sim->nservers; i++)
-        if (!is_in_sync(&sim->servers[i]))
-            return false;
-    return true;
-}
-
-static void await_sync(struct player *p)
-{
-    for (unsigned tries = 0; !is_whole(&p->sim); tries++) {
-        if (tries == SYNC_TRIES)
-            player_fail(p, "a target is still without all copies", 0, 0);
-        sim_run(&p->sim, QUIET_NS);
-    }
-}
-
 /* Time passes until a copy is filled, so that operations meet that. */
 static void await_fill(struct player *p)
 {
     uint64_t until_ns = p->sim.clock.now_ns + NS_PER_SEC;
 
-    if (is_whole(&p->sim))
+    if (incidents_are_over(&p->sim))
         return;
     while (p->sim.clock.now_ns < until_ns && nemesis.phase != NEMESIS_FILL)
         net_sim_step(p->sim.fabric, until_ns);
@@ -89,7 +51,7 @@ static void await_fill(struct player *p)
 /* Armed faults have their chance, and then no more come. */
 static void calm_down(struct player *p)
 {
-    await_sync(p);
+    incidents_await_end(p);
     nemesis_disarm(&nemesis);
 }
 
@@ -103,9 +65,9 @@ static void check_equal(struct player *p)
     p->path[0] = '\0';
     net_sim_set_odds(p->sim.fabric, 0, 0, 0);
     do {
-        await_sync(p);
+        incidents_await_end(p);
         sim_run(&p->sim, SETTLE_NS);
-    } while (!is_whole(&p->sim) || !sim_is_idle(&p->sim));
+    } while (!incidents_are_over(&p->sim) || !sim_is_idle(&p->sim));
     for (unsigned i = n; i < p->sim.nservers; i++) {
         const struct sim_server *a = &p->sim.servers[i % n];
         const struct sim_server *b = &p->sim.servers[i];
@@ -140,7 +102,7 @@ static void any_change(struct player *p)
 static void strike_change(struct player *p)
 {
     if (rng_chance(&p->rng, 60))
-        await_sync(p);
+        incidents_await_end(p);
     nemesis_arm(&nemesis, NEMESIS_OPERATION);
     arm_aftermath(p);
     any_change(p);
@@ -172,7 +134,7 @@ static void lose_all_power(struct player *p)
     for (unsigned n = draw(p, 5); n > 0; n--)
         player_change(p, PLAYER_WRITE);
     player_sync(p);
-    if (rng_chance(&p->rng, 60) || !is_whole(&p->sim)) {
+    if (rng_chance(&p->rng, 60) || !incidents_are_over(&p->sim)) {
         nemesis_arm_blackout(&nemesis, NEMESIS_OPERATION);
     } else if (server->target->copies != NULL) {
         sim_kill(&p->sim, server->machine);
@@ -206,7 +168,7 @@ static void hand_over(struct player *p)
 {
     const struct sim_server *heir = &p->sim.servers[draw(p, p->sim.nservers)];
 
-    await_sync(p);
+    incidents_await_end(p);
     arm_aftermath(p);
     p->what = "hand over";
     capstan_copy_lead(client(p), heir->id, heir->copy, 0); /* it may fail */
@@ -244,6 +206,30 @@ static void move_copy(struct player *p)
     sim_client_be(&p->sim, 0, 0, 0); /* the one that hands over */
 }
 
+static void take_backup(struct player *p)
+{
+    incidents_back_up(&incidents, p);
+}
+
+static void restore_backup(struct player *p)
+{
+    calm_down(p);
+    if (incidents_restore(&incidents, p))
+        arm_aftermath(p);
+}
+
+static void lose_object(struct player *p)
+{
+    calm_down(p);
+    incidents_lose_object(&incidents, p);
+}
+
+static void lose_host(struct player *p)
+{
+    calm_down(p);
+    incidents_lose_host(&incidents, p);
+}
+
 static void disturb(struct player *p)
 {
     static const struct {
@@ -253,8 +239,10 @@ static void disturb(struct player *p)
         {"stop servers", stop_servers},  {"lose all power", lose_all_power},
         {"fail a device", fault_device}, {"hand over", hand_over},
         {"move a copy", move_copy},      {"strike a cleaning", strike_cleaning},
+        {"take a backup", take_backup},  {"restore a backup", restore_backup},
+        {"lose an object", lose_object}, {"lose a host", lose_host},
     };
-    unsigned n = sizeof(others) / sizeof(others[0]), lot = draw(p, 3 * n);
+    unsigned n = sizeof(others) / sizeof(others[0]), lot = draw(p, 5 * n / 2);
 
     if (lot >= n) {
         strike_change(p);
@@ -317,7 +305,7 @@ static void set_losses(struct player *p, unsigned percent)
 static void play(struct player *p, unsigned operations, unsigned per_mille)
 {
     nemesis_start(&nemesis, p);
-    await_sync(p);
+    incidents_await_end(p);
     while (p->step < operations) {
         player_step(p);
         if (rng_chance(&p->rng, 3))
@@ -355,9 +343,11 @@ int main(int argc, char **argv)
         printf("seed %llu\n", (unsigned long long)seed);
         make_cluster(p, seed);
         play(p, operations, per_mille);
+        incidents_forget(&incidents);
         player_fini(p);
     }
     nemesis_report(&nemesis);
+    incidents_report(&incidents);
     puts("all as the model says");
     free(p);
     return 0;

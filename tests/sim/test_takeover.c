@@ -2,8 +2,9 @@
 /*
  * What must hold when one copy of a target takes the place of another, each in
  * the one moment in which it could fail; and that the test sees it fail, by
- * planted faults (server/copies/copies.h).
+ * planted faults (planted.h).
  */
+#include "sim/planted.h"
 #include "sim/sim_cluster.h"
 #include "tests/base/unit.h"
 

@@ -371,6 +371,39 @@ static void test_a_target_that_nobody_serves_says_what_it_waits_for(void)
                            "must run");
 }
 
+static void test_promote_is_advised_only_for_all_that_are_away(void)
+{
+    make(6);
+    copy(6);
+    lose_target_3(CAPSTAN_COPY_WAITS_NEWER);
+    down(2, -ETIMEDOUT, "no answer");
+    copies[2].count = 3;
+    copies[2].copies[2] = (struct capstan_copy){.copy = 2, .server = "s9"};
+    CU_ASSERT_PTR_NOT_NULL(strstr(
+        redundancy(6, NULL), "if the data of s2 and s9 are lost: capstan"));
+    copies[2].copies[0].state = CAPSTAN_COPY_WAITS_STALE;
+    CU_ASSERT_PTR_NOT_NULL(strstr(
+        redundancy(6, NULL), "the copy on server s2 lacks data that it had"));
+}
+
+static void test_a_cut_link_is_named_by_both_servers(void)
+{
+    make(6);
+    copy(6);
+    set(0, "unreached_target", 5);
+    health_check(targets, 6, NULL, &troubles);
+    CU_ASSERT_EQUAL(troubles.count, 0); /* it has just started */
+    set(4, "uptime_ns", 2 * STARTED_NS);
+    set(1, "unreached_target", 5);
+    set(2, "unreached_copies", 1u << 1);
+    health_check(targets, 6, NULL, &troubles);
+    expect(0, true,
+           "server s1 does not reach server s3, server s2 does not reach "
+           "server s3",
+           "look at the network between their hosts: routes, firewalls, "
+           "switches");
+}
+
 static void test_targets_that_were_not_started_are_not_waited_for(void)
 {
     struct capstan_copies *list;
@@ -452,6 +485,8 @@ int main(void)
         UNIT_TEST(test_any_number_of_targets_fits_a_screen),
         UNIT_TEST(test_redundancy_is_one_line),
         UNIT_TEST(test_a_target_that_nobody_serves_says_what_it_waits_for),
+        UNIT_TEST(test_promote_is_advised_only_for_all_that_are_away),
+        UNIT_TEST(test_a_cut_link_is_named_by_both_servers),
         UNIT_TEST(test_targets_that_were_not_started_are_not_waited_for),
         UNIT_TEST(test_servers_may_stop_when_others_have_everything),
         UNIT_TEST(test_a_member_is_on_the_host_that_it_names),

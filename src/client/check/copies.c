@@ -14,12 +14,14 @@
 #include "proto/wire.h"
 
 #include <assert.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define TRIES 5 /* the copies may change their roles meanwhile */
 #define MOMENT_NS (500 * NS_PER_MS)
+#define PATIENCE_NS (2 * NS_PER_SEC) /* for a copy that may be the furthest */
 #define MAP_NS (2 * NS_PER_SEC) /* for a server to tell its map */
 #define MAP_ASKED 4             /* servers may be away */
 
@@ -98,7 +100,7 @@ static bool waits(const struct asked *asked)
     uint8_t why = asked->call.rep.copy_ask.waits;
 
     return asked->call.is_done && asked->call.rc == 0 &&
-           why > PROTO_COPY_READY && why <= PROTO_COPY_SILENT;
+           why > PROTO_COPY_READY && why <= PROTO_COPY_STALE;
 }
 
 static bool is_over(const struct asked *asked, bool has_waited)
@@ -113,9 +115,8 @@ static bool is_over(const struct asked *asked, bool has_waited)
 }
 
 static void wait_for_all(struct capstan_session *session, struct asked *asked,
-                         size_t n, uint64_t deadline_ns)
+                         size_t n, uint64_t moment_ns, uint64_t deadline_ns)
 {
-    uint64_t moment_ns = clock_now(session->clock) + MOMENT_NS;
     uint64_t now = 0;
     size_t i = 0;
 
@@ -129,6 +130,17 @@ static void wait_for_all(struct capstan_session *session, struct asked *asked,
     for (i = 0; i < n * COPIES_MAX; i++)
         if (asked[i].self != NULL)
             cli_call_stop(session, &asked[i].call);
+}
+
+static void ask_patiently(struct capstan_session *session, uint16_t target,
+                          struct asked *asked)
+{
+    uint64_t deadline_ns = cli_deadline(session);
+
+    start(session, asked, cluster_target(session->cluster, target),
+          deadline_ns);
+    wait_for_all(session, asked, 1, clock_now(session->clock) + PATIENCE_NS,
+                 deadline_ns);
 }
 
 /*
@@ -149,7 +161,8 @@ static enum capstan_copy_state state_of(const struct asked *asked,
     static const enum capstan_copy_state states[] = {
         [PROTO_COPY_ETCD] = CAPSTAN_COPY_WAITS_ETCD,
         [PROTO_COPY_NEWER] = CAPSTAN_COPY_WAITS_NEWER,
-        [PROTO_COPY_SILENT] = CAPSTAN_COPY_WAITS_SILENT};
+        [PROTO_COPY_SILENT] = CAPSTAN_COPY_WAITS_SILENT,
+        [PROTO_COPY_STALE] = CAPSTAN_COPY_WAITS_STALE};
     const struct proto_rep_copy_ask *rep = &asked->call.rep.copy_ask;
     uint8_t standing =
         leader != NULL ? leader->standings[asked->self->copy] : PROTO_COPY_AWAY;
@@ -163,7 +176,7 @@ static enum capstan_copy_state state_of(const struct asked *asked,
     if (standing == PROTO_COPY_FILLING)
         return CAPSTAN_COPY_FILLED;
     if (standing == PROTO_COPY_SYNCED ||
-        (leader == NULL && counts(asked, rep->id)))
+        (leader == NULL && !rep->is_stale && counts(asked, rep->id)))
         return CAPSTAN_COPY_SYNCED;
     return rep->id == 0 ? CAPSTAN_COPY_EMPTY : CAPSTAN_COPY_BEHIND;
 }
@@ -194,7 +207,8 @@ static void take_answer(const struct asked *asked, const struct asked *leader,
     snprintf(copy_out->error, sizeof(copy_out->error), "%s", asked->why);
     copy_out->awaited = rep->awaited;
     copy_out->leads = asked == leader;
-    copy_out->is_synced = counts(leader != NULL ? leader : asked, rep->id);
+    copy_out->is_synced =
+        !rep->is_stale && counts(leader != NULL ? leader : asked, rep->id);
     copy_out->is_empty = rep->id == 0;
     copy_out->id = rep->id;
     copy_out->term = rep->term;
@@ -306,7 +320,8 @@ int capstan_cluster_copies(struct capstan_session *session,
         if (first->next != NULL)
             start(session, &asked[i * COPIES_MAX], first, deadline_ns);
     }
-    wait_for_all(session, asked, n, deadline_ns);
+    wait_for_all(session, asked, n, clock_now(session->clock) + MOMENT_NS,
+                 deadline_ns);
     for (size_t i = 0; i < n; i++)
         if (list[i].count == 0)
             take_answers(&asked[i * COPIES_MAX], &list[i]);
@@ -333,6 +348,101 @@ int capstan_target_copies(struct capstan_session *session, uint16_t target,
 /*
  * Who serves.
  */
+
+static bool is_candidate(const struct asked *asked)
+{
+    const struct proto_rep_copy_ask *rep = &asked->call.rep.copy_ask;
+
+    return asked->self != NULL && asked->call.rc == 0 && !rep->leads &&
+           rep->id != 0;
+}
+
+/* Its word counts for the newest view only: etcd may be an older one. */
+static bool is_listed(const struct asked *asked, const struct asked *all)
+{
+    const struct proto_rep_copy_ask *rep = &asked->call.rep.copy_ask;
+
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (is_candidate(&all[i]) && !all[i].call.rep.copy_ask.is_stale &&
+            all[i].call.rep.copy_ask.term > rep->term &&
+            !all[i].call.rep.copy_ask.has_gaps)
+            return false;
+    return rep->is_listed && !rep->is_stale;
+}
+
+/* After loss of power a mark may be lower than it was: the view comes first. A
+ * copy that was never complete has progress 0. */
+static bool is_further(const struct asked *a, const struct asked *b,
+                       const struct asked *all)
+{
+    if (is_listed(a, all) != is_listed(b, all))
+        return is_listed(a, all);
+    return a->call.rep.copy_ask.progress > b->call.rep.copy_ask.progress;
+}
+
+static void __attribute__((format(printf, 2, 3)))
+append(char text[CAPSTAN_ERROR_TEXT_MAX], const char *format, ...)
+{
+    size_t len = strlen(text);
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text + len, CAPSTAN_ERROR_TEXT_MAX - len, format, args);
+    va_end(args);
+}
+
+static void say_why(const struct asked *best, const struct asked *all,
+                    char why[CAPSTAN_ERROR_TEXT_MAX])
+{
+    const struct proto_rep_copy_ask *rep = &best->call.rep.copy_ask;
+
+    why[0] = '\0';
+    append(why, "%s",
+           is_listed(best, all) ? "etcd lists it as in sync"
+           : rep->is_stale      ? "it lacks data that it had"
+           : rep->has_gaps      ? "it was being filled"
+                                : "etcd does not list it as in sync");
+    for (unsigned i = 0; i < COPIES_MAX && all[i].self != NULL; i++) {
+        const char *server = all[i].self->server->name;
+
+        if (all[i].call.rc != 0)
+            append(why, "; server %s does not answer", server);
+        else if (!is_candidate(&all[i]))
+            append(why, "; the copy on server %s %s", server,
+                   all[i].call.rep.copy_ask.leads ? "serves" : "is empty");
+        else if (&all[i] != best)
+            append(why, "; the copy on server %s %s", server,
+                   is_further(best, &all[i], all) ? "is behind it"
+                                                  : "is as far");
+    }
+}
+
+int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
+                          struct capstan_copy *copy_out,
+                          char why[CAPSTAN_ERROR_TEXT_MAX])
+{
+    struct capstan_copy copies[COPIES_MAX];
+    struct asked asked[COPIES_MAX] = {0};
+    const struct asked *best = NULL;
+    size_t count;
+    /* It checks the target, and opens the links. */
+    int rc = capstan_target_copies(session, target, copies, &count);
+
+    if (rc != 0)
+        return rc;
+    ask_patiently(session, target, asked);
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (is_candidate(&asked[i]) &&
+            (best == NULL || is_further(&asked[i], best, asked)))
+            best = &asked[i];
+    if (best == NULL)
+        return cli_fail(session, -ENOENT,
+                        "target %u: no other copy answers, or holds anything",
+                        target);
+    take_answer(best, leader_of(asked), copy_out);
+    say_why(best, asked, why);
+    return 0;
+}
 
 /* Ask the copy that serves to hand over, or else the one that is to. @return 0;
  * -ERR_ELSEWHERE: it has changed meanwhile, and must be looked at again. */

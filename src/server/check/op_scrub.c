@@ -9,7 +9,8 @@
  * of our own, so that clients keep theirs. The blocks of an extent that fails
  * are read one by one; each that does not fit, or cannot be read, is noted.
  * Where the target has copies, these are compared with what was read, and
- * mended (mender.h).
+ * mended (mender.h). The objects of all copies are listed (census.h), and their
+ * sizes compared first (size_check.h): one that a copy has lost is filled anew.
  *
  * Offset 0 in an answer says that the object was read to its end. So an answer
  * is given between two objects or behind the first extent of one, never between
@@ -20,18 +21,19 @@
  * Listing a shard is a system call or a few that this thread waits for; a shard
  * has a 256th of a target's objects.
  *
- * Possible failure modes are: another scrub is under way (busy); a directory
+ * Possible failure modes are: another scrub is under way, or a copy is about to
+ * be in sync (busy); a directory
  * that cannot be read (the answer says so).
  */
 #include "base/err.h"
 #include "base/mem.h"
+#include "server/check/census.h"
 #include "server/check/mender.h"
 #include "server/server.h"
 
 #include <endian.h>
 #include <string.h>
 
-#define INOS_MAX 256
 #define BAD_MAX (PROTO_SCRUB_BAD_MAX / 16)
 #define BUFFER_SIZE ((size_t)256 << 10)
 #define BLOCK 4096u
@@ -47,11 +49,12 @@ struct scrub {
     uint64_t size;
     uint64_t single; /* up to here blocks are read one by one */
     uint64_t objects, bytes;
-    uint64_t inos[INOS_MAX]; /* of the shard, ascending */
-    unsigned ninos, at;
+    struct census census; /* of the shard */
+    unsigned at;
     uint64_t bad[2 * BAD_MAX]; /* as they go out */
     unsigned nbad;
     uint64_t mended; /* by the store, before this request */
+    uint64_t restored; /* objects of the copies that answers have told of */
     char *buffer;
     struct mender mender;
 };
@@ -69,6 +72,23 @@ static uint64_t count_mended(const struct scrub *scrub)
     return stats.mended;
 }
 
+/* Also those that a takeover has restored before this request came. */
+static uint64_t take_restored(struct scrub *scrub)
+{
+    const struct copies *copies = scrub->target->copies;
+    uint64_t before = scrub->restored;
+
+    scrub->restored = copies != NULL ? copies->nrestored : 0;
+    return scrub->restored - before;
+}
+
+static bool is_settling(const struct srv_target *target)
+{
+    return target->copies != NULL && copies_are_settling(target->copies);
+}
+
+static void listed(struct census *census);
+
 int scrub_create(struct srv_target *target)
 {
     struct scrub *scrub = mem_calloc(1, sizeof(*scrub));
@@ -81,6 +101,8 @@ int scrub_create(struct srv_target *target)
         return -ENOMEM;
     }
     scrub->target = target;
+    scrub->census.target = target;
+    scrub->census.done = listed;
     scrub->mender.target = target;
     scrub->mender.buffer = scrub->buffer;
     target->scrub = scrub;
@@ -111,6 +133,7 @@ static void answer(struct scrub *scrub, int rc)
     rep.scrub.objects = scrub->objects;
     rep.scrub.bytes = scrub->bytes;
     rep.scrub.mended = count_mended(scrub) - scrub->mended;
+    rep.scrub.mended += rc == 0 ? take_restored(scrub) : 0;
     rep.scrub.bad.data = (const uint8_t *)scrub->bad;
     rep.scrub.bad.len = scrub->nbad * 16;
     rpc_reply(request, rc, &rep, NULL);
@@ -134,7 +157,8 @@ static void spend(struct scrub *scrub, uint64_t bytes)
 /* May the call end here? */
 static bool is_enough(const struct scrub *scrub)
 {
-    return (scrub->left == 0 || scrub->nbad == BAD_MAX) &&
+    return (scrub->left == 0 || scrub->nbad == BAD_MAX ||
+            is_settling(scrub->target)) &&
            scrub->objects + scrub->bytes > 0;
 }
 
@@ -212,12 +236,23 @@ static void read_on(struct scrub *scrub)
 static void stat_done(struct obj_io *io)
 {
     struct scrub *scrub = (struct scrub *)io;
+    bool is_gone = io->size_out == 0 && io->mtime_ns_out == 0;
 
+    if (io->result == -ERR_BUSY) {
+        answer(scrub, -ERR_BUSY);
+        return;
+    }
     scrub->size = io->result < 0 ? 0 : io->size_out;
-    if (io->result < 0)
-        note_bad(scrub, 0);
     spend(scrub, BLOCK); /* an object costs something, however small */
-    read_on(scrub);
+    if (io->result < 0) { /* nothing of it may reach the other copies */
+        note_bad(scrub, 0);
+        end_object(&scrub->mender);
+    } else if (is_gone && scrub->target->copies != NULL) {
+        scrub->offset = 0; /* a copy has its sums alone */
+        next_object(scrub);
+    } else {
+        read_on(scrub);
+    }
 }
 
 static void start_object(struct scrub *scrub, uint64_t ino)
@@ -226,35 +261,46 @@ static void start_object(struct scrub *scrub, uint64_t ino)
     scrub->single = 0;
     scrub->io =
         (struct obj_io){.verb = OBJ_STAT, .ino = ino, .done = stat_done};
-    obj_submit(scrub->target->objects, &scrub->io);
+    if (scrub->target->copies != NULL)
+        forward_check_size(scrub->target->copied, &scrub->io);
+    else
+        obj_submit(scrub->target->objects, &scrub->io);
 }
 
-static int list_more(struct scrub *scrub)
+static void end_shard_if_empty(struct scrub *scrub)
 {
-    scrub->at = 0;
-    return obj_list(scrub->target->objects, scrub->shard, false, scrub->ino,
-                    scrub->inos, INOS_MAX, &scrub->ninos);
+    if (scrub->census.count > 0)
+        return;
+    scrub->shard++;
+    scrub->ino = 0;
+}
+
+static void listed(struct census *census)
+{
+    struct scrub *scrub =
+        (struct scrub *)((char *)census - offsetof(struct scrub, census));
+
+    end_shard_if_empty(scrub);
+    next_object(scrub);
 }
 
 static void next_object(struct scrub *scrub)
 {
-    int rc;
+    int rc = scrub->target->is_closing ? -ERR_BUSY : 0;
 
-    while (scrub->shard < OBJ_SHARDS && scrub->at == scrub->ninos) {
-        rc = list_more(scrub);
-        if (rc != 0) {
-            answer(scrub, rc);
-            return;
-        }
-        if (scrub->ninos > 0)
-            break;
-        scrub->shard++;
-        scrub->ino = 0;
+    while (rc == 0 && scrub->shard < OBJ_SHARDS &&
+           scrub->at == scrub->census.count) {
+        scrub->at = 0;
+        rc = census_start(&scrub->census, scrub->shard, scrub->ino);
+        if (rc == 0)
+            end_shard_if_empty(scrub);
     }
-    if (scrub->shard == OBJ_SHARDS || is_enough(scrub))
-        answer(scrub, 0);
+    if (rc > 0)
+        return;
+    if (rc != 0 || scrub->shard == OBJ_SHARDS || is_enough(scrub))
+        answer(scrub, rc);
     else
-        start_object(scrub, scrub->inos[scrub->at++]);
+        start_object(scrub, scrub->census.inos[scrub->at++]);
 }
 
 void op_scrub(struct srv_target *target, struct rpc_request *request)
@@ -262,7 +308,7 @@ void op_scrub(struct srv_target *target, struct rpc_request *request)
     const struct proto_req_scrub *req = &request->body.scrub;
     struct scrub *scrub = target->scrub;
 
-    if (scrub->request != NULL) {
+    if (scrub->request != NULL || is_settling(target)) {
         rpc_reply(request, -ERR_BUSY, NULL, NULL);
         return;
     }
@@ -277,7 +323,7 @@ void op_scrub(struct srv_target *target, struct rpc_request *request)
     scrub->ino = req->ino;
     scrub->offset = req->offset;
     scrub->objects = scrub->bytes = 0;
-    scrub->ninos = scrub->at = scrub->nbad = 0;
+    scrub->census.count = scrub->at = scrub->nbad = 0;
     if (req->offset > 0)
         start_object(scrub, req->ino); /* where the last answer ended */
     else

@@ -12,6 +12,9 @@
  * - A later term, or one from before this machine lost its memory: "busy",
  * until the primary has told of it (COPY_TELL).
  *
+ * - This copy is behind a mark that it has confirmed: it is stale, takes no
+ * change, and says so at the next beacon.
+ *
  * - Bytes that do not fit their CRC32C, or that could not be read: "busy", and
  * the primary sends them again.
  *
@@ -39,6 +42,7 @@
 #define BUFFERS 32u
 #define FILL_SPARE ((uint64_t)16 << 20) /* bytes */
 #define LEAD_AFTER_NS (20 * NS_PER_MS)  /* the answer goes out first */
+#define PLEA_NS (2 * COPY_BEACON_NS)
 #define LEAVE_NS (COPY_BEACON_NS + 100 * NS_PER_MS)
 
 /* One COPY_OBJECT. */
@@ -70,6 +74,7 @@ struct backup {
     size_t part_len, part_room;
     uint64_t part_number;
     uint64_t lead_ns; /* UINT64_MAX: not yet */
+    uint64_t wanted_ns; /* until then a plea to serve counts */
     uint64_t left_ns; /* it leaves, until then; 0: it does not */
 };
 
@@ -89,7 +94,7 @@ static bool is_ours(struct backup *backup, struct rpc_request *request,
 {
     uint64_t ours = backup->record->state.view.term;
 
-    if (term < ours && copies_fault != COPIES_OLD_TERMS) {
+    if (term < ours) {
         refuse(request, -ERR_ELSEWHERE, "this copy knows of a later term");
         return false;
     }
@@ -97,6 +102,18 @@ static bool is_ours(struct backup *backup, struct rpc_request *request,
         refuse(request, -ERR_BUSY, "this copy was not told of the term");
         return false;
     }
+    return true;
+}
+
+/* Take the marks of a change. @return false: the request was answered. */
+static bool take_marks(struct backup *backup, struct rpc_request *request,
+                       uint64_t mark, uint64_t confirmed)
+{
+    if (!record_verify(backup->record, confirmed, COPIES_MAX)) {
+        refuse(request, -ESTALE, "it was put back to an earlier state");
+        return false;
+    }
+    record_receive(backup->record, mark);
     return true;
 }
 
@@ -251,7 +268,8 @@ static void op_object(struct backup *backup, struct rpc_request *request)
     const struct proto_req_copy_object *req = &request->body.copy_object;
     struct job *job = backup->jobs_free;
 
-    if (!is_ours(backup, request, req->term))
+    if (!is_ours(backup, request, req->term) ||
+        !take_marks(backup, request, req->mark, req->confirmed))
         return;
     if (req->number == 0 && req->verb == PROTO_COPY_WRITE && is_full(backup)) {
         refuse(request, -ENOSPC, "its device is full");
@@ -378,7 +396,8 @@ static void op_names(struct backup *backup, struct rpc_request *request)
     union proto_rep rep = {0};
     int rc;
 
-    if (!is_ours(backup, request, req->term))
+    if (!is_ours(backup, request, req->term) ||
+        !take_marks(backup, request, req->mark, req->confirmed))
         return;
     rc = backup->names_request != NULL ? -ERR_BUSY : take_piece(backup, req);
     if (rc != 0 || !req->is_end) {
@@ -395,31 +414,57 @@ static void op_names(struct backup *backup, struct rpc_request *request)
  * Who serves.
  */
 
+/* @return false: this copy is about to serve. */
+static bool take_beacon(struct backup *backup,
+                        const struct proto_req_copy_ask *req)
+{
+    struct record *record = backup->record;
+
+    record_verify(record, req->confirmed, COPIES_MAX);
+    if (req->term != record->state.view.term)
+        return true;
+    if (!election_hear(&backup->election, now_of(backup)))
+        return false;
+    flights_end(&record->lanes->flights, req->floor);
+    if (req->mark == 0 || !record_has_memory(record))
+        return true;
+    record_receive(record, req->mark);
+    record->marks->contact_wall_ns = clock_wall(backup->target->clock);
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        mark_raise(&record->marks->confirmed[i], marks_decode(&req->marks, i));
+    return true;
+}
+
+/* By the wall clock, for it must outlast restarts. 0: unknown. */
+static uint64_t since_contact(const struct backup *backup)
+{
+    uint64_t then = backup->record->marks->contact_wall_ns;
+    uint64_t now = clock_wall(backup->target->clock);
+
+    return then != 0 && now >= then ? now - then + 1 : 0;
+}
+
 static void op_ask(struct backup *backup, struct rpc_request *request)
 {
     const struct proto_req_copy_ask *req = &request->body.copy_ask;
     const struct copy_state *state = &backup->record->state;
-    uint64_t now = now_of(backup), heard_ns = backup->election.heard_ns;
-    union proto_rep rep = {.copy_ask = {
-                               .id = state->id,
-                               .term = state->view.term,
-                               .epoch = state->view.epoch,
-                               .has_memory = record_has_memory(backup->record),
-                               .is_whole = state->is_whole != 0,
-                               .heard_ns = heard_ns != 0 ? now - heard_ns : 0,
-                           }};
     const char *why = backup->election.store.error;
+    uint8_t ids[PROTO_COPIES_MAX], marks[PROTO_COPIES_MAX];
+    union proto_rep rep = {.copy_ask = {0}};
     unsigned awaited;
-    uint8_t ids[PROTO_COPIES_MAX];
     uint64_t total;
 
-    if (req->is_beacon && req->term == state->view.term) {
-        if (!election_hear(&backup->election, now)) {
-            refuse(request, -ERR_BUSY, "this copy is about to serve");
-            return;
-        }
-        flights_end(&backup->record->lanes->flights, req->floor);
+    if (req->is_beacon && !take_beacon(backup, req)) {
+        refuse(request, -ERR_BUSY, "this copy is about to serve");
+        return;
     }
+    record_describe(backup->record, backup->target->config.copy, &rep.copy_ask,
+                    marks);
+    rep.copy_ask.has_memory = record_has_memory(backup->record);
+    rep.copy_ask.is_whole = state->is_whole != 0;
+    rep.copy_ask.is_listed = election_is_listed(&backup->election);
+    rep.copy_ask.is_wanted = now_of(backup) < backup->wanted_ns;
+    rep.copy_ask.heard_ns = since_contact(backup);
     rep.copy_ask.synced = record_synced(&state->view, ids);
     rep.copy_ask.waits = (uint8_t)election_wait(&backup->election, &awaited);
     rep.copy_ask.awaited = (uint8_t)awaited;
@@ -471,6 +516,7 @@ static void op_tell(struct backup *backup, struct rpc_request *request)
         refuse(request, -ERR_ELSEWHERE, "this copy knows of a later term");
         return;
     }
+    record_verify(record, req->confirmed, COPIES_MAX);
     if (req->is_whole && !record_has_memory(record)) {
         refuse(request, -ESTALE, "this copy lost power, and what was unsynced");
         return;
@@ -492,9 +538,14 @@ static void op_tell(struct backup *backup, struct rpc_request *request)
         state->is_whole = 0;
         flights_doubt_all(&record->lanes->flights);
     }
-    if (req->is_whole)
+    if (req->is_whole) {
         state->is_whole = 1;
+        marks_set_whole(record->marks);
+    } else {
+        marks_set_gaps(record->marks, record->marks->own);
+    }
     take_view(req, &state->view);
+    record_receive(record, req->mark);
     state->machine = record->machine;
     state->leads = 0;
     rc = record_keep(record);
@@ -506,10 +557,17 @@ static void op_tell(struct backup *backup, struct rpc_request *request)
 
 static void op_lead(struct backup *backup, struct rpc_request *request)
 {
-    if (request->body.copy_lead.to != backup->target->config.copy)
+    const struct proto_req_copy_lead *req = &request->body.copy_lead;
+    union proto_rep rep = {.copy_lead.term = backup->record->state.view.term};
+
+    if (req->to != backup->target->config.copy) {
         refuse(request, -ERR_ELSEWHERE, "this copy does not serve the target");
-    else
+    } else if (req->is_plea) {
+        backup->wanted_ns = now_of(backup) + PLEA_NS;
+        rpc_reply(request, 0, &rep, NULL);
+    } else {
         election_take_order(&backup->election, request);
+    }
 }
 
 bool backup_has_names(const struct backup *backup)

@@ -97,6 +97,7 @@ void backup_read(struct srv_target *target, struct obj_store *objects,
     struct reading *reading;
     void *memory;
 
+    record_verify(&target->record, req->confirmed, COPIES_MAX);
     if (req->term != 0 && (req->term != target->record.state.view.term ||
                            !record_has_memory(&target->record))) {
         rpc_reply(request, -ESTALE, NULL, "this copy was not told of the term");

@@ -12,11 +12,14 @@
  * - A call to a copy fails, or a beacon has no answer in COPY_LEASE_NS: it
  * leaves.
  *
- * - The device here fails: if a listed copy has everything, this one stops, so
- * that the other takes over.
+ * - The device here fails, or has lost an object: this one stops, so that a
+ * copy in sync takes over (yield.c).
  *
  * - A copy, or the view, knows of a later term: another copy serves the target,
  * and this one stops.
+ *
+ * - A copy remembers a mark of this one that it does not have: this one is
+ * stale, and stops before it has filled that copy.
  *
  * - The registry does not answer: the view stays as it is. If a listed copy is
  * away the target waits.
@@ -33,13 +36,8 @@
 
 #include <string.h>
 
-#define LOOK_NS (10 * NS_PER_SEC) /* at a view that should be as it was */
-#define RETRY_NS (200 * NS_PER_MS)
-#define WARN_NS (10 * NS_PER_SEC)
-#define FULL_NS (60 * NS_PER_SEC) /* until a full device may have room again   \
-                                   */
-
-enum copies_fault copies_fault;
+#define SETTLE_NS (5 * NS_PER_SEC) /* for a copy that lacks little */
+#define FULL_NS (60 * NS_PER_SEC)  /* until a full device may have room */
 
 static uint64_t now_of(const struct copies *copies)
 {
@@ -59,6 +57,19 @@ static void call_copy(struct peer *peer, struct rpc_call *call, uint16_t opcode,
 void peer_call(struct peer *peer, struct rpc_call *call, uint16_t opcode)
 {
     call_copy(peer, call, opcode, COPY_CALL_NS);
+}
+
+void peer_stamp(struct peer *peer, uint64_t *mark_out, uint64_t *confirmed_out)
+{
+    struct copy_marks *marks = peer->copies->record->marks;
+
+    *mark_out = ++marks->own;
+    *confirmed_out = marks->confirmed[peer->self->copy];
+}
+
+void peer_confirm(struct peer *peer, uint64_t mark)
+{
+    mark_raise(&peer->copies->record->marks->confirmed[peer->self->copy], mark);
 }
 
 static struct copy_state *state_of(const struct copies *copies)
@@ -106,7 +117,7 @@ void copies_depose(struct copies *copies, const char *why)
     record_keep(copies->record);
 }
 
-static void drop_log(struct peer *peer)
+void peer_drop_log(struct peer *peer)
 {
     if (peer->is_logged)
         names_log_leave(peer->copies->log, peer->self->copy);
@@ -126,7 +137,8 @@ void peer_leave(struct peer *peer, const char *why)
         log_warn("target %u: the copy on server %s left: %s", peer->self->id,
                  peer->self->server->name, why);
     peer->standing = PEER_AWAY;
-    peer->expect_ns = 0;
+    peer->expect_ns = peer->lost_ino = 0;
+    peer->is_wanted = false;
     peer->ask_ns = now_of(copies) + (peer->is_stale ? 0 : COPY_BEACON_NS);
     /* What was under way to it may or may not have arrived. */
     flights_lanes(&copies->record->lanes->flights, missing_of(peer));
@@ -134,7 +146,7 @@ void peer_leave(struct peer *peer, const char *why)
         rpc_call_cancel(copies->target->rpc, &peer->names);
     peer->has_part = false;
     end_fill(peer);
-    drop_log(peer);
+    peer_drop_log(peer);
     forward_drop(copies->target->copied, peer);
     copies->look_ns = 0;
 }
@@ -144,6 +156,13 @@ void peer_miss(struct peer *peer, unsigned lane)
     lane_add(missing_of(peer), lane);
     lane_remove(&peer->nearly, lane);
     fill_again(peer->fill, lane);
+}
+
+void peer_restore(struct peer *peer, uint64_t ino)
+{
+    peer_miss(peer, lane_of(ino));
+    peer->copies->nrestored++;
+    peer->copies->settled_ns = now_of(peer->copies) + SETTLE_NS;
 }
 
 bool peer_take(struct peer *peer, int rc, const char *text)
@@ -177,8 +196,14 @@ static void end_asking(struct peer *peer, int rc)
 {
     peer->is_asking = false;
     peer->ask_ns = peer->sent_ns + COPY_BEACON_NS;
-    if (rc == 0)
-        peer->heard_ns = peer->sent_ns;
+    if (rc != 0)
+        return;
+    peer->heard_ns = peer->sent_ns;
+    if (peer->ask.opcode == PROTO_OP_copy_tell)
+        peer_confirm(peer, peer->ask_req.copy_tell.mark);
+    if (peer_has_joined(peer))
+        peer->copies->record->marks->contact_wall_ns =
+            clock_wall(peer->copies->target->clock);
 }
 
 static void tell(struct peer *peer, bool is_whole, rpc_done_fn *done)
@@ -192,6 +217,8 @@ static void tell(struct peer *peer, bool is_whole, rpc_done_fn *done)
         .is_whole = is_whole,
         .synced = record_synced(view, peer->ask_ids),
     };
+    peer_stamp(peer, &peer->ask_req.copy_tell.mark,
+               &peer->ask_req.copy_tell.confirmed);
     call_asking(peer, PROTO_OP_copy_tell, done);
 }
 
@@ -199,6 +226,7 @@ static void tell(struct peer *peer, bool is_whole, rpc_done_fn *done)
 static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
 {
     struct copy_lanes *lanes = peer->copies->record->lanes;
+    struct copy_removals *removals = peer->copies->record->removals;
     unsigned copy = peer->self->copy;
     struct wire_in in = {rep->lanes.data, rep->lanes.data + rep->lanes.len};
     uint32_t lane;
@@ -206,15 +234,19 @@ static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
     if (lanes->of[copy].id != rep->id || rep->is_crowded ||
         (lanes->of[copy].is_by_view && !peer->was_whole)) {
         lanes_fill(missing_of(peer));
+        lanes_fill(&removals->lanes);
         lanes_clear(&peer->nearly);
     }
     lanes->of[copy].id = rep->id;
     lanes->of[copy].is_by_view = 0;
-    while (wire_get_u32(&in, &lane))
-        if (lane < LANES && !lane_has(missing_of(peer), lane)) {
-            lane_add(missing_of(peer), lane);
+    while (wire_get_u32(&in, &lane) && lane < LANES) {
+        if (!removals->follows[copy])
+            lane_add(&removals->lanes, lane);
+        if (!lane_has(missing_of(peer), lane) && !peer->has_lost_object)
             lane_add(&peer->nearly, lane);
-        }
+        lane_add(missing_of(peer), lane);
+    }
+    removals->follows[copy] = 1;
 }
 
 /* It takes changes from now on. */
@@ -231,6 +263,7 @@ static void joined(struct rpc_call *call, int rc, const union proto_rep *rep)
         return;
     peer->id = rep->copy_tell.id;
     take_lanes(peer, &rep->copy_tell);
+    copies->nrestored += peer->has_lost_object;
     peer->standing = PEER_FILLING;
     peer->is_whole = false;
     if (peer->is_stale)
@@ -254,13 +287,13 @@ static void told(struct rpc_call *call, int rc, const union proto_rep *rep)
         return;
     peer->standing = PEER_SYNCED;
     peer->is_listed = true;
+    forward_move_floor(peer->copies->target->copied);
     peer->copies->look_ns = 0;
     log_info("target %u: the copy on server %s is in sync", peer->self->id,
              peer->self->server->name);
 }
 
-/* Are its names to be filled? Then the view must not list it. */
-static bool lacks_names(const struct peer *peer)
+bool peer_lacks_names(const struct peer *peer)
 {
     return peer->is_stale &&
            !names_log_reaches(peer->copies->log, &peer->names_at);
@@ -274,7 +307,7 @@ static void unlist(struct peer *peer)
     peer->expect_ns = 0;
 }
 
-static bool lacks_objects(const struct peer *peer)
+bool peer_lacks_objects(const struct peer *peer)
 {
     return lanes_any(missing_of(peer));
 }
@@ -287,12 +320,38 @@ static void greet(struct peer *peer, const struct proto_rep_copy_ask *rep)
     if (rep->id == 0 || !rep->has_memory)
         peer->copies->record->lanes->of[peer->self->copy].id = 0;
     peer->was_whole = rep->is_whole != 0;
+    peer->has_lost_object = rep->is_whole && rep->is_stale;
     if (now_of(peer->copies) < peer->full_ns)
         return;
-    if (peer->is_listed && (lacks_names(peer) || lacks_objects(peer)))
+    if (peer->is_listed && (peer_lacks_names(peer) || peer_lacks_objects(peer)))
         unlist(peer);
     else
         tell(peer, false, joined);
+}
+
+/* Does it remember a mark of this copy that this one does not have? */
+static bool proves_stale(struct peer *peer,
+                         const struct proto_rep_copy_ask *rep)
+{
+    struct record *record = peer->copies->record;
+
+    if (!record_verify(record, marks_decode(&rep->marks, peer->copies->self),
+                       peer->self->copy))
+        return true;
+    record->marks->unproven[peer->self->copy] = 0;
+    return false;
+}
+
+/* A copy of another term, or one that has lost power, answers a beacon without
+ * taking its mark. */
+static void confirm_beacon(struct peer *peer,
+                           const struct proto_rep_copy_ask *rep)
+{
+    const struct proto_req_copy_ask *req = &peer->ask_req.copy_ask;
+
+    if (rep->term == req->term && !rep->leads && rep->has_memory &&
+        marks_decode(&rep->marks, peer->self->copy) >= req->mark)
+        peer_confirm(peer, req->mark);
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -306,8 +365,12 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         return;
     }
     peer->space_free = rep->copy_ask.space_free;
+    peer->is_wanted = rep->copy_ask.is_wanted;
+    confirm_beacon(peer, &rep->copy_ask);
     if (rep->copy_ask.term > state_of(peer->copies)->view.term)
         copies_depose(peer->copies, "a copy knows of a later term");
+    else if (proves_stale(peer, &rep->copy_ask))
+        copies_depose(peer->copies, "another copy has newer data");
     else if (peer->standing == PEER_AWAY && !rep->copy_ask.leads)
         greet(peer, &rep->copy_ask);
     else if (peer->standing != PEER_AWAY &&
@@ -328,12 +391,19 @@ uint64_t peer_floor(const struct peer *peer)
 static void ask(struct peer *peer)
 {
     const struct copies *copies = peer->copies;
+    struct proto_req_copy_ask *req = &peer->ask_req.copy_ask;
 
-    peer->ask_req.copy_ask = (struct proto_req_copy_ask){
+    *req = (struct proto_req_copy_ask){
         .term = state_of(copies)->view.term,
         .is_beacon = 1,
         .floor = peer_floor(peer),
     };
+    peer_stamp(peer, &req->mark, &req->confirmed);
+    if (!peer_has_joined(peer))
+        req->mark = 0;
+    forward_forget_removals(copies->target->copied);
+    req->marks =
+        marks_encode(copies->record->marks, copies->self, peer->ask_ids);
     call_asking(peer, PROTO_OP_copy_ask, answered);
 }
 
@@ -341,44 +411,7 @@ static void ask(struct peer *peer)
  * The view.
  */
 
-void copies_note_failure(struct copies *copies, int rc)
-{
-    copies->has_failed |= rc == -EIO || rc == -EROFS;
-}
-
-bool copies_lack_device(const struct copies *copies)
-{
-    return copies->has_failed || names_log_has_failed(copies->log);
-}
-
-/* Is another copy to take over, whose device may be better? */
-static bool must_yield(const struct copies *copies)
-{
-    bool has_other = false;
-
-    if (!copies_lack_device(copies))
-        return false;
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        has_other |= copies->peers[i].is_listed &&
-                     copies->peers[i].standing == PEER_SYNCED;
-    return has_other;
-}
-
-/* Can it do so? One that has just got everything is not in the view yet. */
-static bool has_heir(const struct copies *copies)
-{
-    const struct view *view = &state_of(copies)->view;
-    bool has = false;
-
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        has |= i != copies->self && view->synced[i] != 0 &&
-               copies->peers[i].standing == PEER_SYNCED;
-    return has;
-}
-
-/* Does the view list a copy that the map does not have? It may begin to serve,
- * and is sent no beacons. */
-static bool lists_stranger(const struct copies *copies)
+bool copies_list_stranger(const struct copies *copies)
 {
     const struct view *view = &state_of(copies)->view;
 
@@ -393,16 +426,14 @@ bool copies_may_answer(const struct copies *copies)
     uint64_t now = now_of(copies);
     const struct peer *peer;
 
-    if (copies_fault == COPIES_NO_LEASE)
-        return true;
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         peer = &copies->peers[i];
         if (peer->is_listed && (peer->standing != PEER_SYNCED ||
                                 now >= peer->heard_ns + COPY_LEASE_NS))
             return false;
     }
-    return !copies->is_deposed && !must_yield(copies) &&
-           !lists_stranger(copies);
+    return !copies->is_deposed && !copies_must_yield(copies) &&
+           !copies_list_stranger(copies);
 }
 
 bool copies_are_together(const struct copies *copies)
@@ -411,8 +442,8 @@ bool copies_are_together(const struct copies *copies)
         if (copies->peers[i].is_listed &&
             copies->peers[i].standing != PEER_SYNCED)
             return false;
-    return !copies->is_deposed && !must_yield(copies) &&
-           !lists_stranger(copies);
+    return !copies->is_deposed && !copies_must_yield(copies) &&
+           !copies_list_stranger(copies);
 }
 
 bool copies_are_expected(const struct copies *copies)
@@ -427,6 +458,32 @@ bool copies_are_expected(const struct copies *copies)
     return false;
 }
 
+bool copies_are_coming(const struct copies *copies)
+{
+    uint64_t now = now_of(copies);
+
+    for (unsigned i = 0; now < copies->settled_ns && i < COPIES_MAX; i++)
+        if (is_peer(copies, i) && !peer_has_joined(&copies->peers[i]) &&
+            copies->peers[i].heard_ns != 0 &&
+            now < copies->peers[i].heard_ns + 2 * COPY_BEACON_NS)
+            return true;
+    return false;
+}
+
+bool copies_are_complete(const struct copies *copies)
+{
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (is_peer(copies, i) && (copies->peers[i].standing != PEER_SYNCED ||
+                                   peer_lacks_objects(&copies->peers[i])))
+            return false;
+    return true;
+}
+
+bool copies_are_settling(const struct copies *copies)
+{
+    return !copies_are_complete(copies) && now_of(copies) < copies->settled_ns;
+}
+
 struct view copies_in_sync(const struct copies *copies)
 {
     struct view view = state_of(copies)->view;
@@ -437,78 +494,6 @@ struct view copies_in_sync(const struct copies *copies)
                                  ? copies->peers[i].id
                                  : 0;
     return view;
-}
-
-/* Is it to be listed? One that was, and has only been quiet, may come yet. */
-static bool is_to_be_listed(const struct peer *peer, uint64_t now)
-{
-    if (peer->standing == PEER_SYNCED)
-        return true;
-    return peer->is_listed && !peer->is_gone && now < peer->expect_ns &&
-           !lacks_names(peer) &&
-           (peer->standing == PEER_AWAY || !lacks_objects(peer));
-}
-
-/* One in sync is about to be listed. */
-static void note_listed(struct peer *peer, bool is_listed)
-{
-    peer->is_listed = is_listed || peer->standing == PEER_SYNCED;
-    if (!peer->is_listed && peer->standing == PEER_AWAY)
-        drop_log(peer);
-}
-
-static void looked(struct view_store *store, int rc)
-{
-    struct copies *copies = store->ctx;
-    struct copy_state *state = state_of(copies);
-    uint64_t now = now_of(copies);
-
-    if (rc != 0 || copies->look_ns == UINT64_MAX) /* nothing new meanwhile */
-        copies->look_ns = now + (rc == 0 ? LOOK_NS : RETRY_NS);
-    if (rc != 0 && rc != -ESTALE) {
-        if (now >= copies->warn_ns && !copies_may_answer(copies)) {
-            log_warn("target %u waits: %s", copies->target->config.target,
-                     store->error);
-            copies->warn_ns = now + WARN_NS;
-        }
-        return;
-    }
-    if (store->now.term != state->view.term) {
-        copies_depose(copies, "the registry has another one in its place");
-        return;
-    }
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (is_peer(copies, i))
-            note_listed(&copies->peers[i], store->now.synced[i] != 0);
-    if (lists_stranger(copies))
-        copies->look_ns = 0;
-    if (view_is_same(&state->view, &store->now))
-        return;
-    state->view = store->now;
-    record_keep(copies->record);
-    copies->look_ns = 0;
-}
-
-static int poll_view(struct copies *copies, uint64_t now)
-{
-    int n = view_store_poll(&copies->store);
-    struct view wanted = state_of(copies)->view;
-
-    if (copies->is_deposed || copies->is_ending || copies->store.is_busy ||
-        now < copies->look_ns)
-        return n;
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (i != copies->self)
-            wanted.synced[i] = is_to_be_listed(&copies->peers[i], now)
-                                   ? copies->peers[i].id
-                                   : 0;
-    copies->look_ns = UINT64_MAX;
-    if (!copies->store.is_known || (!copies->store.is_doubtful &&
-                                    view_is_same(&wanted, &copies->store.now)))
-        view_store_read(&copies->store, looked);
-    else
-        view_store_change(&copies->store, &wanted, looked);
-    return n + 1;
 }
 
 /*
@@ -533,6 +518,7 @@ static void names_sent(struct rpc_call *call, int rc,
     }
     if (!peer_take(peer, rc, call->text))
         return;
+    peer_confirm(peer, peer->names_req.mark);
     peer->part_sent += peer->names_req.data.len;
     if (!peer->names_req.is_end) {
         send_names(peer);
@@ -558,6 +544,7 @@ static void send_names(struct peer *peer)
                                 ? left
                                 : PROTO_WRITE_INLINE_MAX)},
     };
+    peer_stamp(peer, &peer->names_req.mark, &peer->names_req.confirmed);
     peer->names =
         (struct rpc_call){.req = (const union proto_req *)&peer->names_req,
                           .done = names_sent,
@@ -602,16 +589,16 @@ static int poll_filling(struct peer *peer)
 {
     struct copies *copies = peer->copies;
 
-    if (peer->is_listed && lacks_objects(peer)) {
+    if (peer->is_listed && peer_lacks_objects(peer)) {
         unlist(peer);
         return 0;
     }
-    if (peer->fill == NULL && lacks_objects(peer))
+    if (peer->fill == NULL && peer_lacks_objects(peer))
         begin_fill(peer);
     if (peer->fill != NULL && !fill_is_over(peer->fill))
         return fill_poll(peer->fill) + poll_survey(peer);
     end_fill(peer);
-    if (peer->is_whole || lacks_objects(peer) ||
+    if (peer->is_whole || peer_lacks_objects(peer) ||
         !names_log_is_whole(copies->log, peer->self->copy))
         return 0;
     peer->is_whole = true;
@@ -626,9 +613,9 @@ static int poll_peer(struct peer *peer, uint64_t now)
         n += poll_names(peer);
     if (peer->standing == PEER_FILLING)
         n += poll_filling(peer);
-    if (peer->standing == PEER_SYNCED && lacks_objects(peer) &&
-        !must_yield(peer->copies))
-        peer_leave(peer, "a change failed here, and may differ there");
+    if (peer->standing == PEER_SYNCED && peer_lacks_objects(peer) &&
+        !copies_must_yield(peer->copies))
+        peer_leave(peer, "an object may differ there");
     if (peer->is_asking)
         return n;
     if (peer->standing == PEER_FILLING && peer->is_whole) {
@@ -644,12 +631,9 @@ static int poll_peer(struct peer *peer, uint64_t now)
 
 int copies_poll(struct copies *copies, uint64_t now)
 {
-    int n = poll_view(copies, now) + copies_poll_map(copies);
+    int n = copies_poll_view(copies, now) + copies_poll_map(copies);
 
-    if (must_yield(copies) && has_heir(copies)) {
-        copies_depose(copies, "its device fails");
-        record_distrust(copies->record);
-    }
+    copies_poll_yield(copies, now);
     if (rpc_take_doubt(copies->target->rpc))
         copies->look_ns = 0;
     for (unsigned i = 0; i < COPIES_MAX && !copies->is_deposed; i++)
@@ -669,6 +653,8 @@ uint64_t copies_next_timer(const struct copies *copies)
 
     if (!copies->store.is_busy && !copies->is_ending)
         next = least(next, copies->look_ns);
+    if (!copies_have_ended(copies))
+        next = least(next, copies->last_view_ns);
     if (copies->handover.stage != HANDOVER_NONE)
         next = least(next, copies->handover.until_ns);
     for (unsigned i = 0; i < COPIES_MAX; i++) {
@@ -722,11 +708,13 @@ int copies_create(struct srv_target *target, struct record *record,
     copies->target = target;
     copies->record = record;
     copies->self = target->config.copy;
+    copies->answered_ns = copies->stalled_ns = now_of(copies);
+    copies->settled_ns = now_of(copies) + SETTLE_NS;
     for (; self != NULL; self = self->next)
         peer_take_up(copies, self);
     for (unsigned i = 0; i < COPIES_MAX; i++) /* see follow.c */
         if (!is_peer(copies, i))
-            record->lanes->of[i].id = 0;
+            record->lanes->of[i].id = record->marks->unproven[i] = 0;
     *copies_out = copies;
     return 0;
 }

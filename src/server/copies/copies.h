@@ -19,7 +19,7 @@
  *
  * Each time that a copy begins to serve the target a new term begins. Copies
  * refuse messages of an older term; a primary that is refused so, or hears of a
- * later term, stops serving.
+ * later term, stops serving. So does one that a copy proves stale (marks.h).
  *
  * Units    nanoseconds, bytes.
  * Threads  the target's reactor.
@@ -43,15 +43,6 @@
 struct srv_target;
 struct fill;
 
-/* Faults for tests to find. */
-enum copies_fault {
-    COPIES_SOUND,
-    COPIES_HASTE,     /* changes end before the copies have them */
-    COPIES_NO_LEASE,  /* answers leave though a listed copy is silent */
-    COPIES_OLD_TERMS, /* copies take changes of an older term */
-};
-extern enum copies_fault copies_fault;
-
 enum peer_standing {
     PEER_AWAY,
     PEER_FILLING, /* it gets all changes, and what it lacks */
@@ -73,9 +64,12 @@ struct peer {
     struct rpc_call ask; /* COPY_ASK, then COPY_TELL: one at a time */
     uint64_t sent_ns;
     union proto_req ask_req;
-    uint8_t ask_ids[PROTO_COPIES_MAX];
+    uint8_t ask_ids[PROTO_COPIES_MAX]; /* or marks */
     bool is_asking;
     bool was_whole; /* when it was asked last: as copy_ask says */
+    bool has_lost_object; /* the same: it has stopped serving for that */
+    bool is_wanted;       /* the same: another target pleads that it serve */
+    uint64_t lost_ino;    /* it has this object, which is lost here; or 0 */
     bool is_whole;  /* it has been filled */
     bool is_logged; /* the names log counts on it */
     bool is_stale;  /* it refused names, and has those up to here: */
@@ -101,10 +95,18 @@ struct copies {
     unsigned self;
     struct view_store store;
     uint64_t look_ns; /* when to look at the view, or to change it, again */
+    unsigned nfailed_looks; /* in a row */
     uint64_t warn_ns;
+    uint64_t last_view_ns; /* is_ending: the last marks are being written to the
+                              view, until then at most; 0: they are not */
+    bool has_last_view;    /* that has begun */
     bool is_deposed; /* another copy serves the target: end this one */
     bool has_failed; /* the device of this one */
     bool is_ending;  /* so do other servers, perhaps: the view stays */
+    uint64_t answered_ns; /* when answers were last allowed to leave */
+    uint64_t stalled_ns;  /* and when they were not */
+    uint64_t settled_ns;  /* copies are given until then to get in sync */
+    uint64_t nrestored;   /* objects that a copy had lost */
     struct handover handover;
     const struct cluster *map; /* that the peers are to follow; NULL: they do */
 };
@@ -114,6 +116,15 @@ static inline bool is_peer(const struct copies *copies, unsigned number)
 {
     return number < COPIES_MAX && number != copies->self &&
            copies->peers[number].self != NULL;
+}
+
+/** Number `nth` of the other copies; NULL: there are no more. */
+static inline struct peer *copies_nth_peer(struct copies *copies, unsigned nth)
+{
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (is_peer(copies, i) && nth-- == 0)
+            return &copies->peers[i];
+    return NULL;
 }
 
 /** @param record borrowed. @return 0 or -ENOMEM. */
@@ -141,6 +152,25 @@ void copies_note_failure(struct copies *copies, int rc);
 /** Has the device here failed? */
 bool copies_lack_device(const struct copies *copies);
 
+/** That copy has an object that is lost here: it is to take over. */
+void copies_note_lost(struct peer *holder, uint64_t ino);
+
+/** Is a copy in sync to take over, for one of these reasons? */
+bool copies_must_yield(const struct copies *copies);
+
+/** Stop serving if another copy is to, and can (yield.c). */
+void copies_poll_yield(struct copies *copies, uint64_t now);
+
+/** Has a copy answered just after the start of this one, and is about to join?
+ */
+bool copies_are_coming(const struct copies *copies);
+
+/** Does every copy of the map have everything? */
+bool copies_are_complete(const struct copies *copies);
+
+/** Is a copy likely to be in sync in a moment, and not yet? */
+bool copies_are_settling(const struct copies *copies);
+
 /** May anybody be told anything now? */
 bool copies_may_answer(const struct copies *copies);
 
@@ -166,6 +196,9 @@ bool copies_are_expected(const struct copies *copies);
 /** It does not get a change in this lane. */
 void peer_miss(struct peer *peer, unsigned lane);
 
+/** It has lost this object: fill it again. */
+void peer_restore(struct peer *peer, uint64_t ino);
+
 /** It failed or was silent: go on without it. */
 void peer_leave(struct peer *peer, const char *why);
 
@@ -182,7 +215,8 @@ void copies_depose(struct copies *copies, const char *why);
 /** How each copy is, by number: enum proto_copy_standing. */
 void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX]);
 
-/** Why is nobody answered, if it is for want of the registry? Else "". */
+/** What is wrong with the registry, if answers wait for it or it keeps failing;
+ *  else "". */
 const char *copies_lack(const struct copies *copies);
 
 /** Tell how the copies are. */
@@ -191,5 +225,30 @@ void copies_count(const struct copies *copies, struct counters *counters);
 /** A call to a copy; req, done and ctx are the caller's to set. It ends without
  *  done() when the copy leaves. */
 void peer_call(struct peer *peer, struct rpc_call *call, uint16_t opcode);
+
+/** Set the marks of a message to a copy (PROTO_MARKS). */
+void peer_stamp(struct peer *peer, uint64_t *mark_out, uint64_t *confirmed_out);
+
+/** It has answered a message with this mark. */
+void peer_confirm(struct peer *peer, uint64_t mark);
+
+/** May it lack objects? Or names, so that these must be filled? */
+bool peer_lacks_objects(const struct peer *peer);
+bool peer_lacks_names(const struct peer *peer);
+
+/** The names log is to wait for it no more. */
+void peer_drop_log(struct peer *peer);
+
+/** Keep the view in the registry up to date (view_update.c).
+ *  @return things done. */
+int copies_poll_view(struct copies *copies, uint64_t now);
+
+/** The server is to stop: the view gets the last marks, and then stays. */
+void copies_end(struct copies *copies);
+bool copies_have_ended(const struct copies *copies);
+
+/** Does the view list a copy that the map does not have? It may begin to serve,
+ *  and is sent no beacons. */
+bool copies_list_stranger(const struct copies *copies);
 
 #endif

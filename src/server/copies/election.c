@@ -10,40 +10,23 @@
 #include <string.h>
 
 #define ASK_NS (200 * NS_PER_MS)
-#define VOTE_NS NS_PER_SEC
 #define STEP_NS (500 * NS_PER_MS) /* between looks at the clock */
 #define WARN_NS (10 * NS_PER_SEC)
+/* Silence after which the others are asked: their answers cost no time then. */
+#define VOTE_AFTER_NS (ELECTION_SILENCE_NS - VOTE_NS - ASK_NS)
+/* Terms that a forced claim skips if the registry has lost the view: a silent
+ * copy may have used them. */
+#define TERMS_SKIPPED 256
 
 static unsigned self_of(const struct election *election)
 {
     return election->target->config.copy;
 }
 
-static void list_votes(struct election *election)
-{
-    const struct srv_target *target = election->target;
-    const struct cluster_target *copy =
-        cluster_target(target->cluster, target->config.target);
-
-    for (; copy != NULL; copy = copy->next)
-        if (copy->copy != target->config.copy)
-            election->votes[election->nvotes++] =
-                (struct vote){.election = election, .self = copy};
-}
-
-static void cancel_votes(struct election *election)
-{
-    for (unsigned i = 0; i < election->nvotes; i++)
-        if (election->votes[i].is_asking)
-            rpc_call_cancel(election->target->rpc, &election->votes[i].call);
-    election->nvotes = 0;
-    election->is_voting = false;
-}
-
 void election_follow(struct election *election)
 {
-    cancel_votes(election);
-    list_votes(election);
+    votes_close(&election->votes);
+    votes_open(&election->votes, election->target);
 }
 
 int election_open(struct election *election, struct srv_target *target,
@@ -60,65 +43,22 @@ int election_open(struct election *election, struct srv_target *target,
      */
     if (!state->leads && state->id != 0)
         election->heard_ns = now;
-    list_votes(election);
+    if (target->gives_way) /* the others come first */
+        election->heard_ns = now + ELECTION_SILENCE_NS;
+    target->gives_way = false;
+    votes_open(&election->votes, target);
     return target_open_view(target, &election->store, election);
 }
 
 void election_close(struct election *election)
 {
-    cancel_votes(election);
+    votes_close(&election->votes);
     view_store_close(&election->store);
 }
 
 /*
  * Votes.
  */
-
-static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
-{
-    struct vote *vote = call->ctx;
-
-    vote->is_asking = false;
-    vote->has_answered = rc == 0;
-    if (rc == 0)
-        vote->said = rep->copy_ask;
-    vote->said.synced = (struct proto_bytes){0}; /* the message goes */
-}
-
-static void ask(struct vote *vote)
-{
-    const struct election *election = vote->election;
-
-    vote->is_asking = true;
-    vote->req.copy_ask =
-        (struct proto_req_copy_ask){.term = election->record->state.view.term};
-    vote->call = (struct rpc_call){
-        .target = vote->self->id,
-        .place = vote->self->copy + 1,
-        .opcode = PROTO_OP_copy_ask,
-        .req = &vote->req,
-        .deadline_ns = clock_now(election->target->clock) + VOTE_NS,
-        .done = answered,
-        .ctx = vote};
-    rpc_call_start(election->target->rpc, &vote->call);
-}
-
-/* @return is the round over? All were asked, and answered or stayed silent. */
-static bool count_votes(struct election *election)
-{
-    struct vote *vote = election->votes;
-    bool is_over = election->is_voting;
-
-    for (unsigned i = 0; i < election->nvotes; i++, vote++) {
-        if (!election->is_voting)
-            vote->has_answered = false;
-        if (!election->is_voting && !vote->is_asking)
-            ask(vote);
-        is_over = is_over && !vote->is_asking;
-    }
-    election->is_voting = !is_over;
-    return is_over;
-}
 
 /* The copy whose vote makes the answer no, or NULL. */
 typedef bool opposes_fn(const struct election *election,
@@ -127,13 +67,13 @@ typedef bool opposes_fn(const struct election *election,
 static const struct vote *opponent(const struct election *election,
                                    opposes_fn *opposes)
 {
-    for (unsigned i = 0; i < election->nvotes; i++)
-        if (opposes(election, &election->votes[i]))
-            return &election->votes[i];
+    for (unsigned i = 0; i < election->votes.count; i++)
+        if (opposes(election, &election->votes.list[i]))
+            return &election->votes.list[i];
     return NULL;
 }
 
-/* Nobody has served the target, or the registry has forgotten who did. */
+/* Nobody may have served the target. */
 static bool opposes_founding(const struct election *election,
                              const struct vote *vote)
 {
@@ -144,13 +84,79 @@ static bool opposes_founding(const struct election *election,
            (state->id == 0 && vote->said.id != 0);
 }
 
-/* All copies in sync must have lost power. */
+/* After loss of power a copy that has been told of changes since may have
+ * checksums of bytes that it lacks. The leader has been told nothing. */
+static bool may_go_on(const struct election *election, unsigned copy,
+                      bool is_whole)
+{
+    return is_whole || election->store.now.leader == copy;
+}
+
+/* Of equals the leader comes first, then the lower number. */
+static bool is_further(const struct election *election, const struct vote *vote)
+{
+    uint64_t own = marks_progress(election->record->marks);
+    unsigned leader = election->store.now.leader, copy = vote->self->copy;
+
+    if (vote->said.is_stale || vote->said.progress != own)
+        return !vote->said.is_stale && vote->said.progress > own;
+    return copy == leader ||
+           (self_of(election) != leader && copy < self_of(election));
+}
+
+/* All copies in sync must have lost power, and none may be further. */
 static bool opposes_loss(const struct election *election,
                          const struct vote *vote)
 {
-    return election->store.now.synced[vote->self->copy] != 0 &&
-           (!vote->has_answered || vote->said.leads ||
-            (vote->said.has_memory && vote->said.is_whole));
+    const struct proto_rep_copy_ask *said = &vote->said;
+    uint64_t id = election->store.now.synced[vote->self->copy];
+
+    if (id == 0 || !vote->has_answered || said->leads)
+        return id != 0;
+    if (said->id != id || said->is_stale)
+        return false;
+    return (said->has_memory && said->is_whole) ||
+           (may_go_on(election, vote->self->copy, said->is_whole) &&
+            is_further(election, vote));
+}
+
+/* The registry has lost a view that this copy knows. */
+static bool knows_newer_view(const struct election *election,
+                             const struct vote *vote)
+{
+    return vote->has_answered &&
+           vote->said.view_age > view_age(&election->store);
+}
+
+/* Without the registry's word, any silent copy may have served last. */
+static bool opposes_recall(const struct election *election,
+                           const struct vote *vote)
+{
+    return !vote->has_answered || vote->said.leads ||
+           (!vote->said.is_stale &&
+            vote->said.view_age > record_view_age(election->record));
+}
+
+/* The leader that this copy knows goes first, unless it was put back. */
+static bool opposes_standing_in(const struct election *election,
+                                const struct vote *vote)
+{
+    const struct proto_rep_copy_ask *said = &vote->said;
+
+    if (vote->self->copy != election->record->state.view.leader)
+        return !said->has_gaps && is_further(election, vote);
+    return said->id == 0 ||
+           (!said->is_stale &&
+            said->view_age >= record_view_age(election->record));
+}
+
+static bool may_fill_this(const struct election *election,
+                          const struct vote *vote)
+{
+    uint64_t id = election->store.now.synced[vote->self->copy];
+
+    return id != 0 && (!vote->has_answered ||
+                       (vote->said.id == id && !vote->said.is_stale));
 }
 
 static bool serves(const struct election *election, const struct vote *vote)
@@ -163,11 +169,34 @@ static bool serves(const struct election *election, const struct vote *vote)
  * Claims.
  */
 
-static bool is_listed(const struct election *election)
+bool election_is_listed(const struct election *election)
 {
     uint64_t id = election->record->state.id;
 
     return id != 0 && election->store.now.synced[self_of(election)] == id;
+}
+
+/* Was the registry emptied, or put back from a backup? */
+static bool is_forgotten(const struct election *election)
+{
+    return view_age(&election->store) < record_view_age(election->record);
+}
+
+/* Has it everything, by the view and by its record? */
+static bool is_ready(const struct election *election)
+{
+    return election_is_listed(election) && !is_forgotten(election) &&
+           record_is_sound(election->record);
+}
+
+/* Has this copy served last, by its record and by this view? */
+static bool served_last(const struct election *election,
+                        const struct view *view)
+{
+    const struct copy_state *state = &election->record->state;
+
+    return state->leads && view->leader == self_of(election) &&
+           state->view.leader == self_of(election);
 }
 
 static void end_order(struct election *election, int rc, const char *text)
@@ -187,10 +216,11 @@ static void take_over_lanes(struct election *election)
 {
     struct copy_lanes *lanes = election->record->lanes;
     const struct copy_state *state = &election->record->state;
-    bool served_last = state->leads && state->view.leader == self_of(election);
+    struct copy_removals *removals = election->record->removals;
+    bool was_leader = served_last(election, &state->view);
 
     for (unsigned i = 0; i < COPIES_MAX; i++) {
-        if (!served_last) {
+        if (!was_leader) {
             lanes_clear(&lanes->of[i].missing);
             lanes->of[i].id = election->before.synced[i];
             lanes->of[i].is_by_view = 1;
@@ -199,6 +229,30 @@ static void take_over_lanes(struct election *election)
             lanes->of[i].id = 0;
         flights_lanes(&lanes->flights, &lanes->of[i].missing);
     }
+    if (was_leader && election->before.term == state->view.term)
+        return;
+    memset(removals->follows, 0, sizeof(removals->follows));
+    if (!was_leader)
+        lanes_clear(&removals->lanes);
+    flights_lanes(&lanes->flights, &removals->lanes);
+}
+
+/* Copies that were silent may yet prove this one stale. One that may lack
+ * something goes on by the rules for that, or by force: it has nothing to
+ * prove.
+ */
+static void take_over_marks(struct election *election)
+{
+    struct copy_marks *marks = election->record->marks;
+
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (!election->has_all)
+            marks->unproven[i] = 0;
+        else if (marks->unproven[i] == 0 ||
+                 !served_last(election, &election->before))
+            marks->unproven[i] = marks->own;
+    marks_set_whole(marks);
+    marks->own = mark_of_term(election->store.now.term);
 }
 
 static void begin_to_serve(struct election *election)
@@ -207,6 +261,7 @@ static void begin_to_serve(struct election *election)
     struct copy_state *state = &record->state;
 
     take_over_lanes(election);
+    take_over_marks(election);
     state->view = election->store.now;
     flights_end(&record->lanes->flights, flights_start(state->view.term));
     state->machine = record->machine;
@@ -231,6 +286,17 @@ static void claimed(struct view_store *store, int rc)
         begin_to_serve(election);
 }
 
+static uint64_t next_term(const struct election *election)
+{
+    uint64_t term = election->store.now.term;
+
+    mark_raise(&term, election->record->state.view.term);
+    mark_raise(&term, votes_latest_term(&election->votes));
+    if (election->order != NULL && is_forgotten(election))
+        term += TERMS_SKIPPED;
+    return term + 1;
+}
+
 /* @param epoch   0: unsynced data may be lost.
  * @param synced  ids of the others that are in sync, by number; NULL: none. */
 static void claim(struct election *election, uint64_t epoch,
@@ -240,12 +306,12 @@ static void claim(struct election *election, uint64_t epoch,
     const struct view *now = &election->store.now;
     struct view wanted = {.leader = self_of(election), .epoch = epoch};
     uint64_t map = atomic_load(election->target->config.map_version);
+    uint64_t marks[COPIES_MAX];
 
     /* In this order: a newer map may have come just now, without this copy. */
     if (atomic_load(&election->target->is_retired))
         return;
-    wanted.term =
-        (now->term > state->view.term ? now->term : state->view.term) + 1;
+    wanted.term = next_term(election);
     if (epoch == 0)
         wanted.epoch = rng_mix(election->target->config.boot + 1) | 1;
     if (synced != NULL)
@@ -255,11 +321,12 @@ static void claim(struct election *election, uint64_t epoch,
                          election->target->config.target, i) == NULL)
             wanted.synced[i] = 0;
     wanted.synced[wanted.leader] = state->id;
+    memcpy(marks, election->store.marks, sizeof(marks));
+    marks[wanted.leader] = election->record->marks->kept;
     election->is_claiming = true;
     election->before = *now;
-    election->has_all =
-        is_listed(election) && record_is_sound(election->record);
-    view_store_claim(&election->store, &wanted, map, claimed);
+    election->has_all = is_ready(election);
+    view_store_claim(&election->store, &wanted, marks, map, claimed);
 }
 
 /*
@@ -322,7 +389,8 @@ static void found(struct election *election)
             wait_for(election, PROTO_COPY_SILENT, own->copy);
             return;
         }
-        if (!count_votes(election) || is_opposed(election, opposes_founding))
+        if (!votes_count(&election->votes) ||
+            is_opposed(election, opposes_founding))
             return;
     }
     if (record->state.id == 0 &&
@@ -349,17 +417,17 @@ static void obey(struct election *election)
 {
     const struct proto_req_copy_lead *req = &election->order->body.copy_lead;
     const struct record *record = election->record;
-    bool is_ready = is_listed(election) && record_is_sound(record);
+    bool has_all = is_ready(election);
     const struct vote *other;
 
-    if (is_ready &&
+    if (has_all &&
         (req->is_released ||
          !election_is_heard(election, clock_now(election->target->clock)))) {
         flights_end(&record->lanes->flights, req->floor);
         succeed(election, req->is_released);
         return;
     }
-    if (!req->is_forced && !is_ready) {
+    if (!req->is_forced && !has_all) {
         end_order(election, -EINVAL, "this copy is not in sync");
         return;
     }
@@ -368,13 +436,13 @@ static void obey(struct election *election)
                   "this copy was never filled: it has not all names");
         return;
     }
-    if (!count_votes(election))
+    if (!votes_count(&election->votes))
         return;
     other = opponent(election, serves);
     if (other != NULL)
         end_order(election, -EINVAL, "another copy serves the target");
     else if (!election_is_heard(election, clock_now(election->target->clock)))
-        claim(election, is_ready ? election->store.now.epoch : 0, NULL);
+        claim(election, has_all ? election->store.now.epoch : 0, NULL);
 }
 
 /* Another copy has just begun a term. It opens the target, and will send
@@ -388,7 +456,110 @@ static bool has_begun(struct election *election, uint64_t now)
         return false;
     election->begun = view->term;
     election->heard_ns = now;
+    votes_forget(&election->votes);
     return true;
+}
+
+/* Compare this copy with its mark in the view. */
+static void verify_by_view(struct election *election)
+{
+    const struct view_store *store = &election->store;
+    uint64_t mark = store->marks[self_of(election)];
+
+    if (!election_is_listed(election))
+        return;
+    record_verify(election->record, mark, COPIES_MAX);
+    record_verify_kept(election->record,
+                       store->now.leader == self_of(election)
+                           ? mark
+                           : mark_of_term(mark >> MARK_TERM_SHIFT));
+}
+
+/* Ask the others, and compare this copy with the marks that they remember.
+ * @return is the round over? */
+static bool verify_by_votes(struct election *election)
+{
+    bool was_leader =
+        served_last(election, &election->store.now) && !is_forgotten(election);
+    const struct vote *vote = election->votes.list;
+
+    if (!votes_count(&election->votes))
+        return false;
+    for (unsigned i = 0; i < election->votes.count; i++, vote++)
+        if (vote->has_answered)
+            record_verify(election->record, vote->confirmed,
+                          was_leader ? vote->self->copy : COPIES_MAX);
+    return true;
+}
+
+static void recalled(struct view_store *store, int rc)
+{
+    struct election *election = store->ctx;
+
+    if (rc != 0)
+        return;
+    log_warn("target %u: etcd had lost its view, and has it again",
+             election->target->config.target);
+    election->next_ns = 0;
+}
+
+/* Put the view of the record back into the registry; the usual rules follow. */
+static void put_back(struct election *election)
+{
+    const struct record *record = election->record;
+    uint64_t marks[COPIES_MAX];
+
+    memcpy(marks, record->marks->confirmed, sizeof(marks));
+    marks[self_of(election)] = record->marks->published;
+    view_store_change(&election->store, &record->state.view, marks, recalled);
+}
+
+/* The registry has lost the view. If the leader was put back with it, as on one
+ * host, another copy has the newest data that there are. */
+static void recall(struct election *election)
+{
+    const struct record *record = election->record;
+    const struct view *view = &record->state.view;
+
+    if (!verify_by_votes(election) || is_opposed(election, opposes_recall))
+        return;
+    if (record->marks->is_stale)
+        wait_for(election, PROTO_COPY_STALE, self_of(election));
+    else if (view->leader == self_of(election))
+        put_back(election);
+    else if (!record->state.is_whole || record->marks->has_gaps)
+        wait_for(election, PROTO_COPY_NEWER, view->leader);
+    else if (!is_opposed(election, opposes_standing_in))
+        claim(election, 0, NULL);
+}
+
+static void stand_back(struct election *election)
+{
+    const struct vote *other = opponent(election, may_fill_this);
+
+    if (other != NULL)
+        wait_for(election, PROTO_COPY_NEWER, other->self->copy);
+    else
+        wait_for(election, PROTO_COPY_STALE, self_of(election));
+}
+
+/* The view lists this copy, and nobody is heard to serve. */
+static void stand(struct election *election)
+{
+    const struct record *record = election->record;
+
+    if (!verify_by_votes(election))
+        return;
+    if (record->marks->is_stale)
+        stand_back(election);
+    else if (is_opposed(election, knows_newer_view))
+        return;
+    else if (record_is_sound(record))
+        succeed(election, false);
+    else if (!may_go_on(election, self_of(election), record->state.is_whole))
+        wait_for(election, PROTO_COPY_NEWER, election->store.now.leader);
+    else if (!is_opposed(election, opposes_loss))
+        claim(election, 0, NULL);
 }
 
 static void was_read(struct view_store *store, int rc)
@@ -398,18 +569,19 @@ static void was_read(struct view_store *store, int rc)
 
     if (rc != 0)
         return;
+    verify_by_view(election);
     if (election->order != NULL)
         obey(election);
     else if (election_is_heard(election, now) || has_begun(election, now))
         return;
+    else if (is_forgotten(election))
+        recall(election);
     else if (store->now.term == 0)
         found(election);
-    else if (is_listed(election) && record_is_sound(election->record))
-        succeed(election, false);
-    else if (!is_listed(election) || store->now.leader != self_of(election))
+    else if (election_is_listed(election))
+        stand(election);
+    else
         wait_for(election, PROTO_COPY_NEWER, store->now.leader);
-    else if (count_votes(election) && !is_opposed(election, opposes_loss))
-        claim(election, 0, NULL);
 }
 
 /*
@@ -438,6 +610,11 @@ static void warn(struct election *election, uint64_t now)
     election->warn_ns = now + WARN_NS;
     if (wait == PROTO_COPY_ETCD)
         log_warn("target %u waits: %s", id, election->store.error);
+    else if (wait == PROTO_COPY_STALE)
+        log_warn("target %u waits: this copy lacks data that it had, and no "
+                 "other one is in sync. `capstan target promote --force %u` "
+                 "goes on with the copy that is furthest",
+                 id, id);
     else if (wait != PROTO_COPY_READY)
         log_warn("target %u waits for the copy on server %s, which %s newer "
                  "data. Start that server, or, if it is lost, use `capstan "
@@ -451,6 +628,7 @@ bool election_hear(struct election *election, uint64_t now)
     if (election->is_claiming || election->is_won || election->order != NULL)
         return false;
     election->heard_ns = election->seen_ns = now;
+    votes_forget(&election->votes);
     return true;
 }
 
@@ -479,6 +657,11 @@ int election_poll(struct election *election, uint64_t now)
 
     note_time(election, now);
     n = view_store_poll(&election->store);
+    if (election_is_heard(election, now) &&
+        now >= election->heard_ns + VOTE_AFTER_NS)
+        votes_begin(&election->votes);
+    if (votes_take_news(&election->votes))
+        election->next_ns = 0;
     /* The copy that hands over serves nobody until it has an answer. */
     if (atomic_load(&election->target->is_retired) && !election->is_claiming)
         end_order(election, -EINVAL, "this copy is not in the cluster map");
@@ -500,7 +683,9 @@ uint64_t election_next_timer(const struct election *election)
     if (election->is_won || election->store.is_busy ||
         atomic_load(&election->target->is_retired))
         return store;
-    heard = election->heard_ns + ELECTION_SILENCE_NS;
+    heard = election->heard_ns + VOTE_AFTER_NS;
+    if (heard <= election->seen_ns)
+        heard = election->heard_ns + ELECTION_SILENCE_NS;
     if (election->order == NULL && election->heard_ns != 0 && heard > next)
         next = heard < election->seen_ns + STEP_NS
                    ? heard

@@ -10,8 +10,14 @@
  * beacon that was answered COPY_LEASE_NS ago at most (copies.h). Nothing is
  * lost.
  *
- * - If all copies in sync have lost power, the one that served last goes on. A
+ * - If all copies in sync have lost power, the one that is furthest goes on. A
  * new epoch tells clients that unsynced data may be lost.
+ *
+ * - Each of them first compares its mark with the view's and with those that
+ * the other copies remember (marks.h). A stale copy claims nothing.
+ *
+ * - If the registry has no view, or an older one than a copy knows, the copy
+ * that served last puts its own there, once all others have answered.
  *
  * - A target that nobody has served yet is served by its own entry in the
  * cluster file. So is one that has had no other copy until now.
@@ -29,33 +35,21 @@
 
 #include "rpc/rpc.h"
 #include "server/copies/record.h"
+#include "server/copies/votes.h"
 
 #define ELECTION_SILENCE_NS (3 * NS_PER_SEC)
 
 struct srv_target;
 
-/* What another copy has said. */
-struct vote {
-    struct election *election;
-    const struct cluster_target *self;
-    struct rpc_call call;
-    union proto_req req;
-    bool is_asking;
-    bool has_answered; /* in this round */
-    struct proto_rep_copy_ask said;
-};
-
 struct election {
     struct srv_target *target;
     struct record *record;
     struct view_store store;
-    struct vote votes[COPIES_MAX];
-    unsigned nvotes;
+    struct votes votes;
     uint64_t seen_ns;  /* when this copy last looked at the clock */
     uint64_t heard_ns; /* the last beacon that was answered, or our start; 0:
                           there is none to wait for */
     uint64_t begun;    /* the latest term that another copy was seen to begin */
-    bool is_voting;    /* a round of votes has begun */
     enum proto_copy_wait
         wait;         /* why this copy does not serve, by the last look */
     unsigned awaited; /* copy */
@@ -83,6 +77,9 @@ static inline bool election_is_heard(const struct election *election,
     return election->heard_ns != 0 &&
            now < election->heard_ns + ELECTION_SILENCE_NS;
 }
+
+/** Does the view that was read last list this copy? */
+bool election_is_listed(const struct election *election);
 
 /** Why does neither this copy serve the target nor another one that it hears?
  *  @param awaited_out  set with PROTO_COPY_NEWER and PROTO_COPY_SILENT. */

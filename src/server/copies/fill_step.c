@@ -99,6 +99,7 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     step->is_sending = false;
     if (!peer_take(step->fill->peer, rc, call->text))
         return; /* the fill is no more */
+    peer_confirm(step->fill->peer, step->req.mark);
     if (step->req.verb == PROTO_COPY_DESTROY && step->item->part == 1 &&
         !step->item->is_removal) {
         /* Old sums must not come back with the power, beside new bytes. */
@@ -123,6 +124,7 @@ static void send(struct fill_step *step, enum proto_copy_verb verb)
     step->req.verb = (uint8_t)verb;
     step->req.part = step->item->part;
     step->req.ino = step->item->ino;
+    peer_stamp(fill->peer, &step->req.mark, &step->req.confirmed);
     step->call.req = (const union proto_req *)&step->req;
     step->call.done = answered;
     step->call.ctx = step;
@@ -134,9 +136,22 @@ static bool is_gone(const struct obj_io *io)
     return io->size_out == 0 && io->mtime_ns_out == 0;
 }
 
+/* Bytes that nobody has removed are lost here. If the copy has them they stay,
+ * and the next look at the object finds them (size_check.h). */
+static bool is_lost(const struct fill_step *step)
+{
+    return is_gone(&step->io) && step->item->part == 0 &&
+           !lane_has(&step->fill->target->record.removals->lanes,
+                     step->hold.lane);
+}
+
 /* Its size and time, or that it is gone. */
 static void send_end(struct fill_step *step)
 {
+    if (is_lost(step)) {
+        end_item(step);
+        return;
+    }
     if (is_gone(&step->io)) {
         send(step, PROTO_COPY_DESTROY);
         return;
@@ -249,6 +264,8 @@ static void ask_for_digests(struct fill_step *step)
     step->is_sending = true;
     step->question = (struct proto_req_copy_read){
         .term = fill->peer->copies->record->state.view.term,
+        .confirmed =
+            fill->target->record.marks->confirmed[fill->peer->self->copy],
         .part = step->item->part,
         .what = PROTO_COPY_DIGESTS,
         .ino = step->item->ino,

@@ -33,6 +33,12 @@ void flights_doubt_all(struct flights *flights)
     lanes_fill(&flights->crowd);
 }
 
+void flights_doubt(struct flights *flights, uint64_t ino, uint64_t term)
+{
+    flights->crowd_end = flights_start(term + 1) - 1;
+    lane_add(&flights->crowd, lane_of(ino));
+}
+
 void flights_lanes(const struct flights *flights, struct lane_set *lanes)
 {
     for (unsigned i = 0; i < FLIGHTS; i++)

@@ -42,6 +42,9 @@ void flights_end(struct flights *flights, uint64_t floor);
 /** Any object may differ, until a floor comes: a primary has taken note then. */
 void flights_doubt_all(struct flights *flights);
 
+/** This object differs, until a floor of a later term comes. */
+void flights_doubt(struct flights *flights, uint64_t ino, uint64_t term);
+
 /** The lanes of all that have not ended. */
 void flights_lanes(const struct flights *flights, struct lane_set *lanes);
 

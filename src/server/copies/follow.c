@@ -30,6 +30,7 @@ static bool let_go(struct peer *peer)
     /* What changes from now on is noted nowhere, and its number may come back
      * with what it had. */
     copies->record->lanes->of[peer->self->copy].id = 0;
+    copies->record->marks->unproven[peer->self->copy] = 0;
     *peer = (struct peer){0};
     return true;
 }

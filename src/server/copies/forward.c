@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "server/copies/fill.h"
 #include "server/copies/others.h"
+#include "server/copies/size_check.h"
 #include "server/data/data.h"
 #include "server/server.h"
 #include "store/obj_line.h"
@@ -27,6 +28,7 @@
 
 #define RMA_FROM 8192u /* bytes; shorter writes ride in the message */
 #define QUEUES 8192u   /* of lanes, by number */
+#define EMPTIES 8192u  /* remembered */
 
 struct relay;
 
@@ -49,6 +51,8 @@ struct relay {
     struct relay *prev, *next;
     struct forward to[COPIES_MAX]; /* by number of the copy */
     uint32_t sums[SUMS_UNIT_BLOCKS];
+    bool checks_size; /* a STAT: also if the object is not empty */
+    struct size_check check;
 };
 
 /* The users of some lanes. */
@@ -69,6 +73,7 @@ struct forwarder {
     unsigned nchanges;
     struct obj_line ended;
     struct others others;
+    uint64_t empties[EMPTIES]; /* objects that no copy has, by hash */
     bool is_abandoned;
 };
 
@@ -167,13 +172,10 @@ static void answer(struct relay *change)
 {
     struct obj_io *user = change->user;
 
-    if (user == NULL)
-        return;
     user->result = change->io.result;
     user->size_out = change->io.size_out;
     user->mtime_ns_out = change->io.mtime_ns_out;
     obj_line_add(&change->store->ended, user);
-    change->user = NULL;
 }
 
 /* All changes before the first that is under way have ended, on all copies. */
@@ -184,6 +186,25 @@ static void move_floor(struct forwarder *self)
         flights_end(&self->copies->record->lanes->flights,
                     self->changes != NULL ? self->changes->number
                                           : self->number + 1);
+}
+
+void forward_move_floor(struct obj_store *store)
+{
+    move_floor(store_of(store));
+}
+
+void forward_forget_removals(struct obj_store *store)
+{
+    const struct forwarder *self = store_of(store);
+    struct lane_set *lanes = &self->copies->record->removals->lanes;
+    const struct relay *change;
+
+    if (!lanes_any(lanes) || !copies_are_complete(self->copies))
+        return;
+    DL_FOREACH(self->changes, change)
+    if (change->io.verb == OBJ_DESTROY)
+        return;
+    lanes_clear(lanes);
 }
 
 static void end_change(struct relay *change)
@@ -212,8 +233,10 @@ static void forwarded(struct rpc_call *call, int rc, const union proto_rep *rep)
     struct peer *peer = &change->store->copies->peers[forward - change->to];
 
     forward->is_sent = false;
-    if (rc == 0)
+    if (rc == 0) {
         peer->space_free = rep->copy_object.space_free;
+        peer_confirm(peer, forward->req.mark);
+    }
     if (rc == -ENOSPC && change->io.verb == OBJ_ALLOCATE)
         change->io.result = rc; /* no byte differs */
     else
@@ -289,6 +312,7 @@ static void forward(struct relay *change, struct peer *peer)
         .length = io->length,
         .mtime_ns = io->mtime_ns,
     };
+    peer_stamp(peer, &forward->req.mark, &forward->req.confirmed);
     if (io->verb == OBJ_WRITE)
         give_bytes(change->store->target, io, forward);
     forward->call.req = (const union proto_req *)&forward->req;
@@ -330,13 +354,55 @@ static void note_missing(struct relay *change, bool is_failed)
             peer_miss(&copies->peers[i], change->hold.lane);
 }
 
+static uint64_t *empty_slot(struct forwarder *self, uint64_t ino)
+{
+    return &self->empties[hash_ino(ino) % EMPTIES];
+}
+
+/* Might this STAT be that of an object that is lost here? */
+static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
+{
+    return io->verb == OBJ_STAT && io->part == 0 && self->copies != NULL &&
+           *empty_slot(self, io->ino) != io->ino;
+}
+
+static void size_checked(struct size_check *check)
+{
+    struct relay *change =
+        (struct relay *)((char *)check - offsetof(struct relay, check));
+
+    if (check->is_lost)
+        change->io.result =
+            copies_are_settling(check->copies) ? -ERR_BUSY : -ERR_CORRUPT;
+    else if (check->size == 0 && check->ncompared > 0)
+        *empty_slot(change->store, check->ino) = check->ino;
+    part_ended(change);
+}
+
+static void check_size(struct relay *change)
+{
+    const struct obj_io *io = &change->io;
+
+    change->check = (struct size_check){.copies = change->store->copies,
+                                        .ino = io->ino,
+                                        .size = io->size_out,
+                                        .is_gone = io->size_out == 0 &&
+                                                   io->mtime_ns_out == 0,
+                                        .done = size_checked};
+    size_check_start(&change->check);
+}
+
 static void made_here(struct obj_io *io)
 {
     struct relay *change =
         (struct relay *)((char *)io - offsetof(struct relay, io));
 
-    if (copies_fault == COPIES_HASTE)
-        answer(change);
+    if (io->result >= 0 &&
+        (change->checks_size ||
+         (io->size_out == 0 && may_find_loss(change->store, io)))) {
+        check_size(change);
+        return;
+    }
     if (io->result < 0 && change->store->copies != NULL)
         copies_note_failure(change->store->copies, (int)io->result);
     if (io->result < 0 && !changes_nothing(io))
@@ -393,6 +459,8 @@ static void begin_change(struct lane_hold *hold)
         return;
     }
     note_missing(change, false);
+    if (obj_changes(io->verb) && *empty_slot(change->store, io->ino) == io->ino)
+        *empty_slot(change->store, io->ino) = 0;
     if (change->store->copies != NULL)
         keep_sums(change);
     if (io->part == 0 && (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE))
@@ -414,25 +482,20 @@ static struct relay *take_change(struct forwarder *self)
 }
 
 /* A size that nobody changes just now is asked for without a lane. */
-static bool goes_through(const struct forwarder *self, const struct obj_io *io)
+static bool goes_through(struct forwarder *self, const struct obj_io *io)
 {
     const struct queue *queue = &self->queues[lane_of(io->ino) % QUEUES];
 
     return io->verb == OBJ_READ || io->verb == OBJ_ADVISE ||
            io->verb == OBJ_INSPECT ||
-           (io->verb == OBJ_STAT && queue->running == 0);
+           (io->verb == OBJ_STAT && queue->running == 0 &&
+            !may_find_loss(self, io));
 }
 
-static void forward_submit(struct obj_store *base, struct obj_io *io)
+static void relay(struct forwarder *self, struct obj_io *io, bool checks_size)
 {
-    struct forwarder *self = store_of(base);
-    struct relay *change;
+    struct relay *change = take_change(self);
 
-    if (goes_through(self, io)) {
-        obj_submit(self->below, io);
-        return;
-    }
-    change = take_change(self);
     if (change == NULL) {
         io->result = -ENOMEM;
         obj_line_add(&self->ended, io);
@@ -440,8 +503,11 @@ static void forward_submit(struct obj_store *base, struct obj_io *io)
     }
     change->store = self;
     change->user = io;
+    change->checks_size = checks_size;
     change->io = *io;
     change->io.done = made_here;
+    change->io.is_size_only =
+        false; /* the time tells whether there is a file */
     change->hold = (struct lane_hold){
         .lane = lane_of(io->ino), .use = use_of(io), .begin = begin_change};
     change->number = ++self->number;
@@ -449,9 +515,26 @@ static void forward_submit(struct obj_store *base, struct obj_io *io)
         !io->is_repair)
         flights_add(&self->copies->record->lanes->flights, change->number,
                     io->ino);
+    if (self->copies != NULL && io->verb == OBJ_DESTROY)
+        lane_add(&self->copies->record->removals->lanes, change->hold.lane);
     DL_APPEND(self->changes, change);
     self->nchanges++;
     lane_enter(&self->store, &change->hold);
+}
+
+static void forward_submit(struct obj_store *base, struct obj_io *io)
+{
+    struct forwarder *self = store_of(base);
+
+    if (goes_through(self, io))
+        obj_submit(self->below, io);
+    else
+        relay(self, io, false);
+}
+
+void forward_check_size(struct obj_store *store, struct obj_io *io)
+{
+    relay(store_of(store), io, true);
 }
 
 /*
@@ -592,6 +675,7 @@ static int forward_list(struct obj_store *base, unsigned shard, bool with_sums,
 
 static void forward_fresh(struct obj_store *base, uint64_t ino)
 {
+    *empty_slot(store_of(base), ino) = ino;
     obj_fresh(store_of(base)->below, ino);
 }
 

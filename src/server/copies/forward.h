@@ -12,6 +12,10 @@
  * A change is made here first: one that fails here is sent to nobody. Its
  * object may differ then, and is filled again.
  *
+ * An object that is empty here may have been lost: STAT asks the other copies,
+ * and fails if one has bytes of it (size_check.h): with -ERR_BUSY if that copy
+ * will take over in a moment, else with -ERR_CORRUPT.
+ *
  * Threads  the target's reactor.
  * Failure  as obj.h; a copy that fails leaves, and the change ends without it.
  */
@@ -53,6 +57,16 @@ void lane_enter(struct obj_store *store, struct lane_hold *hold);
 void lane_leave(struct obj_store *store, struct lane_hold *hold);
 /** Wait no longer for a lane that has not begun. */
 void lane_cancel(struct obj_store *store, struct lane_hold *hold);
+
+/** A STAT that compares the size with the other copies, whatever it is. */
+void forward_check_size(struct obj_store *store, struct obj_io *io);
+
+/** A copy has got in sync: changes that ended without it are under way no more.
+ */
+void forward_move_floor(struct obj_store *store);
+
+/** Clear the record's removals, if all have reached every copy. */
+void forward_forget_removals(struct obj_store *store);
 
 /** Wait for this copy no more. */
 void forward_drop(struct obj_store *store, struct peer *peer);

@@ -36,10 +36,7 @@ static struct peer *peer_at(const struct others *others, unsigned nth)
 
     if (copies == NULL || others->target->rpc == NULL || others->is_stopped)
         return NULL;
-    for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (is_peer(copies, i) && nth-- == 0)
-            return &copies->peers[i];
-    return NULL;
+    return copies_nth_peer(copies, nth);
 }
 
 bool others_is_current(void *ctx, unsigned nth, uint64_t ino)
@@ -142,6 +139,7 @@ void others_read(void *ctx, unsigned nth, struct obj_io *io)
     read->req = (struct proto_req_copy_read){
         .term =
             peer_has_joined(peer) ? peer->copies->record->state.view.term : 0,
+        .confirmed = peer->copies->record->marks->confirmed[peer->self->copy],
         .part = io->part,
         .what = io->memory == NULL ? PROTO_COPY_SUMS : PROTO_COPY_BYTES,
         .ino = io->ino,
@@ -189,7 +187,8 @@ static bool may_wait(const struct others *others)
 {
     const struct copies *copies = others->target->copies;
 
-    return !others->is_stopped && copies != NULL && copies_are_expected(copies);
+    return !others->is_stopped && copies != NULL &&
+           (copies_are_expected(copies) || copies_are_coming(copies));
 }
 
 int others_poll(struct others *others)

@@ -95,7 +95,11 @@ int record_open(struct record *record, const char *directory,
 {
     int rc = 0;
 
-    *record = (struct record){.machine = machine, .file = memory, .guard = -1};
+    *record =
+        (struct record){.machine = machine,
+                        .directory = directory != NULL ? directory : "a copy",
+                        .file = memory,
+                        .guard = -1};
     if (directory != NULL) {
         rc = map_file(directory, &record->file);
         if (rc != 0)
@@ -104,11 +108,14 @@ int record_open(struct record *record, const char *directory,
         record->guard = guarded_hold(record->file, sizeof(*record->file));
     }
     record->lanes = &record->file->lanes;
+    record->marks = &record->file->marks;
+    record->removals = &record->file->removals;
     rc = take_state(record, directory);
     if (rc != 0) {
         record_close(record);
         return rc;
     }
+    mark_raise(&record->marks->own, mark_of_term(record->state.view.term));
     if (record->state.machine == ENDED) { /* it holds for this process alone */
         record->state.machine = machine;
         if (record->lanes->machine == ENDED)
@@ -122,6 +129,10 @@ int record_open(struct record *record, const char *directory,
     for (unsigned i = 0; i < COPIES_MAX; i++)
         lanes_recount(&record->lanes->of[i].missing);
     lanes_recount(&record->lanes->flights.crowd);
+    lanes_recount(&record->removals->lanes);
+    if (!record->removals->is_valid)
+        lanes_fill(&record->removals->lanes);
+    record->removals->is_valid = 1;
     return rc;
 }
 
@@ -140,22 +151,85 @@ int record_keep(struct record *record)
     struct record_slot *now = current(record->file);
     struct record_slot *next =
         &record->file->slots[now == &record->file->slots[0]];
-    int rc;
+    int rc = 0;
 
     next->version = now != NULL ? now->version + 1 : 1;
     next->state = record->state;
     next->magic = MAGIC;
     next->check = check_of(next);
-    if (!record->is_mapped)
-        return 0;
-    rc = msync(record->file, sizeof(record->file->slots), MS_SYNC) == 0
-             ? 0
-             : -errno;
+    if (record->is_mapped &&
+        msync(record->file, sizeof(*record->file), MS_SYNC) != 0)
+        rc = -errno;
     if (guarded_is_lost(record->guard))
         rc = -EIO;
     if (rc != 0)
         log_error("cannot write the file `copies`: %s", err_text(rc));
+    else
+        record->marks->kept = record->marks->own;
     return rc;
+}
+
+/* @param had  its mark when it was put back. */
+static bool verify(struct record *record, uint64_t had, uint64_t confirmed)
+{
+    if (had >= confirmed)
+        return true;
+    log_warn("%s was put back to an earlier state (mark %llx, confirmed %llx): "
+             "this copy does not serve until another one has filled it",
+             record->directory, (unsigned long long)had,
+             (unsigned long long)confirmed);
+    marks_set_gaps(record->marks, had);
+    record->marks->is_stale = 1;
+    record->state.machine = record->state.is_whole = record->state.leads = 0;
+    record_keep(record);
+    return false;
+}
+
+bool record_verify(struct record *record, uint64_t confirmed, unsigned witness)
+{
+    const struct copy_marks *marks = record->marks;
+    uint64_t before = witness < COPIES_MAX ? marks->unproven[witness] : 0;
+
+    return !record_has_memory(record) ||
+           verify(record, before != 0 ? before : marks->own, confirmed);
+}
+
+bool record_verify_kept(struct record *record, uint64_t confirmed)
+{
+    return record->marks->is_stale ||
+           verify(record, record->marks->own, confirmed);
+}
+
+void record_receive(struct record *record, uint64_t mark)
+{
+    unsigned leader = record->state.view.leader % COPIES_MAX;
+
+    mark_raise(&record->marks->own, mark);
+    mark_raise(&record->marks->confirmed[leader], mark);
+}
+
+uint64_t record_view_age(const struct record *record)
+{
+    uint64_t age = mark_of_term(record->state.view.term);
+
+    mark_raise(&age, record->marks->published);
+    return age;
+}
+
+void record_describe(const struct record *record, unsigned self,
+                     struct proto_rep_copy_ask *rep,
+                     uint8_t marks[PROTO_COPIES_MAX])
+{
+    rep->id = record->state.id;
+    rep->term = record->state.view.term;
+    rep->epoch = record->state.view.epoch;
+    if (record->file == NULL) /* the target has never had another copy */
+        return;
+    rep->is_stale = record->marks->is_stale != 0;
+    rep->has_gaps = record->marks->has_gaps != 0;
+    rep->progress = marks_progress(record->marks);
+    rep->view_age = record_view_age(record);
+    rep->marks = marks_encode(record->marks, self, marks);
 }
 
 void record_distrust(struct record *record)

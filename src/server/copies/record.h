@@ -3,10 +3,11 @@
  * The copy record: what a copy of a target keeps about itself and the others,
  * in the file DIR/copies.
  *
- * It has two parts. The state (the last view that it knew) changes rarely and
+ * It has three parts. The state (the last view that it knew) changes rarely and
  * is durable when record_keep() returns. The lanes say which objects another
  * copy may lack; they change with every write, so they are plain memory that
  * the file maps: they survive the end of the process, but not of the machine.
+ * The marks (marks.h) say how far the copies are.
  *
  * Objects are spread over LANES lanes by hash, so that the lanes have a fixed
  * size.
@@ -22,6 +23,7 @@
 #include "rpc/cluster.h"
 #include "server/copies/flights.h"
 #include "server/copies/lanes.h"
+#include "server/copies/marks.h"
 #include "server/copies/view.h"
 #include "store/obj.h"
 
@@ -50,6 +52,14 @@ struct copy_lanes {
     } of[COPIES_MAX];            /* by number of the copy */
 };
 
+/* Where another copy may rightly have an object that the primary does not have.
+ * Elsewhere the primary has lost it. Valid as long as the lanes are. */
+struct copy_removals {
+    uint64_t is_valid;
+    uint64_t follows[COPIES_MAX]; /* 1: it has no change but this primary's */
+    struct lane_set lanes;
+};
+
 /* The file, and what stands for it in a simulation. */
 struct record_file {
     struct record_slot {
@@ -60,6 +70,8 @@ struct record_file {
         uint8_t unused[4096 - 2 * 8 - sizeof(struct copy_state) - 4];
     } slots[2];
     struct copy_lanes lanes;
+    struct copy_marks marks; /* the file of release 0.2 ends before: zeros */
+    struct copy_removals removals;
 };
 
 struct record {
@@ -67,8 +79,11 @@ struct record {
     bool is_mapped;
     int guard; /* of the mapping (base/guarded.h), or -1 */
     uint64_t machine;
+    const char *directory;   /* for messages; borrowed */
     struct copy_state state; /* change it, then record_keep() */
     struct copy_lanes *lanes;
+    struct copy_marks *marks;
+    struct copy_removals *removals;
 };
 
 /**
@@ -97,12 +112,37 @@ int record_go_alone(const char *directory, uint64_t machine);
 /** A zeroed record is allowed. */
 void record_close(struct record *record);
 
-/** Make the state durable. @return 0 or -errno (logged). */
+/** Make state and marks durable. @return 0 or -errno (logged). */
 int record_keep(struct record *record);
 
 /** The device failed. What it said it had may be lost, so this copy counts as
  *  one that has lost power. */
 void record_distrust(struct record *record);
+
+/**
+ * Compare this copy with a mark that it has confirmed. If it is behind, it is
+ * stale from now on (logged), and counts as one that has lost power. A copy
+ * that has lost power may be behind, and passes.
+ *
+ * @param witness  number of the copy that remembers the mark, if this one has
+ *                 served since; else COPIES_MAX.
+ * @return false: it was found stale just now.
+ */
+bool record_verify(struct record *record, uint64_t confirmed, unsigned witness);
+
+/** The same for a mark that was durable here, and so outlasts loss of power. */
+bool record_verify_kept(struct record *record, uint64_t confirmed);
+
+/** A message with this mark has come from the leader of the state's view. */
+void record_receive(struct record *record, uint64_t mark);
+
+/** The age (view_age()) of the newest view that this copy knows. */
+uint64_t record_view_age(const struct record *record);
+
+/** Set what a copy says of its record in the answer to COPY_ASK. */
+void record_describe(const struct record *record, unsigned self,
+                     struct proto_rep_copy_ask *rep,
+                     uint8_t marks[PROTO_COPIES_MAX]);
 
 /**
  * The process ends in order: write all that the copy has to the device, so that
@@ -121,7 +161,8 @@ static inline bool record_has_memory(const struct record *record)
 /** Does it have all that a client was told, if the view lists it? */
 static inline bool record_is_sound(const struct record *record)
 {
-    return record->state.is_whole != 0 && record_has_memory(record);
+    return record->state.is_whole != 0 && record_has_memory(record) &&
+           !record->marks->is_stale;
 }
 
 /** The copies in sync, by number, as messages list them. @return bytes at `at`.

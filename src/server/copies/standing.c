@@ -5,6 +5,9 @@
  */
 #include "server/copies/copies.h"
 #include "server/copies/fill.h"
+#include "server/server.h"
+
+#define FAILED_LOOKS 3 /* in a row; fewer happen when etcd elects a leader */
 
 /* Before the registry lists it, it could not take over. */
 static enum proto_copy_standing standing_of(const struct copies *copies,
@@ -29,7 +32,9 @@ void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX])
 
 const char *copies_lack(const struct copies *copies)
 {
-    return copies_may_answer(copies) ? "" : copies->store.error;
+    return copies_may_answer(copies) && copies->nfailed_looks < FAILED_LOOKS
+               ? ""
+               : copies->store.error;
 }
 
 static void count_fill(const struct peer *peer, uint64_t *value)
@@ -55,11 +60,14 @@ void copies_count(const struct copies *copies, struct counters *counters)
 
     value[COUNTER_copies] = value[COUNTER_copies_in_sync] = 1;
     value[COUNTER_fill_done] = value[COUNTER_fill_left] = 0;
-    value[COUNTER_fill_seconds] = 0;
+    value[COUNTER_fill_seconds] = value[COUNTER_unreached_copies] = 0;
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         if (!is_peer(copies, i))
             continue;
         value[COUNTER_copies]++;
+        if (rpc_is_unreached(copies->target->rpc, copies->peers[i].self->id,
+                             i + 1))
+            value[COUNTER_unreached_copies] |= 1u << i;
         value[COUNTER_copies_in_sync] +=
             standing_of(copies, i) == PROTO_COPY_SYNCED;
         n = (unsigned)copies->record->lanes->of[i].missing.count;

@@ -2,6 +2,7 @@
 #include "server/copies/view.h"
 
 #include "base/err.h"
+#include "server/copies/marks.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -10,15 +11,27 @@
 
 static_assert(COPIES_MAX == 4, "the text has four ids");
 
-size_t view_write(const struct view *view, char text[VIEW_TEXT_MAX])
+static void write_text(const struct view *view, const uint64_t *marks,
+                       char text[VIEW_TEXT_MAX])
 {
     const uint64_t *id = view->synced;
 
-    return (size_t)snprintf(
-        text, VIEW_TEXT_MAX,
-        "term %" PRIu64 " leader %u in sync %" PRIx64 " %" PRIx64 " %" PRIx64
-        " %" PRIx64 " epoch %" PRIx64,
-        view->term, view->leader, id[0], id[1], id[2], id[3], view->epoch);
+    snprintf(text, VIEW_TEXT_MAX,
+             "term %" PRIu64 " leader %u in sync %" PRIx64 " %" PRIx64
+             " %" PRIx64 " %" PRIx64 " epoch %" PRIx64 " marks %" PRIx64
+             " %" PRIx64 " %" PRIx64 " %" PRIx64,
+             view->term, view->leader, id[0], id[1], id[2], id[3], view->epoch,
+             marks[0], marks[1], marks[2], marks[3]);
+}
+
+void view_parse_marks(const char *text, uint64_t marks[COPIES_MAX])
+{
+    const char *at = strstr(text, " marks ");
+
+    if (at == NULL ||
+        sscanf(at, " marks %" SCNx64 " %" SCNx64 " %" SCNx64 " %" SCNx64,
+               &marks[0], &marks[1], &marks[2], &marks[3]) != COPIES_MAX)
+        memset(marks, 0, COPIES_MAX * sizeof(*marks));
 }
 
 bool view_parse(const char *text, struct view *view_out)
@@ -68,8 +81,11 @@ static void finish(struct view_store *store, int rc)
 }
 
 /* What was sent from an older version cannot take effect any more. */
-static void settle_on(struct view_store *store, uint64_t version)
+static void settle_on(struct view_store *store, uint64_t version,
+                      const char *text)
 {
+    snprintf(store->found, sizeof(store->found), "%s", text);
+    view_parse_marks(text, store->marks);
     if (version != store->version)
         store->is_doubtful = false;
     store->version = version;
@@ -82,12 +98,13 @@ static int take(struct view_store *store)
 
     if (store->op.found.version == 0)
         store->now = (struct view){0};
-    else if (value == NULL || !view_parse(value, &store->now)) {
+    else if (value == NULL || strlen(value) >= VIEW_TEXT_MAX ||
+             !view_parse(value, &store->now)) {
         snprintf(store->error, sizeof(store->error),
                  "%s in the registry cannot be read", store->key);
         return -ERR_CORRUPT;
     }
-    settle_on(store, store->op.found.version);
+    settle_on(store, store->op.found.version, value != NULL ? value : "");
     store->is_known = true;
     return 0;
 }
@@ -129,7 +146,7 @@ static void was_changed(struct registry_op *op)
     note_error(store);
     if (rc == 0) {
         store->now = store->wanted;
-        settle_on(store, op->found.version);
+        settle_on(store, op->found.version, store->text);
     } else if (rc == -ESTALE) {
         rc = take(store);
         if (rc == 0 && !view_is_same(&store->now, &store->wanted))
@@ -142,13 +159,14 @@ static void was_changed(struct registry_op *op)
 
 static void put(struct view_store *store)
 {
-    size_t len = view_write(&store->wanted, store->text);
+    const char *expected = store->version != 0 ? store->found : NULL;
 
     store->op = (struct registry_op){.verb = REGISTRY_PUT,
                                      .key = store->key,
                                      .value = store->text,
-                                     .len = len,
+                                     .len = strlen(store->text),
                                      .version = store->version,
+                                     .expected = expected,
                                      .guard = store->guard,
                                      .guard_version = store->map,
                                      .done = was_changed,
@@ -157,28 +175,38 @@ static void put(struct view_store *store)
 }
 
 static void change(struct view_store *store, const struct view *wanted,
-                   view_done_fn *done)
+                   const uint64_t *marks, view_done_fn *done)
 {
     assert(!store->is_busy && store->is_known);
     store->is_busy = true;
     store->done = done;
     store->wanted = *wanted;
+    write_text(wanted, marks, store->text);
     put(store);
 }
 
 void view_store_claim(struct view_store *store, const struct view *wanted,
-                      uint64_t map, view_done_fn *done)
+                      const uint64_t marks[COPIES_MAX], uint64_t map,
+                      view_done_fn *done)
 {
     store->guard = REGISTRY_MAP;
     store->map = map;
-    change(store, wanted, done);
+    change(store, wanted, marks, done);
 }
 
 void view_store_change(struct view_store *store, const struct view *wanted,
-                       view_done_fn *done)
+                       const uint64_t marks[COPIES_MAX], view_done_fn *done)
 {
     store->guard = NULL;
-    change(store, wanted, done);
+    change(store, wanted, marks, done);
+}
+
+uint64_t view_age(const struct view_store *store)
+{
+    uint64_t age = mark_of_term(store->now.term);
+
+    mark_raise(&age, store->marks[store->now.leader]);
+    return age;
 }
 
 int view_store_poll(struct view_store *store)

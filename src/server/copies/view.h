@@ -5,7 +5,9 @@
  * from the version that was read.
  *
  * A copy in sync has all that any client was told, unless it has lost its
- * memory since.
+ * memory since, or is stale. To tell that, the text ends with a mark (marks.h)
+ * that each copy has confirmed. The leader's is durable on its device, and
+ * rises with each change of the view; the others' terms are durable on theirs.
  *
  * The happy path: view_store_open(); view_store_read() or view_store_change();
  * view_store_poll() until done() is called; view_store_close().
@@ -42,6 +44,7 @@ typedef void view_done_fn(struct view_store *store, int rc);
 struct view_store {
     struct registry *registry; /* NULL: not open */
     struct view now;
+    uint64_t marks[COPIES_MAX]; /* of `now`, by number */
     uint64_t version; /* of `now` in the registry; 0: there is none */
     bool is_known;
     bool is_doubtful; /* a change was not answered, and may take effect until
@@ -52,7 +55,8 @@ struct view_store {
     /* From here its own. */
     struct registry_op op;
     char key[REGISTRY_KEY_MAX];
-    char text[VIEW_TEXT_MAX];
+    char text[VIEW_TEXT_MAX];  /* to be put */
+    char found[VIEW_TEXT_MAX]; /* of `now` */
     struct view wanted;
     const char *guard; /* the map's key, or NULL */
     uint64_t map;
@@ -75,11 +79,16 @@ void view_store_read(struct view_store *store, view_done_fn *done);
 /** The same as a change, if the cluster map in the registry has this version:
  *  one that a copy is gone from must not be served by it. */
 void view_store_claim(struct view_store *store, const struct view *wanted,
-                      uint64_t map, view_done_fn *done);
+                      const uint64_t marks[COPIES_MAX], uint64_t map,
+                      view_done_fn *done);
 
 /** From store->now, which must be known. */
 void view_store_change(struct view_store *store, const struct view *wanted,
-                       view_done_fn *done);
+                       const uint64_t marks[COPIES_MAX], view_done_fn *done);
+
+/** How new store->now is. A registry whose view is older than one that a copy
+ *  knows was emptied, or put back from a backup. */
+uint64_t view_age(const struct view_store *store);
 
 /** @return how many ended. */
 int view_store_poll(struct view_store *store);
@@ -87,10 +96,10 @@ uint64_t view_store_next_timer(const struct view_store *store);
 
 bool view_is_same(const struct view *a, const struct view *b);
 
-/** @return the length. */
-size_t view_write(const struct view *view, char text[VIEW_TEXT_MAX]);
-
 /** @return false: it is no view. */
 bool view_parse(const char *text, struct view *view_out);
+
+/** Zeros if the text has none, as that of release 0.2. */
+void view_parse_marks(const char *text, uint64_t marks[COPIES_MAX]);
 
 #endif

@@ -393,6 +393,39 @@ void obj_mem_disk_power_loss(struct obj_mem_disk *disk, uint64_t seed)
     assert(rc == 0); /* a test without memory has nothing more to show */
 }
 
+static int make_durable(struct obj_mem_disk *disk)
+{
+    journal_fini(&disk->journal);
+    journal_init(&disk->journal);
+    image_fini(&disk->durable);
+    return image_copy(&disk->now, &disk->durable);
+}
+
+int obj_mem_disk_copy(const struct obj_mem_disk *from, struct obj_mem_disk *to)
+{
+    int rc;
+
+    image_fini(&to->now);
+    rc = image_copy(&from->now, &to->now);
+    return rc != 0 ? rc : make_durable(to);
+}
+
+int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
+                      bool with_sums)
+{
+    const struct image_object *object = image_find(&disk->now, ino);
+    int rc;
+
+    if (object == NULL || object->size <= size)
+        return -ENODATA;
+    rc = image_truncate(&disk->now, ino, size);
+    if (size == 0)
+        image_destroy(&disk->now, ino);
+    if (size == 0 && with_sums)
+        image_destroy(&disk->now, ino | PART_BIT);
+    return rc != 0 ? rc : make_durable(disk);
+}
+
 void obj_mem_disk_clock(struct obj_mem_disk *disk, const struct clock *clock)
 {
     disk->clock = clock;

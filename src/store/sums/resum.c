@@ -6,7 +6,8 @@
  * What has changed since the sums were kept was written, or is damaged. Where
  * another place has every change, it is asked for the sums of its blocks. If a
  * block there fits the old sum and the one here does not, the one here is
- * damaged, or belongs to a write that never ended: it is taken from there.
+ * damaged, or belongs to a write that never ended: it is taken from there. But
+ * zeros are never taken: a place that has lost the object shows zeros too.
  *
  * Possible failure modes are the device's: the operation that came for it fails
  * with the code, the region stays stale, and the next one tries again.
@@ -81,7 +82,7 @@ static void mend_next(struct sum_op *op)
 
     for (; resum->block * SUMS_BLOCK < resum->got; resum->block++) {
         old = unit_sum(op->unit, resum->block);
-        if (op->sums[resum->block] == old ||
+        if (op->sums[resum->block] == old || old == 0 ||
             (resum->there[resum->block] ^ SUMS_ZERO_CRC) != old)
             continue;
         block_mend(op, op->index * SUMS_UNIT_DATA + resum->block * SUMS_BLOCK,

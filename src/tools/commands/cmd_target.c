@@ -102,8 +102,8 @@ static int show(struct capstan_session *session, uint16_t id,
     return is_served && nsynced == count ? TOOL_OK : TOOL_FAILED;
 }
 
-/* The copy on a server; without one, the best that does not serve: it is in
- * sync, or else knows the latest term. */
+/* The copy on a server; without one, one that does not serve and is in sync, if
+ * there is any. */
 static const struct capstan_copy *choose(const struct capstan_copy *copies,
                                          size_t count, const char *server)
 {
@@ -117,10 +117,8 @@ static const struct capstan_copy *choose(const struct capstan_copy *copies,
                 return copy;
             continue;
         }
-        if (copy->rc != 0 || copy->leads || copy->is_empty)
-            continue;
-        if (best == NULL || copy->is_synced > best->is_synced ||
-            (copy->is_synced == best->is_synced && copy->term > best->term))
+        if (copy->rc == 0 && !copy->leads && !copy->is_empty &&
+            (best == NULL || copy->is_synced > best->is_synced))
             best = copy;
     }
     return best;
@@ -170,12 +168,32 @@ static int check_change(uint16_t id, const struct capstan_copy *leader,
     return TOOL_OK;
 }
 
+/* @param furthest  NULL: no copy holds anything. */
+static void tell_promotion(const struct capstan_copy *copy,
+                           const struct capstan_copy *furthest, const char *why)
+{
+    if (furthest != NULL && furthest->copy == copy->copy)
+        printf("It is the furthest of those that answer: %s.\n", why);
+    else if (furthest != NULL)
+        printf("Without a name the copy on server %s would have been taken: "
+               "%s.\n",
+               furthest->server, why);
+    if (copy->heard_ns != 0)
+        printf("It heard the lost copy %.0f s ago.",
+               (double)copy->heard_ns / 1e9);
+    else
+        printf("It does not know when it heard the lost copy.");
+    puts(" What that one may have taken alone since is lost.");
+}
+
 static int change(struct capstan_session *session, uint16_t id,
                   const char *server, bool is_promotion,
                   const struct options *options)
 {
     struct capstan_copy copies[CAPSTAN_COPIES_MAX];
-    const struct capstan_copy *copy;
+    const struct capstan_copy *copy, *furthest = NULL;
+    char why[CAPSTAN_ERROR_TEXT_MAX];
+    struct capstan_copy found;
     size_t count;
     int rc;
 
@@ -183,7 +201,10 @@ static int change(struct capstan_session *session, uint16_t id,
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
-    copy = choose(copies, count, server);
+    if (is_promotion && capstan_copy_furthest(session, id, &found, why) == 0)
+        furthest = &found;
+    copy = is_promotion && server == NULL ? furthest
+                                          : choose(copies, count, server);
     rc = check_change(id, leader_of(copies, count), copy, is_promotion,
                       options->is_forced);
     if (rc != TOOL_OK)
@@ -195,10 +216,7 @@ static int change(struct capstan_session *session, uint16_t id,
     printf("target %u: the copy on server %s serves it now\n", id,
            copy->server);
     if (is_promotion)
-        printf(
-            "It heard the lost copy %.0f s ago. What that one may have taken "
-            "alone since is lost.\n",
-            (double)copy->heard_ns / 1e9);
+        tell_promotion(copy, furthest, why);
     return TOOL_OK;
 }
 

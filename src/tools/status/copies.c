@@ -34,6 +34,7 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
         [CAPSTAN_COPY_BEHIND] = "not in sync",
         [CAPSTAN_COPY_EMPTY] = "empty",
         [CAPSTAN_COPY_WAITS_ETCD] = "waits for etcd",
+        [CAPSTAN_COPY_WAITS_STALE] = "stale",
     };
     const struct capstan_copy *copy = &copies[index];
 
@@ -50,7 +51,18 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
  */
 
 /* The copy whose word tells most: etcd first, for without it the others know
- * nothing new; then one that knows of newer data. */
+ * nothing new; then a stale one, for which others may wait; then one that knows
+ * of newer data. */
+static unsigned rank_of(const struct capstan_copy *copy)
+{
+    static const unsigned ranks[] = {[CAPSTAN_COPY_WAITS_ETCD] = 4,
+                                     [CAPSTAN_COPY_WAITS_STALE] = 3,
+                                     [CAPSTAN_COPY_WAITS_NEWER] = 2,
+                                     [CAPSTAN_COPY_WAITS_SILENT] = 1};
+
+    return ranks[copy->state];
+}
+
 static const struct capstan_copy *witness(const struct capstan_copies *all)
 {
     const struct capstan_copy *best = NULL;
@@ -60,18 +72,67 @@ static const struct capstan_copy *witness(const struct capstan_copies *all)
 
         if (copy->state == CAPSTAN_COPY_SERVES)
             return NULL;
-        if (copy->state >= CAPSTAN_COPY_WAITS_ETCD &&
-            (best == NULL || copy->state < best->state))
+        if (rank_of(copy) > (best != NULL ? rank_of(best) : 0))
             best = copy;
     }
     return best;
+}
+
+/* An etcd that has lost its data has lost its users too, and the servers refuse
+ * it until it is locked again. */
+static void advise_etcd(const char *error, const char *root,
+                        char remedy[COPIES_TEXT_MAX])
+{
+    char place[96];
+
+    if (root != NULL)
+        snprintf(remedy, COPIES_TEXT_MAX, "capstan up --root '%.400s'", root);
+    else if (strstr(error, "whoever reaches it") != NULL &&
+             sscanf(error, "etcd %95s", place) == 1)
+        snprintf(remedy, COPIES_TEXT_MAX,
+                 "on a server: capstan secret --etcd %.*s",
+                 (int)strlen(place) - 1, place);
+    else
+        snprintf(remedy, COPIES_TEXT_MAX,
+                 "start etcd: more than half of its members must run");
+}
+
+bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
+                          char text[COPIES_TEXT_MAX],
+                          char remedy[COPIES_TEXT_MAX])
+{
+    for (size_t i = 0; i < all->count; i++) {
+        const struct capstan_copy *copy = &all->copies[i];
+
+        if (copy->state != CAPSTAN_COPY_SERVES || copy->error[0] == '\0')
+            continue;
+        snprintf(text, COPIES_TEXT_MAX, "no copy can take over: %.400s",
+                 copy->error);
+        advise_etcd(copy->error, root, remedy);
+        return true;
+    }
+    return false;
+}
+
+/* "s1", "s1 and s3": the awaited one, and all others that may be further than
+ * what `promote` would find. */
+static void name_missing(const struct capstan_copies *all, const char *awaited,
+                         char *text, size_t room)
+{
+    size_t len = (size_t)snprintf(text, room, "%s", awaited);
+
+    for (size_t i = 0; i < all->count && len < room; i++)
+        if (all->copies[i].state == CAPSTAN_COPY_AWAY &&
+            strcmp(all->copies[i].server, awaited) != 0)
+            len += (size_t)snprintf(text + len, room - len, " and %s",
+                                    all->copies[i].server);
 }
 
 bool copies_say_lost(const struct capstan_copies *all, const char *root,
                      char text[COPIES_TEXT_MAX], char remedy[COPIES_TEXT_MAX])
 {
     const struct capstan_copy *copy = witness(all);
-    char start[COPIES_TEXT_MAX - 100];
+    char start[COPIES_TEXT_MAX - 200], missing[120];
     const char *server;
 
     if (copy == NULL)
@@ -81,21 +142,31 @@ bool copies_say_lost(const struct capstan_copies *all, const char *root,
     if (copy->state == CAPSTAN_COPY_WAITS_ETCD) {
         snprintf(text, COPIES_TEXT_MAX, "it waits for etcd: %.400s",
                  copy->error);
-        snprintf(remedy, COPIES_TEXT_MAX, "%s",
-                 root != NULL
-                     ? start
-                     : "start etcd: more than half of its members must run");
+        advise_etcd(copy->error, root, remedy);
+        return true;
+    }
+    if (copy->state == CAPSTAN_COPY_WAITS_STALE) {
+        snprintf(text, COPIES_TEXT_MAX,
+                 "the copy on server %s lacks data that it had, as after a "
+                 "restore, and no other one is in sync",
+                 copy->server);
+        snprintf(remedy, COPIES_TEXT_MAX,
+                 "start all servers with its copies; then, to go on with the "
+                 "furthest: capstan target promote --force %u",
+                 all->target);
         return true;
     }
     server = server_of(all->copies, all->count, copy->awaited);
+    name_missing(all, server, missing, sizeof(missing));
     if (root == NULL)
-        snprintf(start, sizeof(start), "start server %s", server);
+        snprintf(start, sizeof(start), "start server %s", missing);
     snprintf(text, COPIES_TEXT_MAX,
              "it waits for the copy on server %s, which %s newer data", server,
              copy->state == CAPSTAN_COPY_WAITS_NEWER ? "has" : "may have");
-    snprintf(remedy, COPIES_TEXT_MAX,
-             "%s; if the data of %s are lost: capstan target promote --force %u", start,
-             server, all->target);
+    snprintf(
+        remedy, COPIES_TEXT_MAX,
+        "%s; if the data of %s are lost: capstan target promote --force %u",
+        start, missing, all->target);
     return true;
 }
 
@@ -296,6 +367,7 @@ void redundancy_judge(const struct capstan_answer *answers,
                       const struct capstan_copies *list, size_t count,
                       const char *root, struct redundancy *out)
 {
+    char text[COPIES_TEXT_MAX] = "", remedy[COPIES_TEXT_MAX];
     size_t degraded = 0, lost = 0, first = 0;
 
     *out = (struct redundancy){.state = REDUNDANCY_NONE};
@@ -307,8 +379,9 @@ void redundancy_judge(const struct capstan_answer *answers,
             continue;
         if (answers[i].rc != 0 && lost++ == 0)
             first = i;
-        degraded += look_value(&answers[i], "copies_in_sync") <
-                    look_value(&answers[i], "copies");
+        degraded += copies_say_unguarded(&list[i], root, text, remedy) ||
+                    look_value(&answers[i], "copies_in_sync") <
+                        look_value(&answers[i], "copies");
     }
     if (out->state == REDUNDANCY_NONE)
         return;
@@ -323,4 +396,6 @@ void redundancy_judge(const struct capstan_answer *answers,
         say_degraded(answers, list, count, out);
     else
         snprintf(out->text, sizeof(out->text), "full");
+    if (lost == 0 && text[0] != '\0')
+        extend(out->text, sizeof(out->text), ", no takeover without etcd");
 }

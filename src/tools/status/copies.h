@@ -30,6 +30,12 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
 bool copies_say_lost(const struct capstan_copies *all, const char *root,
                      char text[COPIES_TEXT_MAX], char remedy[COPIES_TEXT_MAX]);
 
+/** The same for a target that is served, but whose primary does not get through
+ *  to etcd. @return false: it does. */
+bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
+                          char text[COPIES_TEXT_MAX],
+                          char remedy[COPIES_TEXT_MAX]);
+
 /**
  * Ask all targets for their counters. One that nobody serves is not waited for:
  * its answer says why not.
@@ -60,7 +66,8 @@ void copies_fill_say(const struct copies_fill *fill,
 enum redundancy_state {
     REDUNDANCY_NONE, /* no target has copies */
     REDUNDANCY_FULL,
-    REDUNDANCY_DEGRADED, /* a target has fewer copies in sync than it should */
+    REDUNDANCY_DEGRADED, /* a target has fewer copies in sync than it should, or
+                            lacks etcd */
     REDUNDANCY_LOST,     /* nobody serves a target */
 };
 

@@ -14,6 +14,7 @@
 
 #define NEARLY_FULL_PERCENT 5
 #define NAMED_MAX 6   /* targets in a text */
+#define STARTED_NS 10000000000u
 #define SERVERS_MAX 8 /* told one by one */
 
 static const struct {
@@ -100,8 +101,8 @@ enum health health_of(const struct capstan_answer *answer)
     return health;
 }
 
-/* There is room for SERVERS_MAX, for those beyond, for versions and all kinds.
- */
+/* There is room for SERVERS_MAX, for those beyond, for versions, etcd, links
+ * and all kinds. */
 static struct trouble *add(struct troubles *troubles, bool is_fault)
 {
     struct trouble *trouble;
@@ -308,12 +309,79 @@ static void check_versions(const struct health_target *targets, size_t count,
     }
 }
 
+/* Told of the first target: the others have the same etcd. */
+static void check_takeover(const struct health_target *targets, size_t count,
+                           const char *root, struct troubles *troubles)
+{
+    char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
+    struct trouble *trouble;
+
+    for (size_t i = 0; i < count; i++) {
+        if (targets[i].copies == NULL ||
+            !copies_say_unguarded(targets[i].copies, root, text, remedy))
+            continue;
+        trouble = add(troubles, true);
+        snprintf(trouble->text, sizeof(trouble->text), "server %.80s: %s",
+                 targets[i].where.server, text);
+        snprintf(trouble->remedy, sizeof(trouble->remedy), "%s", remedy);
+        return;
+    }
+}
+
+/* A server that answers here and that this target does not reach, or NULL. One
+ * that has just started may not have been tried yet. */
+static const char *unreached_by(const struct health_target *target,
+                                const struct health_target *all, size_t count)
+{
+    uint64_t id = look_value(target->answer, "unreached_target");
+    uint64_t bits = look_value(target->answer, "unreached_copies");
+    const struct capstan_copies *copies = target->copies;
+
+    for (size_t i = 0; id != 0 && i < count; i++)
+        if (all[i].where.id == id &&
+            look_value(all[i].answer, "uptime_ns") > STARTED_NS)
+            return all[i].where.server;
+    for (size_t i = 0; bits != 0 && copies != NULL && i < copies->count; i++)
+        if (copies->copies[i].rc == 0 && (bits >> copies->copies[i].copy & 1))
+            return copies->copies[i].server;
+    return NULL;
+}
+
+static void check_links(const struct health_target *targets, size_t count,
+                        struct troubles *troubles)
+{
+    struct trouble *trouble = NULL;
+    const char *other;
+    char text[256];
+
+    for (size_t i = 0; i < count; i++) {
+        other = unreached_by(&targets[i], targets, count);
+        if (other == NULL)
+            continue;
+        if (trouble == NULL) {
+            trouble = add(troubles, true);
+            trouble->text[0] = '\0';
+        }
+        snprintf(text, sizeof(text),
+                 "server %.100s does not reach server %.100s",
+                 targets[i].where.server, other);
+        if (strstr(trouble->text, text) == NULL)
+            append(trouble->text, sizeof(trouble->text), text);
+    }
+    if (trouble != NULL)
+        snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "look at the network between their hosts: routes, firewalls, "
+                 "switches");
+}
+
 void health_check(const struct health_target *targets, size_t count,
                   const char *root, struct troubles *troubles_out)
 {
     troubles_out->count = troubles_out->faults = 0;
     check_down(targets, count, root, troubles_out);
     check_versions(targets, count, troubles_out);
+    check_takeover(targets, count, root, troubles_out);
+    check_links(targets, count, troubles_out);
     for (enum health health = HEALTH_REFUSED; health < HEALTH_UP; health++)
         check_kind(targets, count, health, troubles_out);
 }

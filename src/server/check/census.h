@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * For SCRUB: list the objects of a shard that any copy of the target has.
+ *
+ * Threads  the target's reactor.
+ * Failure  a copy that is away or does not answer is passed over.
+ */
+#ifndef CAPSTAN_SERVER_CHECK_CENSUS_H
+#define CAPSTAN_SERVER_CHECK_CENSUS_H
+
+#include "rpc/rpc.h"
+
+#define CENSUS_INOS_MAX 256u
+
+struct srv_target;
+
+/* Belongs to the caller until done() runs, or the target closes. */
+struct census {
+    struct srv_target *target;
+    void (*done)(struct census *census);
+    uint64_t inos[CENSUS_INOS_MAX]; /* ascending; fewer only at the end */
+    unsigned count;
+    unsigned nth; /* below: its own */
+    struct rpc_call call;
+    struct proto_req_copy_list req;
+};
+
+/** List the objects above `after`.
+ *  @return 0: they are listed; 1: done() will tell; or as obj_list(). */
+int census_start(struct census *census, unsigned shard, uint64_t after);
+
+#endif

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Marks: how far a copy of a target is.
+ *
+ * A backup or a snapshot keeps a copy's id, so an id proves nothing. The
+ * primary therefore numbers every message to a copy that has joined, beacons
+ * included, from the start of its term. A copy's mark is the highest number
+ * that it has sent or received. Marks only rise, also from term to term.
+ *
+ * Copies remember the marks that the others have confirmed, and the view in the
+ * registry has them as of its last change. A copy whose mark is below one that
+ * it has confirmed was put back to an earlier state. It is stale: it does not
+ * serve, and is compared in full when it joins.
+ *
+ * Marks are plain memory that the record's file maps. They are exact until the
+ * machine loses power; then they are those of record_keep(), or later ones.
+ *
+ * Threads  the target's reactor.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_MARKS_H
+#define CAPSTAN_SERVER_COPIES_MARKS_H
+
+#include "proto/proto.h"
+#include "rpc/cluster.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define MARK_TERM_SHIFT 44
+
+struct copy_marks {
+    uint64_t own;
+    uint64_t kept;      /* `own` at the last record_keep() */
+    uint64_t published; /* `own` in the last view that it wrote as primary */
+    uint64_t is_stale;  /* 1: it lacks something that it has confirmed */
+    uint64_t has_gaps;  /* 1: it is stale or being filled, and is complete */
+    uint64_t complete;  /* only up to this mark */
+    uint64_t contact_wall_ns;       /* its last beacon; 0: unknown */
+    uint64_t confirmed[COPIES_MAX]; /* by the others, by number */
+    /* Of a primary: `own` before it began to serve, until it has met that copy,
+     * which may prove it stale; else 0. */
+    uint64_t unproven[COPIES_MAX];
+};
+
+/** Below all marks of a term. */
+static inline uint64_t mark_of_term(uint64_t term)
+{
+    return term << MARK_TERM_SHIFT;
+}
+
+static inline void mark_raise(uint64_t *mark, uint64_t to)
+{
+    if (*mark < to)
+        *mark = to;
+}
+
+/** The mark up to which the copy has everything. */
+static inline uint64_t marks_progress(const struct copy_marks *marks)
+{
+    return marks->has_gaps ? marks->complete : marks->own;
+}
+
+/** From now on the copy may lack something above this mark. */
+void marks_set_gaps(struct copy_marks *marks, uint64_t complete);
+
+/** The copy has everything. */
+void marks_set_whole(struct copy_marks *marks);
+
+/** The marks of all copies, for a message. @return bytes at `at`. */
+struct proto_bytes marks_encode(const struct copy_marks *marks, unsigned self,
+                                uint8_t at[PROTO_COPIES_MAX]);
+
+/** One copy's mark in such bytes; 0: it is not there. */
+uint64_t marks_decode(const struct proto_bytes *bytes, unsigned copy);
+
+#endif

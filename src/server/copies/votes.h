@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A round of votes: a copy that may have to serve its target asks all other
+ * copies how they are (COPY_ASK), and waits VOTE_NS at most.
+ *
+ * Threads  the target's reactor.
+ * Failure  a copy that does not answer is one of the results.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_VOTES_H
+#define CAPSTAN_SERVER_COPIES_VOTES_H
+
+#include "rpc/rpc.h"
+
+#define VOTE_NS NS_PER_SEC
+
+struct srv_target;
+
+/* What another copy has said. */
+struct vote {
+    struct votes *votes;
+    const struct cluster_target *self;
+    struct rpc_call call;
+    union proto_req req;
+    bool is_asking;
+    bool has_answered;              /* in this round */
+    struct proto_rep_copy_ask said; /* its byte fields are gone */
+    uint64_t confirmed;             /* the asker's mark, as it remembers it */
+};
+
+struct votes {
+    struct srv_target *target;
+    struct vote list[COPIES_MAX];
+    unsigned count;
+    bool has_begun; /* a round, which was not counted yet */
+    uint64_t begun_ns;
+    bool has_news;
+};
+
+/** List the other copies that the target's map has. */
+void votes_open(struct votes *votes, struct srv_target *target);
+/** Zeroed votes are allowed. */
+void votes_close(struct votes *votes);
+
+/** Begin a round, unless one has begun lately. */
+void votes_begin(struct votes *votes);
+
+/** The round that has begun is out of date. */
+void votes_forget(struct votes *votes);
+
+/** The same as votes_begin(). @return is the round over? All have answered or
+ *  stayed silent, and the next call begins another one. */
+bool votes_count(struct votes *votes);
+
+/** Has a round come to its end since this was asked last? */
+bool votes_take_news(struct votes *votes);
+
+/** The latest term that a copy has told. */
+uint64_t votes_latest_term(const struct votes *votes);
+
+#endif

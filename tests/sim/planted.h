@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Faults that tests of copies must find. The linker puts them between the
+ * server's files (`planted` in module.am), so no installed program has them.
+ *
+ * Threads  one.
+ */
+#ifndef CAPSTAN_TESTS_SIM_PLANTED_H
+#define CAPSTAN_TESTS_SIM_PLANTED_H
+
+enum copies_fault {
+    COPIES_SOUND,
+    COPIES_HASTE,     /* copies acknowledge writes that they do not have */
+    COPIES_NO_LEASE,  /* answers leave though a listed copy is silent */
+    COPIES_OLD_TERMS, /* copies take changes of an older term */
+    COPIES_NO_MARKS,  /* no copy is ever found stale */
+    COPIES_NO_SIZES,  /* no object is ever found lost */
+};
+
+extern enum copies_fault copies_fault;
+
+#endif

@@ -1,0 +1,506 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Copies under an administrator: directories put back from backups, lost
+ * objects, `promote`, an etcd that comes back empty or older, and links that
+ * stay cut. Planted faults (planted.h) show that the tests can fail.
+ */
+#include "sim/operator.h"
+#include "sim/planted.h"
+#include "tests/base/unit.h"
+
+#include "capstan/copies.h"
+#include "capstan/file.h"
+#include "capstan/namespace.h"
+#include "server/copies/copies.h"
+#include "server/server.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define BLOCK 4096u
+#define SIZE (6 * BLOCK) /* on every target */
+#define FILES 4u
+#define LONG_NS (600 * NS_PER_SEC)
+
+static struct sim_cluster sim;
+static struct snapshot snapshot;
+
+/* Does every target have all its copies in sync, by etcd and by its primary? */
+static bool is_whole(void)
+{
+    for (unsigned i = 0; i < sim.nservers; i++) {
+        const struct sim_server *server = &sim.servers[i];
+
+        if (server->target == NULL ||
+            sim_view(&sim, server->id).synced[server->copy] == 0)
+            return false;
+    }
+    return sim_counter(&sim, COUNTER_copies_in_sync) == sim.nservers;
+}
+
+static void await_copies(void)
+{
+    sim_run(&sim, 3 * NS_PER_SEC);
+    for (unsigned i = 0; i < 600 && !is_whole(); i++)
+        sim_run(&sim, 100 * NS_PER_MS);
+    CU_ASSERT(is_whole());
+}
+
+static void write_files(char byte)
+{
+    struct capstan_file *file = NULL;
+    char path[16], bytes[SIZE];
+    size_t done;
+
+    memset(bytes, byte, sizeof(bytes));
+    for (unsigned i = 0; i < FILES; i++) {
+        snprintf(path, sizeof(path), "/f%u", i);
+        CU_ASSERT_EQUAL_FATAL(
+            capstan_file_open(sim.clients[0], path,
+                              CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE, NULL,
+                              &file),
+            0);
+        CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, SIZE, &done), 0);
+        CU_ASSERT_EQUAL(capstan_file_sync(file), 0);
+        capstan_file_close(&file);
+    }
+}
+
+static unsigned count_wrong(char byte)
+{
+    char path[16], bytes[SIZE], got[SIZE];
+    unsigned n = 0;
+
+    memset(bytes, byte, sizeof(bytes));
+    for (unsigned i = 0; i < FILES; i++) {
+        struct capstan_file *file = NULL;
+        size_t done = 0;
+
+        snprintf(path, sizeof(path), "/f%u", i);
+        n += capstan_file_open(sim.clients[0], path, CAPSTAN_OPEN_READ, NULL,
+                               &file) != 0 ||
+             capstan_file_read(file, 0, got, SIZE, &done) != 0 ||
+             done != SIZE || memcmp(bytes, got, SIZE) != 0;
+        capstan_file_close(&file);
+    }
+    return n;
+}
+
+/* A cluster with files of 'a'. */
+static void init(unsigned ntargets, unsigned ncopies)
+{
+    const struct sim_config config = {.seed = 1,
+                                      .ntargets = ntargets,
+                                      .ncopies = ncopies,
+                                      .nclients = 1,
+                                      .stripe_size = BLOCK,
+                                      .timeout_ms = 30000};
+
+    sim_init(&sim, &config);
+    await_copies();
+    write_files('a');
+    sim_run(&sim, 3 * NS_PER_SEC);
+}
+
+static void fini(void)
+{
+    snapshot_free(&snapshot);
+    sim_fini(&sim);
+    copies_fault = COPIES_SOUND;
+}
+
+/* Of target 1. Copy 0 serves it at first. */
+static struct sim_server *copy_of(unsigned copy)
+{
+    return &sim.servers[copy * sim.config.ntargets];
+}
+
+static bool are_same(void)
+{
+    uint64_t ino;
+
+    await_copies();
+    return obj_mem_disk_is_same(copy_of(0)->disk, copy_of(1)->disk, &ino) &&
+           kv_mem_disk_is_same(copy_of(0)->names, copy_of(1)->names);
+}
+
+/*
+ * Restores.
+ */
+
+/* At once after the last write, and within one term: only the other copy knows.
+ * @return was anything lost? */
+static bool restore_running(unsigned copy, bool reboots,
+                            enum copies_fault fault)
+{
+    bool is_lost;
+
+    init(2, 2);
+    copies_fault = fault;
+    snapshot_take(&snapshot, copy_of(copy));
+    write_files('b');
+    snapshot_restore(&snapshot, copy_of(copy), reboots);
+    is_lost = count_wrong('b') > 0 || !are_same();
+    fini();
+    return is_lost;
+}
+
+static void test_a_restored_copy_is_filled(void)
+{
+    for (unsigned copy = 0; copy < 2; copy++) {
+        CU_ASSERT_FALSE(restore_running(copy, false, COPIES_SOUND));
+        CU_ASSERT_FALSE(restore_running(copy, true, COPIES_SOUND));
+        CU_ASSERT_TRUE(restore_running(copy, false, COPIES_NO_MARKS));
+    }
+}
+
+/* The other server starts a minute later: etcd is the witness. */
+static void test_a_restored_copy_does_not_serve_alone(void)
+{
+    for (unsigned copy = 0; copy < 2; copy++) {
+        unsigned other;
+
+        init(2, 2);
+        other = copy_of(1 - copy)->machine;
+        snapshot_take(&snapshot, copy_of(copy));
+        write_files('b');
+        for (unsigned i = 0; i < sim.nservers; i++)
+            srv_target_drain(sim.servers[i].target);
+        sim_run(&sim, 100 * NS_PER_MS);
+        sim_kill(&sim, other);
+        sim_freeze(&sim, other, 60 * NS_PER_SEC);
+        sim_kill(&sim, copy_of(copy)->machine);
+        snapshot_restore(&snapshot, copy_of(copy), false);
+        sim_run(&sim, 59 * NS_PER_SEC);
+        CU_ASSERT_PTR_NULL(copy_of(copy)->target->copies);
+        CU_ASSERT_EQUAL(count_wrong('b'), 0);
+        CU_ASSERT(are_same());
+        fini();
+    }
+}
+
+static void test_after_a_blackout_the_furthest_copy_goes_on(void)
+{
+    init(2, 2);
+    snapshot_take(&snapshot, copy_of(0));
+    write_files('b');
+    record_keep(&copy_of(1)->target->record); /* as the kernel's write-back */
+    sim_power_loss(&sim, 0);
+    sim_power_loss(&sim, 1);
+    snapshot_restore(&snapshot, copy_of(0), true);
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    CU_ASSERT(are_same());
+    fini();
+}
+
+/* Nobody can tell at first, and it serves, through two restarts. */
+static void test_a_stale_primary_never_fills_the_newer_copy(void)
+{
+    init(2, 2);
+    snapshot_take(&snapshot, copy_of(0));
+    write_files('b');
+    sim_kill(&sim, 1);
+    sim_freeze(&sim, 1, 30 * NS_PER_SEC);
+    snapshot_restore(&snapshot, copy_of(0), false);
+    sim_run(&sim, 10 * NS_PER_SEC);
+    CU_ASSERT_PTR_NOT_NULL(copy_of(0)->target->copies);
+    sim_kill(&sim, 0);
+    sim_run(&sim, 30 * NS_PER_SEC);
+    CU_ASSERT(operator_is_to_promote(&sim, 1));
+    CU_ASSERT_EQUAL(operator_promote(&sim, 1), 1);
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    CU_ASSERT(are_same());
+    fini();
+}
+
+/* A host with etcd's only member is put back as a whole. */
+static void test_a_copy_restored_with_etcd_is_filled(void)
+{
+    char view[VIEW_TEXT_MAX];
+
+    for (unsigned reboots = 0; reboots < 2; reboots++) {
+        init(2, 2);
+        snapshot_take(&snapshot, copy_of(0));
+        snprintf(view, sizeof(view), "%s",
+                 registry_world_look(sim.registry, "targets/1"));
+        sim_kill(&sim, 0);
+        await_copies();
+        write_files('b');
+        snapshot_restore(&snapshot, copy_of(0), reboots);
+        registry_world_put(sim.registry, "targets/1", view);
+        CU_ASSERT_EQUAL(count_wrong('b'), 0);
+        CU_ASSERT(are_same());
+        fini();
+    }
+}
+
+/*
+ * Promote.
+ */
+
+/* Each of the two others is once the one that was away. */
+static void test_promote_takes_the_furthest_copy(void)
+{
+    for (unsigned round = 0; round < 4; round++) {
+        unsigned away = 1 + round % 2;
+
+        init(3, 3);
+        sim_freeze(&sim, copy_of(away)->machine, 20 * NS_PER_SEC);
+        write_files('b');
+        sim_kill(&sim, copy_of(away)->machine);
+        if (round < 2)
+            sim_power_loss(&sim, copy_of(3 - away)->machine);
+        else
+            sim_empty_registry(&sim);
+        sim_kill(&sim, 0);
+        sim_freeze(&sim, 0, LONG_NS);
+        sim_run(&sim, 30 * NS_PER_SEC);
+        CU_ASSERT(operator_is_to_promote(&sim, 1));
+        CU_ASSERT_EQUAL(operator_promote(&sim, 1), (int)(3 - away));
+        for (uint16_t target = 2; target <= 3; target++)
+            if (operator_is_to_promote(&sim, target))
+                CU_ASSERT(operator_promote(&sim, target) >= 0);
+        CU_ASSERT_EQUAL(count_wrong('b'), 0);
+        fini();
+    }
+}
+
+static void test_the_age_of_the_last_contact_outlasts_restarts(void)
+{
+    char why[CAPSTAN_ERROR_TEXT_MAX];
+    struct capstan_copy copy;
+    uint64_t left_ns;
+
+    init(2, 2);
+    left_ns = sim.clock.now_ns;
+    sim_kill(&sim, 1);
+    sim_freeze(&sim, 1, 100 * NS_PER_SEC);
+    sim_run(&sim, 99 * NS_PER_SEC);
+    sim_freeze(&sim, 0, LONG_NS);
+    sim_run(&sim, 10 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(capstan_copy_furthest(sim.clients[0], 1, &copy, why), 0);
+    CU_ASSERT(copy.heard_ns >= 109 * NS_PER_SEC);
+    CU_ASSERT(copy.heard_ns <= sim.clock.now_ns - left_ns + COPY_BEACON_NS);
+    CU_ASSERT_STRING_EQUAL(
+        why, "etcd does not list it as in sync; server s1 does not answer");
+    fini();
+}
+
+/*
+ * Lost objects.
+ */
+
+static uint64_t ino_of(const char *path)
+{
+    struct capstan_stat stat = {0};
+
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[0], path, &stat), 0);
+    return stat.ino;
+}
+
+/* @return files that read wrong. */
+static unsigned read_lost(bool with_sums, enum copies_fault fault)
+{
+    unsigned n;
+
+    init(2, 2);
+    copies_fault = fault;
+    CU_ASSERT(sim_lose_object(copy_of(0), ino_of("/f1"), 0, with_sums));
+    n = count_wrong('a');
+    CU_ASSERT(n > 0 || are_same());
+    fini();
+    return n;
+}
+
+static void test_a_lost_object_is_read_from_the_other_copy(void)
+{
+    CU_ASSERT_EQUAL(read_lost(true, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(read_lost(false, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(read_lost(true, COPIES_NO_SIZES), 1);
+}
+
+/* The other copy has missed the last checksums, so the primary fills it. */
+static void test_a_fill_does_not_remove_what_the_primary_has_lost(void)
+{
+    uint64_t ino;
+
+    init(2, 2);
+    ino = ino_of("/f2");
+    write_files('b');
+    sim_kill(&sim, 1);
+    sim_freeze(&sim, 1, 4 * NS_PER_SEC);
+    sim_run(&sim, 3900 * NS_PER_MS);
+    CU_ASSERT(lane_has(&copy_of(0)->record->lanes.of[1].missing, lane_of(ino)));
+    CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+    await_copies();
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    CU_ASSERT(are_same());
+    fini();
+}
+
+/* The primary has crashed before it wrote the checksums of a new file. It sums
+ * the file again, and the other copy, which has lost it, fits the old sums. */
+static void test_a_lost_object_mends_nothing(void)
+{
+    init(2, 2);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f3"), 0);
+    write_files('b');
+    sim_kill(&sim, 0);
+    await_copies();
+    CU_ASSERT(sim_lose_object(copy_of(1), ino_of("/f3"), 0, true));
+    await_copies();
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    fini();
+}
+
+/* Each copy has lost one object, and the end of another. */
+static void test_scrub_restores_what_either_copy_has_lost(void)
+{
+    uint64_t inos[FILES], mended;
+    char path[16];
+
+    init(2, 2);
+    for (unsigned i = 0; i < FILES; i++) {
+        snprintf(path, sizeof(path), "/f%u", i);
+        inos[i] = ino_of(path);
+    }
+    for (unsigned i = 0; i < FILES; i++)
+        CU_ASSERT(
+            sim_lose_object(copy_of(i % 2), inos[i], i / 2 * BLOCK, i < 2));
+    CU_ASSERT_EQUAL(operator_scrub(&sim, &mended), 0);
+    CU_ASSERT(mended >= FILES);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    fini();
+}
+
+/*
+ * etcd.
+ */
+
+static void test_an_empty_etcd_deposes_nobody(void)
+{
+    struct view before, after;
+
+    init(2, 2);
+    before = sim_view(&sim, 1);
+    sim_empty_registry(&sim);
+    write_files('b');
+    sim_run(&sim, 4 * NS_PER_SEC);
+    after = sim_view(&sim, 1);
+    CU_ASSERT(view_is_same(&before, &after));
+    sim_freeze(&sim, 0, LONG_NS);
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    fini();
+}
+
+/* It has stood still while the other one took over, and wakes to an empty etcd
+ * that the other does not reach. */
+static void test_a_replaced_primary_does_not_fill_an_empty_etcd(void)
+{
+    init(2, 2);
+    sim_freeze(&sim, 0, 20 * NS_PER_SEC);
+    write_files('b');
+    sim_empty_registry(&sim);
+    sim.is_parted[1] = true;
+    sim_part(&sim, 40 * NS_PER_SEC);
+    sim_run(&sim, 39 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_view(&sim, 1).term, 0);
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    CU_ASSERT(are_same());
+    fini();
+}
+
+/*
+ * Links.
+ */
+
+static void test_clients_leave_a_primary_that_reaches_only_them(void)
+{
+    uint64_t began;
+
+    init(3, 2);
+    for (unsigned i = 1; i < 3; i++)
+        sim.is_cut[0][i] = sim.is_cut[i][0] = true;
+    sim.is_cut[0][SIM_REGISTRY] = true;
+    sim_part(&sim, LONG_NS);
+    began = sim.clock.now_ns;
+    write_files('b');
+    CU_ASSERT(sim.clock.now_ns - began < 7 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    fini();
+}
+
+static void rename_around(void)
+{
+    char from[16] = "/f0", to[16];
+
+    for (unsigned i = 0; i < 24; i++) {
+        snprintf(to, sizeof(to), "/g%u", i);
+        CU_ASSERT_EQUAL_FATAL(capstan_rename(sim.clients[0], from, to, 0), 0);
+        memcpy(from, to, sizeof(to));
+    }
+}
+
+static void test_renames_go_on_where_two_servers_are_cut(void)
+{
+    for (unsigned is_one_way = 0; is_one_way < 2; is_one_way++) {
+        init(3, 3);
+        sim.is_cut[0][1] = true;
+        sim.is_cut[1][0] = !is_one_way;
+        sim_part(&sim, LONG_NS);
+        rename_around();
+        CU_ASSERT(sim_view(&sim, 1).term + sim_view(&sim, 2).term > 2);
+        fini();
+    }
+}
+
+/* Without copies nothing helps, but the counters tell. */
+static void test_a_target_names_the_one_that_it_does_not_reach(void)
+{
+    const struct sim_config config = {.seed = 1,
+                                      .ntargets = 2,
+                                      .nclients = 1,
+                                      .stripe_size = BLOCK,
+                                      .timeout_ms = 10000};
+    char path[16];
+    int rc = 0;
+
+    sim_init(&sim, &config);
+    write_files('a');
+    sim.is_cut[0][1] = sim.is_cut[1][0] = true;
+    sim_part(&sim, 60 * NS_PER_SEC);
+    for (unsigned i = 0; i < FILES && rc == 0; i++) {
+        snprintf(path, sizeof(path), "/f%u", i);
+        rc = capstan_rename(sim.clients[0], path, "/g", 0);
+    }
+    CU_ASSERT_NOT_EQUAL(rc, 0);
+    CU_ASSERT_NOT_EQUAL(sim_counter(&sim, COUNTER_unreached_target), 0);
+    sim_run(&sim, 60 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_unreached_target), 0);
+    fini();
+}
+
+int main(void)
+{
+    static const struct unit_test tests[] = {
+        UNIT_TEST(test_a_restored_copy_is_filled),
+        UNIT_TEST(test_a_restored_copy_does_not_serve_alone),
+        UNIT_TEST(test_after_a_blackout_the_furthest_copy_goes_on),
+        UNIT_TEST(test_a_stale_primary_never_fills_the_newer_copy),
+        UNIT_TEST(test_a_copy_restored_with_etcd_is_filled),
+        UNIT_TEST(test_promote_takes_the_furthest_copy),
+        UNIT_TEST(test_the_age_of_the_last_contact_outlasts_restarts),
+        UNIT_TEST(test_a_lost_object_is_read_from_the_other_copy),
+        UNIT_TEST(test_a_fill_does_not_remove_what_the_primary_has_lost),
+        UNIT_TEST(test_a_lost_object_mends_nothing),
+        UNIT_TEST(test_scrub_restores_what_either_copy_has_lost),
+        UNIT_TEST(test_an_empty_etcd_deposes_nobody),
+        UNIT_TEST(test_a_replaced_primary_does_not_fill_an_empty_etcd),
+        UNIT_TEST(test_clients_leave_a_primary_that_reaches_only_them),
+        UNIT_TEST(test_renames_go_on_where_two_servers_are_cut),
+        UNIT_TEST(test_a_target_names_the_one_that_it_does_not_reach),
+    };
+
+    return UNIT_MAIN("sim/restore", tests);
+}
