@@ -160,7 +160,7 @@ static bool empty_registry(struct nemesis *self, struct sim_server *victim)
         if (view.term == 0 ||
             (view.leader == server->copy &&
              (!is_up_to_date(server) ||
-              server->target->record.state.view.term != view.term)))
+              !view_is_same(&server->target->record.state.view, &view))))
             return false;
     }
     sim_empty_registry(sim);

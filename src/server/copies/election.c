@@ -229,7 +229,7 @@ static void take_over_lanes(struct election *election)
             lanes->of[i].id = 0;
         flights_lanes(&lanes->flights, &lanes->of[i].missing);
     }
-    if (was_leader && election->before.term == state->view.term)
+    if (was_leader && election->before.leader == self_of(election))
         return;
     memset(removals->follows, 0, sizeof(removals->follows));
     if (!was_leader)

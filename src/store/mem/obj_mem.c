@@ -481,14 +481,15 @@ bool obj_mem_disk_flip_at(struct obj_mem_disk *disk, uint64_t ino, uint8_t part,
     return false;
 }
 
-/* Pages that are missing are zeros, and so may pages be that are there. */
+/* Pages that are missing are zeros, and so may pages be that are there. So are
+ * sums behind the end of their file. */
 static bool has_same_bytes(const struct image_object *a,
                            const struct image *other)
 {
     const struct image_object *b = image_find(other, a->ino);
     char there[IMAGE_PAGE];
 
-    if ((b == NULL ? 0 : b->size) != a->size)
+    if ((a->ino & PART_BIT) == 0 && (b == NULL ? 0 : b->size) != a->size)
         return false;
     for (size_t i = 0; i < a->npages; i++) {
         uint64_t at = a->pages[i].index * IMAGE_PAGE;
