@@ -15,7 +15,7 @@ static_assert(CENSUS_INOS_MAX <= PROTO_COPY_INOS_MAX,
 static void merge(struct census *census, const struct proto_bytes *list)
 {
     struct wire_in in = {list->data, list->data + list->len};
-    uint64_t all[CENSUS_INOS_MAX], theirs = 0;
+    uint64_t all[CENSUS_INOS_MAX] = {0}, theirs = 0;
     bool has_more = wire_get_u64(&in, &theirs);
     unsigned n = 0, at = 0;
 
