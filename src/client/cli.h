@@ -20,6 +20,7 @@
 #include <capstan/cluster.h>
 #include <capstan/error.h>
 #include <capstan/file.h>
+#include <capstan/gather.h>
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 #include <capstan/session.h>
@@ -96,6 +97,7 @@ struct capstan_session {
     struct cli_dirs *dirs;
     struct capstan_file *files;       /* open ones */
     struct capstan_request *requests; /* under way, all files */
+    struct capstan_gather *gathers;   /* until their end is handed over */
     struct io_bounce *bounces;        /* free ones: pack.h */
     unsigned nbounces;                /* made */
     struct capstan_lock *locks;       /* held or asked for */

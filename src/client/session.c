@@ -15,6 +15,7 @@
 #include "client/files/file.h"
 #include "client/files/lock.h"
 #include "client/files/orphans.h"
+#include "client/io/gather.h"
 #include "client/io/io.h"
 #include "client/io/pack.h"
 #include "client/io/readahead.h"
@@ -144,6 +145,7 @@ static void free_mark(volatile uint8_t *mark)
 
 static const struct cli_part parts[] = {
     {cli_requests_pump, NULL, cli_requests_extend},
+    {cli_gathers_pump, NULL, NULL},
     {cli_locks_pump, cli_locks_next_timer, NULL},
     {cli_holds_pump, cli_holds_next_timer, NULL},
     {0},
@@ -263,6 +265,7 @@ void capstan_session_close(struct capstan_session **session_p)
         return;
     *session_p = NULL;
     cli_readahead_abandon(session);
+    cli_gathers_abandon(session);
     cli_requests_abandon(session);
     cli_locks_abandon(session, NULL);
     cli_files_abandon(session);

@@ -39,6 +39,7 @@
     X(33, obj_truncate, PROTO_ONCE)                                            \
     X(34, obj_sync, 0)                                                         \
     X(35, obj_destroy, 0)                                                      \
+    X(36, gather, 0)                                                           \
     X(40, counter_step, PROTO_ONCE)                                            \
     X(41, counter_drop, 0)                                                     \
     X(42, lock, 0)                                                             \
@@ -142,6 +143,15 @@
     U8(wants_lease) /* nobody shall change the object for PROTO_LEASE_NS, or  \
                        AGAIN */                                                \
     BYTES(runs, PROTO_RUNS_MAX)
+/* Extents of many objects, by RMA. All or nothing: AGAIN if one of them is not
+ * there in full. */
+#define PROTO_REQ_gather(U8, U16, U32, U64, INODE, BYTES)                      \
+    U64(key)                                                                   \
+    U64(addr)                                                                  \
+    U64(span)                                                                  \
+    U8(wants_sums) /* one for each fragment, in the reply */                   \
+    BYTES(extents, (PROTO_EXTENTS_MAX * PROTO_EXTENT_SIZE))                    \
+    BYTES(passes, PROTO_GATHER_FILES_MAX * 40u) /* in the extents' order */
 #define PROTO_REQ_write(U8, U16, U32, U64, INODE, BYTES)                       \
     U64(ino)                                                                   \
     U32(stripe_size)                                                           \
@@ -372,6 +382,8 @@
     U64(bytes)       /* moved */                                               \
     BYTES(sums, 4 * PROTO_SUMS_MAX)                                            \
     BYTES(data, PROTO_INLINE_MAX)
+#define PROTO_REP_gather(U8, U16, U32, U64, INODE, BYTES)                      \
+    U64(bytes) BYTES(sums, 4 * PROTO_SUMS_MAX)
 #define PROTO_REP_write(U8, U16, U32, U64, INODE, BYTES) U64(bytes)
 #define PROTO_REP_obj_stat(U8, U16, U32, U64, INODE, BYTES)                    \
     U64(size) U64(mtime_ns)

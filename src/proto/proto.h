@@ -31,6 +31,9 @@
 #define PROTO_SUMS_MAX 4096u   /* sums of fragments in one message */
 #define PROTO_LEASE_NS 10000000u /* what was read with a lease stays so */
 #define PROTO_FRAGMENT 4096u   /* no fragment crosses a multiple of this */
+#define PROTO_EXTENTS_MAX 1024u /* in one GATHER */
+#define PROTO_EXTENT_SIZE 28u   /* one of them, encoded */
+#define PROTO_GATHER_FILES_MAX 512u /* their passes fit beside the extents */
 #define PROTO_ENTRIES_MAX 57344u
 #define PROTO_COUNTERS_MAX 128u
 #define PROTO_MEMBERS_MAX 8192u /* a bit for each target id */
@@ -219,6 +222,22 @@ int proto_run_encode(struct proto_runs *state, const struct run *run,
  */
 int proto_run_decode(struct proto_runs *state, const uint8_t **at_p,
                      const uint8_t *end, struct run *run_out);
+
+/* Bytes of an object, and their place in the client's registered memory. */
+struct proto_extent {
+    uint64_t ino;
+    uint64_t offset; /* in the object */
+    uint64_t mem;
+    uint32_t length;
+};
+
+/** Write PROTO_EXTENT_SIZE bytes. */
+void proto_extent_encode(const struct proto_extent *extent, uint8_t *at);
+
+/** Take the next extent. @return 0, -ENOENT (at the end), -ERR_PROTOCOL (cut
+ *  short, empty, of inode 0, or beyond 2^62). */
+int proto_extent_decode(const uint8_t **at_p, const uint8_t *end,
+                        struct proto_extent *extent_out);
 
 /** What a fragment adds to a fold: its number counts, so order does too. */
 static inline uint64_t proto_sums_fold(uint32_t number, uint32_t crc)

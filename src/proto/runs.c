@@ -120,6 +120,35 @@ int proto_run_decode(struct proto_runs *state, const uint8_t **at_p,
     return 0;
 }
 
+void proto_extent_encode(const struct proto_extent *extent, uint8_t *at)
+{
+    struct wire_out out = {at, at + PROTO_EXTENT_SIZE};
+
+    wire_put_u64(&out, extent->ino);
+    wire_put_u64(&out, extent->offset);
+    wire_put_u64(&out, extent->mem);
+    wire_put_u32(&out, extent->length);
+}
+
+int proto_extent_decode(const uint8_t **at_p, const uint8_t *end,
+                        struct proto_extent *extent_out)
+{
+    struct wire_in in = {*at_p, end};
+    struct proto_extent extent;
+
+    if (in.at == in.end)
+        return -ENOENT;
+    if (!wire_get_u64(&in, &extent.ino) || !wire_get_u64(&in, &extent.offset) ||
+        !wire_get_u64(&in, &extent.mem) || !wire_get_u32(&in, &extent.length))
+        return -ERR_PROTOCOL;
+    if (extent.ino == 0 || extent.length == 0 || extent.mem > REACH_MAX ||
+        !is_within_reach(extent.offset, 1, 0, extent.length))
+        return -ERR_PROTOCOL;
+    *at_p = in.at;
+    *extent_out = extent;
+    return 0;
+}
+
 int proto_entry_encode(const struct proto_entry *entry, uint8_t **at_p,
                        const uint8_t *end)
 {

@@ -78,6 +78,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     switch (opcode) {
     case PROTO_OP_ping:
     case PROTO_OP_stats:
+    case PROTO_OP_gather: /* op_gather.c admits each file as a READ of it */
         return NEEDS_NOTHING;
     case PROTO_OP_lookup:
         add(list, req->lookup.parent, PASS_EXEC);

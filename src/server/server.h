@@ -127,6 +127,7 @@ op_fn op_check, op_repair;                                   /* op_check.c */
 op_fn op_plan;                                               /* op_plan.c */
 op_fn op_hold;                                               /* op_hold.c */
 op_fn op_readdir;                                            /* op_readdir.c */
+op_fn op_gather;                                           /* op_gather.c */
 op_fn op_read;                                               /* op_read.c */
 op_fn op_write;                                              /* op_write.c */
 op_fn op_obj_stat, op_obj_truncate, op_obj_allocate, op_obj_sync,

@@ -136,6 +136,28 @@ static uint32_t any_length(struct fuzz *f)
         f, 1 + (any(f, 2) == 0 ? PROTO_INLINE_MAX : PROTO_WRITE_INLINE_MAX));
 }
 
+static void fill_gather(struct fuzz *f, struct proto_req_gather *req)
+{
+    static uint8_t extents[16 * PROTO_EXTENT_SIZE];
+    uint32_t count = (uint32_t)any(f, 17);
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct proto_extent extent = {.ino = any_ino(f)};
+
+        extent.offset = any(f, 8) == 0 ? any_number(f) : any(f, 9000);
+        extent.mem = any(f, 8) == 0 ? any_number(f) : any(f, MEMORY);
+        extent.length = any_length(f);
+        proto_extent_encode(&extent, extents + i * PROTO_EXTENT_SIZE);
+    }
+    *req = (struct proto_req_gather){
+        .key = f->remote.key,
+        .addr = f->remote.addr,
+        .span = MEMORY,
+        .wants_sums = (uint8_t)any(f, 2),
+        .extents = {extents, count * PROTO_EXTENT_SIZE},
+    };
+}
+
 static void fill_io(struct fuzz *f, uint16_t opcode, union proto_req *req)
 {
     uint16_t columns = (uint16_t)(any(f, 2) == 0 ? 1 : 1 + any(f, 64));
@@ -293,6 +315,9 @@ static void fill(struct fuzz *f, uint16_t opcode, union proto_req *req)
     case PROTO_OP_read:
     case PROTO_OP_write:
         fill_io(f, opcode, req);
+        break;
+    case PROTO_OP_gather:
+        fill_gather(f, &req->gather);
         break;
     case PROTO_OP_obj_stat:
     case PROTO_OP_obj_sync:

@@ -676,6 +676,7 @@ static union proto_req request(uint16_t opcode)
 {
     struct proto_bytes name = {(const uint8_t *)"file", 4};
     struct proto_bytes one = {(const uint8_t *)&ino.file, 8};
+    static uint8_t extent[PROTO_EXTENT_SIZE];
     union proto_req req;
 
     memset(&req, 0, sizeof(req));
@@ -700,6 +701,11 @@ static union proto_req request(uint16_t opcode)
                                                .from_text = name,
                                                .ino = ino.file,
                                                .type = INODE_FILE};
+        break;
+    case PROTO_OP_gather:
+        proto_extent_encode(&(struct proto_extent){ino.file, 0, 0, 1}, extent);
+        req.gather.extents = (struct proto_bytes){extent, sizeof(extent)};
+        req.gather.span = 1;
         break;
     case PROTO_OP_hold:
         req.hold.inos = one;

@@ -15,6 +15,11 @@
 struct capstan_opened;
 int cli_opened(const struct inode *inode, struct capstan_opened **opened_out);
 
+/** Open a regular file for reading whose inode its home has just sent, having
+ *  judged that it may be read. @return as capstan_file_open(). */
+int cli_open_found(struct capstan_session *session, const char *path,
+                   const struct inode *inode, struct capstan_file **file_out);
+
 /** Cut or extend the objects of a file of this layout, which is made striped if
  *  it needs be. @return 0; the text is set. */
 int cli_resize(struct capstan_session *session, struct inode *inode,

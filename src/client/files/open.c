@@ -341,6 +341,18 @@ int capstan_inode_open(struct capstan_session *session, uint64_t ino,
     return cli_stat_full(session, &args.found, deadline, "open", stat_out);
 }
 
+int cli_open_found(struct capstan_session *session, const char *path,
+                   const struct inode *inode, struct capstan_file **file_out)
+{
+    struct open_args args = {.layout = NULL};
+    int rc = prepare(session, path, CAPSTAN_OPEN_READ, &args);
+
+    if (rc != 0)
+        return rc;
+    args.found.inode = *inode;
+    return finish(session, &args, judge(session, &args), file_out);
+}
+
 struct capstan_opened {
     struct inode inode;
 };

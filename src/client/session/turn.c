@@ -32,7 +32,8 @@ static void come_back(struct capstan_session *session)
     uint64_t away_ns = now - session->left_ns;
     const struct cli_part *part;
 
-    if (session->requests != NULL && away_ns > CLI_AWAY_NS) {
+    if (away_ns > CLI_AWAY_NS &&
+        (session->requests != NULL || session->gathers != NULL)) {
         rpc_calls_extend(session->rpc, away_ns);
         for (part = session->parts; part->pump != NULL; part++)
             if (part->extend != NULL)

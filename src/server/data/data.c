@@ -186,6 +186,10 @@ void job_fail_corrupt(struct job *job, uint64_t object_offset,
 {
     struct srv_target *target = job->target;
 
+    if (job->pieces.config.has_extents) { /* the client's READ will say which */
+        job_fail(job, -ERR_CORRUPT, NULL);
+        return;
+    }
     snprintf(job->said, sizeof(job->said),
              "%s: inode %016llx, offset %llu, target %u", where,
              (unsigned long long)job->ino,

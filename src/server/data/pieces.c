@@ -35,6 +35,33 @@ int pieces_init(struct pieces *pieces, const struct pieces_config *config,
     return 0;
 }
 
+void pieces_init_extents(struct pieces *pieces, struct proto_bytes extents,
+                         uint64_t span)
+{
+    *pieces = (struct pieces){
+        .config = {.runs = extents, .span = span, .has_extents = true},
+        .at = extents.data,
+    };
+}
+
+static int next_extent(struct pieces *pieces, struct piece *piece_out)
+{
+    const struct pieces_config *config = &pieces->config;
+    struct proto_extent extent;
+    int rc = proto_extent_decode(&pieces->at,
+                                 config->runs.data + config->runs.len, &extent);
+
+    if (rc != 0)
+        return rc;
+    if (extent.mem + extent.length > config->span)
+        return -EFAULT;
+    *piece_out = (struct piece){.object = extent.offset,
+                                .mem = extent.mem,
+                                .length = extent.length,
+                                .ino = extent.ino};
+    return 0;
+}
+
 /*
  * If a multiple of a lies in [low, high], it is the answer. Else count how
  * often m must be added until one does: the smallest y with (-m * y) mod a in
@@ -188,6 +215,7 @@ static bool step(struct pieces *pieces, struct piece *piece_out)
         skip_blocks(pieces);
         return false;
     }
+    piece_out->ino = 0;
     piece_out->object = object;
     piece_out->mem =
         run->mem + pieces->block * (uint64_t)run->mem_stride + (at - start);
@@ -201,6 +229,8 @@ int pieces_next(struct pieces *pieces, struct piece *piece_out)
 {
     int rc;
 
+    if (pieces->config.has_extents)
+        return next_extent(pieces, piece_out);
     for (;;) {
         if (pieces->run.count == 0) {
             rc = load_run(pieces);

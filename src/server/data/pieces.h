@@ -31,12 +31,14 @@ struct pieces_config {
     uint16_t columns;
     uint16_t column;
     uint64_t span; /* bytes of client memory; PIECES_NO_SPAN: not looked at */
+    bool has_extents; /* `runs` are the extents of a GATHER: each is a piece */
 };
 
 struct piece {
     uint64_t object; /* offset in the column's object */
     uint64_t mem;    /* offset in the client's memory */
     uint64_t length; /* at least 1 */
+    uint64_t ino;    /* of an extent; 0: the request's */
 };
 
 struct pieces {
@@ -59,6 +61,10 @@ struct pieces {
  */
 int pieces_init(struct pieces *pieces, const struct pieces_config *config,
                 uint64_t limit);
+
+/** Start at the first of the encoded extents of a GATHER. */
+void pieces_init_extents(struct pieces *pieces, struct proto_bytes extents,
+                         uint64_t span);
 
 /**
  * Take the next piece.

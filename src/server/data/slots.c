@@ -27,6 +27,11 @@
  * Gathering.
  */
 
+static uint64_t ino_of(const struct slot *slot, const struct piece *piece)
+{
+    return piece->ino != 0 ? piece->ino : slot->job->ino;
+}
+
 static bool continues_extent(const struct slot *slot, const struct piece *piece)
 {
     const struct obj_io *last;
@@ -34,7 +39,8 @@ static bool continues_extent(const struct slot *slot, const struct piece *piece)
     if (slot->nextents == 0)
         return false;
     last = &slot->extents[slot->nextents - 1].io;
-    return last->offset + last->length == piece->object;
+    return last->offset + last->length == piece->object &&
+           last->ino == ino_of(slot, piece);
 }
 
 static bool continues_move(const struct slot *slot, const struct piece *piece)
@@ -75,7 +81,7 @@ static void add_extent(struct slot *slot, const struct piece *piece)
     slot->fill = place(slot, piece);
     extent->slot = slot;
     extent->io.verb = slot->job->verb;
-    extent->io.ino = slot->job->ino;
+    extent->io.ino = ino_of(slot, piece);
     extent->io.offset = piece->object;
     extent->io.length = 0;
     extent->io.memory = slot->job->is_in_place ? (void *)slot->job->source
@@ -204,6 +210,8 @@ static void extent_done(struct obj_io *io)
         job_fail_corrupt(job, io->bad_offset, "on the device");
     else if (io->result < 0)
         job_fail(job, (int)io->result, NULL);
+    else if (job->pieces.config.has_extents && (uint64_t)io->result < io->length)
+        job_fail(job, -EAGAIN, NULL); /* READ tells holes from the end */
     else if (io->verb == OBJ_READ && (uint64_t)io->result < io->length)
         memset((char *)io->memory + io->result, 0,
                io->length - (size_t)io->result); /* cut short meanwhile */

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Reading pieces of many files at once, such as a shuffled batch of a dataset.
+ *
+ * A gather costs its bytes and about one request for each target, however many
+ * files the pieces are of. Each piece gets what capstan_file_read() would give.
+ *
+ *     rc = capstan_file_open_many(session, paths, count, files, &failed);
+ *     ...                  pieces[i] = (struct capstan_piece){...}
+ *     rc = capstan_gather_read(session, pieces, npieces);
+ *
+ * Units    bytes.
+ * Threads  as the session.
+ * Failure  as the session; the text names the file. A piece beyond the end of
+ *          its file is short, not an error.
+ */
+#ifndef CAPSTAN_GATHER_H
+#define CAPSTAN_GATHER_H
+
+#include <capstan/file.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct capstan_gather;
+
+struct capstan_piece {
+    struct capstan_file *file;
+    uint64_t offset;
+    uint64_t length;
+    void *memory;
+    uint64_t done; /* set on success: bytes below the end of the file */
+};
+
+/**
+ * Open files for reading, with their look-ups under way at the same time.
+ *
+ * @param files_out   `count` of them; each is ended by capstan_file_close(). On
+ *                    failure none is open, and all are NULL.
+ * @param failed_out  set on failure: the number of the path that failed.
+ * @return as capstan_file_open().
+ */
+int capstan_file_open_many(struct capstan_session *session,
+                           const char *const *paths, size_t count,
+                           struct capstan_file **files_out, size_t *failed_out);
+
+/** Read pieces and wait. Those of one file are best given in a row.
+ *  @return as capstan_file_readv(), and -ENOMEM. */
+int capstan_gather_read(struct capstan_session *session,
+                        struct capstan_piece *pieces, size_t count);
+
+/**
+ * Start to read pieces.
+ *
+ * @param pieces      borrowed, as their memory, until the gather has ended.
+ * @param gather_out  set on success only; ended by capstan_gather_wait(), or by
+ *                    capstan_gather_test() when that says done.
+ * @return 0, -EBADF (a file is not open for reading in this session), -EFBIG,
+ *         -ENOMEM.
+ */
+int capstan_gather_start(struct capstan_session *session,
+                         struct capstan_piece *pieces, size_t count,
+                         struct capstan_gather **gather_out);
+
+/**
+ * Has it ended? Moves the session on. When *done_out is true, *gather_p is NULL
+ * and no server reaches the memory any more.
+ *
+ * @return 0 (also: not yet), or as capstan_file_readv().
+ */
+int capstan_gather_test(struct capstan_gather **gather_p, bool *done_out);
+
+/** Wait for its end. *gather_p becomes NULL. @return as capstan_file_readv(). */
+int capstan_gather_wait(struct capstan_gather **gather_p);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

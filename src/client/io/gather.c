@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The life of a gather.
+ *
+ * The happy path: messages go out, MESSAGES_PER_TARGET at a time to each target,
+ * until all are answered. Then the registrations go, and single pieces, if there
+ * are any, are read by ordinary requests.
+ *
+ * Possible failure modes are: a message fails (its pieces become single); a
+ * message gets no answer in time (all others are cancelled, and nothing is tried
+ * again); a single read fails (no more are started, those under way are waited
+ * for).
+ */
+#include "client/io/gather.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "client/io/open_file.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <utlist.h>
+
+#define MESSAGES_PER_TARGET 4u
+
+/* The session's text is that of the failure. */
+static void keep_failure(struct capstan_gather *gather, int rc)
+{
+    if (gather->rc != 0)
+        return;
+    gather->rc = rc;
+    snprintf(gather->text, sizeof(gather->text), "%s", gather->session->error);
+}
+
+static void fail_silent(struct capstan_gather *gather,
+                        const struct gather_message *message)
+{
+    const struct capstan_piece *piece = &gather->pieces[message->chunks->piece];
+    char target[CLI_TARGET_TEXT_MAX];
+
+    cli_target_text(gather->session, message->chunks->target, target);
+    keep_failure(gather,
+                 cli_fail_said(gather->session, -ETIMEDOUT, message->call.text,
+                               "read %s: offset %llu on %s", piece->file->path,
+                               (unsigned long long)piece->offset, target));
+}
+
+static void collect_message(struct capstan_gather *gather,
+                            struct gather_message *message)
+{
+    struct capstan_session *session = gather->session;
+    char target[CLI_TARGET_TEXT_MAX];
+
+    if (message->rc == 0)
+        session->bytes_read += message->bytes;
+    else if (message->rc == -ETIMEDOUT)
+        fail_silent(gather, message);
+    else
+        for (unsigned i = 0; i < message->nchunks; i++)
+            gather->is_single[message->chunks[i].piece] = true;
+    if (message->rc == -ERR_CORRUPT) {
+        session->sums_repeats++;
+        log_warn("checksum mismatch in %u pieces from %s: once more, one by one",
+                 message->nchunks,
+                 cli_target_text(session, message->chunks->target, target));
+    }
+    gather_message_end(message);
+    gather->nover++;
+}
+
+static void end_messages(struct capstan_gather *gather)
+{
+    for (size_t i = 0; i < gather->nmessages; i++)
+        gather_message_end(&gather->messages[i]);
+    gather->nover = gather->nmessages;
+    io_memory_fini(gather->session->net, &gather->memory);
+}
+
+static void step_messages(struct capstan_gather *gather)
+{
+    unsigned nsent = 0; /* to the current target */
+
+    gather->has_news = false;
+    for (size_t i = 0; i < gather->nmessages; i++)
+        if (gather->messages[i].state == GATHER_ANSWERED)
+            collect_message(gather, &gather->messages[i]);
+    if (gather->rc != 0 || gather->nover == gather->nmessages) {
+        end_messages(gather);
+        return;
+    }
+    for (size_t i = 0; i < gather->nmessages; i++) {
+        struct gather_message *message = &gather->messages[i];
+
+        if (i > 0 && message->chunks->target != message[-1].chunks->target)
+            nsent = 0;
+        if (message->state == GATHER_WAITING && nsent < MESSAGES_PER_TARGET)
+            gather_message_send(message);
+        nsent += message->state == GATHER_SENT;
+    }
+}
+
+/* @return false: there is none to start. */
+static bool start_single(struct capstan_gather *gather,
+                         struct gather_single *single)
+{
+    const struct capstan_piece *piece;
+    struct capstan_run run;
+    int rc;
+
+    while (gather->next_single < gather->npieces &&
+           !gather->is_single[gather->next_single])
+        gather->next_single++;
+    if (gather->rc != 0 || gather->next_single == gather->npieces)
+        return false;
+    single->piece = gather->next_single++;
+    piece = &gather->pieces[single->piece];
+    run = (struct capstan_run){.offset = piece->offset,
+                               .length = piece->length,
+                               .count = 1,
+                               .memory = piece->memory};
+    rc = capstan_file_readv_start(piece->file, &run, 1, &single->request);
+    if (rc != 0)
+        keep_failure(gather, rc);
+    return rc == 0;
+}
+
+/* Collect what is over, and start the next in its place. @return true if that
+ * happened. */
+static bool step_single(struct capstan_gather *gather,
+                        struct gather_single *single)
+{
+    int rc;
+
+    if (single->request == NULL)
+        return start_single(gather, single);
+    if (single->request->state != IO_DONE)
+        return false;
+    rc = capstan_request_wait(&single->request,
+                              &gather->pieces[single->piece].done);
+    if (rc != 0)
+        keep_failure(gather, rc);
+    return true;
+}
+
+static void finish(struct capstan_gather *gather)
+{
+    for (size_t i = 0; i < gather->npieces; i++)
+        gather->pieces[i].file->active--;
+    gather->is_done = true;
+}
+
+/* @return true if anything moved. */
+static bool pump(struct capstan_gather *gather)
+{
+    bool has_moved = gather->has_news, is_waiting = false;
+
+    while (gather->has_news)
+        step_messages(gather);
+    if (gather->nover < gather->nmessages)
+        return has_moved;
+    for (unsigned i = 0; i < GATHER_SINGLES_MAX; i++) {
+        while (step_single(gather, &gather->singles[i]))
+            has_moved = true;
+        is_waiting |= gather->singles[i].request != NULL;
+    }
+    if (!is_waiting)
+        finish(gather);
+    return has_moved || !is_waiting;
+}
+
+int cli_gathers_pump(struct capstan_session *session)
+{
+    struct capstan_gather *gather;
+    int moved = 0;
+
+    DL_FOREACH(session->gathers, gather)
+        if (!gather->is_done)
+            moved += pump(gather);
+    return moved;
+}
+
+static void destroy(struct capstan_gather *gather)
+{
+    DL_DELETE(gather->session->gathers, gather);
+    free(gather->messages);
+    free(gather->chunks);
+    free(gather->is_single);
+    free(gather);
+}
+
+void cli_gathers_abandon(struct capstan_session *session)
+{
+    struct capstan_gather *gather, *next;
+    uint64_t ignored;
+
+    DL_FOREACH_SAFE(session->gathers, gather, next)
+    {
+        if (cli_is_ours(session))
+            end_messages(gather);
+        for (unsigned i = 0; i < GATHER_SINGLES_MAX; i++)
+            if (gather->singles[i].request != NULL &&
+                gather->singles[i].request->state == IO_DONE)
+                capstan_request_wait(&gather->singles[i].request, &ignored);
+        destroy(gather);
+    }
+}
+
+static int check_piece(struct capstan_session *session,
+                       const struct capstan_piece *piece)
+{
+    const struct capstan_file *file = piece->file;
+
+    if (file->session != session || !(file->flags & CAPSTAN_OPEN_READ))
+        return cli_fail(session, -EBADF, "read %s: not opened for it",
+                        file->path);
+    if (piece->offset > INT64_MAX || piece->length > INT64_MAX - piece->offset)
+        return cli_fail(session, -EFBIG, "read %s", file->path);
+    return 0;
+}
+
+int capstan_gather_start(struct capstan_session *session,
+                         struct capstan_piece *pieces, size_t count,
+                         struct capstan_gather **gather_out)
+{
+    struct capstan_gather *gather;
+    int rc = cli_enter(session);
+
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        rc = check_piece(session, &pieces[i]);
+    if (rc != 0)
+        return rc;
+    gather = mem_calloc(1, sizeof(*gather));
+    if (gather == NULL)
+        return cli_fail(session, -ENOMEM, "read %zu pieces", count);
+    gather->session = session;
+    gather->pieces = pieces;
+    gather->npieces = count;
+    DL_APPEND(session->gathers, gather);
+    if (gather_plan(gather) != 0) {
+        end_messages(gather);
+        destroy(gather);
+        return cli_fail(session, -ENOMEM, "read %zu pieces", count);
+    }
+    for (size_t i = 0; i < count; i++) {
+        pieces[i].done = pieces[i].length;
+        pieces[i].file->active++;
+    }
+    gather->has_news = true;
+    pump(gather);
+    *gather_out = gather;
+    return 0;
+}
+
+/* Hand the end over, and free the gather. */
+static int end(struct capstan_gather **gather_p)
+{
+    struct capstan_gather *gather = *gather_p;
+    int rc = gather->rc;
+
+    if (rc != 0)
+        snprintf(gather->session->error, sizeof(gather->session->error), "%s",
+                 gather->text);
+    destroy(gather);
+    *gather_p = NULL;
+    return rc;
+}
+
+int capstan_gather_test(struct capstan_gather **gather_p, bool *done_out)
+{
+    struct capstan_gather *gather = *gather_p;
+    int rc = cli_enter(gather->session);
+
+    *done_out = false;
+    if (rc != 0)
+        return rc;
+    if (!gather->is_done)
+        cli_progress(gather->session);
+    *done_out = gather->is_done;
+    return *done_out ? end(gather_p) : 0;
+}
+
+int capstan_gather_wait(struct capstan_gather **gather_p)
+{
+    struct capstan_gather *gather = *gather_p;
+    int rc = cli_enter(gather->session);
+
+    if (rc != 0)
+        return rc;
+    while (!gather->is_done)
+        cli_turn(gather->session, cli_deadline(gather->session));
+    return end(gather_p);
+}
+
+int capstan_gather_read(struct capstan_session *session,
+                        struct capstan_piece *pieces, size_t count)
+{
+    struct capstan_gather *gather = NULL;
+    int rc = capstan_gather_start(session, pieces, count, &gather);
+
+    return gather == NULL ? rc : capstan_gather_wait(&gather);
+}

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The inside of a gather (capstan/gather.h).
+ *
+ *   gather_plan.c     cuts pieces at stripes into chunks, sorts the chunks by
+ *                     target, and groups them into messages
+ *   gather_message.c  one GATHER and its reply
+ *   gather.c          sends the messages, then reads the single pieces
+ *
+ * GATHER serves the common case only. A piece is *single*, and is read by an
+ * ordinary request of its file, if it is large, if it lies beyond the first
+ * stripe of a stuffed file, or if its message failed: so holes, ends of files,
+ * damage and refusals are dealt with, and worded, in one place.
+ *
+ * Units    bytes.
+ * Threads  the session's owner.
+ * Failure  the first failure is kept with its text. When a gather has ended,
+ *          its registrations are gone.
+ */
+#ifndef CAPSTAN_CLIENT_IO_GATHER_H
+#define CAPSTAN_CLIENT_IO_GATHER_H
+
+#include "client/io/io.h"
+
+#define GATHER_SINGLES_MAX 32u /* under way at once */
+
+/* What a piece has in one stripe. */
+struct gather_chunk {
+    uint64_t ino;
+    uint64_t offset; /* in the object */
+    char *memory;
+    size_t piece;
+    uint32_t length;
+    uint16_t target;
+};
+
+struct gather_message {
+    struct capstan_gather *gather;
+    const struct gather_chunk *chunks; /* all of one target */
+    unsigned nchunks;
+    uint64_t bytes;
+    struct io_span *span;
+    enum { GATHER_WAITING, GATHER_SENT, GATHER_ANSWERED, GATHER_OVER } state;
+    int rc;
+    struct io_bounce *bounce; /* through which the chunks travel, or NULL */
+    struct net_mr *bounce_mr;
+    uint8_t *encoded; /* extents and passes */
+    struct proto_req_gather req;
+    struct rpc_call call;
+};
+
+struct capstan_gather {
+    struct capstan_session *session;
+    struct capstan_gather *prev, *next; /* of the session */
+    struct capstan_piece *pieces;
+    size_t npieces;
+    bool *is_single; /* by piece */
+    struct gather_chunk *chunks;
+    size_t nchunks;
+    struct io_memory memory;
+    struct gather_message *messages; /* by target */
+    size_t nmessages;
+    size_t nover;
+    size_t next_single; /* pieces before it were looked at */
+    struct gather_single {
+        struct capstan_request *request; /* NULL: free */
+        size_t piece;
+    } singles[GATHER_SINGLES_MAX];
+    bool has_news; /* a message was answered since the last pump */
+    bool is_done;
+    int rc;
+    char text[CAPSTAN_ERROR_TEXT_MAX];
+};
+
+/** Fill is_single, chunks, memory and messages. @return 0 or -ENOMEM. */
+int gather_plan(struct capstan_gather *gather);
+
+/** Do so many chunks of so many bytes travel through a bounce buffer? */
+static inline bool gather_is_packed(uint64_t nchunks, uint64_t bytes)
+{
+    return nchunks >= IO_PACK_PIECES_MIN &&
+           bytes <= nchunks * IO_PACK_LENGTH_MAX;
+}
+
+/** Send a waiting message; if that fails, it is answered with the cause. */
+void gather_message_send(struct gather_message *message);
+
+/** End a message in any state, and give up its buffers. */
+void gather_message_end(struct gather_message *message);
+
+/** Move every gather on. @return how many did. */
+int cli_gathers_pump(struct capstan_session *session);
+
+/** Free every gather: the session ends. Comes before cli_requests_abandon(). */
+void cli_gathers_abandon(struct capstan_session *session);
+
+#endif

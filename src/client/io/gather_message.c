@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * One GATHER.
+ *
+ * The happy path: the server writes the chunks into the caller's memory, or
+ * small ones packed into a bounce buffer (pack.h); they are compared with the
+ * checksums in the reply, and copied to their places if they were packed.
+ *
+ * Possible failure modes are: no memory, a refused registration, a failed call,
+ * a checksum that does not fit. The message's rc tells gather.c.
+ */
+#include "client/io/gather.h"
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "client/session/passes.h"
+
+#include <endian.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Compare a chunk, which lies at `bytes`, with the next sums, and take those. */
+static bool fits_sums(const struct gather_chunk *chunk, const char *bytes,
+                      struct proto_bytes *sums)
+{
+    uint32_t length, crc;
+
+    for (uint32_t at = 0; at < chunk->length; at += length) {
+        length = PROTO_FRAGMENT - (chunk->offset + at) % PROTO_FRAGMENT;
+        if (length > chunk->length - at)
+            length = chunk->length - at;
+        crc = htole32(crc32c(0, bytes + at, length));
+        if (sums->len < sizeof(crc) ||
+            memcmp(sums->data, &crc, sizeof(crc)) != 0)
+            return false;
+        sums->data += sizeof(crc);
+        sums->len -= sizeof(crc);
+    }
+    return true;
+}
+
+static int take_reply(const struct gather_message *message,
+                      const struct proto_rep_gather *rep)
+{
+    const char *packed =
+        message->bounce != NULL ? message->bounce->memory : NULL;
+    struct proto_bytes sums = rep->sums;
+
+    if (rep->bytes != message->bytes)
+        return -ERR_PROTOCOL;
+    for (unsigned i = 0; i < message->nchunks; i++) {
+        const struct gather_chunk *chunk = &message->chunks[i];
+
+        if (packed != NULL) {
+            memcpy(chunk->memory, packed, chunk->length);
+            packed += chunk->length;
+        }
+        if (message->req.wants_sums && !fits_sums(chunk, chunk->memory, &sums))
+            return -ERR_CORRUPT;
+    }
+    return 0;
+}
+
+static void set_answered(struct gather_message *message, int rc)
+{
+    message->rc = rc;
+    message->state = GATHER_ANSWERED;
+    message->gather->has_news = true;
+}
+
+static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct gather_message *message = call->ctx;
+
+    set_answered(message, rc != 0 ? rc : take_reply(message, &rep->gather));
+}
+
+static int register_memory(struct gather_message *message)
+{
+    struct capstan_session *session = message->gather->session;
+    struct net_remote remote;
+    int rc;
+
+    if (message->bytes <= IO_BOUNCE_BYTES &&
+        gather_is_packed(message->nchunks, message->bytes))
+        message->bounce = io_bounce_take(session);
+    if (message->bounce == NULL) {
+        message->req.span = message->span->high - message->span->low;
+        rc = io_span_register(session->net, message->span, NET_REMOTE_WRITE,
+                              &remote);
+    } else {
+        message->req.span = message->bytes;
+        rc = net_mr_reg(session->net, message->bounce->memory, message->bytes,
+                        NET_MEM_HOST, NET_REMOTE_WRITE, &message->bounce_mr);
+        if (rc == 0)
+            net_mr_remote(session->net, message->bounce_mr, &remote);
+    }
+    if (rc != 0)
+        return rc;
+    message->req.key = remote.key;
+    message->req.addr = remote.addr;
+    return 0;
+}
+
+static int encode(struct gather_message *message)
+{
+    struct passes *table = message->gather->session->passes;
+    uint32_t size = message->nchunks * PROTO_EXTENT_SIZE, npasses = 0;
+    uint8_t *at = mem_calloc(message->nchunks, PROTO_EXTENT_SIZE + PASS_SIZE);
+    uint64_t packed = 0;
+
+    if (at == NULL)
+        return -ENOMEM;
+    message->encoded = at;
+    for (unsigned i = 0; i < message->nchunks; i++) {
+        const struct gather_chunk *chunk = &message->chunks[i];
+        struct proto_extent extent = {chunk->ino, chunk->offset, packed,
+                                      chunk->length};
+
+        if (message->bounce == NULL)
+            extent.mem = (uintptr_t)chunk->memory - message->span->low;
+        packed += chunk->length;
+        proto_extent_encode(&extent, at + i * PROTO_EXTENT_SIZE);
+        if (table != NULL && (i == 0 || chunk->ino != chunk[-1].ino))
+            npasses += passes_find(table, chunk->ino, PASS_READ,
+                                   at + size + npasses * PASS_SIZE);
+    }
+    message->req.extents = (struct proto_bytes){at, size};
+    message->req.passes = (struct proto_bytes){at + size, npasses * PASS_SIZE};
+    return 0;
+}
+
+void gather_message_send(struct gather_message *message)
+{
+    struct capstan_session *session = message->gather->session;
+    struct rpc_call *call = &message->call;
+    int rc = register_memory(message);
+
+    if (rc == 0)
+        rc = encode(message);
+    if (rc != 0) {
+        set_answered(message, rc);
+        return;
+    }
+    message->req.wants_sums = !session->no_sums;
+    call->target = message->chunks->target;
+    call->opcode = PROTO_OP_gather;
+    call->req = (const union proto_req *)&message->req;
+    call->deadline_ns = cli_deadline(session);
+    call->done = on_done;
+    call->ctx = message;
+    message->state = GATHER_SENT;
+    cli_rpc_start(session, call);
+}
+
+void gather_message_end(struct gather_message *message)
+{
+    struct capstan_session *session = message->gather->session;
+
+    if (message->state == GATHER_SENT)
+        rpc_call_cancel(session->rpc, &message->call);
+    if (message->bounce_mr != NULL)
+        net_mr_dereg(session->net, message->bounce_mr);
+    io_bounce_put(session, message->bounce);
+    free(message->encoded);
+    message->bounce_mr = NULL;
+    message->bounce = NULL;
+    message->encoded = NULL;
+    message->state = GATHER_OVER;
+}

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * From the pieces of a gather to its messages: one for each target, unless that
+ * would have too many chunks, files, checksums or bytes.
+ *
+ * Possible failure modes are: no memory; the caller frees what was made.
+ */
+#include "client/io/gather.h"
+
+#include "base/mem.h"
+#include "client/io/open_file.h"
+#include "client/session/passes.h"
+
+#include <stdlib.h>
+
+#define PIECE_MAX (IO_PART_BYTES / 2) /* a longer one is worth its requests */
+#define PASS_RENEW_S (2 * 24 * 3600)  /* servers renew after one day */
+
+/* Only a READ brings a new pass, so a file in use for days gets one. */
+static bool has_old_pass(const struct capstan_session *session, uint64_t ino)
+{
+    uint8_t bytes[PASS_SIZE];
+    struct pass pass;
+
+    if (!cli_shows_passes(session) ||
+        !passes_find(session->passes, ino, PASS_READ, bytes))
+        return false;
+    pass_peek(bytes, &pass);
+    return clock_wall(session->clock) / NS_PER_SEC >
+           (uint64_t)pass.made_s + PASS_RENEW_S;
+}
+
+static bool must_be_single(const struct capstan_piece *piece)
+{
+    const struct capstan_file *file = piece->file;
+    const struct layout *layout = &file->inode.layout;
+
+    if (!layout->is_striped && layout->width > 1 &&
+        piece->offset + piece->length > layout->stripe_size)
+        return true;
+    return piece->length > PIECE_MAX ||
+           has_old_pass(file->session, file->inode.ino);
+}
+
+static size_t count_stripes(const struct capstan_piece *piece)
+{
+    uint32_t size = piece->file->inode.layout.stripe_size;
+
+    return (piece->offset + piece->length - 1) / size - piece->offset / size + 1;
+}
+
+static void add_chunks(struct capstan_gather *gather, size_t number)
+{
+    const struct capstan_piece *piece = &gather->pieces[number];
+    const struct layout *layout = &piece->file->inode.layout;
+    uint64_t object, length;
+
+    for (uint64_t done = 0; done < piece->length; done += length) {
+        uint64_t at = piece->offset + done;
+        unsigned column = (unsigned)(at / layout->stripe_size % layout->width);
+
+        layout_map(layout->stripe_size, layout->width, column, at, &object,
+                   &length);
+        if (length > piece->length - done)
+            length = piece->length - done;
+        gather->chunks[gather->nchunks++] = (struct gather_chunk){
+            .ino = piece->file->inode.ino,
+            .offset = object,
+            .memory = (char *)piece->memory + done,
+            .piece = number,
+            .length = (uint32_t)length,
+            .target = layout->targets[column],
+        };
+    }
+}
+
+/* Within a target the caller's order stays. */
+static int by_target(const void *left, const void *right)
+{
+    const struct gather_chunk *a = left, *b = right;
+
+    if (a->target != b->target)
+        return a->target < b->target ? -1 : 1;
+    if (a->piece != b->piece)
+        return a->piece < b->piece ? -1 : 1;
+    return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static int make_chunks(struct capstan_gather *gather)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < gather->npieces; i++) {
+        if (gather->pieces[i].length == 0)
+            continue;
+        gather->is_single[i] = must_be_single(&gather->pieces[i]);
+        if (!gather->is_single[i])
+            count += count_stripes(&gather->pieces[i]);
+    }
+    gather->chunks = mem_calloc(count + 1, sizeof(*gather->chunks));
+    if (gather->chunks == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < gather->npieces; i++)
+        if (!gather->is_single[i])
+            add_chunks(gather, i);
+    return 0;
+}
+
+static int find_spans(struct capstan_gather *gather)
+{
+    struct run *runs = mem_calloc(gather->nchunks + 1, sizeof(*runs));
+    int rc;
+
+    if (runs == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < gather->nchunks; i++)
+        runs[i] = (struct run){.length = gather->chunks[i].length,
+                               .count = 1,
+                               .mem = (uintptr_t)gather->chunks[i].memory};
+    rc = io_memory_init(&gather->memory, runs, gather->nchunks);
+    free(runs);
+    return rc;
+}
+
+static uint64_t count_fragments(const struct gather_chunk *chunk)
+{
+    return (chunk->offset + chunk->length - 1) / PROTO_FRAGMENT -
+           chunk->offset / PROTO_FRAGMENT + 1;
+}
+
+/* Would the chunk make a message of small chunks outgrow its bounce buffer? */
+static bool overflows_bounce(const struct gather_message *message,
+                             const struct gather_chunk *chunk)
+{
+    return message->bytes <= IO_BOUNCE_BYTES &&
+           message->bytes + chunk->length > IO_BOUNCE_BYTES &&
+           gather_is_packed(message->nchunks, message->bytes);
+}
+
+/* The message that begins with a chunk. */
+static struct gather_message cut_message(struct capstan_gather *gather,
+                                         size_t first)
+{
+    const struct gather_chunk *chunks = &gather->chunks[first];
+    struct gather_message message = {
+        .gather = gather,
+        .chunks = chunks,
+        .span = io_memory_find(&gather->memory, (uintptr_t)chunks->memory),
+    };
+    uint64_t nfragments = 0, nfiles = 0;
+
+    for (size_t i = 0; first + i < gather->nchunks && i < PROTO_EXTENTS_MAX;
+         i++) {
+        const struct gather_chunk *chunk = &chunks[i];
+
+        nfragments += count_fragments(chunk);
+        nfiles += i == 0 || chunk->ino != chunks[i - 1].ino;
+        if (chunk->target != chunks->target || nfragments > PROTO_SUMS_MAX ||
+            nfiles > PROTO_GATHER_FILES_MAX ||
+            message.bytes + chunk->length > IO_PART_BYTES ||
+            overflows_bounce(&message, chunk) ||
+            io_memory_find(&gather->memory, (uintptr_t)chunk->memory) !=
+                message.span)
+            break;
+        message.nchunks++;
+        message.bytes += chunk->length;
+    }
+    return message;
+}
+
+static int make_messages(struct capstan_gather *gather)
+{
+    size_t count = 0, first;
+
+    for (first = 0; first < gather->nchunks; count++)
+        first += cut_message(gather, first).nchunks;
+    gather->messages = mem_calloc(count + 1, sizeof(*gather->messages));
+    if (gather->messages == NULL)
+        return -ENOMEM;
+    for (first = 0; gather->nmessages < count; gather->nmessages++) {
+        gather->messages[gather->nmessages] = cut_message(gather, first);
+        first += gather->messages[gather->nmessages].nchunks;
+    }
+    return 0;
+}
+
+int gather_plan(struct capstan_gather *gather)
+{
+    gather->is_single =
+        mem_calloc(gather->npieces + 1, sizeof(*gather->is_single));
+    if (gather->is_single == NULL || make_chunks(gather) != 0 ||
+        find_spans(gather) != 0)
+        return -ENOMEM;
+    qsort(gather->chunks, gather->nchunks, sizeof(*gather->chunks), by_target);
+    return make_messages(gather);
+}
