@@ -18,6 +18,7 @@
 
 #include <capstan/cluster.h>
 #include <capstan/file.h>
+#include <capstan/gather.h>
 #include <capstan/namespace.h>
 #include <capstan/place.h>
 #include <capstan/session.h>
@@ -634,7 +635,145 @@ static void ad_pointer_drop(struct adio_file *file)
     leave();
 }
 
-#define DRIVER(name_, open_, delete_, prepare_)                                \
+/*
+ * Many files at once.
+ */
+
+/* Locked. */
+static int open_many(struct multifile_file *const *files, size_t count,
+                     struct opened *const *opened, size_t *failed_out,
+                     struct adio_error *error)
+{
+    struct capstan_file *handles[MULTIFILE_OPEN_MAX];
+    const char *paths[MULTIFILE_OPEN_MAX] = {NULL};
+    struct capstan_session *session;
+    int rc = session_need(files[0]->path, "", &session, error);
+
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < count; i++)
+        paths[i] = files[i]->path;
+    rc = capstan_file_open_many(session, paths, count, handles, failed_out);
+    if (rc != 0)
+        return fail_in(session, paths[*failed_out], rc, error);
+    for (size_t i = 0; i < count; i++) {
+        *opened[i] = (struct opened){handles[i], session};
+        files[i]->driver_data = opened[i];
+    }
+    return 0;
+}
+
+static int ad_open_many(struct multifile_file *const *files, size_t count,
+                        size_t *failed_out, struct adio_error *error)
+{
+    struct opened *opened[MULTIFILE_OPEN_MAX] = {NULL};
+    size_t made = 0;
+    int rc = -ENOMEM;
+
+    while (made < count &&
+           (opened[made] = mem_calloc(1, sizeof(struct opened))) != NULL)
+        made++;
+    if (made == count) {
+        enter();
+        rc = open_many(files, count, opened, failed_out, error);
+        leave();
+    } else {
+        adio_error_set(error, rc, "%s: open", files[0]->path);
+    }
+    while (rc != 0 && made > 0)
+        free(opened[--made]);
+    return rc;
+}
+
+struct adio_gather {
+    struct capstan_session *session;
+    struct capstan_gather *gather;
+    struct multifile_piece *given;
+    const bool *is_taken;
+    size_t ngiven;
+    struct capstan_piece pieces[];
+};
+
+static void fail_gather(const struct adio_gather *gather, int code,
+                        struct adio_error *error)
+{
+    error->code = code;
+    snprintf(error->text, sizeof(error->text), "%s",
+             capstan_session_error(gather->session));
+}
+
+/* Takes the pieces that lie in the cluster of the first. */
+static int ad_igather(struct multifile_piece *pieces, size_t count,
+                      bool *is_taken, struct adio_gather **gather_out,
+                      struct adio_error *error)
+{
+    struct adio_gather *gather =
+        mem_calloc(1, sizeof(*gather) + count * sizeof(*gather->pieces));
+    size_t taken = 0;
+    int rc;
+
+    if (gather == NULL) {
+        adio_error_set(error, -ENOMEM, "a list of %zu pieces", count);
+        return -ENOMEM;
+    }
+    *gather = (struct adio_gather){
+        .given = pieces, .is_taken = is_taken, .ngiven = count};
+    for (size_t i = 0; i < count; i++) {
+        const struct opened *opened = pieces[i].file->driver_data;
+
+        if (pieces[i].file->driver->igather != ad_igather ||
+            (taken > 0 && opened->session != gather->session))
+            continue;
+        gather->session = opened->session;
+        gather->pieces[taken++] =
+            (struct capstan_piece){opened->file, pieces[i].offset,
+                                   pieces[i].length, pieces[i].memory, 0};
+        is_taken[i] = true;
+    }
+    enter();
+    rc = capstan_gather_start(gather->session, gather->pieces, taken,
+                              &gather->gather);
+    if (rc != 0)
+        fail_gather(gather, rc, error);
+    leave();
+    if (rc == 0)
+        *gather_out = gather;
+    else
+        free(gather);
+    return rc;
+}
+
+static void ad_test_gather(struct adio_gather **gather_p,
+                           struct adio_error *error)
+{
+    struct adio_gather *gather = *gather_p;
+    bool is_done;
+    int rc;
+
+    enter();
+    rc = capstan_gather_test(&gather->gather, &is_done);
+    if (rc != 0)
+        fail_gather(gather, rc, error);
+    leave();
+    if (!is_done && rc == 0)
+        return;
+    for (size_t i = 0, taken = 0; i < gather->ngiven; i++)
+        if (gather->is_taken[i])
+            gather->given[i].done = gather->pieces[taken++].done;
+    free(gather);
+    *gather_p = NULL;
+}
+
+static void ad_progress(void)
+{
+    if (pthread_mutex_trylock(&shared.lock) != 0)
+        return;
+    for (struct link *link = shared.links; link != NULL; link = link->next)
+        capstan_session_progress(link->session);
+    leave();
+}
+
+#define DRIVER(name_, open_, delete_, prepare_, open_many_)                    \
     {                                                                          \
         .name = name_,                                                         \
         .features = ADIO_FEATURE_LIST_IO | ADIO_FEATURE_LOCKS |                \
@@ -647,12 +786,14 @@ static void ad_pointer_drop(struct adio_file *file)
         .plan = ad_plan, .test = ad_test, .idle = ad_idle, .lock = ad_lock,    \
         .unlock = ad_unlock, .pointer_step = ad_pointer_step,                  \
         .pointer_drop = ad_pointer_drop, .finalize = ad_finalize,              \
+        .open_many = open_many_, .igather = ad_igather,                        \
+        .test_gather = ad_test_gather, .progress = ad_progress,                \
     }
 
 const struct adio_driver *ad_capstan(void)
 {
     static struct adio_driver driver =
-        DRIVER("capstan", ad_open, ad_delete, ad_prepare);
+        DRIVER("capstan", ad_open, ad_delete, ad_prepare, ad_open_many);
 
     if (driver.readlist == NULL)
         adio_driver_complete(&driver);
@@ -663,8 +804,9 @@ const struct adio_driver *ad_capstan(void)
  * there is neither mount nor preload library. */
 const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
 {
-    static struct adio_driver driver = DRIVER(
-        "capstan", ad_open_mounted, ad_delete_mounted, ad_prepare_mounted);
+    static struct adio_driver driver =
+        DRIVER("capstan", ad_open_mounted, ad_delete_mounted, ad_prepare_mounted,
+               NULL);
     struct capstan_place place;
 
     if ((is_name ? capstan_place_find_name : capstan_place_find)(path,

@@ -17,6 +17,7 @@
 #ifndef CAPSTAN_ADIO_H
 #define CAPSTAN_ADIO_H
 
+#include "base/multifile.h"
 #include "base/run.h"
 
 #include <mpi.h>
@@ -27,6 +28,7 @@
 #define ADIO_ERROR_TEXT_MAX 512
 
 struct adio_file;
+struct adio_gather;
 struct adio_io;
 
 /* Why something failed: travels between ranks as it is. */
@@ -95,6 +97,13 @@ struct adio_lock {
 struct adio_place {
     uint64_t digest;
     char text[96]; /* "cluster 7d3c1a55 with targets 1-4" */
+};
+
+/* A file that one process has open for reading: adio/file/multifile.h. */
+struct multifile_file {
+    const struct adio_driver *driver;
+    void *driver_data; /* as in struct adio_file; NULL: not open */
+    char path[];
 };
 
 /**
@@ -193,6 +202,22 @@ struct adio_driver {
                         int64_t *before_out, struct adio_error *error);
     /** Nobody needs it any more; called by rank 0 alone. */
     void (*pointer_drop)(struct adio_file *file);
+
+    /*
+     * Many files at once. These stay NULL in drivers that would gain nothing.
+     */
+
+    /** Open files for reading, all or none; sets their driver_data. */
+    int (*open_many)(struct multifile_file *const *files, size_t count,
+                     size_t *failed_out, struct adio_error *error);
+    /** Start to read the pieces that can go in one operation, and mark them in
+     *  is_taken. The list is borrowed until test_gather() has ended it. */
+    int (*igather)(struct multifile_piece *pieces, size_t count, bool *is_taken,
+                   struct adio_gather **gather_out, struct adio_error *error);
+    /** Move on; when it is over, *gather_p is NULL, and the error set if any. */
+    void (*test_gather)(struct adio_gather **gather_p, struct adio_error *error);
+    /** Move all gathers on, unless another thread is at it. */
+    void (*progress)(void);
 };
 
 /** Fill a driver's empty slots with the generic ones. */

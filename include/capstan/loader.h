@@ -2,7 +2,7 @@
 /*
  * The training loader: ranks read shuffled batches of a dataset together.
  *
- * It stands on MPI_File alone: a dataset is whatever MPI_File_open takes, with
+ * A dataset is a directory of files that MPI_File_open takes, with
  * an index beside the data that `capstan index` or `capstan pack` made.
  *
  *     struct capstan_loader_options options = CAPSTAN_LOADER_OPTIONS_INIT;
@@ -83,15 +83,16 @@ struct capstan_loader_options {
     uint32_t depth;  /* batches read ahead; 0: 2, at most 64 */
     uint64_t memory_max; /* of this rank's buffers; 0: 1 GiB. Where `depth` batches
                             and the caller's do not fit, fewer are read ahead */
-    uint32_t files_max;  /* open at a time, for each batch read; 0: 64 */
+    uint32_t files_max;  /* files that stay open, for each batch read; 0: up to
+                            65536 in all, or 64 each for collective reads */
     uint32_t plan; /* batches of which the storage is told before they are read,
                       where it has use for that (hint capstan_access_plan); 0:
                       none; at most 1024 */
     enum capstan_progress progress;
     int is_unchecked;   /* do not compare samples with the index's CRC32C */
     int is_independent; /* 1: each rank reads its own samples; -1: all ranks read
-                           together; 0: together where ranks want the same
-                           samples (group), or HDF5 reads */
+                           together, file by file; 0: the ranks of a group read in
+                           turn for each other, and HDF5 reads together */
     const char *index;  /* its name; NULL: DATASET/index */
     MPI_Info info;      /* for MPI_File_open */
 };
@@ -175,7 +176,7 @@ struct capstan_loader_stats {
     uint64_t steps;
     uint64_t samples;
     uint64_t bytes;      /* of samples, as read */
-    uint64_t reads;      /* calls of MPI_File */
+    uint64_t reads;      /* calls that read, of one file or of many */
     uint64_t opens;      /* of files */
     double wait_seconds; /* in capstan_loader_next(), first batch included */
     double first_wait_seconds;

@@ -18,8 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* "capstan:/x" or "ufs:x", but not "dir/a:b". */
-static bool has_prefix(const char *name)
+bool files_has_prefix(const char *name)
 {
     size_t i = 0;
 
@@ -32,7 +31,7 @@ char *files_path(const char *dataset, const char *name)
 {
     char *path;
 
-    if (*name == '/' || has_prefix(name))
+    if (*name == '/' || files_has_prefix(name))
         return mem_strdup(name);
     return asprintf(&path, "%s/%s", dataset, name) < 0 ? NULL : path;
 }
@@ -142,6 +141,8 @@ static int64_t size_of(const struct capstan_loader *loader,
 
     if (file->source != NULL)
         return (int64_t)loader->source->size(file->source);
+    if (file->multifile != NULL)
+        return loader->cache.ops->size(file->multifile);
     return MPI_File_get_size(file->handle, &size) == MPI_SUCCESS ? size : -1;
 }
 
@@ -201,7 +202,8 @@ static void explain(const struct capstan_loader *loader,
 static void refuse_shorter(const struct capstan_loader *loader,
                            const struct open_file *file, struct note *note)
 {
-    int64_t size = loader->is_foreign ? size_of(loader, file) : -1;
+    bool is_foreign = loader->is_foreign && file->multifile == NULL;
+    int64_t size = is_foreign ? size_of(loader, file) : -1;
     char why[FILES_WHY_SIZE];
 
     if (size < 0 || (uint64_t)size >= loader->index.files[file->file].size)
@@ -209,6 +211,13 @@ static void refuse_shorter(const struct capstan_loader *loader,
     explain(loader, file, why);
     note_set(note, -EIO, "%s/%s%s", loader->dataset,
              index_name(&loader->index, file->file), why);
+}
+
+void files_check_size(struct capstan_loader *loader, const char *path,
+                      const struct open_file *file, struct note *note)
+{
+    warn_if_changed(loader, path, file);
+    refuse_shorter(loader, file, note);
 }
 
 /* Open one more. Room for it is there. */
@@ -223,8 +232,7 @@ static void open_one(struct capstan_loader *loader, struct open_files *files,
         note_set(note, -ENOMEM, "no memory to open %s", name);
     if (open_handle(files, path != NULL ? path : "", &opened, note) == 0) {
         files->list[files->count++] = opened;
-        warn_if_changed(loader, path, &opened);
-        refuse_shorter(loader, &opened, note);
+        files_check_size(loader, path, &opened, note);
     }
     __atomic_add_fetch(&loader->opens, 1, __ATOMIC_RELAXED);
     free(path);
@@ -299,8 +307,10 @@ struct open_file *files_open_own(struct capstan_loader *loader,
 void files_explain(const struct capstan_loader *loader, const struct slot *slot,
                    uint32_t file, char text[FILES_WHY_SIZE])
 {
-    struct open_file *found = find(&slot->alone, file);
+    const struct open_file *found = file_cache_find(&loader->cache, file);
 
+    if (found == NULL)
+        found = find(&slot->alone, file);
     if (found == NULL)
         found = find(&slot->files, file);
     *text = '\0';

@@ -62,6 +62,7 @@ static void set_options(struct capstan_loader *loader,
     DEFAULT(own->group, 1);
     DEFAULT(own->depth, DEPTH_DEFAULT);
     DEFAULT(own->memory_max, MEMORY_DEFAULT);
+    loader->has_files_max = own->files_max != 0;
     DEFAULT(own->files_max, FILES_DEFAULT);
     if (own->batch > UINT32_MAX || own->depth > DEPTH_MAX ||
         own->plan > PLAN_MAX || (unsigned)own->shuffle > CAPSTAN_SHUFFLE_NONE ||
@@ -156,6 +157,7 @@ static int read_index(struct capstan_loader *loader)
         if (loader->index.nrows == 0)
             note_set(note, -EINVAL, "%s: no samples in it", path);
         find_source(loader);
+        file_cache_init(loader, path);
     } else if (note->code == -ENOENT) {
         say_how(note);
     }
@@ -163,14 +165,16 @@ static int read_index(struct capstan_loader *loader)
     return note_agree(note, loader->comm);
 }
 
-/* To read together costs meetings of the ranks, and pays where several want the
- * same bytes. HDF5 reads rows of many ranks best together, too. */
+/* To read together costs meetings of the ranks for each file. That pays for HDF5;
+ * the ranks of a group rather read in turn. */
 static void choose_reads(struct capstan_loader *loader)
 {
     struct capstan_loader_options *own = &loader->options;
 
+    if (own->is_independent == 0 && loader->source == NULL && own->group > 1)
+        broadcast_init(loader);
     if (own->is_independent == 0)
-        own->is_independent = own->group == 1 && loader->source == NULL;
+        own->is_independent = loader->source == NULL;
     else if (own->is_independent < 0)
         own->is_independent = 0;
 }
@@ -342,6 +346,8 @@ void capstan_loader_close(struct capstan_loader **loader_p)
         tell_fini(loader);
         plan_fini(&loader->plan);
     }
+    file_cache_fini(loader);
+    broadcast_fini(loader);
     load_fini(loader);
     MPI_Comm_free(&loader->comm);
     MPI_Comm_free(&loader->gate_comm);

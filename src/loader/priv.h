@@ -7,9 +7,11 @@
  *   plan.c    who reads what when (plan.h)
  *   pump.c    moves batches through their states, by a thread or the caller
  *   slot.c    one batch: its wants, its memory, its check
- *   read.c    the reads of a batch
+ *   read.c    the reads of a batch; those of all ranks together
+ *   independent.c  those of one rank, with its files in file_cache.c
+ *   broadcast.c    one rank of a group reads, and sends to the others
  *   source.c  finds who reads rows that are no plain bytes
- *   files.c   open files
+ *   files.c   files that are open for one batch
  *   tell.c    tells the storage what will be read after that
  *   loader.c  what the caller sees
  *   samples.c the plan for processes that read by themselves
@@ -33,6 +35,7 @@
 #ifndef CAPSTAN_LOADER_PRIV_H
 #define CAPSTAN_LOADER_PRIV_H
 
+#include "loader/file_cache.h"
 #include "loader/index.h"
 #include "loader/plan.h"
 #include "loader/source.h"
@@ -75,6 +78,7 @@ int note_spread(struct note *note, MPI_Comm comm, int worst, int rank);
 struct open_file {
     MPI_File handle;
     struct source_file *source; /* instead of the handle, where there is one */
+    struct multifile_file *multifile; /* or this: file_cache.h */
     uint32_t file;              /* in the index */
     uint64_t used;              /* by which start last */
 };
@@ -92,20 +96,43 @@ enum slot_state {
     SLOT_FREE,
     SLOT_GATED,   /* waits for the others' room */
     SLOT_READING, /* requests are under way */
+    SLOT_TO_BROADCAST, /* waits for its turn in the group */
+    SLOT_BROADCASTING,
     SLOT_READ,    /* waits for its turn to agree */
     SLOT_AGREEING,
     SLOT_TELLING, /* why it failed, if it did */
     SLOT_READY    /* the caller's, from here until it is released */
 };
 
-/* The calls of MPI_File that are under way for a batch. */
+/* The collective reads that are under way for a batch. */
 struct reads {
     MPI_Request *requests;
     MPI_Status *statuses;
     struct read *list;
     int count;
-    uint64_t room;
     struct spans copies; /* in memory, when all has come */
+};
+
+/* What a rank reads of a batch by itself. */
+struct independent {
+    struct multifile_piece *pieces; /* in the order of the files */
+    uint32_t *files;                /* of each piece */
+    size_t count, room;
+    size_t first, past; /* those under way; their files are held */
+    struct multifile_read *read;
+    MPI_Request *requests; /* instead, with another MPI-IO */
+    MPI_Status *statuses;
+    int nrequests;
+    struct spans spans; /* of one sample */
+};
+
+/* The ranks of this one's group, where they read in turn. */
+struct broadcast {
+    bool is_on;
+    MPI_Comm comm;
+    uint64_t next; /* the batch whose turn it is */
+    size_t sent;   /* bytes of it */
+    int has_failed;
 };
 
 struct pair {
@@ -124,12 +151,14 @@ struct slot {
     uint64_t room; /* of samples, order and at */
     unsigned char *memory;
     size_t memory_size;
+    size_t size;    /* of memory, in use */
     uint64_t bytes; /* of its unique samples */
     uint64_t need;  /* memory, on the rank that gets most; if is_tight */
     struct open_files files; /* of all ranks, */
-    struct open_files alone; /* and of this one */
+    struct open_files alone; /* and a source's of this one */
     struct reads reads;
-    MPI_Request shared; /* of the gate, then of the agreement */
+    struct independent independent;
+    MPI_Request shared; /* of the gate, the broadcast, the agreement */
     int wants_stop, stops;
     struct pair own, worst; /* of the agreement */
     struct note note;
@@ -171,6 +200,7 @@ struct capstan_loader {
     uint32_t *weights;
     bool has_plan;
     bool is_auto;    /* progress was left to us */
+    bool has_files_max; /* the caller gave one */
     bool is_foreign; /* files are read by Open MPI's own implementation */
     bool has_single; /* no rank gets more than one sample a step: no views */
     const struct source *source; /* who reads; NULL: MPI */
@@ -192,6 +222,8 @@ struct capstan_loader {
                               known yet */
     uint64_t kept; /* batches before it were released when the last was gated */
     struct tell tell;
+    struct file_cache cache;
+    struct broadcast broadcast;
     uint64_t reads, opens; /* atomic: the caller asks for them */
     uint32_t sized;        /* files whose size was compared with the index's */
     uint32_t sized_files[FILES_SIZED_MAX];
@@ -254,8 +286,8 @@ void slot_fini(struct capstan_loader *loader, struct slot *slot);
  *  @return 0 or -ENOMEM. */
 int reads_init(struct reads *reads, uint64_t room);
 
-/** Start the reads of a batch: one collective for each of `files`, and one call
- * for each sample of other files. Collective; `files` are open, ascending, and
+/** Start the reads of a batch: one collective for each of `files`, and
+ * independent reads of the rest. Collective; `files` are open, ascending, and
  * the same on all ranks. */
 void reads_start(struct capstan_loader *loader, struct slot *slot,
                  const uint32_t *files, uint32_t nfiles);
@@ -264,6 +296,32 @@ void reads_start(struct capstan_loader *loader, struct slot *slot,
 bool reads_test(struct capstan_loader *loader, struct slot *slot);
 
 void reads_fini(struct reads *reads);
+
+/** Note that a read of a file brought fewer bytes than the index promises. */
+void reads_note_short(const struct capstan_loader *loader, struct slot *slot,
+                      uint32_t file, uint64_t got, uint64_t wanted);
+
+/** Add the slot's n-th sample, which lies in `file`. Samples come in order. */
+void independent_add(struct capstan_loader *loader, struct slot *slot,
+                     uint32_t file, uint64_t n);
+
+/** Start to read those that were added. Local. */
+void independent_start(struct capstan_loader *loader, struct slot *slot);
+
+/** Are they over? Then what failed is in slot->note, and the list is empty. */
+bool independent_test(struct capstan_loader *loader, struct slot *slot);
+
+void independent_fini(struct independent *own);
+
+/** Have groups read in turn, and end that. Collective. */
+void broadcast_init(struct capstan_loader *loader);
+void broadcast_fini(struct capstan_loader *loader);
+
+/** Does this rank read batch number n? */
+bool broadcast_is_reader(const struct capstan_loader *loader, uint64_t n);
+
+/** Move on the slot whose turn it is. @return true: it is SLOT_READ now. */
+bool broadcast_step(struct capstan_loader *loader, struct slot *slot);
 
 /**
  * Have files open. Collective; all ranks give the same list.
@@ -285,6 +343,14 @@ struct open_file *files_open_own(struct capstan_loader *loader,
 /** The handle of a file that files_open() has opened, or its source's. */
 struct source_file *files_source(const struct open_files *files, uint32_t file);
 MPI_File files_handle(const struct open_files *files, uint32_t file);
+
+/** A file was just opened: warn if its size is not the index's, and note a
+ *  failure if its reads would never end. Local. */
+void files_check_size(struct capstan_loader *loader, const char *path,
+                      const struct open_file *file, struct note *note);
+
+/** "capstan:/x" or "ufs:x", but not "dir/a:b". */
+bool files_has_prefix(const char *name);
 
 #define FILES_WHY_SIZE 256
 

@@ -155,10 +155,17 @@ static bool step_read(struct capstan_loader *loader)
 
         if (slot->state != SLOT_READING || !reads_test(loader, slot))
             continue;
-        slot_check(loader, slot);
-        slot->state = SLOT_READ;
+        if (loader->broadcast.is_on) {
+            slot->state = SLOT_TO_BROADCAST;
+        } else {
+            slot_check(loader, slot);
+            slot->state = SLOT_READ;
+        }
         has_moved = true;
     }
+    while (loader->broadcast.is_on && loader->broadcast.next < loader->started &&
+           broadcast_step(loader, slot_of(loader, loader->broadcast.next)))
+        has_moved = true;
     return has_moved;
 }
 

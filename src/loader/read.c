@@ -5,8 +5,8 @@
  * read; one that wants nothing of it reads nothing. Where no rank gets more
  * than one sample, no view is needed.
  *
- * Files that only one rank wants something of are its own: it opens them, and
- * reads sample by sample. With is_independent all files are.
+ * Files that only one rank wants something of are its own: it reads them by
+ * itself (independent.c). With is_independent all files are.
  *
  * Where a source reads (source.h), it does so at once.
  *
@@ -43,7 +43,7 @@ void reads_fini(struct reads *reads)
 
 int reads_init(struct reads *reads, uint64_t room)
 {
-    *reads = (struct reads){.room = room};
+    *reads = (struct reads){.requests = NULL};
     reads->requests = mem_calloc(room, sizeof(*reads->requests));
     reads->statuses = mem_calloc(room, sizeof(*reads->statuses));
     reads->list = mem_calloc(room, sizeof(*reads->list));
@@ -165,72 +165,15 @@ static void start_together(struct capstan_loader *loader, struct slot *slot,
     __atomic_add_fetch(&loader->reads, 1, __ATOMIC_RELAXED);
 }
 
-/* As many reads more. @return 0 or -ENOMEM. */
-static int have_room(struct reads *reads, uint64_t count)
-{
-    uint64_t room = (uint64_t)reads->count + count;
-    void *requests, *statuses, *list;
-
-    if (room <= reads->room)
-        return 0;
-    requests = mem_grow(reads->requests, room, sizeof(*reads->requests));
-    if (requests != NULL)
-        reads->requests = requests;
-    statuses = mem_grow(reads->statuses, room, sizeof(*reads->statuses));
-    if (statuses != NULL)
-        reads->statuses = statuses;
-    list = mem_grow(reads->list, room, sizeof(*reads->list));
-    if (list != NULL)
-        reads->list = list;
-    if (requests == NULL || statuses == NULL || list == NULL)
-        return -ENOMEM;
-    reads->room = room;
-    return 0;
-}
-
-/* One read a run of the file: a sample is one, or few. */
-static void start_one(struct capstan_loader *loader, struct slot *slot,
-                      MPI_File handle, uint32_t file, uint64_t n)
-{
-    const struct index_row *row = &loader->index.rows[slot->order[n]];
-    struct reads *reads = &slot->reads;
-    struct spans spans = {.list = NULL};
-    int rc = spans_add(&spans, &loader->index, row, slot->memory, slot->at[n]);
-
-    if (rc == 0)
-        rc = have_room(reads, spans.count);
-    if (rc != 0)
-        note_set(&slot->note, rc, "no memory for reads of %s",
-                 index_name(&loader->index, file));
-    for (size_t k = 0; slot->note.code == 0 && k < spans.count; k++) {
-        const struct span *span = &spans.list[k];
-        int i = reads->count++;
-
-        reads->list[i] = (struct read){
-            .file = file, .bytes = span->length, .type = MPI_BYTE};
-        reads->requests[i] = MPI_REQUEST_NULL;
-        note_mpi(&slot->note,
-                 MPI_File_iread_at(handle, (MPI_Offset)span->from,
-                                   slot->memory + span->to, (int)span->length,
-                                   MPI_BYTE, &reads->requests[i]),
-                 "read", index_name(&loader->index, file));
-        __atomic_add_fetch(&loader->reads, 1, __ATOMIC_RELAXED);
-    }
-    spans_fini(&spans);
-}
-
 /* Our samples of a file that is our own. */
 static void start_own(struct capstan_loader *loader, struct slot *slot,
                       uint32_t file, uint64_t *next)
 {
     const struct index *index = &loader->index;
     uint64_t end = index->files[file].first + index_file_count(index, file);
-    struct open_file *opened = files_open_own(loader, &slot->alone, file,
-                                              loader->started + 1, &slot->note);
 
     for (; *next < slot->nunique && slot->order[*next] < end; ++*next)
-        if (slot->note.code == 0)
-            start_one(loader, slot, opened->handle, file, *next);
+        independent_add(loader, slot, file, *next);
 }
 
 /* Samples of a file that came one behind the other go to their places; the last
@@ -344,7 +287,20 @@ void reads_start(struct capstan_loader *loader, struct slot *slot,
         else
             start_together(loader, slot, files[i], &next);
     }
-    start_rest(loader, slot, files, nfiles);
+    if (broadcast_is_reader(loader, loader->started))
+        start_rest(loader, slot, files, nfiles);
+    independent_start(loader, slot);
+}
+
+void reads_note_short(const struct capstan_loader *loader, struct slot *slot,
+                      uint32_t file, uint64_t got, uint64_t wanted)
+{
+    char why[FILES_WHY_SIZE];
+
+    files_explain(loader, slot, file, why);
+    note_set(&slot->note, -EIO, "%s/%s: %llu bytes came of %llu%s",
+             loader->dataset, index_name(&loader->index, file),
+             (unsigned long long)got, (unsigned long long)wanted, why);
 }
 
 /* Did all of a read come? */
@@ -352,18 +308,13 @@ static void judge(struct capstan_loader *loader, struct slot *slot,
                   const struct read *read, MPI_Status *status, int rc)
 {
     const char *name = index_name(&loader->index, read->file);
-    char why[FILES_WHY_SIZE];
     MPI_Count got = 0;
 
     note_mpi(&slot->note, rc, "read", name);
     if (slot->note.code == 0)
         MPI_Get_elements_x(status, read->type, &got);
-    if (slot->note.code != 0 || (uint64_t)got == read->bytes)
-        return;
-    files_explain(loader, slot, read->file, why);
-    note_set(&slot->note, -EIO, "%s/%s: %lld bytes came of %llu%s",
-             loader->dataset, name, (long long)got,
-             (unsigned long long)read->bytes, why);
+    if (slot->note.code == 0 && (uint64_t)got != read->bytes)
+        reads_note_short(loader, slot, read->file, (uint64_t)got, read->bytes);
 }
 
 bool reads_test(struct capstan_loader *loader, struct slot *slot)
@@ -371,6 +322,8 @@ bool reads_test(struct capstan_loader *loader, struct slot *slot)
     struct reads *reads = &slot->reads;
     int is_over = 1, rc;
 
+    if (!independent_test(loader, slot))
+        return false;
     rc = MPI_Testall(reads->count, reads->requests, &is_over, reads->statuses);
     if (!is_over && rc == MPI_SUCCESS)
         return false;

@@ -33,6 +33,7 @@ void slot_fini(struct capstan_loader *loader, struct slot *slot)
     free(slot->memory);
     loader->memory_used -= slot->memory_size;
     reads_fini(&slot->reads);
+    independent_fini(&slot->independent);
 }
 
 static void have_room(struct slot *slot, uint64_t count)
@@ -226,6 +227,7 @@ static void point(struct capstan_loader *loader, struct slot *slot)
         at += slot_aligned(loader->index.rows[slot->order[i]].length);
         slot->bytes += loader->index.rows[slot->order[i]].length;
     }
+    slot->size = at;
     for (uint64_t i = 0; i < slot->batch.count && slot->nunique > 0; i++) {
         const uint64_t *found =
             bsearch(&slot->samples[i].number, slot->order, slot->nunique,

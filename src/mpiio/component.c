@@ -67,6 +67,7 @@ static int open_component(void)
 static int close_component(void)
 {
     face_pending_fini();
+    face_multifile_fini();
     ad_capstan()->finalize();
     ad_posix()->finalize();
     OBJ_DESTRUCT(&mca_io_capstan_component.pending_lock);

@@ -301,4 +301,7 @@ void face_forget_pending(ompi_file_t *fh);
 /** Leave Open MPI's progress engine. */
 void face_pending_fini(void);
 
+/** multifile.c: leave Open MPI's progress engine. */
+void face_multifile_fini(void);
+
 #endif

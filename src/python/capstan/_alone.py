@@ -13,16 +13,18 @@ import concurrent.futures
 import ctypes
 import errno
 import functools
+import itertools
 import os
 import re
+import resource
 import threading
-from typing import Any, Generator, Sequence
+from typing import Any, Callable, Generator, Sequence
 
 import numpy
 
 from capstan import _client, _lib, _types
 
-_FILES_MAX = 64
+_FILES_MAX = 65536  # as in src/loader/file_cache.c
 _ALIGN = 64
 # struct capstan_extent
 _EXTENT = numpy.dtype([("offset", "u8"), ("length", "u8"), ("memory", "u8"),
@@ -49,28 +51,51 @@ def _local(path: str) -> str:
     return re.sub("^[A-Za-z0-9]{2,}:(?=/)", "", path)
 
 
-class _Local:
-    """A file of this machine."""
+class _LocalFiles:
+    """As _client.FileSet, for files of this machine. They keep a quarter of the
+    process's descriptors at most."""
 
-    def __init__(self, path: str) -> None:
-        self.name = path
-        self._fd = os.open(_local(path), os.O_RDONLY | os.O_CLOEXEC)
+    def __init__(self, path_of: Callable[[int], str], limit: int) -> None:
+        self._path_of = path_of
+        self._limit = min(limit, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4)
+        self._fds: collections.OrderedDict[int, int] = collections.OrderedDict()
+        self.opens = 0
 
-    def read(self, runs: numpy.ndarray, memory: numpy.ndarray) -> int:
-        """Runs into the memory that they point to; it is all in `memory`."""
-        places, done = (runs["memory"] - memory.ctypes.data).tolist(), 0
-        for at, offset, length in zip(places, runs["offset"].tolist(),
-                                      runs["length"].tolist()):
-            view = memory[at:at + length]
-            while len(view) > 0:
-                count = os.preadv(self._fd, [view.data], offset)
-                if count == 0:
-                    return done
-                view, offset, done = view[count:], offset + count, done + count
-        return done
+    def __del__(self, close: Callable[[int], None] = os.close) -> None:
+        for fd in self._fds.values():
+            close(fd)
 
-    def close(self) -> None:
-        os.close(self._fd)
+    def _fd(self, number: int) -> int:
+        if number not in self._fds:
+            if self._fds and len(self._fds) >= self._limit:
+                os.close(self._fds.popitem(last=False)[1])
+            self._fds[number] = os.open(_local(self._path_of(number)),
+                                        os.O_RDONLY | os.O_CLOEXEC)
+            self.opens += 1
+        return self._fds[number]
+
+    def read(self, numbers: list[int], pieces: numpy.ndarray,
+             memory: numpy.ndarray) -> None:
+        """All pieces point into `memory`."""
+        block, counts = memory.data, []
+        for number, offset, length, at in zip(
+                numbers, pieces["offset"].tolist(), pieces["length"].tolist(),
+                (pieces["memory"] - memory.ctypes.data).tolist()):
+            fd, done, got = self._fd(number), 0, 1
+            while done < length and got > 0:
+                got = os.preadv(fd, [block[at + done:at + length]], offset + done)
+                done += got
+            counts.append(done)
+        pieces["done"] = counts
+
+
+def _file_path(dataset: str, handle: ctypes.c_void_p, number: int) -> str:
+    return _join(dataset, os.fsdecode(_lib.library.capstan_samples_file(handle, number)))
+
+
+def _is_remote_file(path_of: Callable[[int], str], number: int) -> bool:
+    """An index may name files outside its directory."""
+    return _client.is_remote(path_of(number))
 
 
 def _read_index(path: str, index: str | None, size: int = -1) -> bytes:
@@ -113,10 +138,17 @@ class Samples:
                  check: bool = True) -> None:
         self.path, self._check = os.fsdecode(path), check
         self._handle = ctypes.c_void_p()
-        self._files: collections.OrderedDict[int, Any] = collections.OrderedDict()
+        self._path_of = functools.partial(_file_path, self.path, self._handle)
+        self._files_max = _FILES_MAX
+        if options is not None and options.files_max > 0:
+            self._files_max = options.files_max * ((options.depth or 2) + 1)
+        self._local = _LocalFiles(self._path_of, self._files_max)
+        self._remote: _client.FileSet | None = None
+        self._is_remote = functools.lru_cache(_FILES_MAX)(
+            functools.partial(_is_remote_file, self._path_of))
         self._pid, self._lock = os.getpid(), threading.Lock()
         self._index = index
-        self.reads = self.opens = 0
+        self.reads = 0
         data = _read_index(self.path, index)
         rc = _lib.library.capstan_samples_open(data, len(data), options, rank, ranks,
                                                self._handle)
@@ -150,70 +182,60 @@ class Samples:
         name = _lib.library.capstan_samples_name(self._handle, number)
         return None if name is None else os.fsdecode(name)
 
-    def _file(self, number: int) -> Any:
-        file = self._files.pop(number, None)
-        if file is None:
-            while len(self._files) >= _FILES_MAX:
-                self._files.popitem(last=False)[1].close()
-            name = _lib.library.capstan_samples_file(self._handle, number)
-            path = _join(self.path, os.fsdecode(name))
-            file = _client.File(path) if _client.is_remote(path) else _Local(path)
-            self.opens += 1
-        self._files[number] = file
-        return file
+    @property
+    def opens(self) -> int:
+        return self._local.opens + (self._remote.opens if self._remote else 0)
+
+    def _read_alike(self, extents: numpy.ndarray, memory: numpy.ndarray,
+                    is_remote: bool) -> None:
+        """Extents that are all of a cluster's files, or all of local ones."""
+        pieces, numbers = numpy.zeros(len(extents), _client.PIECE), extents["file"].tolist()
+        for field in "offset", "length", "memory":
+            pieces[field] = extents[field]
+        if is_remote:
+            if self._remote is None:
+                self._remote = _client.FileSet(self._path_of, self._files_max)
+            self._remote.read(numbers, pieces, self.path)
+        else:
+            self._local.read(numbers, pieces, memory)
+        self.reads += 1
+        for i in numpy.flatnonzero(pieces["done"] != pieces["length"])[:1]:
+            raise _lib.Error(-errno.EIO, f"{self._path_of(numbers[i])}: {pieces['done'][i]} "
+                             f"bytes came of {pieces['length'][i]}")
 
     def _read(self, extents: numpy.ndarray, memory: numpy.ndarray) -> None:
-        runs = numpy.zeros(len(extents), _client.RUN)
-        runs["count"] = 1
-        for field in "offset", "length", "memory":
-            runs[field] = extents[field]
-        cuts = (numpy.flatnonzero(numpy.diff(extents["file"])) + 1).tolist()
-        parts = list(zip([0, *cuts], [*cuts, len(runs)]))
-        for i in range(0, len(parts), _FILES_MAX):  # no more are open at a time
-            self._read_files([(self._file(int(extents["file"][first])),
-                               runs[first:past])
-                              for first, past in parts[i:i + _FILES_MAX]], memory)
-
-    def _read_files(self, parts: list[tuple[Any, numpy.ndarray]],
-                    memory: numpy.ndarray) -> None:
-        remote = [part for part in parts if isinstance(part[0], _client.File)]
-        ready = iter(_client.read_lists(remote) if remote else [])
-        counts = [next(ready) if isinstance(file, _client.File) else
-                  file.read(runs, memory) for file, runs in parts]
-        self.reads += len(parts)
-        for (file, runs), got in zip(parts, counts):
-            want = int(runs["length"].sum())
-            if got != want:
-                raise _lib.Error(-errno.EIO, f"{file.name}: {got} bytes came of {want}")
+        kinds = list(map(self._is_remote, extents["file"].tolist()))
+        if all(kinds) or not any(kinds):
+            self._read_alike(extents, memory, kinds[0])
+            return
+        for kind in True, False:
+            self._read_alike(extents[numpy.equal(kinds, kind)], memory, kind)
 
     def _fill(self, rows: Any, count: int) -> list[Item]:
         """Read samples whose numbers and lengths are set."""
         if self._pid != os.getpid():  # descriptors may be shared, sessions not
-            self._pid, self._lock = os.getpid(), threading.Lock()
-            self._files.clear()
+            self._pid, self._lock, self._remote = os.getpid(), threading.Lock(), None
         with self._lock:
             return self._fill_locked(rows, count)
 
     def _fill_locked(self, rows: Any, count: int) -> list[Item]:
         if count == 0:
             return []
-        lengths = [rows[i].length for i in range(count)]
-        places = [0]
-        for length in lengths:
-            places.append(places[-1] + -(-length // _ALIGN) * _ALIGN)
-        memory = numpy.empty(places[-1] + 1, numpy.uint8)
-        for i in range(count):
-            rows[i].data = memory.ctypes.data + places[i]
+        table = numpy.frombuffer(rows, _lib.SAMPLE_ROW, count)
+        lengths = table["length"].tolist()
+        places = [0, *itertools.accumulate(-(-n // _ALIGN) * _ALIGN for n in lengths)]
+        memory = numpy.empty(places.pop() + 1, numpy.uint8)
+        address = memory.ctypes.data
+        table["data"] = [address + place for place in places]
         extents, size = ctypes.c_void_p(), ctypes.c_size_t()
         rc = _lib.library.capstan_samples_extents(self._handle, rows, count, extents,
                                                   size)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: no memory for a batch")
         if size.value > 0:
-            raw = (ctypes.c_uint8 * (size.value * _EXTENT.itemsize)).from_address(
-                extents.value or 0)
+            raw = ctypes.string_at(extents, size.value * _EXTENT.itemsize)
             try:
-                self._read(numpy.ctypeslib.as_array(raw).view(_EXTENT), memory)
+                self._read(numpy.frombuffer(raw, _EXTENT), memory)
             except OSError as error:
                 raise _lib.Error(-(error.errno or errno.EIO), str(error)) from error
         if self._check and _lib.library.capstan_samples_check(
@@ -221,8 +243,10 @@ class Samples:
             raise _lib.Error(-errno.EBADMSG, f"{self.path}: sample "
                              f"{rows[size.value].number} differs from its CRC32C: the "
                              "data were changed after they were indexed, or are damaged")
-        return [(memory[places[i]:places[i] + lengths[i]], rows[i].number,
-                 bool(rows[i].is_padding)) for i in range(count)]
+        return [(memory[place:place + length], number, is_padding != 0)
+                for place, length, number, is_padding in zip(
+                    places, lengths, table["number"].tolist(),
+                    table["is_padding"].tolist())]
 
     def get(self, numbers: Sequence[int]) -> list[Item]:
         """Samples by their numbers."""

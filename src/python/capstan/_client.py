@@ -7,11 +7,12 @@ What fails is an OSError with the file's name, as for files of this machine.
 """
 from __future__ import annotations
 
+import collections
 import ctypes
 import io
 import os
 import threading
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator
 
 import numpy
 
@@ -20,9 +21,9 @@ from capstan import _find
 PREFIX = "capstan:"
 READ, WRITE, CREATE, EXCL, TRUNCATE = 1, 2, 4, 8, 16
 TYPES = {1: "file", 2: "directory", 3: "link"}
-# struct capstan_run: blocks of a file, and where they go in memory
-RUN = numpy.dtype([("offset", "u8"), ("length", "u8"), ("stride", "u8"),
-                   ("count", "u8"), ("memory", "u8"), ("mem_stride", "i8")])
+# struct capstan_piece: bytes of a file, and where they go in memory
+PIECE = numpy.dtype([("file", "u8"), ("offset", "u8"), ("length", "u8"),
+                     ("memory", "u8"), ("done", "u8")])
 _pointer = ctypes.c_void_p
 
 
@@ -72,9 +73,9 @@ def _load() -> ctypes.CDLL:
              [_pointer, text, ctypes.c_uint, _pointer, out(_pointer)]),
             ("file_close", ctypes.c_int, [out(_pointer)]),
             ("file_read", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
-            ("file_readv_start", ctypes.c_int,
-             [_pointer, _pointer, size, out(_pointer)]),
-            ("request_wait", ctypes.c_int, [out(_pointer), out(u64)]),
+            ("file_open_many", ctypes.c_int,
+             [_pointer, out(text), size, out(_pointer), out(size)]),
+            ("gather_read", ctypes.c_int, [_pointer, _pointer, size]),
             ("file_write", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
             ("file_append", ctypes.c_int, [_pointer, _pointer, size, out(u64)]),
             ("file_size", ctypes.c_int, [_pointer, out(u64)]),
@@ -292,21 +293,47 @@ class File(io.RawIOBase):
                 self._session.library.capstan_file_close(self._handle), self.name)
 
 
-def read_lists(lists: list[tuple[File, numpy.ndarray]]) -> list[int]:
-    """Read runs (an array of RUN) of several files at once.
-    @return the bytes that came of each."""
-    requests, counts = [], []
-    with session().lock:
-        for file, runs in lists:
-            request = _pointer()
-            file._call("readv_start", runs.ctypes.data, len(runs), request)
-            requests.append(request)
-        for (file, _), request in zip(lists, requests):
-            count = ctypes.c_uint64()
-            file._session.check(file._session.library.capstan_request_wait(
-                request, count), file.name)
-            counts.append(count.value)
-    return counts
+class FileSet:
+    """Files that are read together, known by numbers. Up to `limit` of them stay open
+    from one read to the next. For one thread at a time; not for a child after fork."""
+
+    def __init__(self, path_of: Callable[[int], str], limit: int) -> None:
+        self._path_of, self._limit = path_of, limit
+        self._handles: collections.OrderedDict[int, int] = collections.OrderedDict()
+        self._session = session()
+        self.opens = 0
+
+    def __del__(self) -> None:
+        if self._handles and self._session is _session:
+            self._close_oldest(len(self._handles))
+
+    def _close_oldest(self, count: int) -> None:
+        with self._session.lock:
+            for _ in range(count):
+                handle = _pointer(self._handles.popitem(last=False)[1])
+                self._session.library.capstan_file_close(handle)
+
+    def _open(self, numbers: list[int]) -> None:
+        paths = [strip(self._path_of(number)) for number in numbers]
+        handles, failed = (_pointer * len(paths))(), ctypes.c_size_t()
+        rc = self._session.library.capstan_file_open_many(
+            self._session.handle, (ctypes.c_char_p * len(paths))(*map(os.fsencode, paths)),
+            len(paths), handles, failed)
+        self._session.check(rc, paths[failed.value])
+        self._handles.update(zip(numbers, handles))
+        self.opens += len(paths)
+
+    def read(self, numbers: list[int], pieces: numpy.ndarray, name: str) -> None:
+        """Read an array of PIECE, each of the file with its number, and set `done`.
+        `name` is for errors."""
+        missing = [n for n in dict.fromkeys(numbers) if n not in self._handles]
+        with self._session.lock:
+            if missing:
+                self._open(missing)
+            pieces["file"] = [self._handles[number] for number in numbers]
+            self._session.check(self._session.library.capstan_gather_read(
+                self._session.handle, pieces.ctypes.data, len(pieces)), name)
+            self._close_oldest(len(self._handles) - self._limit)
 
 
 def open_file(path: str | os.PathLike, mode: str = "rb",

@@ -7,6 +7,7 @@ interpreter's lock up during each call.
 import ctypes
 import os
 
+import numpy
 from mpi4py import MPI
 
 from capstan import _find
@@ -56,6 +57,11 @@ class CSample(ctypes.Structure):
         ("number", ctypes.c_uint64),
         ("is_padding", ctypes.c_int),
     ]
+
+
+# An array of CSample, for NumPy.
+SAMPLE_ROW = numpy.dtype([("data", "u8"), ("length", "u8"), ("number", "u8"),
+                          ("is_padding", "i4")], align=True)
 
 
 class CBatch(ctypes.Structure):

@@ -62,14 +62,13 @@ atexit.register(_close_rest)
 os.register_at_fork(after_in_child=lambda: atexit.unregister(_close_rest))
 
 
-def _view(address, length):
-    """Memory of the loader as an array of bytes, not copied, not to be written."""
-    if length == 0:
-        return numpy.empty(0, numpy.uint8)
-    array = numpy.ctypeslib.as_array(
-        (ctypes.c_uint8 * length).from_address(address))
-    array.flags.writeable = False
-    return array
+class _Memory:
+    """Bytes of the loader, for numpy.asarray(): not copied, not to be written. An
+    array of ctypes would cost a new class for each length."""
+
+    def __init__(self, address: int, length: int):
+        self.__array_interface__ = {"data": (address, True), "shape": (length,),
+                                    "typestr": "|u1", "version": 3}
 
 
 class Sample:
@@ -232,15 +231,23 @@ class _Together:
             return None
         if rc != 0:
             raise self._error(rc)
-        samples = []
-        for i in range(batch.count):
-            sample = batch.samples[i]
-            array = _view(sample.data, sample.length)
-            samples.append(Sample(array.copy() if self._copy else array,
-                                  sample.number, bool(sample.is_padding), self.type,
-                                  self._name(sample.number) if self._has_names
-                                  else None))
-        return Batch(batch.epoch, batch.step, batch.steps, samples)
+        return Batch(batch.epoch, batch.step, batch.steps,
+                     self._samples(batch) if batch.count > 0 else [])
+
+    def _samples(self, batch: _lib.CBatch) -> list[Sample]:
+        """A batch's samples lie in one block of memory."""
+        size = batch.count * _lib.SAMPLE_ROW.itemsize
+        rows = numpy.frombuffer(ctypes.string_at(batch.samples, size), _lib.SAMPLE_ROW)
+        low = rows["data"].min()
+        begins = rows["data"] - low
+        ends = begins + rows["length"]
+        block = numpy.asarray(_Memory(int(low), int(ends.max())))
+        return [Sample(block[begin:end].copy() if self._copy else block[begin:end],
+                       number, is_padding != 0, self.type,
+                       self._name(number) if self._has_names else None)
+                for begin, end, number, is_padding in zip(
+                    begins.tolist(), ends.tolist(), rows["number"].tolist(),
+                    rows["is_padding"].tolist())]
 
     def stats(self) -> dict[str, int | float]:
         stats = _lib.Stats()
@@ -328,7 +335,9 @@ class Dataset:
     plan        batches of which servers are told before they are read
     progress    "auto", "thread", "caller"
     independent True: each rank reads its own samples; False: all ranks read
-                together; None: together where several want the same ones
+                together, file by file; None: the ranks of a group read in turn
+    files_max   files that stay open, for each batch read ahead (0: up to 65536 in
+                all, and a quarter of the process's descriptors)
     copy        False: samples are views of the loader's memory, and must not be
                 used any more once the next batch is asked for
 

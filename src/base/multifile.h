@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Reads of many files in one call: what Open MPI's component offers the loader
+ * beside MPI_File.
+ *
+ * MPI has no access to several files at once, and each MPI_File costs a
+ * communicator. Files here belong to one process, are only read, and cost a few
+ * hundred bytes. The loader looks the table up in the component that Open MPI
+ * has loaded, and uses MPI_File where there is none. The table is not installed;
+ * any change to it takes a new name.
+ *
+ * Units    bytes.
+ * Threads  any; a file or read belongs to one thread at a time.
+ * Failure  0 or a negative code; `text` names file and cause.
+ */
+#ifndef CAPSTAN_BASE_MULTIFILE_H
+#define CAPSTAN_BASE_MULTIFILE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define MULTIFILE_LIBRARY "mca_io_capstan.so"
+#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_1"
+#define MULTIFILE_TEXT_MAX 512
+#define MULTIFILE_OPEN_MAX 128u /* paths in one call */
+
+struct multifile_file;
+struct multifile_read;
+
+struct multifile_piece {
+    struct multifile_file *file;
+    uint64_t offset;
+    uint64_t length;
+    void *memory;
+    uint64_t done; /* set on success: bytes below the end of the file */
+};
+
+struct multifile_ops {
+    /** Open "capstan:" paths, and paths of this machine. On failure none is
+     *  open, and *failed_out is the number of the path that failed. */
+    int (*open)(const char *const *paths, size_t count,
+                struct multifile_file **files_out, size_t *failed_out,
+                char *text);
+    /** No read of it is under way. */
+    void (*close)(struct multifile_file *file);
+    /** Does it hold one of the process's file descriptors? */
+    bool (*has_descriptor)(const struct multifile_file *file);
+    /** @return its size now, or -1. */
+    int64_t (*size)(const struct multifile_file *file);
+    /** Start to read. Pieces and memory are borrowed until test() says done. */
+    int (*start)(struct multifile_piece *pieces, size_t count,
+                 struct multifile_read **read_out, char *text);
+    /** Move on. When *done_out is true the read is freed, and *read_p NULL. */
+    int (*test)(struct multifile_read **read_p, bool *done_out, char *text);
+};
+
+#endif

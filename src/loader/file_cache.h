@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The files that this rank reads by itself. They stay open from batch to batch,
+ * up to a limit; then those go that were not used for longest.
+ *
+ * They are files of base/multifile.h where Capstan's component is loaded and can
+ * open all of the dataset, and MPI_Files on MPI_COMM_SELF otherwise.
+ *
+ * Units    files are numbered as in the index.
+ * Threads  the pump.
+ * Failure  in a note.
+ */
+#ifndef CAPSTAN_LOADER_FILE_CACHE_H
+#define CAPSTAN_LOADER_FILE_CACHE_H
+
+#include "base/multifile.h"
+
+struct capstan_loader;
+struct cached_file;
+struct note;
+struct open_file;
+
+struct file_cache {
+    const struct multifile_ops *ops; /* NULL: MPI_File */
+    struct cached_file *table;
+    struct cached_file *idle; /* those that no batch holds, oldest first */
+    uint64_t count, count_max;
+    uint32_t descriptors, descriptors_max; /* of files that hold one */
+    uint32_t batch_descriptors_max;        /* that one batch holds at a time */
+};
+
+/** Choose the way to read and the limits. Local; opens the index once more, for
+ *  Open MPI loads its components at a rank's first open. */
+void file_cache_init(struct capstan_loader *loader, const char *index_path);
+
+void file_cache_fini(struct capstan_loader *loader);
+
+/**
+ * Have up to MULTIFILE_OPEN_MAX different files open until they are put.
+ *
+ * @param descriptors_inout  grows by the number of them that hold a descriptor.
+ * @return 0, or the noted failure: none of them is held then.
+ */
+int file_cache_get(struct capstan_loader *loader, const uint32_t *files,
+                   uint32_t count, uint32_t *descriptors_inout,
+                   struct note *note);
+
+void file_cache_put(struct file_cache *cache, uint32_t file);
+
+/** @return NULL if it is not open. */
+const struct open_file *file_cache_find(const struct file_cache *cache,
+                                        uint32_t file);
+
+#endif

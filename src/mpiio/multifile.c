@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The table of base/multifile.h. Paths have the drivers that MPI_File_open would
+ * give them; local files that it would leave to Open MPI have ad_posix.
+ *
+ * Reads move on whenever a thread is inside MPI, as those of MPI_File do: a rank
+ * that waits in a collective must not keep the servers' buffers occupied.
+ *
+ * Possible failure modes are the drivers'.
+ */
+#include "face.h"
+
+#include "adio/file/multifile.h"
+#include "opal/runtime/opal_progress.h"
+
+#include <stdio.h>
+
+static struct {
+    unsigned nreads;    /* under way; atomic, as the next */
+    bool is_registered; /* with Open MPI's progress engine */
+} progress;
+
+static int move_on(void)
+{
+    if (__atomic_load_n(&progress.nreads, __ATOMIC_RELAXED) > 0)
+        ad_capstan()->progress();
+    return 0;
+}
+
+void face_multifile_fini(void)
+{
+    if (progress.is_registered)
+        opal_progress_unregister(move_on);
+    progress.is_registered = false;
+}
+
+static int with_text(int rc, const struct adio_error *error, char *text)
+{
+    if (rc != 0)
+        snprintf(text, MULTIFILE_TEXT_MAX, "%s", error->text);
+    return rc;
+}
+
+static int open_files(const char *const *paths, size_t count,
+                      struct multifile_file **files_out, size_t *failed_out,
+                      char *text)
+{
+    const struct adio_driver *drivers[MULTIFILE_OPEN_MAX] = {NULL};
+    const char *rests[MULTIFILE_OPEN_MAX] = {NULL};
+    struct adio_error error = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        drivers[i] = face_driver(paths[i], &rests[i]);
+        if (drivers[i] == NULL)
+            drivers[i] = ad_posix();
+    }
+    return with_text(
+        multifile_open(drivers, rests, count, files_out, failed_out, &error),
+        &error, text);
+}
+
+static bool has_descriptor(const struct multifile_file *file)
+{
+    return file->driver == ad_posix();
+}
+
+static int start(struct multifile_piece *pieces, size_t count,
+                 struct multifile_read **read_out, char *text)
+{
+    struct adio_error error = {0};
+    int rc = multifile_start(pieces, count, read_out, &error);
+
+    if (!__atomic_exchange_n(&progress.is_registered, true, __ATOMIC_RELAXED))
+        opal_progress_register(move_on);
+    if (rc == 0)
+        __atomic_add_fetch(&progress.nreads, 1, __ATOMIC_RELAXED);
+    return with_text(rc, &error, text);
+}
+
+static int test(struct multifile_read **read_p, bool *done_out, char *text)
+{
+    struct adio_error error;
+    int rc = multifile_test(read_p, done_out, &error);
+
+    if (*done_out)
+        __atomic_sub_fetch(&progress.nreads, 1, __ATOMIC_RELAXED);
+    return with_text(rc, &error, text);
+}
+
+__attribute__((visibility("default")))
+const struct multifile_ops mca_io_capstan_component_multifile_1 = {
+    .open = open_files,
+    .close = multifile_close,
+    .has_descriptor = has_descriptor,
+    .size = multifile_size,
+    .start = start,
+    .test = test,
+};
