@@ -1,62 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/*
- * A small JSON writer. A name in the file system is any bytes but '/' and NUL,
- * JSON is Unicode: bytes outside well-formed UTF-8 (Unicode 15, table 3-7)
- * become U+FFFD.
- */
+/* A small JSON writer. */
 #include "tools/json.h"
+
+#include "base/utf8.h"
 
 void json_init(struct json *json, FILE *out)
 {
     *json = (struct json){out, 0, true};
 }
 
-/* How many bytes the well-formed sequence at s has; 0: it is not one. */
-static unsigned sequence(const unsigned char *s)
-{
-    unsigned char low = 0x80, high = 0xbf;
-    unsigned len;
-
-    if (s[0] < 0x80)
-        return 1;
-    if (s[0] < 0xc2 || s[0] > 0xf4)
-        return 0;
-    len = s[0] < 0xe0 ? 2 : s[0] < 0xf0 ? 3 : 4;
-    /* No overlong forms, no surrogates, nothing beyond U+10FFFF. */
-    if (s[0] == 0xe0)
-        low = 0xa0;
-    else if (s[0] == 0xed)
-        high = 0x9f;
-    else if (s[0] == 0xf0)
-        low = 0x90;
-    else if (s[0] == 0xf4)
-        high = 0x8f;
-    if (s[1] < low || s[1] > high)
-        return 0;
-    for (unsigned i = 2; i < len; i++)
-        if (s[i] < 0x80 || s[i] > 0xbf)
-            return 0;
-    return len;
-}
-
 static void text(FILE *out, const char *value)
 {
-    const unsigned char *s = (const unsigned char *)value;
-
     fputc('"', out);
-    while (*s != '\0') {
-        unsigned len = sequence(s);
-
-        if (len == 0)
-            fputs("\\ufffd", out);
-        else if (*s == '"' || *s == '\\')
-            fprintf(out, "\\%c", *s);
-        else if (*s < 0x20)
-            fprintf(out, "\\u%04x", *s);
-        else
-            fwrite(s, 1, len, out);
-        s += len > 0 ? len : 1;
-    }
+    utf8_print_json(out, value);
     fputc('"', out);
 }
 

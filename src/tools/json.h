@@ -5,7 +5,7 @@
  * Units    numbers are unsigned 64-bit integers.
  * Threads  one.
  * Failure  none here; ferror() on the stream tells at the end. Bytes that are
- *          not UTF-8 are written as U+FFFD, so the output always parses.
+ *          not UTF-8 are escaped as utf8_print_json() says.
  */
 #ifndef CAPSTAN_TOOLS_JSON_H
 #define CAPSTAN_TOOLS_JSON_H

@@ -66,15 +66,15 @@ static void test_strings_are_escaped(void)
                   "\"gr\xc3\xbc\xc3\x9f \xe2\x82\xac \xf0\x9f\x9a\xa2\"");
 }
 
-static void test_what_is_not_utf8_is_replaced(void)
+static void test_bytes_that_are_not_utf8_stay_apart(void)
 {
-    expect_string("a\xff", "\"a\\ufffd\"");
-    expect_string("\xc3", "\"\\ufffd\"");            /* cut */
-    expect_string("\xc0\xaf", "\"\\ufffd\\ufffd\""); /* overlong */
-    expect_string("\xed\xa0\x80", "\"\\ufffd\\ufffd\\ufffd\"");
-    expect_string("\xf4\x90\x80\x80", "\"\\ufffd\\ufffd\\ufffd\\ufffd\"");
-    expect_string("\xe2\x82", "\"\\ufffd\\ufffd\"");
-    expect_string("\xe2\x82\"", "\"\\ufffd\\ufffd\\\"\"");
+    expect_string("a\xff", "\"a\\udcff\"");
+    expect_string("\xc3", "\"\\udcc3\"");            /* cut */
+    expect_string("\xc0\xaf", "\"\\udcc0\\udcaf\""); /* overlong */
+    expect_string("\xed\xa0\x80", "\"\\udced\\udca0\\udc80\"");
+    expect_string("\xf4\x90\x80\x80", "\"\\udcf4\\udc90\\udc80\\udc80\"");
+    expect_string("\xe2\x82", "\"\\udce2\\udc82\"");
+    expect_string("\xe2\x82\"", "\"\\udce2\\udc82\\\"\"");
 }
 
 int main(void)
@@ -82,7 +82,7 @@ int main(void)
     static const struct unit_test tests[] = {
         UNIT_TEST(test_commas_and_lines_are_the_writers_business),
         UNIT_TEST(test_strings_are_escaped),
-        UNIT_TEST(test_what_is_not_utf8_is_replaced),
+        UNIT_TEST(test_bytes_that_are_not_utf8_stay_apart),
     };
 
     return UNIT_MAIN("json", tests);

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * UTF-8 (Unicode 15, table 3-7), and names of any bytes as JSON strings.
+ *
+ * Units    bytes.
+ * Threads  no state.
+ * Failure  none here; ferror() on the stream tells.
+ */
+#ifndef CAPSTAN_BASE_UTF8_H
+#define CAPSTAN_BASE_UTF8_H
+
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+/** The length of the well-formed sequence at s; 0: it is not one.
+ *  @param left  bytes from s on, at least 1. */
+static inline unsigned utf8_sequence(const unsigned char *s, size_t left)
+{
+    unsigned char low = 0x80, high = 0xbf;
+    unsigned length;
+
+    if (s[0] < 0x80)
+        return 1;
+    length = s[0] < 0xe0 ? 2 : s[0] < 0xf0 ? 3 : 4;
+    if (s[0] < 0xc2 || s[0] > 0xf4 || length > left)
+        return 0;
+    /* No overlong forms, no surrogates, nothing beyond U+10FFFF. */
+    if (s[0] == 0xe0)
+        low = 0xa0;
+    else if (s[0] == 0xed)
+        high = 0x9f;
+    else if (s[0] == 0xf0)
+        low = 0x90;
+    else if (s[0] == 0xf4)
+        high = 0x8f;
+    if (s[1] < low || s[1] > high)
+        return 0;
+    for (unsigned i = 2; i < length; i++)
+        if (s[i] < 0x80 || s[i] > 0xbf)
+            return 0;
+    return length;
+}
+
+/** Print the inside of a JSON string. A byte XX outside well-formed UTF-8
+ *  becomes \udcXX, as in Python's file names (PEP 383), so different names stay
+ *  different. */
+static inline void utf8_print_json(FILE *out, const char *text)
+{
+    const unsigned char *s = (const unsigned char *)text;
+    const unsigned char *end = s + strlen(text);
+
+    while (s < end) {
+        unsigned length = utf8_sequence(s, (size_t)(end - s));
+
+        if (length == 0)
+            fprintf(out, "\\udc%02x", *s);
+        else if (*s == '"' || *s == '\\')
+            fprintf(out, "\\%c", *s);
+        else if (*s < 0x20)
+            fprintf(out, "\\u%04x", *s);
+        else
+            fwrite(s, 1, length, out);
+        s += length > 0 ? length : 1;
+    }
+}
+
+#endif
