@@ -269,13 +269,26 @@ static bool cut_line(char *line, char **key_out, char **value_out)
 {
     char *words;
 
-    line[strcspn(line, "#\r")] = '\0';
+    line[strcspn(line, "#")] = '\0';
     *key_out = strtok_r(line, " \t", &words);
     *value_out = *key_out == NULL ? NULL : strtok_r(NULL, " \t", &words);
     if (*key_out == NULL)
         return true;
     return *value_out != NULL && strtok_r(NULL, " \t", &words) == NULL &&
            strpbrk(*key_out, "=:") == NULL;
+}
+
+/* End a line at its LF, CR LF or CR. @return the next one, or NULL. */
+static char *end_line(char *line)
+{
+    char *end = strpbrk(line, "\r\n");
+    size_t length;
+
+    if (end == NULL)
+        return NULL;
+    length = end[0] == '\r' && end[1] == '\n' ? 2 : 1;
+    *end = '\0';
+    return end + length;
 }
 
 void hints_take_text(struct adio_hints *hints, const char *path, char *text,
@@ -291,9 +304,7 @@ void hints_take_text(struct adio_hints *hints, const char *path, char *text,
     for (char *line = text; line != NULL; line = next, number++) {
         char *key, *value;
 
-        next = strchr(line, '\n');
-        if (next != NULL)
-            *next++ = '\0';
+        next = end_line(line);
         if (!cut_line(line, &key, &value)) {
             snprintf(place, sizeof(place), "line %u", number);
             tell(warned, place,
@@ -304,6 +315,24 @@ void hints_take_text(struct adio_hints *hints, const char *path, char *text,
             is_told[find(key)] = find(key) < NHINTS;
         }
     }
+}
+
+/* Turn UTF-16 with a byte-order mark, as PowerShell saves text, into ASCII.
+ * Other characters belong to no hint. @return the new length. */
+static size_t narrow(char *text, size_t length)
+{
+    const unsigned char *bytes = (const unsigned char *)text;
+    size_t low, used = 0;
+
+    if (length < 2 || (memcmp(text, "\xff\xfe", 2) != 0 &&
+                       memcmp(text, "\xfe\xff", 2) != 0))
+        return length;
+    low = bytes[0] == 0xfe;
+    for (size_t i = 2; i + 1 < length; i += 2)
+        text[used++] = bytes[i + 1 - low] == 0 && bytes[i + low] < 0x80
+                           ? text[i + low]
+                           : '?';
+    return used;
 }
 
 /* @return whether the file could be opened. */
@@ -319,7 +348,7 @@ static bool take_file(struct adio_hints *hints, const char *path,
     text = malloc(HINT_FILE_MAX + 1);
     if (text != NULL) {
         used = fread(text, 1, HINT_FILE_MAX, file);
-        text[used] = '\0';
+        text[narrow(text, used)] = '\0';
         if (ferror(file))
             tell(warned, path, "hints file %s: %s", path, strerror(errno));
         else if (fgetc(file) != EOF)

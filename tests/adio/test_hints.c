@@ -237,6 +237,37 @@ static void test_lines_that_are_none_are_warned_of(void)
     CU_ASSERT_EQUAL(hints.cb_buffer_size, 4096);
 }
 
+static void test_lines_end_in_lf_crlf_or_cr(void)
+{
+    char text[] = "# site\rcb_nodes 3 # few\r\rlonely\r\ncb_buffer_size 8192\r";
+    struct hint_warned warned = {.nkeys = 0};
+    struct adio_hints hints;
+
+    hints_init(&hints);
+    hints_take_text(&hints, "file", text, &warned);
+    CU_ASSERT_EQUAL(hints.cb_nodes, 3);
+    CU_ASSERT_EQUAL(hints.cb_buffer_size, 8192);
+    CU_ASSERT_EQUAL(warned.nkeys, 1);
+    CU_ASSERT_STRING_EQUAL(warned.keys[0], "line 4");
+}
+
+static void test_a_file_may_be_in_utf16(void)
+{
+    static const uint16_t text[] = u"\ufeff# gr\u00f6\u010der\r\ncb_nodes 9\r\n";
+    char path[] = "/tmp/hints-XXXXXX";
+    struct hint_warned warned = {.nkeys = 0};
+    struct adio_hints hints;
+    int fd = mkstemp(path);
+
+    CU_ASSERT_EQUAL(write(fd, text, sizeof(text) - 2), sizeof(text) - 2);
+    close(fd);
+    hints_init(&hints);
+    hints_take_file(&hints, path, &warned);
+    CU_ASSERT_EQUAL(hints.cb_nodes, 9);
+    CU_ASSERT_EQUAL(warned.nkeys, 0);
+    unlink(path);
+}
+
 static void test_no_independent_access_means_collective_ones(void)
 {
     struct adio_hints hints;

@@ -78,3 +78,21 @@ root = tree.parse(sys.argv[1]).getroot()
 assert sum(e.tag.endswith("title") for e in root.iter()) > 10' "$work/svg" ||
         fail "the picture is not SVG"
 done
+
+# Names stay whole, in a file that is empty or blank; other files are not touched.
+prefix=$files$(printf 'Zo\303\253 "\\\351\t')
+for before in '' '\n' '[]' 'notes [1]\n'; do
+    printf '%b' "$before" >"$CAPSTAN_TRACE"
+    mpi 1 "$top_builddir/tests/mpi/test_explain" "$prefix" $mapped >"$work/out" 2>&1 ||
+        fail "a trace that held '$before'"
+    case $before in
+    notes*)
+        [ "$(cat "$CAPSTAN_TRACE")" = "notes [1]" ] && grep -q "no complete trace" "$work/out" ||
+            fail "a file that is no trace was changed, or nothing was said" ;;
+    *)
+        python3 -c 'import json, sys
+names = [e["name"] for e in json.load(open(sys.argv[1], encoding="utf-8")) if e["ph"] == "i"]
+assert len(names) == 3 and all(sys.argv[2] in name for name in names), names' \
+            "$CAPSTAN_TRACE" "$prefix" || fail "names in a trace that held '$before'" ;;
+    esac
+done

@@ -7,19 +7,23 @@
  * The file is an array of JSON objects. One that exists is added to: a program
  * may open many files.
  *
- * Possible failure modes: the file cannot be written, told by log_warn().
+ * Possible failure modes: the file cannot be written, or holds something else
+ * than an array; told by log_warn().
  */
 #include "adio/coll/core/trace.h"
 
 #include "base/env.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -104,28 +108,57 @@ void coll_trace_span(struct coll_trace *trace, int track, enum trace_name name,
     };
 }
 
+/* The last byte before *at_inout that is not white space; *at_inout becomes its
+ * offset. @return EOF: there is none. */
+static int last_byte(FILE *file, off_t *at_inout)
+{
+    while (*at_inout > 0) {
+        int byte = fseeko(file, --*at_inout, SEEK_SET) == 0 ? fgetc(file) : EOF;
+
+        if (byte != ' ' && byte != '\t' && byte != '\r' && byte != '\n')
+            return byte;
+    }
+    return EOF;
+}
+
+/* Remove the end of the array, or begin one in a blank file.
+ * @return 0, or -1 and errno; EINVAL: the file holds something else. */
+static int resume_array(FILE *file, off_t size)
+{
+    int last = last_byte(file, &size);
+    int before = last_byte(file, &size);
+
+    errno = EINVAL;
+    if (last != EOF && (last != ']' || (before != '}' && before != '[')))
+        return -1;
+    size += last != EOF;
+    if (ftruncate(fileno(file), size) != 0 || fseeko(file, size, SEEK_SET) != 0)
+        return -1;
+    fputs(last == EOF ? "[" : before == '}' ? "," : "", file);
+    return 0;
+}
+
 /* Behind the last object of the array, which is begun when it is not there. */
 static FILE *open_array(const char *path)
 {
     static bool is_told;
-    FILE *file = fopen(path, "r+");
-    bool is_new = file == NULL;
+    struct stat info;
+    bool is_new = stat(path, &info) != 0 || !S_ISREG(info.st_mode);
+    FILE *file = fopen(path, is_new ? "we" : "r+e");
 
-    if (is_new)
-        file = fopen(path, "w");
-    if (file == NULL) {
-        if (!is_told && env_is_speaker())
-            log_warn("CAPSTAN_TRACE=%s: %m", path);
-        is_told = true;
-        return NULL;
-    }
-    if (is_new)
-        fprintf(file, "[");
-    else if (fseek(file, -3, SEEK_END) != 0) /* "\n]\n" */
-        rewind(file);
-    else
-        fprintf(file, ",");
-    return file;
+    if (file != NULL &&
+        (is_new ? fputc('[', file) != EOF
+                : resume_array(file, info.st_size) == 0))
+        return file;
+    if (!is_told && env_is_speaker())
+        log_warn("CAPSTAN_TRACE=%s: %s", path,
+                 errno == EINVAL ? "it is no complete trace and stays as it "
+                                   "is: remove it, or name another file"
+                                 : strerror(errno));
+    is_told = true;
+    if (file != NULL)
+        fclose(file);
+    return NULL;
 }
 
 static void print_names(FILE *file, int rank, const char *display,
@@ -145,9 +178,7 @@ static void print_names(FILE *file, int rank, const char *display,
                 ",\n{\"ph\":\"i\",\"pid\":0,\"tid\":0,\"ts\":%" PRIu64 ","
                 "\"s\":\"g\",\"name\":\"open ",
                 start / 1000);
-        for (; *display != '\0'; display++)
-            if (*display != '"' && *display != '\\' && *display >= ' ')
-                fputc(*display, file);
+        utf8_print_json(file, display);
         fprintf(file, "\"}");
     }
 }
