@@ -100,7 +100,8 @@ int capstan_samples_check(const struct capstan_samples *samples,
 const char *capstan_samples_file(const struct capstan_samples *samples,
                                  uint64_t file);
 
-/** The name of the file that a sample is; NULL: its file has others, too. */
+/** The name of the file that a sample is. NULL: the samples of this dataset are
+ *  parts of files, also one that is alone in its shard. */
 const char *capstan_samples_name(const struct capstan_samples *samples,
                                  uint64_t number);
 

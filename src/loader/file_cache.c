@@ -37,7 +37,7 @@ struct cached_file {
 /* "ufs:/x" names a driver of another MPI-IO. */
 static bool is_ours(const char *path)
 {
-    return !files_has_prefix(path) || strncmp(path, "capstan:", 8) == 0;
+    return !index_has_prefix(path) || strncmp(path, "capstan:", 8) == 0;
 }
 
 /* Open MPI keeps the component loaded until MPI_Finalize. */

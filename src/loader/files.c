@@ -12,26 +12,16 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-bool files_has_prefix(const char *name)
-{
-    size_t i = 0;
-
-    while (isalnum((unsigned char)name[i]))
-        i++;
-    return i > 1 && name[i] == ':';
-}
-
 char *files_path(const char *dataset, const char *name)
 {
     char *path;
 
-    if (*name == '/' || files_has_prefix(name))
+    if (*name == '/' || index_has_prefix(name))
         return mem_strdup(name);
     return asprintf(&path, "%s/%s", dataset, name) < 0 ? NULL : path;
 }

@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define VERSION 1
 #define VERSION_PIECES 2
@@ -153,6 +154,38 @@ int index_add_file(struct index *index, const char *name, uint64_t size)
 const char *index_name(const struct index *index, uint32_t file)
 {
     return index->names + index->files[file].name;
+}
+
+bool index_has_prefix(const char *name)
+{
+    /* Ours, and those of ROMIO and OMPIO. _alone.py has them too. */
+    static const char *const prefixes[] = {
+        "capstan:", "daos:",  "gpfs:",   "ime:", "lustre:", "nfs:",
+        "panfs:",   "pvfs2:", "testfs:", "ufs:", "xfs:",    "quobyte:"};
+
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++)
+        if (strncasecmp(name, prefixes[i], strlen(prefixes[i])) == 0)
+            return true;
+    return false;
+}
+
+/* "shard-000000" and "shard-000000.tfrecord". */
+static bool is_packed_shard(const char *name)
+{
+    return strncmp(name, "shard-", 6) == 0 &&
+           strspn(name + 6, "0123456789") == 6 &&
+           (name[12] == '\0' || strcmp(name + 12, ".tfrecord") == 0);
+}
+
+bool index_samples_are_files(const struct index *index)
+{
+    if (index->format == INDEX_TAR || index->nrows > index->nfiles)
+        return false;
+    for (uint32_t i = 0; i < index->nfiles; i++)
+        if (index_file_count(index, i) > 1 ||
+            is_packed_shard(index_name(index, i)))
+            return false;
+    return true;
 }
 
 int index_set_type(struct index *index, const char *type)
@@ -590,6 +623,7 @@ void index_attach(void *block, struct index *index_out)
     index.texts = index.names + index.names_size;
     if (settled->has_type)
         index.type = index.texts + index.texts_size;
+    index.has_file_samples = index_samples_are_files(&index);
     *index_out = index;
 }
 

@@ -45,6 +45,7 @@
 #ifndef CAPSTAN_LOADER_INDEX_H
 #define CAPSTAN_LOADER_INDEX_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -118,7 +119,8 @@ struct index {
     char *names; /* of files, each ended by NUL */
     char *texts; /* of headers: "SIZE NAME", each ended by NUL */
     char *type; /* what samples are, as JSON (capstan_loader_type()); or NULL */
-    uint32_t version; /* of one that was decoded */
+    uint32_t version;      /* of one that was decoded */
+    bool has_file_samples; /* likewise: index_samples_are_files() */
     void *
         block; /* in which all that lies, if it was decoded: nothing is added */
 };
@@ -157,6 +159,14 @@ int index_set_type(struct index *index, const char *type);
 
 /** The name of a file, borrowed. */
 const char *index_name(const struct index *index, uint32_t file);
+
+/** Does a name begin with the prefix of a file system, as "capstan:/x" and
+ *  "ufs:x" do? "10:15.npy" does not. */
+bool index_has_prefix(const char *name);
+
+/** Is each sample a file of its own, whose name is the sample's? Not so in tar
+ *  files and the shards of `capstan pack`, even if one has a single sample. */
+bool index_samples_are_files(const struct index *index);
 
 /** Add all files and rows of another. @return as index_add_file(). */
 int index_append(struct index *index, const struct index *from);

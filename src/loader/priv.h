@@ -349,9 +349,6 @@ MPI_File files_handle(const struct open_files *files, uint32_t file);
 void files_check_size(struct capstan_loader *loader, const char *path,
                       const struct open_file *file, struct note *note);
 
-/** "capstan:/x" or "ufs:x", but not "dir/a:b". */
-bool files_has_prefix(const char *name);
-
 #define FILES_WHY_SIZE 256
 
 /** Why a file has not what the index says: "; the file was changed ...", or

@@ -239,12 +239,9 @@ const char *capstan_samples_file(const struct capstan_samples *samples,
 
 static const char *name_of(const struct index *index, uint64_t number)
 {
-    uint32_t file;
-
-    if (number >= index->nrows)
-        return NULL;
-    file = index_file_of(index, number);
-    return index_file_count(index, file) == 1 ? index_name(index, file) : NULL;
+    return index->has_file_samples && number < index->nrows
+               ? index_name(index, index_file_of(index, number))
+               : NULL;
 }
 
 const char *capstan_samples_name(const struct capstan_samples *samples,

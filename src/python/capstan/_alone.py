@@ -26,6 +26,9 @@ from capstan import _client, _lib, _types
 
 _FILES_MAX = 65536  # as in src/loader/file_cache.c
 _ALIGN = 64
+# As index_has_prefix() in src/loader.
+_PREFIX = re.compile("^(capstan|daos|gpfs|ime|lustre|nfs|panfs|pvfs2|testfs|ufs|xfs|quobyte):",
+                     re.IGNORECASE)
 # struct capstan_extent
 _EXTENT = numpy.dtype([("offset", "u8"), ("length", "u8"), ("memory", "u8"),
                        ("file", "u8")])
@@ -35,7 +38,7 @@ Item = tuple[numpy.ndarray, int, bool]
 
 def _join(dataset: str, name: str) -> str:
     """As files_path() in src/loader."""
-    if name.startswith("/") or re.match("[A-Za-z0-9]{2,}:", name):
+    if name.startswith("/") or _PREFIX.match(name):
         return name
     return f"{dataset}/{name}"
 
@@ -48,7 +51,7 @@ def _open(path: str) -> Any:
 
 
 def _local(path: str) -> str:
-    return re.sub("^[A-Za-z0-9]{2,}:(?=/)", "", path)
+    return _PREFIX.sub("", path)
 
 
 class _LocalFiles:
@@ -178,7 +181,7 @@ class Samples:
         return _lib.library.capstan_samples_steps(self._handle)
 
     def file_of(self, number: int) -> str | None:
-        """The name of the file that a sample is, if its file has no other."""
+        """The name of the file that a sample is, where samples are files."""
         name = _lib.library.capstan_samples_name(self._handle, number)
         return None if name is None else os.fsdecode(name)
 
