@@ -60,6 +60,10 @@ class _Dirent(ctypes.Structure):
     ]
 
 
+class _Place(ctypes.Structure):
+    _fields_ = [("path", ctypes.c_char * 4200), ("cluster_file", ctypes.c_char * 4200)]
+
+
 def _load() -> ctypes.CDLL:
     library = ctypes.CDLL(_find.find("libcapstan.so.0"))
     text, size, u64 = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
@@ -87,6 +91,7 @@ def _load() -> ctypes.CDLL:
             ("rmdir", ctypes.c_int, [_pointer, text]),
             ("unlink", ctypes.c_int, [_pointer, text]),
             ("rename", ctypes.c_int, [_pointer, text, text, ctypes.c_uint]),
+            ("place_find", ctypes.c_int, [text, out(_Place)]),
             ("dir_open", ctypes.c_int, [_pointer, text, out(_pointer)]),
             ("dir_read", ctypes.c_int, [_pointer, out(_Dirent)]),
             ("dir_close", None, [out(_pointer)])):
@@ -123,6 +128,13 @@ class Session:
         found = Stat()
         self.call("stat" if follow else "lstat", path, found)
         return found
+
+    def find_mounted(self, local: str | os.PathLike) -> str | None:
+        """The cluster's name for a path on a mount; None: it is not on one."""
+        place = _Place()
+        if self.library.capstan_place_find(os.fsencode(local), place) != 0:
+            return None
+        return os.fsdecode(place.path)
 
     def list(self, path: str) -> Iterator[tuple[str, Stat]]:
         """Names in a directory, sorted."""
