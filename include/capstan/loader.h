@@ -165,6 +165,7 @@ uint64_t capstan_loader_steps(const struct capstan_loader *loader);
  *     {"type": "<f4", "shape": [3, 224, 224]}
  *     {"mds": {"column_names": [...], "column_encodings": [...],
  *              "column_sizes": [...]}}
+ *     {"json": {}}        a JSON value in UTF-8: a line of JSON Lines
  *
  * A type is named as NumPy names it; one of several fields is a list of [NAME,
  * TYPE] or [NAME, TYPE, SHAPE]. -1 in a shape: as many as the sample has.

@@ -111,8 +111,8 @@ static uint64_t begin_of(const char *index, size_t length)
     struct json json;
     char key[64];
 
-    json_init(&json, index, length);
-    for (json_open(&json, '{'); json_more(&json, '}');)
+    json_begin(&json, index, length);
+    for (json_enter(&json, '{'); json_more(&json, '}');)
         if (!json_key(&json, key, sizeof(key)) || strcmp(key, "begin") != 0)
             json_skip(&json);
         else

@@ -65,7 +65,8 @@ static const char *const format_names[] = {
     [INDEX_RAW] = "raw",   [INDEX_RECORDS] = "records",
     [INDEX_TAR] = "tar",   [INDEX_TFRECORD] = "tfrecord",
     [INDEX_HDF5] = "hdf5", [INDEX_NPY] = "npy",
-    [INDEX_MDS] = "mds",   [INDEX_MEGATRON] = "megatron"};
+    [INDEX_MDS] = "mds",   [INDEX_MEGATRON] = "megatron",
+    [INDEX_JSONL] = "jsonl"};
 
 #define FORMATS (sizeof(format_names) / sizeof(format_names[0]))
 
@@ -256,6 +257,18 @@ const struct index_piece *index_pieces(const struct index *index,
     return (row->offset & INDEX_PIECED) != 0
                ? &index->pieces[row->offset & ~INDEX_PIECED]
                : NULL;
+}
+
+uint64_t index_element_at(const struct index_piece *strided, unsigned ndims,
+                          uint64_t i)
+{
+    uint64_t at = strided->offset;
+
+    for (unsigned k = ndims; k > 0; k--) {
+        at += i % strided[k].length * strided[k].offset;
+        i /= strided[k].length;
+    }
+    return at;
 }
 
 const char *index_header_name(const struct index *index,
@@ -648,12 +661,36 @@ static bool header_fits(const struct index *index,
            text[1] != '\0' && tar_frame_size(text + 1) == piece->length;
 }
 
+/* Do the dimensions behind strided piece i make up the sample, in its file? */
+static bool strided_fits(const struct index *index, uint64_t i,
+                         const struct index_row *row,
+                         const struct index_file *file)
+{
+    const struct index_piece *first = &index->pieces[i];
+    uint64_t length = first->length, last = first->offset, reach;
+
+    while (length < row->length) {
+        const struct index_piece *piece = &index->pieces[++i];
+
+        if (i >= index->npieces || piece->kind != INDEX_PIECE_DIMENSION ||
+            piece->length < 2 ||
+            __builtin_mul_overflow(piece->offset, piece->length - 1, &reach) ||
+            __builtin_add_overflow(last, reach, &last))
+            return false;
+        length *= piece->length;
+    }
+    return length > 0 && length == row->length &&
+           fits(file, last, first->length);
+}
+
 /* Do the pieces from there on make up the sample? */
 static bool pieces_fit(const struct index *index, const struct index_row *row,
                        const struct index_file *file)
 {
     uint64_t i = row->offset & ~INDEX_PIECED, left = row->length;
 
+    if (i < index->npieces && index->pieces[i].kind == INDEX_PIECE_STRIDED)
+        return strided_fits(index, i, row, file);
     while (left > 0) {
         const struct index_piece *piece;
 

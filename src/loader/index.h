@@ -35,6 +35,9 @@
  * length: so it is bytes of a tar file all the same. Where there is a type,
  * samples may overlap: each begins at or behind where the one before it does.
  *
+ * A row of an array in Fortran's order is one strided piece, followed by its
+ * dimensions, the slowest first: as many as multiply to the sample's length.
+ *
  * An index that was decoded is one block of memory, which processes can share:
  * one of them settles it, then each attaches itself and checks a part.
  *
@@ -66,7 +69,8 @@ enum index_format {
                           other; a file's name is "FILE#DATASET" */
     INDEX_NPY = 6,     /* rows of NumPy's arrays, along the first dimension */
     INDEX_MDS = 7,     /* MosaicML's shards */
-    INDEX_MEGATRON = 8 /* documents of tokens */
+    INDEX_MEGATRON = 8, /* documents of tokens */
+    INDEX_JSONL = 9     /* lines of JSON */
 };
 
 /* Memory for an index of so many bytes: the names of files get a NUL each. */
@@ -83,7 +87,9 @@ struct index_row {
 enum index_piece_kind {
     INDEX_PIECE_FILE,
     INDEX_PIECE_ZEROS,
-    INDEX_PIECE_HEADER /* of a tar member, as tar_frame_encode() makes it */
+    INDEX_PIECE_HEADER,   /* of a tar member, as tar_frame_encode() makes it */
+    INDEX_PIECE_STRIDED,  /* the first element of an array */
+    INDEX_PIECE_DIMENSION /* offset: the stride in bytes; length: how many */
 };
 
 struct index_piece {
@@ -148,6 +154,11 @@ int index_add_text(struct index *index, const char *name, uint64_t size,
 /** The pieces of a sample, borrowed; NULL: it is a run of its file. */
 const struct index_piece *index_pieces(const struct index *index,
                                        const struct index_row *row);
+
+/** Where element number i of a strided piece lies in its file.
+ *  @param ndims  pieces behind it that are its dimensions. */
+uint64_t index_element_at(const struct index_piece *strided, unsigned ndims,
+                          uint64_t i);
 
 /** The name, borrowed, and size of the member that a header is of. */
 const char *index_header_name(const struct index *index,

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-void json_init(struct json *json, const char *text, size_t length)
+void json_begin(struct json *json, const char *text, size_t length)
 {
     *json = (struct json){.at = text, .end = text + length};
 }
@@ -34,7 +34,7 @@ static bool take(struct json *json, char wanted)
     return true;
 }
 
-bool json_open(struct json *json, char bracket)
+bool json_enter(struct json *json, char bracket)
 {
     json->is_first = true;
     return take(json, bracket);
@@ -178,23 +178,59 @@ bool json_u64(struct json *json, uint64_t *out)
     return true;
 }
 
-/* Names and numbers in full detail are nobody's business here. */
-static void skip_word(struct json *json)
+static bool skip_text(struct json *json, const char *text)
+{
+    size_t length = strlen(text);
+
+    if ((size_t)(json->end - json->at) < length ||
+        memcmp(json->at, text, length) != 0)
+        return false;
+    json->at += length;
+    return true;
+}
+
+static bool skip_digits(struct json *json)
 {
     const char *begin = json->at;
 
-    while (json->at < json->end && *json->at != '\0' &&
-           strchr(",]} \t\r\n", *json->at) == NULL)
+    while (json->at < json->end && *json->at >= '0' && *json->at <= '9')
         json->at++;
-    if (json->at == begin)
-        bad(json);
+    return json->at > begin || bad(json);
+}
+
+/* A number or a name. */
+static void skip_word(struct json *json)
+{
+    if (skip_text(json, "true") || skip_text(json, "false") ||
+        skip_text(json, "null") || skip_text(json, "NaN"))
+        return;
+    skip_text(json, "-");
+    if (skip_text(json, "Infinity") ||
+        (!skip_text(json, "0") && !skip_digits(json)))
+        return;
+    if (skip_text(json, "."))
+        skip_digits(json);
+    if (!skip_text(json, "e") && !skip_text(json, "E"))
+        return;
+    if (!skip_text(json, "+"))
+        skip_text(json, "-");
+    skip_digits(json);
 }
 
 static void skip_string(struct json *json)
 {
-    for (json->at++; json->at < json->end && *json->at != '"'; json->at++)
-        if (*json->at == '\\' && ++json->at == json->end)
-            break;
+    uint32_t code;
+
+    take(json, '"');
+    while (json->at < json->end && *json->at != '"') {
+        if (*json->at++ != '\\')
+            continue;
+        if (skip_text(json, "u"))
+            hex4(json, &code);
+        else if (json->at == json->end ||
+                 memchr("\"\\/bfnrt", *json->at++, 8) == NULL)
+            bad(json);
+    }
     take(json, '"');
 }
 
@@ -215,9 +251,9 @@ static void skip_at(struct json *json, int depth)
         bad(json);
         return;
     }
-    for (json_open(json, open); json_more(json, close);) {
+    for (json_enter(json, open); json_more(json, close);) {
         if (open == '{') {
-            skip_at(json, JSON_DEPTH_MAX); /* the name: never a bracket */
+            skip_string(json);
             take(json, ':');
         }
         skip_at(json, depth + 1);

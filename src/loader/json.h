@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Reading JSON (RFC 8259) member by member, without a tree: for the headers of
- * safetensors files and the index of a checkpoint.
+ * safetensors files, the index of a checkpoint, JSON Lines and MDS.
  *
- *     json_init(&json, text, length);
- *     for (json_open(&json, '{'); json_more(&json, '}');)
+ *     json_begin(&json, text, length);
+ *     for (json_enter(&json, '{'); json_more(&json, '}');)
  *         if (json_key(&json, key, sizeof(key)) && strcmp(key, "shape") == 0)
  *             ...
  *         else
@@ -29,10 +29,10 @@ struct json {
     bool is_first; /* in the object or array that was opened last */
 };
 
-void json_init(struct json *json, const char *text, size_t length);
+void json_begin(struct json *json, const char *text, size_t length);
 
 /** Enter an object '{' or an array '['. */
-bool json_open(struct json *json, char bracket);
+bool json_enter(struct json *json, char bracket);
 
 /** Is there one more in it? If not, it is left. */
 bool json_more(struct json *json, char bracket);
@@ -45,7 +45,7 @@ bool json_string(struct json *json, char *out, size_t room);
 /** A number that is whole and not negative. */
 bool json_u64(struct json *json, uint64_t *out);
 
-/** Pass any value. */
+/** Pass any value; also NaN and Infinity, which Python writes. */
 void json_skip(struct json *json);
 
 /** Nothing but white space is left, and nothing was bad. */

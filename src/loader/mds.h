@@ -4,9 +4,9 @@
  *
  *     u32 samples, u32 offsets[samples + 1], a JSON object, the samples
  *
- * The object has the columns; `index.json`, which repeats it for all shards, is
- * not needed. A sample is a u32 length for each column that has no fixed one,
- * then the columns.
+ * The object has the columns; `index.json` repeats it and lists the shards. A
+ * sample is a u32 length for each column that has no fixed one, then the
+ * columns.
  *
  * Units    bytes.
  * Threads  no state.

@@ -49,17 +49,6 @@ static int read_header(struct window *window, struct megatron *out)
     return 0;
 }
 
-int megatron_read(const struct scan_source *index, struct megatron *out)
-{
-    struct window window;
-    int rc = window_init(&window, index);
-
-    if (rc == 0)
-        rc = read_header(&window, out);
-    window_fini(&window);
-    return rc;
-}
-
 /* A number of one of the arrays, which begins at `base`. */
 static int look(struct window *window, uint64_t base, uint64_t i, size_t size,
                 uint64_t *out)
@@ -77,6 +66,36 @@ static int look(struct window *window, uint64_t base, uint64_t i, size_t size,
     memcpy(&shorter, bytes, 4);
     *out = le32toh(shorter);
     return 0;
+}
+
+static int read_ends(struct window *window, struct megatron *header)
+{
+    uint64_t count = header->sequences, length = 0, pointer = 0, past = count;
+    int rc = 0;
+
+    if (count > 0)
+        rc = look(window, HEADER_SIZE, count - 1, 4, &length);
+    if (rc == 0 && count > 0)
+        rc = look(window, HEADER_SIZE + count * 4, count - 1, 8, &pointer);
+    if (rc == 0 && header->documents > 1)
+        rc = look(window, HEADER_SIZE + count * 12, header->documents - 1, 8,
+                  &past);
+    header->bytes = pointer + length * header->type.bytes;
+    header->loose = count - past;
+    return rc == 0 && past > count ? -EPROTO : rc;
+}
+
+int megatron_read(const struct scan_source *index, struct megatron *out)
+{
+    struct window window;
+    int rc = window_init(&window, index);
+
+    if (rc == 0)
+        rc = read_header(&window, out);
+    if (rc == 0)
+        rc = read_ends(&window, out);
+    window_fini(&window);
+    return rc;
 }
 
 /* Sequences first .. past - 1, which lie one behind the other from `row` on. */
@@ -119,13 +138,12 @@ static int scan(struct arrays *arrays, scan_row_fn found, void *context)
         rc = look(&arrays->documents, documents, 0, 8, &past);
     if (rc == 0 && past != 0)
         rc = -EPROTO;
-    for (uint64_t i = 1; rc == 0 && (has_documents ? i < header->documents
-                                                   : past < header->sequences);
-         i++) {
+    for (uint64_t i = 1;
+         rc == 0 && (i < header->documents || past < header->sequences); i++) {
         uint64_t first = past;
 
         past++;
-        if (has_documents)
+        if (i < header->documents)
             rc = look(&arrays->documents, documents, i, 8, &past);
         if (rc == 0 && (past < first || past > header->sequences))
             rc = -EPROTO;

@@ -26,13 +26,15 @@ struct megatron {
     struct type type; /* of a token */
     uint64_t sequences;
     uint64_t documents; /* and 1 */
+    uint64_t loose;     /* sequences behind the last document */
+    uint64_t bytes;     /* of NAME.bin, up to the end of the last sequence */
 };
 
-/** Read what NAME.idx begins with. */
+/** Read the header of NAME.idx, and the ends of its arrays. */
 int megatron_read(const struct scan_source *index, struct megatron *out);
 
-/** Call `found` for every document; where no documents are told apart, for
- * every sequence. @param why_out  set on failure: static, or NULL. */
+/** Call `found` for every document; a sequence that is in none is one
+ * itself. @param why_out  set on failure: static, or NULL. */
 int megatron_scan(const struct scan_source *index,
                   const struct scan_source *tokens, scan_row_fn found,
                   void *context, uint64_t *at_out, const char **why_out);

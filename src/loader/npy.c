@@ -5,8 +5,6 @@
  */
 #include "loader/npy.h"
 
-#include "loader/type.h"
-
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -23,6 +21,7 @@ struct literal {
     FILE *json;
     const char *why;
     unsigned depth;
+    bool is_latin1; /* versions 1 and 2; 3 is UTF-8 */
 };
 
 static char peek(struct literal *text)
@@ -40,22 +39,81 @@ static bool take(struct literal *text, char what)
     return true;
 }
 
-/* What a string says, up to its end; escapes are not used in names of types,
- * and in those of fields hardly ever. @return false: it is none. */
+/* A string as it is written, without its quotes. @return false: it is none. */
 static bool take_string(struct literal *text, const char **begin, int *length)
 {
-    char quote = peek(text);
     const char *end;
+    char quote;
 
+    take(text, 'u'); /* of Python 2 */
+    quote = peek(text);
     if (quote != '\'' && quote != '"')
         return false;
     *begin = ++text->at;
-    end = memchr(text->at, quote, (size_t)(text->end - text->at));
-    if (end == NULL || memchr(*begin, '\\', (size_t)(end - *begin)) != NULL ||
-        memchr(*begin, '"', (size_t)(end - *begin)) != NULL)
+    for (end = *begin; end < text->end && *end != quote; end++)
+        if (*end == '\\' && end + 1 < text->end)
+            end++;
+    if (end == text->end)
         return false;
     *length = (int)(end - *begin);
     text->at = end + 1;
+    return true;
+}
+
+/* The character of an escape of repr(), behind its backslash. @return -1: it is
+ * none. */
+static long take_escape(const char **at, const char *end)
+{
+    static const char from[] = "\\'\"nrt", to[] = "\\'\"\n\r\t";
+    char kind = *(*at)++, digits[9] = "";
+    const char *found = strchr(from, kind);
+    size_t count = kind == 'x' ? 2 : kind == 'u' ? 4 : kind == 'U' ? 8 : 0;
+
+    if (found != NULL)
+        return to[found - from];
+    if (count == 0 || (size_t)(end - *at) < count)
+        return -1;
+    memcpy(digits, *at, count);
+    *at += count;
+    return strspn(digits, "0123456789abcdefABCDEF") == count
+               ? strtol(digits, NULL, 16)
+               : -1;
+}
+
+/* In UTF-8, so that a name is one text in files of all versions. */
+static void print_character(FILE *json, unsigned long code)
+{
+    static const unsigned char leads[] = {0, 0xc0, 0xe0, 0xf0};
+    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+
+    if (code < 0x20 || code == '"' || code == '\\' ||
+        (code >= 0xd800 && code <= 0xdfff)) {
+        fprintf(json, "\\u%04lx", code);
+        return;
+    }
+    fputc((int)(leads[more] | code >> 6 * more), json);
+    while (more-- > 0)
+        fputc((int)(0x80 | (code >> 6 * more & 0x3f)), json);
+}
+
+/* What take_string() found, as a JSON string. */
+static bool print_string(struct literal *text, const char *at, int length)
+{
+    const char *end = at + length;
+
+    fputc('"', text->json);
+    while (at < end) {
+        unsigned char byte = (unsigned char)*at++;
+        long code = byte == '\\' ? take_escape(&at, end) : byte;
+
+        if (code < 0 || code > 0x10ffff)
+            return false;
+        if (byte >= 0x80 && !text->is_latin1)
+            fputc(byte, text->json);
+        else
+            print_character(text->json, (unsigned long)code);
+    }
+    fputc('"', text->json);
     return true;
 }
 
@@ -114,8 +172,7 @@ static bool take_plain(struct literal *text, uint64_t *bytes)
     *bytes = strtoull(name + 1 + (strchr("<>|=", *name) != NULL), NULL, 10);
     if (kind == 'U')
         *bytes *= 4;
-    fprintf(text->json, "\"%.*s\"", length, name);
-    return *bytes <= INT32_MAX;
+    return print_string(text, name, length) && *bytes <= INT32_MAX;
 }
 
 static bool take_type(struct literal *text, uint64_t *bytes);
@@ -137,7 +194,10 @@ static bool take_field(struct literal *text, uint64_t *bytes)
                        !take(text, ')'))) ||
         !take(text, ','))
         return false;
-    fprintf(text->json, "[\"%.*s\", ", length, name);
+    fputc('[', text->json);
+    if (!print_string(text, name, length))
+        return false;
+    fputs(", ", text->json);
     if (!take_type(text, bytes))
         return false;
     if (take(text, ',') && peek(text) != ')') {
@@ -161,10 +221,10 @@ static bool take_type(struct literal *text, uint64_t *bytes)
     if (text->depth++ == DEPTH_MAX)
         return false;
     fputc('[', text->json);
-    while (!take(text, ']')) {
+    for (bool is_first = true; !take(text, ']'); is_first = false) {
         uint64_t field;
 
-        if (*bytes > 0)
+        if (!is_first)
             fputs(", ", text->json);
         if (!take_field(text, &field) ||
             __builtin_add_overflow(*bytes, field, bytes) ||
@@ -236,10 +296,8 @@ static int judge(const struct parsed *parsed, uint64_t size, struct npy *npy,
     if (!multiply(&npy->length, parsed->dims + inner, parsed->ndims - inner) ||
         __builtin_mul_overflow(npy->length, npy->rows, &all))
         return -EPROTO;
-    if (parsed->is_fortran && parsed->ndims > 1)
-        *why = "it is stored column by column (fortran_order): save "
-               "numpy.ascontiguousarray() of it";
-    else if (npy->length == 0)
+    npy->is_fortran = parsed->is_fortran && npy->length > parsed->bytes;
+    if (npy->length == 0)
         *why = "its rows have no bytes";
     else if (all != size - npy->begin)
         *why = all > size - npy->begin ? "it is cut short"
@@ -247,12 +305,25 @@ static int judge(const struct parsed *parsed, uint64_t size, struct npy *npy,
     return *why != NULL ? -EPROTO : 0;
 }
 
-static int parse(const char *data, size_t length, uint64_t size,
-                 struct npy *npy, const char **why)
+/* @param json  the type of an element. */
+static int describe(const struct parsed *parsed, const char *json,
+                    struct npy *npy)
 {
-    struct literal text = {.at = data, .end = data + length};
+    struct type *row = &npy->row;
+    char name[sizeof(row->name)];
+
+    if (sscanf(json, "\"%15[^\"]", name) != 1 || type_parse(name, row) != 0)
+        *row = (struct type){.bytes = parsed->bytes};
+    row->ndims = parsed->ndims > 0 ? parsed->ndims - 1 : 0;
+    memcpy(row->dims, parsed->dims + 1, row->ndims * sizeof(*row->dims));
+    npy->type = type_write(row, json);
+    return npy->type != NULL ? 0 : -ENOMEM;
+}
+
+static int parse(struct literal text, uint64_t size, struct npy *npy,
+                 const char **why)
+{
     struct parsed parsed = {.ndims = 0};
-    struct type type = {.ndims = 0};
     char *json = NULL;
     size_t json_size;
     int rc = -EPROTO;
@@ -265,12 +336,8 @@ static int parse(const char *data, size_t length, uint64_t size,
     if (fclose(text.json) != 0)
         rc = -ENOMEM;
     *why = text.why;
-    if (rc == 0) {
-        type.ndims = parsed.ndims > 0 ? parsed.ndims - 1 : 0;
-        memcpy(type.dims, parsed.dims + 1, type.ndims * sizeof(*type.dims));
-        npy->type = type_write(&type, json);
-        rc = npy->type != NULL ? 0 : -ENOMEM;
-    }
+    if (rc == 0)
+        rc = describe(&parsed, json, npy);
     free(json);
     return rc;
 }
@@ -279,6 +346,7 @@ int npy_read(struct window *window, struct npy *npy_out, const char **why_out)
 {
     const unsigned char *bytes;
     struct npy npy = {.begin = 10};
+    struct literal text = {.at = NULL};
     uint32_t length;
     uint16_t shorter;
     char *copy;
@@ -289,6 +357,7 @@ int npy_read(struct window *window, struct npy *npy_out, const char **why_out)
         return rc;
     if (memcmp(bytes, NPY_MAGIC, 6) != 0 || bytes[6] < 1 || bytes[6] > 3)
         return -EPROTO;
+    text.is_latin1 = bytes[6] < 3;
     memcpy(&shorter, bytes + 8, 2);
     length = le16toh(shorter);
     if (bytes[6] > 1) {
@@ -305,7 +374,9 @@ int npy_read(struct window *window, struct npy *npy_out, const char **why_out)
     if (copy == NULL)
         return -ENOMEM;
     npy.begin += length;
-    rc = parse(copy, strlen(copy), window->source->size, &npy, why_out);
+    text.at = copy;
+    text.end = copy + strlen(copy);
+    rc = parse(text, window->source->size, &npy, why_out);
     free(copy);
     if (rc == 0)
         *npy_out = npy;

@@ -161,6 +161,7 @@ static int scan_as(struct scan *scan, enum index_format format, uint64_t record)
     case INDEX_NPY:  /* these have functions of their own */
     case INDEX_MDS:
     case INDEX_MEGATRON:
+    case INDEX_JSONL:
         break;
     }
     return -EPROTO;

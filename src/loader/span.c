@@ -48,6 +48,22 @@ static void write_piece(const struct index *index,
     tar_frame_encode(to, name, size);
 }
 
+/* A span for each element. */
+static int add_strided(struct spans *spans, const struct index_piece *strided,
+                       uint64_t length, uint64_t to)
+{
+    uint64_t count = length / strided->length;
+    unsigned ndims = 0;
+    int rc = 0;
+
+    for (uint64_t product = 1; product < count;)
+        product *= strided[++ndims].length;
+    for (uint64_t i = 0; rc == 0 && i < count; i++)
+        rc = add(spans, index_element_at(strided, ndims, i), strided->length,
+                 to + i * strided->length);
+    return rc;
+}
+
 int spans_add(struct spans *spans, const struct index *index,
               const struct index_row *row, unsigned char *memory, uint64_t to)
 {
@@ -57,6 +73,8 @@ int spans_add(struct spans *spans, const struct index *index,
 
     if (piece == NULL)
         return add(spans, row->offset, row->length, to);
+    if (piece->kind == INDEX_PIECE_STRIDED)
+        return add_strided(spans, piece, row->length, to);
     for (; rc == 0 && to < end; piece++) {
         if (piece->kind == INDEX_PIECE_FILE)
             rc = add(spans, piece->offset, piece->length, to);

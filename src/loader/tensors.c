@@ -55,7 +55,7 @@ static void read_type(struct json *json, struct capstan_tensor *tensor)
 
 static void read_shape(struct json *json, struct capstan_tensor *tensor)
 {
-    for (json_open(json, '['); json_more(json, ']');) {
+    for (json_enter(json, '['); json_more(json, ']');) {
         uint64_t n = 0;
 
         json_u64(json, &n);
@@ -74,7 +74,7 @@ static void read_entry(struct json *json, struct capstan_tensor *tensor,
     char key[64];
 
     *end_out = NO_END;
-    for (json_open(json, '{'); json_more(json, '}');) {
+    for (json_enter(json, '{'); json_more(json, '}');) {
         if (!json_key(json, key, sizeof(key)))
             break;
         if (strcmp(key, "dtype") == 0) {
@@ -85,7 +85,7 @@ static void read_entry(struct json *json, struct capstan_tensor *tensor,
         } else if (strcmp(key, "offset") == 0) {
             json_u64(json, &tensor->offset);
         } else if (strcmp(key, "data_offsets") == 0) {
-            json_open(json, '[');
+            json_enter(json, '[');
             if (json_more(json, ']') && json_u64(json, &tensor->offset) &&
                 json_more(json, ']') && json_u64(json, end_out) &&
                 json_more(json, ']'))
@@ -150,7 +150,7 @@ static void read_tensors(struct capstan_tensors *file, struct json *json)
 {
     char name[CAPSTAN_TENSOR_NAME_MAX];
 
-    for (json_open(json, '{'); json_more(json, '}');) {
+    for (json_enter(json, '{'); json_more(json, '}');) {
         struct capstan_tensor tensor = {.name = name};
         uint64_t end;
 
@@ -188,11 +188,11 @@ static void parse(struct capstan_tensors *file, const char *text, size_t length)
     struct json json;
     char key[64];
 
-    json_init(&json, text, length);
+    json_begin(&json, text, length);
     if (file->generation == 0)
         read_tensors(file, &json);
     else
-        for (json_open(&json, '{'); json_more(&json, '}');)
+        for (json_enter(&json, '{'); json_more(&json, '}');)
             if (json_key(&json, key, sizeof(key)) &&
                 strcmp(key, "tensors") == 0)
                 read_tensors(file, &json);

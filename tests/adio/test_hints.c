@@ -323,6 +323,8 @@ int main(void)
     ADD(test_the_hints_file_is_read);
     ADD(test_the_systems_file_comes_second);
     ADD(test_lines_that_are_none_are_warned_of);
+    ADD(test_lines_end_in_lf_crlf_or_cr);
+    ADD(test_a_file_may_be_in_utf16);
     ADD(test_no_independent_access_means_collective_ones);
     ADD(test_explain_prints_every_key);
 #undef ADD

@@ -256,6 +256,14 @@ def arrays(path):
 
 
 @typed()
+def by_columns(path):
+    """In Fortran's order, as pandas gives a table."""
+    whole = numpy.arange(40 * 6, dtype="f4").reshape(40, 2, 3)
+    numpy.save(path + "/a.npy", numpy.asfortranarray(whole))
+    return list(whole), "stored column by column"
+
+
+@typed()
 def structures(path):
     """Fields of one sample with holes between them; also what one number is."""
     kind = numpy.dtype([("x", "<i4"), ("s", "S5"), ("at", "<f8", (2,)),

@@ -5,9 +5,13 @@ Run by test_python.sh, without MPI. pandas, and PyArrow where it is, open files 
 """
 import multiprocessing
 import os
+import pickle
 import sys
+import tempfile
+import zipfile
 
 import fsspec
+import numpy
 
 top = sys.argv[1]
 fs, root = fsspec.core.url_to_fs(top)
@@ -87,6 +91,102 @@ with fs.open(top + "/a/data") as file:
     if (child := os.fork()) == 0:
         os._exit(file.read(100) != data[:100])
     assert os.waitpid(child, 0)[1] == 0 and file.read(100) == data[:100]
+
+
+def tree(files):
+    """Make them, each with its name in it, instead of all in `here`."""
+    if fs.exists(here):
+        fs.rm(here, recursive=True)
+    fs.pipe({f"{here}/{name}": name.encode() for name in files.split()})
+
+
+def holds(files):
+    """Is all in `here` NAME, with its name in it, or NAME=WHAT IS IN IT?"""
+    found = {name[len(here) + 1:]: fs.cat_file(name).decode() for name in fs.find(here)}
+    assert found == {one.split("=")[0]: one.split("=")[-1] for one in files.split()}, found
+
+
+# No copy or move loses a file.
+here = root + "/take [2]"
+tree("a.log d/b.log")
+for source, target in ("/a.log", "/a.log"), ("/a.log", "/"), ("/d/b.log", "/d/../d/b.log"):
+    refuses(OSError, fs.copy, here + source, here + target)
+refuses(OSError, fs.copy, here + "/d/*", here + "/d/")
+refuses(FileNotFoundError, fs.copy, here + "/none", here + "/a.log")
+fs.mv(here + "/a.log", here + "/a.log")
+fs.mv(here + "/d", here + "/d")
+refuses(OSError, fs.mv, here + "/d", here + "/d/e")
+holds("a.log d/b.log")
+fs.mv(here + "/a.log", here + "/new/old/")
+fs.mv(here + "/d/b.log", here + "/new/old/")
+holds("new/old/a.log=a.log new/old/b.log=d/b.log")
+tree("1/x 2/x y z")
+refuses(FileExistsError, fs.mv, [here + "/1/x", here + "/2/x"], here + "/all")
+refuses(FileExistsError, fs.mv, [here + "/y", here + "/z"], [here + "/z", here + "/w"])
+refuses(FileNotFoundError, fs.mv, [here + "/y", here + "/zz"], here + "/all")
+refuses(OSError, fs.mv, here + "/y", here + "/z/")
+refuses(OSError, fs.mv, here + "/?/x", here + "/z")
+holds("1/x 2/x y z")
+fs.mv([here + "/z", here + "/y"], [here + "/w", here + "/z"])
+fs.mv(here + "/*/x", here + "/all")
+holds("all/1/x=1/x all/2/x=2/x w=z z=y")
+fs.rm(here + "/[12]", recursive=True)
+fs.mv(here + "/*", here + "/all", recursive=True)
+fs.mv(here + "/all/**", here + "/flat", recursive=True)
+holds("flat/1/x=1/x flat/2/x=2/x flat/w=z flat/z=y")
+
+# A name is no pattern.
+tree("v[12] v1 v2 w3 d[0]/x[a] d[0]/xa d0/xa")
+assert fs.cat(here + "/v[12]") == b"v[12]"
+fs.copy(here + "/v[12]", here + "/copy")
+fs.copy(here + "/d[0]", here + "/e", recursive=True)
+fs.rm(here + "/v[12]")
+refuses(FileNotFoundError, fs.rm, here + "/w[3]")
+with tempfile.TemporaryDirectory() as local:
+    fs.get(here + "/d[0]", local + "/new/d", recursive=True)
+    assert sorted(os.listdir(local + "/new/d")) == ["x[a]", "xa"]
+    refuses(FileNotFoundError, fs.get_file, here + "/none", local + "/new/d/xa")
+    assert os.path.getsize(local + "/new/d/xa") > 0
+fs.rm(here + "/d[0]/x*")
+holds("copy=v[12] v1 v2 w3 e/x[a]=d[0]/x[a] e/xa=d[0]/xa d0/xa")
+fs.rm(here + "/v[0-9]")
+fs.rm(here + "/e/**", recursive=True)
+holds("copy=v[12] w3 d0/xa")
+strict = fsspec.filesystem("capstan", auto_mkdir=False)
+refuses(FileNotFoundError, strict.pipe_file, here + "/no/where", b"")
+
+# Open files are as those of other file systems.
+name = here + "/file"
+with fs.open(name, "wb") as file:
+    numpy.save(file, numpy.arange(5000))
+    refuses(ValueError, pickle.dumps, file)
+with fs.open(name) as file:
+    assert numpy.load(file).tolist() == list(range(5000)) and file.size == fs.size(name)
+with fs.open(name, "wb") as file, zipfile.ZipFile(file, "w") as archive:
+    archive.writestr("inner", "zipped")
+with fsspec.open("zip://inner::capstan://" + name) as file:
+    assert file.read() == b"zipped"
+fs.pipe_file(name, b"one\ntwo\nthree")
+assert fs.tail(name, 4) == b"hree" and fs.read_block(name, 1, 5, b"\n") == b"two\n"
+assert fs.cat_ranges([name] * 2, [0, -5], [-10, None]) == [b"one", b"three"]
+for cache in "none", "readahead", "all":
+    with fs.open(name, cache_type=cache) as file:
+        assert file.readline() == b"one\n" and file.read(1) == b"t"
+        assert list(pickle.loads(pickle.dumps(file))) == [b"wo\n", b"three"]
+with fs.open(name) as file, fs.open(name, "ab") as log:
+    log.write(b"!")
+    log.flush()
+    assert file.read().endswith(b"three!")
+with tempfile.TemporaryDirectory() as local:
+    for kind in "blockcache", "filecache":
+        with fsspec.filesystem(kind, fs=fs, cache_storage=f"{local}/{kind}").open(name) as file:
+            assert file.read(7) == b"one\ntwo"
+try:
+    with fs.transaction:
+        fs.pipe_file(name, b"dropped")
+        raise KeyError
+except KeyError:
+    assert fs.head(name, 3) == b"one" and not fs.glob(name + "*.part")
 
 try:
     import pandas

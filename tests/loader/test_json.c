@@ -18,12 +18,12 @@ static bool walk(const char *text, size_t length, uint64_t *sum_out)
     uint64_t n;
 
     *sum_out = 0;
-    json_init(&json, text, length);
-    for (json_open(&json, '{'); json_more(&json, '}');) {
+    json_begin(&json, text, length);
+    for (json_enter(&json, '{'); json_more(&json, '}');) {
         if (!json_key(&json, key, sizeof(key)))
             break;
         if (strcmp(key, "a") == 0) {
-            for (json_open(&json, '['); json_more(&json, ']');)
+            for (json_enter(&json, '['); json_more(&json, ']');)
                 if (json_u64(&json, &n))
                     *sum_out += n;
         } else {
@@ -64,6 +64,11 @@ static void test_what_is_not_json_is_bad(void)
         "{\"b\\ud800\": 1}",
         "{\"b\\q\": 1}",
         "{\"b\": }",
+        "{\"b\": True}",
+        "{\"b\": 01}",
+        "{\"b\": 1.e5}",
+        "{\"b\": {1: 2}}",
+        "{\"b\": \"\\x41\"}",
         "{\"b\": 1,,\"c\": 2}",
         "{\"a name of more than thirty-two bytes\": 1}",
         "{\"b\n\": 1}",

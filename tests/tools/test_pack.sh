@@ -110,12 +110,67 @@ refused "goes with --format tar" --key last --format raw v
 refused "is none of" --key middle v
 echo "ok: samples"
 
+# --- pictures with dots, strays, classes ------------------------------------------
+files dots/s.at.9.15.png dots/s.at.9.16.png dots/s.at.9.16.txt dots/s.at.9.16.png.json \
+    dots/a.b.jpg dots/a_b.jpg dots/c.jpg dots/c.png
+packed "5 pictures with dots in their names, or of one name, are a sample each" dots <<'END'
+a_b jpg=dots/a.b.jpg
+a_b~2 jpg=dots/a_b.jpg
+c jpg=dots/c.jpg
+c~2 png=dots/c.png
+s_at_9_15 png=dots/s.at.9.15.png
+s_at_9_16 png=dots/s.at.9.16.png png.json=dots/s.at.9.16.png.json txt=dots/s.at.9.16.txt
+END
+files masks/1.jpg masks/1.seg.png masks/2.jpg masks/2.seg.png
+packed "2 samples have several pictures (--select pictures" masks <<'END'
+1 jpg=masks/1.jpg seg.png=masks/1.seg.png
+2 jpg=masks/2.jpg seg.png=masks/2.seg.png
+END
+packed "packed 4 samples" --select pictures masks <<'END'
+1 jpg=masks/1.jpg
+1_seg png=masks/1.seg.png
+2 jpg=masks/2.jpg
+2_seg png=masks/2.seg.png
+END
+classes() { # NAME...
+    [ "$(cat out/index.classes)" = "$(printf '%s\n' "$@")" ] ||
+        fail "classes are not $*: $(cat out/index.classes)"
+}
+files zoo/elk/1.png zoo/elk/1.txt zoo/elk/todo.txt zoo/fox/README.md zoo/gnu/1.png \
+    zoo/preview.png
+packed "left out: elk/todo.txt, fox/README.md, preview.png: stray" zoo <<'END'
+elk/1 png=zoo/elk/1.png txt=zoo/elk/1.txt
+gnu/1 png=zoo/gnu/1.png
+END
+classes elk fox gnu
+grep -q "classes without samples: fox" said || fail "not told of fox: $(cat said)"
+"$capstan" pack --select all zoo out >said 2>&1
+grep -q "packed 5 samples" said && grep -q "no labels, because of: preview.png" said ||
+    fail "--select all: $(cat said)"
+printf '%s\n' zoo/elk/1.png zoo/gnu/1.png >some
+"$capstan" pack some out >said 2>&1 || fail "a list: $(cat said)"
+classes zoo/elk zoo/fox zoo/gnu
+files zoo/fox/1.png
+"$capstan" pack some out 2>&1 | grep -q "no classes: fox: .*--classes" || fail "fox"
+classes zoo/elk zoo/gnu
+printf '%s\n' gnu fox elk >names
+"$capstan" pack --classes names some out >said 2>&1 || fail "--classes: $(cat said)"
+classes zoo/gnu zoo/fox zoo/elk
+echo elk >names
+refused "lacks classes: gnu" --classes names some
+files yolo/images/1.png yolo/images/2.png yolo/labels/1.txt yolo/labels/2.txt \
+    yolo/data.yaml
+"$capstan" pack yolo out >said 2>&1
+grep -q "packed 4 samples" said && grep -q "left out: data.yaml: stray" said ||
+    fail "texts in a directory of their own: $(cat said)"
+echo "ok: image folders"
+
 # --- what would be torn or mixed ------------------------------------------------
 files mixed/bird.1.png mixed/bird_1.txt
 refused "would be in the sample bird_1 with" mixed
 files both/a.b_c.jpg both/a_b.c.cls
 refused "would be in the sample a_b_c with" --key last both
-files twice/x.png twice/x.PNG
+files twice/x.wav twice/x.WAV
 refused "would be the field" twice
 files long/1.png long/1.txt long/2.png long/2.txt
 printf '%0999d' 0 >long/1.png
@@ -138,7 +193,7 @@ END
 else
     echo "skipped: root can read every file"
 fi
-for i in $(seq 70); do files "many/v1.5_$i.png"; done
+for i in $(seq 70); do files "many/v1.5_$i.wav"; done
 rm -rf out
 "$capstan" pack many out 2>said || fail "many: $(cat said)"
 grep -q "in one sample, v1, with 69 other files.*--key last" said ||

@@ -107,7 +107,7 @@ class Writer(io.BufferedIOBase):
     @property
     def size(self) -> int:
         self._file.flush()
-        return self.raw.size()
+        return self._file.raw.size()
 
     def readable(self) -> bool:
         return self._file.readable()

@@ -25,7 +25,8 @@ def image(sample: Sample) -> Any:
         fields = sample.fields()
         found = [name for name in fields if name.split(".")[-1].lower() in IMAGES]
         if not found:
-            raise ValueError(f"{sample.key}: no picture, but {', '.join(fields)}")
+            raise ValueError(f"{sample.key}: no picture, but {', '.join(fields)}; "
+                             "`capstan pack --select pictures' leaves such samples out")
         data = fields[found[0]]
     return Image.open(io.BytesIO(data.tobytes())).convert("RGB")
 

@@ -3,6 +3,7 @@
 
     {"type": "<f4", "shape": [3, 32]}     numbers, as NumPy names them; -1: any number
     {"mds": {"column_names": [...], "column_encodings": [...], "column_sizes": [...]}}
+    {"json": {}}                          a line of JSON Lines
 
 A sample of MosaicML's shards is a u32 length for each column whose size is null, then
 the columns, each in its encoding.
@@ -35,12 +36,21 @@ def _tuples(description):
 class Type:
     """Bytes, or members of tar files."""
 
-    # Names of classes and their numbers, read when somebody asks for them.
+    # The directories of classes and their numbers, read when somebody asks for them.
     find_classes: Callable[[], dict[str, int]] = dict
 
     @functools.cached_property
-    def class_to_idx(self) -> dict[str, int]:
+    def _directories(self) -> dict[str, int]:
         return self.find_classes()
+
+    @functools.cached_property
+    def class_to_idx(self) -> dict[str, int]:
+        return {path.rpartition("/")[2]: i for path, i in self._directories.items()}
+
+    def label(self, key: str) -> int | None:
+        """The number of the class in whose directory a sample is."""
+        depth = next(iter(self._directories), "").count("/") + 1  # the same for all
+        return self._directories.get("/".join(key.split("/")[:-1][:depth]))
 
     def fields(self, array: numpy.ndarray) -> dict[str, numpy.ndarray] | None:
         return None
@@ -58,6 +68,13 @@ class Numbers(Type):
 
     def value(self, array: numpy.ndarray) -> numpy.ndarray:
         return array.view(self.dtype).reshape(self.shape)
+
+
+class Json(Type):
+    """Lines of JSON Lines."""
+
+    def value(self, array: numpy.ndarray) -> Any:
+        return json.loads(array.tobytes(), strict=False)
 
 
 # Codes of the types in an "ndarray": bits and one of these kinds.
@@ -162,9 +179,14 @@ class Columns(Type):
 
 def parse(text: bytes, find_classes: Callable[[], dict[str, int]]) -> Type:
     """What capstan_loader_type() says."""
-    description = json.loads(text.decode("utf-8", "surrogateescape") or "{}")
+    try:
+        description = json.loads(text.decode() or "{}")
+    except UnicodeDecodeError:  # names of an npy file, in an index of release 0.2
+        description = json.loads(text.decode("latin-1"))
     if "mds" in description:
         kind: Type = Columns(description["mds"])
+    elif "json" in description:
+        kind = Json()
     else:
         kind = Numbers(description) if description else Type()
     kind.find_classes = find_classes

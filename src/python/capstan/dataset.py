@@ -99,8 +99,8 @@ class Sample:
     @property
     def key(self) -> str | None:
         """The sample's name, "cat/0001": what the files of a sample share, or the
-        name of the file that it is, up to the first dot. None: it has none, for it
-        lies in a file with others that is not of tar's format."""
+        name of the file that it is, up to the first dot. None: it has none, for
+        samples are parts of files that are not of tar's format."""
         if self._file is not None:
             directory, slash, name = self._file.rpartition("/")
             return directory + slash + name.split(".")[0]
@@ -122,16 +122,17 @@ class Sample:
 
     @property
     def label(self) -> int | None:
-        """The number of its class, as torchvision's ImageFolder counts: its first
+        """The number of its class, as torchvision's ImageFolder counts: its
         directory's place in `classes`. None: it has none."""
         if not self._type.class_to_idx or self.key is None:
             return None
-        return self._type.class_to_idx.get(self.key.split("/")[0])
+        return self._type.label(self.key)
 
     @property
     def value(self) -> Any:
         """The sample as what it is: an array of its own type and shape (npy, HDF5,
-        tokens, records with a type), a dict of columns (MDS); else `array`."""
+        tokens, records with a type), a dict of columns (MDS), the object of a line
+        (JSON Lines); else `array`."""
         return self._type.value(self.array)
 
     def fields(self) -> dict[str, numpy.ndarray]:

@@ -116,11 +116,13 @@ class FileSystem(AbstractFileSystem):
         path = self._strip_protocol(path)
         if path == "/":
             return
+        session = _client.session()  # it raises FileNotFoundError without a cluster file
         try:
-            _client.session().call("mkdir", path, 0)
-        except FileNotFoundError:
-            self.makedirs(self._parent(path), exist_ok=True)
-            self.makedirs(path, exist_ok)
+            try:
+                session.call("mkdir", path, 0)
+            except FileNotFoundError:
+                self.makedirs(self._parent(path), exist_ok=True)
+                session.call("mkdir", path, 0)
         except FileExistsError:
             if not exist_ok or not self.isdir(path):
                 raise

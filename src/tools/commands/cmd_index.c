@@ -13,18 +13,21 @@
 
 #include "base/hash.h"
 #include "tools/datasets/choose.h"
+#include "tools/datasets/classes.h"
 #include "tools/datasets/scanner.h"
 #include "tools/options.h"
 
 #define THREADS_MAX 64
-/* Of which rules a part was made; those of rules 0 have other samples. */
-#define RULES 1
+/* Of which rules a part was made; those of earlier ones have other samples. */
+#define RULES 2
 
 struct wish {
     struct tool_place place;
     const char *format;
     const char *output;
     const char *type;
+    const char *select;
+    const char *classes;
     uint64_t record;
     uint64_t threads;
     struct filter_wish filter;
@@ -106,8 +109,8 @@ static int take_format(const struct wish *wish, struct dataset *dataset)
         dataset->format = index_format_parse(wish->format);
         if ((int)dataset->format == 0 || dataset->format == INDEX_HDF5)
             return refuse(wish->format,
-                          "no such format: tar, tfrecord, records, npy, mds, "
-                          "megatron or raw; HDF5 has capstan-index-hdf5");
+                          "no such format: tar, tfrecord, records, npy, jsonl, "
+                          "mds, megatron or raw; HDF5 has capstan-index-hdf5");
     } else if (wish->record > 0 || wish->type != NULL) {
         dataset->format = INDEX_RECORDS;
     }
@@ -135,6 +138,7 @@ static int take_record(const struct wish *wish, struct dataset *dataset)
                       "is no type of NumPy's, as u2, float32 or u1,28,28");
     if (dataset->format != INDEX_RECORDS)
         return 0;
+    dataset->token_bytes = scanner->tokens > 0 ? type->bytes : 0;
     if (scanner->tokens > 0)
         return type->bytes > 0 && type->ndims == 0 && wish->record == 0
                    ? 0
@@ -158,7 +162,13 @@ static int check(const struct wish *wish, struct dataset *dataset)
         return refuse("--map",
                       "changes samples, and those of an index stay as "
                       "they lie: `capstan pack --map' stores new ones");
-    return take_format(wish, dataset) != 0 ? -1 : take_record(wish, dataset);
+    if (take_format(wish, dataset) != 0 ||
+        strays_parse(wish->select, &dataset->select) != 0)
+        return -1;
+    if (wish->select != NULL && dataset->format != INDEX_RAW)
+        return refuse("--select", "goes with --format raw");
+    dataset->class_list = wish->classes;
+    return take_record(wish, dataset);
 }
 
 static int run(struct dataset *dataset, const struct wish *wish, char **names,
@@ -190,9 +200,8 @@ int cmd_index(const struct tool_command *command, int argc, char **argv)
     struct scanner scanner = {.header = 0};
     const struct option_row rows[] = {
         {0, "format", "NAME",
-         "tar, tfrecord, npy, mds, megatron, records or raw: a file is a "
-         "sample "
-         "(by names, or contents)",
+         "tar, tfrecord, npy, jsonl, mds, megatron, records or raw: a file is "
+         "a sample (by names, or contents)",
          OPTION_TEXT, &wish.format, 0, 0},
         {0, "record-size", "SIZE", "of fixed-size records", OPTION_SIZE,
          &wish.record, 1, INDEX_SAMPLE_MAX},
@@ -205,6 +214,8 @@ int cmd_index(const struct tool_command *command, int argc, char **argv)
          "samples are sequences of N tokens, and the one behind them, across "
          "documents",
          OPTION_SIZE, &scanner.tokens, 1, INDEX_SAMPLE_MAX},
+        {0, "select", "WHICH", STRAYS_HELP, OPTION_TEXT, &wish.select, 0, 0},
+        {0, "classes", "LIST", CLASSES_HELP, OPTION_TEXT, &wish.classes, 0, 0},
         {0, "output", "NAME", "of the index, in the directory (index)",
          OPTION_TEXT, &wish.output, 0, 0},
         {0, "threads", "N", "files read at a time (8)", OPTION_SIZE,

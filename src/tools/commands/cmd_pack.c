@@ -139,6 +139,15 @@ static void say(const struct dataset *dataset, const struct index *total,
         printf("; %" PRIu64 " numbered files are a sample each (--key first "
                "joins them)",
                sources->numbered);
+    if (sources->split > 0)
+        printf("; %" PRIu64 " pictures with dots in their names, or of one "
+               "name, are a sample each (--key first joins them)",
+               sources->split);
+    if (sources->with_pictures > 0)
+        printf("; %" PRIu64 " samples have several pictures (--select pictures "
+               "or --key last parts them)",
+               sources->with_pictures);
+    say_left(sources->strays, "that are stray");
     say_left(sources->too_long, "that are too long");
     say_left(sources->unreadable + unreadable, "that cannot be read");
     say_left(sources->torn, "of the same samples as those");
@@ -149,9 +158,31 @@ static void say(const struct dataset *dataset, const struct index *total,
     putchar('\n');
 }
 
-static const char *name_of(const void *context, size_t i)
+static int find_classes(struct dataset *dataset, const struct sources *sources,
+                        const char *from)
 {
-    return ((const struct sources *)context)->list[i].name;
+    const struct source *first = &sources->list[0];
+    int length = (int)(first->original - first->path) + (int)sources->root;
+    struct place place = {.session = NULL};
+    struct classes_tree tree = {.object = from,
+                                .name = sources_name,
+                                .context = sources,
+                                .count = sources->count,
+                                .root = sources->root,
+                                .place = &place,
+                                .directory = "",
+                                .is_selection = sources->is_list,
+                                .target = dataset->directory,
+                                .list = dataset->class_list};
+    int rc;
+
+    if (asprintf(&place.directory, "%.*s.", length, first->path) < 0) {
+        tool_error(from, "%s", strerror(ENOMEM));
+        return -1;
+    }
+    rc = classes_find(&tree, &dataset->classes);
+    free(place.directory);
+    return rc;
 }
 
 static int run(struct dataset *dataset, const struct wish *wish,
@@ -166,7 +197,8 @@ static int run(struct dataset *dataset, const struct wish *wish,
     struct sources_limits limits = {.length_min = dataset->format != INDEX_TAR,
                                     .length_max = wish->max_sample,
                                     .total = wish->limit,
-                                    .key = wish->key};
+                                    .key = wish->key,
+                                    .select = dataset->select};
     int rc = sources_find(&sources, from, &limits);
 
     if (rc != 0)
@@ -178,10 +210,10 @@ static int run(struct dataset *dataset, const struct wish *wish,
     rc = filter_start(&wish->filter, &filter);
     if (rc == 0)
         rc = cut(dataset, &sources, size, filter, filter_origin(&wish->filter));
+    if (rc == 0 && dataset->format == INDEX_TAR) /* the others have no keys */
+        rc = find_classes(dataset, &sources, from);
     if (rc == 0)
         rc = make_directory(dataset);
-    if (dataset->format == INDEX_TAR) /* the others have no keys */
-        dataset->classes = classes_write(name_of, &sources, sources.count);
     if (rc == 0)
         rc = dataset_run(dataset, &total);
     counts = filter_stop(&filter);
@@ -225,13 +257,15 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
 {
     struct wish wish = {
         .format = "tar", .max_sample = 1u << 30, .shards = 8, .threads = 2};
-    const char *key = NULL;
+    const char *key = NULL, *select = NULL, *classes = NULL;
     const struct option_row rows[] = {
         {0, "format", "NAME", "tar, tfrecord or raw (tar)", OPTION_TEXT,
          &wish.format, 0, 0},
         {0, "key", "DOT",
          "a sample's key ends at the first dot, the last, or auto (auto)",
          OPTION_TEXT, &key, 0, 0},
+        {0, "select", "WHICH", STRAYS_HELP, OPTION_TEXT, &select, 0, 0},
+        {0, "classes", "LIST", CLASSES_HELP, OPTION_TEXT, &classes, 0, 0},
         {0, "shards", "N", "aim at so many shards (8)", OPTION_SIZE,
          &wish.shards, 1, SHARDS_MAX},
         {0, "shard-size", "SIZE", "or: close a shard that has reached SIZE",
@@ -263,7 +297,13 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
         tool_error(wish.format, "no such format: tar, tfrecord or raw");
         return TOOL_USAGE;
     }
-    if (take_key(&wish, dataset.format, key) != 0)
+    if (dataset.format != INDEX_TAR && (select != NULL || classes != NULL)) {
+        tool_error("--select, --classes", "go with --format tar");
+        return TOOL_USAGE;
+    }
+    dataset.class_list = classes;
+    if (take_key(&wish, dataset.format, key) != 0 ||
+        strays_parse(select, &dataset.select) != 0)
         return TOOL_USAGE;
     tool_catch_interrupts();
     return run(&dataset, &wish, argv[first]) == 0 ? TOOL_OK : TOOL_FAILED;

@@ -6,15 +6,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tools/datasets/candidate.h"
 #include "tools/datasets/classes.h"
-#include "tools/datasets/content.h"
+#include "tools/datasets/excerpt.h"
 
 /* Where names say which files are data, so many others are looked into, to tell
  * why they are left out: there may be a million pictures beside some shards. */
 #define LOOKS_MAX 100
 /* Where none does, one of so many shows the format, or there is none. */
 #define FORMAT_LOOKS_MAX 1000
-#define TOLD_MAX 5     /* names a reason */
+#define WHY_SIZE 256
+/* More files than these beside directories are no strays, but the data. */
+#define STRAYS_MAX 100
 #define REASONS_MAX 20 /* more than there are */
 
 /* Small files share a part, for each is written to the device; there are a few
@@ -26,20 +29,6 @@
 #define PART_FILES_LEAST 16u
 #define SIZE_GUESSED (PART_BYTES / 16) /* of one that is not known */
 
-struct candidate {
-    struct place_entry entry;
-    enum index_format named;
-    struct content content;
-    bool is_known; /* content */
-    bool is_data;
-};
-
-struct candidates {
-    struct candidate *list;
-    size_t count;
-    bool is_named; /* names say which are data */
-};
-
 static void free_all(struct candidates *all)
 {
     for (size_t i = 0; i < all->count; i++)
@@ -48,8 +37,7 @@ static void free_all(struct candidates *all)
     *all = (struct candidates){.list = NULL};
 }
 
-/* @return 0 or -1; a file that is not there is told of later. */
-static int look_into(const struct place *place, struct candidate *candidate)
+int candidate_look(const struct place *place, struct candidate *candidate)
 {
     const char *name = candidate->entry.name;
     struct place_file file;
@@ -100,6 +88,7 @@ static int list_named(const struct place *place, char **names, size_t count,
         }
         if (rc == -ENOENT) /* it is told of later */
             entry.has_size = false;
+        entry.is_operand = true;
         if (rc == 0 || rc == -ENOENT)
             rc = place_entries_add(entries, names[i], &entry);
     }
@@ -108,7 +97,7 @@ static int list_named(const struct place *place, char **names, size_t count,
 
 /* Entries become candidates. */
 static int take_entries(struct candidates *all, const struct dataset *dataset,
-                        struct place_entries *entries, bool is_all)
+                        struct place_entries *entries)
 {
     all->list = calloc(entries->count + 1, sizeof(*all->list));
     if (all->list == NULL) {
@@ -118,7 +107,7 @@ static int take_entries(struct candidates *all, const struct dataset *dataset,
     for (size_t i = 0; i < entries->count; i++) {
         struct place_entry *entry = &entries->list[i];
 
-        if (is_all && is_ours(dataset, entry->name))
+        if (!entry->is_operand && is_ours(dataset, entry->name))
             continue;
         all->list[all->count].named = entry->is_directory
                                           ? (enum index_format)0
@@ -129,60 +118,74 @@ static int take_entries(struct candidates *all, const struct dataset *dataset,
     return 0;
 }
 
-/* By the first name that says one, else by the first file that is one. */
+/* By the first name that says one, else by the first file that is one. JSON
+ * Lines often describe other data, or are their source: see fall_back(). */
 static int find_format(struct dataset *dataset, const struct place *place,
                        struct candidates *all)
 {
     int rc = 0;
 
     for (size_t i = 0; (int)dataset->format == 0 && i < all->count; i++)
-        dataset->format = all->list[i].named;
-    for (size_t i = 0; i < all->count; i++)
-        all->is_named |=
-            all->list[i].named == dataset->format && (int)dataset->format != 0;
-    if ((int)dataset->format != 0)
-        return 0;
+        if (all->list[i].named != INDEX_JSONL)
+            dataset->format = all->list[i].named;
     for (size_t i = 0; rc == 0 && (int)dataset->format == 0 && i < all->count &&
                        i < FORMAT_LOOKS_MAX;
          i++) {
         enum index_format format;
 
-        rc = look_into(place, &all->list[i]);
+        if (all->list[i].named == INDEX_JSONL)
+            continue;
+        rc = candidate_look(place, &all->list[i]);
         format = all->list[i].content.format;
-        if (format != INDEX_HDF5)
+        if (format != INDEX_HDF5 && format != INDEX_JSONL)
             dataset->format = format;
     }
     return rc;
 }
 
-/* Those of the directory that are data; of operands all are. */
-static int mark(const struct dataset *dataset, const struct place *place,
-                struct candidates *all, bool is_all)
+/* Those that are of the format; files that were named all are. */
+static int mark_by_format(const struct dataset *dataset,
+                          const struct place *place, struct candidates *all)
 {
-    bool is_any =
-        dataset->format == INDEX_RAW || dataset->format == INDEX_RECORDS;
+    bool has_format = (int)dataset->format != 0;
     size_t looks = 0;
     int rc = 0;
 
+    for (size_t i = 0; has_format && i < all->count; i++)
+        all->is_named |= all->list[i].named == dataset->format;
     for (size_t i = 0; rc == 0 && i < all->count; i++) {
         struct candidate *candidate = &all->list[i];
 
         if (candidate->entry.is_directory)
             continue;
         candidate->is_data =
-            (int)dataset->format != 0 &&
-            (!is_all || is_any ||
-             (all->is_named && candidate->named == dataset->format));
+            has_format && (candidate->entry.is_operand ||
+                           candidate->named == dataset->format);
         if (candidate->is_data)
             continue;
-        if (all->is_named || (int)dataset->format == 0) {
+        if (!has_format || (all->is_named && !dataset->has_operands)) {
             if (looks++ < LOOKS_MAX) /* to say why it is left out */
-                look_into(place, candidate);
+                candidate_look(place, candidate);
             continue;
         }
-        rc = look_into(place, candidate);
+        rc = candidate_look(place, candidate);
         candidate->is_data = candidate->content.format == dataset->format;
     }
+    return rc;
+}
+
+static int mark(struct dataset *dataset, const struct place *place,
+                struct candidates *all)
+{
+    int rc;
+
+    if (dataset->format == INDEX_RAW)
+        return choose_raw(dataset, all);
+    if (dataset->format == INDEX_RECORDS)
+        return choose_records(dataset, place, all);
+    rc = mark_by_format(dataset, place, all);
+    if (rc == 0 && ((int)dataset->format == 0 || dataset->format == INDEX_MDS))
+        rc = choose_mds(dataset, place, all);
     return rc;
 }
 
@@ -192,27 +195,32 @@ static int choose(struct dataset *dataset, const struct place *place,
                   struct candidates *all)
 {
     struct place_entries entries = {.list = NULL};
-    bool is_all = count == 0;
-    int rc = is_all ? place_list(place, "", is_deep, &entries)
-                    : list_named(place, names, count, &entries);
+    int rc = count == 0 ? place_list(place, "", is_deep, &entries)
+                        : list_named(place, names, count, &entries);
 
     if (rc == 0)
-        rc = take_entries(all, dataset, &entries, is_all);
+        rc = take_entries(all, dataset, &entries);
     place_entries_fini(&entries);
     if (rc == 0)
         rc = find_format(dataset, place, all);
-    return rc == 0 ? mark(dataset, place, all, is_all) : rc;
+    return rc == 0 ? mark(dataset, place, all) : rc;
 }
 
 static const char *reason_of(const struct candidate *candidate,
-                             const struct dataset *dataset, char text[200])
+                             const struct dataset *dataset, char text[WHY_SIZE])
 {
     enum index_format format = candidate->content.format;
 
     if (candidate->entry.is_directory)
         return "a directory beside data: name it, to have what is in it, too";
+    if (candidate->content.is_table)
+        return CONTENT_TABLE;
+    if (candidate->why != NULL)
+        return candidate->why;
+    if ((int)format == 0 && candidate->named == INDEX_JSONL)
+        format = INDEX_JSONL;
     if (candidate->content.packed != NULL)
-        snprintf(text, 200, CONTENT_PACKED, candidate->content.packed,
+        snprintf(text, WHY_SIZE, CONTENT_PACKED, candidate->content.packed,
                  candidate->content.unpack);
     else if (format == INDEX_HDF5)
         return "HDF5, of which `capstan-index-hdf5' makes an index";
@@ -220,39 +228,28 @@ static const char *reason_of(const struct candidate *candidate,
         return "data, though its name does not say so: name all files, or "
                "rename it";
     else if ((int)format != 0)
-        snprintf(text, 200, "%s, and a dataset has one format",
+        snprintf(text, WHY_SIZE, "%s, and a dataset has one format",
                  index_format_name(format));
-    else if (candidate->is_known && candidate->entry.size == 0)
+    else if (candidate->entry.has_size && candidate->entry.size == 0)
         return "empty";
     else
-        snprintf(text, 200, "not %s",
+        snprintf(text, WHY_SIZE, "not %s",
                  (int)dataset->format != 0 ? index_format_name(dataset->format)
-                                           : "tar or TFRecord");
+                                           : "of a known format");
     return text;
 }
 
 /* Files that are left out for one reason. */
 struct group {
-    char why[200];
-    const char *names[TOLD_MAX];
-    size_t count;
+    char why[WHY_SIZE];
+    struct excerpt names;
 };
-
-static void say_group(const struct dataset *dataset, const struct group *group)
-{
-    fprintf(stderr, "capstan: %s: left out: ", dataset->directory);
-    for (size_t i = 0; i < group->count && i < TOLD_MAX; i++)
-        fprintf(stderr, "%s%s", i > 0 ? ", " : "", group->names[i]);
-    if (group->count > TOLD_MAX)
-        fprintf(stderr, " and %zu more", group->count - TOLD_MAX);
-    fprintf(stderr, ": %s\n", group->why);
-}
 
 static void say_left_out(const struct dataset *dataset,
                          const struct candidates *all)
 {
-    struct group groups[REASONS_MAX] = {{.count = 0}};
-    char why[200];
+    struct group groups[REASONS_MAX] = {{.why = ""}};
+    char why[WHY_SIZE];
 
     for (size_t i = 0; i < all->count; i++) {
         struct group *group = groups;
@@ -261,17 +258,16 @@ static void say_left_out(const struct dataset *dataset,
         if (all->list[i].is_data || all->list[i].content.is_index)
             continue;
         reason = reason_of(&all->list[i], dataset, why);
-        while (group->count > 0 && strcmp(group->why, reason) != 0 &&
+        while (group->names.count > 0 && strcmp(group->why, reason) != 0 &&
                group < &groups[REASONS_MAX - 1])
             group++;
-        if (group->count == 0)
+        if (group->names.count == 0)
             snprintf(group->why, sizeof(group->why), "%s", reason);
-        if (group->count < TOLD_MAX)
-            group->names[group->count] = all->list[i].entry.name;
-        group->count++;
+        excerpt_add(&group->names, all->list[i].entry.name);
     }
-    for (size_t i = 0; i < REASONS_MAX && groups[i].count > 0; i++)
-        say_group(dataset, &groups[i]);
+    for (size_t i = 0; i < REASONS_MAX; i++)
+        excerpt_say(&groups[i].names, dataset->directory, "left out",
+                    groups[i].why);
 }
 
 static uint64_t size_of(const struct candidate *candidate)
@@ -347,24 +343,80 @@ static size_t count_data(const struct candidates *all)
     return count;
 }
 
+static bool has_directory(const struct candidates *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (all->list[i].entry.is_directory)
+            return true;
+    return false;
+}
+
+static bool has_data_at_top(const struct candidates *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (all->list[i].is_data &&
+            strchr(all->list[i].entry.name, '/') == NULL)
+            return true;
+    return false;
+}
+
+static bool has_jsonl(const struct candidates *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        if (all->list[i].named == INDEX_JSONL ||
+            all->list[i].content.format == INDEX_JSONL)
+            return true;
+    return false;
+}
+
+/* Do the directories have to be looked into? */
+static bool may_be_deep(const struct dataset *dataset,
+                        const struct candidates *top)
+{
+    size_t count = count_data(top);
+
+    return has_directory(top) && (count == 0 || (dataset->format == INDEX_RAW &&
+                                                 count <= STRAYS_MAX));
+}
+
+/* No other format was found: JSON Lines, those at the top if there are any.
+ * @param chosen_out  set to one of the two if they have some. */
+static int fall_back(struct dataset *dataset, const struct place *place,
+                     struct candidates *top, struct candidates *deep,
+                     struct candidates **chosen_out)
+{
+    struct candidates *all = has_jsonl(top) ? top : deep;
+
+    if (!has_jsonl(all))
+        return 0;
+    dataset->format = INDEX_JSONL;
+    *chosen_out = all;
+    return mark(dataset, place, all);
+}
+
 int choose_files(struct dataset *dataset, char **names, size_t count)
 {
-    struct candidates all = {.list = NULL};
+    struct candidates top = {.list = NULL}, deep = top, *chosen = &top;
     struct place place;
     int rc;
 
     if (place_open(&place, dataset->directory, dataset->cluster) != 0)
         return -1;
-    rc = choose(dataset, &place, names, count, false, &all);
-    if (rc == 0 && count == 0 && count_data(&all) == 0) {
-        free_all(&all);
-        rc = choose(dataset, &place, names, count, true, &all);
+    dataset->has_operands = count > 0;
+    rc = choose(dataset, &place, names, count, false, &top);
+    if (rc == 0 && may_be_deep(dataset, &top)) {
+        rc = choose(dataset, &place, names, count, true, &deep);
+        if (count_data(&top) == 0 || !has_data_at_top(&deep))
+            chosen = &deep;
     }
+    if (rc == 0 && (int)dataset->format == 0)
+        rc = fall_back(dataset, &place, &top, &deep, &chosen);
     if (rc == 0) {
-        say_left_out(dataset, &all);
-        rc = take(dataset, &all);
+        say_left_out(dataset, chosen);
+        rc = take(dataset, chosen);
     }
-    free_all(&all);
+    free_all(&top);
+    free_all(&deep);
     place_close(&place);
     return rc;
 }

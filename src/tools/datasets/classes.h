@@ -1,34 +1,52 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Classes of samples, as torchvision's ImageFolder has them: the first
- * directory in a sample's name, in sorted order. They are a text beside the
- * index, INDEX.classes, with a name a line.
+ * Classes of samples, as torchvision's ImageFolder has them: the directories at
+ * the top of a tree, in sorted order, with or without samples. They are a text
+ * beside the index, INDEX.classes, with a directory a line, as the names of its
+ * samples begin: "cat", or "photos/cat" where a list named them so.
  *
  * Units    names.
  * Threads  the caller's.
- * Failure  no classes.
+ * Failure  said on stderr.
  */
 #ifndef CAPSTAN_TOOLS_CLASSES_H
 #define CAPSTAN_TOOLS_CLASSES_H
 
 #include <stddef.h>
 
-#include "loader/index.h"
+#include "tools/datasets/place.h"
 
 #define CLASSES_SUFFIX ".classes"
+#define CLASSES_HELP "names of all classes, in the order of their labels"
 
-/** The name of sample i. */
+/** The name of sample i; NULL: there is no such sample. */
 typedef const char *(*classes_name_fn)(const void *context, size_t i);
 
-/**
- * Write them as that text.
- *
- * @return owned; NULL: a sample is in no directory, or there is no memory.
- */
-char *classes_write(classes_name_fn name, const void *context, size_t count);
+struct classes_tree {
+    const char *object; /* for messages */
+    classes_name_fn name;
+    const void *context;
+    size_t count;
+    size_t root; /* bytes in front of the class in every name */
+    const struct place *place;
+    const char *directory; /* in it, that has the classes */
+    /* Samples were named one by one: a directory with other files is no class.
+     */
+    bool is_selection;
+    const char *target; /* a local directory that is no class, or NULL */
+    const char *list;   /* a file that names the classes instead, or NULL */
+};
 
-/** The same of an index in which each sample is a file; NULL also if it is not.
+/** The length of the directory that all names share, with its slash. */
+size_t classes_common_root(classes_name_fn name, const void *context,
+                           size_t count);
+
+/**
+ * Make that text, and tell of classes without samples.
+ *
+ * @param text_out  owned; NULL: a sample is in no directory.
+ * @return 0, or -1: also where the list lacks the class of a sample.
  */
-char *classes_of_files(const struct index *index);
+int classes_find(const struct classes_tree *tree, char **text_out);
 
 #endif

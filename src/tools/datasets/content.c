@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "base/crc32c.h"
+#include "base/utf8.h"
+#include "loader/jsonl.h"
 #include "loader/megatron.h"
 #include "loader/npy.h"
 #include "loader/scan.h"
@@ -20,7 +22,7 @@ static const struct {
     const char *name;
     const char *unpack; /* from its input to its output */
 } packers[] = {
-    {"\x1f\x8b", 2, "gzip", "gunzip"},
+    {"\x1f\x8b\x08", 3, "gzip", "gunzip"},
     {"\x28\xb5\x2f\xfd", 4, "zstd", "unzstd"},
     {"\xfd"
      "7zXZ",
@@ -61,6 +63,8 @@ enum index_format content_of_name(const char *name)
         return INDEX_NPY;
     if (has_suffix(name, ".mds"))
         return INDEX_MDS;
+    if (has_suffix(name, ".jsonl") || has_suffix(name, ".ndjson"))
+        return INDEX_JSONL;
     return is_tfrecord_name(name) ? INDEX_TFRECORD : (enum index_format)0;
 }
 
@@ -105,8 +109,7 @@ char *content_rename(const char *name, const char *from, const char *to)
     return other;
 }
 
-/* Are these the tokens of Megatron's, with their index beside them? */
-static bool is_megatron(const struct place *place, const char *name)
+bool content_is_megatron(const struct place *place, const char *name)
 {
     char *other = content_rename(name, ".bin", ".idx");
     char head[MEGATRON_MAGIC_SIZE];
@@ -125,6 +128,34 @@ static bool is_megatron(const struct place *place, const char *name)
     return is_it;
 }
 
+/* A character that the end of `head` cuts does not count against it. */
+static bool is_text(const unsigned char *head, size_t length)
+{
+    for (size_t at = 0, step; at < length; at += step) {
+        step = utf8_sequence(head + at, length - at);
+        if (step == 0)
+            return length == TAR_BLOCK && length - at < 4;
+        if (head[at] < ' ' && (head[at] < '\t' || head[at] > '\r'))
+            return false;
+    }
+    return length > 0;
+}
+
+/* Arrow's streams, as Hugging Face saves them, have no magic of their own. */
+static bool is_table(const char *name, const unsigned char *head)
+{
+    return memcmp(head, "PAR1", 4) == 0 || memcmp(head, "ARROW1", 6) == 0 ||
+           has_suffix(name, ".arrow") || has_suffix(name, ".parquet");
+}
+
+static bool is_jsonl(struct place_file *file, const unsigned char *head)
+{
+    struct scan_source source = place_source(file);
+
+    return (head[0] == '{' || memcmp(head, "\xef\xbb\xbf{", 4) == 0) &&
+           jsonl_is_likely(&source);
+}
+
 int content_read(const char *name, struct place_file *file,
                  struct content *content_out)
 {
@@ -138,14 +169,21 @@ int content_read(const char *name, struct place_file *file,
                        memcmp(head, MEGATRON_MAGIC, MEGATRON_MAGIC_SIZE) == 0 ||
                        (has_suffix(name, "index.json") &&
                         memmem(head, length, "column_encodings", 16) != NULL);
-    content.format = is_megatron(file->place, name)
+    content.format = content_is_megatron(file->place, name)
                          ? INDEX_MEGATRON
                          : format_of(head, file->size);
+    if ((int)content.format == 0 && is_jsonl(file, head))
+        content.format = INDEX_JSONL;
+    content.is_table = (int)content.format == 0 && is_table(name, head);
+    content.is_text = is_text(head, length);
+    if (head[0] == 0x80 && (head[1] == 4 || head[1] == 5) && head[2] == 0x95)
+        content.mark_length = 3; /* a pickle */
     for (size_t i = 0; i < sizeof(packers) / sizeof(packers[0]); i++)
         if ((int)content.format == 0 && length >= packers[i].length &&
             memcmp(head, packers[i].magic, packers[i].length) == 0) {
             content.packed = packers[i].name;
             content.unpack = packers[i].unpack;
+            content.mark_length = packers[i].length;
         }
     *content_out = content;
     return 0;

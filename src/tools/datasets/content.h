@@ -17,7 +17,15 @@ struct content {
     const char *packed;       /* by what it is compressed; NULL: it is not */
     const char *unpack;       /* what undoes that, from input to output */
     bool is_index;            /* of ours, or of the data beside it */
+    bool is_table;            /* Parquet or Arrow */
+    bool is_text;
+    size_t mark_length; /* bytes that show it to be compressed, or a pickle */
 };
+
+#define CONTENT_TABLE                                                          \
+    "Parquet or Arrow, whose rows are no runs of bytes: read it by PyArrow "   \
+    "with filesystem=fsspec.filesystem(\"capstan\"), or by Hugging Face's "    \
+    "datasets with capstan:/// names"
 
 /* For both of these. */
 #define CONTENT_PACKED                                                         \
@@ -27,6 +35,9 @@ struct content {
 /** @param name  of the file. @return 0 or -1. */
 int content_read(const char *name, struct place_file *file,
                  struct content *content_out);
+
+/** Are these tokens of Megatron's, with their index beside them? */
+bool content_is_megatron(const struct place *place, const char *name);
 
 /** Change the end of a name, such as ".bin"; NULL: it has none such, or there
  * is no memory. @return owned. */

@@ -255,6 +255,41 @@ static void remove_parts(const struct dataset *dataset,
     }
 }
 
+static const char *sample_name(const void *context, size_t i)
+{
+    return index_file_count(context, (uint32_t)i) > 0
+               ? index_name(context, (uint32_t)i)
+               : NULL;
+}
+
+static int find_classes(const struct dataset *dataset,
+                        const struct place *place, const struct index *total,
+                        char **text_out)
+{
+    struct classes_tree tree = {.object = dataset->directory,
+                                .name = sample_name,
+                                .context = total,
+                                .count = total->nfiles,
+                                .root = dataset->root,
+                                .place = place,
+                                .is_selection = dataset->has_operands,
+                                .list = dataset->class_list};
+    char directory[INDEX_NAME_MAX + 1];
+
+    if (!index_samples_are_files(total) || total->nrows == 0) {
+        if (tree.list == NULL)
+            return 0;
+        tool_error("--classes", "goes with samples that are a file each");
+        return -1;
+    }
+    if (dataset->has_operands && dataset->format != INDEX_RAW)
+        tree.root = classes_common_root(sample_name, total, total->nfiles);
+    snprintf(directory, sizeof(directory), "%.*s", (int)tree.root,
+             index_name(total, index_file_of(total, 0)));
+    tree.directory = directory;
+    return classes_find(&tree, text_out);
+}
+
 /* What was packed is known to have these, or none. Of data that are there we
  * only know them where each sample is a file. */
 static int save_classes(const struct dataset *dataset,
@@ -268,8 +303,8 @@ static int save_classes(const struct dataset *dataset,
         return -1;
     }
     if (!dataset->is_packed)
-        text = classes_of_files(total);
-    if (text != NULL)
+        rc = find_classes(dataset, place, total, &text);
+    if (rc == 0 && text != NULL)
         rc = place_save(place, name, text, strlen(text));
     else if (dataset->is_packed)
         rc = place_remove(place, name);

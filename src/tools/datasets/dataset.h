@@ -20,6 +20,7 @@
 
 #include "loader/index.h"
 #include "tools/datasets/place.h"
+#include "tools/datasets/strays.h"
 #include "tools/progress.h"
 
 struct dataset;
@@ -48,8 +49,13 @@ struct dataset {
     enum index_format format;
     uint64_t record;
     const char *index; /* name of the result */
-    char *classes;     /* as classes_write() has them, the maker's; or NULL */
+    char *classes;     /* as classes_find() has them, the maker's; or NULL */
     bool is_packed;    /* then it has no other classes */
+    const char *class_list; /* of --classes, or NULL */
+    enum strays_select select;
+    uint64_t token_bytes; /* of records that are tokens; else 0 */
+    bool has_operands;    /* the data were named */
+    size_t root;          /* bytes in front of the class in names of files */
     unsigned threads;
     dataset_make_fn make;
     void *context; /* the maker's */

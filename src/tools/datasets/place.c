@@ -180,6 +180,18 @@ int place_read(struct place_file *file, uint64_t offset, void *buffer,
     return 0;
 }
 
+static int read_for_scan(void *context, uint64_t offset, void *buffer,
+                         size_t length)
+{
+    return place_read(context, offset, buffer, length) != 0 ? -EIO : 0;
+}
+
+struct scan_source place_source(struct place_file *file)
+{
+    return (struct scan_source){
+        .read = read_for_scan, .context = file, .size = file->size};
+}
+
 int place_write_open(const struct place *place, const char *name,
                      struct place_file *file_out)
 {
@@ -435,10 +447,11 @@ static int list_local(const struct place *place, const char *path,
             fstatat(dirfd(dir), found->d_name, &info, 0) != 0)
             continue;
         entry = entry_of(&info);
-        if (S_ISREG(info.st_mode) || (entry.is_directory &&
-                                      fstatat(dirfd(dir), found->d_name, &link,
-                                              AT_SYMLINK_NOFOLLOW) == 0 &&
-                                      S_ISDIR(link.st_mode)))
+        if (S_ISREG(info.st_mode) ||
+            (entry.is_directory && (entries->has_linked_directories ||
+                                    (fstatat(dirfd(dir), found->d_name, &link,
+                                             AT_SYMLINK_NOFOLLOW) == 0 &&
+                                     S_ISDIR(link.st_mode)))))
             rc = add_entry(entries, directory, found->d_name, &entry);
     }
     closedir(dir);

@@ -16,6 +16,7 @@
 
 #include <capstan/file.h>
 
+#include "loader/window.h"
 #include "tools/tool.h"
 
 struct place {
@@ -50,6 +51,7 @@ struct place_entry {
     uint64_t size;
     bool has_size; /* to ask takes a round trip */
     bool is_directory;
+    bool is_operand; /* the user named this very file */
 };
 
 /** The same for a file that was listed: its size is not asked for again. */
@@ -60,6 +62,9 @@ int place_read_open_listed(const struct place *place,
 /** Exactly so many bytes; a file that is shorter is an error. @return 0, -1. */
 int place_read(struct place_file *file, uint64_t offset, void *buffer,
                size_t length);
+
+/** A file that is read, for a scan; what fails is -EIO there, and said. */
+struct scan_source place_source(struct place_file *file);
 
 /** Create or empty a file. @return 0 or -1. */
 int place_write_open(const struct place *place, const char *name,
@@ -86,6 +91,7 @@ struct place_entries {
     struct place_entry *list;
     size_t count;
     size_t room;
+    bool has_linked_directories; /* list those too; not with is_deep */
 };
 
 /** What a name is; entry_out->name is left alone. @return 0, -ENOENT or -1. */

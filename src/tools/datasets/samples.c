@@ -4,6 +4,7 @@
  *   2. All are sorted by what is before the first dot.
  *   3. Where another dot ends the key, the files are renamed, and sorted again.
  *   4. A sample of which a file cannot be packed is left out.
+ *   5. So are strays.
  *
  * Possible failures: a renamed file meets one that has that name already, or
  * names differ in upper and lower case alone.
@@ -15,16 +16,10 @@
 #include <string.h>
 
 #include "loader/tar.h"
+#include "tools/datasets/classes.h"
+#include "tools/datasets/excerpt.h"
+#include "tools/datasets/pictures.h"
 #include "tools/tool.h"
-
-#define FILES_MANY 64 /* in a sample: rarely meant */
-
-static const char *base_of(const char *name)
-{
-    const char *slash = strrchr(name, '/');
-
-    return slash != NULL ? slash + 1 : name;
-}
 
 static void drop_nameless(struct sources *sources)
 {
@@ -39,55 +34,6 @@ static void drop_nameless(struct sources *sources)
             sources->list[kept++] = sources->list[i];
         }
     sources->count = kept;
-}
-
-static int by_field(const void *left, const void *right)
-{
-    const struct source *a = left, *b = right;
-    size_t common = a->key < b->key ? a->key : b->key;
-    int order = memcmp(a->name, b->name, common);
-
-    if (order == 0)
-        order = (a->key > b->key) - (a->key < b->key);
-    if (order == 0)
-        order = strcasecmp(a->name + a->key, b->name + b->key);
-    return order != 0 ? order : strcmp(a->path, b->path);
-}
-
-static void sort(struct sources *sources)
-{
-    if (sources->count > 0)
-        qsort(sources->list, sources->count, sizeof(*sources->list), by_field);
-}
-
-/* Where the files of the sample end that begins at `first`. */
-static size_t end_of(const struct sources *sources, size_t first)
-{
-    size_t end = first + 1;
-
-    while (end < sources->count &&
-           sources_is_same_key(&sources->list[first], &sources->list[end]))
-        end++;
-    return end;
-}
-
-/* Let the key be the first `length` bytes of the name. */
-static int rename_key(struct source *source, size_t length)
-{
-    size_t base = (size_t)(base_of(source->name) - source->name);
-    char *name = strdup(source->name);
-
-    if (name == NULL) {
-        tool_error(source->path, "%s", strerror(ENOMEM));
-        return -1;
-    }
-    for (size_t i = base; i < length; i++)
-        if (name[i] == '.')
-            name[i] = '_';
-    free(source->renamed);
-    source->name = source->renamed = name;
-    source->key = length;
-    return 0;
 }
 
 /* Of KEY.NUMBER.EXT, where ".EXT" begins; 0: the name is another. */
@@ -119,12 +65,13 @@ static int split_numbered(struct sources *sources)
     int rc = 0;
 
     for (size_t first = 0; rc == 0 && first < sources->count; first = end) {
-        end = end_of(sources, first);
+        end = sources_key_end(sources, first);
         if (!is_numbered(&sources->list[first], end - first))
             continue;
         sources->numbered += end - first;
         for (size_t i = first; rc == 0 && i < end; i++)
-            rc = rename_key(&sources->list[i], number_end(&sources->list[i]));
+            rc = source_set_key(&sources->list[i],
+                                number_end(&sources->list[i]), "");
     }
     return rc;
 }
@@ -138,23 +85,9 @@ static int split_at_last(struct sources *sources)
         size_t last = (size_t)(strrchr(source->name, '.') - source->name);
 
         if (last != source->key)
-            rc = rename_key(source, last);
+            rc = source_set_key(source, last, "");
     }
     return rc;
-}
-
-/* The name before it was changed, which left its length. */
-static const char *original_of(const struct source *source)
-{
-    return source->path + strlen(source->path) - strlen(source->name);
-}
-
-/* Did different names become one key? */
-static bool is_joined(const struct source *a, const struct source *b)
-{
-    return (a->renamed != NULL) != (b->renamed != NULL) ||
-           (a->renamed != NULL &&
-            memcmp(original_of(a), original_of(b), a->key) != 0);
 }
 
 /* Neighbours of one key. */
@@ -168,7 +101,7 @@ static int check_pair(const struct source *a, const struct source *b)
             "would be the field %s of the sample %.*s, as %s: rename one "
             "of them",
             b->name + b->key + 1, (int)b->key, b->name, a->path);
-    else if (is_joined(a, b))
+    else if (!sources_had_same_key(a, b))
         tool_error(
             b->path,
             "would be in the sample %.*s with %s: rename one of them, or "
@@ -196,7 +129,7 @@ static void drop_torn(struct sources *sources)
     for (size_t first = 0; first < sources->count; first = end) {
         size_t left = 0;
 
-        end = end_of(sources, first);
+        end = sources_key_end(sources, first);
         for (size_t i = first; i < end; i++)
             left += sources->list[i].is_left;
         for (size_t i = first; i < end; i++)
@@ -209,7 +142,7 @@ static void drop_torn(struct sources *sources)
     sources->count = kept;
 }
 
-/* Names like "v1.5_0001.jpg" make one sample of all pictures. */
+/* Names like "v1.5_0001.wav" make one sample of all files. */
 static void warn_of_large(const struct sources *sources)
 {
     size_t end;
@@ -217,8 +150,8 @@ static void warn_of_large(const struct sources *sources)
     for (size_t first = 0; first < sources->count; first = end) {
         const struct source *source = &sources->list[first];
 
-        end = end_of(sources, first);
-        if (end - first < FILES_MANY)
+        end = sources_key_end(sources, first);
+        if (end - first < SOURCES_FILES_MANY)
             continue;
         tool_error(
             source->path,
@@ -229,24 +162,82 @@ static void warn_of_large(const struct sources *sources)
     }
 }
 
-int samples_form(struct sources *sources, enum sources_key key)
+/* @param samples  room for all. @return how many there are. */
+static size_t list_samples(const struct sources *sources,
+                           struct strays_sample *samples)
 {
+    size_t count = 0, end;
+
+    for (size_t first = 0; first < sources->count; first = end, count++) {
+        end = sources_key_end(sources, first);
+        samples[count].name = sources->list[first].name + sources->root;
+        for (size_t i = first; i < end; i++) {
+            enum filetype type = filetype_of(sources->list[i].original);
+
+            if (type > samples[count].type)
+                samples[count].type = type;
+        }
+    }
+    return count;
+}
+
+static int drop_strays(struct sources *sources, const char *from,
+                       enum strays_select select)
+{
+    struct strays_sample *samples =
+        calloc(sources->count + 1, sizeof(*samples));
+    struct excerpt names = {.count = 0};
+    size_t kept = 0;
+
+    if (samples == NULL) {
+        tool_error(from, "%s", strerror(ENOMEM));
+        return -1;
+    }
+    strays_mark(samples, list_samples(sources, samples), select);
+    for (size_t i = 0, sample = 0; i < sources->count; i++) {
+        struct source *source = &sources->list[i];
+
+        sample += i > 0 && !sources_is_same_key(source - 1, source);
+        source->is_left = samples[sample].is_stray;
+        if (source->is_left)
+            excerpt_add(&names, source->original);
+    }
+    free(samples);
+    excerpt_say(&names, from, "left out", STRAYS_WHY);
+    sources->strays = names.count;
+    for (size_t i = 0; i < sources->count; i++)
+        if (sources->list[i].is_left)
+            source_fini(&sources->list[i]);
+        else
+            sources->list[kept++] = sources->list[i];
+    sources->count = kept;
+    return 0;
+}
+
+int samples_form(struct sources *sources, const char *from,
+                 const struct sources_limits *limits)
+{
+    enum sources_key key = limits->key;
     int rc = 0;
 
     drop_nameless(sources);
-    sort(sources);
+    if (sources->is_list)
+        sources->root =
+            classes_common_root(sources_name, sources, sources->count);
+    sources_sort(sources);
     if (key == SOURCES_KEY_AUTO)
         rc = split_numbered(sources);
     else if (key == SOURCES_KEY_LAST)
         rc = split_at_last(sources);
-    if (rc == 0) {
-        sort(sources);
+    sources_sort(sources);
+    if (rc == 0 && key == SOURCES_KEY_AUTO)
+        rc = pictures_split(sources, limits->select == STRAYS_PICTURES);
+    if (rc == 0)
         rc = check_names(sources);
-    }
     if (rc != 0)
         return rc;
     drop_torn(sources);
     if (key == SOURCES_KEY_AUTO)
         warn_of_large(sources);
-    return 0;
+    return drop_strays(sources, from, limits->select);
 }

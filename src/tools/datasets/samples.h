@@ -18,10 +18,11 @@
 
 /**
  * Set keys and names, sort by them, leave out files that belong to no whole
- * sample.
+ * sample, and strays.
  *
  * @return 0, or -1: two files would be the same field of a sample.
  */
-int samples_form(struct sources *sources, enum sources_key key);
+int samples_form(struct sources *sources, const char *from,
+                 const struct sources_limits *limits);
 
 #endif

@@ -8,12 +8,14 @@
  */
 #include "tools/datasets/scanner.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "loader/group.h"
+#include "loader/jsonl.h"
 #include "loader/mds.h"
 #include "loader/megatron.h"
 #include "loader/npy.h"
@@ -33,18 +35,6 @@ struct job {
     uint64_t at;     /* where something is wrong, and */
     const char *why; /* what, if that is known */
 };
-
-static int read_place(void *context, uint64_t offset, void *buffer,
-                      size_t length)
-{
-    return place_read(context, offset, buffer, length) != 0 ? -EIO : 0;
-}
-
-static struct scan_source source_of(struct place_file *file)
-{
-    return (struct scan_source){
-        .read = read_place, .context = file, .size = file->size};
-}
 
 /* Samples of a tar file, and what there is to tell of them. */
 static int scan_tar(struct job *job)
@@ -89,66 +79,141 @@ static int scan_tokens(struct job *job, uint64_t begin, struct type type)
 
     if (records.length > INDEX_SAMPLE_MAX)
         return -EFBIG;
+    if ((size - begin) % type.bytes != 0)
+        tool_error(job->name,
+                   "its size is not that of whole tokens of %s: it may be cut "
+                   "short, or have another type",
+                   type.name);
     type.dims[0] = (int64_t)wanted + 1;
     type.ndims = 1;
     return scan_records_as(job, &records, &type);
 }
 
-static int scan_plain(struct job *job)
+static int read_npy(struct job *job, struct npy *npy_out)
 {
-    uint64_t record = job->dataset->record, size = job->source.size;
-    struct scan_records records = {
-        .begin = job->scanner->header, .length = record, .distance = record};
+    struct window window;
+    int rc = window_init(&window, &job->source);
 
-    job->at = size;
-    if (size < records.begin) {
-        job->why = "it is shorter than --header-size";
+    if (rc == 0)
+        rc = npy_read(&window, npy_out, &job->why);
+    job->at = window.at;
+    window_fini(&window);
+    return rc;
+}
+
+/* A file that says what its numbers are is not read as others. */
+static int check_type(struct job *job, const char *name)
+{
+    const struct type *given = &job->scanner->type;
+
+    if (given->bytes == 0 || strcmp(given->name, name) == 0)
+        return 0;
+    tool_error(job->name, "its numbers are %s, not %s as --type says",
+               *name != '\0' ? name : "structures or texts", given->name);
+    return -EIO;
+}
+
+static int pass_npy_header(struct job *job, uint64_t *begin_out)
+{
+    struct npy npy;
+    int rc = read_npy(job, &npy);
+
+    if (rc != 0)
+        return rc;
+    free(npy.type);
+    *begin_out = npy.begin;
+    if (!npy.is_fortran)
+        return check_type(job, npy.row.name);
+    job->why = "it is npy, stored column by column: index it without "
+               "--type, --record-size and --tokens";
+    return -EPROTO;
+}
+
+/* Files of llm.c begin with 256 int32: magic, version, the number of tokens. */
+#define LLMC_HEADER_SIZE 1024u
+#define LLMC_MAGIC_U2 20240520u
+#define LLMC_MAGIC_U4 20240801u
+
+static int pass_llmc_header(struct job *job, const uint32_t head[3],
+                            uint64_t *begin_out)
+{
+    uint64_t bytes = le32toh(head[0]) == LLMC_MAGIC_U2 ? 2 : 4;
+
+    *begin_out = LLMC_HEADER_SIZE;
+    if (job->source.size != LLMC_HEADER_SIZE + le32toh(head[2]) * bytes) {
+        job->why = "it has a header of llm.c, and not as many tokens as that "
+                   "says";
         return -EPROTO;
     }
-    if (job->scanner->tokens > 0)
-        return scan_tokens(job, records.begin, job->scanner->type);
-    if ((size - records.begin) % record != 0) {
-        job->why = "its size is not that of whole records";
-        return -EPROTO;
-    }
-    records.count = (size - records.begin) / record;
-    return scan_records_as(job, &records, &job->scanner->type);
+    return bytes == job->scanner->type.bytes
+               ? 0
+               : check_type(job, bytes == 2 ? "<u2" : "<u4");
+}
+
+/* Where records begin: behind --header-size, or a header that we know. */
+static int find_begin(struct job *job, uint64_t *begin_out)
+{
+    uint32_t head[3];
+
+    *begin_out = job->scanner->header;
+    if (*begin_out > 0 || job->source.size < sizeof(head))
+        return 0;
+    if (place_read(&job->data, 0, head, sizeof(head)) != 0)
+        return -EIO;
+    if (memcmp(head, NPY_MAGIC, strlen(NPY_MAGIC)) == 0)
+        return pass_npy_header(job, begin_out);
+    if (job->scanner->tokens > 0 && (le32toh(head[0]) == LLMC_MAGIC_U2 ||
+                                     le32toh(head[0]) == LLMC_MAGIC_U4))
+        return pass_llmc_header(job, head, begin_out);
+    return 0;
 }
 
 static int scan_npy(struct job *job)
 {
-    struct window window;
-    struct npy npy = {.type = NULL};
-    struct type type;
-    int rc = window_init(&window, &job->source);
+    struct npy npy;
+    int rc = read_npy(job, &npy);
 
-    if (rc == 0)
-        rc = npy_read(&window, &npy, &job->why);
-    job->at = window.at;
-    window_fini(&window);
     if (rc != 0)
         return rc;
     if (job->scanner->tokens > 0) {
-        /* {"type": "<u2", "shape": []} */
-        char *end = strchr(npy.type + 10, '"');
-
-        rc = -EPROTO;
-        job->why = "it has no plain numbers in one dimension";
-        if (end != NULL && strcmp(end, "\", \"shape\": []}") == 0) {
-            *end = '\0';
-            if (type_parse(npy.type + 10, &type) == 0)
-                rc = scan_tokens(job, npy.begin, type);
-        }
         free(npy.type);
-        return rc;
+        if (npy.row.name[0] != '\0' && npy.row.ndims == 0)
+            return scan_tokens(job, npy.begin, npy.row);
+        job->why = "it has no plain numbers in one dimension";
+        return -EPROTO;
     }
     job->type = npy.type;
+    if (npy.is_fortran) {
+        struct scanner *scanner = job->dataset->context;
+
+        __atomic_add_fetch(&scanner->told.fortran, 1, __ATOMIC_RELAXED);
+        return npy_scan_fortran(&job->source, &npy, job->part);
+    }
     return scan_records(&job->source,
                         &(struct scan_records){.begin = npy.begin,
                                                .length = npy.length,
                                                .distance = npy.length,
                                                .count = npy.rows},
                         dataset_take_row, job->part, &job->at);
+}
+
+/* Tell of tokens that NAME.idx does not put into documents. */
+static void say_loose(const struct job *job, const struct megatron *header)
+{
+    bool is_all = job->scanner->tokens > 0;
+
+    if (job->source.size > header->bytes)
+        tool_error(job->name,
+                   "its index ends %" PRIu64 " bytes before it does, and may "
+                   "be another file's: these bytes are %s",
+                   job->source.size - header->bytes,
+                   is_all ? "taken as tokens" : "left out");
+    if (header->loose > 0 && !is_all)
+        tool_error(job->name,
+                   "its table of documents ends early, as where files were "
+                   "merged without theirs: the last %" PRIu64 " sequences are "
+                   "a sample each",
+                   header->loose);
 }
 
 /* NAME.idx has to say where the documents of NAME.bin are. */
@@ -166,13 +231,23 @@ static int scan_megatron(struct job *job)
             "it has no index, NAME.idx beside NAME.bin, that can be read";
         return -EPROTO;
     }
-    index = source_of(&file);
+    index = place_source(&file);
     rc = megatron_read(&index, &header);
     if (rc != 0) {
         job->why = "its index is no MMIDIDX of version 1, or damaged";
+    } else if (job->source.size < header.bytes) {
+        job->why = "it is cut short: its index has more tokens";
+        rc = -EPROTO;
     } else if (job->scanner->tokens > 0) {
-        rc = scan_tokens(job, 0, header.type);
+        say_loose(job, &header);
+        if (header.type.bytes != job->scanner->type.bytes)
+            rc = check_type(job, header.type.name);
+        if (rc == 0)
+            rc = scan_tokens(job, 0,
+                             job->scanner->type.bytes > 0 ? job->scanner->type
+                                                          : header.type);
     } else {
+        say_loose(job, &header);
         header.type.dims[0] = -1;
         header.type.ndims = 1;
         job->type = type_write(&header.type, NULL);
@@ -183,6 +258,56 @@ static int scan_megatron(struct job *job)
     }
     place_file_close(&file);
     return rc;
+}
+
+static int scan_plain(struct job *job)
+{
+    uint64_t record = job->dataset->record, size = job->source.size;
+    struct scan_records records = {.length = record, .distance = record};
+    int rc;
+
+    if (job->scanner->tokens > 0 && job->scanner->header == 0 &&
+        content_is_megatron(job->place, job->name))
+        return scan_megatron(job);
+    rc = find_begin(job, &records.begin);
+    if (rc != 0)
+        return rc;
+    job->at = size;
+    if (size < records.begin) {
+        job->why = "it is shorter than --header-size";
+        return -EPROTO;
+    }
+    if (job->scanner->tokens > 0)
+        return scan_tokens(job, records.begin, job->scanner->type);
+    if ((size - records.begin) % record != 0) {
+        job->why = "its size is not that of whole records";
+        return -EPROTO;
+    }
+    records.count = (size - records.begin) / record;
+    return scan_records_as(job, &records, &job->scanner->type);
+}
+
+static int scan_jsonl(struct job *job)
+{
+    struct content content;
+    int rc;
+
+    job->type = strdup(JSONL_TYPE);
+    if (job->type == NULL)
+        return -ENOMEM;
+    rc = jsonl_scan(&job->source, dataset_take_row, job->part, &job->at,
+                    &job->why);
+    if (rc == -EFBIG)
+        job->why = "longer than 2 GiB";
+    if (job->why == NULL)
+        return rc;
+    if (content_read(job->name, &job->data, &content) == 0 &&
+        (content.packed != NULL || content.is_table)) {
+        job->why = NULL;
+        return -EPROTO;
+    }
+    tool_error(job->name, "line %" PRIu64 ": %s", job->at, job->why);
+    return -EIO;
 }
 
 static int scan_format(struct job *job)
@@ -199,6 +324,8 @@ static int scan_format(struct job *job)
                         &job->at);
     case INDEX_MEGATRON:
         return scan_megatron(job);
+    case INDEX_JSONL:
+        return scan_jsonl(job);
     default:
         return scan_file(&job->source, job->dataset->format, 0,
                          dataset_take_row, job->part, &job->at);
@@ -208,7 +335,7 @@ static int scan_format(struct job *job)
 static void say_wrong(struct job *job, int rc)
 {
     const char *format = index_format_name(job->dataset->format);
-    struct content content;
+    struct content content = {.packed = NULL};
 
     if (rc == -EFBIG)
         tool_error(
@@ -225,6 +352,8 @@ static void say_wrong(struct job *job, int rc)
              content_read(job->name, &job->data, &content) == 0 &&
              content.packed != NULL)
         tool_error(job->name, CONTENT_PACKED, content.packed, content.unpack);
+    else if (rc == -EPROTO && content.is_table)
+        tool_error(job->name, CONTENT_TABLE);
     else if (rc == -EPROTO)
         tool_error(job->name, "about byte %" PRIu64 ": not %s, or damaged",
                    job->at, format);
@@ -252,7 +381,7 @@ static int scan(struct job *job)
 {
     int rc = index_add_file(job->part, job->name, job->data.size);
 
-    job->source = source_of(&job->data);
+    job->source = place_source(&job->data);
     if (rc == 0)
         rc = scan_format(job);
     if (rc == 0)

@@ -43,7 +43,8 @@ static const char *const system_names[] = {".AppleDB",
                                            "__MACOSX",
                                            "desktop.ini",
                                            "ehthumbs.db",
-                                           "ehthumbs_vista.db"};
+                                           "ehthumbs_vista.db",
+                                           "lost+found"};
 
 static bool is_system_name(const char *name, size_t length)
 {
@@ -56,8 +57,7 @@ static bool is_system_name(const char *name, size_t length)
     return false;
 }
 
-/* Is it, or is it below, something of the system's? */
-static bool is_system(const char *path)
+bool sources_is_system(const char *path)
 {
     while (*path != '\0') {
         size_t length = strcspn(path, "/");
@@ -91,6 +91,7 @@ static int add(struct sources *sources, const char *path, size_t root,
     source->name = source->path + root;
     while (*source->name == '/' || strncmp(source->name, "./", 2) == 0)
         source->name++;
+    source->original = source->name;
     source->key = tar_key_length(source->name, strlen(source->name));
     source->length = (uint64_t)info->st_size;
     source->mtime_ns = (uint64_t)info->st_mtim.tv_sec * 1000000000u +
@@ -115,7 +116,7 @@ static int consider(struct sources *sources, const char *path, size_t root,
     uint64_t length = (uint64_t)info->st_size;
     bool is_too_long = length > limits->length_max, is_left;
 
-    if (is_system(path + root)) {
+    if (sources_is_system(path + root)) {
         sources->system++;
         return 0;
     }
@@ -243,16 +244,68 @@ bool sources_is_same_key(const struct source *a, const struct source *b)
     return a->key == b->key && memcmp(a->name, b->name, a->key) == 0;
 }
 
-/* Where the sample ends that begins with file `first`. */
-static size_t sample_end(const struct sources *sources, size_t first,
-                         enum sources_key key)
+/* The length of the key in the original name. */
+static size_t original_key(const struct source *source)
+{
+    return strlen(source->original) - strlen(source->name + source->key);
+}
+
+bool sources_had_same_key(const struct source *a, const struct source *b)
+{
+    return original_key(a) == original_key(b) &&
+           memcmp(a->original, b->original, original_key(a)) == 0;
+}
+
+size_t sources_key_end(const struct sources *sources, size_t first)
 {
     size_t end = first + 1;
 
-    while (key != SOURCES_KEY_NONE && end < sources->count &&
+    while (end < sources->count &&
            sources_is_same_key(&sources->list[first], &sources->list[end]))
         end++;
     return end;
+}
+
+static int by_field(const void *left, const void *right)
+{
+    const struct source *a = left, *b = right;
+    size_t common = a->key < b->key ? a->key : b->key;
+    int order = memcmp(a->name, b->name, common);
+
+    if (order == 0)
+        order = (a->key > b->key) - (a->key < b->key);
+    if (order == 0)
+        order = strcasecmp(a->name + a->key, b->name + b->key);
+    return order != 0 ? order : strcmp(a->path, b->path);
+}
+
+void sources_sort(struct sources *sources)
+{
+    if (sources->count > 0)
+        qsort(sources->list, sources->count, sizeof(*sources->list), by_field);
+}
+
+int source_set_key(struct source *source, size_t length, const char *suffix)
+{
+    char *name;
+
+    if (asprintf(&name, "%.*s%s%s", (int)length, source->name, suffix,
+                 source->name + length) < 0) {
+        tool_error(source->path, "%s", strerror(ENOMEM));
+        return -1;
+    }
+    for (size_t i = source->key; i < length; i++)
+        if (name[i] == '.')
+            name[i] = '_';
+    free(source->renamed);
+    source->name = source->renamed = name;
+    source->key = length + strlen(suffix);
+    return 0;
+}
+
+const char *sources_name(const void *context, size_t i)
+{
+    return ((const struct sources *)context)->list[i].name;
 }
 
 /* Keep the first samples that are `limit` bytes together, at least one. */
@@ -263,7 +316,8 @@ static void keep(struct sources *sources, const struct sources_limits *limits)
     for (; kept < sources->count; kept = end) {
         uint64_t bytes = sources->bytes;
 
-        end = sample_end(sources, kept, limits->key);
+        end = limits->key != SOURCES_KEY_NONE ? sources_key_end(sources, kept)
+                                              : kept + 1;
         for (size_t i = kept; i < end; i++)
             bytes += sources->list[i].length;
         if (kept > 0 && limits->total > 0 && bytes > limits->total)
@@ -278,6 +332,10 @@ static void keep(struct sources *sources, const struct sources_limits *limits)
 static void say_none(const struct sources *sources, const char *from,
                      const struct sources_limits *limits)
 {
+    if (sources->strays > 0) {
+        tool_error(from, "no pictures in it");
+        return;
+    }
     tool_error(from, "no file of %llu to %llu bytes%s%s",
                (unsigned long long)limits->length_min,
                (unsigned long long)limits->length_max,
@@ -296,8 +354,9 @@ static int find(struct sources *sources, const char *from,
         tool_error(from, "%m");
         return -1;
     }
-    return S_ISDIR(info.st_mode) ? walk(sources, from, limits)
-                                 : read_list(sources, from, limits);
+    sources->is_list = !S_ISDIR(info.st_mode);
+    return sources->is_list ? read_list(sources, from, limits)
+                            : walk(sources, from, limits);
 }
 
 int sources_find(struct sources *sources, const char *from,
@@ -308,7 +367,7 @@ int sources_find(struct sources *sources, const char *from,
     *sources = (struct sources){.list = NULL};
     rc = find(sources, from, limits);
     if (rc == 0 && limits->key != SOURCES_KEY_NONE)
-        rc = samples_form(sources, limits->key);
+        rc = samples_form(sources, from, limits);
     else if (rc == 0 && sources->count > 0)
         qsort(sources->list, sources->count, sizeof(*sources->list), by_key);
     if (rc == 0 && sources->count == 0) {

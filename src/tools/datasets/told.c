@@ -75,6 +75,10 @@ void told_say(struct told *told, const char *directory)
     uint64_t torn = count_torn(&told->keys);
 
     say_what_is_well(counts);
+    if (told->fortran > 0)
+        printf("%" PRIu64 " files are stored column by column, so each number "
+               "is a read: numpy.ascontiguousarray() makes rows load faster\n",
+               told->fortran);
     if (counts->lost > 0)
         tool_error(directory,
                    "left out %" PRIu64 " hard links to files that are not "

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan index` has to tell of tar files, in the end and of all
+ * What `capstan index` has to tell of its files, in the end and of all
  * together.
  *
  * Units    members and samples.
@@ -15,6 +15,7 @@
 struct told {
     struct group_counts counts;
     struct group_keys keys;
+    uint64_t fortran; /* npy files in that order; atomic */
 };
 
 /** Add what was found in a file. @return 0 or -ENOMEM. */

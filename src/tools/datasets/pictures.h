@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Pictures whose names agree up to the first dot: are they the fields of one
+ * sample (07.left.png, 07.right.png), or a sample each (shot 10.15.png,
+ * shot 10.16.png)?
+ *
+ * They are fields if a file of their key labels them all (07.txt), or if their
+ * names behind the key recur under other keys. Else their keys end at the last
+ * dot.
+ *
+ * Units    files.
+ * Threads  the caller's.
+ * Failure  said on stderr.
+ */
+#ifndef CAPSTAN_TOOLS_PICTURES_H
+#define CAPSTAN_TOOLS_PICTURES_H
+
+#include "tools/datasets/sources.h"
+
+/**
+ * Give pictures that are no fields a key each.
+ *
+ * @param sources  sorted, before and after.
+ * @param is_each  none are fields.
+ * @return 0 or -1.
+ */
+int pictures_split(struct sources *sources, bool is_each);
+
+#endif

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Stray files in a tree of samples: a licence beside the classes, a text file
+ * among the pictures.
+ *
+ * In an image folder all is stray but the pictures in the directories of
+ * classes, as for torchvision. A tree is one if little else is in it. In other
+ * trees only a few texts beside the classes are.
+ *
+ * Units    samples.
+ * Threads  no state.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_TOOLS_STRAYS_H
+#define CAPSTAN_TOOLS_STRAYS_H
+
+#include "tools/datasets/filetype.h"
+
+enum strays_select { STRAYS_AUTO, STRAYS_PICTURES, STRAYS_ALL };
+
+#define STRAYS_HELP                                                            \
+    "samples: pictures, all, or auto, which leaves out stray files (auto)"
+#define STRAYS_WHY "stray among the samples; --select all takes such files too"
+
+struct strays_sample {
+    const char *name; /* below the directory that has the classes */
+    enum filetype type;
+    bool is_stray;
+};
+
+/** Set is_stray. @param samples  those of a directory next to each other. */
+void strays_mark(struct strays_sample *samples, size_t count,
+                 enum strays_select select);
+
+/** @param text  of --select; NULL: it was not given. @return 0, or -1: said. */
+int strays_parse(const char *text, enum strays_select *select_out);
+
+#endif

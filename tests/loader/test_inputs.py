@@ -1,0 +1,250 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""What `capstan index` takes, leaves out and refuses among files as people have them.
+
+    test_inputs.py DIRECTORY CAPSTAN
+"""
+from __future__ import annotations
+
+import gzip
+import json
+import os
+import pickle
+import shutil
+import struct
+import subprocess
+import sys
+import warnings
+from typing import Any
+
+import numpy
+
+import capstan
+import foreign_files
+
+directory, program = sys.argv[1:]
+
+
+def write(name: str, data: bytes) -> None:
+    os.makedirs(os.path.dirname(name) or ".", exist_ok=True)
+    with open(name, "wb") as file:
+        file.write(data)
+
+
+def index(*words: str, says: tuple[str, ...] = (), status: int = 0) -> str:
+    run = subprocess.run([program, "index", *words], capture_output=True, text=True)
+    said = run.stdout + run.stderr
+    assert run.returncode == status and all(text in said for text in says), (words, said)
+    return said
+
+
+def refused(*words: str, says: str) -> None:
+    index(*words, says=(says,), status=1)
+
+
+def samples(path: str = ".") -> list[capstan.Sample]:
+    """By MPI; a process that reads by itself has to get the same."""
+    found = []
+    for part in None, (0, 1, 0, 1):
+        with capstan.Dataset(path, batch=50, shuffle="none", tail="short", _part=part) as data:
+            found.append([sample for batch in data for sample in batch])
+    assert list(map(bytes, found[0])) == list(map(bytes, found[1]))
+    return found[0]
+
+
+def values(path: str = ".") -> list[Any]:
+    return [sample.value.tolist() if isinstance(sample.value, numpy.ndarray) else sample.value
+            for sample in samples(path)]
+
+
+def test_json_lines_as_they_are_saved() -> None:
+    rows = [{"text": "é\u2028\n" * i, "n": [i, -1.5e-7, None]} for i in range(9)]
+    rows += [{"text": "long" * (1 << 20)}, [1], "text", {"loss": float("inf")}]
+    lines = [json.dumps(row, ensure_ascii=False).encode() for row in rows]
+    write("a.jsonl", b"\xef\xbb\xbf" + b"\r\n".join(lines[:4]) + b"\r\n\r\n \t\n")
+    write("b.ndjson", b"\r".join(lines[4:6]) + b"\r\xef\xbb\xbf" + lines[6])
+    write("c.jsonl", b"")
+    write("d.jsonl", b"\n" + b"\n".join(lines[7:]) + b"\n")
+    write("e.jsonl.gz", gzip.compress(lines[0]))
+    index(".", says=("e.jsonl.gz: compressed by gzip",))
+    assert values() == rows and list(map(bytes, samples())) == lines
+    assert samples()[0].key is None
+    index("--keep", "grep -q loss", ".")
+    assert values() == rows[-1:]
+
+
+def test_json_lines_by_content_and_after_other_formats() -> None:
+    write("data/c4.json", b'{"a": 1}\n{"a": 2}\n')
+    write("info.json", b'{"rows": 2}\n')
+    index(".", says=("left out: info.json",))
+    assert values() == [{"a": 1}, {"a": 2}]
+    write("about.jsonl", b"{}\n")
+    numpy.save("data/rows.npy", numpy.arange(3))
+    index(".", says=("about.jsonl, data/c4.json: jsonl, and a dataset has one format",))
+    assert values() == [0, 1, 2]
+
+
+def test_lines_that_are_no_json_are_refused() -> None:
+    for data, cause in ((b'{}\r\n\r\n{"a": "cu', "line 3: no JSON value, and the last line"),
+                        (b'{\n  "a": 1\n}\n', "line 1: no JSON value"),
+                        (b"{}\n{'a': True}\n", "line 2: no JSON value"),
+                        (gzip.compress(b"{}\n"), "compressed by gzip")):
+        write("a.jsonl", data)
+        refused(".", says=cause)
+    for encoding in "UTF-16", "CP1252":
+        write("a.jsonl", '{"a": "é"}\r\n'.encode(encoding))
+        refused(".", says=f"iconv -f {encoding} -t UTF-8")
+        assert not os.path.exists("index")
+        write("a.jsonl", subprocess.check_output(["iconv", "-f", encoding, "-t", "UTF-8",
+                                                  "a.jsonl"]))
+        index(".")
+        assert values() == [{"a": "é"}]
+        os.remove("index")
+
+
+def test_tables_are_sent_to_pyarrow() -> None:
+    write("p/data/train.parquet", b"PAR1" + bytes(20) + b"PAR1")
+    write("a/data-00000.arrow", b"\xff\xff\xff\xff" + bytes(20))
+    for path in "p", "a":
+        refused(path, says="PyArrow with filesystem=")
+
+
+def test_tokens_among_other_files() -> None:
+    tokens = numpy.arange(60, dtype="u2")
+    tokens[[0, 20]] = 0x9c78, 0x8b1f  # as zlib's and gzip's marks
+    write("0", tokens[:20].tobytes())
+    write("1.bin", tokens[20:40].tobytes())
+    numpy.save("2.npy", tokens[40:])
+    write("3.npy", tokens[:20].tobytes())  # as OLMo has them: without a header
+    write("4.bin", struct.pack("<3i1012x", 20240520, 1, 20) + tokens[40:].tobytes())
+    others = {"ABOUT": b"some words " * 9, "docs.csv.gz": gzip.compress(bytes(99)),
+              "args.bin": b"PK\3\4" + bytes(99), "vocab.pkl": pickle.dumps([1] * 99),
+              "1.bin.bak": bytes(99)}
+    for name, data in others.items():
+        write(name, data)
+    index("--tokens", "19", "--type", "u2", ".", says=tuple(others))
+    assert values() == [tokens[i:i + 20].tolist() for i in (0, 20, 40, 0, 40)]
+    refused("--tokens", "4", "--type", "u4", ".", "2.npy", says="are <u2, not <u4")
+    refused("--tokens", "4", "--type", "u4", ".", "4.bin", says="are <u2, not <u4")
+    index("--tokens", "19", "--type", "u2", ".", "ABOUT", says=("taken because named",))
+    assert len(values()) == 2
+
+
+def test_text_is_tokens_of_one_byte() -> None:
+    write("corpus.txt", b"abcde")
+    write("README.md", b"words")
+    index("--tokens", "2", "--type", "u1", ".", says=("README.md",))
+    assert list(map(bytes, samples())) == [b"abc", b"cde"]
+    refused("--tokens", "1", "--type", "u2", ".", says="not tokens")
+
+
+def test_records_among_other_files() -> None:
+    rows = numpy.arange(16, dtype="f4").reshape(4, 4)
+    write("part/a", rows[:2].tobytes())
+    numpy.save("part/b.npy", rows[2:])
+    write("part/LICENSE", bytes(32))
+    for names in [], ["part"]:
+        index("--type", "f4,4", ".", *names, says=("LICENSE",))
+        assert values() == rows.tolist()
+
+
+def test_megatron_loses_no_token() -> None:
+    lengths = numpy.array([2, 1, 3, 4, 2], "i4")
+    write("t.bin", numpy.arange(12, dtype="i4").tobytes())
+    write("t.idx", b"MMIDIDX\0\0" + struct.pack("<QBQQ", 1, 4, 5, 3) + lengths.tobytes() +
+          ((lengths.cumsum(dtype="i8") - lengths) * 4).tobytes() + struct.pack("<3q", 0, 2, 3))
+    index(".", says=("ends early", "last 2 sequences"))
+    assert values() == [[0, 1, 2], [3, 4, 5], [6, 7, 8, 9], [10, 11]]
+    refused("--tokens", "2", "--type", "u2", ".", says="are <i4, not <u2")
+    os.truncate("t.bin", 56)
+    index(".", says=("its index ends 8 bytes before",))
+    os.truncate("t.bin", 40)
+    for options in [], ["--tokens", "2"]:
+        refused(*options, ".", says="cut short")
+
+
+def test_index_json_decides() -> None:
+    def labels() -> list[int]:
+        return [value["label"] for value in values()]
+
+    for group in "ab":
+        os.mkdir(group)
+        foreign_files.write(foreign_files.MDS, group)
+    shutil.copy("a/shard.00000.mds", "a/shard.00007.mds")
+    index(".", says=("left out: a/shard.00007.mds: index.json does not list it",))
+    everything = labels()
+    assert everything == list(range(-3, 3)) * 2
+
+    with open("a/index.json") as file:
+        shards = json.load(file)["shards"][::-1]
+    for group, shard in zip("ba", shards):
+        shard["raw_data"]["basename"] = f"{group}/{shard['raw_data']['basename']}"
+        shard["zip_data"] = dict(shard["raw_data"], basename=shard["raw_data"]["basename"] + ".gz")
+    write("index.json", json.dumps({"shards": shards, "version": 2}, sort_keys=True).encode())
+    index(".")
+    count = shards[1]["samples"]
+    assert labels() == everything[count:6] + everything[:count]
+
+    os.rename("a/shard.00000.mds", "a/shard.00000.mds.gz")
+    refused(".", says="there only compressed: a/shard.00000.mds")
+    os.remove("a/shard.00000.mds.gz")
+    refused(".", says="missing: a/shard.00000.mds")
+    index(".", "b/shard.00001.mds")
+    assert labels() == everything[count:6]
+    shutil.copy("a/shard.00001.mds", "a/shard.00000.mds")
+    refused(".", says="not as index.json says: a/shard.00000.mds")
+    os.truncate("index.json", 40)
+    refused(".", says="index.json: no list of MDS shards, or damaged")
+
+
+def test_field_names_stay_text() -> None:
+    names = ["año", "it's", 'say "a"', "both '\"", "a\\b", "tab\t\xa0", "(1), 'x'"]
+    for more in [], ["温度 😀\u200b\U000e0001"]:
+        table = numpy.zeros(3, [(name, "u1") for name in names + more])
+        table["año"] = 4, 5, 6
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")  # version 3 of the format
+            numpy.save("table.npy", table)
+        index(".")
+        assert samples()[0].value.dtype == table.dtype and values() == table.tolist()
+
+
+def test_fortran_order_gives_the_same_rows() -> None:
+    for shape, kind in ((70, 3), "f8"), ((5, 2, 1, 3, 4), ">i2"), ((1, 3, 2), "S3"), \
+            ((9, 1), "u1"), ((2, 2, 3), "S400000"):
+        whole = numpy.arange(numpy.prod(shape)).astype(kind).reshape(shape)
+        numpy.save("a.npy", numpy.asfortranarray(whole))
+        numpy.save("b.npy", whole)
+        index(".")
+        assert values() == whole.tolist() * 2, shape
+
+
+def test_names_with_colons() -> None:
+    for name in "run2:a.npy", "s3:/b.npy":
+        write(name, b"")
+        numpy.save(name, numpy.arange(2))
+    index(".", "run2:a.npy", "s3:/b.npy")
+    assert values() == [0, 1] * 2
+
+
+def test_a_row_alone_in_its_file_is_no_file() -> None:
+    numpy.save("a.npy", numpy.arange(1))
+    numpy.save("b.npy", numpy.arange(2))
+    index(".")
+    assert [sample.name for sample in samples()] == [None] * 3
+
+
+def test_classes_of_named_directories() -> None:
+    for name in "val/b/1.wav", "val/c/1.wav", "val/LICENSE", "train/a/1.wav":
+        write(name, b"sound")
+    index("--format", "raw", ".", "val", says=("left out: val/LICENSE",))
+    assert [sample.label for sample in samples()] == [0, 1]
+    write("all", b"c\r\na\r\nb\r\n")
+    index("--format", "raw", "--classes", "all", ".", "val", says=("without samples: a",))
+    assert [sample.label for sample in samples()] == [2, 0]
+
+
+for test in [test for name, test in globals().items() if name.startswith("test_")]:
+    os.makedirs(f"{directory}/{test.__name__}")
+    os.chdir(f"{directory}/{test.__name__}")
+    test()
+    print("ok:", test.__name__)
