@@ -325,8 +325,8 @@ static void test_headers_of_numpy(void)
         const char *why;
     } bad[] = {
         {"{'descr': '|O', " SHAPE "(3,)}", 24, "objects"},
-        {"{'descr': '<f4', 'fortran_order': True, 'shape': (3, 2)}", 24,
-         "ascontiguousarray"},
+        {"{'descr': '<f4', 'fortran_order': True, 'shape': (3, 2)}", 20,
+         "cut short"},
         {"{'descr': '<f4', " SHAPE "(3, 2)}", 23, "cut short"},
         {"{'descr': '<f4', " SHAPE "(3, 2)}", 25, "more behind"},
         {"{'descr': '<f4', " SHAPE "(3, 0)}", 0, "no bytes"},
