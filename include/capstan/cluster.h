@@ -54,6 +54,22 @@ const char *capstan_session_auth(const struct capstan_session *session);
 /** The fabric's provider, as in the cluster file. */
 const char *capstan_session_provider(const struct capstan_session *session);
 
+/** The provider of the servers' RDMA addresses; NULL: they have none. */
+const char *capstan_session_rdma_provider(const struct capstan_session *session);
+
+/**
+ * Does this session reach the servers over RDMA?
+ *
+ * @param why_out  why not, though the cluster offers it; else "". Lives as long
+ *                 as the session.
+ */
+bool capstan_session_uses_rdma(const struct capstan_session *session,
+                               const char **why_out);
+
+/** The RDMA address of the server of target number `index`, or NULL. */
+const char *capstan_target_rdma(const struct capstan_session *session,
+                                size_t index);
+
 /** Member number `index` (from 0) of the etcd with which servers agree on copies,
  *  HOST:PORT, or NULL: there are no more. */
 const char *capstan_session_etcd(const struct capstan_session *session,

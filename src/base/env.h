@@ -41,6 +41,7 @@
     X(NO_SHORTCUT, SET, 0, 0)                                                  \
     X(PREFIX, BELOW, 0, 0)                                                     \
     X(PRELOAD, TEXT, 0, 0) /* scripts': where the preload library lies */      \
+    X(RDMA, SWITCH, 0, 1)                                                      \
     X(READAHEAD, SWITCH, 0, 1)                                                 \
     X(REPORT, SWITCH, 0, 1)                                                    \
     X(ROOT, TEXT, 0, 0)                                                        \

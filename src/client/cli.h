@@ -78,6 +78,7 @@ struct capstan_session {
     struct cluster *cluster;
     bool owns_cluster;
     struct net *net;
+    char why_no_rdma[NET_WHY_MAX]; /* "": it has RDMA, or the cluster has none */
     struct rpc *rpc; /* at a fixed place: the net's receive callback reads it */
     struct auth_secret secret;
     struct passes *passes; /* NULL: servers let us act for others */
@@ -100,6 +101,7 @@ struct capstan_session {
     struct capstan_gather *gathers;   /* until their end is handed over */
     struct io_bounce *bounces;        /* free ones: pack.h */
     unsigned nbounces;                /* made */
+    bool pins_memory;                 /* as the net's caps say */
     struct capstan_lock *locks;       /* held or asked for */
     struct cli_hold *holds;           /* removed files that are open */
     uint64_t next_lock;

@@ -74,6 +74,25 @@ const char *capstan_session_provider(const struct capstan_session *session)
     return session->cluster->provider;
 }
 
+const char *capstan_session_rdma_provider(const struct capstan_session *session)
+{
+    return session->cluster->rdma_provider;
+}
+
+bool capstan_session_uses_rdma(const struct capstan_session *session,
+                               const char **why_out)
+{
+    *why_out = session->why_no_rdma;
+    return net_caps(session->net)->is_rdma;
+}
+
+const char *capstan_target_rdma(const struct capstan_session *session,
+                                size_t index)
+{
+    assert(index < session->cluster->ntargets);
+    return session->cluster->targets[index]->server->rdma;
+}
+
 const char *capstan_session_etcd(const struct capstan_session *session,
                                  size_t index)
 {

@@ -11,6 +11,7 @@
 #include "client/cli.h"
 
 #include "base/env.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "client/files/file.h"
 #include "client/files/lock.h"
@@ -73,9 +74,23 @@ static int open_net(struct capstan_session *session,
         .clock = config->clock,
         .fabric = config->fabric,
         .no_shortcut = env_is_set(ENV_NO_SHORTCUT),
+        .rdma = {config->cluster->rdma_provider,
+                 config->cluster->servers[0].rdma},
+        .why = session->why_no_rdma,
     };
+    int rc;
 
-    return net_open(config->net_driver, &net, &session->net);
+    if (net.rdma.provider != NULL && !env_switch(ENV_RDMA, true)) {
+        net.rdma.provider = NULL;
+        snprintf(net.why, NET_WHY_MAX, "CAPSTAN_RDMA is 0");
+    }
+    rc = net_open(config->net_driver, &net, &session->net);
+    if (rc != 0)
+        return rc;
+    session->pins_memory = net_caps(session->net)->pins_memory;
+    if (net.why[0] != '\0')
+        log_info("over TCP: %s", net.why);
+    return 0;
 }
 
 /* What was told of the cluster before may be pointed to as long as the session
@@ -156,6 +171,7 @@ int cli_session_create(const struct cli_config *config,
 {
     struct capstan_session *session = mem_calloc(1, sizeof(*session));
     const char *what = "session";
+    char why[NET_WHY_MAX] = "";
     int rc = -ENOMEM;
 
     if (session == NULL)
@@ -175,6 +191,8 @@ int cli_session_create(const struct cli_config *config,
         goto err_dirs;
     what = config->cluster->provider;
     rc = open_net(session, config);
+    if (rc != 0 && config->cluster->rdma_provider == NULL)
+        memcpy(why, session->why_no_rdma, sizeof(why));
     if (rc != 0)
         goto err_net;
     rc = open_rpc(session, config);
@@ -193,7 +211,8 @@ err_dirs:
     free_mark(session->mark);
     free(session);
 err_session:
-    snprintf(text, CLUSTER_TEXT_MAX, "fabric %s: %s", what, err_text(rc));
+    snprintf(text, CLUSTER_TEXT_MAX, "fabric %.48s: %s", what,
+             why[0] != '\0' ? why : err_text(rc));
     return rc;
 }
 

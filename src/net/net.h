@@ -8,6 +8,7 @@
  *   tcp/    TCP connections, for provider "capstan-tcp"; Unix sockets for "shm"
  *   ofi/    libfabric, for all other providers
  *   local/  in front of either: shared memory between processes of one machine
+ *   dual.c  a server that listens on both
  *   sim/    the simulated network
  *
  * The happy path: net_open() makes an endpoint that listens; net_name() is the
@@ -39,6 +40,8 @@
 #define NET_NAME_MAX 128         /* bytes of an endpoint's name */
 #define NET_ANY_PORT "0"         /* service: let the system choose */
 #define NET_PEER_NONE UINT64_MAX /* no peer */
+#define NET_PEER_TCP (1ull << 62) /* set in the TCP peers of a dual endpoint */
+#define NET_WHY_MAX 448           /* bytes of net_config.why */
 
 struct net;
 struct net_op;
@@ -73,6 +76,13 @@ struct net_config {
     void *fabric;      /* net_sim: the struct net_sim_fabric; else NULL */
     bool no_shortcut;  /* all by the provider, on one machine too */
     bool is_announced; /* libfabric's: as if addresses were no host's */
+    /* A second network. A server listens on both. A client takes this one if it
+     * can, else the first. */
+    struct {
+        const char *provider; /* one of libfabric's; NULL: there is none */
+        const char *node;     /* a server's own; a client's: some server's */
+    } rdma;
+    char *why; /* NET_WHY_MAX bytes: why libfabric failed; NULL: log that */
 };
 
 struct sockaddr;
@@ -98,6 +108,8 @@ struct net_caps {
     bool send_after_write; /* a send to a peer never overtakes an RMA write */
     bool has_wait_fd;      /* net_sleep() ends at an event */
     bool takes_keys;       /* registrations get the keys that are asked for */
+    bool is_rdma;          /* by a card, or by config.rdma */
+    bool pins_memory;      /* registering is slow, limited, and may be refused */
     size_t message_max;    /* as configured */
     size_t address_len;    /* of a name; a proof follows. 0: no proof */
     size_t rma_max;        /* bytes of one RMA */
@@ -154,6 +166,9 @@ extern const struct net_driver net_sim;
 extern const struct net_driver net_tcp;
 extern const struct net_driver net_ofi;
 
+/** Set libfabric's variables for a server. Call it before there are threads. */
+void net_prepare_server(const char *provider);
+
 /**
  * Open an endpoint and start to receive.
  *
@@ -175,7 +190,8 @@ static inline void net_close(struct net *net)
 }
 
 /**
- * The endpoint's own name, for peers to insert.
+ * The endpoint's own name, for peers to insert. net_peer_resolve() may change
+ * it; the peer that it makes must be told the new one.
  *
  * @param len_inout  in: room at name (NET_NAME_MAX suffices); out: bytes.
  * @return 0 or -ENOSPC.
@@ -185,7 +201,8 @@ static inline int net_name(struct net *net, void *name, size_t *len_inout)
     return net->driver->name_get(net, name, len_inout);
 }
 
-/** Make a peer of an endpoint's name. The bytes may come from outside.
+/** Make a peer of an endpoint's name. The bytes may come from outside; a dual
+ *  endpoint must then get them during the callback for their message.
  *  @return 0, -EINVAL (not a name) or -ENOMEM. */
 static inline int net_peer_insert(struct net *net, const void *name, size_t len,
                                   uint64_t *peer_out)
@@ -361,6 +378,11 @@ static inline int net_wait(struct net *net, uint64_t until_ns)
 static inline const struct net_caps *net_caps(const struct net *net)
 {
     return net->driver->caps(net);
+}
+
+static inline bool net_peer_is_rdma(const struct net *net, uint64_t peer)
+{
+    return net_caps(net)->is_rdma && (peer & NET_PEER_TCP) == 0;
 }
 
 #endif

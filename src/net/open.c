@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Endpoints on a real network: the configured provider chooses the driver, and
- * processes of one machine get their shortcut in front of it.
+ * processes of one machine get their shortcut in front of it. Where a cluster
+ * has RDMA beside TCP, servers listen on both and clients choose.
  */
 #include "net/real.h"
 
+#include "base/rdma.h"
 #include "net/local/local.h"
 
 #include <errno.h>
@@ -27,15 +29,55 @@ static const struct net_driver *find_driver(const char *provider)
                : &net_ofi;
 }
 
+static int open_one(const struct net_config *config, struct net **net_out)
+{
+    const struct net_driver *driver = find_driver(config->provider);
+
+    return config->no_shortcut ? driver->open(config, net_out)
+                               : local_open(driver, config, net_out);
+}
+
+/* The card must be the one by which the route to the server leaves. A host
+ * without a card does not load libfabric. */
+static int open_rdma_client(struct net_config config, struct net **net_out)
+{
+    char source[NI_MAXHOST];
+    struct rdma_fault fault = {"", ""};
+
+    config.toward = &config.rdma.node;
+    config.toward_count = 1;
+    if (rdma_is_verbs(config.provider) && !rdma_check_port(NULL, &fault)) {
+        net_explain(&config, "%s", fault.text);
+        return -ENODATA;
+    }
+    if (!net_source_find(&config, source)) {
+        net_explain(&config, "no route to %s", config.rdma.node);
+        return -EHOSTUNREACH;
+    }
+    if (rdma_is_verbs(config.provider) && !rdma_check_port(source, &fault)) {
+        net_explain(&config, "the route to %s leaves by no working RDMA device",
+                    config.rdma.node);
+        return -EHOSTUNREACH;
+    }
+    config.node = source;
+    return open_one(&config, net_out);
+}
+
 static int real_open(const struct net_config *config, struct net **net_out)
 {
-    const struct net_driver *driver;
+    struct net_config first = *config, second = *config;
 
     if (!is_sane(config))
         return -EINVAL;
-    driver = find_driver(config->provider);
-    return config->no_shortcut ? driver->open(config, net_out)
-                               : local_open(driver, config, net_out);
+    if (config->rdma.provider == NULL)
+        return open_one(config, net_out);
+    first.rdma.provider = NULL;
+    second.provider = config->rdma.provider;
+    second.node = config->rdma.node;
+    if (net_is_server(config))
+        return net_dual_open(&first, &second, net_out);
+    return open_rdma_client(second, net_out) == 0 ? 0
+                                                  : open_one(&first, net_out);
 }
 
 const struct net_driver net_real = {.name = "real", .open = real_open};

@@ -34,6 +34,25 @@ static inline bool net_is_server(const struct net_config *config)
            strcmp(config->service, NET_ANY_PORT) != 0;
 }
 
+/** Say why an endpoint cannot be opened: in config->why, else in the log. */
+void net_explain(const struct net_config *config, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/** Open a server's endpoint on two networks. @return as net_open(). */
+int net_dual_open(const struct net_config *tcp, const struct net_config *rdma,
+                  struct net **net_out);
+
+/* What a dual endpoint needs of its endpoint of net_ofi. */
+
+/** Is it one of the endpoint's receive buffers? */
+bool net_ofi_has_buffer(const struct net *net, const void *buffer);
+
+/** The descriptor that shows its events, if caps.has_wait_fd. */
+int net_ofi_wait_fd(const struct net *net);
+
+/** Prepare for a sleep on that. @return for how long at most; 0: do not. */
+int net_ofi_arm(struct net *net, int for_us);
+
 /** The code for a failure of getaddrinfo(3). */
 int net_lookup_code(int error);
 

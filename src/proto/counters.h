@@ -105,7 +105,9 @@
       "until they have it, as fast as it goes now; 0: not known")              \
     X(unreached_target, "id", "a target that this one does not reach; 0: none")\
     X(unreached_copies, "bits",                                                \
-      "copies of this target that it does not reach, a bit for each number")
+      "copies of this target that it does not reach, a bit for each number")   \
+    X(sessions_rdma, "sessions", "sessions that were opened over RDMA")        \
+    X(sessions_tcp, "sessions", "those opened over TCP or shared memory")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \

@@ -173,6 +173,7 @@ static void server_fini(struct cluster_server *server)
     targets_fini(server->copies, server->copies_count);
     free(server->name);
     free(server->node);
+    free(server->rdma);
     free(server->metrics_node);
     free(server->metrics_port);
 }
@@ -191,6 +192,7 @@ void cluster_destroy(struct cluster **cluster_p)
     free(cluster->targets);
     free(cluster->target_ids);
     free(cluster->provider);
+    free(cluster->rdma_provider);
     for (unsigned i = 0; i < cluster->etcd_count; i++)
         free(cluster->etcd[i]);
     free(cluster->etcd);

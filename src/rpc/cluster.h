@@ -7,6 +7,7 @@
  *     cluster: 7d3c1a55            # id, hexadecimal, not 0
  *     version: 3                   # optional: the higher one counts
  *     provider: capstan-tcp        # or one of libfabric's; this is the default
+ *     rdma_provider: verbs;ofi_rxm # for servers' `rdma`; this is the default
  *     auth: secret                 # none, secret or munge; none is the default
  *     secret: /etc/capstan/secret  # `secret` beside this file is the default
  *     admins: [ops, 1001]          # users that may act for others, as root may
@@ -20,6 +21,7 @@
  *     servers:
  *       - name: s1
  *         node: 127.0.0.1
+ *         rdma: 192.0.2.101          # optional: its card; all have one or none
  *         metrics: 9470              # optional: [ADDRESS:]PORT
  *         directory: /nvme0          # optional: where edits put new copies
  *         targets:
@@ -72,6 +74,7 @@ struct cluster_target {
 struct cluster_server {
     char *name;
     char *node;
+    char *rdma;         /* where it listens too, by rdma_provider; or NULL */
     char *metrics_node; /* where to tell metrics, loopback by default */
     char *metrics_port; /* NULL: nowhere */
     struct cluster_target *targets;
@@ -99,6 +102,7 @@ struct cluster {
                                anything may point to it; destroyed with it */
     struct cluster_auth auth;
     char *provider;
+    char *rdma_provider; /* NULL: servers have no `rdma` */
     char **etcd; /* "host:port" of its members; none: etcd_count is 0 */
     unsigned etcd_count;
     uint32_t stripe_size;

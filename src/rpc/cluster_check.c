@@ -17,6 +17,7 @@
 
 #include "base/inode.h"
 #include "base/mem.h"
+#include "base/rdma.h"
 #include "rpc/cluster.h"
 
 #define STRIPE_SIZE_DEFAULT (1u << 20)
@@ -283,6 +284,9 @@ static int check_server(const struct cluster_source *source, unsigned index,
         return rc;
     snprintf(path, sizeof(path), "servers[%u].node", index);
     rc = take(source, path, &raw->node, &server->node);
+    snprintf(path, sizeof(path), "servers[%u].rdma", index);
+    if (rc == 0 && raw->rdma != NULL)
+        rc = take(source, path, &raw->rdma, &server->rdma);
     if (rc == 0 && raw->metrics != NULL)
         rc = check_metrics(source, index, raw->metrics, server);
     if (rc != 0)
@@ -555,6 +559,36 @@ static int check_defaults(const struct cluster_source *source,
     return 0;
 }
 
+/* Servers call each other over RDMA, and a client takes one network for all. */
+static int check_rdma(const struct cluster_source *source,
+                      struct raw_cluster *raw, struct cluster *cluster)
+{
+    bool has_rdma = cluster->servers[0].rdma != NULL;
+    char path[CLUSTER_PATH_MAX];
+
+    for (unsigned i = 1; i < cluster->servers_count; i++) {
+        if ((cluster->servers[i].rdma != NULL) == has_rdma)
+            continue;
+        snprintf(path, sizeof(path), "servers[%u].rdma", has_rdma ? i : 0);
+        return cluster_refuse(source, path,
+                              "is missing: all servers have it, or none");
+    }
+    if (!has_rdma)
+        return raw->rdma_provider == NULL
+                   ? 0
+                   : cluster_refuse(source, "rdma_provider",
+                                    "no server has an address `rdma`");
+    if (strcmp(cluster->provider, PROVIDER_DEFAULT) != 0)
+        return cluster_refuse(source, "provider",
+                              "must be " PROVIDER_DEFAULT " where servers have "
+                              "`rdma`; rdma_provider names the card's");
+    if (raw->rdma_provider != NULL)
+        return take(source, "rdma_provider", &raw->rdma_provider,
+                    &cluster->rdma_provider);
+    cluster->rdma_provider = mem_strdup(RDMA_PROVIDER);
+    return cluster->rdma_provider != NULL ? 0 : -ENOMEM;
+}
+
 int cluster_check(const struct cluster_source *source, struct raw_cluster *raw,
                   struct cluster *cluster)
 {
@@ -572,6 +606,8 @@ int cluster_check(const struct cluster_source *source, struct raw_cluster *raw,
         rc = check_etcd(source, raw, cluster);
     if (rc == 0)
         rc = check_servers(source, raw, cluster);
+    if (rc == 0)
+        rc = check_rdma(source, raw, cluster);
     if (rc == 0)
         rc = check_names(source, cluster);
     if (rc == 0)

@@ -34,7 +34,8 @@ struct raw_target {
 struct raw_server {
     char *name;
     char *node;
-    char *metrics; /* NULL: not given */
+    char *rdma;    /* NULL: not given */
+    char *metrics; /* the same */
     char *directory; /* the same; edits alone read it */
     struct raw_target *targets;
     unsigned targets_count;
@@ -53,6 +54,7 @@ struct raw_cluster {
     char *cluster;
     char *version;  /* NULL: not given */
     char *provider; /* NULL: not given */
+    char *rdma_provider; /* the same */
     char *auth;     /* the same */
     char *secret;   /* the same */
     char *root_squash; /* the same */

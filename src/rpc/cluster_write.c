@@ -70,6 +70,7 @@ static void put_server(struct writer *writer, const struct raw_server *server)
 {
     put_field(writer, "  - name", server->name);
     put_field(writer, "    node", server->node);
+    put_field(writer, "    rdma", server->rdma);
     put_field(writer, "    metrics", server->metrics);
     put_field(writer, "    directory", server->directory);
     put_targets(writer, "targets", server->targets, server->targets_count);
@@ -121,6 +122,7 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
     put_list(&writer, "admins", raw->admins, raw->admins_count);
     put_field(&writer, "root_squash", raw->root_squash);
     put_field(&writer, "provider", raw->provider);
+    put_field(&writer, "rdma_provider", raw->rdma_provider);
     put_list(&writer, "etcd", raw->etcd, raw->etcd_count);
     put_defaults(&writer, &raw->defaults);
     fputs("servers:\n", writer.out);

@@ -47,6 +47,7 @@ static const cyaml_schema_value_t target_schema = {
 static const cyaml_schema_field_t server_fields[] = {
     TEXT_FIELD("name", 0, struct raw_server, name),
     TEXT_FIELD("node", 0, struct raw_server, node),
+    TEXT_FIELD("rdma", CYAML_FLAG_OPTIONAL, struct raw_server, rdma),
     TEXT_FIELD("metrics", CYAML_FLAG_OPTIONAL, struct raw_server, metrics),
     TEXT_FIELD("directory", CYAML_FLAG_OPTIONAL, struct raw_server, directory),
     CYAML_FIELD_SEQUENCE("targets", CYAML_FLAG_POINTER, struct raw_server,
@@ -76,6 +77,8 @@ static const cyaml_schema_field_t cluster_fields[] = {
     TEXT_FIELD("cluster", 0, struct raw_cluster, cluster),
     TEXT_FIELD("version", CYAML_FLAG_OPTIONAL, struct raw_cluster, version),
     TEXT_FIELD("provider", CYAML_FLAG_OPTIONAL, struct raw_cluster, provider),
+    TEXT_FIELD("rdma_provider", CYAML_FLAG_OPTIONAL, struct raw_cluster,
+               rdma_provider),
     TEXT_FIELD("auth", CYAML_FLAG_OPTIONAL, struct raw_cluster, auth),
     TEXT_FIELD("secret", CYAML_FLAG_OPTIONAL, struct raw_cluster, secret),
     CYAML_FIELD_SEQUENCE("admins", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,

@@ -101,6 +101,8 @@ struct rpc_link {
     uint64_t peer;       /* or NET_PEER_NONE */
     uint64_t connection; /* counts peers: their numbers are used again */
     uint64_t breaks;     /* the peer's, when HELLO was said last */
+    uint8_t name[NET_NAME_MAX]; /* of our endpoint, for this peer */
+    size_t name_len;
     uint64_t session;
     uint64_t next_number;
     uint64_t hello_number; /* of the last HELLO or JOIN */
@@ -176,8 +178,6 @@ struct rpc {
     struct rpc_message *unsent; /* refused by the net with -EAGAIN */
     struct rpc_message *held;   /* answers that may not leave yet */
     unsigned nheld;
-    uint8_t name[NET_NAME_MAX];
-    size_t name_len;
     struct rpc_link *links; /* one a target, in the cluster's order */
     unsigned nlinks;
     uint64_t next_timer_ns;
@@ -249,6 +249,16 @@ static inline uint64_t rpc_later(struct rpc *rpc, uint64_t delay_ns)
 
     rpc_timer_at(rpc, when);
     return when;
+}
+
+/** The server's address on the network that we use. */
+static inline const char *link_node(const struct rpc_link *link)
+{
+    const struct cluster_server *server = link->target->server;
+
+    return server->rdma != NULL && net_caps(link->rpc->config.net)->is_rdma
+               ? server->rdma
+               : server->node;
 }
 
 /** No call with a lower number is under way. */

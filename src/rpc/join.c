@@ -104,8 +104,8 @@ static struct auth_bond caller_bond(const struct rpc_link *link)
     return (struct auth_bond){.cluster = rpc->config.cluster->id,
                               .client = link->client,
                               .session = link->session,
-                              .name = rpc->name,
-                              .name_len = rpc->name_len,
+                              .name = link->name,
+                              .name_len = link->name_len,
                               .target = link->target->id};
 }
 

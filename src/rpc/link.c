@@ -341,7 +341,7 @@ static void say_late(const struct rpc_link *link, struct rpc_call *call)
     snprintf(call->text, sizeof(call->text),
              "target %u of server %s (%s:%s) did not answer in time (sent %u "
              "times, busy %u times, %s)%s%s",
-             target->id, target->server->name, target->server->node,
+             target->id, target->server->name, link_node(link),
              target->service, call->tries, call->nbusy,
              link->state == LINK_READY ? "connected" : "not connected",
              said[0] != '\0' ? ": " : "", said);

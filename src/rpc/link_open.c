@@ -68,7 +68,7 @@ bool link_hello(struct rpc_link *link)
     struct rpc *rpc = link->rpc;
     struct rpc_message *message = message_get(rpc, false);
     union proto_req req = {.hello = {
-                               .name = {rpc->name, (uint32_t)rpc->name_len},
+                               .name = {link->name, (uint32_t)link->name_len},
                                .client = link->client,
                                .cluster = rpc->config.cluster->id,
                                .floor = link_floor(link),
@@ -96,7 +96,7 @@ static uint64_t worked_since_ns;
 
 void link_say_unreached(const struct rpc_link *link, char *text, size_t size)
 {
-    const char *node = link->target->server->node;
+    const char *node = link_node(link);
     const char *service = link->target->service;
 
     switch (link->unreached) {
@@ -235,6 +235,16 @@ static void note_try(struct rpc_link *link)
     link->tried_ns = now;
 }
 
+static int resolve(struct rpc_link *link)
+{
+    struct net *net = link->rpc->config.net;
+    int rc = net_peer_resolve(net, link_node(link), link->target->service,
+                              &link->peer);
+
+    link->name_len = sizeof(link->name);
+    return rc != 0 ? rc : net_name(net, link->name, &link->name_len);
+}
+
 /* A peer that failed is resolved anew. One that is only slow keeps its
  * connection, lest each HELLO undo the one before. */
 void link_connect(struct rpc_link *link)
@@ -260,8 +270,7 @@ void link_connect(struct rpc_link *link)
     link->state = LINK_HELLO;
     link->retry_ns = rpc_later(rpc, link->retry_step_ns);
     if (link->peer == NET_PEER_NONE)
-        rc = net_peer_resolve(rpc->config.net, target->server->node,
-                              target->service, &link->peer);
+        rc = resolve(link);
     if (rc != 0 || !link_hello(link))
         log_debug("target %u: no HELLO now: %s", target->id, err_text(rc));
     if (rc != 0)

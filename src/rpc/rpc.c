@@ -18,10 +18,6 @@ int rpc_create(const struct rpc_config *config, struct rpc **rpc_out)
         return rc;
     rpc->config = *config;
     rpc->next_timer_ns = UINT64_MAX;
-    rpc->name_len = sizeof(rpc->name);
-    rc = net_name(config->net, rpc->name, &rpc->name_len);
-    if (rc != 0)
-        goto err_rpc;
     rc = message_pools_init(rpc);
     if (rc != 0)
         goto err_rpc;

@@ -108,6 +108,9 @@ static int make(struct rpc *rpc, uint64_t client, uint64_t peer,
              sizeof(session->client), session);
     HASH_ADD(by_id, rpc->sessions_by_id, id, sizeof(session->id), session);
     rpc->nsessions++;
+    rpc_count(rpc, net_peer_is_rdma(rpc->config.net, peer)
+                       ? COUNTER_sessions_rdma
+                       : COUNTER_sessions_tcp);
     *session_out = session;
     return 0;
 }

@@ -357,6 +357,9 @@ static int run_server(const struct options *options, const sigset_t *signals)
         log_error("%s", text);
         return EXIT_REFUSED;
     }
+    net_prepare_server(host.cluster->rdma_provider != NULL
+                           ? host.cluster->rdma_provider
+                           : host.cluster->provider);
     cluster_path(options->cluster, file);
     sem_init(&host.reports, 0, 0);
     rc = run_host(&follower, file, signals);

@@ -18,19 +18,25 @@ static bool is_loopback(const struct sockaddr *address)
     return ntohl(in->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
 }
 
-bool srv_is_reachable(const struct cluster *cluster,
-                      const struct cluster_server *server)
+static bool is_far(const char *node)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *list;
     bool is_found = false;
 
-    if (strcmp(cluster->provider, "shm") == 0 ||
-        getaddrinfo(server->node, NULL, &hints, &list) != 0)
+    if (getaddrinfo(node, NULL, &hints, &list) != 0)
         return false;
     for (struct addrinfo *at = list; at != NULL; at = at->ai_next)
         is_found = is_found || !is_loopback(at->ai_addr) ||
-                   net_is_own_loopback(server->node, at->ai_addr);
+                   net_is_own_loopback(node, at->ai_addr);
     freeaddrinfo(list);
     return is_found;
+}
+
+bool srv_is_reachable(const struct cluster *cluster,
+                      const struct cluster_server *server)
+{
+    return strcmp(cluster->provider, "shm") != 0 &&
+           (is_far(server->node) ||
+            (server->rdma != NULL && is_far(server->rdma)));
 }

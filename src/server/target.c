@@ -58,13 +58,15 @@ static void set_defaults(struct srv_limits *limits)
 }
 
 /* A device fetches a piece while the last one travels. Memory is there at once:
- * then pieces only cost. */
+ * then pieces only cost, unless the buffers are pinned. */
 static size_t buffer_size(const struct srv_target *target,
                           const struct cluster_target *self)
 {
     if (target->config.limits.buffer_size != 0)
         return target->config.limits.buffer_size;
-    return !target->config.is_simulated && obj_is_in_memory(self->directory)
+    return !target->config.is_simulated &&
+                   !net_caps(target->net)->pins_memory &&
+                   obj_is_in_memory(self->directory)
                ? 1u << 20
                : 256u << 10;
 }
@@ -76,6 +78,7 @@ static int open_net(struct srv_target *target,
     struct net_config net_config = {
         .provider = target->cluster->provider,
         .node = self->server->node,
+        .rdma = {target->cluster->rdma_provider, self->server->rdma},
         .service = self->service,
         .message_max = PROTO_MESSAGE_MAX,
         .receives = config->limits.requests_max +

@@ -16,7 +16,8 @@ import pathlib
 import re
 import sys
 
-EXACT = ["requests", "messages", "in them", "RMA", "by RMA", "extents"]
+EXACT = ["requests", "messages", "in them", "RMA", "by RMA", "registered",
+         "extents"]
 MARGIN = {"copied": 0.02, "allocations": 0.0, "allocated": 0.02,
           "instructions": 0.05}
 CHEAPER = 0.10
@@ -33,7 +34,9 @@ HEAD = """\
 # by calls of memcpy and memmove, allocations and the bytes asked for,
 # instructions of our own code between call and answer. Collectives ("together"):
 # all ranks, requests to a driver, messages between ranks; MPI's own are not
-# counted, nor are instructions.
+# counted, nor are instructions. "registered" counts registrations of memory; in
+# the rows "RDMA" they pin it, as on a card. A row with RMA that registers nothing
+# copies those bytes once, by inlined code: that shows in its instructions alone.
 """
 
 

@@ -85,6 +85,7 @@ static void measure(struct world *w, const struct operation *op)
     PRINT("in them", net.sent_bytes);
     PRINT("RMA", net.rma);
     PRINT("by RMA", net.rma_bytes);
+    PRINT("registered", net.registrations);
     PRINT("extents", extents);
     PRINT("copied", library.copied);
     PRINT("allocations", library.allocations);
@@ -112,10 +113,14 @@ int main(void)
     static struct world w;
 
     print_compiler();
-    world_init(&w);
+    world_init(&w, false);
     START_COUNTING();
     for (size_t i = 0; i < noperations; i++)
         measure(&w, &operations[i]);
+    world_fini(&w);
+    world_init(&w, true);
+    for (size_t i = 0; i < nrdma_operations; i++)
+        measure(&w, &rdma_operations[i]);
     world_fini(&w);
     return 0;
 }

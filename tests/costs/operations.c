@@ -202,6 +202,35 @@ const struct operation operations[] = {
 
 const size_t noperations = sizeof(operations) / sizeof(operations[0]);
 
+static void do_medium_read(struct world *w)
+{
+    move(w, w->big, false, STRIPE);
+}
+
+/* Too few pieces and too long ones for packing, far apart in memory. */
+static void do_sparse_read(struct world *w)
+{
+    w->runs[0] = (struct capstan_run){.length = STRIPE,
+                                      .count = 16,
+                                      .stride = STRIPE,
+                                      .memory = w->memory,
+                                      .mem_stride = BIG_IO};
+    move_runs(w, false, 1);
+}
+
+const struct operation rdma_operations[] = {
+    {"RDMA: stat a striped file", do_stat_big},
+    {"RDMA: read 4 KiB", do_small_read},
+    {"RDMA: read 64 KiB", do_medium_read},
+    {"RDMA: write 1 MiB", do_big_write},
+    {"RDMA: read 1 MiB", do_big_read},
+    {"RDMA: read 16 pieces of 64 KiB, far apart", do_sparse_read},
+    {"RDMA: read a vector of 1048 blocks", do_vector_read},
+};
+
+const size_t nrdma_operations =
+    sizeof(rdma_operations) / sizeof(rdma_operations[0]);
+
 /* --- The world --- */
 
 static void make_many(struct world *w)
@@ -225,25 +254,29 @@ static void make_files(struct world *w)
     w->big = make_file(w, "/big");
     move(w, w->small, true, PIECE);
     move(w, w->big, true, COSTS_BIG);
-    make_many(w);
 }
 
-void world_init(struct world *w)
+void world_init(struct world *w, bool pins_memory)
 {
+    const struct operation *list = pins_memory ? rdma_operations : operations;
+    size_t count = pins_memory ? nrdma_operations : noperations;
     struct sim_config config = {.seed = 1,
                                 .ntargets = TARGETS,
                                 .nclients = 1,
                                 .stripe_size = STRIPE,
                                 .timeout_ms = 30000,
-                                .delay_ns = DELAY_NS};
+                                .delay_ns = DELAY_NS,
+                                .pins_memory = pins_memory};
 
     sim_init(&w->sim, &config);
     w->session = w->sim.clients[0];
     w->memory = calloc(1, COSTS_BIG);
     must(w->memory != NULL, "memory");
     make_files(w);
-    for (unsigned i = 0; i < 2 * noperations; i++)
-        operations[i % noperations].run(w);
+    if (!pins_memory)
+        make_many(w);
+    for (unsigned i = 0; i < 2 * count; i++)
+        list[i % count].run(w);
 }
 
 void world_fini(struct world *w)

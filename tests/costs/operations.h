@@ -32,9 +32,13 @@ struct operation {
 extern const struct operation operations[];
 extern const size_t noperations;
 
+/* For a world whose registrations pin memory, as an RDMA card's do. */
+extern const struct operation rdma_operations[];
+extern const size_t nrdma_operations;
+
 /** Make the cluster and its files, and do everything twice: connections,
  *  caches and buffers are there then. */
-void world_init(struct world *w);
+void world_init(struct world *w, bool pins_memory);
 void world_fini(struct world *w);
 
 #endif

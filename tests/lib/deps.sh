@@ -35,6 +35,8 @@ DEPS_PACKAGES=(
     # the wheel, the training run, README's Python
     python3-setuptools python3-wheel python3-pip python3-torch python3-sklearn
     python3-pil
+    # emulated machines with soft RoCE
+    qemu-system-x86 kmod cpio ibverbs-providers
     # programs on a mount
     git rsync sqlite3
 )

@@ -575,6 +575,8 @@ void sim_init(struct sim_cluster *sim, const struct sim_config *config)
         .flip_percent = config->flip_percent,
         .eager_max = config->seed % 3 == 0 ? PROTO_MESSAGE_MAX : 0,
         .is_buffered = config->is_buffered,
+        .pins_memory = config->pins_memory,
+        .register_max = config->register_max,
     };
     const struct cred root = {.uid = 0};
     unsigned i;

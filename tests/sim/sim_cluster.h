@@ -69,6 +69,8 @@ struct sim_config {
     bool knows_users;  /* `auth: munge': clients are who sim_client_be() says */
     unsigned late_percent; /* of requests to the registry, and of its answers */
     bool is_buffered;      /* as net_sim_config has it */
+    bool pins_memory;      /* the same */
+    size_t register_max;   /* the same */
 };
 
 struct sim_cluster {

@@ -58,6 +58,16 @@ const char *capstan_session_provider(const struct capstan_session *session)
     return "capstan-tcp";
 }
 
+void check_rdma(struct check *self, const struct capstan_session *session,
+                const struct check_server *list, size_t count)
+{
+}
+
+bool check_rdma_host(struct check *self, const char *address, uint64_t pinned)
+{
+    return true;
+}
+
 /* One member of etcd. */
 static struct {
     const char *place; /* NULL: none */

@@ -176,7 +176,7 @@ static void expect_etcd(const struct local_shape *copied,
 static void test_members_of_etcd_keep_the_port_between_them(void)
 {
     struct hosts_host list[] = {
-        {"a", "10.0.0.1"}, {"b", "fd00::2"}, {"c", "10.0.0.3"}};
+        {"a", "10.0.0.1", ""}, {"b", "fd00::2", ""}, {"c", "10.0.0.3", ""}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct local_shape copied = shape;
     struct local_etcd etcd, again;
@@ -226,7 +226,7 @@ static void edit_file(void)
 static void test_members_that_move_get_a_port_in_an_edited_file_too(void)
 {
     struct hosts_host list[] = {
-        {"a", "10.0.0.1"}, {"b", "10.0.0.2"}, {"c", "10.0.0.3"}};
+        {"a", "10.0.0.1", ""}, {"b", "10.0.0.2", ""}, {"c", "10.0.0.3", ""}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct local_shape copied = shape;
     struct local_etcd etcd, again;

@@ -88,6 +88,10 @@ static int register_memory(struct gather_message *message)
         message->req.span = message->span->high - message->span->low;
         rc = io_span_register(session->net, message->span, NET_REMOTE_WRITE,
                               &remote);
+    } else if (message->bounce->mr != NULL) {
+        message->req.span = message->bytes;
+        net_mr_remote(session->net, message->bounce->mr, &remote);
+        rc = 0;
     } else {
         message->req.span = message->bytes;
         rc = net_mr_reg(session->net, message->bounce->memory, message->bytes,
@@ -161,7 +165,12 @@ void gather_message_end(struct gather_message *message)
         rpc_call_cancel(session->rpc, &message->call);
     if (message->bounce_mr != NULL)
         net_mr_dereg(session->net, message->bounce_mr);
-    io_bounce_put(session, message->bounce);
+    if (message->bounce != NULL && message->bounce->mr != NULL &&
+        (message->state != GATHER_ANSWERED || message->rc != 0 ||
+         message->call.tries != 1))
+        io_bounce_revoke(session, message->bounce);
+    else
+        io_bounce_put(session, message->bounce);
     free(message->encoded);
     message->bounce_mr = NULL;
     message->bounce = NULL;

@@ -186,6 +186,8 @@ static uint64_t portion_limit(const struct capstan_request *request)
     if (!request->is_packed)
         return IO_PART_BYTES;
     limit -= limit % STRIPE_SIZE_MIN;
+    if (request->is_staged) /* every portion must fit */
+        return limit;
     return limit < IO_PACK_LENGTH_MAX ? IO_PACK_LENGTH_MAX : limit;
 }
 
@@ -218,9 +220,8 @@ static bool give(struct capstan_request *request, unsigned column)
     }
     if (part == NULL) {
         part = free_part(request);
-        if (part == NULL)
+        if (part == NULL || !io_part_open(part, (uint16_t)column))
             return false;
-        io_part_open(part, (uint16_t)column);
         request->open[column] = part;
         io_part_append(part, &request->portion);
     }
@@ -285,10 +286,40 @@ static enum io_state conclude(struct capstan_request *request)
     return finish(request);
 }
 
+/* Other requests have all bounces. The deadline counts from their last success.
+ */
+static enum io_state wait_for_bounce(struct capstan_request *request)
+{
+    struct capstan_session *session = request->session;
+    uint64_t moved = session->bytes_read + session->bytes_written;
+
+    if (session->nbounces == 0) {
+        io_request_fail(request, -ENOMEM, "is `ulimit -l` too low?",
+                        "registering %u bytes of memory", IO_BOUNCE_BYTES);
+        return finish(request);
+    }
+    if (moved != request->moved_seen)
+        request->guard_ns = cli_deadline(session);
+    request->moved_seen = moved;
+    request->is_waiting = true;
+    return IO_RUN;
+}
+
+static bool may_stop_waiting(const struct capstan_request *request)
+{
+    const struct capstan_session *session = request->session;
+
+    return request->is_waiting &&
+           (session->bounces != NULL || session->nbounces == 0 ||
+            session->bytes_read + session->bytes_written !=
+                request->moved_seen);
+}
+
 static enum io_state step_run(struct capstan_request *request)
 {
     bool wants_size;
 
+    request->is_waiting = false;
     collect(request);
     if (request->rc == -ETIMEDOUT)
         return finish(request);
@@ -303,6 +334,8 @@ static enum io_state step_run(struct capstan_request *request)
         return IO_RUN;
     if (request->rc == 0 && wants_size)
         return IO_SIZE;
+    if (request->rc == 0 && !request->is_all_given && request->is_staged)
+        return wait_for_bounce(request);
     return conclude(request);
 }
 
@@ -458,6 +491,8 @@ int cli_requests_pump(struct capstan_session *session)
     now = clock_now(session->clock);
     DL_FOREACH_SAFE(session->requests, request, next)
     {
+        if (may_stop_waiting(request))
+            request->is_ready = true;
         if (is_overdue(request, now)) {
             io_request_fail(request, -ETIMEDOUT, "", "no answer");
             request->state = finish(request);

@@ -46,7 +46,8 @@ struct io_part {
     size_t runs_len;
     uint64_t base; /* to which memory in them is relative */
     struct io_bounce *bounce; /* through which its pieces travel, or NULL */
-    struct net_mr *bounce_mr;
+    struct net_mr *bounce_mr; /* for this message alone */
+    bool is_exposed; /* a server may still use the key of its pinned bounce */
     struct proto_runs packed_encoder;
     uint8_t *packed_runs; /* as above, with memory as it lies in the bounce */
     size_t packed_len;
@@ -105,6 +106,9 @@ struct capstan_request {
     uint8_t *slab; /* the parts' runs and data */
     size_t runs_room;
     bool is_packed; /* parts take bounces while there are some */
+    bool is_staged; /* and wait for one: its own memory is not registered */
+    bool is_waiting;      /* for a bounce */
+    uint64_t moved_seen;  /* by the session, when it last looked for one */
     size_t nsums_room; /* 0: none are wanted */
     struct io_part *open[LAYOUT_WIDTH_MAX]; /* by column */
 
@@ -144,8 +148,9 @@ int io_request_allocate(struct capstan_request *request);
 /** How a request that has its parts begins. */
 enum io_state io_first_state(const struct capstan_request *request);
 
-/** Make a free part an open, empty one for a column. */
-void io_part_open(struct io_part *part, uint16_t column);
+/** Make a free part an open, empty one for a column. @return false: it needs a
+ *  bounce, and there is none. */
+bool io_part_open(struct io_part *part, uint16_t column);
 
 /** Its answer was dealt with, or comes no more: no server reaches its bounce. */
 void io_part_let_go(struct io_part *part);

@@ -6,12 +6,14 @@
  * they come sorted, as they mostly do, and united where they lie near each
  * other. A plain buffer is one span.
  *
- * Possible failure modes are: a provider that refuses to register a span, which
- * then fails the operation before any byte has moved through it.
+ * Possible failure modes are: a provider that refuses to register a span. Where
+ * memory is pinned the operation is staged then (pack.h); elsewhere it fails
+ * before any byte has moved through the span.
  */
 #include "client/io/mem.h"
 
 #include "base/mem.h"
+#include "client/io/pack.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -103,13 +105,37 @@ int io_span_register(struct net *net, struct io_span *span, unsigned access,
     return 0;
 }
 
-void io_memory_fini(struct net *net, struct io_memory *memory)
+static void deregister(struct net *net, struct io_memory *memory)
 {
-    size_t i;
-
-    for (i = 0; i < memory->nspans; i++)
+    for (size_t i = 0; i < memory->nspans; i++) {
         if (memory->spans[i].mr != NULL)
             net_mr_dereg(net, memory->spans[i].mr);
+        memory->spans[i].mr = NULL;
+    }
+}
+
+bool io_memory_pin(struct net *net, struct io_memory *memory, uint64_t bytes,
+                   unsigned access)
+{
+    struct net_remote remote;
+    uint64_t spanned = 0;
+
+    for (size_t i = 0; i < memory->nspans; i++)
+        spanned += memory->spans[i].high - memory->spans[i].low;
+    if (bytes <= memory->nspans * IO_PIN_MIN || spanned / 2 > bytes)
+        return false;
+    for (size_t i = 0; i < memory->nspans; i++) {
+        if (io_span_register(net, &memory->spans[i], access, &remote) == 0)
+            continue;
+        deregister(net, memory);
+        return false;
+    }
+    return true;
+}
+
+void io_memory_fini(struct net *net, struct io_memory *memory)
+{
+    deregister(net, memory);
     free(memory->spans);
     memory->spans = NULL;
     memory->nspans = 0;

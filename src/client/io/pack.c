@@ -31,6 +31,19 @@ bool io_pack_pays(const struct run *runs, size_t nruns)
     return npieces >= IO_PACK_PIECES_MIN;
 }
 
+static int pin(struct capstan_session *session, struct io_bounce *bounce)
+{
+    return net_mr_reg(session->net, bounce->memory, IO_BOUNCE_BYTES,
+                      NET_MEM_HOST, NET_REMOTE_READ | NET_REMOTE_WRITE,
+                      &bounce->mr);
+}
+
+static void destroy(struct io_bounce *bounce)
+{
+    free(bounce->memory);
+    free(bounce);
+}
+
 struct io_bounce *io_bounce_take(struct capstan_session *session)
 {
     struct io_bounce *bounce = session->bounces;
@@ -45,8 +58,9 @@ struct io_bounce *io_bounce_take(struct capstan_session *session)
     if (bounce == NULL)
         return NULL;
     bounce->memory = mem_pages(IO_BOUNCE_BYTES);
-    if (bounce->memory == NULL) {
-        free(bounce);
+    if (bounce->memory == NULL ||
+        (session->pins_memory && pin(session, bounce) != 0)) {
+        destroy(bounce);
         return NULL;
     }
     session->nbounces++;
@@ -61,13 +75,24 @@ void io_bounce_put(struct capstan_session *session, struct io_bounce *bounce)
     session->bounces = bounce;
 }
 
+void io_bounce_revoke(struct capstan_session *session, struct io_bounce *bounce)
+{
+    net_mr_dereg(session->net, bounce->mr);
+    if (pin(session, bounce) == 0) {
+        io_bounce_put(session, bounce);
+        return;
+    }
+    session->nbounces--;
+    destroy(bounce);
+}
+
+/* Their registrations have gone with the net. */
 void io_bounces_free(struct capstan_session *session)
 {
     struct io_bounce *bounce;
 
     while ((bounce = session->bounces) != NULL) {
         session->bounces = bounce->next;
-        free(bounce->memory);
-        free(bounce);
+        destroy(bounce);
     }
 }

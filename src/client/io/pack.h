@@ -8,17 +8,25 @@
  * server is told that the pieces lie packed in memory, and makes few moves of
  * them; we copy them to or from where the program has them.
  *
- * A buffer is registered anew for each message that uses it, as the program's
- * memory would be: a server that answers late finds its key gone.
+ * Where registering pins memory (net_caps), the same buffers are the one
+ * fallback: an operation is *staged* if it is too small or too scattered to be
+ * worth pinning, or if its memory cannot be registered. All its parts go through
+ * buffers then, and wait for them if need be.
+ *
+ * A server that answers late must find its key gone. So a buffer is registered
+ * anew for each message; a pinned one keeps its key for as long as every message
+ * that named it was sent once and answered.
  *
  * Units    bytes.
  * Threads  the session's owner.
- * Failure  no buffer to be had: the pieces move one by one.
+ * Failure  no buffer to be had: the pieces move one by one, unless they are
+ *          staged.
  */
 #ifndef CAPSTAN_CLIENT_IO_PACK_H
 #define CAPSTAN_CLIENT_IO_PACK_H
 
 #include "base/run.h"
+#include "net/net.h"
 
 #include <stdbool.h>
 
@@ -26,12 +34,14 @@
 #define IO_BOUNCES_MAX 32u /* of a session; made when first needed */
 #define IO_PACK_LENGTH_MAX (16u << 10) /* longer: worth a transfer */
 #define IO_PACK_PIECES_MIN 4u
+#define IO_PIN_MIN (256u << 10) /* so much is copied faster than pinned */
 
 struct capstan_session;
 
 struct io_bounce {
     struct io_bounce *next; /* free */
     char *memory;           /* IO_BOUNCE_BYTES */
+    struct net_mr *mr;      /* of all of it, where memory is pinned */
 };
 
 /** Are these runs made of pieces so small and scattered that they are packed?
@@ -41,6 +51,10 @@ bool io_pack_pays(const struct run *runs, size_t nruns);
 /** A buffer, or NULL: too many are in use, or no memory. */
 struct io_bounce *io_bounce_take(struct capstan_session *session);
 void io_bounce_put(struct capstan_session *session, struct io_bounce *bounce);
+
+/** Give a pinned buffer back whose key a server may still use. */
+void io_bounce_revoke(struct capstan_session *session,
+                      struct io_bounce *bounce);
 
 /** Free those that are not in use: the session ends. */
 void io_bounces_free(struct capstan_session *session);

@@ -99,13 +99,15 @@ uint64_t io_part_offset(const struct io_part *part)
     return walk_next(&walk, &piece) ? piece.offset : 0;
 }
 
-void io_part_open(struct io_part *part, uint16_t column)
+bool io_part_open(struct io_part *part, uint16_t column)
 {
     memset(&part->encoder, 0, sizeof(part->encoder));
     memset(&part->packed_encoder, 0, sizeof(part->packed_encoder));
     part->bounce = part->request->is_packed
                        ? io_bounce_take(part->request->session)
                        : NULL;
+    if (part->bounce == NULL && part->request->is_staged)
+        return false;
     part->packed_len = 0;
     part->packed = 0;
     part->base = 0;
@@ -117,6 +119,7 @@ void io_part_open(struct io_part *part, uint16_t column)
     part->end = 0;
     part->is_repeated = false;
     part->state = IO_PART_OPEN;
+    return true;
 }
 
 void io_part_let_go(struct io_part *part)
@@ -125,7 +128,11 @@ void io_part_let_go(struct io_part *part)
 
     if (part->bounce_mr != NULL)
         net_mr_dereg(session->net, part->bounce_mr);
-    io_bounce_put(session, part->bounce);
+    if (part->is_exposed)
+        io_bounce_revoke(session, part->bounce);
+    else
+        io_bounce_put(session, part->bounce);
+    part->is_exposed = false;
     part->bounce_mr = NULL;
     part->bounce = NULL;
 }
@@ -493,6 +500,8 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
         repeat(part);
         return;
     }
+    if (rc == 0 && call->tries == 1 && !part->is_repeated)
+        part->is_exposed = false;
     part->rc = rc;
     part->state = IO_PART_ENDED;
     request->is_ready = true;
@@ -510,6 +519,11 @@ static int fill_remote(struct io_part *part, uint64_t *key_out,
     if (part->bounce == NULL) {
         rc = io_span_register(net, part->span, access, &remote);
         *span_out = part->span->high - part->span->low;
+    } else if (part->bounce->mr != NULL) {
+        net_mr_remote(net, part->bounce->mr, &remote);
+        *span_out = part->packed;
+        part->is_exposed = true;
+        rc = 0;
     } else {
         rc = net_mr_reg(net, part->bounce->memory, part->packed, NET_MEM_HOST,
                         access, &part->bounce_mr);

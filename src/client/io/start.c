@@ -108,19 +108,40 @@ static size_t count_sums(const struct capstan_request *request)
     return most < PROTO_SUMS_MAX ? most + 1 : PROTO_SUMS_MAX; /* or a fold */
 }
 
+/* One bounce is pinned before any other memory, so that the limit always leaves
+ * room for the fallback. */
+static bool must_stage(struct capstan_request *request)
+{
+    struct capstan_session *session = request->session;
+
+    if (!session->pins_memory || request->total <= PROTO_INLINE_MAX)
+        return false;
+    if (session->nbounces == 0)
+        io_bounce_put(session, io_bounce_take(session));
+    return request->is_packed ||
+           !io_memory_pin(session->net, &request->memory, request->total,
+                          request->is_write ? NET_REMOTE_READ
+                                            : NET_REMOTE_WRITE);
+}
+
 static int allocate_parts(struct capstan_request *request)
 {
     size_t data_room = 0, sums_room = 0, packed_room, room;
+    size_t nportions = request->nruns + 2;
     struct io_part *part;
     uint8_t *at;
     unsigned i;
 
     request->is_packed = request->total > PROTO_INLINE_MAX &&
                          io_pack_pays(request->runs, request->nruns);
+    request->is_staged = must_stage(request);
+    request->is_packed |= request->is_staged;
     request->nparts = count_parts(request);
     request->runs_room = PROTO_RUNS_MAX;
-    if (request->nruns + 2 < PROTO_RUNS_MAX / IO_RUN_BYTES)
-        request->runs_room = (request->nruns + 2) * IO_RUN_BYTES;
+    if (request->is_staged) /* a part has about one portion for each column */
+        nportions += request->map.columns;
+    if (nportions < PROTO_RUNS_MAX / IO_RUN_BYTES)
+        request->runs_room = nportions * IO_RUN_BYTES;
     if (request->is_write)
         data_room = request->total < PROTO_INLINE_MAX ? request->total
                                                       : PROTO_INLINE_MAX;

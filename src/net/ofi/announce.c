@@ -133,8 +133,8 @@ int ofi_announce(const struct ofi_net *net, const struct net_config *config,
         return -ENOMEM;
     memcpy(self->card.magic, MAGIC, sizeof(self->card.magic));
     self->card.format = htole32(net->info->addr_format);
-    self->card.len = htole32((uint32_t)net->name_len);
-    memcpy(self->card.name, net->name, net->name_len);
+    self->card.len = htole32((uint32_t)net->ports[0].name_len);
+    memcpy(self->card.name, net->ports[0].name, net->ports[0].name_len);
     rc = open_listener(config, &self->fd);
     if (rc != 0)
         goto err_self;

@@ -1,192 +1,38 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The libfabric driver's endpoint: opening, and registered memory.
+ * The libfabric driver's endpoint: opening, closing, the ops table.
  *
  * The happy path: open chooses a provider and an address, opens fabric, domain,
  * queue, vector and endpoint in that order, posts receive buffers, and the
  * endpoint listens. If no host name leads to it, it is announced.
  *
- * Providers differ in who chooses a registration's key (FI_MR_PROV_KEY: they)
- * and in what a peer must say as address (FI_MR_VIRT_ADDR: the virtual address,
- * else an offset from the start); net_remote hides both. Our keys are random
- * (net/keys.c). A provider with short ones gets keys that count up from a
- * random start, so that a key from before a restart names nothing. Memory that
- * no peer may touch need not have a key.
- *
  * Possible failure modes are: no such provider (-ENODATA), a bad address
- * (-EINVAL), one that is taken (-EADDRINUSE), a registration that the provider
- * refuses, one whose key is longer than 64 bits (-ENOTSUP), no memory. Whatever
- * was opened is closed again in reverse.
+ * (-EINVAL), one that is taken (-EADDRINUSE), too little locked memory
+ * (-ENOMEM), no memory. Whatever was opened is closed again in reverse.
  */
 #include "net/ofi/ofi.h"
 
-#include "base/log.h"
 #include "base/mem.h"
+#include "base/rdma.h"
 
 #include <string.h>
-#include <sys/epoll.h>
 #include <sys/random.h>
 #include <unistd.h>
 
 #define POSTED_MAX 32 /* receives that a provider has, if it takes so many */
 
-/* --- Memory --- */
-
-static uint64_t access_bits(unsigned access)
-{
-    uint64_t bits = FI_SEND | FI_RECV | FI_READ | FI_WRITE;
-
-    if (access & NET_REMOTE_READ)
-        bits |= FI_REMOTE_READ;
-    if (access & NET_REMOTE_WRITE)
-        bits |= FI_REMOTE_WRITE;
-    return bits;
-}
-
-/* Some providers want a registration bound to the endpoint that uses it. */
-static int bind_mr(struct ofi_net *net, struct fid_mr *fid)
-{
-    int rc;
-
-    if ((net->info->domain_attr->mr_mode & FI_MR_ENDPOINT) == 0)
-        return 0;
-    rc = fi_mr_bind(fid, &net->ep->fid, 0);
-    return rc != 0 ? rc : fi_mr_enable(fid);
-}
-
-int ofi_register(struct ofi_net *net, const void *memory, size_t len,
-                 unsigned access, uint64_t key, struct fid_mr **fid_out)
-{
-    struct fid_mr *fid;
-    int rc;
-
-    rc = fi_mr_reg(net->domain, memory, len, access_bits(access), 0, key, 0,
-                   &fid, NULL);
-    if (rc != 0)
-        return rc;
-    rc = bind_mr(net, fid);
-    if (rc == 0 && access != NET_LOCAL && fi_mr_key(fid) == FI_KEY_NOTAVAIL)
-        rc = -ENOTSUP;
-    if (rc != 0) {
-        fi_close(&fid->fid);
-        return rc;
-    }
-    *fid_out = fid;
-    return 0;
-}
-
-static void link_mr(struct ofi_net *net, struct net_mr *mr)
-{
-    mr->next = net->mrs;
-    mr->link = &net->mrs;
-    if (mr->next != NULL)
-        mr->next->link = &mr->next;
-    net->mrs = mr;
-}
-
-/* Random where there is room for that. */
-static uint64_t own_key(struct ofi_net *net)
-{
-    uint64_t key = net->caps.takes_keys ? net_key_make(&net->keys) : 0;
-
-    return key != 0 ? key : net->next_key++;
-}
-
-static int ofi_mr_reg(struct net *base, void *memory, size_t len,
-                      enum net_mem_kind kind, unsigned access, uint64_t key,
-                      struct net_mr **mr_out)
-{
-    struct ofi_net *net = ofi_of(base);
-    struct net_mr *mr;
-    int rc;
-
-    if (memory == NULL || len == 0 || kind != NET_MEM_HOST)
-        return -EINVAL;
-    mr = mem_calloc(1, sizeof(*mr));
-    if (mr == NULL)
-        return -ENOMEM;
-    rc = ofi_register(net, memory, len, access, key != 0 ? key : own_key(net),
-                      &mr->fid);
-    if (rc != 0) {
-        log_error("register %zu bytes: %s", len, net->lib->strerror(-rc));
-        free(mr);
-        return rc;
-    }
-    if (net->info->domain_attr->mr_mode & FI_MR_VIRT_ADDR)
-        mr->addr = (uint64_t)(uintptr_t)memory;
-    link_mr(net, mr);
-    *mr_out = mr;
-    return 0;
-}
-
-static void ofi_mr_dereg(struct net *base, struct net_mr *mr)
-{
-    (void)base;
-    if (mr == NULL)
-        return;
-    *mr->link = mr->next;
-    if (mr->next != NULL)
-        mr->next->link = mr->link;
-    fi_close(&mr->fid->fid);
-    free(mr);
-}
-
-static void ofi_mr_remote(struct net *base, const struct net_mr *mr,
-                          struct net_remote *remote_out)
-{
-    (void)base;
-    remote_out->key = fi_mr_key(mr->fid);
-    remote_out->addr = mr->addr;
-}
-
 /* --- Opening --- */
 
-static int say(const struct ofi_net *net, const char *what, int rc)
+static int say(const struct ofi_net *net, const struct net_config *config,
+               const char *what, int rc)
 {
     if (rc == -FI_EADDRINUSE || rc == -FI_EBUSY)
         rc = -EADDRINUSE;
-    log_error("fabric: %s: %s", what, net->lib->strerror(-rc));
+    net_explain(config, "%s: %s%s", what, net->lib->strerror(-rc),
+                rc == -FI_ENOMEM && net->caps.pins_memory
+                    ? "; is `ulimit -l` too low?"
+                    : "");
     return rc == -FI_EADDRNOTAVAIL ? -EINVAL : rc;
-}
-
-/* A descriptor for the queue, if the provider has one, and one for sleeps. */
-static int open_queue(struct ofi_net *net)
-{
-    struct epoll_event event = {.events = EPOLLIN, .data.u32 = 1};
-    struct fi_cq_attr attr = {.format = FI_CQ_FORMAT_MSG,
-                              .wait_obj = FI_WAIT_FD,
-                              .size = 2 * OFI_OPS_MAX + net->pool.nbuffers};
-    int fd, rc;
-
-    rc = fi_cq_open(net->domain, &attr, &net->cq, NULL);
-    if (rc == 0 && fi_control(&net->cq->fid, FI_GETWAIT, &fd) == 0) {
-        net->caps.has_wait_fd = true;
-        net->sleep_fd = epoll_create1(EPOLL_CLOEXEC);
-        return net->sleep_fd >= 0 &&
-                       epoll_ctl(net->sleep_fd, EPOLL_CTL_ADD, fd, &event) == 0
-                   ? 0
-                   : -errno;
-    }
-    if (rc == 0)
-        fi_close(&net->cq->fid);
-    net->cq = NULL;
-    attr.wait_obj = FI_WAIT_NONE;
-    return fi_cq_open(net->domain, &attr, &net->cq, NULL);
-}
-
-static int open_endpoint(struct ofi_net *net)
-{
-    struct fi_av_attr attr = {.type = FI_AV_UNSPEC};
-    int rc;
-
-    rc = fi_av_open(net->domain, &attr, &net->av, NULL);
-    if (rc == 0)
-        rc = fi_endpoint(net->domain, net->info, &net->ep, NULL);
-    if (rc == 0)
-        rc = fi_ep_bind(net->ep, &net->cq->fid, FI_TRANSMIT | FI_RECV);
-    if (rc == 0)
-        rc = fi_ep_bind(net->ep, &net->av->fid, 0);
-    return rc != 0 ? rc : fi_enable(net->ep);
 }
 
 static int open_fabric(struct ofi_net *net, const struct net_config *config)
@@ -195,20 +41,22 @@ static int open_fabric(struct ofi_net *net, const struct net_config *config)
 
     rc = net->lib->fabric(net->info->fabric_attr, &net->fabric, NULL);
     if (rc != 0)
-        return say(net, "open the fabric", rc);
+        return say(net, config, "open the fabric", rc);
     rc = fi_domain(net->fabric, net->info, &net->domain, NULL);
     if (rc != 0)
-        return say(net, "open the domain", rc);
-    rc = open_queue(net);
+        return say(net, config, "open the domain", rc);
+    if (net->is_verbs && ofi_memory_is_cached(net)) {
+        net_explain(config, "this libfabric keeps closed keys valid; set "
+                            "FI_MR_CACHE_MAX_COUNT=0");
+        return -ENOTSUP;
+    }
+    rc = ofi_port_open(net, &net->ports[0], net->info);
     if (rc != 0)
-        return say(net, "open the completion queue", rc);
-    rc = open_endpoint(net);
-    if (rc != 0)
-        return say(net, config->service == NULL ? "listen" : config->service,
-                   rc);
-    net->name_len = sizeof(net->name);
-    rc = fi_getname(&net->ep->fid, net->name, &net->name_len);
-    return rc == 0 ? 0 : say(net, "name of the endpoint", rc);
+        return say(net, config,
+                   config->service == NULL ? "listen" : config->service, rc);
+    if (net->is_verbs)
+        ofi_neighbors_init(net);
+    return 0;
 }
 
 /* Endpoints at any service are reached by their names alone. */
@@ -250,15 +98,6 @@ static int start_receiving(struct ofi_net *net)
     return rc;
 }
 
-static void close_fid(const struct ofi_net *net, struct fid *fid,
-                      const char *what)
-{
-    int rc = fi_close(fid);
-
-    if (rc != 0)
-        log_warn("fabric: close the %s: %s", what, net->lib->strerror(-rc));
-}
-
 /* Registrations first: after that no peer touches the caller's memory. */
 static void ofi_close(struct net *base)
 {
@@ -267,21 +106,17 @@ static void ofi_close(struct net *base)
     ofi_announce_end(net->announcer);
     while (net->mrs != NULL)
         ofi_mr_dereg(base, net->mrs);
-    if (net->ep != NULL)
-        close_fid(net, &net->ep->fid, "endpoint");
+    ofi_port_close(net, &net->ports[0]);
+    ofi_port_close(net, &net->ports[1]);
     if (net->sleep_fd >= 0)
         close(net->sleep_fd);
-    if (net->cq != NULL)
-        close_fid(net, &net->cq->fid, "completion queue");
-    if (net->av != NULL)
-        close_fid(net, &net->av->fid, "address vector");
     for (size_t i = 0; net->slots != NULL && i < OFI_OPS_MAX; i++)
         if (net->slots[i].own_mr != NULL)
             fi_close(&net->slots[i].own_mr->fid);
     if (net->domain != NULL)
-        close_fid(net, &net->domain->fid, "domain");
+        ofi_close_fid(net, &net->domain->fid, "domain");
     if (net->fabric != NULL)
-        close_fid(net, &net->fabric->fid, "fabric");
+        ofi_close_fid(net, &net->fabric->fid, "fabric");
     net->lib->freeinfo(net->info);
     ofi_peers_free(net);
     free(net->slots);
@@ -297,11 +132,39 @@ static void init(struct ofi_net *net, const struct net_config *config)
     net->recv = config->recv;
     net->recv_ctx = config->recv_ctx;
     net->is_server = net_is_server(config);
+    net->is_verbs = rdma_is_verbs(config->provider);
+    net->caller = &net->ports[0];
+    net->called_mark = net_key_make(&net->keys);
     net->sleep_fd = -1;
     net_line_init(&net->ended);
     if (getrandom(&net->next_key, sizeof(net->next_key), 0) < 0)
         net->next_key = clock_wall(net->clock);
     net->next_key = (net->next_key & 0x7fffffff) + 1; /* some take no more */
+}
+
+/* Providers for cards, as opposed to those over sockets or shared memory. */
+static bool is_card(const char *provider)
+{
+    static const char *const cards[] = {"verbs", "efa", "cxi", "psm", "opx"};
+
+    for (size_t i = 0; i < sizeof(cards) / sizeof(cards[0]); i++)
+        if (strncmp(provider, cards[i], strlen(cards[i])) == 0)
+            return true;
+    return false;
+}
+
+/* ofi_rxm pins half of its buffers at the first send, and would say "again" for
+ * ever if it cannot. */
+static int check_pinning(const struct net_config *config)
+{
+    struct rdma_fault fault = {"", ""};
+
+    if (rdma_check_pinning(net_is_server(config) ? RDMA_PIN_TARGET
+                                                 : RDMA_PIN_SESSION,
+                           &fault))
+        return 0;
+    net_explain(config, "%s: %s", fault.text, fault.remedy);
+    return -ENOMEM;
 }
 
 /* What was granted. */
@@ -313,6 +176,8 @@ static void see_limits(struct ofi_net *net, const struct net_config *config)
     net->caps.send_after_write = (info->tx_attr->msg_order & FI_ORDER_SAW) != 0;
     net->caps.takes_keys = (domain->mr_mode & FI_MR_PROV_KEY) == 0 &&
                            domain->mr_key_size >= sizeof(uint64_t);
+    net->caps.pins_memory = is_card(config->provider);
+    net->caps.is_rdma = net->caps.pins_memory || config->rdma.provider != NULL;
     net->caps.message_max = config->message_max;
     net->caps.rma_max = info->ep_attr->max_msg_size;
     net->posted_max =
@@ -324,11 +189,13 @@ static int ofi_open(const struct net_config *config, struct net **net_out)
     struct ofi_net *net;
     int rc;
 
+    if (rdma_is_verbs(config->provider) && check_pinning(config) != 0)
+        return -ENOMEM;
     net = mem_calloc(1, sizeof(*net));
     if (net == NULL)
         return -ENOMEM;
     init(net, config);
-    net->lib = ofi_lib_get();
+    net->lib = ofi_lib_get(config);
     ofi_signals_free();
     rc = net->lib == NULL ? -ENODATA
                           : ofi_info_get(net->lib, config, &net->info);
@@ -359,43 +226,50 @@ static int ofi_open(const struct net_config *config, struct net **net_out)
 
 static int ofi_name(struct net *base, void *name, size_t *len_inout)
 {
-    const struct ofi_net *net = ofi_of(base);
+    const struct ofi_port *port = ofi_of(base)->caller;
 
-    if (*len_inout < net->name_len)
+    if (*len_inout < port->name_len)
         return -ENOSPC;
-    memcpy(name, net->name, net->name_len);
-    *len_inout = net->name_len;
+    memcpy(name, port->name, port->name_len);
+    *len_inout = port->name_len;
+    return 0;
+}
+
+/* The mark tells ofi_peer_insert() that we are the caller. */
+static int prepare_call(struct ofi_net *net, char *name, size_t room,
+                        size_t *len_inout)
+{
+    if (*len_inout + sizeof(net->called_mark) > room)
+        return -ENOSPC;
+    if ((net->caller->ep == NULL ||
+         ofi_peer_needs_port(net, name, *len_inout)) &&
+        ofi_port_renew(net) != 0)
+        return -EHOSTUNREACH;
+    memcpy(name + *len_inout, &net->called_mark, sizeof(net->called_mark));
+    *len_inout += sizeof(net->called_mark);
     return 0;
 }
 
 static int ofi_resolve(struct net *base, const char *node, const char *service,
                        void *name, size_t *len_inout)
 {
-    const struct ofi_net *net = ofi_of(base);
-    struct fi_info *info;
+    struct ofi_net *net = ofi_of(base);
+    size_t room = *len_inout;
     int rc;
 
+    ofi_lib_enter(net->lib);
     if (net->is_announced)
         return ofi_announce_ask(net, node, service, name, len_inout);
-    rc = ofi_info_resolve(net, node, service, &info);
-    if (rc != 0)
+    rc = ofi_info_resolve(net, node, service, name, len_inout);
+    if (rc != 0 || !net->is_verbs)
         return rc;
-    if (info->dest_addr == NULL || info->dest_addrlen > *len_inout) {
-        rc = -EHOSTUNREACH;
-    } else {
-        memcpy(name, info->dest_addr, info->dest_addrlen);
-        *len_inout = info->dest_addrlen;
-    }
-    net->lib->freeinfo(info);
-    return rc;
+    return prepare_call(net, name, room, len_inout);
 }
 
-/* libfabric does not tell. */
+/* Constant but over verbs: other providers do not tell. */
 static uint64_t ofi_losses(const struct net *base, uint64_t peer)
 {
-    (void)base;
-    (void)peer;
-    return 0;
+    return ofi_of(base)->peers[peer]->connection;
 }
 
 static uint64_t ofi_breaks(struct net *base, uint64_t peer)

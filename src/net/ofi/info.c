@@ -21,13 +21,13 @@
  */
 #include "net/ofi/ofi.h"
 
-#include "base/log.h"
+#include "base/rdma.h"
 #include "net/real.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* Registration modes that endpoint.c can serve. */
+/* Registration modes that memory.c can serve. */
 #define MR_MODES                                                               \
     (FI_MR_LOCAL | FI_MR_VIRT_ADDR | FI_MR_ALLOCATED | FI_MR_PROV_KEY |        \
      FI_MR_ENDPOINT)
@@ -50,12 +50,15 @@ static struct fi_info *make_hints(const struct ofi_lib *lib,
     hints->rx_attr->msg_order = order;
     if ((order & FI_ORDER_SAW) == 0) /* then the end of a write must tell */
         hints->tx_attr->op_flags = FI_DELIVERY_COMPLETE;
-    hints->fabric_attr->prov_name = strdup(provider);
-    if (hints->fabric_attr->prov_name == NULL) {
-        lib->freeinfo(hints);
-        return NULL;
-    }
+    hints->fabric_attr->prov_name = (char *)(uintptr_t)provider;
     return hints;
+}
+
+/* The name is borrowed: a private libfabric has another malloc() than we. */
+static void free_hints(const struct ofi_lib *lib, struct fi_info *hints)
+{
+    hints->fabric_attr->prov_name = NULL;
+    lib->freeinfo(hints);
 }
 
 /* The address of a host as digits: libfabric would wait for name servers. */
@@ -88,7 +91,7 @@ static int ask(const struct wish *wish, uint64_t order,
         return -ENOMEM;
     rc = wish->lib->getinfo(OFI_VERSION, wish->node, wish->service,
                             is_any ? 0 : FI_SOURCE, hints, info_out);
-    wish->lib->freeinfo(hints);
+    free_hints(wish->lib, hints);
     return rc == -FI_ENOMEM ? -ENOMEM : rc;
 }
 
@@ -118,23 +121,28 @@ bool ofi_info_has_ports(const struct fi_info *info)
 
 /* Not at a host's address: elsewhere if the provider has no such addresses,
  * else say why. */
-static int choose_any(const struct wish *wish, int why,
-                      struct fi_info **info_out)
+static int choose_any(const struct wish *wish, const struct net_config *config,
+                      int why, struct fi_info **info_out)
 {
     const struct wish any = {.lib = wish->lib, .provider = wish->provider};
     const char *reason = wish->lib->strerror(-why);
+    struct rdma_fault fault = {"", ""};
 
+    if (rdma_is_verbs(wish->provider) && !rdma_check_port(wish->node, &fault)) {
+        net_explain(config, "%s: %s", fault.text, fault.remedy);
+        return -ENODATA;
+    }
     if (ask_either(&any, info_out) != 0) {
-        log_error("fabric provider %s: not available here (%s)", wish->provider,
-                  reason);
+        net_explain(config, "provider %s: not available here (%s)",
+                    wish->provider, reason);
         return -ENODATA;
     }
     if (!ofi_info_has_ports(*info_out))
         return 0;
     wish->lib->freeinfo(*info_out);
     *info_out = NULL;
-    log_error("fabric address %s:%s: %s", wish->node == NULL ? "*" : wish->node,
-              wish->service, reason);
+    net_explain(config, "address %s:%s: %s",
+                wish->node == NULL ? "*" : wish->node, wish->service, reason);
     return -EINVAL;
 }
 
@@ -163,8 +171,7 @@ static int choose(const struct ofi_lib *lib, const struct net_config *config,
         return rc;
     if (rc == 0) /* it took host and service for something else */
         lib->freeinfo(*info_out);
-    wish.node = config->node;
-    return choose_any(&wish, rc, info_out);
+    return choose_any(&wish, config, rc, info_out);
 }
 
 int ofi_info_get(const struct ofi_lib *lib, const struct net_config *config,
@@ -178,9 +185,9 @@ int ofi_info_get(const struct ofi_lib *lib, const struct net_config *config,
     message_max = (*info_out)->ep_attr->max_msg_size;
     if (message_max >= config->message_max)
         return 0;
-    log_error("fabric provider %s: messages of %zu bytes at most; %zu are "
-              "needed",
-              config->provider, message_max, config->message_max);
+    net_explain(config,
+                "provider %s: messages of %zu bytes at most; %zu are needed",
+                config->provider, message_max, config->message_max);
     lib->freeinfo(*info_out);
     *info_out = NULL;
     return -EINVAL;
@@ -198,12 +205,22 @@ static int family_of(const struct fi_info *info)
     }
 }
 
-int ofi_info_resolve(const struct ofi_net *net, const char *node,
-                     const char *service, struct fi_info **info_out)
+static int copy_name(const void *found, size_t len, void *name,
+                     size_t *len_inout)
+{
+    if (found == NULL || len > *len_inout)
+        return -EHOSTUNREACH;
+    memcpy(name, found, len);
+    *len_inout = len;
+    return 0;
+}
+
+static int ask_provider(const struct ofi_net *net, const char *node,
+                        const char *service, void *name, size_t *len_inout)
 {
     const struct fi_info *own = net->info;
     char host[NI_MAXHOST];
-    struct fi_info *hints;
+    struct fi_info *hints, *info;
     int rc = find_host(node, service, family_of(own), net->is_server, host);
 
     if (rc != 0)
@@ -213,9 +230,26 @@ int ofi_info_resolve(const struct ofi_net *net, const char *node,
     if (hints == NULL)
         return -ENOMEM;
     hints->addr_format = own->addr_format;
-    rc = net->lib->getinfo(OFI_VERSION, host, service, 0, hints, info_out);
-    net->lib->freeinfo(hints);
-    if (rc == -FI_ENOMEM)
-        return -ENOMEM;
-    return rc == 0 ? 0 : -EHOSTUNREACH;
+    rc = net->lib->getinfo(OFI_VERSION, host, service, 0, hints, &info);
+    free_hints(net->lib, hints);
+    if (rc != 0)
+        return rc == -FI_ENOMEM ? -ENOMEM : -EHOSTUNREACH;
+    rc = copy_name(info->dest_addr, info->dest_addrlen, name, len_inout);
+    net->lib->freeinfo(info);
+    return rc;
+}
+
+/* Names of verbs are socket addresses. The provider would wait for ARP. */
+int ofi_info_resolve(const struct ofi_net *net, const char *node,
+                     const char *service, void *name, size_t *len_inout)
+{
+    int family = family_of(net->info), rc;
+    struct net_addresses found;
+
+    if (!net->is_verbs || family == AF_UNSPEC)
+        return ask_provider(net, node, service, name, len_inout);
+    rc = net_look_up(node, service, family, net->is_server, &found);
+    return rc != 0
+               ? rc
+               : copy_name(&found.at[0].to, found.at[0].len, name, len_inout);
 }

@@ -7,25 +7,37 @@
  * setting avoids that. Programs whose cluster does not need libfabric do not
  * load it.
  *
- * The happy path: under pthread_once, open the library, find its functions in
- * the version whose structures we were compiled with (configure saw which), and
- * give the program its signals back. CAPSTAN_FABRIC names another library.
+ * The happy path: open the library, find its functions in the version whose
+ * structures we were compiled with (configure saw which), and give the program
+ * its signals back. CAPSTAN_FABRIC names another library.
  *
- * Possible failure modes are: no such library, or a version of a function that
- * it does not have. It stays loaded for the life of the process, since its
- * destructors do not expect to run before that.
+ * For verbs, two kinds of process get a private copy of it and of all that it
+ * links, by dlmopen(3), with an environment of its own:
+ *  - a forked child whose parent had loaded librdmacm. That library keeps the
+ *    parent's descriptors of the device, which the kernel does not let a child
+ *    use, and has no call that forgets them;
+ *  - one with soft RoCE, which needs a variable that the program's MPI must not
+ *    see.
+ *
+ * Possible failure modes are: no such library, a version of a function that it
+ * does not have, no namespace left for a copy. It stays loaded for the life of
+ * the process, since its destructors do not expect to run before that.
  */
 #include "net/ofi/ofi.h"
 
-#include "base/log.h"
+#include "base/mem.h"
+#include "base/rdma.h"
 
 #include "config.h"
 
 #include <dlfcn.h>
+#include <locale.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/single_threaded.h>
+#include <unistd.h>
 
 #define LIBRARY "libfabric.so.1"
 #define SET "CAPSTAN_FABRIC"
@@ -33,9 +45,25 @@
 #define RXM_SHARED "FI_OFI_RXM_USE_SRX"
 #define RXM_RECEIVES "FI_OFI_RXM_MSG_RX_SIZE"
 #define RXM_RECEIVES_COUNT "1024"
+#define UNIVERSE "FI_UNIVERSE_SIZE"
+#define UNIVERSE_SOFTWARE "120" /* rxe's queues end at 32767 entries */
 
-static struct ofi_lib library;
-static bool is_loaded;
+#define PF_FORKNOEXEC 0x40u /* in the flags of /proc/self/stat */
+
+typedef int setenv_fn(const char *name, const char *value, int overwrite);
+
+struct loaded {
+    struct ofi_lib lib;
+    bool is_tried;
+    char error[NET_WHY_MAX];         /* "": it is there */
+    locale_t (*uselocale)(locale_t); /* of a private copy's C library */
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct loaded shared;
+static struct loaded *for_verbs; /* shared, or a private copy */
+static pid_t for_verbs_pid;      /* which has chosen it */
+static bool is_configured;       /* by net_prepare_server() */
 
 static const struct {
     const char *name, *abi;
@@ -48,57 +76,195 @@ static const struct {
     {"fi_strerror", FI_STRERROR_ABI, offsetof(struct ofi_lib, strerror)},
 };
 
-static bool find_functions(void *handle)
+static bool find(void *handle, const char *name, const char *abi, void *to)
 {
-    for (size_t i = 0; i < sizeof(functions) / sizeof(functions[0]); i++) {
-        const char *name = functions[i].name;
-        const char *abi = functions[i].abi;
-        void *found =
-            abi[0] == '\0' ? dlsym(handle, name) : dlvsym(handle, name, abi);
+    void *found =
+        abi[0] == '\0' ? dlsym(handle, name) : dlvsym(handle, name, abi);
 
-        if (found == NULL)
+    memcpy(to, &found, sizeof(found));
+    return found != NULL;
+}
+
+static bool find_functions(void *handle, struct ofi_lib *lib)
+{
+    for (size_t i = 0; i < sizeof(functions) / sizeof(functions[0]); i++)
+        if (!find(handle, functions[i].name, functions[i].abi,
+                  (char *)lib + functions[i].field))
             return false;
-        memcpy((char *)&library + functions[i].field, &found, sizeof(found));
-    }
     return true;
 }
+
+/* --- Settings: libfabric reads them from the environment. A user's stay. --- */
 
 /*
  * ofi_rxm fills receive buffers of 16 KiB when an endpoint is enabled: 4096
  * that all connections share, or over verbs 128 for each connection. 1024
- * shared ones suffice: senders are held back when they are used up. libfabric
- * reads this from the environment, which must not change under other threads;
- * a user's settings stay, and a user who decides about sharing sets the number
- * too.
+ * shared ones suffice: senders are held back when they are used up. A user who
+ * decides about sharing sets the number too.
  */
-static void take_less_memory(void)
+static void take_less_memory(setenv_fn *set)
 {
-    if (!__libc_single_threaded || getenv(RXM_SHARED) != NULL)
+    if (getenv(RXM_SHARED) != NULL)
         return;
-    setenv(RXM_SHARED, "1", 0);
-    setenv(RXM_RECEIVES, RXM_RECEIVES_COUNT, 0);
+    set(RXM_SHARED, "1", 0);
+    set(RXM_RECEIVES, RXM_RECEIVES_COUNT, 0);
 }
 
-static void load(void)
+static bool has_software_device(void)
+{
+    struct rdma_port ports[RDMA_PORTS_MAX];
+    unsigned count = rdma_list_ports(ports);
+
+    for (unsigned i = 0; i < count; i++)
+        if (ports[i].is_software)
+            return true;
+    return false;
+}
+
+/* For a library that nobody else uses. Removing a peer closes its connection. */
+static void configure_verbs(setenv_fn *set)
+{
+    take_less_memory(set);
+    set("FI_MR_CACHE_MAX_COUNT", "0", 1);
+    set("FI_AV_REMOVE_CLEANUP", "1", 1);
+    if (has_software_device())
+        set(UNIVERSE, UNIVERSE_SOFTWARE, 0);
+}
+
+void net_prepare_server(const char *provider)
+{
+    if (!rdma_is_verbs(provider))
+        return;
+    configure_verbs(setenv);
+    is_configured = true;
+}
+
+/* --- Loading --- */
+
+/* The copy's C library starts with our array of variables, and would change it
+ * in place. */
+static bool configure_private(void *handle, struct loaded *loaded)
+{
+    int (*clear)(void), (*put)(char *);
+    setenv_fn *set;
+
+    if (!find(handle, "uselocale", "", &loaded->uselocale) ||
+        !find(handle, "clearenv", "", &clear) ||
+        !find(handle, "putenv", "", &put) || !find(handle, "setenv", "", &set))
+        return false;
+    clear();
+    for (char **at = environ; at != NULL && *at != NULL; at++)
+        if (strchr(*at, '=') != NULL)
+            put(*at);
+    configure_verbs(set);
+    return true;
+}
+
+static void load(struct loaded *loaded)
 {
     const char *name = secure_getenv(SET);
+    bool is_private = loaded != &shared;
     struct ofi_signals kept;
     void *handle;
 
-    take_less_memory();
+    if (name == NULL || name[0] == '\0')
+        name = LIBRARY;
+    if (!is_private && __libc_single_threaded) /* else setenv() is unsafe */
+        take_less_memory(setenv);
     ofi_signals_keep(&kept);
-    handle = dlopen(name == NULL || name[0] == '\0' ? LIBRARY : name,
-                    RTLD_NOW | RTLD_LOCAL);
+    handle = is_private ? dlmopen(LM_ID_NEWLM, name, RTLD_NOW | RTLD_LOCAL)
+                        : dlopen(name, RTLD_NOW | RTLD_LOCAL);
     ofi_signals_restore(&kept);
-    is_loaded = handle != NULL && find_functions(handle);
-    if (!is_loaded)
-        log_error("fabric: %s", dlerror());
+    loaded->is_tried = true;
+    if (handle == NULL || !find_functions(handle, &loaded->lib) ||
+        (is_private && !configure_private(handle, loaded)))
+        snprintf(loaded->error, sizeof(loaded->error), "%s", dlerror());
 }
 
-const struct ofi_lib *ofi_lib_get(void)
+static bool is_forked(void)
+{
+    FILE *file = fopen("/proc/self/stat", "re");
+    char line[512] = "";
+    const char *fields;
+    unsigned flags = 0;
+
+    if (file == NULL)
+        return false;
+    fields = fgets(line, sizeof(line), file) ? strrchr(line, ')') : NULL;
+    fclose(file);
+    return fields != NULL &&
+           sscanf(fields, ") %*c %*d %*d %*d %*d %*d %u", &flags) == 1 &&
+           (flags & PF_FORKNOEXEC) != 0;
+}
+
+/* The parent's MPI may have opened the device, too. */
+static bool has_inherited_device(void)
+{
+    void *handle;
+
+    if (for_verbs != NULL)
+        return true;
+    handle = dlopen("librdmacm.so.1", RTLD_LAZY | RTLD_NOLOAD);
+    if (handle == NULL)
+        return false;
+    dlclose(handle);
+    return is_forked();
+}
+
+static struct loaded *choose_for_verbs(void)
+{
+    bool is_private;
+
+    if (for_verbs != NULL && for_verbs_pid == getpid())
+        return for_verbs;
+    is_private = !is_configured &&
+                 (has_inherited_device() ||
+                  (getenv(UNIVERSE) == NULL && has_software_device()));
+    for_verbs = is_private ? mem_calloc(1, sizeof(*for_verbs)) : &shared;
+    for_verbs_pid = getpid();
+    return for_verbs;
+}
+
+static void take_lock(void)
+{
+    pthread_mutex_lock(&lock);
+}
+
+static void drop_lock(void)
+{
+    pthread_mutex_unlock(&lock);
+}
+
+static void watch_forks(void)
+{
+    pthread_atfork(take_lock, drop_lock, drop_lock);
+}
+
+const struct ofi_lib *ofi_lib_get(const struct net_config *config)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
+    struct loaded *loaded;
 
-    pthread_once(&once, load);
-    return is_loaded ? &library : NULL;
+    pthread_once(&once, watch_forks);
+    take_lock();
+    loaded = rdma_is_verbs(config->provider) ? choose_for_verbs() : &shared;
+    if (loaded != NULL && !loaded->is_tried)
+        load(loaded);
+    drop_lock();
+    if (loaded == NULL || loaded->error[0] != '\0') {
+        net_explain(config, "%s", loaded != NULL ? loaded->error : "no memory");
+        return NULL;
+    }
+    ofi_lib_enter(&loaded->lib);
+    return &loaded->lib;
+}
+
+/* A second C library sets up its tables for <ctype.h> only in the thread that
+ * loads it. */
+void ofi_lib_enter(const struct ofi_lib *lib)
+{
+    const struct loaded *loaded = (const struct loaded *)lib;
+
+    if (loaded->uselocale != NULL)
+        loaded->uselocale(LC_GLOBAL_LOCALE);
 }

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Inside of the libfabric driver: one reliable-datagram endpoint (FI_EP_RDM)
- * with one completion queue and one address vector.
+ * Inside of the libfabric driver: one domain with a reliable-datagram endpoint
+ * (FI_EP_RDM), its completion queue and its address vector.
  *
- *   endpoint.c  open, close, memory, the ops table
+ *   endpoint.c  open, close, the ops table
+ *   port.c      libfabric's endpoints, and their renewal
+ *   memory.c    registrations
  *   lib.c       libfabric itself, loaded when first needed
  *   signals.c   what one of its libraries takes from the process
  *   info.c      which provider, which address, what was granted
  *   announce.c  addresses that are no host's, told over TCP
  *   peer.c      peers, and operations that wait for a connection
+ *   neighbor.c  ARP, without blocking
  *   start.c     starting operations
  *   poll.c      completions, receiving, sleeping
  *
@@ -19,6 +22,7 @@
 #ifndef CAPSTAN_NET_OFI_H
 #define CAPSTAN_NET_OFI_H
 
+#include "base/err.h"
 #include "base/pool.h"
 #include "base/spin.h"
 #include "net/line.h"
@@ -41,6 +45,17 @@ struct ofi_announcer;
 struct ofi_net;
 struct ofi_peer;
 
+/* One of libfabric's endpoints. */
+struct ofi_port {
+    struct fid_ep *ep; /* NULL: closed */
+    struct fid_av *av;
+    struct fid_cq *cq;
+    int wait_fd;    /* of the queue, or -1 */
+    size_t nposted; /* receives */
+    char name[NET_NAME_MAX];
+    size_t name_len;
+};
+
 /* A receive buffer or an operation that the provider has. */
 struct ofi_slot {
     struct fi_context2 context; /* first: the provider's, while it has it */
@@ -48,6 +63,8 @@ struct ofi_slot {
     struct ofi_slot **link;
     struct net_op *op;     /* NULL: a receive */
     struct ofi_peer *peer; /* NULL: removed meanwhile */
+    struct ofi_port *port; /* a receive's is NULL unless it is posted */
+    uint64_t connection;   /* the peer's, when it was posted */
     void *buffer;          /* receives only */
     struct fid_mr *own_mr; /* registered for this operation only */
 };
@@ -72,6 +89,7 @@ _Static_assert(sizeof(struct ofi_start) <= sizeof(((struct net_op *)0)->driver),
 struct ofi_peer {
     uint64_t id;
     unsigned nrefs;
+    struct ofi_port *port; /* NULL: that was closed */
     fi_addr_t addr;
     size_t name_len;
     char name[NET_NAME_MAX];
@@ -81,6 +99,13 @@ struct ofi_peer {
     uint64_t give_up_ns;
     uint64_t next_try_ns;
     uint64_t nap_ns;
+    /* Over verbs: */
+    uint64_t connection; /* a number that no other has had; new after a break */
+    uint64_t moved_ns;   /* when `posted` last began or shrank */
+    uint64_t next_arp_ns;
+    bool is_called;      /* we looked it up; kept as long as its port */
+    bool is_connected;   /* the provider has taken an operation since a break */
+    bool is_broken;      /* and none has succeeded since */
 };
 
 struct net_mr {
@@ -114,15 +139,16 @@ struct ofi_net {
     struct fi_info *info;
     struct fid_fabric *fabric;
     struct fid_domain *domain;
-    struct fid_av *av;
-    struct fid_cq *cq;
-    struct fid_ep *ep;
-    int sleep_fd; /* shows the queue and net_watch()'s; -1: the provider has no
+    struct ofi_port ports[2]; /* the first listens; the second may be closed */
+    struct ofi_port *caller;  /* of the peers that we look up */
+    bool is_verbs;
+    char interface[16]; /* of our IPv4 address, over verbs; or "" */
+    uint64_t nconnections;
+    uint64_t called_mark; /* follows the names that we looked up, over verbs */
+    int sleep_fd; /* shows the queues and net_watch()'s; -1: the provider has no
                      descriptor */
     struct net_keys keys;
     uint64_t next_key; /* where keys are too short to be random */
-    char name[NET_NAME_MAX];
-    size_t name_len;
     bool is_announced; /* as all endpoints of this provider */
     bool is_server;
     struct ofi_announcer *announcer; /* NULL: nobody looks us up */
@@ -131,7 +157,7 @@ struct ofi_net {
     struct net_mr *pool_mr;
     struct ofi_slot *receives; /* one a buffer */
     struct ofi_slot *idle;     /* that the provider does not have */
-    size_t nposted, posted_max;
+    size_t posted_max; /* of a port */
 
     struct ofi_slot *slots;
     struct ofi_slot *free_slots;
@@ -154,7 +180,40 @@ static inline struct ofi_start *ofi_start_of(struct net_op *op)
     return (struct ofi_start *)op->driver;
 }
 
-/* --- endpoint.c --- */
+/** End an operation that the provider does not have, at the next poll. */
+static inline void ofi_end_later(struct ofi_net *net, struct net_op *op, int rc)
+{
+    ofi_start_of(op)->rc = rc;
+    net_line_add(&net->ended, op);
+}
+
+/* --- port.c --- */
+
+/** @return 0, or the provider's code: the port is closed then. */
+int ofi_port_open(struct ofi_net *net, struct ofi_port *port,
+                  struct fi_info *info);
+
+/** A closed one is allowed. */
+void ofi_port_close(struct ofi_net *net, struct ofi_port *port);
+
+/** Call peers from a new port. Operations of one that is closed for that end
+ *  with ERR_LINK. Not from a callback. @return 0 or -EHOSTUNREACH. */
+int ofi_port_renew(struct ofi_net *net);
+
+/** fi_close(), with a warning if it fails. */
+void ofi_close_fid(const struct ofi_net *net, struct fid *fid,
+                   const char *what);
+
+/* --- memory.c --- */
+int ofi_mr_reg(struct net *net, void *memory, size_t len,
+               enum net_mem_kind kind, unsigned access, uint64_t key,
+               struct net_mr **mr_out);
+void ofi_mr_dereg(struct net *net, struct net_mr *mr);
+void ofi_mr_remote(struct net *net, const struct net_mr *mr,
+                   struct net_remote *remote_out);
+
+/** Would a key stay valid after it was closed? */
+bool ofi_memory_is_cached(struct ofi_net *net);
 
 /**
  * Register memory with the provider, ready for use by the endpoint.
@@ -172,9 +231,12 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
  * libfabric, loaded by the first call. Any thread; all wait for the one that
  * loads.
  *
- * @return it, for the life of the process, or NULL (said in the log).
+ * @return it, for the life of the process, or NULL (net_explain()).
  */
-const struct ofi_lib *ofi_lib_get(void);
+const struct ofi_lib *ofi_lib_get(const struct net_config *config);
+
+/** Prepare this thread for calls that parse text: look-ups and opening. */
+void ofi_lib_enter(const struct ofi_lib *lib);
 
 /* --- signals.c --- */
 
@@ -203,7 +265,7 @@ bool ofi_info_has_ports(const struct fi_info *info);
 
 /** A host and service's address, for the provider in use. */
 int ofi_info_resolve(const struct ofi_net *net, const char *node,
-                     const char *service, struct fi_info **info_out);
+                     const char *service, void *name, size_t *len_inout);
 
 /* --- announce.c --- */
 
@@ -239,6 +301,28 @@ int ofi_peers_retry(struct ofi_net *net);
 /** The link is dead: end all that waits. */
 void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer);
 
+/** The same, and over verbs its connection is not used again. */
+void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer);
+
+/** Would a call to this name use a connection that broke or stands still? */
+bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len);
+
+/** The port was closed: all operations for its peers fail from now on. */
+void ofi_peers_detach(struct ofi_net *net, const struct ofi_port *port);
+
+/* --- neighbor.c --- */
+
+/** Find the interface of the first port. */
+void ofi_neighbors_init(struct ofi_net *net);
+
+/** Is our interface down? No connection is opened or closed then: the peer would
+ *  not hear of it, and soft RoCE makes no more connections once it has failed to
+ *  send such a message. */
+bool ofi_interface_is_down(const struct ofi_net *net);
+
+/** Would connecting to this peer wait for ARP? Starts ARP if so. */
+bool ofi_neighbor_is_pending(struct ofi_net *net, struct ofi_peer *peer);
+
 /* --- start.c --- */
 int ofi_send(struct net *net, struct net_op *op, uint64_t peer,
              const void *message, size_t len, struct net_mr *mr);
@@ -259,6 +343,9 @@ struct net_op *ofi_slot_end(struct ofi_net *net, struct ofi_slot *slot);
 
 /** Give receive buffers to the provider, as many as it may have. */
 void ofi_receives_post(struct ofi_net *net);
+
+/** A posted receive will not complete: its buffer is free. */
+void ofi_receive_cancel(struct ofi_net *net, struct ofi_slot *slot);
 void ofi_release(struct net *net, void *buffer);
 int ofi_poll(struct net *net);
 int ofi_watch(struct net *net, int fd);

@@ -16,6 +16,9 @@
  *    ERR_LINK. The next operation connects anew;
  *  - a peer is removed while operations are under way: those in line end with
  *    ERR_LINK at the next poll, those posted when the provider says so;
+ *  - a verbs connection breaks: ofi_rxm would keep it. A server closes it; a
+ *    caller gets a new port when it looks the peer up again (port.c), so it
+ *    remembers the peers that it has called;
  *  - a name from outside that is none: refused before the provider sees it.
  */
 #include "net/ofi/ofi.h"
@@ -44,7 +47,7 @@ static bool is_name(const struct ofi_net *net, const void *name, size_t len)
 
     if (net->info->addr_format == FI_ADDR_STR)
         return strnlen(name, len) == len - 1;
-    if (len != net->name_len)
+    if (len != net->ports[0].name_len)
         return false;
     switch (net->info->addr_format) {
     case FI_SOCKADDR_IN:
@@ -63,7 +66,8 @@ static bool is_name(const struct ofi_net *net, const void *name, size_t len)
 }
 
 /* *id_out: its number, else a free place or net->npeers. */
-static struct ofi_peer *find(const struct ofi_net *net, const void *name,
+static struct ofi_peer *find(const struct ofi_net *net,
+                             const struct ofi_port *port, const void *name,
                              size_t len, size_t *id_out)
 {
     size_t hole = net->npeers;
@@ -73,7 +77,7 @@ static struct ofi_peer *find(const struct ofi_net *net, const void *name,
 
         if (peer == NULL) {
             hole = i;
-        } else if (peer->name_len == len &&
+        } else if (peer->port == port && peer->name_len == len &&
                    memcmp(peer->name, name, len) == 0) {
             *id_out = i;
             return peer;
@@ -97,16 +101,33 @@ static int grow(struct ofi_net *net)
     return 0;
 }
 
+/* Has ofi_resolve() made this name? Then the mark is cut off. */
+static bool take_mark(const struct ofi_net *net, const char *name,
+                      size_t *len_inout)
+{
+    size_t len = net->ports[0].name_len;
+
+    if (!net->is_verbs || *len_inout != len + sizeof(net->called_mark) ||
+        memcmp(name + len, &net->called_mark, sizeof(net->called_mark)) != 0)
+        return false;
+    *len_inout = len;
+    return true;
+}
+
 int ofi_peer_insert(struct net *base, const void *name, size_t len,
                     uint64_t *peer_out)
 {
     struct ofi_net *net = ofi_of(base);
+    bool is_called = take_mark(net, name, &len);
+    struct ofi_port *port = is_called ? net->caller : &net->ports[0];
     struct ofi_peer *peer;
     size_t id;
 
+    if (port->ep == NULL)
+        return -ENOMEM;
     if (len == 0 || len >= NET_NAME_MAX || !is_name(net, name, len))
         return -EINVAL;
-    peer = find(net, name, len, &id);
+    peer = find(net, port, name, len, &id);
     if (peer == NULL) {
         if (id == net->npeers && grow(net) != 0)
             return -ENOMEM;
@@ -116,13 +137,16 @@ int ofi_peer_insert(struct net *base, const void *name, size_t len,
         memcpy(peer->name, name, len);
         peer->name_len = len;
         peer->id = id;
+        peer->port = port;
+        peer->connection = net->is_verbs ? ++net->nconnections : 0;
         net_line_init(&peer->line);
-        if (fi_av_insert(net->av, peer->name, 1, &peer->addr, 0, NULL) != 1) {
+        if (fi_av_insert(port->av, peer->name, 1, &peer->addr, 0, NULL) != 1) {
             free(peer);
             return -ENOMEM;
         }
         net->peers[id] = peer;
     }
+    peer->is_called |= is_called;
     peer->nrefs++;
     *peer_out = id;
     return 0;
@@ -138,9 +162,12 @@ void ofi_peer_remove(struct net *base, uint64_t id)
     if (--peer->nrefs > 0)
         return;
     ofi_peer_fail(net, peer);
+    if (peer->is_called && peer->port != NULL)
+        return;
     for (struct ofi_slot *slot = peer->posted; slot != NULL; slot = slot->next)
         slot->peer = NULL;
-    fi_av_remove(net->av, &peer->addr, 1, 0);
+    if (peer->port != NULL)
+        fi_av_remove(peer->port->av, &peer->addr, 1, 0);
     net->peers[id] = NULL;
     free(peer);
 }
@@ -176,10 +203,8 @@ void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer)
     if (peer->line.first == NULL)
         return;
     DL_DELETE(net->waiting, peer);
-    while ((op = net_line_take(&peer->line)) != NULL) {
-        ofi_start_of(op)->rc = -ERR_LINK;
-        net_line_add(&net->ended, op);
-    }
+    while ((op = net_line_take(&peer->line)) != NULL)
+        ofi_end_later(net, op, -ERR_LINK);
 }
 
 /* Offer the line until the provider takes no more. @return how many it took. */
@@ -193,10 +218,8 @@ static int offer(struct ofi_net *net, struct ofi_peer *peer)
         if (rc == -EAGAIN)
             return ntaken;
         net_line_take(&peer->line);
-        if (rc != 0) {
-            ofi_start_of(op)->rc = rc;
-            net_line_add(&net->ended, op);
-        }
+        if (rc != 0)
+            ofi_end_later(net, op, rc);
     }
     DL_DELETE(net->waiting, peer);
     return ntaken;
@@ -219,11 +242,62 @@ int ofi_peers_retry(struct ofi_net *net)
             peer->give_up_ns = now_ns + LINK_NS;
         } else if (now_ns >= peer->give_up_ns) {
             log_info("peer %llu: no link", (unsigned long long)peer->id);
-            ofi_peer_fail(net, peer);
+            ofi_peer_break(net, peer);
         }
         peer->next_try_ns = now_ns + peer->nap_ns;
         if (peer->nap_ns < NAP_MAX_NS)
             peer->nap_ns *= 2;
     }
     return ntaken;
+}
+
+/* --- Connections that broke --- */
+
+/* In a server, removing an address closes its connection (lib.c). */
+static void disconnect(struct ofi_peer *peer)
+{
+    fi_av_remove(peer->port->av, &peer->addr, 1, 0);
+    if (fi_av_insert(peer->port->av, peer->name, 1, &peer->addr, 0, NULL) != 1)
+        peer->port = NULL;
+}
+
+void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer)
+{
+    ofi_peer_fail(net, peer);
+    if (!net->is_verbs || !peer->is_connected)
+        return;
+    peer->is_connected = false;
+    peer->is_broken = true;
+    peer->connection = ++net->nconnections;
+    if (net->is_server && peer->port != NULL && !ofi_interface_is_down(net))
+        disconnect(peer);
+}
+
+/* A card may take a minute to give an operation up. */
+bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len)
+{
+    size_t id;
+    const struct ofi_peer *peer = find(net, net->caller, name, len, &id);
+
+    return peer != NULL &&
+           (peer->is_broken ||
+            (peer->posted != NULL &&
+             clock_now(net->clock) - peer->moved_ns >= LINK_NS));
+}
+
+void ofi_peers_detach(struct ofi_net *net, const struct ofi_port *port)
+{
+    for (size_t i = 0; i < net->npeers; i++) {
+        struct ofi_peer *peer = net->peers[i];
+
+        if (peer == NULL || peer->port != port)
+            continue;
+        ofi_peer_fail(net, peer);
+        peer->port = NULL;
+        peer->connection = ++net->nconnections;
+        if (peer->nrefs == 0) {
+            net->peers[i] = NULL;
+            free(peer);
+        }
+    }
 }

@@ -54,14 +54,14 @@ static void set_idle(struct ofi_net *net, struct ofi_slot *slot)
     net->idle = slot;
 }
 
-void ofi_receives_post(struct ofi_net *net)
+static void post_receives(struct ofi_net *net, struct ofi_port *port)
 {
     void *desc = net->pool_mr == NULL ? NULL : fi_mr_desc(net->pool_mr->fid);
     struct ofi_slot *slot;
     ssize_t rc;
 
-    while (net->nposted < net->posted_max && (slot = net->idle) != NULL) {
-        rc = fi_recv(net->ep, slot->buffer, net->pool.buffer_size, desc,
+    while (port->nposted < net->posted_max && (slot = net->idle) != NULL) {
+        rc = fi_recv(port->ep, slot->buffer, net->pool.buffer_size, desc,
                      FI_ADDR_UNSPEC, &slot->context);
         if (rc != 0) {
             if (rc != -FI_EAGAIN)
@@ -70,8 +70,36 @@ void ofi_receives_post(struct ofi_net *net)
             return;
         }
         net->idle = slot->next;
-        net->nposted++;
+        slot->port = port;
+        port->nposted++;
     }
+}
+
+void ofi_receives_post(struct ofi_net *net)
+{
+    for (unsigned i = 2; i-- > 0;)
+        if (net->ports[i].ep != NULL)
+            post_receives(net, &net->ports[i]);
+}
+
+static void end_receive(struct ofi_slot *slot)
+{
+    slot->port->nposted--;
+    slot->port = NULL;
+}
+
+void ofi_receive_cancel(struct ofi_net *net, struct ofi_slot *slot)
+{
+    end_receive(slot);
+    set_idle(net, slot);
+}
+
+bool net_ofi_has_buffer(const struct net *base, const void *buffer)
+{
+    const struct pool *pool = &ofi_of(base)->pool;
+
+    return (uintptr_t)buffer - (uintptr_t)pool->base <
+           pool->nbuffers * pool->buffer_size;
 }
 
 void ofi_release(struct net *base, void *buffer)
@@ -84,6 +112,21 @@ void ofi_release(struct net *base, void *buffer)
 
 /* --- Completions --- */
 
+/* Every error ends a verbs connection. @return the operation's code. */
+static int watch_connection(struct ofi_net *net, struct ofi_slot *slot, int rc)
+{
+    struct ofi_peer *peer = slot->peer;
+
+    if (peer != NULL && slot->connection == peer->connection) {
+        peer->moved_ns = clock_now(net->clock);
+        if (rc == 0)
+            peer->is_broken = false;
+        else
+            ofi_peer_break(net, peer);
+    }
+    return rc == 0 ? 0 : -ERR_LINK;
+}
+
 /*
  * Operations that wait behind one that died with its connection must not travel
  * by the next one: a reply would tell of RMA writes that never arrived.
@@ -91,8 +134,11 @@ void ofi_release(struct net *base, void *buffer)
 static void end_op(struct ofi_net *net, struct ofi_slot *slot, int rc)
 {
     struct ofi_peer *peer = slot->peer;
-    struct net_op *op = ofi_slot_end(net, slot);
+    struct net_op *op;
 
+    if (net->is_verbs)
+        rc = watch_connection(net, slot, rc);
+    op = ofi_slot_end(net, slot);
     if (rc == -ERR_LINK && peer != NULL)
         ofi_peer_fail(net, peer);
     net->nops--;
@@ -109,22 +155,22 @@ static void handle(struct ofi_net *net, const struct fi_cq_msg_entry *entry)
         end_op(net, slot, 0);
         return;
     }
-    net->nposted--;
+    end_receive(slot);
     ofi_receives_post(net);
     net->recv(net->recv_ctx, &net->net, slot->buffer, entry->len);
 }
 
 /* Errors of a link are the caller's to report: it knows what it was doing. */
-static int handle_error(struct ofi_net *net)
+static int handle_error(struct ofi_net *net, struct fid_cq *cq)
 {
     struct fi_cq_err_entry entry = {0};
     struct ofi_slot *slot;
 
-    if (fi_cq_readerr(net->cq, &entry, 0) != 1)
+    if (fi_cq_readerr(cq, &entry, 0) != 1)
         return 0;
     log_debug(
         "completion error: %s (provider: %s)", net->lib->strerror(entry.err),
-        fi_cq_strerror(net->cq, entry.prov_errno, entry.err_data, NULL, 0));
+        fi_cq_strerror(cq, entry.prov_errno, entry.err_data, NULL, 0));
     slot = entry.op_context;
     if (slot == NULL)
         return 1;
@@ -132,21 +178,20 @@ static int handle_error(struct ofi_net *net)
         end_op(net, slot, ofi_error(entry.err));
         return 1;
     }
-    net->nposted--;
-    set_idle(net, slot);
+    ofi_receive_cancel(net, slot);
     return 1;
 }
 
-static int read_queue(struct ofi_net *net)
+static int read_queue(struct ofi_net *net, struct fid_cq *cq)
 {
     struct fi_cq_msg_entry entries[BATCH];
     int nhandled = 0;
     ssize_t n;
 
     for (int i = 0; i < BATCHES_MAX; i++) {
-        n = fi_cq_read(net->cq, entries, BATCH);
+        n = fi_cq_read(cq, entries, BATCH);
         if (n == -FI_EAVAIL) {
-            nhandled += handle_error(net);
+            nhandled += handle_error(net, cq);
             continue;
         }
         if (n <= 0) {
@@ -185,10 +230,12 @@ static int call_ended(struct ofi_net *net)
 int ofi_poll(struct net *base)
 {
     struct ofi_net *net = ofi_of(base);
-    int nhandled;
+    int nhandled = 0;
 
     ofi_receives_post(net);
-    nhandled = read_queue(net);
+    for (unsigned i = 0; i < 2; i++)
+        if (net->ports[i].ep != NULL)
+            nhandled += read_queue(net, net->ports[i].cq);
     if (net->waiting != NULL)
         nhandled += ofi_peers_retry(net);
     return nhandled + call_ended(net);
@@ -207,16 +254,47 @@ int ofi_watch(struct net *base, int fd)
                                                                     : -errno;
 }
 
+static bool may_sleep(struct ofi_net *net)
+{
+    if (net->sleep_fd < 0 || net->ended.first != NULL)
+        return false;
+    for (unsigned i = 0; i < 2; i++) {
+        const struct ofi_port *port = &net->ports[i];
+        struct fid *fid;
+
+        if (port->ep == NULL)
+            continue;
+        fid = &port->cq->fid;
+        if ((port->nposted == 0 && net->idle != NULL) ||
+            fi_trywait(net->fabric, &fid, 1) != 0)
+            return false;
+    }
+    return true;
+}
+
+int net_ofi_wait_fd(const struct net *base)
+{
+    return ofi_of(base)->sleep_fd;
+}
+
+/* The sleeper sees only edges of our descriptor, so it must not be ready. */
+int net_ofi_arm(struct net *base, int for_us)
+{
+    struct ofi_net *net = ofi_of(base);
+    struct epoll_event event;
+
+    if (!may_sleep(net) || epoll_wait(net->sleep_fd, &event, 1, 0) > 0)
+        return 0;
+    return net->waiting != NULL && for_us > RETRY_US ? RETRY_US : for_us;
+}
+
 bool ofi_sleep(struct net *base, int for_us)
 {
     struct ofi_net *net = ofi_of(base);
-    struct fid *fids[] = {&net->cq->fid};
     struct epoll_event events[EVENTS_MAX];
     int n;
 
-    if (net->sleep_fd < 0 || net->ended.first != NULL ||
-        (net->nposted == 0 && net->idle != NULL) ||
-        fi_trywait(net->fabric, fids, 1) != 0)
+    if (!may_sleep(net))
         return true;
     n = net_epoll_wait(net->sleep_fd, events, EVENTS_MAX,
                        net->waiting == NULL ? for_us : RETRY_US);

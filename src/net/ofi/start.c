@@ -24,6 +24,8 @@
 static void push_posted(struct ofi_peer *peer, struct ofi_slot *slot)
 {
     slot->peer = peer;
+    slot->port = peer->port;
+    slot->connection = peer->connection;
     slot->next = peer->posted;
     slot->link = &peer->posted;
     if (slot->next != NULL)
@@ -61,10 +63,11 @@ static int register_own(struct ofi_net *net, struct ofi_slot *slot,
                         net->next_key++, &slot->own_mr);
 }
 
-static ssize_t call_provider(struct ofi_net *net, fi_addr_t addr,
-                             struct ofi_slot *slot,
+static ssize_t call_provider(struct ofi_slot *slot,
                              const struct ofi_start *start)
 {
+    struct fid_ep *ep = slot->port->ep;
+    fi_addr_t addr = slot->peer->addr;
     void *desc = NULL;
 
     if (start->mr != NULL)
@@ -73,13 +76,13 @@ static ssize_t call_provider(struct ofi_net *net, fi_addr_t addr,
         desc = fi_mr_desc(slot->own_mr);
     switch (start->verb) {
     case OFI_SEND:
-        return fi_send(net->ep, start->memory, start->len, desc, addr,
+        return fi_send(ep, start->memory, start->len, desc, addr,
                        &slot->context);
     case OFI_WRITE:
-        return fi_write(net->ep, start->memory, start->len, desc, addr,
+        return fi_write(ep, start->memory, start->len, desc, addr,
                         start->remote_addr, start->key, &slot->context);
     case OFI_READ:
-        return fi_read(net->ep, start->memory, start->len, desc, addr,
+        return fi_read(ep, start->memory, start->len, desc, addr,
                        start->remote_addr, start->key, &slot->context);
     }
     return -FI_EINVAL;
@@ -91,16 +94,24 @@ int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
     struct ofi_slot *slot = net->free_slots;
     ssize_t rc;
 
-    if (slot == NULL)
+    if (peer->port == NULL)
+        return -ERR_LINK;
+    if (slot == NULL ||
+        (!peer->is_connected && (peer->is_called || peer->is_broken) &&
+         ofi_neighbor_is_pending(net, peer)))
         return -EAGAIN;
+    if (net->is_verbs && peer->posted == NULL)
+        peer->moved_ns = clock_now(net->clock);
     net->free_slots = slot->next;
     slot->op = op;
     push_posted(peer, slot);
     rc = register_own(net, slot, start);
     if (rc == 0)
-        rc = call_provider(net, peer->addr, slot, start);
-    if (rc == 0)
+        rc = call_provider(slot, start);
+    if (rc == 0) {
+        peer->is_connected = true;
         return 0;
+    }
     ofi_slot_end(net, slot);
     if (rc == -FI_EAGAIN || rc == -FI_ENOMEM)
         return -EAGAIN;
@@ -124,6 +135,8 @@ static int begin(struct net *base, struct net_op *op, uint64_t id,
         *ofi_start_of(op) = *start;
         ofi_peer_wait(net, peer, op);
     } else if (rc != 0) {
+        if (rc == -ERR_LINK)
+            ofi_peer_break(net, peer);
         return rc;
     }
     net->nops++;

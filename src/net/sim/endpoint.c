@@ -111,6 +111,7 @@ static int sim_open(const struct net_config *config, struct net **net_out)
     ep->caps.send_after_write = true;
     ep->caps.message_max = config->message_max;
     ep->caps.rma_max = SIZE_MAX;
+    ep->caps.pins_memory = ep->fabric->config.pins_memory;
     ep->receives = config->receives;
     ep->recv = config->recv;
     ep->recv_ctx = config->recv_ctx;
@@ -247,6 +248,10 @@ static int sim_mr_reg(struct net *net, void *memory, size_t len,
     (void)key; /* caps.takes_keys is false */
     if (memory == NULL || len == 0 || kind != NET_MEM_HOST)
         return -EINVAL;
+    if (access != NET_LOCAL && ep->fabric->config.register_max != 0 &&
+        len > ep->fabric->config.register_max)
+        return -ENOMEM;
+    ep->fabric->counts.registrations++;
     mr = mem_calloc(1, sizeof(*mr));
     if (mr == NULL)
         return -ENOMEM;

@@ -37,6 +37,8 @@ struct net_sim_config {
     unsigned flip_percent;      /* of messages and RMA: a bit is flipped */
     size_t eager_max;           /* what net_eager_max() says */
     bool is_buffered; /* a send ends at once, as into a socket; else later */
+    bool pins_memory; /* what net_caps() says */
+    size_t register_max; /* longer memory for peers is refused; 0: none is */
 };
 
 /** One turn of a loop; returns how many things it did. */
@@ -95,6 +97,7 @@ void net_sim_rest(struct net_sim_fabric *fabric, const struct net *net,
 struct net_sim_counts {
     uint64_t sent, dropped, duplicated, rma;
     uint64_t sent_bytes, rma_bytes;
+    uint64_t registrations;
     uint64_t flipped_messages, flipped_rma;
 };
 void net_sim_counts(const struct net_sim_fabric *fabric,

@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/rdma.h"
 #include "config.h"
 #include "tools/local/local.h"
 #include "tools/status/copies.h"
@@ -263,6 +264,7 @@ static void look_at_all(struct look *look)
         check_names(look->check, look->servers, look->nservers,
                     capstan_session_provider(look->session));
     ask(look);
+    check_rdma(look->check, look->session, look->servers, look->nservers);
     check_health(look);
     check_targets(look);
     check_etcd(look->check, look->session);
@@ -273,6 +275,9 @@ static void add_open_error(struct check *check)
 {
     const char *text = capstan_open_error();
 
+    if (strncmp(text, "fabric verbs", 12) == 0 &&
+        !check_rdma_host(check, NULL, RDMA_PIN_SESSION))
+        return;
     check_add(check,
               strstr(text, "secret") != NULL
                   ? "`capstan secret` makes one: copy it to all servers"

@@ -35,6 +35,7 @@ struct check {
     size_t running;  /* of them */
     uint64_t digest; /* of what the file says; 0: it cannot be used */
     char *nodes;     /* of its servers, with commas, or NULL */
+    char why_tcp[CHECK_TEXT_MAX]; /* this host does without its RDMA; or "" */
 };
 
 /** Add a fault, or the host to one that is there. */
@@ -46,7 +47,7 @@ void check_here(struct check *check, uint32_t timeout_ms);
 
 void check_fini(struct check *check);
 
-/* etcd.c, names.c, targets.c: what check_here() does */
+/* etcd.c, names.c, rdma.c, targets.c: what check_here() does */
 
 /** Ask the members of etcd. */
 void check_etcd(struct check *check, const struct capstan_session *session);
@@ -62,6 +63,14 @@ struct check_server {
 /** Look the servers' nodes up. */
 void check_names(struct check *check, struct check_server *servers,
                  size_t count, const char *provider);
+
+/** Look at this host's card, if the cluster has RDMA. */
+void check_rdma(struct check *check, const struct capstan_session *session,
+                const struct check_server *servers, size_t count);
+
+/** Look at device, port, limit and library. @param address  NULL: any.
+ *  @param pinned  bytes that must fit the limit. @return false: a fault. */
+bool check_rdma_host(struct check *check, const char *address, uint64_t pinned);
 
 /** Look at directory, device and port of a target of this host that does not
  *  run. */

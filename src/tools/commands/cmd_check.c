@@ -97,6 +97,8 @@ static void print_text(const struct check *check)
     if (check->count == 0)
         printf("%s: all is well, %zu of %zu targets run\n", check->file,
                check->running, check->targets);
+    if (check->count == 0 && check->why_tcp[0] != '\0')
+        printf("programs here use TCP: %s\n", check->why_tcp);
 }
 
 static void print_json(const struct check *check)

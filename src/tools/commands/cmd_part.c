@@ -33,6 +33,7 @@
 #include "tools/check/check.h"
 #include "tools/copies/raise.h"
 #include "tools/local/agents.h"
+#include "tools/local/cards.h"
 #include "tools/local/copies.h"
 #include "tools/local/etcd.h"
 #include "tools/local/local.h"
@@ -56,6 +57,7 @@ struct part {
     uint64_t wait_sec;
     uint64_t deadline_ns;
     bool is_new, is_scratch, is_etcd_only, is_new_etcd, is_stop, is_purge;
+    bool wants_cards;
     bool has_started_etcd;
     bool is_staying;
     pid_t pids[LOCAL_SERVERS_MAX]; /* started by this run, by number - 1 */
@@ -348,6 +350,14 @@ static void stay(const struct part *part)
         purge(part);
 }
 
+static void print_cards(const struct part *part, const char *provider)
+{
+    struct cards cards;
+
+    cards_find(provider, (unsigned)(part->targets + part->copies), &cards);
+    cards_print(&cards, stdout);
+}
+
 static int start_part(struct part *part)
 {
     char program[PATH_MAX];
@@ -374,6 +384,8 @@ static int start_part(struct part *part)
         stop_ours(part);
     if (rc < 0)
         return TOOL_FAILED;
+    if (part->wants_cards)
+        print_cards(part, "");
     if (!(rc > 0 ? say("in use") : say("started %" PRIx64, started))) {
         stop_ours(part);
         return TOOL_FAILED;
@@ -474,7 +486,7 @@ static int run(struct part *part)
 int cmd_part(const struct tool_command *command, int argc, char **argv)
 {
     static struct part part = {.wait_sec = 30};
-    const char *checked = NULL;
+    const char *checked = NULL, *provider = NULL;
     bool is_for_etcd = false;
     const struct option_row rows[] = {
         {0, "root", "DIR", "where it lives", OPTION_TEXT, &part.root, 0, 0},
@@ -505,6 +517,10 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          0, 0},
         {0, "check", "FILE", "only tell what is wrong", OPTION_TEXT, &checked,
          0, 0},
+        {0, "cards", NULL, "list the RDMA cards, too", OPTION_FLAG,
+         &part.wants_cards, 0, 0},
+        {0, "find-cards", "PROVIDER", "only list those", OPTION_TEXT, &provider,
+         0, 0},
         {0, "find-etcd", NULL, "only tell whether it is installed", OPTION_FLAG,
          &is_for_etcd, 0, 0},
         OPTIONS_END};
@@ -517,6 +533,10 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         return check_part(checked, part.wait_sec);
     if (is_for_etcd)
         return find_etcd();
+    if (provider != NULL) {
+        print_cards(&part, provider);
+        return say("has looked") ? TOOL_OK : TOOL_FAILED;
+    }
     if (part.cluster_text != NULL)
         part.cluster_id = strtoull(part.cluster_text, NULL, 16);
     if (part.root == NULL || part.root[0] != '/' || part.cluster_id == 0 ||

@@ -137,6 +137,32 @@ static void print_overview(const struct status *status, uint64_t since_ns)
     free(shown);
 }
 
+static const char *network_of(const struct status *status, const char **why_out)
+{
+    if (capstan_session_uses_rdma(status->session, why_out))
+        return "rdma";
+    return strcmp(capstan_session_provider(status->session), "shm") == 0 ? "shm"
+                                                                         : "tcp";
+}
+
+/* Of a cluster with RDMA. Each client has a session with each target. */
+static void print_network(const struct status *status)
+{
+    uint64_t by_rdma = 0, by_tcp = 0;
+    const char *why;
+    bool uses_rdma = capstan_session_uses_rdma(status->session, &why);
+
+    if (!uses_rdma && capstan_session_rdma_provider(status->session) == NULL)
+        return;
+    for (size_t i = 0; i < status->count; i++) {
+        by_rdma += look_value(&status->answers[i], "sessions_rdma");
+        by_tcp += look_value(&status->answers[i], "sessions_tcp");
+    }
+    printf("\nThis host uses %s%s\nSessions since the servers started: %" PRIu64
+           " over RDMA, %" PRIu64 " over TCP\n",
+           uses_rdma ? "RDMA" : "TCP: ", why, by_rdma, by_tcp);
+}
+
 static void print_auth(const struct status *status)
 {
     if (strcmp(capstan_session_auth(status->session), "none") != 0)
@@ -259,12 +285,16 @@ static void add_redundancy(struct json *json,
 static void print_json(const struct status *status)
 {
     const struct troubles *troubles = &status->troubles;
+    const char *why;
     struct json json;
 
     json_init(&json, stdout);
     json_open(&json, NULL, '{');
     json_text(&json, "cluster", status->file);
     json_text(&json, "auth", capstan_session_auth(status->session));
+    json_text(&json, "network", network_of(status, &why));
+    if (why[0] != '\0')
+        json_text(&json, "why_no_rdma", why);
     json_open(&json, "targets", '[');
     for (size_t i = 0; i < status->count; i++)
         add_target(&json, &status->targets[i]);
@@ -316,6 +346,7 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
             tool_error(status.file, "%s", status.troubles.list[0].text);
     } else {
         print_overview(&status, since_ns);
+        print_network(&status);
         print_auth(&status);
         for (size_t i = 0; wants_all && i < status.count; i++)
             print_target(&status.targets[i]);

@@ -18,6 +18,11 @@
  * On several hosts, `capstan part` does steps 2 and 3 there, on all at once
  * (tools/local/hosts.h).
  *
+ * A new cluster gets RDMA if all its hosts have a card (tools/local/cards.h).
+ * Other hosts tell of theirs when they have started over TCP, and start again if
+ * all have one: so hosts without cost no second connection. If the servers do
+ * not answer over RDMA, the cluster goes back to TCP.
+ *
  * Possible failure modes are: a server ends (its log is shown), a target does
  * not answer in time, an interrupt. Each stops what this run has started. But a
  * cluster with copies goes on without what fails: a host or a disk that is lost
@@ -37,13 +42,14 @@
 #include <capstan/cluster.h>
 
 #include "tools/copies/raise.h"
+#include "tools/local/cards.h"
 #include "tools/local/copies.h"
 #include "tools/local/etcd.h"
 #include "tools/local/missing.h"
 #include "tools/local/wish.h"
 #include "tools/options.h"
 
-#define ATTEMPTS 5
+#define ATTEMPTS 7 /* two may go to the choice of the network */
 #define EXIT_IN_USE 3 /* capstan-server: an address is in use */
 #define ASK_MS 500    /* patience with one target before looking around */
 #define REFUSED_NS 3000000000u    /* a stranger on our port is told of sooner */
@@ -59,6 +65,11 @@ struct up {
     struct hosts_answer answers[HOSTS_MAX];
     unsigned missing; /* hosts that the cluster does without */
     bool is_made;     /* by this run */
+    bool seeks_cards; /* the hosts are to tell of them when they start */
+    bool may_drop_rdma;      /* we chose it, not the user */
+    char why_tcp[CARDS_WHY_MAX]; /* though there is a device; or "" */
+    struct cards cards[HOSTS_MAX];
+    uint64_t wait_ns;
     unsigned raise;   /* so many copies each target gets, when all runs; or 0 */
     pid_t pids[LOCAL_SERVERS_MAX];   /* children of this run; 0: not ours */
     bool is_ours[LOCAL_SERVERS_MAX]; /* started by this run */
@@ -67,7 +78,7 @@ struct up {
 enum outcome {
     UP_ANSWERS,
     UP_LACKS, /* the newest copy */
-    UP_IN_USE,
+    UP_IN_USE, /* or the file must be written anew for another reason */
     UP_FAILED
 };
 
@@ -285,6 +296,8 @@ static enum outcome start_parts(struct up *up, bool is_etcd_only)
     task.is_etcd_only = is_etcd_only;
     task.is_new_etcd = local_etcd_is_new(up->root);
     memset(up->answers, 0, sizeof(up->answers));
+    memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
+    task.cards = up->seeks_cards ? up->cards : NULL;
     up->missing = 0;
     rc = hosts_start(&task);
     if (rc < 0)
@@ -296,6 +309,19 @@ static enum outcome start_parts(struct up *up, bool is_etcd_only)
     return rc == 0 ? UP_ANSWERS : rc > 0 ? UP_IN_USE : UP_FAILED;
 }
 
+/* @return true if the cluster has RDMA from now on. */
+static bool take_cards(struct up *up)
+{
+    char why[CARDS_WHY_MAX];
+
+    up->seeks_cards = false;
+    up->may_drop_rdma = cards_choose(&up->shape, &up->hosts, up->cards, why);
+    for (unsigned i = 0; i == 0 || i < up->hosts.count; i++)
+        if (up->cards[i].has_device && !up->may_drop_rdma)
+            memcpy(up->why_tcp, why, sizeof(why));
+    return up->may_drop_rdma;
+}
+
 static enum outcome start_hosts(struct up *up)
 {
     enum outcome outcome = start_parts(up, false);
@@ -303,6 +329,10 @@ static enum outcome start_hosts(struct up *up)
 
     if (outcome != UP_ANSWERS)
         return outcome;
+    if (up->seeks_cards && take_cards(up)) {
+        up->deadline_ns = tool_now_ns() + up->wait_ns;
+        return UP_IN_USE;
+    }
     if (wait_all(up) != UP_ANSWERS)
         return UP_FAILED;
     tool_path(path, "%s/new", up->root);
@@ -409,12 +439,24 @@ static bool is_of_use(const struct up *up)
                                                 : count_alive(up, alive) > 0);
 }
 
+static enum outcome drop_rdma(struct up *up)
+{
+    tool_error("up", "the cluster does not come up with RDMA; trying TCP");
+    snprintf(up->why_tcp, sizeof(up->why_tcp), "RDMA has failed, see above");
+    cards_drop(&up->shape, &up->hosts);
+    up->may_drop_rdma = false;
+    up->deadline_ns = tool_now_ns() + up->wait_ns;
+    return UP_IN_USE;
+}
+
 static int start(struct up *up)
 {
     enum outcome outcome = UP_FAILED;
 
     for (unsigned i = 0; i < ATTEMPTS; i++) {
         outcome = start_missing(up);
+        if (outcome == UP_FAILED && up->may_drop_rdma && !tool_interrupted())
+            outcome = drop_rdma(up);
         if (outcome == UP_ANSWERS && up->shape.copies > 1)
             copies_pull_map(up->root); /* for programs that start by the file */
         if (outcome == UP_ANSWERS)
@@ -503,6 +545,86 @@ static int make_record(struct up *up)
     return 0;
 }
 
+static bool has_rdma(const struct up *up)
+{
+    return cards_address(&up->shape, 0)[0] != '\0';
+}
+
+static int find_cards(struct up *up)
+{
+    struct hosts_task task = task_of(up);
+
+    task.cards = up->cards;
+    if (up->hosts.count > 0)
+        return hosts_find_cards(&task);
+    cards_find(up->shape.provider,
+               up->shape.targets + local_copies_each(&up->shape), up->cards);
+    return 0;
+}
+
+/* The user has asked for RDMA. */
+static int demand_cards(struct up *up)
+{
+    char why[CARDS_WHY_MAX];
+
+    if (find_cards(up) != 0)
+        return -1;
+    if (cards_choose(&up->shape, &up->hosts, up->cards, why))
+        return 0;
+    tool_error("RDMA", "%s", why);
+    return -1;
+}
+
+/* --rdma adds to TCP. With verbs, `on` finds the cards' addresses again. */
+static int check_rdma_option(const struct up *up, const struct wish *wish)
+{
+    if (wish->rdma == NULL || strcmp(up->shape.provider, "capstan-tcp") == 0 ||
+        rdma_is_verbs(up->shape.provider) == (strcmp(wish->rdma, "on") == 0))
+        return 0;
+    tool_error("--rdma", "cannot be %s with provider '%s'", wish->rdma,
+               up->shape.provider);
+    return -1;
+}
+
+/* A cluster of one machine without authentication stays on loopback. */
+static int choose_network(struct up *up, const struct wish *wish)
+{
+    if (check_rdma_option(up, wish) != 0)
+        return -1;
+    if (rdma_is_verbs(up->shape.provider) ||
+        (wish->rdma != NULL && strcmp(wish->rdma, "on") == 0))
+        return demand_cards(up);
+    if (wish->rdma != NULL || wish->provider != NULL)
+        return 0;
+    up->seeks_cards = up->hosts.count > 0;
+    if (up->hosts.count == 0 && up->shape.auth != AUTH_NONE &&
+        find_cards(up) == 0)
+        take_cards(up);
+    return 0;
+}
+
+/* Servers and clients read it when they start, so no server may stay. */
+static int change_network(struct up *up, const struct wish *wish)
+{
+    static char before[HOSTS_MAX][RDMA_ADDRESS_MAX];
+    unsigned count = up->hosts.count > 0 ? up->hosts.count : 1, same = 0;
+
+    if (wish->rdma == NULL)
+        return 0;
+    for (unsigned i = 0; i < count; i++)
+        memcpy(before[i], cards_address(&up->shape, i), RDMA_ADDRESS_MAX);
+    cards_drop(&up->shape, &up->hosts);
+    if (choose_network(up, wish) != 0)
+        return -1;
+    for (unsigned i = 0; i < count; i++)
+        same += strcmp(before[i], cards_address(&up->shape, i)) == 0;
+    if (same == count)
+        return 0;
+    puts("the network changes: all servers are started anew");
+    fflush(stdout);
+    return renumber(up);
+}
+
 /* The cluster file comes last: what it names was there once. */
 static int make_cluster(struct up *up, const struct wish *wish)
 {
@@ -513,6 +635,7 @@ static int make_cluster(struct up *up, const struct wish *wish)
         wish_shape(wish, &up->hosts, &up->shape) != 0 ||
         find_etcd(up, up->shape.copies) != 0 ||
         (up->hosts.count > 0 && hosts_find_addresses(&up->hosts) != 0) ||
+        choose_network(up, wish) != 0 ||
         (up->shape.auth != AUTH_NONE && local_secret_make(up->root) != 0))
         return -1;
     up->is_made = true;
@@ -585,12 +708,15 @@ static int adopt_cluster(struct up *up, const struct wish *wish)
         wish_hosts(wish, up->root, true, &up->hosts) != 0 ||
         find_etcd(up, copies) != 0)
         return -1;
+    cards_read(up->root, &up->shape, &up->hosts);
     if (up->hosts.count == 0)
-        return check_auth(up, wish) == 0 ? check_copies(up, wish) : -1;
+        return check_auth(up, wish) == 0 && change_network(up, wish) == 0
+                   ? check_copies(up, wish)
+                   : -1;
     up->shape.hosts = &up->hosts;
     if ((wish->agent != NULL && hosts_write(up->root, &up->hosts) != 0) ||
         hosts_find_addresses(&up->hosts) != 0 || check_auth(up, wish) != 0 ||
-        check_copies(up, wish) != 0)
+        change_network(up, wish) != 0 || check_copies(up, wish) != 0)
         return -1;
     return hosts_have_moved(up->root, &up->hosts) ? renumber(up) : 0;
 }
@@ -622,6 +748,14 @@ static void print_up(const struct up *up, bool was_up)
         printf(" on %u host%s", up->hosts.count,
                up->hosts.count == 1 ? "" : "s");
     printf(" under %s\n", up->root);
+    if (has_rdma(up))
+        printf("network: RDMA at %s%s%s\n", cards_address(&up->shape, 0),
+               up->hosts.count > 1 ? " and the other hosts' cards" : "",
+               rdma_is_verbs(up->shape.provider)
+                   ? ""
+                   : "; clients without a card use TCP");
+    else if (up->why_tcp[0] != '\0')
+        printf("network: TCP, since %s\n", up->why_tcp);
 }
 
 static int run(struct up *up, const struct wish *wish)
@@ -676,6 +810,10 @@ int cmd_up(const struct tool_command *command, int argc, char **argv)
          &wish.root, 0, 0},
         {0, "provider", "NAME", "fabric provider (capstan-tcp)", OPTION_TEXT,
          &wish.provider, 0, 0},
+        {0, "rdma", "on|off",
+         "serve over RDMA beside TCP (as it was; a new cluster: if all hosts "
+         "have a card)",
+         OPTION_TEXT, &wish.rdma, 0, 0},
         {0, "auth", "KIND",
          "how users prove who they are: none, secret or munge (as it was; a "
          "new cluster: secret)",
@@ -695,7 +833,8 @@ int cmd_up(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
-    up.deadline_ns = tool_now_ns() + wish.wait_sec * 1000000000u;
+    up.wait_ns = wish.wait_sec * 1000000000u;
+    up.deadline_ns = tool_now_ns() + up.wait_ns;
     if (local_root(wish.root, up.root) != 0 || local_root_make(up.root) != 0)
         return TOOL_FAILED;
     lock_fd = local_lock(up.root, wish.wait_sec);

@@ -317,6 +317,7 @@ int hosts_find_addresses(struct hosts *hosts)
 bool hosts_have_moved(const char *root, const struct hosts *hosts)
 {
     char path[PATH_MAX], line[LINE_MAX_BYTES], address[HOSTS_ADDRESS_MAX];
+    const struct hosts_host *host;
     bool has_moved = false;
     unsigned server = 0;
     FILE *file;
@@ -327,8 +328,9 @@ bool hosts_have_moved(const char *root, const struct hosts *hosts)
         if (sscanf(line, "    node: '%63[^']'", address) != 1 ||
             server / hosts->each >= hosts->count)
             continue;
-        has_moved |=
-            strcmp(hosts->list[server++ / hosts->each].address, address) != 0;
+        host = &hosts->list[server++ / hosts->each];
+        has_moved |= strcmp(host->address, address) != 0 &&
+                     strcmp(host->rdma, address) != 0;
     }
     if (file != NULL)
         fclose(file);

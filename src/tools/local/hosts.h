@@ -26,9 +26,12 @@
 #define HOSTS_ADDRESS_MAX 64
 #define HOSTS_AGENT_MAX 1024
 
+struct cards;
+
 struct hosts_host {
     char name[HOSTS_NAME_MAX];       /* for the agent, with its user@ */
     char address[HOSTS_ADDRESS_MAX]; /* for servers and clients, as digits */
+    char rdma[RDMA_ADDRESS_MAX];     /* of its card, or "": local/cards.h */
 };
 
 struct hosts {
@@ -80,6 +83,7 @@ struct hosts_task {
     /* One a host. Start: what became of it. Stop: end what was started there,
      * and purge hosts that were reached; NULL: all. */
     struct hosts_answer *answers;
+    struct cards *cards; /* start: one a host, zeroed; NULL: none are wanted */
     uint64_t wait_sec;
 };
 
@@ -90,6 +94,9 @@ int hosts_start(const struct hosts_task *task);
 
 /** Is the program there that members of etcd need? @return 0 or -1. */
 int hosts_find_etcd(const struct hosts *hosts, uint64_t wait_sec);
+
+/** Only fill task->cards. @return 0 or -1. */
+int hosts_find_cards(const struct hosts_task *task);
 
 /** A line that a host has said. @param line  NULL: it was not reached. */
 typedef void hosts_line_fn(void *ctx, const char *host, const char *line);

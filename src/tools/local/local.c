@@ -36,6 +36,7 @@
 #include "base/env.h"
 #include "base/err.h"
 #include "base/own_cluster.h"
+#include "tools/local/cards.h"
 #include "tools/local/copies.h"
 #include "tools/local/etcd.h"
 #include "tools/local/hosts.h"
@@ -426,15 +427,25 @@ static unsigned ports_of_server(const struct local_shape *shape)
     return shape->targets + local_copies_each(shape);
 }
 
-static void print_node(FILE *file, const struct local_shape *shape,
-                       unsigned host)
+/* With verbs as the provider, the card's address is the node. */
+static void print_addresses(FILE *file, const struct local_shape *shape,
+                            unsigned host)
 {
-    if (shape->hosts == NULL) {
-        fputs("127.0.0.1\n", file);
-        return;
-    }
-    print_quoted(file, shape->hosts->list[host].address);
-    fprintf(file, " # %s\n", shape->hosts->list[host].name);
+    const char *card = cards_address(shape, host);
+    bool is_node = card[0] != '\0' && rdma_is_verbs(shape->provider);
+
+    fputs("    node: ", file);
+    if (is_node)
+        print_quoted(file, card);
+    else if (shape->hosts != NULL)
+        print_quoted(file, shape->hosts->list[host].address);
+    else
+        fputs("127.0.0.1", file);
+    if (shape->hosts != NULL)
+        fprintf(file, " # %s", shape->hosts->list[host].name);
+    fputc('\n', file);
+    if (card[0] != '\0' && !is_node)
+        fprintf(file, "    rdma: '%s'\n", card);
 }
 
 /* A server's ports are those of its targets, then those of its copies. */
@@ -484,8 +495,8 @@ static void print_cluster(FILE *file, const char *root,
     fprintf(file, "defaults:\n  stripe_size: %" PRIu32 "\nservers:\n",
             shape->stripe_size);
     for (unsigned server = 1; server <= shape->servers; server++) {
-        fprintf(file, "  - name: s%u\n    node: ", server);
-        print_node(file, shape, (server - 1) / each);
+        fprintf(file, "  - name: s%u\n", server);
+        print_addresses(file, shape, (server - 1) / each);
         print_server(file, root, shape, server,
                      ports + (server - 1) % each * ports_of_server(shape));
     }
@@ -584,7 +595,6 @@ struct renumbering {
 
 static void renumber_line(struct renumbering *at, FILE *next, const char *line)
 {
-    const struct hosts *hosts = at->shape->hosts;
     unsigned each = servers_of_host(at->shape);
     uint64_t number;
 
@@ -599,13 +609,12 @@ static void renumber_line(struct renumbering *at, FILE *next, const char *line)
         local_etcd_print_list(next, at->etcd);
     } else if (sscanf(line, "version: '%" SCNu64, &number) == 1) {
         fprintf(next, "version: '%" PRIu64 "'\n", number + at->is_next);
-    } else if (hosts != NULL && strncmp(line, "    node:", 9) == 0) {
-        fputs("    node: ", next);
-        print_quoted(next, hosts->list[(at->server - 1) / each].address);
-        putc('\n', next);
+    } else if (strncmp(line, "    node:", 9) == 0) {
+        print_addresses(next, at->shape, (at->server - 1) / each);
     } else if (sscanf(line, "        service: '%" SCNu64, &number) == 1) {
         fprintf(next, "        service: '%u'\n", at->ports[at->port++]);
-    } else {
+    } else if (strncmp(line, "    rdma:", 9) != 0 &&
+               strncmp(line, "rdma_provider:", 14) != 0) {
         fputs(line, next);
     }
 }

@@ -23,6 +23,7 @@
 #define CAPSTAN_TOOLS_LOCAL_H
 
 #include "auth/auth.h"
+#include "base/rdma.h"
 
 #include <limits.h>
 #include <stdbool.h>
@@ -45,6 +46,7 @@ struct local_shape {
     unsigned copies;  /* of each target; 1: no other */
     uint32_t stripe_size;
     char provider[LOCAL_PROVIDER_MAX];
+    char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */
     enum auth_kind auth;
     const struct hosts *hosts; /* NULL: this machine alone */
 };

@@ -22,6 +22,7 @@
 
 #include "base/own_cluster.h"
 #include "tools/local/agents.h"
+#include "tools/local/cards.h"
 #include "tools/local/copies.h"
 #include "tools/local/etcd.h"
 #include "tools/tool.h"
@@ -96,6 +97,8 @@ static int write_start(FILE *script, const struct hosts_task *task,
 {
     write_program(script);
     write_options(script, task, host);
+    if (task->cards != NULL)
+        fputs(" --cards", script);
     /* It gives up first, and can say why. */
     fprintf(script, " --wait %" PRIu64 "%s%s%s%s <<'END'\n",
             task->wait_sec * 2 / 3 + 1, task->is_new ? " --new" : "",
@@ -164,6 +167,32 @@ static struct agent *make_agents(const struct hosts_task *task, bool is_stop,
     return agents;
 }
 
+/* The lines that came before the verdict. */
+static void tell_lines(const struct agent *agent, hosts_line_fn *tell,
+                       void *ctx)
+{
+    int fd = dup(agent->said_fd);
+    FILE *said = fd >= 0 ? fdopen(fd, "r") : NULL;
+    char *line = NULL;
+    size_t room = 0;
+
+    if (said != NULL)
+        rewind(said);
+    while (said != NULL && getline(&line, &room, said) > 0) {
+        line[strcspn(line, "\r\n")] = '\0';
+        tell(ctx, agent->host, line);
+    }
+    free(line);
+    if (said != NULL)
+        fclose(said);
+}
+
+static void take_card(void *cards, const char *host, const char *line)
+{
+    (void)host;
+    cards_parse(cards, line);
+}
+
 int hosts_start(const struct hosts_task *task)
 {
     uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
@@ -179,6 +208,8 @@ int hosts_start(const struct hosts_task *task)
         struct hosts_answer *answer = &task->answers[i];
 
         *answer = (struct hosts_answer){.is_reached = agents[i].is_reached};
+        if (task->cards != NULL)
+            tell_lines(&agents[i], take_card, &task->cards[i]);
         if (strncmp(agents[i].verdict, "started ", 8) == 0) {
             answer->is_up = true;
             answer->started = strtoull(agents[i].verdict + 8, NULL, 16);
@@ -235,24 +266,30 @@ int hosts_find_etcd(const struct hosts *hosts, uint64_t wait_sec)
     return rc;
 }
 
-/* The lines that came before the verdict. */
-static void tell_lines(const struct agent *agent, hosts_line_fn *tell,
-                       void *ctx)
+int hosts_find_cards(const struct hosts_task *task)
 {
-    int fd = dup(agent->said_fd);
-    FILE *said = fd >= 0 ? fdopen(fd, "r") : NULL;
-    char *line = NULL;
-    size_t room = 0;
+    const struct hosts *hosts = task->hosts;
+    uint64_t deadline_ns =
+        tool_now_ns() + (task->wait_sec + ANSWER_SEC) * 1000000000u;
+    struct agent *agents = calloc(hosts->count, sizeof(*agents));
+    unsigned count = 0;
+    int rc = -1;
 
-    if (said != NULL)
-        rewind(said);
-    while (said != NULL && getline(&line, &room, said) > 0) {
-        line[strcspn(line, "\r\n")] = '\0';
-        tell(ctx, agent->host, line);
+    while (agents != NULL && count < hosts->count &&
+           agent_init(&agents[count], hosts->list[count].name) == 0) {
+        write_program(agents[count].script);
+        write_options(agents[count].script, task, count);
+        fputs(" --find-cards ", agents[count].script);
+        agent_quote(agents[count].script, task->shape->provider);
+        fputs(" </dev/null\n", agents[count++].script);
     }
-    free(line);
-    if (said != NULL)
-        fclose(said);
+    if (agents != NULL && count == hosts->count)
+        rc = agents_run(agent_command(hosts), agents, count, deadline_ns,
+                        "hosts have looked for cards", false);
+    for (unsigned i = 0; rc == 0 && i < count; i++)
+        tell_lines(&agents[i], take_card, &task->cards[i]);
+    free_agents(agents, count);
+    return rc;
 }
 
 int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,

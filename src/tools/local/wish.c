@@ -51,6 +51,9 @@ int wish_check(const struct wish *wish)
     }
     if (wish->provider != NULL && !is_provider(wish->provider))
         return refuse("--provider", "not the name of a provider");
+    if (wish->rdma != NULL && strcmp(wish->rdma, "on") != 0 &&
+        strcmp(wish->rdma, "off") != 0)
+        return refuse("--rdma", "is neither on nor off");
     if (wish->agent != NULL && !is_agent(wish->agent))
         return refuse("--agent", "not a command of one line");
     if (wish->servers != 0 && (wish->hosts != NULL || wish->servers_each != 0))

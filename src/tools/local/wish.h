@@ -16,6 +16,7 @@
 struct wish {
     const char *root;
     const char *provider;
+    const char *rdma; /* "on" or "off" */
     const char *auth;
     const char *hosts;
     const char *agent;

@@ -52,7 +52,8 @@ static struct fid_domain domain = {.mr = &domain_ops};
 static struct fid_ep endpoint;
 static struct fi_domain_attr attr;
 static struct fi_info info = {.domain_attr = &attr};
-static struct ofi_net net = {.domain = &domain, .ep = &endpoint, .info = &info};
+static struct ofi_net net = {
+    .domain = &domain, .ports[0].ep = &endpoint, .info = &info};
 
 static int register_some(unsigned access, uint64_t key, int mr_mode)
 {

@@ -32,14 +32,10 @@ int ofi_post(struct ofi_net *net_, struct ofi_peer *peer_, struct net_op *op,
     return rc;
 }
 
-int ofi_info_resolve(const struct ofi_net *net_, const char *node,
-                     const char *service, struct fi_info **info_out)
+bool ofi_interface_is_down(const struct ofi_net *net_)
 {
     (void)net_;
-    (void)node;
-    (void)service;
-    (void)info_out;
-    return -EHOSTUNREACH;
+    return false;
 }
 
 /* A peer for which OPS operations wait. */

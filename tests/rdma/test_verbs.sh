@@ -1,0 +1,36 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# Capstan over verbs;ofi_rxm, on soft RoCE in one emulated machine: kinds of memory,
+# the deadline, a forked child, and RDMA that `capstan up' chooses by itself.
+# shellcheck disable=SC2317,SC2154 # cases are called by their names
+[ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
+. "$top_srcdir/tests/rdma/lib.sh"
+
+case_up() {
+    says "network: RDMA at $GUEST_ADDRESS" capstan up --wait 300 --stripe-size 256k &&
+        SERVER=$(cat ~/.capstan/local/s1.pid) && export SERVER && copies_by rdma
+}
+
+# With this variable programs share libfabric with their MPI, as on real cards.
+case_memory() {
+    FI_UNIVERSE_SIZE=32 buffers reused reused_unseen mapped read_only gap late forked
+}
+
+case_pin_limit() {
+    unprivileged 49152 buffers large
+}
+
+case_no_pinning() {
+    says "This host uses TCP: locked memory is limited to 8 MiB" \
+        unprivileged 8192 capstan status --timeout 120 &&
+        copies_by tcp unprivileged 8192
+}
+
+inside() {
+    guest_enter
+    run_cases up memory pin_limit no_pinning
+}
+
+[ $# = 0 ] || { "$@"; exit; }
+guest_prepare
+(guest_run inside)
