@@ -143,7 +143,10 @@ static int read_message(const json_t *message, struct etcd_answer *answer)
 
     answer->code = (int)read_number(message, "code");
     if (answer->code != ETCD_OK) {
-        read_text(message, "error", answer->text, ETCD_TEXT_MAX);
+        /* Older gateways repeat "message" as "error"; newer ones do not. */
+        read_text(message, "message", answer->text, ETCD_TEXT_MAX);
+        if (answer->text[0] == '\0')
+            read_text(message, "error", answer->text, ETCD_TEXT_MAX);
         return 0;
     }
     if (header == NULL)
