@@ -24,6 +24,9 @@ extern "C" {
 
 #define CAPSTAN_COPIES_MAX 4
 
+/* The `error` of a copy that answers, but has no room for what it lacks. */
+#define CAPSTAN_COPY_FULL "its device is full"
+
 enum capstan_copy_state {
     CAPSTAN_COPY_AWAY,   /* it does not answer */
     CAPSTAN_COPY_SERVES, /* the target */

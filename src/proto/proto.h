@@ -97,6 +97,7 @@ enum proto_copy_standing {
     PROTO_COPY_AWAY,
     PROTO_COPY_FILLING,
     PROTO_COPY_SYNCED,
+    PROTO_COPY_FULL, /* away, because its device had no room */
 };
 
 enum proto_opcode {

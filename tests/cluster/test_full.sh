@@ -95,3 +95,32 @@ for i in $(seq 0 $((n - 1))); do
         fail "/f$i was acknowledged and is not there"
 done
 echo "$n files on copies with less room"
+
+# Something else fills the device of a copy that is away. It is named when it is back,
+# and moving the copy, as `status` advises, ends the trouble.
+"$capstan" down --root "$root" >/dev/null || fail "down"
+root=$work/behind
+mkdir -p "$root/s3/c1"
+mount -t tmpfs -o size=200m capstan-test "$root/s3/c1"
+mounted="$mounted $root/s3/c1"
+cluster_up --servers 3 --copies 2
+whole "copies are not in sync"
+"$capstan" safe-to-stop --handover s3 >/dev/null || fail "handover"
+pid=$(server_pid s3)
+kill "$pid"
+while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do
+    sleep 0.1
+done
+timeout 60 "$capstan" put "$work/data" /f || fail "put without s3"
+fallocate -l 190M "$root/s3/c1/ballast" || fail "ballast"
+cluster_up
+tries=0
+until "$capstan" status --json 2>&1 |
+    grep "target 2 (s3): the copy there is not in sync: its device is full"; do
+    tries=$((tries + 1))
+    [ $tries -lt 600 ] || fail "the full copy is not named: $("$capstan" status)"
+    sleep 0.1
+done
+"$capstan" target show 2 | grep -A 1 "^  s3" | grep "device is full" || fail "target show"
+timeout 120 "$capstan" target replace 2 --copy s3 --server s1 || fail "replace"
+whole "not well without the full copy"

@@ -462,6 +462,29 @@ static void test_servers_may_stop_when_others_have_everything(void)
     CU_ASSERT_STRING_EQUAL(reason("s3", NULL, 3), "");
 }
 
+static void test_a_full_device_is_told_with_its_own_server(void)
+{
+    make(6);
+    copy(6);
+    set(2, "copies_in_sync", 1);
+    copies[2].copies[1].state = CAPSTAN_COPY_BEHIND;
+    snprintf(copies[2].copies[1].error, CAPSTAN_ERROR_TEXT_MAX,
+             CAPSTAN_COPY_FULL);
+    for (size_t i = 0; i < 6; i += 5) { /* the copy, and the target's own */
+        set(i, "is_full", 1);
+        copies[i].copies[0].leads = 1;
+        copies[i].copies[0].space_free = 60 << 20;
+        copies[i].copies[1].space_free = i == 0 ? 60 << 20 : 900 << 20;
+    }
+    health_check(targets, 6, NULL, &troubles);
+    CU_ASSERT_EQUAL(troubles.count, 2);
+    expect(0, true,
+           "target 3 (s3): the copy there is not in sync: its device is full",
+           "make room");
+    expect(1, true, "targets 1, 6 (s2, s3): full: data and new files are refused",
+           "remove files");
+}
+
 static void test_a_member_is_on_the_host_that_it_names(void)
 {
     char host[32];
@@ -489,6 +512,7 @@ int main(void)
         UNIT_TEST(test_a_cut_link_is_named_by_both_servers),
         UNIT_TEST(test_targets_that_were_not_started_are_not_waited_for),
         UNIT_TEST(test_servers_may_stop_when_others_have_everything),
+        UNIT_TEST(test_a_full_device_is_told_with_its_own_server),
         UNIT_TEST(test_a_member_is_on_the_host_that_it_names),
     };
 

@@ -167,7 +167,8 @@ static enum capstan_copy_state state_of(const struct asked *asked,
     uint8_t standing =
         leader != NULL ? leader->standings[asked->self->copy] : PROTO_COPY_AWAY;
 
-    if (asked->call.rc != 0 && standing == PROTO_COPY_AWAY)
+    if (asked->call.rc != 0 &&
+        (standing == PROTO_COPY_AWAY || standing == PROTO_COPY_FULL))
         return CAPSTAN_COPY_AWAY;
     if (waits(asked) && (leader == NULL || asked == leader))
         return states[rep->waits];
@@ -205,6 +206,9 @@ static void take_answer(const struct asked *asked, const struct asked *leader,
         return;
     }
     snprintf(copy_out->error, sizeof(copy_out->error), "%s", asked->why);
+    if (leader != NULL &&
+        leader->standings[asked->self->copy] == PROTO_COPY_FULL)
+        snprintf(copy_out->error, sizeof(copy_out->error), CAPSTAN_COPY_FULL);
     copy_out->awaited = rep->awaited;
     copy_out->leads = asked == leader;
     copy_out->is_synced =

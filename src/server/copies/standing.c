@@ -16,7 +16,9 @@ static enum proto_copy_standing standing_of(const struct copies *copies,
     const struct peer *peer = &copies->peers[copy];
 
     if (peer->standing == PEER_AWAY)
-        return PROTO_COPY_AWAY;
+        return clock_now(copies->target->clock) < peer->full_ns
+                   ? PROTO_COPY_FULL
+                   : PROTO_COPY_AWAY;
     return peer->standing == PEER_SYNCED &&
                    copies->record->state.view.synced[copy] == peer->id
                ? PROTO_COPY_SYNCED

@@ -13,6 +13,7 @@
 #include <capstan/error.h>
 
 #define NEARLY_FULL_PERCENT 5
+#define SPACE_SLACK ((uint64_t)4 << 20) /* bytes */
 #define NAMED_MAX 6   /* targets in a text */
 #define STARTED_NS 10000000000u
 #define SERVERS_MAX 8 /* told one by one */
@@ -155,6 +156,69 @@ static void print_names(char *text, size_t room, const struct names *names)
              names->count > NAMED_MAX ? ", ..." : "");
 }
 
+/* The copy that is out of sync for want of space, or NULL. */
+static const struct capstan_copy *full_copy(const struct health_target *target)
+{
+    const struct capstan_copies *all = target->copies;
+
+    for (size_t i = 0; all != NULL && i < all->count; i++)
+        if (strcmp(all->copies[i].error, CAPSTAN_COPY_FULL) == 0)
+            return &all->copies[i];
+    return NULL;
+}
+
+/* A target has the free space of its fullest copy in sync, which the serving
+ * copy reports as its own, a few writes late. */
+static const char *fullest_server(const struct health_target *target)
+{
+    const struct capstan_copies *all = target->copies;
+    const char *server = target->where.server;
+    uint64_t least = 0;
+
+    for (size_t i = 0; all != NULL && i < all->count; i++)
+        if (all->copies[i].leads)
+            least = all->copies[i].space_free + SPACE_SLACK;
+    for (size_t i = 0; all != NULL && i < all->count; i++) {
+        const struct capstan_copy *copy = &all->copies[i];
+
+        if (copy->state == CAPSTAN_COPY_SYNCED && copy->rc == 0 &&
+            copy->space_free < least) {
+            least = copy->space_free;
+            server = copy->server;
+        }
+    }
+    return server;
+}
+
+static void check_full_copies(const struct health_target *targets, size_t count,
+                              struct troubles *troubles)
+{
+    struct names names = {.count = 0};
+    const struct capstan_copy *copy;
+    struct capstan_target where;
+    struct trouble *trouble;
+    char who[400];
+
+    for (size_t i = 0; i < count; i++) {
+        copy = full_copy(&targets[i]);
+        if (copy == NULL)
+            continue;
+        where = targets[i].where;
+        where.server = copy->server;
+        name(&names, &where);
+    }
+    if (names.count == 0)
+        return;
+    trouble = add(troubles, true);
+    print_names(who, sizeof(who), &names);
+    snprintf(trouble->text, sizeof(trouble->text),
+             "%s: the copy there is not in sync: " CAPSTAN_COPY_FULL, who);
+    snprintf(trouble->remedy, sizeof(trouble->remedy),
+             "make room on that device, and the copy is filled again within a "
+             "minute; or move it: capstan target replace ID --copy SERVER "
+             "--server OTHER");
+}
+
 static void check_kind(const struct health_target *targets, size_t count,
                        enum health health, struct troubles *troubles)
 {
@@ -164,9 +228,14 @@ static void check_kind(const struct health_target *targets, size_t count,
     char who[400];
 
     for (size_t i = 0; i < count; i++) {
-        if (!has(targets[i].answer, health))
+        struct capstan_target where = targets[i].where;
+
+        if (!has(targets[i].answer, health) ||
+            (health == HEALTH_COPIES && full_copy(&targets[i]) != NULL))
             continue;
-        name(&names, &targets[i].where);
+        if (health == HEALTH_FULL || health == HEALTH_NEARLY_FULL)
+            where.server = fullest_server(&targets[i]);
+        name(&names, &where);
         if (what == NULL) /* as the first has it */
             what = targets[i].answer->error;
     }
@@ -382,6 +451,7 @@ void health_check(const struct health_target *targets, size_t count,
     check_versions(targets, count, troubles_out);
     check_takeover(targets, count, root, troubles_out);
     check_links(targets, count, troubles_out);
+    check_full_copies(targets, count, troubles_out);
     for (enum health health = HEALTH_REFUSED; health < HEALTH_UP; health++)
         check_kind(targets, count, health, troubles_out);
 }

@@ -17,7 +17,7 @@
 #include <capstan/cluster.h>
 #include <capstan/copies.h>
 
-#define HEALTH_TROUBLES_MAX 24
+#define HEALTH_TROUBLES_MAX 32
 #define HEALTH_TEXT_MAX 1024
 
 /* The worst first: a target's state is the first that fits. */
