@@ -96,11 +96,12 @@ struct capstan_cred {
     uint32_t uid;
     uint32_t gid;
     const uint32_t *groups; /* supplementary; copied */
-    size_t ngroups;         /* more than CAPSTAN_GROUPS_MAX: the first ones */
+    size_t ngroups;         /* more than CAPSTAN_GROUPS_MAX: the first ones,
+                               with a warning in the log */
     bool is_checked; /* the caller (a kernel) has checked the rights: identity
                         only says who will own new files */
 };
-#define CAPSTAN_GROUPS_MAX 64
+#define CAPSTAN_GROUPS_MAX 1024
 
 /** @param cred  NULL: the process's own again. */
 void capstan_session_set_cred(struct capstan_session *session,

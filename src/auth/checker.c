@@ -19,7 +19,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 
-#define CHECKS_MAX 512u /* 1.4 MB; a thread judges some thousands a second */
+#define CHECKS_MAX 512u /* 3.3 MB; a thread judges some thousands a second */
 
 struct check {
     uint64_t id;

@@ -23,6 +23,7 @@
 
 #include "base/env.h"
 #include "base/err.h"
+#include "base/log.h"
 
 #define USER_BYTES_MAX 16384u /* of one entry of the user database */
 
@@ -174,8 +175,11 @@ static int find_groups(struct cred *identity, char *text)
                      identity->uid);
         return rc;
     }
-    if (getgrouplist(user.pw_name, identity->gid, groups, &n) < 0)
-        n = CRED_GROUPS_MAX + 1; /* there are more */
+    if (getgrouplist(user.pw_name, identity->gid, groups, &n) < 0) {
+        log_warn("user %u is in more than %u groups: the others give no rights",
+                 identity->uid, CRED_GROUPS_MAX);
+        n = CRED_GROUPS_MAX + 1;
+    }
     for (int i = 0; i < n && identity->ngroups < CRED_GROUPS_MAX; i++)
         if (groups[i] != identity->gid)
             identity->groups[identity->ngroups++] = groups[i];

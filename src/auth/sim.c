@@ -8,12 +8,14 @@
 #include <errno.h>
 #include <stdio.h>
 
+#define SIM_GROUPS_MAX 256 /* they travel in the credential */
+
 struct sim_credential {
     uint8_t bond[BOND_HASH_SIZE];
     uint32_t uid;
     uint32_t gid;
     uint32_t ngroups;
-    uint32_t groups[CRED_GROUPS_MAX];
+    uint32_t groups[SIM_GROUPS_MAX];
 };
 static_assert(sizeof(struct sim_credential) <= AUTH_CREDENTIAL_MAX, "it fits");
 
@@ -41,7 +43,7 @@ static int encode(const struct auth_bond *bond, uint8_t *credential,
 
     if (!is_somebody)
         return refuse(text, "the caller is nobody");
-    if (room < sizeof(bytes))
+    if (room < sizeof(bytes) || caller.ngroups > SIM_GROUPS_MAX)
         return refuse(text, "no room");
     bond_hash(bond, bytes.bond);
     memcpy(bytes.groups, caller.groups, sizeof(bytes.groups));
@@ -58,7 +60,7 @@ static int judge(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
     if (len != sizeof(bytes))
         return refuse(text, "malformed");
     memcpy(&bytes, credential, sizeof(bytes));
-    if (bytes.ngroups > CRED_GROUPS_MAX)
+    if (bytes.ngroups > SIM_GROUPS_MAX)
         return refuse(text, "malformed");
     if (memcmp(bytes.bond, bond, BOND_HASH_SIZE) != 0)
         return refuse(text, "made for another connection");

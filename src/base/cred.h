@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CRED_GROUPS_MAX 64
+#define CRED_GROUPS_MAX 1024
 
 struct cred {
     uint32_t uid;

@@ -13,15 +13,15 @@ static void set_cred(fuse_req_t req, struct capstan_session *session,
                      bool is_checked)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    gid_t groups[CAPSTAN_GROUPS_MAX];
+    gid_t groups[CAPSTAN_GROUPS_MAX + 1];
     struct capstan_cred cred = {
         .uid = ctx->uid, .gid = ctx->gid, .is_checked = is_checked};
     int count = 0;
 
     if (ctx->uid != 0 && !is_checked)
-        count = fuse_req_getgroups(req, CAPSTAN_GROUPS_MAX, groups);
-    if (count > (int)CAPSTAN_GROUPS_MAX)
-        count = CAPSTAN_GROUPS_MAX;
+        count = fuse_req_getgroups(req, CAPSTAN_GROUPS_MAX + 1, groups);
+    if (count > (int)CAPSTAN_GROUPS_MAX) /* one more: the library warns */
+        count = CAPSTAN_GROUPS_MAX + 1;
     if (count > 0) {
         cred.groups = groups;
         cred.ngroups = (size_t)count;

@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
@@ -194,22 +195,35 @@ static int access_in(struct capstan_session *session, const struct px_way *way,
     return rc != 0 ? rc : capstan_inode_access(session, ino, mask);
 }
 
+/* The real user and group, with the process's supplementary groups. */
+static void become_real(struct capstan_session *session)
+{
+    struct capstan_cred cred = {.uid = getuid(), .gid = getgid()};
+    int count = getgroups(0, NULL);
+    gid_t *groups = count > 0 ? calloc((size_t)count, sizeof(*groups)) : NULL;
+
+    count = groups != NULL ? getgroups(count, groups) : 0;
+    cred.groups = groups;
+    cred.ngroups = count > 0 ? (size_t)count : 0;
+    capstan_session_set_cred(session, &cred);
+    free(groups);
+}
+
 /* access(2) asks for the real user, which the session is made to be meanwhile.
  */
 long px_access(struct px_way *way, int mask, bool is_real)
 {
-    struct capstan_cred cred = {.uid = getuid(), .gid = getgid()};
     struct capstan_session *session;
     long rc;
 
     if ((mask & ~(R_OK | W_OK | X_OK)) != 0)
         return -EINVAL;
-    is_real = is_real && (cred.uid != geteuid() || cred.gid != getegid());
+    is_real = is_real && (getuid() != geteuid() || getgid() != getegid());
     rc = px_enter_at(way, &session);
     if (rc != 0)
         return rc;
     if (is_real)
-        capstan_session_set_cred(session, &cred);
+        become_real(session);
     rc = access_in(session, way, (unsigned)mask);
     if (is_real)
         capstan_session_set_cred(session, NULL);

@@ -2,11 +2,13 @@
 /*
  * Who the session acts for, and where programs see its root.
  */
+#include "base/log.h"
 #include "client/cli.h"
 #include "client/session/passes.h"
 
 #include <assert.h>
 #include <grp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,9 +16,22 @@
 
 static_assert(2 * PASS_SIZE < CAPSTAN_PASS_MAX, "a pass fits its text");
 static_assert(sizeof(gid_t) == sizeof(uint32_t), "groups are numbers");
+static_assert(CAPSTAN_GROUPS_MAX == CRED_GROUPS_MAX, "the stated limit");
+
+/* Not again for the same user: a mount sets the groups for every request. */
+static void warn_of_groups(uint32_t uid)
+{
+    static _Atomic uint32_t last_uid = UINT32_MAX;
+
+    if (atomic_exchange(&last_uid, uid) != uid)
+        log_warn("user %u is in more than %u groups: the others give no rights",
+                 uid, CRED_GROUPS_MAX);
+}
 
 static void set_groups(struct cred *cred, const uint32_t *groups, size_t n)
 {
+    if (n > CRED_GROUPS_MAX)
+        warn_of_groups(cred->uid);
     cred->ngroups = (uint32_t)(n < CRED_GROUPS_MAX ? n : CRED_GROUPS_MAX);
     if (cred->ngroups > 0)
         memcpy(cred->groups, groups, cred->ngroups * sizeof(*groups));
@@ -43,8 +58,9 @@ void capstan_session_set_cred(struct capstan_session *session,
     if (cred == NULL) {
         set_own(&session->cred);
     } else {
-        session->cred = (struct cred){
-            .uid = cred->uid, .gid = cred->gid, .is_checked = cred->is_checked};
+        session->cred.uid = cred->uid;
+        session->cred.gid = cred->gid;
+        session->cred.is_checked = cred->is_checked;
         set_groups(&session->cred, cred->groups, cred->ngroups);
     }
     session->cred_len = proto_cred_encode(&session->cred, session->cred_bytes);

@@ -21,7 +21,7 @@
 
 #include "tools/local/local.h"
 
-#define GROUPS_MAX 256
+#define GROUPS_MAX (CAPSTAN_GROUPS_MAX + 1) /* with the user's own */
 
 struct user {
     char name[64];
