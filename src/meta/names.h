@@ -140,6 +140,7 @@ int names_symlink_get(struct names *names, uint64_t ino, char *text,
 struct names_gone {
     uint64_t now_ns;
     bool is_held; /* somebody has the file open: keep it for a while */
+    bool is_replaced; /* by a rename: keep the inode as long as its orphan */
 };
 
 /**
@@ -347,7 +348,8 @@ struct names_settle_step {
     uint64_t floor;  /* no change of that coordinator below is under way */
     uint64_t parent; /* MOVE of a directory */
     uint64_t now_ns;
-    bool is_held;
+    bool is_held; /* DROP: these two as in struct names_gone */
+    bool is_replaced;
 };
 
 /** @return 0; ADD: -ESTALE (gone), -EPERM (a directory), -EMLINK. */

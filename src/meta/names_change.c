@@ -159,7 +159,7 @@ static int trim_settled(struct names *names, uint64_t floor)
 static int settle_drop(struct names *names,
                        const struct names_settle_step *step)
 {
-    struct names_gone gone = {step->now_ns, step->is_held};
+    struct names_gone gone = {step->now_ns, step->is_held, step->is_replaced};
     struct inode inode;
     int rc = names_inode_get(names, step->ino, &inode);
 

@@ -8,6 +8,7 @@
  *
  * A file that is held (open somewhere) when its last name goes keeps its inode,
  * with no names, and a mark beside the orphan; both go when the orphan does.
+ * A file that a rename replaced keeps its inode too, but gets no mark.
  *
  * Possible failure modes are those of names.c.
  */
@@ -131,7 +132,7 @@ static int put_orphan(struct names *names, const struct inode *inode,
 int names_inode_unlink(struct names *names, uint64_t ino,
                        const struct names_gone *gone, struct inode *inode_out)
 {
-    bool is_held = gone->is_held;
+    bool is_kept = gone->is_held || gone->is_replaced;
     struct inode inode;
     int rc = names_inode_get(names, ino, &inode);
 
@@ -141,11 +142,11 @@ int names_inode_unlink(struct names *names, uint64_t ino,
         inode.nlink--;
     inode.ctime_ns = gone->now_ns;
     if (inode.type != INODE_FILE)
-        is_held = false;
+        is_kept = false;
     else if (inode.nlink == 0)
-        rc = put_orphan(names, &inode, is_held);
+        rc = put_orphan(names, &inode, gone->is_held);
     if (rc == 0)
-        rc = inode.nlink > 0 || is_held ? names_inode_write(names, &inode)
+        rc = inode.nlink > 0 || is_kept ? names_inode_write(names, &inode)
                                         : names_inode_forget(names, ino);
     if (rc == 0 && inode_out != NULL)
         *inode_out = inode;

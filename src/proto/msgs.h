@@ -91,7 +91,8 @@
 #define PROTO_REQ_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REQ_stats(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 /* `may`: bits of CRED_*, what the inode must allow to cred; checked where the
- * inode is kept. `want`: bytes of a small file that shall come along. */
+ * inode is kept. `want`: bytes of a small file that shall come along, which
+ * adds CRED_READ to `may`. */
 #define PROTO_REQ_lookup(U8, U16, U32, U64, INODE, BYTES)                      \
     U64(parent)                                                                \
     BYTES(text, 255)                                                           \
@@ -261,7 +262,8 @@
     U64(floor)                                                                 \
     U64(parent)                                                                \
     U64(now_ns)                                                                \
-    U64(holder) /* 0: nobody has it open */
+    U64(holder)     /* 0: nobody has it open */                                \
+    U8(is_replaced) /* by a rename: it gets a grace period */
 /* What a target keeps, for fsck: records of a kind behind a key. */
 #define PROTO_REQ_check(U8, U16, U32, U64, INODE, BYTES)                       \
     U8(kind) BYTES(after, 512) /* a key; empty: from the start */

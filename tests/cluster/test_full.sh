@@ -62,6 +62,15 @@ timeout 60 "$capstan" get /again - | cmp - "$work/data" || fail "/again"
 timeout 60 "$capstan" mkdir /more || fail "mkdir when there is room again"
 echo "$n files, all there; room again after rm"
 
+# Files that a rename replaced get no grace period here: the next version needs the room.
+timeout 60 "$capstan" rm /f3 /f4 /f5 || fail "rm"
+timeout 60 "$capstan" mv /again /saved || fail "mv"
+for i in $(seq 8); do
+    timeout 60 "$capstan" put "$work/data" /again || fail "no room for version $i"
+    timeout 60 "$capstan" mv /again /saved || fail "mv"
+    sleep 0.3
+done
+
 command -v etcd >/dev/null || { echo "no etcd: nothing about copies"; exit 0; }
 "$capstan" down --root "$root" >/dev/null || fail "down"
 root=$work/copied

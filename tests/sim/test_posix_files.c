@@ -82,6 +82,84 @@ static void test_a_removed_file_goes_with_its_last_close(void)
     stop();
 }
 
+enum { VERSION_BYTES = 20000 }; /* over all targets */
+
+/* Client 0 saves a version of /state. The names lead to various targets. */
+static void save(unsigned version)
+{
+    static char bytes[VERSION_BYTES];
+    struct capstan_file *file;
+    char path[16];
+    size_t done;
+
+    snprintf(path, sizeof(path), "/tmp%u", version);
+    file = make(path, 0644);
+    memset(bytes, (int)version, sizeof(bytes));
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, sizeof(bytes), &done), 0);
+    CU_ASSERT_EQUAL(capstan_file_close(&file), 0);
+    CU_ASSERT_EQUAL(capstan_rename(s(0), path, "/state", 0), 0);
+}
+
+static bool is_version(struct capstan_file *file, unsigned version)
+{
+    static char bytes[VERSION_BYTES + 1];
+    size_t done = 0, same = 0;
+
+    if (capstan_file_read(file, 0, bytes, sizeof(bytes), &done) != 0)
+        return false;
+    while (same < done && bytes[same] == (char)version)
+        same++;
+    return same == VERSION_BYTES;
+}
+
+static void test_a_replaced_file_stays_ten_seconds_for_other_clients(void)
+{
+    struct capstan_file *file;
+    struct capstan_stat stat;
+
+    start();
+    save(1);
+    for (unsigned version = 1; version < 13; version++) {
+        CU_ASSERT_EQUAL_FATAL(
+            capstan_file_open(s(1), "/state", CAPSTAN_OPEN_READ, NULL, &file),
+            0);
+        save(version + 1);
+        for (unsigned k = 0; k < 4 && version % 4 == 0; k++)
+            sim_kill(&sim, k);
+        sim_run(&sim, 9 * NS_PER_SEC);
+        CU_ASSERT(is_version(file, version));
+        CU_ASSERT_EQUAL(capstan_inode_stat(s(1), capstan_file_ino(file), &stat),
+                        0);
+        CU_ASSERT_EQUAL(stat.nlink, 0);
+        CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 1);
+        sim_run(&sim, (version % 4 == 0 ? 15 : 2) * NS_PER_SEC);
+        CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+        CU_ASSERT_EQUAL(capstan_inode_stat(s(1), capstan_file_ino(file), &stat),
+                        -ESTALE);
+        CU_ASSERT_EQUAL(capstan_file_close(&file), 0);
+    }
+    stop();
+}
+
+/* The audit at the end finds objects that were left behind. */
+static void test_a_replaced_file_that_grows_is_freed_everywhere(void)
+{
+    static char bytes[VERSION_BYTES];
+    struct capstan_file *file;
+    size_t done;
+
+    start();
+    make_closed("/state", 0644);
+    CU_ASSERT_EQUAL_FATAL(
+        capstan_file_open(s(1), "/state", CAPSTAN_OPEN_WRITE, NULL, &file), 0);
+    save(1);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, sizeof(bytes), &done), 0);
+    CU_ASSERT_EQUAL(capstan_file_close(&file), 0);
+    sim_run(&sim, 11 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+    stop();
+}
+
 /* Removed files whose homes are dead are closed at once all the same: one close
  * waits a moment, not each for as long as the session would. */
 static void test_closing_removed_files_does_not_wait_for_dead_servers(void)
@@ -388,6 +466,8 @@ int main(void)
     static const struct unit_test tests[] = {
         UNIT_TEST(test_a_file_outlives_its_name_while_it_is_open),
         UNIT_TEST(test_a_removed_file_goes_with_its_last_close),
+        UNIT_TEST(test_a_replaced_file_stays_ten_seconds_for_other_clients),
+        UNIT_TEST(test_a_replaced_file_that_grows_is_freed_everywhere),
         UNIT_TEST(test_closing_removed_files_does_not_wait_for_dead_servers),
         UNIT_TEST(test_appends_stand_one_behind_the_other),
         UNIT_TEST(test_an_append_outlives_a_restart),

@@ -222,6 +222,7 @@ static void ask_inode(struct change_task *task, uint64_t ino,
         .holder = what == NAMES_DROP && (intent->flags & NAMES_IS_HELD)
                       ? intent->holder
                       : 0,
+        .is_replaced = what == NAMES_DROP && intent->kind == NAMES_RENAME,
     };
     address(ask, ino_home(ino, task->target->cluster->target_ids));
 }

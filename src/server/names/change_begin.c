@@ -89,8 +89,8 @@ static int unlink_away(struct change_task *task, struct names *names,
 static int begin_unlink(struct change_task *task, struct names *names)
 {
     struct names_intent *intent = &task->intent;
-    struct names_gone gone = {intent->now_ns,
-                              (intent->flags & NAMES_IS_HELD) != 0};
+    struct names_gone gone = {.now_ns = intent->now_ns,
+                              .is_held = (intent->flags & NAMES_IS_HELD) != 0};
     struct inode inode;
     int rc = names_lookup(names, &intent->name, &inode);
 
@@ -238,8 +238,9 @@ static bool is_local(const struct change_task *task, struct names *names)
 static int settle_local(struct change_task *task, struct names *names)
 {
     const struct names_intent *intent = &task->intent;
-    struct names_gone gone = {intent->now_ns,
-                              (intent->flags & NAMES_IS_HELD) != 0};
+    struct names_gone gone = {.now_ns = intent->now_ns,
+                              .is_held = (intent->flags & NAMES_IS_HELD) != 0,
+                              .is_replaced = true};
     struct names_settle_step step = {.what = NAMES_MOVE,
                                      .ino = intent->ino,
                                      .parent = intent->name.parent,

@@ -46,6 +46,7 @@ static int settle_inode(struct names *names,
         .parent = req->parent,
         .now_ns = req->now_ns,
         .is_held = req->holder != 0,
+        .is_replaced = req->is_replaced != 0,
     };
 
     if (req->what < NAMES_ADD || req->what > NAMES_MOVE)
@@ -81,7 +82,10 @@ void change_part_done(struct srv_target *target, uint16_t opcode,
     if (req->inode_settle.holder != 0)
         orphans_add(target->orphans, req->inode_settle.ino,
                   req->inode_settle.holder, clock_now(target->clock));
-    reaper_kick(target->reaper, req->inode_settle.ino);
+    if (req->inode_settle.is_replaced)
+        reaper_defer(target->reaper, req->inode_settle.ino);
+    else
+        reaper_kick(target->reaper, req->inode_settle.ino);
 }
 
 /*

@@ -263,7 +263,10 @@ static void note_orphan(struct change_task *task)
     if (task->intent.flags & NAMES_IS_HELD)
         orphans_add(target->orphans, task->orphan, task->intent.holder,
                   clock_now(target->clock));
-    reaper_kick(target->reaper, task->orphan);
+    if (task->intent.kind == NAMES_RENAME)
+        reaper_defer(target->reaper, task->orphan);
+    else
+        reaper_kick(target->reaper, task->orphan);
 }
 
 static void enter_end(struct change_task *task)

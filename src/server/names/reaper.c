@@ -20,6 +20,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "server/names/orphans.h"
+#include "server/names/replaced.h"
 #include "server/server.h"
 
 #include <stddef.h>
@@ -29,6 +30,8 @@
 #define KNOWN_MAX 4096u
 #define PACE_NS (10 * NS_PER_MS)
 #define RETRY_NS (2 * NS_PER_SEC)
+#define EXPIRE_NS (100 * NS_PER_MS)     /* between looks at replaced files */
+#define SHORT_BYTES ((uint64_t)2 << 30) /* or half of a small device */
 
 /* One orphan on its way out. */
 struct reap {
@@ -40,6 +43,7 @@ struct reap {
     struct layout layout;
     unsigned column; /* asked now */
     bool is_held;    /* somebody may have it open */
+    bool has_inode;  /* held, or replaced by a rename */
     bool has_failed;
 };
 
@@ -49,6 +53,8 @@ struct reaper {
     struct reap reaps[REAPS_MAX];
     uint64_t known[KNOWN_MAX]; /* orphans for sweeps to come */
     unsigned nknown;
+    struct replaced replaced; /* not among the known until they expire */
+    uint64_t expire_ns;
     unsigned nleft;  /* of them, for this sweep */
     unsigned nasked; /* numbers to look up, in reaps */
     bool must_see_all; /* the next sweep: some may not be among the known */
@@ -83,6 +89,8 @@ int reaper_create(struct srv_target *target, struct reaper **reaper_out)
 
 void reaper_destroy(struct reaper **reaper_p)
 {
+    if (*reaper_p != NULL)
+        replaced_fini(&(*reaper_p)->replaced);
     free(*reaper_p);
     *reaper_p = NULL;
 }
@@ -100,6 +108,40 @@ void reaper_kick(struct reaper *reaper, uint64_t ino)
     remember(reaper, ino);
     srv_count(reaper->target, COUNTER_orphans, 1);
     reaper_wake(reaper);
+}
+
+void reaper_defer(struct reaper *reaper, uint64_t ino)
+{
+    replaced_add(&reaper->replaced, ino, clock_now(reaper->target->clock));
+    if (replaced_has(&reaper->replaced, ino))
+        srv_count(reaper->target, COUNTER_orphans, 1);
+    else
+        reaper_kick(reaper, ino);
+}
+
+/* Well before writes are refused: the next version of a file needs the room. */
+static bool is_short_of_space(struct srv_target *target)
+{
+    uint64_t total, left;
+
+    return space_is_low(&target->space) ||
+           (obj_space(target->objects, &total, &left) == 0 &&
+            left < SHORT_BYTES && left < total / 2);
+}
+
+static void expire_replaced(struct reaper *reaper, uint64_t now)
+{
+    uint64_t ino;
+
+    if (replaced_count(&reaper->replaced) == 0 || now < reaper->expire_ns)
+        return;
+    reaper->expire_ns = now + EXPIRE_NS;
+    if (is_short_of_space(reaper->target))
+        now = UINT64_MAX;
+    while ((ino = replaced_expire(&reaper->replaced, now)) != 0) {
+        remember(reaper, ino);
+        reaper_wake(reaper);
+    }
 }
 
 void reaper_wake(struct reaper *reaper)
@@ -129,22 +171,34 @@ static bool note_orphan(void *ctx, uint64_t ino, const struct layout *layout,
     return !reaper->is_counted || reaper->nfound < REAPS_MAX;
 }
 
+static int find_orphans(struct reaper *reaper, struct names *names)
+{
+    int rc, worst = 0;
+
+    if (reaper->sees_all)
+        return names_orphans(names, reaper->cursor, note_orphan, reaper);
+    for (unsigned i = 0; i < reaper->nasked; i++) {
+        rc = names_orphan(names, reaper->reaps[i].req.ino, note_orphan, reaper);
+        if (rc != 0)
+            worst = rc;
+    }
+    return worst;
+}
+
 static void run_list(struct names_op *op, struct names *names)
 {
     struct reaper *reaper = (struct reaper *)op;
+    struct inode inode;
 
     reaper->nfound = 0;
     reaper->total = 0;
-    if (reaper->sees_all) {
-        op->rc = names_orphans(names, reaper->cursor, note_orphan, reaper);
-        return;
-    }
-    for (unsigned i = 0; i < reaper->nasked; i++) {
-        int rc = names_orphan(names, reaper->reaps[i].req.ino, note_orphan,
-                              reaper);
+    op->rc = find_orphans(reaper, names);
+    for (unsigned i = 0; i < reaper->nfound; i++) {
+        struct reap *reap = &reaper->reaps[i];
 
-        if (rc != 0)
-            op->rc = rc;
+        reap->has_inode =
+            reap->is_held ||
+            names_inode_get(names, reap->req.ino, &inode) != -ESTALE;
     }
 }
 
@@ -161,7 +215,8 @@ static void end_sweep(struct reaper *reaper)
         orphans_settle(reaper->target->orphans);
     }
     if (!reaper->must_see_all && !reaper->is_kicked)
-        reaper->target->counters.value[COUNTER_orphans] = reaper->nknown;
+        reaper->target->counters.value[COUNTER_orphans] =
+            reaper->nknown + replaced_count(&reaper->replaced);
     reaper->is_sweeping = false;
     reaper->cursor = 0;
     if (reaper->is_kicked)
@@ -194,12 +249,25 @@ static bool must_stay(struct reap *reap)
     return orphans_has(target->orphans, reap->req.ino, now);
 }
 
+/* After a restart or a takeover the grace period begins anew. */
+static bool is_in_grace(struct reap *reap)
+{
+    struct reaper *reaper = reap->reaper;
+
+    if (!reaper->is_settled && reap->has_inode && !reap->is_held)
+        replaced_add(&reaper->replaced, reap->req.ino,
+                     clock_now(reaper->target->clock));
+    return replaced_has(&reaper->replaced, reap->req.ino);
+}
+
 /* What somebody has open is left for another sweep. */
 static void begin(struct reap *reap)
 {
+    bool is_deferred = is_in_grace(reap);
+
     reap->column = 0;
-    reap->has_failed = must_stay(reap);
-    if (reap->has_failed)
+    reap->has_failed = !is_deferred && must_stay(reap);
+    if (is_deferred || reap->has_failed)
         reap_end(reap);
     else
         ask_column(reap);
@@ -330,10 +398,11 @@ static void ask_there(struct reap *reap, uint16_t id)
 }
 
 /* A file that was never striped has its bytes at its home alone; but one that
- * was held when its name went may have been striped since. */
+ * kept its inode when its name went may have been striped since. */
 static unsigned columns(const struct reap *reap)
 {
-    return reap->is_held ? reap->layout.width : layout_columns(&reap->layout);
+    return reap->has_inode ? reap->layout.width
+                           : layout_columns(&reap->layout);
 }
 
 /* Ask the target of the current column; behind the last, end it. */
@@ -363,6 +432,7 @@ static void ask_column(struct reap *reap)
 
 int reaper_poll(struct reaper *reaper, uint64_t now)
 {
+    expire_replaced(reaper, now);
     if (reaper->is_sweeping || now < reaper->next_ns)
         return 0;
     reaper->is_sweeping = true;
@@ -379,5 +449,9 @@ int reaper_poll(struct reaper *reaper, uint64_t now)
 
 uint64_t reaper_next_timer(const struct reaper *reaper)
 {
-    return reaper->is_sweeping ? UINT64_MAX : reaper->next_ns;
+    uint64_t next = reaper->is_sweeping ? UINT64_MAX : reaper->next_ns;
+
+    return replaced_count(&reaper->replaced) > 0 && reaper->expire_ns < next
+               ? reaper->expire_ns
+               : next;
 }

@@ -22,6 +22,10 @@ void reaper_destroy(struct reaper **reaper_p);
 /** A file was removed: end it soon. Number 0: any files. */
 void reaper_kick(struct reaper *reaper, uint64_t ino);
 
+/** A rename replaced a file: end it after its grace period (replaced.h), or
+ *  sooner if the device is short of space. */
+void reaper_defer(struct reaper *reaper, uint64_t ino);
+
 /** Somebody holds a removed file no more: look too. */
 void reaper_wake(struct reaper *reaper);
 

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Files that a rename has replaced, during their grace period.
+ *
+ * Servers do not know who has a file open, and rename is the usual way to save
+ * one. So the old inode and its data stay for REPLACED_GRACE_NS, in which a
+ * reader on another client gets from its lookup to its close.
+ *
+ * Units    nanoseconds.
+ * Threads  the target's reactor.
+ * Failure  without memory a file gets no grace period.
+ */
+#ifndef CAPSTAN_SERVER_REPLACED_H
+#define CAPSTAN_SERVER_REPLACED_H
+
+#include "base/clock.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define REPLACED_GRACE_NS (10 * NS_PER_SEC)
+#define REPLACED_MAX 65536u /* beyond, the oldest go early */
+
+/* A hash table in order of insertion. Zeroed, it is empty. */
+struct replaced {
+    struct replaced_file *files;
+};
+
+void replaced_fini(struct replaced *replaced);
+
+/** Begin a file's grace period, unless it has begun. */
+void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t now);
+
+bool replaced_has(const struct replaced *replaced, uint64_t ino);
+unsigned replaced_count(const struct replaced *replaced);
+
+/** Remove the oldest file if its grace period is over by `now`.
+ *  @return its inode number, or 0. */
+uint64_t replaced_expire(struct replaced *replaced, uint64_t now);
+
+#endif
