@@ -78,11 +78,14 @@ SelectTypeParameters=CR_Core
 MpiDefault=none
 ReturnToService=2
 KillWait=10
-NodeName=h1 NodeAddr=10.213.8.1 CPUs=2 State=UNKNOWN
-NodeName=h2 NodeAddr=10.213.8.2 CPUs=2 State=UNKNOWN
-NodeName=h3 NodeAddr=10.213.8.3 CPUs=2 State=UNKNOWN
+GresTypes=gpu
+NodeName=h1 NodeAddr=10.213.8.1 CPUs=2 Gres=gpu:2 State=UNKNOWN
+NodeName=h2 NodeAddr=10.213.8.2 CPUs=2 Gres=gpu:2 State=UNKNOWN
+NodeName=h3 NodeAddr=10.213.8.3 CPUs=2 Gres=gpu:2 State=UNKNOWN
 PartitionName=all Nodes=ALL Default=YES State=UP
 END
+# Slurm only counts GPUs here: any two devices will do.
+printf 'Name=gpu File=/dev/%s\n' zero full >"$state/gres.conf"
 # Not every machine has control groups, and none is needed here.
 echo "CgroupPlugin=cgroup/v1" >"$state/cgroup.conf"
 mkdir "$state/spool.h1" "$state/spool.h2" "$state/spool.h3"
@@ -153,3 +156,28 @@ until_true 120 grep -q "sleep 1000" "$home/cancelled.out" || fail "no second job
 as_user scancel "$job"
 nothing_is_left
 echo "ok: a job that is cancelled"
+
+# Options of the job, which srun finds in the environment, are not for the servers' steps.
+cat >"$home/short" <<END
+#!/bin/sh
+set -ex
+cd "$home"
+"$capstan" up
+"$capstan" mkdir /made
+ps -u user -o args= >processes
+for pid in \$(pgrep -u user -x 'srun|capstan|capstan-server'); do
+    [ "\$(readlink /proc/\$pid/cwd)" != "$home" ]
+done
+echo "all done"
+END
+for options in --gpus=6 --export=HOME,SLURM_CONF "--gpus=6 --ntasks-per-gpu=1" \
+    "--ntasks=6 --gpus-per-task=1" "--gpus-per-node=2 --cpus-per-gpu=1" --gres=gpu:1; do
+    # shellcheck disable=SC2086
+    job=$(as_user sbatch --parsable --chdir="$home" -N 3 $options -o "$home/short.out" \
+        "$home/short") || fail "sbatch $options: $job"
+    nothing_is_left
+    grep -qx "all done" "$home/short.out" || fail "a job with $options"
+    [ "$(grep -c "capstan part" "$home/processes")" = 3 ] ||
+        fail "$options: not one task a host: $(cat "$home/processes")"
+    echo "ok: a job with $options"
+done

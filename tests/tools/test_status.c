@@ -485,6 +485,21 @@ static void test_a_full_device_is_told_with_its_own_server(void)
            "remove files");
 }
 
+static void test_an_etcd_that_one_host_can_end_is_a_warning(void)
+{
+    make(4);
+    troubles.count = troubles.faults = 0;
+    health_check_etcd(targets, 4, "n1:2379", 1, &troubles);
+    copy(4);
+    health_check_etcd(targets, 4, "n1:2379", 3, &troubles);
+    CU_ASSERT_EQUAL(troubles.count, 0);
+    health_check_etcd(targets, 4, "n1:2379", 2, &troubles);
+    expect(0, false,
+           "etcd has two members: while either is down no copy takes over",
+           "three hosts");
+    CU_ASSERT_EQUAL(troubles.faults, 0);
+}
+
 static void test_a_member_is_on_the_host_that_it_names(void)
 {
     char host[32];
@@ -513,6 +528,7 @@ int main(void)
         UNIT_TEST(test_targets_that_were_not_started_are_not_waited_for),
         UNIT_TEST(test_servers_may_stop_when_others_have_everything),
         UNIT_TEST(test_a_full_device_is_told_with_its_own_server),
+        UNIT_TEST(test_an_etcd_that_one_host_can_end_is_a_warning),
         UNIT_TEST(test_a_member_is_on_the_host_that_it_names),
     };
 

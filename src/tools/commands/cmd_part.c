@@ -340,6 +340,8 @@ static void purge(const struct part *part)
 /* Until the last server has ended, or the job. */
 static void stay(const struct part *part)
 {
+    if (chdir("/") != 0) /* the caller's directory may be on a mount */
+        tool_error("/", "%m");
     while (!tool_interrupted() && (wait(NULL) > 0 || errno == EINTR))
         ;
     if (!tool_interrupted())

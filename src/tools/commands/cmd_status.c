@@ -40,7 +40,7 @@ struct status {
 
 static int status_open(struct status *status)
 {
-    size_t count = capstan_target_count(status->session);
+    size_t count = capstan_target_count(status->session), members = 0;
     const char *root;
     int rc = -ENOMEM;
 
@@ -59,6 +59,11 @@ static int status_open(struct status *status)
     }
     root = status->root[0] != '\0' ? status->root : NULL;
     health_check(status->targets, count, root, &status->troubles);
+    while (capstan_session_etcd(status->session, members) != NULL)
+        members++;
+    health_check_etcd(status->targets, count,
+                      capstan_session_etcd(status->session, 0), members,
+                      &status->troubles);
     redundancy_judge(status->answers, status->copies, count, root,
                      &status->redundancy);
     return 0;

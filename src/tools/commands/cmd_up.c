@@ -758,6 +758,19 @@ static void print_up(const struct up *up, bool was_up)
         printf("network: TCP, since %s\n", up->why_tcp);
 }
 
+/* Two members would be worse: either one's loss would end their majority. */
+static void warn_of_single_etcd(const struct up *up)
+{
+    if (up->hosts.count < 2 || local_etcd_members(&up->shape) != 1)
+        return;
+    fflush(stdout);
+    tool_error("warning",
+               "etcd has one member, on %s: while that host is down no copy "
+               "takes over, and all targets wait. Copies survive the loss of "
+               "any host only with three hosts or more",
+               up->hosts.list[0].name);
+}
+
 static int run(struct up *up, const struct wish *wish)
 {
     bool alive[LOCAL_SERVERS_MAX];
@@ -777,6 +790,7 @@ static int run(struct up *up, const struct wish *wish)
     if (up->raise != 0 && copies_raise(up->root, up->raise) != 0)
         return TOOL_FAILED;
     print_up(up, n == up->shape.servers);
+    warn_of_single_etcd(up);
     local_default_set(up->root);
     if (up->missing == 0)
         return TOOL_OK;

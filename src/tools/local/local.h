@@ -123,7 +123,7 @@ int local_secret_make(const char *root);
 int local_directories_make(const char *root, unsigned first, unsigned servers,
                            unsigned targets);
 
-/** Is there a directory of some server, sN? */
+/** Does the directory of some server, sN, hold data? Empty mount points do not. */
 bool local_has_servers(const char *root);
 
 /** Delete a server's data and logs. @return 0 or -1. */

@@ -123,7 +123,13 @@ static void __attribute__((noreturn))
 become(const struct local_program *program, int log_fd, int sign_fd)
 {
     int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    const char *file = program->words[0];
+    char path[PATH_MAX], cwd[PATH_MAX];
 
+    if (file[0] != '/' && getcwd(cwd, sizeof(cwd)) != NULL) {
+        tool_path(path, "%s/%s", cwd, file);
+        file = path;
+    }
     setsid();
     signal(SIGPIPE, SIG_DFL);
     if (null_fd >= 0)
@@ -134,7 +140,7 @@ become(const struct local_program *program, int log_fd, int sign_fd)
         dup3(sign_fd, SIGN_FD, O_CLOEXEC);
     close_range(SIGN_FD + 1, ~0u, 0);
     if (program->directory == NULL || chdir(program->directory) == 0)
-        execve(program->words[0], program->words,
+        execve(file, program->words,
                program->environment != NULL ? program->environment : environ);
     dprintf(STDERR_FILENO, "capstan: %s: cannot start: %m\n",
             program->words[0]);
@@ -193,8 +199,8 @@ pid_t local_start(const char *root, unsigned server, const char *program)
     tool_path(own, "%s", program);
     tool_path(cluster, "%s/cluster.yaml", root);
     snprintf(name, sizeof(name), "s%u", server);
-    return local_process_start(root, name,
-                               &(struct local_program){.words = words});
+    return local_process_start(
+        root, name, &(struct local_program){.words = words, .directory = root});
 }
 
 /* One that is to end. */

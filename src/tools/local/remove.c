@@ -23,8 +23,8 @@ static int remove_entry(const char *path, const struct stat *stat_buf, int type,
 {
     (void)stat_buf;
     (void)type;
-    (void)ftw;
-    if (remove(path) == 0 || errno == ENOENT)
+    if (remove(path) == 0 || errno == ENOENT ||
+        (errno == EBUSY && ftw->level == 0)) /* a mount point stays */
         return 0;
     tool_error(path, "cannot remove: %m");
     return -1;
@@ -120,16 +120,46 @@ void local_remove_rest(const char *root)
     rmdir(root); /* stays if it holds what is not ours */
 }
 
+/* Does it hold nothing but `levels` of directories? Such are mount points for
+ * a server or its targets, where a new file system has only lost+found. */
+static bool is_unused(const char *path, unsigned levels)
+{
+    char below[PATH_MAX];
+    struct dirent *entry;
+    DIR *dir = opendir(path);
+    bool is_empty = true;
+
+    if (dir == NULL)
+        return errno == ENOENT;
+    while (is_empty && (entry = readdir(dir)) != NULL) {
+        if (strcmp(entry->d_name, ".") == 0 ||
+            strcmp(entry->d_name, "..") == 0 ||
+            strcmp(entry->d_name, "lost+found") == 0)
+            continue;
+        tool_path(below, "%s/%s", path, entry->d_name);
+        is_empty = levels > 0 && is_unused(below, levels - 1);
+    }
+    closedir(dir);
+    return is_empty;
+}
+
+static bool is_server_name(const char *name)
+{
+    return name[0] == 's' && name[1] != '\0' &&
+           strspn(name + 1, "0123456789") == strlen(name + 1);
+}
+
 bool local_has_servers(const char *root)
 {
+    char path[PATH_MAX];
     struct dirent *entry;
     bool is_found = false;
     DIR *dir = opendir(root);
 
-    while (dir != NULL && !is_found && (entry = readdir(dir)) != NULL)
-        is_found = entry->d_name[0] == 's' && entry->d_name[1] != '\0' &&
-                   strspn(entry->d_name + 1, "0123456789") ==
-                       strlen(entry->d_name + 1);
+    while (dir != NULL && !is_found && (entry = readdir(dir)) != NULL) {
+        tool_path(path, "%s/%s", root, entry->d_name);
+        is_found = is_server_name(entry->d_name) && !is_unused(path, 1);
+    }
     if (dir != NULL)
         closedir(dir);
     return is_found;

@@ -455,3 +455,37 @@ void health_check(const struct health_target *targets, size_t count,
     for (enum health health = HEALTH_REFUSED; health < HEALTH_UP; health++)
         check_kind(targets, count, health, troubles_out);
 }
+
+static bool spans_hosts(const struct capstan_copies *all)
+{
+    for (size_t i = 1; all != NULL && i < all->count; i++)
+        if (strcmp(all->copies[i].node, all->copies[0].node) != 0)
+            return true;
+    return false;
+}
+
+void health_check_etcd(const struct health_target *targets, size_t count,
+                       const char *first, size_t members,
+                       struct troubles *troubles)
+{
+    struct trouble *trouble;
+    bool is_spread = false;
+
+    for (size_t i = 0; i < count; i++)
+        is_spread |= spans_hosts(targets[i].copies);
+    if (!is_spread || members == 0 || members > 2)
+        return;
+    trouble = add(troubles, false);
+    if (members == 1)
+        snprintf(trouble->text, sizeof(trouble->text),
+                 "etcd has one member, %.200s: while that host is down no copy "
+                 "takes over",
+                 first);
+    else
+        snprintf(trouble->text, sizeof(trouble->text),
+                 "etcd has two members: while either is down no copy takes "
+                 "over");
+    snprintf(trouble->remedy, sizeof(trouble->remedy),
+             "run etcd on three hosts; a new cluster of `capstan up` on three "
+             "or more does");
+}

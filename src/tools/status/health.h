@@ -62,4 +62,10 @@ const char *health_word(enum health health);
 void health_check(const struct health_target *targets, size_t count,
                   const char *root, struct troubles *troubles_out);
 
+/** Add a warning if copies lie on several hosts, but the loss of one host can
+ *  end etcd. @param first  HOST:PORT of a member, of which there are `members`. */
+void health_check_etcd(const struct health_target *targets, size_t count,
+                       const char *first, size_t members,
+                       struct troubles *troubles);
+
 #endif
