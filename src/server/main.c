@@ -309,7 +309,9 @@ static int read_map(struct follower *follower, const char *file)
     struct host *host = follower->host;
     struct registry_config config = host_registry(host, host->cluster);
     struct cluster *next = NULL;
-    int rc = map_open(&follower->map, &config, file);
+    bool has_secret = host->cluster->auth.kind != AUTH_NONE;
+    int rc = map_open(&follower->map, &config, file,
+                      has_secret ? &host->secret : NULL);
 
     if (rc != 0) {
         log_error("cannot ask etcd: %s", err_text(rc));

@@ -7,14 +7,15 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "server/process/members_probe.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 int map_open(struct map *map, const struct registry_config *config,
-             const char *file)
+             const char *file, const struct auth_secret *secret)
 {
-    *map = (struct map){.file = file};
+    *map = (struct map){.file = file, .secret = secret};
     return config->places_count > 0
                ? registry_open(&registry_etcd, config, &map->registry)
                : 0;
@@ -49,9 +50,45 @@ static int put(struct map *map, const struct cluster *cluster)
                              .version = map->seen};
     int rc = ask(map, &op, NULL);
 
-    if (rc == 0)
+    if (rc == 0) {
         map->seen = op.found.version;
+        map->is_disputed = false;
+    }
     return rc == -ESTALE ? 0 : rc; /* the next look tells */
+}
+
+/* While too few targets answer, ours counts here alone; the next look asks
+ * again. */
+static int put_if_confirmed(struct map *map, const struct cluster *cluster)
+{
+    char text[PROTO_TEXT_MAX];
+    enum members_verdict verdict =
+        map->is_confirmed ? MEMBERS_CONFIRMED
+                          : members_probe(cluster, map->secret, text);
+
+    map->is_confirmed = verdict == MEMBERS_CONFIRMED;
+    if (verdict != MEMBERS_REFUSED)
+        return map->is_confirmed ? put(map, cluster) : 0;
+    if (!map->is_refusal_told)
+        log_error("%s does not fit the running cluster, and is not published "
+                  "(targets cannot be added or removed, only copies): %s",
+                  map->file, text);
+    map->is_refusal_told = true;
+    return -EINVAL;
+}
+
+/* One of the two is wrong, and the stores know which. */
+static int dispute(struct map *map, const struct cluster *cluster,
+                   const struct cluster *in_etcd)
+{
+    char text[MEMBERS_DIFFER_MAX];
+
+    members_differ("the map in etcd", &in_etcd->members, "the cluster file",
+                   &cluster->members, text);
+    log_warn("%s; the list that the targets have stored counts", text);
+    map->is_disputed = true;
+    map->is_confirmed = false;
+    return put_if_confirmed(map, cluster);
 }
 
 static void warn_of_two(const struct cluster *cluster)
@@ -69,6 +106,13 @@ static int take(struct map *map, const struct cluster *cluster,
     struct cluster *next = NULL;
     int rc = cluster_parse(value, strlen(value), map->file, &next, text);
 
+    if (rc == 0 && !members_is_same(&next->members, &cluster->members)) {
+        rc = dispute(map, cluster, next);
+        cluster_destroy(&next);
+        return rc;
+    }
+    map->is_disputed = false;
+    map->is_confirmed |= rc == 0;
     if (rc == 0 && next->version < cluster->version) {
         cluster_destroy(&next);
         return put(map, cluster);
@@ -101,10 +145,12 @@ int map_look(struct map *map, const struct cluster *cluster,
     if (map->registry == NULL)
         return 0;
     rc = ask(map, &op, NULL);
-    if (rc == 0 && op.found.version == 0 && cluster->version > 0) {
+    if (rc == 0 && op.found.version == 0) {
         map->seen = 0;
-        return put(map, cluster);
+        return cluster->version > 0 ? put_if_confirmed(map, cluster) : 0;
     }
+    if (rc == 0 && op.found.version == map->seen && map->is_disputed)
+        return put_if_confirmed(map, cluster);
     if (rc != 0 || op.found.version == map->seen)
         return rc;
     op = (struct registry_op){.verb = REGISTRY_GET, .key = REGISTRY_MAP};

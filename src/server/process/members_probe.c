@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: open an endpoint as a client does, and PING targets from all
+ * over the list. The JOIN before each PING compares the lists.
+ */
+#include "server/process/members_probe.h"
+
+#include "base/err.h"
+#include "base/log.h"
+#include "rpc/rpc.h"
+
+#include <stdio.h>
+#include <sys/random.h>
+
+#define ASKED_MAX 32u
+#define PATIENCE_NS (2 * NS_PER_SEC)
+
+struct probe {
+    struct net *net;
+    struct rpc *rpc;
+    struct rpc_call calls[ASKED_MAX];
+    unsigned asked, ended, confirmed;
+    const struct rpc_call *refused;
+};
+
+static int probe_open(struct probe *probe, const struct cluster *cluster,
+                      const struct auth_secret *secret)
+{
+    const char *node = cluster->targets[0]->server->node;
+    struct net_config net = {.provider = cluster->provider,
+                             .toward = &node,
+                             .toward_count = 1,
+                             .message_max = PROTO_MESSAGE_MAX,
+                             .receives = ASKED_MAX,
+                             .recv = rpc_receive,
+                             .recv_ctx = &probe->rpc,
+                             .clock = clock_real()};
+    struct rpc_config rpc = {
+        .clock = clock_real(), .cluster = cluster, .secret = secret};
+    int rc;
+
+    if (getrandom(&rpc.client, sizeof(rpc.client), 0) != sizeof(rpc.client))
+        return -EIO;
+    rpc.client |= 1;
+    rc = net_open(&net_real, &net, &probe->net);
+    if (rc != 0)
+        return rc;
+    rpc.net = probe->net;
+    rc = rpc_create(&rpc, &probe->rpc);
+    if (rc != 0)
+        net_close(probe->net);
+    return rc;
+}
+
+static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct probe *probe = call->ctx;
+
+    (void)rep;
+    probe->ended++;
+    probe->confirmed += rc == 0;
+    if (rc == -ERR_CLUSTER)
+        probe->refused = call;
+}
+
+static enum members_verdict verdict_of(const struct probe *probe)
+{
+    if (probe->refused != NULL)
+        return MEMBERS_REFUSED;
+    return 2 * probe->confirmed > probe->asked ? MEMBERS_CONFIRMED
+                                               : MEMBERS_UNKNOWN;
+}
+
+static void ask(struct probe *probe, const struct cluster *cluster)
+{
+    static const union proto_req ping;
+    uint64_t deadline_ns = clock_now(clock_real()) + PATIENCE_NS;
+    size_t count = cluster->ntargets;
+
+    probe->asked = count < ASKED_MAX ? (unsigned)count : ASKED_MAX;
+    for (unsigned i = 0; i < probe->asked; i++) {
+        probe->calls[i] = (struct rpc_call){
+            .target = cluster->target_ids[i * count / probe->asked],
+            .opcode = PROTO_OP_ping,
+            .req = &ping,
+            .deadline_ns = deadline_ns,
+            .done = answered,
+            .ctx = probe};
+        rpc_call_start(probe->rpc, &probe->calls[i]);
+    }
+    while (probe->ended < probe->asked && verdict_of(probe) == MEMBERS_UNKNOWN)
+        if (rpc_poll(probe->rpc) == 0) {
+            uint64_t next_ns = rpc_next_timer(probe->rpc);
+
+            net_wait(probe->net, next_ns < deadline_ns ? next_ns : deadline_ns);
+        }
+}
+
+enum members_verdict members_probe(const struct cluster *cluster,
+                                   const struct auth_secret *secret,
+                                   char text[PROTO_TEXT_MAX])
+{
+    struct probe probe = {.net = NULL};
+    int rc = probe_open(&probe, cluster, secret);
+
+    if (rc != 0) {
+        log_warn("cannot ask other servers for their targets: %s",
+                 err_text(rc));
+        return MEMBERS_UNKNOWN;
+    }
+    ask(&probe, cluster);
+    if (probe.refused != NULL)
+        snprintf(text, PROTO_TEXT_MAX, "%s", probe.refused->text);
+    rpc_destroy(&probe.rpc);
+    net_close(probe.net);
+    return verdict_of(&probe);
+}

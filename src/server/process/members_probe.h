@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Asks the cluster's running targets whether they have a map's list of targets.
+ *
+ * A target serves only with the list that its names store, and refuses callers
+ * that have another one. A new server has no such store: this is its only way to
+ * learn that its cluster file is wrong.
+ *
+ * Threads  any; a call blocks for up to two seconds.
+ * Failure  targets that do not answer leave the question open.
+ */
+#ifndef CAPSTAN_SERVER_MEMBERS_PROBE_H
+#define CAPSTAN_SERVER_MEMBERS_PROBE_H
+
+#include "auth/auth.h"
+#include "proto/proto.h"
+#include "rpc/cluster.h"
+
+enum members_verdict {
+    MEMBERS_UNKNOWN,
+    MEMBERS_CONFIRMED, /* by more than half of those asked */
+    MEMBERS_REFUSED,   /* by one at least */
+};
+
+/** @param secret  the cluster's; NULL if it has no authentication.
+ *  @param text    set to the refusal. */
+enum members_verdict members_probe(const struct cluster *cluster,
+                                   const struct auth_secret *secret,
+                                   char text[PROTO_TEXT_MAX]);
+
+#endif
