@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Checks of a stopped cluster that a released version left: a directory with store.tar.xz,
+# its `names' (type, mode, size, link, path) and the `sha256' of its files. To be sourced
+# by sh, with $sample set.
+#
+#   is_whole WHEN           names, bytes, fsck and scrub
+#   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
+. "$top_srcdir/tests/posix/lib.sh"
+. "$top_srcdir/tests/loader/lib.sh"
+need_fuse
+
+# shellcheck disable=SC2154
+is_whole() {
+    "$capstan" fsck || fail "fsck $1"
+    mount_up "$work/mnt"
+    (cd "$work/mnt" && sha256sum --quiet -c "$sample/sha256") || fail "other bytes $1"
+    (cd "$work/mnt" && find . -type d -printf '%y %m - %p\n' -o -printf '%y %m %s %l %p\n') |
+        tr -s ' ' | sort >"$work/names"
+    tr -s ' ' <"$sample/names" | sort | diff - "$work/names" || fail "other names $1"
+    "$capstan" umount "$work/mnt" || fail "umount"
+    "$capstan" scrub || fail "scrub $1"
+}
+
+loads() {
+    if ! find_python sys || [ ! -e "$CAPSTAN_LOADER_LIBRARY" ]; then
+        echo "dataset and checkpoint are not loaded: $python_lacks"
+        return
+    fi
+    mpi 1 "$python" -c '
+import sys
+import capstan
+dataset, count, checkpoint, expression = sys.argv[1:]
+with capstan.Dataset(dataset, batch=1, epochs=1) as data:
+    numbers = sorted(sample.number for batch in data for sample in batch)
+assert numbers == list(range(int(count))), numbers
+state, _ = capstan.load_checkpoint(checkpoint)
+assert eval(expression), state' "$@" || fail "dataset or checkpoint"
+}
