@@ -22,7 +22,8 @@ mine = bytes([65 + comm.rank]) * size
 try:
     file = MPI.File.Open(comm, sys.argv[1], MPI.MODE_CREATE | MPI.MODE_RDWR)
 except MPI.Exception as error:
-    print(error.Get_error_class() == MPI.ERR_ACCESS, error)
+    # In one write, or the ranks' words would mix.
+    sys.stderr.write(f"ERR_ACCESS is {error.Get_error_class() == MPI.ERR_ACCESS}: {error}\n")
     sys.exit(3)
 file.Write_at_all(comm.rank * size, mine)
 file.Sync()
@@ -46,5 +47,5 @@ job() {
 job $one >"$work/out" 2>&1 || fail "by its owner: $(cat "$work/out")"
 "$capstan" find --json /one >"$work/before"
 refused "Permission denied" job $two
-grep -q "^True" "$work/said" || fail "another error class: $(cat "$work/said")"
+grep -q "ERR_ACCESS is True" "$work/said" || fail "another error class: $(cat "$work/said")"
 "$capstan" find --json /one | diff "$work/before" - || fail "changed by another user"

@@ -86,7 +86,7 @@ fi
 for round in $(seq "${KILL_ROUNDS:-1}"); do
     rm -f "$work/out"
     timeout 100 "$MPIRUN" --oversubscribe -n 4 "$check" save capstan:/ck 100000 \
-        >"$work/out" 2>&1 </dev/null &
+        >"$work/out" </dev/null &
     background=$!
     tries=0
     until [ "$(grep -c saved "$work/out" 2>/dev/null)" -ge $((3 * round)) ]; do
@@ -95,7 +95,7 @@ for round in $(seq "${KILL_ROUNDS:-1}"); do
         sleep 0.1
     done
     kill_rank
-    least=$(sed -n 's/^saved //p' "$work/out" | tail -n 1)
+    least=$(sed -n 's/^saved \([0-9]*\).*/\1/p' "$work/out" | tail -n 1)
     mpi 2 "$check" load capstan:/ck "$least" || fail "killed writers"
 done
 echo "ok: killed writers left a whole checkpoint, times: ${KILL_ROUNDS:-1}"

@@ -18,8 +18,8 @@ export CAPSTAN_REPORT=1 CAPSTAN_REPROT=1 CAPSTAN_TRACE="$work/trace.json"
 for n in ${CAPSTAN_TEST_RANKS:-1 4 7}; do
     rm -f "$CAPSTAN_TRACE"
     mpi "$n" "$top_builddir/tests/mpi/test_explain" "$files" $mapped \
-        >"$work/out" 2>&1 || fail "$n ranks"
-    line=$(sed -n 's/^expected: //p' "$work/out")
+        >"$work/expected" 2>"$work/out" || fail "$n ranks"
+    line=$(sed -n 's/^expected: //p' "$work/expected")
     [ "$(grep -cFx "$line" "$work/out")" = 1 ] ||
         fail "$n ranks: the report is not: $line"
     [ "$(grep -c '^capstan: .*collectives' "$work/out")" = 3 ] ||
