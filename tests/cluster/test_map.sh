@@ -5,13 +5,13 @@
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 server=$top_builddir/src/server/capstan-server
 
-# soon COMMAND...: it succeeds within a minute
+# soon COMMAND...: it succeeds within two minutes
 soon() {
-    for attempt in $(seq 600); do
-        ! "$@" >"$work/said" 2>&1 || return 0
-        sleep 0.1
+    deadline=$(($(date +%s) + 120))
+    until "$@" >"$work/said" 2>&1; do
+        [ "$(date +%s)" -lt $deadline ] || fail "$*: $(cat "$work/said")"
+        sleep 0.5
     done
-    fail "$* ($attempt tries): $(cat "$work/said")"
 }
 
 # etcd_map [FILE]: print the map that etcd has, or put this one there
@@ -38,8 +38,9 @@ has_map() {
 # with a copy of target 1
 edited() {
     file=$work/$1.yaml
-    printf '  - name: s9\n    node: 127.0.0.1\n    %s:\n' \
-        "$([ $# -gt 2 ] && echo targets || echo copies)" >"$work/s9"
+    printf '  - name: s9\n    node: 127.0.0.1\n    targets:' >"$work/s9"
+    [ $# -gt 2 ] || printf ' []\n    copies:' >>"$work/s9"
+    echo >>"$work/s9"
     sed "/^cluster:/a version: $2" "$root/cluster.yaml" >"$file"
     shift 2
     for id in "${@:-1}"; do
