@@ -77,7 +77,7 @@ has_map /dev/null && [ -z "$(ls "$work/t7")" ] || fail "the wrong map was used"
 "$server" --cluster "$work/copy.yaml" --name s9 >"$root/s9.log" 2>&1 &
 background=$!
 soon has_map "$work/copy.yaml"
-soon sh -c "'$capstan' target show 1 | grep 's9 .*in sync'"
+soon sh -c "'$capstan' target show 1 --cluster '$work/copy.yaml' | grep 's9 .*in sync'"
 
 # Now etcd has a map; an old server is restarted with the wrong one.
 stop "$(server_pid s2)"

@@ -241,7 +241,12 @@ echo "ok: errors"
 kill -9 "$(cat "$root/s2.pid")"
 cap 1 "target 2 (s2): down" status --timeout 2
 grep -qF "capstan up --root '$(realpath "$root")'" "$dir/out" || fail "status without a remedy"
-cap 0 "target" up
+# A server does not keep the directory of `up`, which may be on a mount.
+mkdir "$dir/elsewhere"
+(cd "$dir/elsewhere" && CAPSTAN_SERVER=$(realpath --relative-to=. "$server") &&
+    export CAPSTAN_SERVER && cap 0 "target" up)
+[ "$(readlink "/proc/$(cat "$root/s2.pid")/cwd")" = "$(realpath "$root")" ] ||
+    fail "a server keeps the directory of up"
 cap 0 "" get /big "$dir/back"
 cmp "$dir/big" "$dir/back" || fail "big came back changed after a kill"
 for name in s1 s2; do
