@@ -41,7 +41,7 @@ void stop(void)
 {
     char text[AUDIT_TEXT_MAX] = "";
 
-    sim_run(&sim, 10 * NS_PER_SEC);
+    sim_run(&sim, 12 * NS_PER_SEC); /* replaced files stay for 10 s */
     CU_ASSERT(audit_names(&sim, text));
     CU_ASSERT_STRING_EQUAL(text, "");
     sim_fini(&sim);
