@@ -54,7 +54,7 @@ struct reaper {
     uint64_t known[KNOWN_MAX]; /* orphans for sweeps to come */
     unsigned nknown;
     struct replaced replaced; /* not among the known until they expire */
-    uint64_t expire_ns;
+    uint64_t expire_ns;       /* the next look at them; UINT64_MAX: none */
     unsigned nleft;  /* of them, for this sweep */
     unsigned nasked; /* numbers to look up, in reaps */
     bool must_see_all; /* the next sweep: some may not be among the known */
@@ -82,6 +82,7 @@ int reaper_create(struct srv_target *target, struct reaper **reaper_out)
     for (i = 0; i < REAPS_MAX; i++)
         reaper->reaps[i].reaper = reaper;
     reaper->next_ns = clock_now(target->clock);
+    reaper->expire_ns = UINT64_MAX;
     reaper->must_see_all = true;
     *reaper_out = reaper;
     return 0;
@@ -110,9 +111,18 @@ void reaper_kick(struct reaper *reaper, uint64_t ino)
     reaper_wake(reaper);
 }
 
+static void begin_grace(struct reaper *reaper, uint64_t ino)
+{
+    uint64_t now = clock_now(reaper->target->clock);
+
+    replaced_add(&reaper->replaced, ino, now);
+    if (reaper->expire_ns == UINT64_MAX)
+        reaper->expire_ns = now;
+}
+
 void reaper_defer(struct reaper *reaper, uint64_t ino)
 {
-    replaced_add(&reaper->replaced, ino, clock_now(reaper->target->clock));
+    begin_grace(reaper, ino);
     if (replaced_has(&reaper->replaced, ino))
         srv_count(reaper->target, COUNTER_orphans, 1);
     else
@@ -133,8 +143,6 @@ static void expire_replaced(struct reaper *reaper, uint64_t now)
 {
     uint64_t ino;
 
-    if (replaced_count(&reaper->replaced) == 0 || now < reaper->expire_ns)
-        return;
     reaper->expire_ns = now + EXPIRE_NS;
     if (is_short_of_space(reaper->target))
         now = UINT64_MAX;
@@ -142,6 +150,8 @@ static void expire_replaced(struct reaper *reaper, uint64_t now)
         remember(reaper, ino);
         reaper_wake(reaper);
     }
+    if (replaced_count(&reaper->replaced) == 0)
+        reaper->expire_ns = UINT64_MAX;
 }
 
 void reaper_wake(struct reaper *reaper)
@@ -255,8 +265,7 @@ static bool is_in_grace(struct reap *reap)
     struct reaper *reaper = reap->reaper;
 
     if (!reaper->is_settled && reap->has_inode && !reap->is_held)
-        replaced_add(&reaper->replaced, reap->req.ino,
-                     clock_now(reaper->target->clock));
+        begin_grace(reaper, reap->req.ino);
     return replaced_has(&reaper->replaced, reap->req.ino);
 }
 
@@ -432,7 +441,8 @@ static void ask_column(struct reap *reap)
 
 int reaper_poll(struct reaper *reaper, uint64_t now)
 {
-    expire_replaced(reaper, now);
+    if (now >= reaper->expire_ns)
+        expire_replaced(reaper, now);
     if (reaper->is_sweeping || now < reaper->next_ns)
         return 0;
     reaper->is_sweeping = true;
@@ -451,7 +461,5 @@ uint64_t reaper_next_timer(const struct reaper *reaper)
 {
     uint64_t next = reaper->is_sweeping ? UINT64_MAX : reaper->next_ns;
 
-    return replaced_count(&reaper->replaced) > 0 && reaper->expire_ns < next
-               ? reaper->expire_ns
-               : next;
+    return reaper->expire_ns < next ? reaper->expire_ns : next;
 }
