@@ -30,14 +30,15 @@
 #define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
 /* One task that may use the whole node, beside the job's other steps. srun reads
  * the job's own options from the environment: those about GPUs would refuse this
- * step or multiply its task, and --export=LIST would leave it without a PATH.
- * It stays as long as the servers, so not in the caller's directory. */
+ * step or multiply its task, and --export=LIST would leave it without a PATH;
+ * where the job has none, the shell's default is exported. It stays as long as
+ * the servers, so not in the caller's directory. */
 #define SRUN                                                                   \
     "env -C / -u SLURM_GPUS -u SLURM_GPUS_PER_NODE -u SLURM_GPUS_PER_SOCKET "  \
     "-u SLURM_GPUS_PER_TASK -u SLURM_NTASKS_PER_GPU -u SLURM_NTASKS_PER_TRES " \
     "-u SLURM_TRES_PER_TASK -u SLURM_CPUS_PER_GPU -u SLURM_MEM_PER_GPU "       \
-    "srun --export=ALL --gres=none --overlap --nodes=1 --ntasks=1 "            \
-    "--cpu-bind=none --mpi=none --nodelist"
+    "PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --nodes=1 "        \
+    "--ntasks=1 --cpu-bind=none --mpi=none --nodelist"
 #define ANSWER_SEC 15 /* for a connection, beside what the servers take */
 
 static const char *agent_command(const struct hosts *hosts)

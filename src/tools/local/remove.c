@@ -37,6 +37,18 @@ static int remove_tree(const char *path)
     return nftw(path, remove_entry, TREE_FDS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }
 
+/* With the mark that a server leaves beside a mounted target. */
+static int remove_target(const char *path)
+{
+    char mark[PATH_MAX];
+
+    if (remove_tree(path) != 0)
+        return -1;
+    tool_path(mark, "%s.mount", path);
+    unlink(mark);
+    return 0;
+}
+
 static void remove_files_of(const char *root, const char *name)
 {
     static const char *const files[] = {"pid", "log", "log.old"};
@@ -87,12 +99,12 @@ int local_remove_server(const char *root, unsigned server, unsigned targets)
 
     for (unsigned target = 1; target <= targets; target++) {
         tool_path(path, "%s/s%u/t%u", root, server, target);
-        if (remove_tree(path) != 0)
+        if (remove_target(path) != 0)
             return -1;
     }
     for (unsigned copy = 1; copy <= targets * LOCAL_COPIES_MAX; copy++) {
         tool_path(path, "%s/s%u/c%u", root, server, copy);
-        if (remove_tree(path) != 0)
+        if (remove_target(path) != 0)
             return -1;
     }
     if (remove_moved(root, server) != 0)
