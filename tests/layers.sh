@@ -41,9 +41,9 @@ src/loader     base loader
 src/mpiio      base adio/common adio/coll adio/file mpiio
 adio/common    base adio/common
 adio/coll/core     base adio/common adio/coll/core
-adio/coll/share    base adio/common adio/coll/core adio/coll/share
 adio/coll/shm      base adio/common adio/coll/core adio/coll/shm
 adio/coll/twophase base adio/common adio/coll/core adio/coll/twophase
+adio/coll/share    base adio/common adio/coll/core adio/coll/twophase adio/coll/share
 adio/coll      base adio/common adio/coll/core adio/coll/share adio/coll/shm adio/coll/twophase adio/coll
 adio/file      base adio/common adio/coll adio/file
 adio/ad_null   base adio/common adio/ad_null

@@ -33,6 +33,7 @@
 
 #define IDLE_US 100 /* longest wait between two tests of a request */
 #define LISTED_PIECE 4096 /* a server reads its devices in units of this */
+#define REMOTE_PIECE 64   /* read in a list it costs less than a second hop */
 #define LARGE_PIECE (32u << 10) /* moved alone it costs less than passed on */
 #define LOCK_NAP_NS 300000 /* between two looks at a lock that others hold */
 
@@ -427,6 +428,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
     layout_out->stripe_size = layout.stripe_size;
     layout_out->width = layout.width;
     layout_out->listed_piece = LISTED_PIECE;
+    layout_out->remote_piece = REMOTE_PIECE;
     layout_out->large_piece = LARGE_PIECE;
 }
 

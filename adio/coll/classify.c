@@ -7,9 +7,11 @@
  *   2. nobody asks for anything: over;
  *   3. all ranks ask for the same: share;
  *   4. rank after rank, in large pieces: direct;
- *   5. the rest: two-phase.
+ *   5. lists that cost less than a second hop: direct if no byte is wanted
+ *      twice, else share;
+ *   6. the rest: two-phase.
  *
- * On one node 3 goes through shared memory (stream.c), and so does 5 when
+ * On one node 3 goes through shared memory (stream.c), and so does 6 when
  * the ranks together want every byte of a range; or each rank writes a part of
  * what all write (cover.c).
  *
@@ -23,7 +25,6 @@
 #include "adio/coll/core/memory.h"
 #include "adio/coll/mapped.h"
 #include "adio/coll/shm/cover.h"
-#include "adio/coll/shm/overlap.h"
 #include "adio/coll/shm/ring.h"
 #include "adio/coll/twophase/exchange.h"
 
@@ -45,6 +46,7 @@ static void describe_hints(const struct adio_file *file, enum coll_verb verb,
     sum->width = layout.width;
     sum->cheap_piece = layout.cheap_piece;
     sum->listed_piece = layout.listed_piece;
+    sum->remote_piece = layout.remote_piece;
     sum->large_piece =
         layout.large_piece > 0 ? layout.large_piece : LARGE_DEFAULT;
     sum->strategy = hints->strategy;
@@ -96,26 +98,41 @@ static bool is_cheap(const struct coll_op *op)
            !is_sooner_through_ring(op);
 }
 
-/* No larger share of the work than its own list costs a rank. */
-static bool is_listed(const struct coll_summary *all)
+/* Between nodes a hop loads the links, which are the limit. On one node the
+ * ring makes it cheap, but needs a range without holes. */
+static bool is_cheaper_than_hop(const struct coll_op *op)
 {
-    return all->listed_piece > 0 &&
-           all->bytes / all->blocks >= all->listed_piece;
+    const struct coll_summary *all = &op->all;
+    bool is_remote = op->context->nodes.nnodes > 1;
+    bool is_read = op->verb == COLL_READ;
+    uint64_t least = is_remote && is_read && all->remote_piece > 0
+                         ? all->remote_piece
+                         : all->listed_piece;
+
+    if ((op->file->driver->features & ADIO_FEATURE_LIST_IO) && is_large(all))
+        return true;
+    return least > 0 && all->bytes / all->blocks >= least &&
+           (is_remote || (is_read && !coll_has_no_holes(all)));
 }
 
-static enum coll_state chosen(struct coll_op *op, enum adio_strategy strategy,
-                              const char *why)
+static enum coll_state first_state(struct coll_op *op)
 {
-    op->explain.strategy = strategy;
-    snprintf(op->explain.why, sizeof(op->explain.why), "%s", why);
-    switch (strategy) {
+    switch (op->explain.strategy) {
     case ADIO_STRATEGY_SHARE:
-        return COLL_SHARE;
+        op->is_assigned = !coll_is_one_list(op);
+        return op->is_assigned ? COLL_REQUEST : COLL_READY;
     case ADIO_STRATEGY_TWO_PHASE:
         return COLL_REQUEST;
     default:
         return COLL_DIRECT;
     }
+}
+
+static enum coll_state chosen(struct coll_op *op, enum adio_strategy strategy,
+                              const char *why)
+{
+    coll_explain(op, strategy, why);
+    return first_state(op);
 }
 
 static const char *how_mixed(const struct coll_summary *all)
@@ -136,8 +153,7 @@ enum coll_state coll_classify_way(struct coll_op *op)
     if (op->context->ring != NULL &&
         (coll_has_no_holes(&op->all) || coll_is_one_list(op)))
         return coll_cover_is_possible(op) ? COLL_COVER : COLL_STREAM;
-    return op->explain.strategy == ADIO_STRATEGY_SHARE ? COLL_SHARE
-                                                       : COLL_REQUEST;
+    return first_state(op);
 }
 
 /* The next operation may be the same again, or the next of many: each rank then
@@ -149,20 +165,33 @@ static enum coll_state remembered(struct coll_op *op, enum coll_state direct)
     return direct;
 }
 
-static enum coll_state choose_by_access(struct coll_op *op, bool may_direct,
-                                        bool may_share)
+static enum coll_state choose_for_lists(struct coll_op *op)
 {
     const struct coll_summary *all = &op->all;
-    bool is_list_io = op->file->driver->features & ADIO_FEATURE_LIST_IO;
-    enum coll_apart apart;
 
-    if (may_share) {
+    if (coll_is_disjoint(all))
+        return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART));
+    if (op->verb == COLL_READ &&
+        (op->context->ring == NULL || !coll_has_no_holes(all)))
+        chosen(op, ADIO_STRATEGY_SHARE,
+               "ranks overlap, and one that wants a byte reads it");
+    else if (!all->is_alike && all->bytes <= all->end - all->begin)
+        return chosen(op, ADIO_STRATEGY_DIRECT, "lists are cheap here");
+    else
+        chosen(op, ADIO_STRATEGY_TWO_PHASE, how_mixed(all));
+    return coll_classify_way(op);
+}
+
+static enum coll_state choose_by_access(struct coll_op *op, bool may_direct)
+{
+    const struct coll_summary *all = &op->all;
+
+    if (coll_is_one_list(op) && op->file->size > 1) {
         chosen(op, ADIO_STRATEGY_SHARE, "all ranks read the same");
         return coll_classify_way(op);
     }
     if (may_direct && op->file->size == 1)
         return chosen(op, ADIO_STRATEGY_DIRECT, "one rank only");
-    apart = coll_ring_apart(op);
     if (may_direct && all->is_ordered && !all->is_tangled && is_large(all))
         return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT,
                                      "ranks are disjoint, in large pieces"));
@@ -170,18 +199,8 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct,
         return remembered(
             op, chosen(op, ADIO_STRATEGY_DIRECT,
                        "ranks are disjoint, in pieces that are cheap here"));
-    if (may_direct && op->verb == COLL_READ && is_listed(all) &&
-        !coll_has_no_holes(all) && apart == COLL_APART)
-        return chosen(op, ADIO_STRATEGY_DIRECT,
-                      "no byte is wanted twice, and lists are cheap here");
-    if (may_direct && is_list_io && apart != COLL_OVERLAP && !all->is_alike &&
-        !all->is_tangled && all->bytes <= all->end - all->begin &&
-        is_large(all)) {
-        enum coll_state direct = chosen(op, ADIO_STRATEGY_DIRECT,
-                                        "ranks interleave in large pieces");
-
-        return coll_is_disjoint(all) ? remembered(op, direct) : direct;
-    }
+    if (may_direct && !all->is_tangled && is_cheaper_than_hop(op))
+        return choose_for_lists(op);
     chosen(op, ADIO_STRATEGY_TWO_PHASE, how_mixed(all));
     return coll_classify_way(op);
 }
@@ -189,14 +208,14 @@ static enum coll_state choose_by_access(struct coll_op *op, bool may_direct,
 static enum coll_state choose(struct coll_op *op)
 {
     const struct coll_summary *all = &op->all;
-    bool may_share = coll_is_one_list(op) && op->file->size > 1;
 
     switch ((enum adio_strategy)all->strategy) {
     case ADIO_STRATEGY_SHARE:
-        if (may_share)
+        if (op->verb == COLL_READ && !all->is_tangled && op->file->size > 1)
             return chosen(op, ADIO_STRATEGY_SHARE, "asked for by hint");
         return chosen(op, ADIO_STRATEGY_TWO_PHASE,
-                      "share asked for, but ranks differ or write");
+                      "share asked for, but ranks write, are alone, or read "
+                      "a byte twice");
     case ADIO_STRATEGY_DIRECT:
         return chosen(op, ADIO_STRATEGY_DIRECT, "asked for by hint");
     case ADIO_STRATEGY_TWO_PHASE:
@@ -210,7 +229,7 @@ static enum coll_state choose(struct coll_op *op)
         return chosen(op, ADIO_STRATEGY_INDEPENDENT,
                       op->verb == COLL_READ ? "romio_cb_read is disable"
                                             : "romio_cb_write is disable");
-    return choose_by_access(op, all->toggle != ADIO_ENABLE, may_share);
+    return choose_by_access(op, all->toggle != ADIO_ENABLE);
 }
 
 static bool is_same_realm(const struct coll_op *op)

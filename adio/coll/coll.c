@@ -3,7 +3,7 @@
  * The life of a collective operation. The happy path:
  *
  *   1. CLASSIFY  one Allreduce tells every rank what all ask for;
- *   2. DIRECT, SHARE or REQUEST then MOVE carry it out;
+ *   2. DIRECT, SHARE or MOVE carry it out, the last two after preparations;
  *   3. AGREE     one Allreduce tells whether anybody failed;
  *   4. OVER.
  *
@@ -14,9 +14,8 @@
  *
  * Possible failure modes: a rank that failed before the start is found by
  * CLASSIFY and nothing moves; one that fails later is found by AGREE. When it
- * failed as an aggregator of two-phase, TAKEOVER lets another rank move what
- * is left of its realm, once. Else TEXT brings the lowest failing rank's code
- * and text to all.
+ * failed at bytes that others can move too, TAKEOVER lets them do so, once. Else
+ * TEXT brings the lowest failing rank's code and text to all.
  */
 #include "adio/coll/coll.h"
 
@@ -29,7 +28,8 @@
 #include "adio/coll/share/share.h"
 #include "adio/coll/shm/cover.h"
 #include "adio/coll/shm/stream.h"
-#include "adio/coll/twophase/exchange.h"
+#include "adio/coll/takeover.h"
+#include "adio/coll/twophase/aggregator.h"
 #include "adio/coll/twophase/twophase.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -63,10 +63,13 @@ static enum coll_state agree_step(struct coll_op *op)
     int size = op->file->size;
 
     if (!op->is_entered) {
-        /* The larger, the lower the rank: the largest is the lowest. */
+        /* The larger, the lower the rank or offset. */
         op->agree_local[0] = op->error.code != 0 ? size - op->file->rank : 0;
         op->agree_local[1] = op->explain.rounds;
         op->agree_local[2] = op->failed.code != 0 ? size - op->file->rank : 0;
+        op->agree_local[3] = op->failed.code != 0 && op->verb == COLL_WRITE
+                                 ? INT64_MAX - (int64_t)op->agg->lost_from
+                                 : 0;
     }
     if (!is_agreed(op))
         return COLL_AGREE;
@@ -102,18 +105,21 @@ static const struct {
 } states[] = {
     [COLL_CLASSIFY] = {coll_classify_step, TRACE_CLASSIFY,
                        TO(TEXT) | TO(DIRECT) | TO(MAPPED) | TO(COVER) |
-                           TO(STREAM) | TO(SHARE) | TO(REQUEST) | TO(AGREE) |
+                           TO(STREAM) | TO(READY) | TO(REQUEST) | TO(AGREE) |
                            TO(OVER)},
     [COLL_AHEAD] = {coll_ahead_step, TRACE_AHEAD, TO(CLASSIFY)},
     [COLL_DIRECT] = {coll_direct_step, TRACE_DIRECT, TO(AGREE)},
+    [COLL_ASSIGN] = {coll_assign_step, TRACE_ASSIGN, TO(READY)},
+    [COLL_READY] = {coll_ready_step, TRACE_READY,
+                    TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE)},
     [COLL_SHARE] = {coll_share_step, TRACE_SHARE, TO(AGREE)},
     [COLL_MAPPED] = {coll_mapped_step, TRACE_MAPPED, TO(AGREE)},
     [COLL_COVER] = {coll_cover_step, TRACE_COVER, TO(AGREE)},
     [COLL_STREAM] = {coll_stream_step, TRACE_STREAM, TO(AGREE) | TO(OVER)},
-    [COLL_REQUEST] = {coll_request_step, TRACE_REQUEST, TO(MOVE)},
+    [COLL_REQUEST] = {coll_request_step, TRACE_REQUEST, TO(MOVE) | TO(ASSIGN)},
     [COLL_MOVE] = {coll_move_step, TRACE_MOVE, TO(AGREE)},
     [COLL_AGREE] = {agree_step, TRACE_AGREE,
-                    TO(COVER) | TO(STREAM) | TO(SHARE) | TO(REQUEST) |
+                    TO(COVER) | TO(STREAM) | TO(READY) | TO(REQUEST) |
                         TO(TAKEOVER) | TO(TEXT) | TO(OVER)},
     [COLL_TAKEOVER] = {coll_takeover_step, TRACE_TAKEOVER,
                        TO(REQUEST) | TO(TEXT)},

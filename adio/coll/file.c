@@ -32,6 +32,14 @@ static void make_types(struct coll_context *context)
     PMPI_Type_commit(&context->run_type);
 }
 
+static int find_tag_max(void)
+{
+    int *value, is_there;
+
+    PMPI_Comm_get_attr(MPI_COMM_WORLD, MPI_TAG_UB, &value, &is_there);
+    return is_there ? *value : 32767; /* MPI-3.1, 8.1.2 */
+}
+
 static bool all_have(MPI_Comm comm, bool mine)
 {
     int has = mine;
@@ -57,6 +65,7 @@ static struct coll_context *create(MPI_Comm comm)
     PMPI_Comm_dup(comm, &context->comm);
     PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
     make_types(context);
+    context->tag_max = find_tag_max();
     return context;
 }
 

@@ -66,6 +66,7 @@ struct adio_layout {
                              lies beside it; 0: the engine's default */
     uint32_t listed_piece; /* reading a list of such pieces costs no more than
                               having others read them; 0: unknown */
+    uint32_t remote_piece; /* the same, if the others are on other nodes */
 };
 
 /* What a flush by one rank has to know of what the others wrote: a driver's
@@ -273,7 +274,7 @@ struct adio_explain {
     uint64_t bytes_mapped;    /* this rank copied from a mapped page cache */
     uint64_t bytes_delivered; /* this rank wanted and got */
     uint64_t bytes_exchanged; /* this rank sent to other ranks */
-    uint64_t bytes_between_nodes; /* of them, read by two-phase for others */
+    uint64_t bytes_between_nodes; /* of them, of a read, to other nodes */
     uint64_t messages;        /* this rank sent to other ranks */
     uint64_t memory;          /* this rank allocated for it, at most */
     uint64_t plans_reused;    /* 1: what was agreed on the last time served */

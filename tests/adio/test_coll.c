@@ -176,7 +176,10 @@ static void test_strategy_follows_access(void)
           ADIO_STRATEGY_TWO_PHASE);
     CHECK(strategy_of(rank * 65536, 65536, size * 65536, 4) ==
           ADIO_STRATEGY_DIRECT);
-    CHECK(strategy_of(rank * 65536, 200000, 0, 1) == ADIO_STRATEGY_TWO_PHASE);
+    CHECK(strategy_of(rank * 65536, 200000, 0, 1) ==
+          ADIO_STRATEGY_SHARE);
+    CHECK(strategy_of(0, 200000 + rank, 0, 1) ==
+          (nodes_here() > 1 ? ADIO_STRATEGY_SHARE : ADIO_STRATEGY_TWO_PHASE));
     CHECK(strategy_of(rank * 10, 10, 0, 1) == ADIO_STRATEGY_TWO_PHASE);
 }
 
@@ -296,12 +299,11 @@ static uint64_t read_with_holes(struct adio_file *file, bool is_same)
     return sum_of(file->explain.bytes_storage);
 }
 
-/* Where lists are cheap and the boards of a node show that no byte is wanted
+/* Where lists are cheap and aggregators find that no byte is wanted
  * twice, each rank reads its own; and not where one is. */
 static void test_ranks_apart_read_for_themselves(void)
 {
     uint64_t all = 8000 * (uint64_t)test.size;
-    bool is_one_node = nodes_here() == 1;
     struct adio_file file;
 
     test.what = "ranks apart, with holes";
@@ -310,8 +312,7 @@ static void test_ranks_apart_read_for_themselves(void)
     file_open(&file);
     for (int i = 0; i < 3; i++) {
         CHECK(read_with_holes(&file, false) == all);
-        if (test.size > 1 && is_one_node)
-            CHECK(file.explain.strategy == ADIO_STRATEGY_DIRECT);
+        CHECK(file.explain.strategy == ADIO_STRATEGY_DIRECT);
     }
     if (test.size > 1)
         CHECK(read_with_holes(&file, true) == all - 8000);
@@ -649,42 +650,6 @@ static void test_candidates_begin_near_the_card(void)
     CHECK(out[0] == 0 && out[1] == 1 && out[2] == 0);
 }
 
-/* Nodes of 5, 1 and 4 ranks that were numbered in turn: whoever is the root, a
- * tree reaches every rank once and enters every other node once. */
-static void test_tree_enters_each_node_once(void)
-{
-    int here[3][5] = {{0, 3, 5, 7, 9}, {1}, {2, 4, 6, 8}};
-    const int count[3] = {5, 1, 4};
-    struct coll_node node[3] = {
-        {.candidates = {3}}, {.candidates = {1}}, {.candidates = {8}}};
-    int node_of[10], nreached, nentered;
-
-    test.what = "tree over nodes";
-    for (int n = 0; n < 3; n++)
-        for (int i = 0; i < count[n]; i++)
-            node_of[here[n][i]] = n;
-    for (int root = 0; root < 10; root++) {
-        nreached = nentered = 0;
-        for (int rank = 0; rank < 10; rank++) {
-            int n = node_of[rank];
-            struct coll_nodes nodes = {.size = 10,
-                                       .nnodes = 3,
-                                       .here = n,
-                                       .ranks_here = count[n],
-                                       .locals = here[n],
-                                       .nodes = node};
-            struct coll_place place;
-
-            coll_nodes_tree(&nodes, rank, root, node_of[root], &place);
-            CHECK((place.parent < 0) == (rank == root));
-            nreached += place.nchildren;
-            nentered += rank != root && node_of[place.parent] != n;
-        }
-        CHECK(nreached == 9);
-        CHECK(nentered == 2);
-    }
-}
-
 /* ROMIO's words for who may aggregate. */
 static void test_config_list_names_hosts_and_counts(void)
 {
@@ -754,7 +719,6 @@ int main(int argc, char **argv)
     test_aggregators_spread_over_nodes();
     test_config_list_names_hosts_and_counts();
     test_candidates_begin_near_the_card();
-    test_tree_enters_each_node_once();
     test_null_driver_reads_zeros();
     test_alike_reads_leave_storage_once();
     test_alike_lists_leave_storage_once();
@@ -772,6 +736,8 @@ int main(int argc, char **argv)
     test_overlapping_reads_leave_storage_once();
     test_equal_writes_are_sent_once();
     test_random(test.seed, atoi(argv[2]));
+    test_routes(test.seed);
+    test_share(test.seed, atoi(argv[2]));
     test_faults(test.seed);
     if (test.driver == ad_posix())
         test_mapped(test.seed);

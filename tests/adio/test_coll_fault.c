@@ -127,6 +127,7 @@ enum shape {
     ROWS,   /* of 1000 bytes, dealt out to the ranks */
     ALIKE,  /* everybody all of them */
     PIECES, /* everybody the same 15 pieces */
+    HALOS,  /* a range of each rank, and a part of the next one's */
     SHAPES
 };
 
@@ -141,6 +142,9 @@ static void make_access(struct access *access, enum shape shape)
     else if (shape == ROWS)
         access_add(access, (unsigned)test.rank * 1000, 1000, ranks * 1000, rows,
                    0, 1000);
+    else if (shape == HALOS)
+        access_add(access, (unsigned)test.rank * rows * 500, rows * 900, 0, 1,
+                   0, 0);
     for (uint64_t i = 0; shape == PIECES && i < 15; i++)
         access_add(access, i * 20000, 9000 + i, 0, 1, (14 - i) * 10000, 0);
 }
@@ -350,7 +354,11 @@ static void fail_memory(struct adio_file *file, enum coll_verb verb,
         rc = run_faulty(file, verb, shape);
         CHECK(rc == 0 || (rc == -ENOMEM && n > 0));
         /* Fine for want of a failure, not because another took over. */
-        nfine = rc == 0 && sum_of(file->explain.takeovers) == 0 ? nfine + 1 : 0;
+        if (rc == 0 && sum_of(file->explain.takeovers) == 0 &&
+            strstr(file->explain.why, "no memory") == NULL)
+            nfine++;
+        else
+            nfine = 0;
     }
     CHECK(rc == 0);
     CHECK(n > 6);
@@ -389,6 +397,9 @@ void test_faults(uint64_t seed)
         for (int shape = 0; shape < SHAPES; shape++) {
             if (shape == PIECES && strategy != ADIO_STRATEGY_AUTOMATIC)
                 continue; /* as ALIKE */
+            if (shape == HALOS && strategy != ADIO_STRATEGY_SHARE &&
+                strategy != ADIO_STRATEGY_TWO_PHASE)
+                continue; /* as ROWS */
             fail_somewhere(&file, COLL_READ, (enum shape)shape);
             for (int n = 1; n <= 4; n++)
                 lose_all(&file, COLL_READ, (enum shape)shape, n);

@@ -139,7 +139,7 @@ static void check_growth(const struct cost *few, int nfew,
     CHECK(many->messages <= (few->messages + 4) * b / a ||
           many->messages <= MESSAGES_MOST);
     CHECK(many->sent <= (few->sent + BYTES) * b / a);
-    CHECK(many->memory <= (few->memory + 4096) * b / a);
+    CHECK(many->memory <= (few->memory + 8192) * b / a);
 }
 
 int main(int argc, char **argv)

@@ -25,8 +25,8 @@ enum coll_tag {
     COLL_TAG_REQUEST,
     COLL_TAG_ROUND,
     COLL_TAG_DATA,
-    COLL_TAG_STEP, /* and the next: two steps may be under way */
-    COLL_TAG_PASS = COLL_TAG_STEP + 2, /* and on: two for each owner */
+    COLL_TAG_ANSWER,
+    COLL_TAG_PASS, /* and on: one for each owner, or flow */
 };
 
 /* The last operation, when each rank moved its own bytes: the next one may well
@@ -69,6 +69,7 @@ struct coll_context {
     MPI_Op combine;
     MPI_Datatype summary_type;
     MPI_Datatype run_type; /* struct coll_wire_run */
+    int tag_max;
     struct coll_nodes nodes;
     char list[256];       /* cb_config_list that they were found with */
     struct coll_op *head; /* operations in the order they were started */

@@ -118,8 +118,8 @@ static bool is_packed_sooner(const struct coll_list *list, uint64_t bytes)
     return bytes / blocks <= PACKED_PIECE_MAX;
 }
 
-/* Copy between the runs' memory and the buffer. */
-static void copy(const struct coll_packing *packing)
+/* Copy the first bytes between the runs' memory and the buffer. */
+static void copy(const struct coll_packing *packing, uint64_t bytes)
 {
     char *at = packing->bytes;
 
@@ -127,14 +127,16 @@ static void copy(const struct coll_packing *packing)
         const struct run *run = &packing->runs[i];
         uint64_t mem = run->mem;
 
-        for (uint64_t k = 0; k < run->count; k++) {
+        for (uint64_t k = 0; k < run->count && bytes > 0; k++) {
             char *piece = (char *)(uintptr_t)mem;
+            uint64_t length = run->length < bytes ? run->length : bytes;
 
             if (packing->flow == COLL_SEND)
-                memcpy(at, piece, run->length);
+                memcpy(at, piece, length);
             else
-                memcpy(piece, at, run->length);
-            at += run->length;
+                memcpy(piece, at, length);
+            at += length;
+            bytes -= length;
             mem += (uint64_t)run->mem_stride;
         }
     }
@@ -148,7 +150,7 @@ static bool pack(const struct coll_list *list, enum coll_flow flow,
     size_t runs = list->n * sizeof(struct run);
     struct coll_packing *packing;
 
-    if (flow == COLL_RECEIVE_PART || !is_packed_sooner(list, bytes))
+    if (!is_packed_sooner(list, bytes))
         return false;
     packing = mem_grow(NULL, sizeof(*packing) + runs + bytes, 1);
     if (packing == NULL)
@@ -158,7 +160,7 @@ static bool pack(const struct coll_list *list, enum coll_flow flow,
     packing->bytes = (char *)packing->runs + runs;
     memcpy(packing->runs, list->runs, runs);
     if (flow == COLL_SEND)
-        copy(packing);
+        copy(packing, bytes);
     out->packing = packing;
     out->base = packing->bytes;
     out->count = (int)bytes;
@@ -200,11 +202,16 @@ int coll_memory_make(struct coll_scratch *scratch, enum coll_flow flow,
 
 void coll_memory_free(struct coll_memory *memory)
 {
+    coll_memory_end(memory, UINT64_MAX);
+}
+
+void coll_memory_end(struct coll_memory *memory, uint64_t bytes)
+{
     if (memory->is_derived)
         PMPI_Type_free(&memory->type);
     memory->is_derived = false;
     if (memory->packing != NULL && memory->packing->flow != COLL_SEND)
-        copy(memory->packing);
+        copy(memory->packing, bytes);
     free(memory->packing);
     memory->packing = NULL;
 }

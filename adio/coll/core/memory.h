@@ -19,7 +19,6 @@
 enum coll_flow {
     COLL_SEND,
     COLL_RECEIVE,
-    COLL_RECEIVE_PART, /* less may come: never through a buffer */
 };
 
 struct coll_packing;
@@ -57,5 +56,8 @@ int coll_memory_make(struct coll_scratch *scratch, enum coll_flow flow,
 
 /** The message is over: what was received is where the list wanted it. */
 void coll_memory_free(struct coll_memory *memory);
+
+/** The same for a message that may be short: only so many bytes have come. */
+void coll_memory_end(struct coll_memory *memory, uint64_t bytes);
 
 #endif

@@ -243,13 +243,15 @@ int coll_nodes_list(struct coll_nodes *nodes)
 {
     size_t room = (size_t)nodes->nnodes * NODE_CANDIDATES;
 
-    nodes->listed = mem_calloc(room, sizeof(*nodes->listed));
+    nodes->listed = mem_calloc(2 * room, sizeof(*nodes->listed));
     if (nodes->listed == NULL)
         return -ENOMEM;
     for (int c = 0; c < NODE_CANDIDATES; c++)
         for (int i = 0; i < nodes->nnodes; i++)
-            if (c < nodes->nodes[i].limit && c < nodes->nodes[i].ranks)
+            if (c < nodes->nodes[i].limit && c < nodes->nodes[i].ranks) {
+                nodes->listed[room + (size_t)nodes->nlisted] = i;
                 nodes->listed[nodes->nlisted++] = nodes->nodes[i].candidates[c];
+            }
     if (nodes->nlisted > 0)
         return 0;
     free(nodes->listed); /* nobody left: as without a list */
@@ -319,71 +321,9 @@ int coll_nodes_rank(const struct coll_nodes *nodes, uint32_t i, uint32_t n)
     return nodes->nodes[node].candidates[i / (uint32_t)nodes->nnodes];
 }
 
-/* The head of a node: the root on its own, else the first candidate there. */
-static int head_of(const struct coll_nodes *nodes, int node, int root,
-                   int root_node)
+int coll_nodes_node(const struct coll_nodes *nodes, uint32_t i)
 {
-    return node == root_node ? root : nodes->nodes[node].candidates[0];
-}
-
-static int index_of(const struct coll_nodes *nodes, int rank)
-{
-    int i = 0;
-
-    while (i < nodes->ranks_here - 1 && nodes->locals[i] != rank)
-        i++;
-    return i;
-}
-
-/*
- * A binomial tree of `size` numbers: v receives from v with its lowest bit
- * cleared and sends to v + m for each power of two m below that bit, the
- * largest subtree first. @return how many children.
- */
-static int binomial(int number, int size, int *children)
-{
-    int64_t bit = 1;
-    int n = 0;
-
-    while (bit < size && (number & bit) == 0)
-        bit *= 2;
-    while ((bit /= 2) > 0)
-        if (number + bit < size)
-            children[n++] = (int)(number + bit);
-    return n;
-}
-
-static void lay_between(const struct coll_nodes *nodes, int root, int root_node,
-                        struct coll_place *place)
-{
-    int n = nodes->nnodes;
-    int number = (nodes->here - root_node + n) % n;
-
-    place->nchildren = binomial(number, n, place->children);
-    for (int i = 0; i < place->nchildren; i++)
-        place->children[i] = head_of(
-            nodes, (place->children[i] + root_node) % n, root, root_node);
-    if (number > 0)
-        place->parent = head_of(
-            nodes, ((number & (number - 1)) + root_node) % n, root, root_node);
-}
-
-void coll_nodes_tree(const struct coll_nodes *nodes, int rank, int root,
-                     int root_node, struct coll_place *place_out)
-{
-    int n = nodes->ranks_here;
-    int head = index_of(nodes, head_of(nodes, nodes->here, root, root_node));
-    int number = (index_of(nodes, rank) - head + n) % n;
-    int *children;
-
-    *place_out = (struct coll_place){.parent = -1};
-    if (number == 0)
-        lay_between(nodes, root, root_node, place_out);
-    else
-        place_out->parent = nodes->locals[((number & (number - 1)) + head) % n];
-    children = place_out->children + place_out->nchildren;
-    n = binomial(number, n, children);
-    for (int i = 0; i < n; i++)
-        children[i] = nodes->locals[(children[i] + head) % nodes->ranks_here];
-    place_out->nchildren += n;
+    if (nodes->listed == NULL)
+        return (int)(i % (uint32_t)nodes->nnodes);
+    return nodes->listed[nodes->nnodes * NODE_CANDIDATES + (int)i];
 }

@@ -27,7 +27,6 @@
 #include <stdint.h>
 
 #define NODE_CANDIDATES 8
-#define NODE_CHILDREN_MAX 62 /* twice log2 of the most ranks MPI can number */
 
 struct coll_node {
     int32_t ranks; /* on this node */
@@ -43,7 +42,8 @@ struct coll_nodes {
     int ranks_here; /* on this rank's node */
     int *locals;    /* which ones, ascending */
     struct coll_node *nodes;
-    int *listed; /* with a cb_config_list: who serves, nodes in turn */
+    int *listed; /* with a cb_config_list: who serves, nodes in turn; and in its
+                    second half their nodes */
     int nlisted;
 };
 
@@ -71,23 +71,6 @@ uint32_t coll_nodes_most(const struct coll_nodes *nodes);
 uint32_t coll_nodes_count(const struct coll_nodes *nodes, uint32_t wanted,
                           uint32_t width, uint64_t bytes);
 
-/* Where a rank stands when one rank's bytes go to all. */
-struct coll_place {
-    int parent; /* -1: the root */
-    int children[NODE_CHILDREN_MAX];
-    int nchildren;
-};
-
-/**
- * Lay a tree over all ranks: from the root to one rank of every other node
- * (its first candidate), then within nodes, a binomial tree each. So bytes
- * enter a node once.
- *
- * @param root_node  the root's node, for only its own ranks know it.
- */
-void coll_nodes_tree(const struct coll_nodes *nodes, int rank, int root,
-                     int root_node, struct coll_place *place_out);
-
 /**
  * Choose who may serve on a node: ranks take turns by NUMA node, from `nic` on.
  *
@@ -98,5 +81,8 @@ void coll_nodes_candidates(const int *numa, int n, int nic, int *out);
 
 /** The rank that is aggregator i of n. */
 int coll_nodes_rank(const struct coll_nodes *nodes, uint32_t i, uint32_t n);
+
+/** The node of aggregator i. */
+int coll_nodes_node(const struct coll_nodes *nodes, uint32_t i);
 
 #endif

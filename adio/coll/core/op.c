@@ -7,6 +7,7 @@
 #include "base/mem.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #define REALM_ALIGN (1u << 20)
 
@@ -28,6 +29,21 @@ void coll_fail_memory(struct coll_op *op, const char *what)
 
     adio_error_set(&error, -ENOMEM, "%s: %s", op->file->display, what);
     coll_fail(op, &error);
+}
+
+void coll_explain(struct coll_op *op, enum adio_strategy strategy,
+                  const char *why)
+{
+    op->explain.strategy = strategy;
+    snprintf(op->explain.why, sizeof(op->explain.why), "%s", why);
+}
+
+void coll_count_message(struct coll_op *op, uint64_t bytes, bool is_other_node)
+{
+    op->explain.messages++;
+    op->explain.bytes_exchanged += bytes;
+    if (is_other_node)
+        op->explain.bytes_between_nodes += bytes;
 }
 
 void coll_count_memory(struct coll_op *op)
@@ -52,31 +68,46 @@ bool coll_is_one_list(const struct coll_op *op)
     return op->verb == COLL_READ && op->all.is_alike && !op->all.is_tangled;
 }
 
-void coll_lay_realm(struct coll_op *op, uint64_t begin, uint64_t end)
+static void lay_realm(struct coll_op *op, uint64_t begin, uint64_t end, uint32_t n)
 {
     const struct coll_summary *all = &op->all;
     uint64_t align =
         all->buffer_size < REALM_ALIGN ? all->buffer_size : REALM_ALIGN;
-    uint32_t n = coll_nodes_count(&op->context->nodes, (uint32_t)all->cb_nodes,
-                                  (uint32_t)all->width, all->bytes);
 
     coll_realm_init(&op->realm, begin, end, n, all->stripe_size,
                     (uint32_t)all->width, align);
 }
 
-int coll_substitute_rank(const struct coll_op *op, uint32_t owner)
+void coll_lay_realm(struct coll_op *op, uint64_t begin, uint64_t end)
 {
-    const struct coll_nodes *nodes = &op->context->nodes;
-    uint32_t owners = op->realm.owners;
+    const struct coll_summary *all = &op->all;
 
-    if (owners > 1)
-        return coll_nodes_rank(nodes, (owner + 1) % owners, owners);
-    return (coll_nodes_rank(nodes, 0, 1) + 1) % op->file->size;
+    lay_realm(op, begin, end,
+              coll_nodes_count(&op->context->nodes, (uint32_t)all->cb_nodes,
+                               (uint32_t)all->width, all->bytes));
+}
+
+/* One aggregator fewer: the last one stands in. */
+void coll_avoid_rank(struct coll_op *op, int rank)
+{
+    bool has_passes = op->passes.n > 1;
+
+    op->avoided = rank;
+    op->nstanding = op->realm.owners;
+    if (op->realm.owners > 1)
+        lay_realm(op, has_passes ? op->passes.lo : op->all.begin,
+                  has_passes ? op->passes.hi : op->all.end,
+                  op->realm.owners - 1);
 }
 
 int coll_owner_rank(const struct coll_op *op, uint32_t owner)
 {
-    if (op->is_second_try)
-        return coll_substitute_rank(op, owner);
-    return coll_nodes_rank(&op->context->nodes, owner, op->realm.owners);
+    const struct coll_nodes *nodes = &op->context->nodes;
+    uint32_t n = op->is_second_try ? op->nstanding : op->realm.owners;
+    int rank = coll_nodes_rank(nodes, owner, n);
+
+    if (!op->is_second_try || rank != op->avoided)
+        return rank;
+    return n > 1 ? coll_nodes_rank(nodes, n - 1, n)
+                 : (rank + 1) % op->file->size;
 }

@@ -13,14 +13,16 @@
 #include "adio/coll/core/context.h"
 #include "adio/coll/core/summary.h"
 
-#define COLL_AGREE_WORDS 3
+#define COLL_AGREE_WORDS 4
 
 /* The steps of an operation: coll.c has their functions and their order. */
 enum coll_state {
     COLL_CLASSIFY, /* what do all ranks ask for? */
     COLL_AHEAD,    /* ahead.h */
     COLL_DIRECT,   /* direct.h */
-    COLL_SHARE,    /* share/share.h */
+    COLL_ASSIGN,   /* share/share.h */
+    COLL_READY,
+    COLL_SHARE,
     COLL_MAPPED,   /* mapped.h */
     COLL_COVER,    /* shm/cover.h */
     COLL_STREAM,   /* shm/stream.h */
@@ -32,8 +34,6 @@ enum coll_state {
     COLL_OVER,
 };
 
-#define COLL_REACH_CHUNK 64 /* owners told of by one Allreduce */
-
 /* Long lists are moved in passes, one part of the file after the other, so that
  * memory does not grow with them. */
 struct coll_passes {
@@ -44,13 +44,6 @@ struct coll_passes {
     uint64_t width;  /* of a part */
     size_t first;    /* this rank's runs before it are over */
     uint32_t rounds; /* of the passes before */
-};
-
-/* After a failed write: up to where owners have moved everything. */
-struct coll_reach {
-    uint32_t first; /* owner that the chunk begins with */
-    uint64_t local[COLL_REACH_CHUNK];
-    uint64_t all[COLL_REACH_CHUNK]; /* UINT64_MAX: that owner did not fail */
 };
 
 struct coll_share;  /* share/share.h */
@@ -76,11 +69,12 @@ struct coll_op {
     uint64_t bytes;    /* arrived at, or left, this rank's memory */
     size_t mem_before; /* mem_taken() at the start */
     MPI_Request request;
-    int64_t agree_local[COLL_AGREE_WORDS]; /* who failed, rounds, which owner
-                                              failed */
+    int64_t agree_local[COLL_AGREE_WORDS]; /* see agree_step() */
     int64_t agree_all[COLL_AGREE_WORDS];
     struct adio_error failed; /* as aggregator: may be made good (TAKEOVER) */
     bool is_second_try;       /* failed realms are moved by other ranks */
+    bool is_assigned;         /* aggregators answer requests with flows */
+    bool is_shared;           /* this pass began as a share */
     bool is_asked;            /* as the last time: no exchange */
     bool is_exchanged;        /* aggregators know what is wanted */
     bool is_met;              /* CLASSIFY was at the ring */
@@ -90,8 +84,9 @@ struct coll_op {
     bool is_undone;           /* which failed: not again */
     struct run part;          /* COVER: what this rank writes of it */
     struct coll_passes passes;
-    struct coll_reach reach;
     int failing; /* whose text TEXT brings */
+    int avoided; /* in the second try: the rank that failed, */
+    uint32_t nstanding; /* and the aggregators of the first try */
     struct adio_io *io;
     struct coll_share *share;
     struct coll_stream *stream;
@@ -109,6 +104,15 @@ void coll_fail_owner(struct coll_op *op, const struct adio_error *error);
 /** Note -ENOMEM, saying for what. */
 void coll_fail_memory(struct coll_op *op, const char *what);
 
+#define COLL_WHY_APART "no byte is wanted twice, and lists are cheap here"
+
+/** Say which strategy is taken, and why. */
+void coll_explain(struct coll_op *op, enum adio_strategy strategy,
+                  const char *why);
+
+/** Count a message with data for another rank. */
+void coll_count_message(struct coll_op *op, uint64_t bytes, bool is_other_node);
+
 /** Count what this rank has allocated; what a pass had is free after it. */
 void coll_count_memory(struct coll_op *op);
 
@@ -124,7 +128,7 @@ void coll_lay_realm(struct coll_op *op, uint64_t begin, uint64_t end);
 /** The rank that moves the realm of an owner in this try. */
 int coll_owner_rank(const struct coll_op *op, uint32_t owner);
 
-/** The rank that takes an owner's realm over. */
-int coll_substitute_rank(const struct coll_op *op, uint32_t owner);
+/** A rank's storage has failed: lay op->realm so that others own it. */
+void coll_avoid_rank(struct coll_op *op, int rank);
 
 #endif

@@ -169,6 +169,30 @@ static int by_offset(const void *a, const void *b)
     return (x->mem > y->mem) - (x->mem < y->mem);
 }
 
+void coll_list_sort(struct coll_list *list)
+{
+    for (size_t i = 1; i < list->n; i++)
+        if (list->runs[i].offset < list->runs[i - 1].offset) {
+            qsort(list->runs, list->n, sizeof(*list->runs), by_offset);
+            return;
+        }
+}
+
+size_t coll_list_find(const struct coll_list *list, uint64_t offset)
+{
+    size_t lo = 0, hi = list->n;
+
+    while (lo < hi) {
+        size_t mid = lo + (hi - lo) / 2;
+
+        if (run_end(&list->runs[mid]) <= offset)
+            lo = mid + 1;
+        else
+            hi = mid;
+    }
+    return lo;
+}
+
 /* Is a caller's list in the engine's form already, and untangled? */
 static bool is_ready(const struct run *runs, size_t n)
 {
@@ -189,7 +213,6 @@ static bool is_ready(const struct run *runs, size_t n)
 int coll_list_take(struct coll_list *list, const struct run *runs, size_t n,
                    bool *is_tangled_out)
 {
-    bool is_sorted = true;
     uint64_t end = 0;
     size_t i;
     int rc;
@@ -206,11 +229,7 @@ int coll_list_take(struct coll_list *list, const struct run *runs, size_t n,
         if (rc != 0)
             return rc;
     }
-    for (i = 1; i < list->n; i++)
-        if (list->runs[i].offset < list->runs[i - 1].offset)
-            is_sorted = false;
-    if (!is_sorted)
-        qsort(list->runs, list->n, sizeof(*list->runs), by_offset);
+    coll_list_sort(list);
     *is_tangled_out = false;
     for (i = 0; i < list->n; i++) {
         if (list->runs[i].offset < end)
@@ -243,6 +262,21 @@ static uint64_t blocks_before(const struct run *run, uint64_t offset)
         return 1;
     offset = (offset - run->offset - 1) / run->stride + 1;
     return offset < run->count ? offset : run->count;
+}
+
+uint64_t coll_bytes_below(const struct coll_list *list, uint64_t offset)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < list->n; i++) {
+        const struct run *run = &list->runs[i];
+        uint64_t whole = first_block_after(run, offset);
+
+        bytes += whole * run->length;
+        if (whole < blocks_before(run, offset))
+            bytes += offset - (run->offset + whole * run->stride);
+    }
+    return bytes;
 }
 
 /* One block's part in lo .. hi - 1, which is not empty. */

@@ -37,6 +37,15 @@ int coll_list_push(struct coll_list *list, const struct run *run);
 
 void coll_list_fini(struct coll_list *list);
 
+/** Sort by the offset of each run's first block. */
+void coll_list_sort(struct coll_list *list);
+
+/** The first run that ends after an offset, in a list that is not tangled. */
+size_t coll_list_find(const struct coll_list *list, uint64_t offset);
+
+/** How many bytes of a list lie below an offset. */
+uint64_t coll_bytes_below(const struct coll_list *list, uint64_t offset);
+
 /** Write a list's runs to a place that has room for them. */
 void coll_list_encode(const struct coll_list *list, struct coll_wire_run *to);
 

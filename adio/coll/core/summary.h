@@ -47,6 +47,7 @@ struct coll_summary {
     uint64_t cheap_piece;
     uint64_t listed_piece;
     uint64_t large_piece;
+    uint64_t remote_piece;
 };
 
 /** Describe the access of one rank. @return its shape: coll_list_shape(). */

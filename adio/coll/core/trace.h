@@ -25,6 +25,8 @@
     X(DIRECT, "direct")                                                        \
     X(MAPPED, "mapped")                                                        \
     X(COVER, "cover")                                                          \
+    X(ASSIGN, "assign")                                                        \
+    X(READY, "ready")                                                          \
     X(SHARE, "share")                                                          \
     X(STREAM, "stream")                                                        \
     X(REQUEST, "exchange")                                                     \

@@ -25,12 +25,15 @@
 
 #include <errno.h>
 
+#define ROUNDS_WANTED 32
+#define ROUND_MIN (128u << 10)
+
 int coll_agg_create(struct coll_agg **agg_out)
 {
     *agg_out = mem_calloc(1, sizeof(**agg_out));
     if (*agg_out == NULL)
         return -ENOMEM;
-    (*agg_out)->lost_from = UINT64_MAX;
+    (*agg_out)->lost_from = INT64_MAX;
     return 0;
 }
 
@@ -113,19 +116,30 @@ static int make_slot(struct coll_op *op, int i)
                : 0;
 }
 
+/* Between nodes storage and ranks take turns on one link, unless rounds overlap. */
+static uint64_t round_bytes(const struct coll_op *op)
+{
+    uint64_t bytes = op->agg->space.bytes / ROUNDS_WANTED / ROUND_MIN * ROUND_MIN;
+
+    if (op->context->nodes.nnodes == 1 || bytes > op->all.buffer_size)
+        return op->all.buffer_size;
+    if (bytes < ROUND_MIN)
+        bytes = ROUND_MIN < op->all.buffer_size ? ROUND_MIN : op->all.buffer_size;
+    return bytes;
+}
+
 static int make_buffers(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;
-    uint64_t wanted = op->all.buffer_size;
+    uint64_t wanted = round_bytes(op);
     int rc;
 
     agg->buffer_size = agg->space.bytes < wanted ? agg->space.bytes : wanted;
     agg->nrounds = (agg->space.bytes + agg->buffer_size - 1) / agg->buffer_size;
     rc = coll_union_init(&agg->set, agg->buffer_size);
+    agg->members = mem_calloc(agg->nclients, sizeof(*agg->members));
     if (rc == 0)
-        rc = coll_pass_reserve(&agg->pass, agg->nclients);
-    if (rc == 0)
-        rc = make_slot(op, 0);
+        rc = agg->members != NULL ? make_slot(op, 0) : -ENOMEM;
     if (rc == 0 && agg->nrounds > 1)
         rc = make_slot(op, 1);
     return rc;
@@ -319,15 +333,6 @@ static void send_last(struct coll_op *op)
                        &agg->clients[i].request);
 }
 
-static bool is_last_received(struct coll_agg *agg)
-{
-    int flag = 1;
-
-    for (size_t i = 0; i < agg->nclients && flag; i++)
-        PMPI_Test(&agg->clients[i].request, &flag, MPI_STATUS_IGNORE);
-    return flag;
-}
-
 bool coll_agg_step(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;
@@ -348,7 +353,7 @@ bool coll_agg_step(struct coll_op *op)
         return agg->next_round == agg->nrounds;
     if (!agg->is_last_sent)
         send_last(op);
-    return is_last_received(agg);
+    return coll_wishes_are_idle(&op->exchange->wishes);
 }
 
 static void reset(struct coll_agg *agg)
@@ -364,8 +369,8 @@ static void reset(struct coll_agg *agg)
     coll_union_fini(&agg->set);
     coll_scratch_fini(&agg->scratch);
     coll_list_fini(&agg->clip);
-    coll_pass_fini(&agg->pass);
-    *agg = (struct coll_agg){.lost_from = UINT64_MAX};
+    free(agg->members);
+    *agg = (struct coll_agg){.lost_from = INT64_MAX};
 }
 
 void coll_agg_restart(struct coll_op *op)

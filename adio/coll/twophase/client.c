@@ -16,7 +16,7 @@
 
 #include <errno.h>
 
-#define PLACE_REQS (1 + COLL_PASS_MAX)
+#define PLACE_REQS (1 + COLL_ROUTE_MAX)
 
 enum { REQ_HEADER, REQ_PLACES, REQS = REQ_PLACES + 2 * PLACE_REQS };
 
@@ -25,7 +25,8 @@ struct place {
     struct coll_round round;
     struct coll_memory memory;
     uint64_t bytes;
-    int nunder_way; /* requests */
+    int nunder_way; /* requests, and one until a read's data is passed on */
+    bool is_held;   /* it is not passed on yet */
 };
 
 struct peer {
@@ -122,21 +123,20 @@ static MPI_Request *requests_of(struct coll_op *op, size_t i, int which)
                                  (size_t)(which * PLACE_REQS)];
 }
 
-/* Two rounds of an owner may be on their way from one rank to another. */
-static int pass_tag(const struct peer *peer, const struct place *place)
+static int pass_tag(const struct peer *peer)
 {
-    return COLL_TAG_PASS + (int)(2 * peer->owner + place->round.number % 2);
+    return COLL_TAG_PASS + (int)peer->owner;
 }
 
 static void receive(struct coll_op *op, const struct peer *peer,
                     struct place *place, MPI_Request *to)
 {
     const struct coll_memory *memory = &place->memory;
-    bool is_passed = place->round.from != COLL_NO_RANK;
+    bool is_passed = place->round.route.from != COLL_NO_RANK;
 
     PMPI_Irecv(memory->base, memory->count, memory->type,
-               is_passed ? place->round.from : peer->rank,
-               is_passed ? pass_tag(peer, place) : COLL_TAG_DATA,
+               is_passed ? place->round.route.from : peer->rank,
+               is_passed ? pass_tag(peer) : COLL_TAG_DATA,
                op->context->comm, to);
 }
 
@@ -147,10 +147,8 @@ static void send(struct coll_op *op, const struct peer *peer,
 
     PMPI_Isend(memory->base, memory->count, memory->type, peer->rank,
                COLL_TAG_DATA, op->context->comm, to);
-    if (peer->rank == op->file->rank)
-        return;
-    op->explain.messages++;
-    op->explain.bytes_exchanged += place->bytes;
+    if (peer->rank != op->file->rank)
+        coll_count_message(op, place->bytes, false);
 }
 
 /* The data of a read is here: others may wait for it. */
@@ -159,17 +157,14 @@ static void pass_on(struct coll_op *op, const struct peer *peer,
 {
     const struct coll_memory *memory = &place->memory;
 
-    for (int i = 0; i < COLL_PASS_MAX; i++) {
-        if (place->round.to[i] == COLL_NO_RANK)
+    for (int i = 0; i < COLL_ROUTE_MAX; i++) {
+        if (place->round.route.to[i] == COLL_NO_RANK)
             continue;
         PMPI_Isend(memory->base, memory->count, memory->type,
-                   place->round.to[i], pass_tag(peer, place), op->context->comm,
+                   place->round.route.to[i], pass_tag(peer), op->context->comm,
                    &requests[1 + i]);
         place->nunder_way++;
-        op->explain.messages++;
-        op->explain.bytes_exchanged += place->bytes;
-        if (i < COLL_PASS_WITHIN)
-            op->explain.bytes_between_nodes += place->bytes;
+        coll_count_message(op, place->bytes, i < COLL_ROUTE_WITHIN);
     }
 }
 
@@ -191,13 +186,14 @@ static void take_round(struct coll_op *op, size_t i)
     peer->reached = peer->round.hi;
     place->bytes = cut(client, peer, peer->round.valid);
     op->bytes += place->bytes;
-    if (place->bytes > 0 && place->round.from != COLL_SPARED) {
+    if (place->bytes > 0 && place->round.route.from != COLL_SPARED) {
         coll_memory_make(&client->scratch,
                          op->verb == COLL_READ ? COLL_RECEIVE : COLL_SEND,
                          &place->memory);
         (op->verb == COLL_READ ? receive : send)(op, peer, place,
                                                  requests_of(op, i, which));
-        place->nunder_way = 1;
+        place->is_held = op->verb == COLL_READ;
+        place->nunder_way = 1 + place->is_held;
     }
     while (peer->first < peer->list->n &&
            run_end(&peer->list->runs[peer->first]) <= peer->round.hi)
@@ -206,23 +202,44 @@ static void take_round(struct coll_op *op, size_t i)
         await_round(op, i);
 }
 
+static void release(struct place *place)
+{
+    if (--place->nunder_way == 0)
+        coll_memory_free(&place->memory);
+}
+
+/* The rounds of an owner have one tag, so they are passed on in their order. */
+static void pass_in_order(struct coll_op *op, size_t i)
+{
+    struct peer *peer = &op->client->peers[i];
+    int older = peer->places[1].round.number < peer->places[0].round.number;
+
+    for (int k = 0; k < 2; k++) {
+        struct place *place = &peer->places[older ^ k];
+        MPI_Request *requests = requests_of(op, i, older ^ k);
+
+        if (!place->is_held)
+            continue;
+        if (place->nunder_way > 1)
+            return;
+        pass_on(op, peer, place, requests);
+        place->is_held = false;
+        release(place);
+    }
+}
+
 /* Request `index` is over. */
 static void end_request(struct coll_op *op, int index)
 {
     size_t i = (size_t)index / REQS;
     struct peer *peer = &op->client->peers[i];
-    int which = (index % REQS - REQ_PLACES) / PLACE_REQS;
-    struct place *place = &peer->places[which];
 
     if (index % REQS == REQ_HEADER) {
         peer->has_round = true;
         return;
     }
-    place->nunder_way--;
-    if (op->verb == COLL_READ && (index % REQS - REQ_PLACES) % PLACE_REQS == 0)
-        pass_on(op, peer, place, requests_of(op, i, which));
-    if (place->nunder_way == 0)
-        coll_memory_free(&place->memory);
+    release(&peer->places[(index % REQS - REQ_PLACES) / PLACE_REQS]);
+    pass_in_order(op, i);
 }
 
 bool coll_client_step(struct coll_op *op)
@@ -249,16 +266,18 @@ bool coll_client_step(struct coll_op *op)
     return true;
 }
 
-uint64_t coll_client_owed_from(const struct coll_client *client, size_t i)
+int coll_client_missing(const struct coll_client *client, struct coll_list *out)
 {
-    const struct peer *peer = &client->peers[i];
+    int rc = 0;
 
-    return peer->left > 0 ? peer->reached : UINT64_MAX;
-}
+    for (size_t i = 0; i < client->npeers && rc == 0; i++) {
+        const struct peer *peer = &client->peers[i];
+        size_t first = peer->first;
 
-uint64_t coll_client_reached(const struct coll_client *client, size_t i)
-{
-    return client->peers[i].reached;
+        rc = coll_clip_all(peer->list->runs, peer->list->n, &first,
+                           peer->reached, UINT64_MAX, out);
+    }
+    return rc;
 }
 
 void coll_client_reset(struct coll_client *client)

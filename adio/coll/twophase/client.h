@@ -25,14 +25,9 @@ void coll_client_free(struct coll_client **client_p);
 /** Forget the peers. */
 void coll_client_reset(struct coll_client *client);
 
-/**
- * From where on the bytes of part i are still owed to this rank: UINT64_MAX
- * when none are. Reads; on a write only aggregators know.
- */
-uint64_t coll_client_owed_from(const struct coll_client *client, size_t i);
-
-/** Where the rounds of part i that this rank took part in end. */
-uint64_t coll_client_reached(const struct coll_client *client, size_t i);
+/** Append the runs of a read that have not come. @return 0 or -ENOMEM. */
+int coll_client_missing(const struct coll_client *client,
+                        struct coll_list *out);
 
 /** Take all memory this side needs for op->exchange->parts. */
 int coll_client_reserve(struct coll_op *op);

@@ -153,6 +153,18 @@ static struct coll_wish *new_wish(struct coll_wishes *wishes)
     return &wishes->all[wishes->n++];
 }
 
+struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *message,
+                                           int count, MPI_Request *request_out)
+{
+    struct coll_wire_run *wire = mem_calloc((size_t)count + 1, sizeof(*wire));
+
+    if (wire == NULL)
+        PMPI_Comm_set_errhandler(op->context->comm, MPI_ERRORS_RETURN);
+    PMPI_Imrecv(wire, wire != NULL ? count : 0, op->context->run_type, message,
+                request_out);
+    return wire;
+}
+
 static void receive(struct coll_op *op, MPI_Message *message,
                     const MPI_Status *status)
 {
@@ -162,15 +174,11 @@ static void receive(struct coll_op *op, MPI_Message *message,
         PMPI_Abort(op->context->comm, 1);
     wish->rank = status->MPI_SOURCE;
     PMPI_Get_count(status, op->context->run_type, &wish->count);
-    wish->wire = mem_calloc((size_t)wish->count, sizeof(*wish->wire));
+    wish->wire = coll_exchange_accept(op, message, wish->count, &wish->request);
     wish->is_lost = wish->wire == NULL ||
                     coll_list_reserve(&wish->list, (size_t)wish->count) != 0;
-    if (wish->is_lost) {
-        PMPI_Comm_set_errhandler(op->context->comm, MPI_ERRORS_RETURN);
+    if (wish->is_lost)
         wish->count = 0;
-    }
-    PMPI_Imrecv(wish->wire, wish->count, op->context->run_type, message,
-                &wish->request);
 }
 
 static void receive_all(struct coll_op *op)
@@ -206,15 +214,19 @@ static void decode(struct coll_wish *wish)
     wish->wire = NULL;
 }
 
+bool coll_wishes_are_idle(struct coll_wishes *wishes)
+{
+    int flag = 1;
+
+    for (size_t i = 0; i < wishes->n && flag; i++)
+        PMPI_Test(&wishes->all[i].request, &flag, MPI_STATUS_IGNORE);
+    return flag;
+}
+
 static bool is_received(struct coll_wishes *wishes)
 {
-    int flag;
-
-    for (size_t i = 0; i < wishes->n; i++) {
-        PMPI_Test(&wishes->all[i].request, &flag, MPI_STATUS_IGNORE);
-        if (!flag)
-            return false;
-    }
+    if (!coll_wishes_are_idle(wishes))
+        return false;
     for (size_t i = 0; i < wishes->n; i++)
         decode(&wishes->all[i]);
     return true;
@@ -290,8 +302,7 @@ bool coll_exchange_is_same(struct coll_op *op)
 /* All ranks keep, or none: what went wrong was agreed on. */
 void coll_exchange_keep(struct coll_op *op)
 {
-    if (op->explain.strategy != ADIO_STRATEGY_TWO_PHASE ||
-        op->error.code != 0 || op->is_second_try || !op->is_exchanged ||
+    if (op->error.code != 0 || op->is_second_try || !op->is_exchanged ||
         op->passes.n > 1)
         return;
     coll_exchange_forget(op->context);

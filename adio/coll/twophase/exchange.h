@@ -20,15 +20,10 @@
 #define CAPSTAN_ADIO_COLL_EXCHANGE_H
 
 #include "adio/coll/core/op.h"
+#include "adio/coll/core/route.h"
 
 #define COLL_WISHES_MIN 16 /* places made before anything is sent */
 
-#define COLL_PASS_BETWEEN                                                      \
-    0                      /* places in coll_round.to: ranks of other nodes    \
-                            */
-#define COLL_PASS_WITHIN 2 /* and of this one */
-#define COLL_PASS_MAX 4
-#define COLL_NO_RANK (-1)
 #define COLL_SPARED (-2) /* WRITE: somebody else sends these bytes */
 
 /* The round lo .. hi - 1 of an aggregator; below `valid` bytes exist. */
@@ -38,9 +33,7 @@ struct coll_round {
     uint64_t hi;
     uint64_t valid;
     uint64_t number;
-    int32_t
-        from; /* whose message the data is; COLL_NO_RANK: the aggregator's */
-    int32_t to[COLL_PASS_MAX]; /* who is sent it on; COLL_NO_RANK: nobody */
+    struct coll_route route; /* of the data; it begins at the aggregator */
     int32_t spare;
 };
 
@@ -50,15 +43,13 @@ struct coll_round {
  * the aggregator stands with it. */
 struct coll_wish {
     int rank;
-    struct coll_wire_run *wire; /* while it is received */
+    struct coll_wire_run *wire; /* while it is received, or answered */
     int count;
     MPI_Request request; /* its arrival, later the last round's */
     struct coll_list list;
     uint64_t node;               /* of the rank */
     struct coll_round rounds[2]; /* as this rank is told them, by buffer */
-    uint64_t wanted;             /* bytes of the round that is being sent */
-    uint64_t hash;     /* of what it wants of the round that is being sent */
-    uint64_t nearness; /* the less, the nearer to the aggregator */
+    uint64_t hash;     /* of the list, while it is assigned */
     bool is_lost;      /* no memory for the list: the rank must be told */
     size_t first;      /* runs before it end before every round to come */
     uint64_t left;     /* bytes of rounds not yet begun */
@@ -92,6 +83,14 @@ bool coll_exchange_is_same(struct coll_op *op);
  *  be used again. */
 void coll_exchange_keep(struct coll_op *op);
 void coll_exchange_forget(struct coll_context *context);
+
+/** Start to receive a message of so many runs. @return their memory, owned; NULL:
+ *  there is none, and the message is dropped. */
+struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *message,
+                                           int count, MPI_Request *request_out);
+
+/** Have the requests of all wishes ended? */
+bool coll_wishes_are_idle(struct coll_wishes *wishes);
 
 /** Forget all but the parts, to exchange again. */
 void coll_exchange_reset(struct coll_exchange *exchange);

@@ -5,7 +5,9 @@
  *
  * A client that wants something in the range gets a coll_round message; its
  * data then travels in the order of its own list cut to the range, between the
- * buffer and the client's memory, without packing on either side.
+ * buffer and the client's memory, without packing on either side. Clients that
+ * want the same of a round are a group, found by a hash; two lists that differ
+ * hash alike once in 2^64.
  *
  * Possible failure modes: no memory for a list or a datatype. A client whose
  * data cannot be described has had no round message yet, so it is still owed
@@ -112,11 +114,14 @@ int coll_round_unite(struct coll_agg *agg, struct agg_slot *slot)
 }
 
 static void announce(struct coll_op *op, struct agg_slot *slot,
-                     struct coll_wish *client)
+                     const struct coll_member *member)
 {
-    int i = (int)(slot - op->agg->slots);
-    struct coll_round *round = &client->rounds[i];
+    struct coll_wish *client = &op->agg->clients[member->index];
+    struct coll_round *round = &client->rounds[slot - op->agg->slots];
 
+    *round = slot->round;
+    round->route = member->route;
+    client->left -= slot->wants[member->index].bytes;
     PMPI_Isend(round, COLL_ROUND_BYTES, MPI_BYTE, client->rank, COLL_TAG_ROUND,
                op->context->comm, &slot->requests[slot->nrequests++]);
     op->explain.messages += client->rank != op->file->rank;
@@ -130,12 +135,9 @@ static void send(struct coll_op *op, struct agg_slot *slot,
     PMPI_Isend(memory->base, memory->count, memory->type, client->rank,
                COLL_TAG_DATA, op->context->comm,
                &slot->requests[slot->nrequests++]);
-    if (client->rank == op->file->rank)
-        return;
-    op->explain.messages++;
-    op->explain.bytes_exchanged += bytes;
-    if (client->node != (unsigned)op->context->nodes.here)
-        op->explain.bytes_between_nodes += bytes;
+    if (client->rank != op->file->rank)
+        coll_count_message(op, bytes,
+                           client->node != (unsigned)op->context->nodes.here);
 }
 
 static void receive(struct coll_op *op, struct agg_slot *slot, int rank)
@@ -171,94 +173,65 @@ static int describe(struct coll_op *op, struct agg_slot *slot,
     return 0;
 }
 
-/* A round as one client is told it; coll_pass_lay() says who passes it on. */
-static void set_round(struct coll_agg *agg, struct agg_slot *slot,
-                      struct coll_wish *client)
-{
-    struct coll_round *round = &client->rounds[slot - agg->slots];
-
-    *round = slot->round;
-    round->from = COLL_NO_RANK;
-    for (int i = 0; i < COLL_PASS_MAX; i++)
-        round->to[i] = COLL_NO_RANK;
-}
-
-/* Find out which ranks want which runs of a round: agg->pass. */
-static void ask_clients(struct coll_op *op, struct agg_slot *slot)
+/* The clients that want anything of a round, grouped by what they want. This
+ * rank's node comes first. @return how many. */
+static size_t list_members(struct coll_op *op, struct agg_slot *slot)
 {
     struct coll_agg *agg = op->agg;
+    uint32_t here = (uint32_t)op->context->nodes.here;
+    size_t n = 0;
 
-    agg->pass.n = 0;
-    for (size_t i = 0; i < agg->nclients; i++) {
-        struct coll_wish *client = &agg->clients[i];
-
-        if (client->left == 0)
-            continue;
-        client->wanted = slot->wants[i].bytes;
-        client->hash = slot->wants[i].hash;
-        client->nearness = client->node != (unsigned)op->context->nodes.here;
-        client->nearness += client->rank != op->file->rank;
-        set_round(agg, slot, client);
-        if (client->wanted > 0)
-            agg->pass.order[agg->pass.n++] = client;
-    }
+    for (size_t i = 0; i < agg->nclients; i++)
+        if (agg->clients[i].left > 0 && slot->wants[i].bytes > 0)
+            agg->members[n++] = (struct coll_member){
+                .group = slot->wants[i].hash,
+                .rank = agg->clients[i].rank,
+                .node = (uint32_t)agg->clients[i].node - here,
+                .index = i};
+    coll_members_sort(agg->members, n);
+    return n;
 }
 
-/* The data goes to the first of a group, and the round to all. */
-static int send_group(struct coll_op *op, struct agg_slot *slot, size_t first,
-                      size_t end)
+/* The data of a read goes to the first of a group, and on along a route. Of a
+ * write the first sends it: MPI leaves open whose bytes stay. */
+static int post_group(struct coll_op *op, struct agg_slot *slot,
+                      struct coll_member *members, size_t n)
 {
-    struct coll_pass *pass = &op->agg->pass;
-    uint64_t bytes;
-    int rc = describe(op, slot, pass->order[first], &bytes);
+    struct coll_agg *agg = op->agg;
+    struct coll_traffic traffic = {.bytes = op->all.bytes / op->all.asking};
+    struct coll_member first = members[0];
 
-    if (rc != 0)
-        return rc;
-    coll_pass_lay(pass, first, end, (int)(slot - op->agg->slots));
-    for (size_t i = first; i < end; i++) {
-        pass->order[i]->left -= pass->order[i]->wanted;
-        announce(op, slot, pass->order[i]);
+    for (size_t i = 1; i < n; i++)
+        if (members[i].rank == op->file->rank) {
+            members[0] = members[i];
+            members[i] = first;
+        }
+    if (describe(op, slot, &agg->clients[members->index],
+                 &traffic.chunk_bytes) != 0)
+        return -ENOMEM;
+    coll_route_members(members, n, &traffic);
+    for (size_t i = 0; i < n; i++) {
+        if (op->verb == COLL_WRITE && i > 0)
+            members[i].route.from = COLL_SPARED;
+        announce(op, slot, &members[i]);
     }
-    if (bytes > 0)
-        send(op, slot, pass->order[first], bytes);
-    return 0;
-}
-
-/* Of ranks that write the same bytes the nearest one sends them: MPI leaves
- * open whose bytes stay. */
-static int receive_group(struct coll_op *op, struct agg_slot *slot,
-                         size_t first, size_t end)
-{
-    struct coll_wish **order = op->agg->pass.order;
-    uint64_t bytes;
-    int rc = describe(op, slot, order[first], &bytes);
-
-    if (rc != 0)
-        return rc;
-    for (size_t i = first; i < end; i++) {
-        if (i > first)
-            order[i]->rounds[slot - op->agg->slots].from = COLL_SPARED;
-        order[i]->left -= order[i]->wanted;
-        announce(op, slot, order[i]);
-    }
-    receive(op, slot, order[first]->rank);
+    if (op->verb == COLL_WRITE)
+        receive(op, slot, members->rank);
+    else if (traffic.chunk_bytes > 0)
+        send(op, slot, &agg->clients[members->index], traffic.chunk_bytes);
     return 0;
 }
 
 int coll_round_post(struct coll_op *op, struct agg_slot *slot)
 {
-    struct coll_pass *pass = &op->agg->pass;
-    size_t end;
+    struct coll_member *members = op->agg->members;
+    size_t n = list_members(op, slot), end = 0;
     int rc = 0;
 
-    ask_clients(op, slot);
-    coll_pass_sort(pass);
-    for (size_t i = 0; i < pass->n && rc == 0; i = end) {
-        end = coll_pass_group_end(pass, i);
-        if (op->verb == COLL_READ)
-            rc = send_group(op, slot, i, end);
-        else
-            rc = receive_group(op, slot, i, end);
+    for (size_t i = 0; i < n && rc == 0; i = end) {
+        while (end < n && members[end].group == members[i].group)
+            end++;
+        rc = post_group(op, slot, &members[i], end - i);
     }
     return rc;
 }

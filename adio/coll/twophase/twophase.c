@@ -65,7 +65,7 @@ bool coll_twophase_goes_on(struct coll_op *op)
     coll_count_memory(op);
     passes->i++;
     passes->rounds = op->explain.rounds;
-    op->is_second_try = false;
+    op->is_second_try = op->is_shared = false;
     coll_agg_restart(op);
     return true;
 }
@@ -78,7 +78,9 @@ enum coll_state coll_request_step(struct coll_op *op)
         begin_pass(op);
     if (!op->is_entered)
         coll_exchange_start(op);
-    return coll_exchange_step(op) ? COLL_MOVE : COLL_REQUEST;
+    if (!coll_exchange_step(op))
+        return COLL_REQUEST;
+    return op->is_assigned && !op->is_second_try ? COLL_ASSIGN : COLL_MOVE;
 }
 
 enum coll_state coll_move_step(struct coll_op *op)

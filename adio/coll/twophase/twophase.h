@@ -16,9 +16,8 @@
  *  on. */
 bool coll_twophase_goes_on(struct coll_op *op);
 
-/** The steps of COLL_REQUEST, COLL_MOVE and COLL_TAKEOVER. */
+/** The steps of COLL_REQUEST and COLL_MOVE. */
 enum coll_state coll_request_step(struct coll_op *op);
 enum coll_state coll_move_step(struct coll_op *op);
-enum coll_state coll_takeover_step(struct coll_op *op);
 
 #endif

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Routes: how bytes that several ranks want travel from the first of them to
+ * the others. They enter each node once, at its head, and spread there by a
+ * binary tree.
+ *
+ * Between nodes they follow a chain, so they leave each node at most once. A
+ * chain of k nodes needs k chunk times to fill. Where that is much of the whole
+ * time (short reads, thousands of nodes), a binary tree takes its place. Every
+ * other lane mirrors the tree, so that the leaves of one are the inner nodes of
+ * the other (Sanders, Speck and Traeff, "Two-tree algorithms for full bandwidth
+ * broadcast, reduction and scan", 2009).
+ *
+ * Units    bytes; ranks of the file's communicator.
+ * Threads  pure; any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_ADIO_COLL_ROUTE_H
+#define CAPSTAN_ADIO_COLL_ROUTE_H
+
+#include "adio/coll/core/nodes.h"
+
+#include <stddef.h>
+
+#define COLL_NO_RANK (-1)
+#define COLL_ROUTE_WITHIN 2 /* to[] before it are on other nodes */
+#define COLL_ROUTE_MAX 4
+
+/* A rank's part in a route. */
+struct coll_route {
+    int32_t from; /* COLL_NO_RANK: the route begins here */
+    int32_t to[COLL_ROUTE_MAX];
+};
+
+/* The traffic that a route is chosen for. */
+struct coll_traffic {
+    uint64_t bytes;       /* that a rank takes in, on all its routes */
+    uint64_t chunk_bytes; /* of a message */
+    uint32_t lane;        /* routes of other lanes load other ranks */
+};
+
+/* A rank that wants the bytes. */
+struct coll_member {
+    uint64_t group; /* members of one group have one route */
+    int rank;
+    uint32_t node;
+    size_t index;      /* the caller's */
+    size_t node_begin; /* scratch: in member i, where the i-th node begins */
+    struct coll_route route;
+};
+
+/** The size of a message that keeps the start of a chain of so many nodes
+ * short. */
+uint64_t coll_route_chunk_bytes(uint64_t bytes, size_t nnodes);
+
+/** Sort by group, node and rank. */
+void coll_members_sort(struct coll_member *members, size_t n);
+
+/** Count the nodes of members; those of one node are adjacent. */
+size_t coll_route_nodes(const struct coll_member *members, size_t n);
+
+/** Set the route of each of n > 0 members; those of one node are adjacent. Lane
+ * 0 begins at the first member. */
+void coll_route_members(struct coll_member *members, size_t n,
+                        const struct coll_traffic *traffic);
+
+/** A rank's part in the route from aggregator traffic->lane of n to all ranks.
+ */
+struct coll_route coll_route_all(const struct coll_nodes *nodes, int rank,
+                                 uint32_t n,
+                                 const struct coll_traffic *traffic);
+
+#endif

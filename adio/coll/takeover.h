@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Takeover: other ranks move the bytes that a rank's storage failed at.
+ *
+ * Units    bytes.
+ * Threads  as coll.h.
+ * Failure  a second one ends the operation.
+ */
+#ifndef CAPSTAN_ADIO_COLL_TAKEOVER_H
+#define CAPSTAN_ADIO_COLL_TAKEOVER_H
+
+#include "adio/coll/core/op.h"
+
+/** The step of COLL_TAKEOVER. */
+enum coll_state coll_takeover_step(struct coll_op *op);
+
+#endif
