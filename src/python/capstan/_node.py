@@ -65,16 +65,16 @@ class Node:
              ) -> numpy.ndarray:
         """Bytes that the node's ranks read together: read(offset, piece) is called on
         all ranks, as often as any of them needs it, and also after a failure."""
-        first, last = (size * (self._ranks.rank + i) // self._ranks.size for i in (0, 1))
-        rounds = -(-(size // self._ranks.size + 1) // _PIECE)
-        if not self.is_alone:
-            rounds = self._comm.allreduce(rounds, MPI.MAX)
-        file, buffer = self._open(), numpy.empty(min(last - first, _PIECE), numpy.uint8)
+        # All nodes want the same window in a call, however many ranks they have.
+        rank, ranks = self._ranks.rank, self._ranks.size
+        window = _PIECE * self._comm.allreduce(ranks, MPI.MIN)
+        file, buffer = self._open(), numpy.empty(min(size, _PIECE), numpy.uint8)
         error = None
         try:
-            for i in range(rounds):
-                at = min(first + i * _PIECE, last)
-                piece = buffer[:min(last - at, _PIECE)]
+            for begin in range(0, size, window):
+                length = min(size - begin, window)
+                at, end = (begin + length * (rank + i) // ranks for i in (0, 1))
+                piece = buffer[:end - at]
                 try:
                     read(at, piece)
                     self._write(file, at, piece)
