@@ -55,7 +55,8 @@
     X(aggregator_message_ns, 1000)                                             \
     X(aggregator_kib_ns, 100)                                                  \
     X(cb_buffer_kib, 16384)                                                    \
-    X(cb_nodes, 0)
+    X(cb_nodes, 0)                                                             \
+    X(groups, 1) /* of nodes that want the same */
 
 struct scale {
 #define X(name, standard) double name;
@@ -153,5 +154,8 @@ void report_print(const struct world *world);
 
 /** A collective read, and its own report (scale_collective.c). */
 void collective_run(const struct scale *set);
+
+/** The same for a read that groups of nodes share (scale_share.c). */
+void share_run(const struct scale *set);
 
 #endif

@@ -3,7 +3,8 @@
  * Simulates a cluster of any size under load, for benchmarks/scale.
  *
  *     scale_sim [SETTING=NUMBER...]                 independent reads
- *     scale_sim collective [SETTING=NUMBER...]      a collective read
+ *     scale_sim collective [SETTING=NUMBER...]      a two-phase read
+ *     scale_sim share [SETTING=NUMBER...]           a read that nodes share
  *
  * The settings, and what is modelled how, are in scale_model.h. One line of
  * JSON tells the result; the same settings give the same line.
@@ -16,7 +17,7 @@
 
 static void usage(void)
 {
-    fprintf(stderr, "usage: scale_sim [collective] [SETTING=NUMBER...]\n"
+    fprintf(stderr, "usage: scale_sim [collective | share] [SETTING=NUMBER...]\n"
                     "settings, as they are unless given:\n"
 #define X(name, standard) " " #name "=" #standard
             SCALE_SETTINGS(X)
@@ -55,6 +56,7 @@ static bool is_possible(const struct scale *set)
            is_between(set->targets, 1, TARGETS_MAX / set->servers) &&
            is_between(set->ranks, 1, 10e6) &&
            is_between(set->ranks_per_node, 1, 65536) &&
+           set->groups >= 1 &&
            is_between(set->operations, 1, 1e6) &&
            is_between(set->files, 1, 1e6) &&
            is_between(set->directories, 1, set->files) &&
@@ -89,15 +91,19 @@ int main(int argc, char **argv)
 #undef X
     };
     bool is_collective = argc > 1 && strcmp(argv[1], "collective") == 0;
+    bool is_share = argc > 1 && strcmp(argv[1], "share") == 0;
 
-    for (int i = 1 + is_collective; i < argc; i++)
+    for (int i = 1 + (is_collective || is_share); i < argc; i++)
         set_one(&set, argv[i]);
-    if (!is_possible(&set)) {
+    if (!is_possible(&set) ||
+        (is_share && set.groups * set.ranks_per_node > set.ranks)) {
         fprintf(stderr, "scale_sim: a setting is out of range\n");
         return 2;
     }
     if (is_collective)
         collective_run(&set);
+    else if (is_share)
+        share_run(&set);
     else
         run(&set);
     return 0;

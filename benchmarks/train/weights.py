@@ -3,10 +3,12 @@
 
     weights.py make DIRECTORY MB       model.safetensors, and model.pt by torch.save()
     weights.py load WAY MODEL          under mpirun; prints an object of JSON
-    weights.py table ROWS              ROWS: an object a line
+    weights.py table ROWS [RATE SERVERS]   ROWS: an object a line; RATE: bytes a second
+                                       of each link
 
 Ways: mount, torch.load() on each rank; broadcast, torch.load() on one rank, and each
-tensor to the others by MPI_Bcast; capstan, capstan.torch.load_safetensors().
+tensor to the others by MPI_Bcast; capstan, capstan.torch.load_safetensors(); shards, the
+same in two tensor shards: half of the rows or, in turn, of the columns of each matrix.
 
 A rank is done when it has read each number of its tensors once, so memory that is
 merely mapped is no advantage. The sums are compared between ranks, and by the script
@@ -17,6 +19,7 @@ import os
 import struct
 import sys
 import time
+from typing import Any
 
 import numpy
 
@@ -79,7 +82,21 @@ def from_capstan(path, _):
     return capstan.torch.load_safetensors(path)
 
 
-WAYS = {"mount": from_mount, "broadcast": by_broadcast, "capstan": from_capstan}
+def in_shards(path: str, comm: Any) -> Any:
+    import capstan.torch
+
+    half = slice(comm.rank % 2 * WIDTH // 2, (comm.rank % 2 + 1) * WIDTH // 2)
+
+    def shard(name: str, shape: tuple[int, ...]) -> Any:
+        if len(shape) == 1:
+            return ...
+        return (slice(None), half) if int(name.split(".")[1]) % 2 else half
+
+    return capstan.torch.load_safetensors(path, shard=shard)
+
+
+WAYS = {"mount": from_mount, "broadcast": by_broadcast, "capstan": from_capstan,
+        "shards": in_shards}
 
 
 def memory():
@@ -106,6 +123,7 @@ def load(way, path):
     comm.Barrier()
     begin = time.perf_counter()
     tensors = WAYS[way](path, comm)
+    loaded = time.perf_counter() - begin
     sums = total(tensors)
     comm.Barrier()
     seconds = time.perf_counter() - begin
@@ -113,28 +131,37 @@ def load(way, path):
     # All have theirs now, so what they share is counted once.
     grown = comm.reduce(memory() - before)
     sums = comm.gather(sums)
+    loaded = comm.reduce(loaded, MPI.MAX)
     if comm.rank == 0:
-        assert len(set(sums)) == 1, "ranks have different weights"
+        parts = 2 if way == "shards" else 1
+        assert sums[parts:] == sums[:-parts], "ranks have different weights"
+        size = sum(tensor.nelement() * 2 for tensor in tensors.values())
+        # Each part has all biases.
+        biases = {name: bias for name, bias in tensors.items() if bias.dim() == 1}
         print(json.dumps({
             "way": way, "ranks": comm.size, "seconds": seconds, "processor": used,
-            "memory": grown, "sum": sums[0],
-            "bytes": sum(tensor.nelement() * 2 for tensor in tensors.values())}))
+            "memory": grown, "load_seconds": loaded, "rank_bytes": size,
+            "sum": sum(sums[:parts]) - (parts - 1) * total(biases),
+            "bytes": parts * size - (parts - 1) * len(biases) * 2 * WIDTH}))
 
 
-def table(path):
+def table(path, rate=None, servers=None):
     with open(path, encoding="utf-8") as file:
         rows = [json.loads(line) for line in file]
     assert len({row["sum"] for row in rows}) == 1, "ways have different weights"
-    best = {}  # of the rounds
-    for row in rows:
-        if row["way"] not in best or row["seconds"] < best[row["way"]]["seconds"]:
-            best[row["way"]] = row
+    ways = {row["way"]: [] for row in rows}
+    for row in sorted(rows, key=lambda row: row["seconds"]):
+        ways[row["way"]].append(row)
     print("way          GB left servers  times the model  seconds  processor s  "
-          "memory GB")
-    for row in best.values():
+          "memory GB" + ("  share of the links" if rate else ""))
+    for rounds in ways.values():
+        row, share = rounds[len(rounds) // 2], ""
+        if rate:
+            least = max(row["bytes"] / servers, row["rank_bytes"]) / rate
+            share = f" {least / row['load_seconds']:>19.2f}"
         print(f"{row['way']:<12} {row['bytes_left'] / 1e9:>15.2f} "
               f"{row['bytes_left'] / row['bytes']:>16.2f} {row['seconds']:>8.2f} "
-              f"{row['processor']:>12.2f} {row['memory'] / 1e9:>10.2f}")
+              f"{row['processor']:>12.2f} {row['memory'] / 1e9:>10.2f}{share}")
 
 
 if __name__ == "__main__":
@@ -143,4 +170,4 @@ if __name__ == "__main__":
     elif sys.argv[1] == "load":
         load(*sys.argv[2:])
     else:
-        table(sys.argv[2])
+        table(sys.argv[2], *map(int, sys.argv[3:]))

@@ -55,6 +55,9 @@ for row in result["rows"] + result["largest"]:
     assert row["mb_per_s"] > 0 and row["most_by_mean"] >= 1, row
 for row in result["collective"]:
     assert row["mb_per_s"] > 0 and 0 < row["aggregators"] <= row["ranks"], row
+assert result["share"]
+for row in result["share"]:
+    assert 0.9 < row["share"] <= 1, row
 device = json.load(open(sys.argv[1] + "/device"))
 assert 0.9 * 40000 < device["pieces_per_s"] <= 1.05 * 40000, device
 assert device["busiest"] == "device", device
