@@ -116,8 +116,8 @@ static void deal(struct access *access, int owners)
 static void access_init(struct access *access, const struct pattern *pattern,
                         long size, int groups)
 {
-    int owners = (int[]){
-        [RANKS] = nranks, [ONE] = 1, [GROUPS] = groups}[pattern->owners];
+    const int counts[] = {[RANKS] = nranks, [ONE] = 1, [GROUPS] = groups};
+    int owners = counts[pattern->owners];
     long even = owners * (pattern->dealing == HALO ? HALO_PIECES : 1);
 
     size /= pattern->part;
