@@ -17,8 +17,8 @@ static void test_no_leader_is_recognised_in_every_version(void)
 {
     static const char *const bodies[] = {
         "{\"error\":\"etcdserver: no leader\",\"code\":14}",
-        "{\"error\":\"etcdserver: no leader\",\"code\":14,"
-        "\"message\":\"etcdserver: no leader\"}",
+        ("{\"error\":\"etcdserver: no leader\",\"code\":14,"
+         "\"message\":\"etcdserver: no leader\"}"),
         "{\"code\":14, \"message\":\"etcdserver: no leader\", \"details\":[]}",
     };
     struct registry_op op;
