@@ -136,7 +136,7 @@ static bool escape(struct json *json, char **out, const char *end)
                          : bad(json);
 }
 
-bool json_string(struct json *json, char *out, size_t room)
+bool json_read_string(struct json *json, char *out, size_t room)
 {
     const char *end = out + room;
 
@@ -156,7 +156,7 @@ bool json_string(struct json *json, char *out, size_t room)
 
 bool json_key(struct json *json, char *out, size_t room)
 {
-    return json_string(json, out, room) && take(json, ':');
+    return json_read_string(json, out, room) && take(json, ':');
 }
 
 bool json_u64(struct json *json, uint64_t *out)

@@ -40,7 +40,7 @@ bool json_more(struct json *json, char bracket);
 /** The name of a member, ended by NUL; too long a one is bad. */
 bool json_key(struct json *json, char *out, size_t room);
 
-bool json_string(struct json *json, char *out, size_t room);
+bool json_read_string(struct json *json, char *out, size_t room);
 
 /** A number that is whole and not negative. */
 bool json_u64(struct json *json, uint64_t *out);

@@ -48,7 +48,7 @@ static void read_type(struct json *json, struct capstan_tensor *tensor)
 {
     char type[TYPE_NAME_MAX];
 
-    if (json_string(json, type, sizeof(type)))
+    if (json_read_string(json, type, sizeof(type)))
         snprintf(tensor->type, sizeof(tensor->type), "%.*s",
                  (int)sizeof(tensor->type) - 1, type);
 }

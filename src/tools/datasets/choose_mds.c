@@ -74,7 +74,7 @@ static void read_file(struct json *json, const char *manifest,
     while (json_more(json, '}') && json_key(json, key, sizeof(key)))
         if (strcmp(key, "basename") == 0) {
             memcpy(file->name, manifest, length);
-            json_string(json, file->name + length, sizeof(file->name) - length);
+            json_read_string(json, file->name + length, sizeof(file->name) - length);
         } else if (strcmp(key, "bytes") == 0) {
             json_u64(json, &file->bytes);
         } else {
@@ -97,7 +97,7 @@ static bool read_shard(struct json *json, const char *manifest,
         else if (strcmp(key, "samples") == 0)
             json_u64(json, &shard->samples);
         else if (strcmp(key, "format") == 0)
-            json_string(json, shard->format, sizeof(shard->format));
+            json_read_string(json, shard->format, sizeof(shard->format));
         else
             json_skip(json);
     return !json->is_bad && shard->raw.name[0] != '\0' &&
