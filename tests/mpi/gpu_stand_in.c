@@ -9,6 +9,9 @@
 #include <stdint.h>
 #include <string.h>
 
+/* The vendors' headers have the prototypes. */
+#pragma GCC diagnostic ignored "-Wmissing-prototypes"
+
 enum { INVALID_VALUE = 1, INVALID_CONTEXT = 201, ILLEGAL_ADDRESS = 700 };
 
 struct stand_in stand_in;
