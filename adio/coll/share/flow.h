@@ -22,6 +22,7 @@
 #include "adio/coll/core/route.h"
 
 #define FLOW_WINDOW 4 /* chunks of a flow under way, in each direction */
+#define FLOW_SENDS 2  /* chunks of a rank on their way to other nodes */
 #define FLOW_READS 4  /* reads of a rank under way */
 
 /* A flow as a rank is told it. It travels in the place of a coll_wire_run. */
@@ -85,6 +86,8 @@ struct flows {
     struct flow *all;
     size_t n;
     size_t room;
+    unsigned nsending; /* at most FLOW_SENDS */
+    size_t turn;       /* the flow that sends next */
     struct flow_reader reader;
     struct flow_requests requests;
     struct coll_scratch scratch;
@@ -105,7 +108,8 @@ int flows_reserve(struct flows *flows);
 /** Free all, and leave no flows. */
 void flows_fini(struct flows *flows);
 
-/** Post the receives and sends of a flow that are due. */
+/** Post a flow's receives that are due, and its sends if all stay on the node.
+ */
 void flow_relay(struct coll_op *op, struct flows *flows, struct flow *flow);
 
 /** Move all messages on. @return true when none is under way. */
