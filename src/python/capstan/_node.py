@@ -35,7 +35,8 @@ class Node:
         file = self._open()
         self._close(file)
         # Not where /proc is another machine's, or other ranks' files are hidden.
-        self.can_share = comm.size > 1 and comm.allreduce(file >= 0, MPI.LAND)
+        self.can_share = comm.allreduce(self._ranks.size > 1, MPI.LOR) and \
+            comm.allreduce(file >= 0, MPI.LAND)
         self.is_alone = comm.allreduce(self._ranks.size == comm.size, MPI.LAND)
 
     def _open(self):
