@@ -12,7 +12,7 @@
 
 #define CHUNK_MIN (60u << 10) /* Open MPI sends it over TCP without asking */
 #define CHUNK_MAX (1u << 20)
-#define START_SHARE 32      /* a chain should fill in 1 / 32 of the time */
+#define START_SHARE 128     /* a chain should fill in 1 / 128 of the time */
 #define START_SHARE_LEAST 4 /* where it takes more than a quarter: trees */
 #define NONE SIZE_MAX
 

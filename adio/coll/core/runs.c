@@ -178,6 +178,19 @@ void coll_list_sort(struct coll_list *list)
         }
 }
 
+void coll_list_halve(struct coll_list *list)
+{
+    struct run *runs = list->runs;
+
+    if (list->n != 1 || list->room < 2 || runs->count > 1 || runs->length < 2)
+        return;
+    runs[list->n++] = runs[0];
+    runs[0].length /= 2;
+    runs[1].offset += runs[0].length;
+    runs[1].mem += runs[0].length;
+    runs[1].length -= runs[0].length;
+}
+
 size_t coll_list_find(const struct coll_list *list, uint64_t offset)
 {
     size_t lo = 0, hi = list->n;

@@ -40,6 +40,10 @@ void coll_list_fini(struct coll_list *list);
 /** Sort by the offset of each run's first block. */
 void coll_list_sort(struct coll_list *list);
 
+/** Cut a list of one block in two. A driver reads ahead of single blocks in a
+ *  row, and would fetch bytes that another rank reads. */
+void coll_list_halve(struct coll_list *list);
+
 /** The first run that ends after an offset, in a list that is not tangled. */
 size_t coll_list_find(const struct coll_list *list, uint64_t offset);
 

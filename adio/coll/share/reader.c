@@ -75,6 +75,7 @@ static int list_step(struct flows *flows, uint64_t step, struct coll_list *list)
                            list);
     }
     coll_list_sort(list);
+    coll_list_halve(list);
     return rc;
 }
 

@@ -186,6 +186,8 @@ static void start_io(struct coll_op *op, struct agg_slot *slot)
     int rc;
 
     slot->since = coll_trace_now(op->context->trace);
+    if (op->verb == COLL_READ && op->agg->nrounds > 1)
+        coll_list_halve(&slot->list);
     if (op->verb == COLL_READ)
         rc = driver->ireadlist(op->file, slot->list.runs, slot->list.n,
                                &slot->io, &error);
