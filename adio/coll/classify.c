@@ -25,6 +25,7 @@
 #include "adio/coll/core/memory.h"
 #include "adio/coll/mapped.h"
 #include "adio/coll/shm/cover.h"
+#include "adio/coll/shm/overlap.h"
 #include "adio/coll/shm/ring.h"
 #include "adio/coll/twophase/exchange.h"
 
@@ -171,6 +172,8 @@ static enum coll_state choose_for_lists(struct coll_op *op)
 
     if (coll_is_disjoint(all))
         return remembered(op, chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART));
+    if (coll_ring_apart(op) == COLL_APART)
+        return chosen(op, ADIO_STRATEGY_DIRECT, COLL_WHY_APART);
     if (op->verb == COLL_READ &&
         (op->context->ring == NULL || !coll_has_no_holes(all)))
         chosen(op, ADIO_STRATEGY_SHARE,

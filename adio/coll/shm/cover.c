@@ -53,7 +53,7 @@ bool coll_cover_is_possible(const struct coll_op *op)
         op->all.cb_nodes != 0 || op->context->nodes.listed != NULL)
         return false;
     for (int i = 0; i < op->file->size; i++)
-        if (!holds(coll_ring_asked(op, i), part_of(op, i)))
+        if (!holds(&coll_ring_asked(op, i)->summary, part_of(op, i)))
             return false;
     return true;
 }

@@ -86,6 +86,14 @@ static struct coll_ring *map(int fd)
     return NULL;
 }
 
+/* Have the pages that this rank writes at each meeting, rather than at the
+ * first two of them, when others wait. */
+static void touch(struct coll_ring *ring, int rank)
+{
+    for (int i = 0; i < 2; i++)
+        *(volatile uint64_t *)&ring->shared->runs[rank][i].runs[0].offset = 0;
+}
+
 struct coll_ring *coll_ring_create(MPI_Comm comm)
 {
     struct coll_ring *ring = NULL;
@@ -104,6 +112,8 @@ struct coll_ring *coll_ring_create(MPI_Comm comm)
         fd = open_file(name);
     if (fd >= 0)
         ring = map(fd);
+    if (ring != NULL)
+        touch(ring, rank);
     has = ring != NULL;
     PMPI_Allreduce(MPI_IN_PLACE, &has, 1, MPI_INT, MPI_MIN, comm);
     if (fd >= 0)
@@ -178,20 +188,33 @@ static bool have_met(struct coll_op *op)
     return nlate == 0;
 }
 
+static void say_asked(struct coll_op *op)
+{
+    struct coll_ring *ring = op->context->ring;
+    int rank = op->file->rank;
+    struct ring_asked *asked;
+
+    ring->nmeetings++;
+    asked = &board_of(op, rank)->asked;
+    asked->summary = op->local;
+    asked->nruns = op->mine.n;
+    if (op->mine.n <= RING_RUNS_MAX)
+        coll_list_encode(&op->mine,
+                         ring->shared->runs[rank][ring->nmeetings % 2].runs);
+}
+
 bool coll_ring_combine(struct coll_op *op)
 {
     int last = op->file->size - 1;
 
-    if (!op->is_entered) {
-        op->context->ring->nmeetings++;
-        board_of(op, op->file->rank)->asked = op->local;
-    }
+    if (!op->is_entered)
+        say_asked(op);
     if (!have_met(op))
         return false;
     op->is_met = true;
-    op->all = *coll_ring_asked(op, last);
+    op->all = coll_ring_asked(op, last)->summary;
     for (int i = last; i > 0; i--) {
-        struct coll_summary left = *coll_ring_asked(op, i - 1);
+        struct coll_summary left = coll_ring_asked(op, i - 1)->summary;
         int one = 1;
 
         coll_summary_combine(&left, &op->all, &one, NULL);
@@ -199,9 +222,16 @@ bool coll_ring_combine(struct coll_op *op)
     return true;
 }
 
-const struct coll_summary *coll_ring_asked(const struct coll_op *op, int rank)
+const struct ring_asked *coll_ring_asked(const struct coll_op *op, int rank)
 {
     return &board_of(op, rank)->asked;
+}
+
+const struct coll_wire_run *coll_ring_runs(const struct coll_op *op, int rank)
+{
+    const struct coll_ring *ring = op->context->ring;
+
+    return ring->shared->runs[rank][ring->nmeetings % 2].runs;
 }
 
 bool coll_ring_agree(struct coll_op *op)

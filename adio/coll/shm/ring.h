@@ -44,12 +44,24 @@ struct ring_control {
     struct ring_slot slots[RING_SLOTS_MAX];
 };
 
+#define RING_RUNS_MAX 128
+
+/* What a rank asks for. */
+struct ring_asked {
+    struct coll_summary summary;
+    uint64_t nruns; /* above RING_RUNS_MAX they are in no ring_runs */
+};
+
+struct ring_runs {
+    struct coll_wire_run runs[RING_RUNS_MAX];
+};
+
 /* What a rank says when all meet: said when `said` is the meeting's number.
  * Small, so that those of a few ranks are in one page: all are read. */
 struct ring_board {
     uint64_t said;
     union {
-        struct coll_summary asked; /* CLASSIFY */
+        struct ring_asked asked; /* CLASSIFY */
         int64_t agree[COLL_AGREE_WORDS];
     };
 } __attribute__((aligned(64)));
@@ -64,6 +76,7 @@ struct ring_shared {
     int64_t words[2]; /* of the file: its shared pointer */
     struct ring_board boards[RING_RANKS_MAX][2];
     struct ring_control controls[2] __attribute__((aligned(64)));
+    struct ring_runs runs[RING_RANKS_MAX][2] __attribute__((aligned(4096)));
     char data[] __attribute__((aligned(4096)));
 };
 
@@ -81,7 +94,10 @@ void coll_ring_event(struct coll_ring *ring, int nwaking);
 
 /** What a rank asks for, once all have met at the ring in CLASSIFY and until
  *  this rank meets them again. */
-const struct coll_summary *coll_ring_asked(const struct coll_op *op, int rank);
+const struct ring_asked *coll_ring_asked(const struct coll_op *op, int rank);
+
+/** The runs of it, where there is room. */
+const struct coll_wire_run *coll_ring_runs(const struct coll_op *op, int rank);
 
 /** Make the ring for the ranks of one node. Collective, blocking. @return NULL
  *  on all ranks where there is none: for one rank, too many, or no memory. */
