@@ -11,7 +11,7 @@
 #ifndef CAPSTAN_BENCHMARKS_LOAD_H
 #define CAPSTAN_BENCHMARKS_LOAD_H
 
-#include "loader/index.h"
+#include "loader/format/index.h"
 
 #include <mpi.h>
 #include <stddef.h>

@@ -35,9 +35,14 @@ src/meta       base meta
 src/rpc        base auth net proto rpc
 src/server     base auth net proto registry rpc store meta server
 src/client     base auth net proto rpc client capstan
-src/tools      base auth registry tools loader capstan
+src/tools      base auth registry tools loader/format capstan
 src/posix      base posix capstan
-src/loader     base loader
+src/loader     loader
+src/loader/format  base loader loader/format
+src/loader/plan    base loader loader/format loader/plan
+src/loader/reader  base loader loader/format loader/plan loader/reader
+src/loader/tensors base loader loader/format loader/reader loader/tensors
+src/loader/hdf5    base loader/format loader/reader loader/hdf5
 src/mpiio      base adio/common adio/coll adio/file mpiio
 adio/common    base adio/common
 adio/coll/core     base adio/common adio/coll/core
@@ -50,7 +55,7 @@ adio/ad_null   base adio/common adio/ad_null
 adio/ad_posix  base adio/common adio/ad_posix
 adio/ad_capstan base adio/common adio/ad_capstan capstan
 include/capstan capstan
-benchmarks     base proto net rpc store adio benchmarks loader capstan
+benchmarks     base proto net rpc store adio benchmarks loader loader/format loader/plan capstan
 '
 
 # Header or directory of headers, then the files that may include it.
@@ -67,13 +72,13 @@ munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/rpc/cluster_yaml[.]c
 yaml.h         src/rpc/cluster_where[.]c
-hdf5.h         src/loader/(index|reason|source|type)_hdf5[.]c tests/
+hdf5.h         src/loader/hdf5/ tests/
 fuse           src/posix/fuse_
 ompi/          src/mpiio/
 opal/          src/mpiio/
 orte/          src/mpiio/
 ompi_config.h  src/mpiio/
-mpi.h          adio/ src/mpiio/ src/loader/ include/capstan/loader[.]h include/capstan/tensors[.]h tests/ benchmarks/
+mpi.h          adio/ src/mpiio/ src/loader/(hdf5|reader|tensors)/ include/capstan/loader[.]h include/capstan/tensors[.]h tests/ benchmarks/
 '
 
 banned='alloca|asctime|ctime|gets|mktemp|sprintf|strcat|strcpy|strtok|tmpnam|vsprintf'

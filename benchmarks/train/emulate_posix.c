@@ -4,13 +4,13 @@
  * pread(2) after the other, from a directory, in a thread that is some batches
  * ahead.
  *
- * The samples of a step are those of the loader (loader/plan.h), and so is the
+ * The samples of a step are those of the loader (loader/plan/plan.h), and so is the
  * checking; what differs is how the bytes come.
  */
 #include "benchmarks/train/emulate.h"
 
 #include "base/crc32c.h"
-#include "loader/plan.h"
+#include "loader/plan/plan.h"
 
 #include <fcntl.h>
 #include <pthread.h>

@@ -3,7 +3,9 @@
  * The samples of a dataset for processes that read them by themselves: workers
  * that were forked, ranks that something else than MPI started. Nothing here
  * calls MPI, or reads: it says which samples are whose in a step, the same ones
- * as capstan_loader_next() gives, and where their bytes are.
+ * as capstan_loader_next() gives, and where their bytes are. libcapstan_samples
+ * has these calls and capstan_sample_*(), and links no MPI; libcapstan_loader
+ * has them too.
  *
  *     capstan_samples_open(index, size, &options, rank, ranks, &samples);
  *     capstan_samples_step(samples, epoch, step, list, room, &count);

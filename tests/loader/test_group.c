@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Samples of a tar file, whatever it has: what the index says of them can be
  * read, and sums to what it says. */
-#include "loader/field.c"
-#include "loader/group.c"
-#include "loader/span.c"
+#include "loader/format/field.c"
+#include "loader/format/group.c"
+#include "loader/format/span.c"
 
 #include "base/rng.h"
 #include "tests/base/unit.h"

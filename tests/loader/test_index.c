@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The index of a dataset: comes back as it went, and nothing else is believed.
  */
-#include "loader/index.c"
+#include "loader/format/index.c"
 
 #include "tests/base/unit.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The reader of JSON: what is there is found, what is damaged ends every loop.
  */
-#include "loader/json.c"
+#include "loader/format/json.c"
 
 #include "base/rng.h"
 #include "tests/base/unit.h"

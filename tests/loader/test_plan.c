@@ -3,8 +3,8 @@
  * The order of an epoch and its shares: a permutation, another one each epoch,
  * shared out without gap or overlap, whatever the shape.
  */
-#include "loader/perm.c"
-#include "loader/plan.c"
+#include "loader/plan/perm.c"
+#include "loader/plan/plan.c"
 
 #include "tests/base/unit.h"
 

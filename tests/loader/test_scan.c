@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Finding samples in data files, whole and damaged; members of a tar sample. */
-#include "loader/field.c"
-#include "loader/scan.c"
+#include "loader/format/field.c"
+#include "loader/format/scan.c"
 
 #include "base/rng.h"
-#include "loader/mds.h"
-#include "loader/megatron.h"
-#include "loader/npy.h"
+#include "loader/format/mds.h"
+#include "loader/format/megatron.h"
+#include "loader/format/npy.h"
 #include "tests/base/unit.h"
 
 #define ROOM (1u << 20)

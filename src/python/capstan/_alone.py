@@ -24,7 +24,7 @@ import numpy
 
 from capstan import _client, _lib, _types
 
-_FILES_MAX = 65536  # as in src/loader/file_cache.c
+_FILES_MAX = 65536  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
 # As index_has_prefix() in src/loader.
 _PREFIX = re.compile("^(capstan|daos|gpfs|ime|lustre|nfs|panfs|pvfs2|testfs|ufs|xfs|quobyte):",

@@ -21,7 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "loader/json.h"
+#include "loader/format/json.h"
 #include "tools/datasets/excerpt.h"
 
 #define MANIFEST "index.json"

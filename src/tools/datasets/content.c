@@ -8,11 +8,11 @@
 
 #include "base/crc32c.h"
 #include "base/utf8.h"
-#include "loader/jsonl.h"
-#include "loader/megatron.h"
-#include "loader/npy.h"
-#include "loader/scan.h"
-#include "loader/tar.h"
+#include "loader/format/jsonl.h"
+#include "loader/format/megatron.h"
+#include "loader/format/npy.h"
+#include "loader/format/scan.h"
+#include "loader/format/tar.h"
 
 #define FRAME 16u /* of a TFRecord without data */
 

@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_TOOLS_CONTENT_H
 #define CAPSTAN_TOOLS_CONTENT_H
 
-#include "loader/index.h"
+#include "loader/format/index.h"
 #include "tools/datasets/place.h"
 
 struct content {

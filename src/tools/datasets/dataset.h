@@ -18,7 +18,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-#include "loader/index.h"
+#include "loader/format/index.h"
 #include "tools/datasets/place.h"
 #include "tools/datasets/strays.h"
 #include "tools/progress.h"

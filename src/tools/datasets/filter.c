@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "loader/span.h"
-#include "loader/tar.h"
+#include "loader/format/span.h"
+#include "loader/format/tar.h"
 #include "tools/datasets/judge.h"
 
 #define JOBS_MAX 1024u

@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "loader/index.h"
+#include "loader/format/index.h"
 #include "tools/datasets/place.h"
 #include "tools/datasets/sources.h"
 

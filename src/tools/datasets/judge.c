@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "loader/tar.h"
+#include "loader/format/tar.h"
 
 #define VARIABLE "CAPSTAN_SAMPLE"
 #define PIECE (1u << 16)

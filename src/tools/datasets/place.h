@@ -16,7 +16,7 @@
 
 #include <capstan/file.h>
 
-#include "loader/window.h"
+#include "loader/format/window.h"
 #include "tools/tool.h"
 
 struct place {

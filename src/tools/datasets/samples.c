@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "loader/tar.h"
+#include "loader/format/tar.h"
 #include "tools/datasets/classes.h"
 #include "tools/datasets/excerpt.h"
 #include "tools/datasets/pictures.h"

@@ -14,12 +14,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "loader/group.h"
-#include "loader/jsonl.h"
-#include "loader/mds.h"
-#include "loader/megatron.h"
-#include "loader/npy.h"
-#include "loader/scan.h"
+#include "loader/format/group.h"
+#include "loader/format/jsonl.h"
+#include "loader/format/mds.h"
+#include "loader/format/megatron.h"
+#include "loader/format/npy.h"
+#include "loader/format/scan.h"
 #include "tools/datasets/content.h"
 
 /* A data file that is scanned. */

@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_TOOLS_SCANNER_H
 #define CAPSTAN_TOOLS_SCANNER_H
 
-#include "loader/type.h"
+#include "loader/format/type.h"
 #include "tools/datasets/dataset.h"
 #include "tools/datasets/filter.h"
 #include "tools/datasets/told.h"

@@ -21,8 +21,8 @@
 #include <string.h>
 
 #include "base/crc32c.h"
-#include "loader/scan.h"
-#include "loader/tar.h"
+#include "loader/format/scan.h"
+#include "loader/format/tar.h"
 
 struct shard {
     struct dataset *dataset;

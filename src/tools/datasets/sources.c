@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "loader/tar.h"
+#include "loader/format/tar.h"
 #include "tools/datasets/lists.h"
 #include "tools/datasets/samples.h"
 #include "tools/tool.h"

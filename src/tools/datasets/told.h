@@ -10,7 +10,7 @@
 #ifndef CAPSTAN_TOOLS_TOLD_H
 #define CAPSTAN_TOOLS_TOLD_H
 
-#include "loader/group.h"
+#include "loader/format/group.h"
 
 struct told {
     struct group_counts counts;

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * JSON Lines (jsonlines.org): UTF-8 text with a JSON value a line. A sample is
+ * a line without its end, which is LF, CR LF or CR, and without a byte-order
+ * mark. Blank lines are no samples.
+ *
+ * Units    bytes; lines, counted from 1.
+ * Threads  no state.
+ * Failure  as scan_file().
+ */
+#ifndef CAPSTAN_LOADER_JSONL_H
+#define CAPSTAN_LOADER_JSONL_H
+
+#include "loader/format/scan.h"
+
+#include <stdbool.h>
+
+/* For capstan_loader_type(). */
+#define JSONL_TYPE "{\"json\": {}}"
+
+/** @param line_out  set on failure, as is why_out: static, or NULL. */
+int jsonl_scan(const struct scan_source *source, scan_row_fn found,
+               void *context, uint64_t *line_out, const char **why_out);
+
+/** Is the first line an object, and does another one begin behind it? A JSON
+ *  document is not so. */
+bool jsonl_is_likely(const struct scan_source *source);
+
+#endif

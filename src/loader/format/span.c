@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "loader/format/span.h"
+
+#include "base/mem.h"
+#include "loader/format/tar.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+void spans_fini(struct spans *spans)
+{
+    free(spans->list);
+    *spans = (struct spans){.list = NULL};
+}
+
+static int add(struct spans *spans, uint64_t from, uint64_t length, uint64_t to)
+{
+    if (length == 0)
+        return 0;
+    if (spans->count == spans->room) {
+        size_t room = spans->room == 0 ? 64 : spans->room * 2;
+        void *grown = mem_grow(spans->list, room, sizeof(*spans->list));
+
+        if (grown == NULL)
+            return -ENOMEM;
+        spans->list = grown;
+        spans->room = room;
+    }
+    spans->list[spans->count++] =
+        (struct span){.from = from, .length = length, .to = to};
+    return 0;
+}
+
+/* What is not in the file. */
+static void write_piece(const struct index *index,
+                        const struct index_piece *piece, unsigned char *to)
+{
+    const char *name;
+    uint64_t size;
+
+    if (piece->kind == INDEX_PIECE_ZEROS) {
+        memset(to, 0, piece->length);
+        return;
+    }
+    name = index_header_name(index, piece, &size);
+    /* Its length was checked, and a sample is not too long for a header. */
+    tar_frame_encode(to, name, size);
+}
+
+/* A span for each element. */
+static int add_strided(struct spans *spans, const struct index_piece *strided,
+                       uint64_t length, uint64_t to)
+{
+    uint64_t count = length / strided->length;
+    unsigned ndims = 0;
+    int rc = 0;
+
+    for (uint64_t product = 1; product < count;)
+        product *= strided[++ndims].length;
+    for (uint64_t i = 0; rc == 0 && i < count; i++)
+        rc = add(spans, index_element_at(strided, ndims, i), strided->length,
+                 to + i * strided->length);
+    return rc;
+}
+
+int spans_add(struct spans *spans, const struct index *index,
+              const struct index_row *row, unsigned char *memory, uint64_t to)
+{
+    const struct index_piece *piece = index_pieces(index, row);
+    uint64_t end = to + row->length;
+    int rc = 0;
+
+    if (piece == NULL)
+        return add(spans, row->offset, row->length, to);
+    if (piece->kind == INDEX_PIECE_STRIDED)
+        return add_strided(spans, piece, row->length, to);
+    for (; rc == 0 && to < end; piece++) {
+        if (piece->kind == INDEX_PIECE_FILE)
+            rc = add(spans, piece->offset, piece->length, to);
+        else if (memory != NULL)
+            write_piece(index, piece, memory + to);
+        to += piece->length;
+    }
+    return rc;
+}
+
+/* By place; of two that begin there, the longer one first. */
+static int by_place(const void *left, const void *right)
+{
+    const struct span *a = left, *b = right;
+
+    if (a->from != b->from)
+        return a->from < b->from ? -1 : 1;
+    return (a->length < b->length) - (a->length > b->length);
+}
+
+/* Take off a span what the first `count` have: those are sorted, share nothing,
+ * and leave no gap between where it begins and where the last of them ends. */
+static int take_known(const struct spans *spans, size_t count,
+                      struct span *span, struct spans *copies)
+{
+    int rc = 0;
+
+    for (size_t i = count; i-- > 0;)
+        if (spans->list[i].from <= span->from) {
+            for (; rc == 0 && span->length > 0 && i < count; i++) {
+                const struct span *known = &spans->list[i];
+                uint64_t skip = span->from - known->from, length;
+
+                if (skip >= known->length)
+                    continue;
+                length = known->length - skip;
+                length = length < span->length ? length : span->length;
+                rc = add(copies, known->to + skip, length, span->to);
+                span->from += length;
+                span->to += length;
+                span->length -= length;
+            }
+            break;
+        }
+    return rc;
+}
+
+int spans_sort(struct spans *spans, struct spans *copies)
+{
+    size_t kept = 0;
+    int rc = 0;
+
+    if (spans->count > 0)
+        qsort(spans->list, spans->count, sizeof(*spans->list), by_place);
+    for (size_t i = 0; rc == 0 && i < spans->count; i++) {
+        struct span span = spans->list[i];
+
+        rc = take_known(spans, kept, &span, copies);
+        if (span.length > 0)
+            spans->list[kept++] = span;
+    }
+    spans->count = kept;
+    return rc;
+}

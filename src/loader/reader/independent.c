@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The samples of a batch that this rank reads by itself.
+ *
+ * The happy path: they become one list of pieces, in the order of the files.
+ * The files are got from the cache, and the list is read by one call of
+ * base/multifile.h; with another MPI-IO, by one MPI_File_iread_at a piece.
+ *
+ * Where the files would hold more descriptors than a batch may have, the list is
+ * read in rounds, each of so many files.
+ *
+ * Possible failures are: no memory, a file that cannot be opened, a read that
+ * fails or is short. The first is noted, and no further round begins.
+ */
+#include "loader/reader/priv.h"
+
+#include "base/mem.h"
+
+#include <errno.h>
+
+void independent_fini(struct independent *own)
+{
+    free(own->pieces);
+    free(own->files);
+    free(own->requests);
+    free(own->statuses);
+    spans_fini(&own->spans);
+    *own = (struct independent){.pieces = NULL};
+}
+
+/* An array that cannot grow stays as it is. */
+static void *grow(void *array, size_t room, size_t size, int *rc_inout)
+{
+    void *grown = mem_grow(array, room, size);
+
+    if (grown == NULL)
+        *rc_inout = -ENOMEM;
+    return grown != NULL ? grown : array;
+}
+
+static int have_room(struct independent *own, size_t count)
+{
+    size_t room = 2 * count;
+    int rc = 0;
+
+    if (count <= own->room)
+        return 0;
+    own->pieces = grow(own->pieces, room, sizeof(*own->pieces), &rc);
+    own->files = grow(own->files, room, sizeof(*own->files), &rc);
+    own->requests = grow(own->requests, room, sizeof(MPI_Request), &rc);
+    own->statuses = grow(own->statuses, room, sizeof(*own->statuses), &rc);
+    if (rc == 0)
+        own->room = room;
+    return rc;
+}
+
+void independent_add(struct capstan_loader *loader, struct slot *slot,
+                     uint32_t file, uint64_t n)
+{
+    struct independent *own = &slot->independent;
+    int rc;
+
+    own->spans.count = 0;
+    rc = spans_add(&own->spans, &loader->index,
+                   &loader->index.rows[slot->order[n]], slot->memory,
+                   slot->at[n]);
+    if (rc == 0)
+        rc = have_room(own, own->count + own->spans.count);
+    if (rc != 0) {
+        note_set(&slot->note, rc, "no memory for reads of %s",
+                 index_name(&loader->index, file));
+        return;
+    }
+    for (size_t i = 0; i < own->spans.count; i++) {
+        const struct span *span = &own->spans.list[i];
+
+        own->files[own->count] = file;
+        own->pieces[own->count++] =
+            (struct multifile_piece){.offset = span->from,
+                                     .length = span->length,
+                                     .memory = slot->memory + span->to};
+    }
+}
+
+/* Get the files of the pieces from own->past on, as many as may be held. */
+static void get_files(struct capstan_loader *loader, struct slot *slot)
+{
+    uint32_t most = loader->cache.batch_descriptors_max, descriptors = 0;
+    struct independent *own = &slot->independent;
+
+    while (own->past < own->count && descriptors < most) {
+        uint32_t files[MULTIFILE_OPEN_MAX], count = 0;
+        size_t past = own->past;
+
+        while (past < own->count && count < MULTIFILE_OPEN_MAX &&
+               descriptors + count < most) {
+            files[count++] = own->files[past];
+            while (past < own->count && own->files[past] == files[count - 1])
+                past++;
+        }
+        if (file_cache_get(loader, files, count, &descriptors, &slot->note) != 0)
+            return;
+        own->past = past;
+    }
+}
+
+static void put_files(struct capstan_loader *loader, struct independent *own)
+{
+    for (size_t i = own->first; i < own->past; i++)
+        if (i == own->first || own->files[i] != own->files[i - 1])
+            file_cache_put(&loader->cache, own->files[i]);
+    own->first = own->past;
+}
+
+static void note_failed(const struct capstan_loader *loader, struct slot *slot,
+                        int rc, const char *text)
+{
+    if (rc != 0)
+        note_set(&slot->note, rc == -ENOMEM ? rc : -EIO, "cannot read %s: %s",
+                 loader->dataset, text);
+}
+
+static void start_at_once(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+    char text[MULTIFILE_TEXT_MAX];
+
+    for (size_t i = own->first; i < own->past; i++)
+        own->pieces[i].file =
+            file_cache_find(&loader->cache, own->files[i])->multifile;
+    note_failed(loader, slot,
+                loader->cache.ops->start(own->pieces + own->first,
+                                         own->past - own->first, &own->read,
+                                         text),
+                text);
+    __atomic_add_fetch(&loader->reads, 1, __ATOMIC_RELAXED);
+}
+
+static bool test_at_once(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+    char text[MULTIFILE_TEXT_MAX];
+    bool is_done = true;
+
+    if (own->read != NULL)
+        note_failed(loader, slot,
+                    loader->cache.ops->test(&own->read, &is_done, text), text);
+    return is_done;
+}
+
+static void start_by_mpi(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+
+    for (size_t i = own->first; i < own->past && slot->note.code == 0; i++) {
+        const struct multifile_piece *piece = &own->pieces[i];
+        MPI_File handle = file_cache_find(&loader->cache, own->files[i])->handle;
+        int rc = MPI_File_iread_at(handle, (MPI_Offset)piece->offset,
+                                   piece->memory, (int)piece->length, MPI_BYTE,
+                                   &own->requests[own->nrequests]);
+
+        own->nrequests += rc == MPI_SUCCESS;
+        note_mpi(&slot->note, rc, "read",
+                 index_name(&loader->index, own->files[i]));
+        __atomic_add_fetch(&loader->reads, 1, __ATOMIC_RELAXED);
+    }
+}
+
+static bool test_by_mpi(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+    int is_done = 1;
+    int rc = MPI_Testall(own->nrequests, own->requests, &is_done, own->statuses);
+
+    if (!is_done && rc == MPI_SUCCESS)
+        return false;
+    for (int k = 0; k < own->nrequests; k++) {
+        size_t i = own->first + (size_t)k;
+        MPI_Count got = 0;
+
+        if (note_mpi(&slot->note,
+                     rc == MPI_SUCCESS ? rc : own->statuses[k].MPI_ERROR,
+                     "read", index_name(&loader->index, own->files[i])) == 0)
+            MPI_Get_elements_x(&own->statuses[k], MPI_BYTE, &got);
+        own->pieces[i].done = (uint64_t)got;
+    }
+    own->nrequests = 0;
+    return true;
+}
+
+void independent_start(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+
+    if (slot->note.code == 0)
+        get_files(loader, slot);
+    if (slot->note.code != 0 || own->first == own->past)
+        return;
+    if (loader->cache.ops != NULL)
+        start_at_once(loader, slot);
+    else
+        start_by_mpi(loader, slot);
+}
+
+bool independent_test(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+
+    if (own->count == 0)
+        return true;
+    if (loader->cache.ops != NULL ? !test_at_once(loader, slot)
+                                  : !test_by_mpi(loader, slot))
+        return false;
+    for (size_t i = own->first; i < own->past && slot->note.code == 0; i++)
+        if (own->pieces[i].done != own->pieces[i].length)
+            reads_note_short(loader, slot, own->files[i], own->pieces[i].done,
+                             own->pieces[i].length);
+    put_files(loader, own);
+    if (slot->note.code == 0 && own->past < own->count) {
+        independent_start(loader, slot);
+        return false;
+    }
+    own->first = own->past = own->count = 0;
+    return true;
+}

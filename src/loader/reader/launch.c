@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What is wrong with how this process was started, where MPI is content: the
+ * causes of errors that would name another one, or of none at all.
+ *
+ *   - Something that is not MPI's launcher started several processes. Each is
+ * an MPI job of its own, so all would load the same samples.
+ *   - Open MPI has not found Capstan's component. To its own engines "capstan:"
+ * is the beginning of a file's name, and there is no such file.
+ */
+#include "loader/reader/priv.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PREFIX "capstan:"
+
+/* Who says how many processes there are. In a batch script of Slurm the script
+ * itself is number 0 of SLURM_NTASKS, so only a higher number is one of
+ * several. */
+static const struct {
+    const char *count;
+    const char *number; /* NULL: it does not matter */
+} launchers[] = {
+    {"WORLD_SIZE", NULL}, /* torchrun, accelerate, deepspeed */
+    {"SLURM_STEP_NUM_TASKS", NULL},
+    {"SLURM_NTASKS", "SLURM_PROCID"},
+    {"PMI_SIZE", NULL},
+    {"FLUX_JOB_SIZE", NULL},
+    {"JSM_NAMESPACE_SIZE", NULL},
+    {"HOROVOD_SIZE", NULL},
+};
+
+static long number_in(const char *variable)
+{
+    const char *value = getenv(variable);
+
+    return value != NULL ? strtol(value, NULL, 10) : 0;
+}
+
+/* Launchers of MPI, whose word counts before that of the others. */
+static bool is_launched_by_mpi(void)
+{
+#ifdef OPEN_MPI
+    return getenv("OMPI_COMM_WORLD_SIZE") != NULL;
+#else
+    return getenv("PMI_SIZE") != NULL;
+#endif
+}
+
+/* A communicator of one's own choice is meant as it is. */
+static bool is_alone(MPI_Comm comm)
+{
+    int size, result;
+
+    MPI_Comm_size(MPI_COMM_WORLD, &size);
+    MPI_Comm_compare(comm, MPI_COMM_WORLD, &result);
+    return size == 1 && result == MPI_IDENT;
+}
+
+static int check_launcher(MPI_Comm comm, char *text)
+{
+    if (!is_alone(comm) || is_launched_by_mpi())
+        return 0;
+    for (size_t i = 0; i < sizeof(launchers) / sizeof(launchers[0]); i++) {
+        const char *name = launchers[i].count, *number = launchers[i].number;
+        long count = number_in(name);
+
+        if (count <= 1 || (number != NULL && number_in(number) == 0))
+            continue;
+        snprintf(
+            text, CAPSTAN_LAUNCH_TEXT_MAX,
+            "%s=%ld, but to MPI this process is alone: each would have all "
+            "the data. Start the program by `mpirun -n %ld', or give "
+            "MPI_COMM_SELF if each is to work alone",
+            name, count, count);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+/* Components register their variables when Open MPI has loaded them. */
+static bool has_component(void)
+{
+    bool has = true;
+#ifdef OPEN_MPI
+    int provided, index;
+
+    if (MPI_T_init_thread(MPI_THREAD_MULTIPLE, &provided) != MPI_SUCCESS)
+        return true;
+    has = MPI_T_cvar_get_index("io_capstan_priority", &index) == MPI_SUCCESS;
+    MPI_T_finalize();
+#endif
+    return has;
+}
+
+static int check_component(const char *path, char *text)
+{
+    const char *engine = getenv("OMPI_MCA_io");
+
+    if (strncmp(path, PREFIX, strlen(PREFIX)) != 0 || has_component())
+        return 0;
+    if (engine != NULL)
+        snprintf(text, CAPSTAN_LAUNCH_TEXT_MAX,
+                 "%s: --mca io %s leaves out Capstan's component", path,
+                 engine);
+    else
+        snprintf(text, CAPSTAN_LAUNCH_TEXT_MAX,
+                 "%s: Open MPI has not found Capstan's component, "
+                 "mca_io_capstan: run `eval \"$(capstan env)\"' in this shell "
+                 "first",
+                 path);
+    return -ENOTSUP;
+}
+
+int capstan_launch_check(MPI_Comm comm, const char *path, char *text)
+{
+    int rc = comm != MPI_COMM_NULL ? check_launcher(comm, text) : 0;
+
+    return rc == 0 && path != NULL ? check_component(path, text) : rc;
+}

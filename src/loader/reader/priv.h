@@ -1,0 +1,369 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The inside of a loader. Who reads what when is in loader/plan.
+ *
+ *   open.c    options and index, agreed upon by all ranks
+ *   load.c    the index, once a node
+ *   pump.c    moves batches through their states, by a thread or the caller
+ *   slot.c    one batch: its wants, its memory, its check
+ *   read.c    the reads of a batch; those of all ranks together
+ *   independent.c  those of one rank, with its files in file_cache.c
+ *   broadcast.c    one rank of a group reads, and sends to the others
+ *   source.c  finds who reads rows that are no plain bytes
+ *   files.c   files that are open for one batch
+ *   tell.c    tells the storage what will be read after that
+ *   loader.c  what the caller sees
+ *   launch.c  how the process was started
+ *
+ * Every rank goes through the same sequence of collectives:
+ *
+ *     gate 0, start 0, gate 1, start 1, ...      on gate_comm, and on files
+ *     agree 0, agree 1, ...                      on agree_comm
+ *
+ * A gate is a nonblocking reduction: it is over when all ranks have room for
+ * that batch, and says whether anybody wants to stop. So the blocking calls of
+ * a start (open a file, set a view) find everybody there, and after a stop no
+ * rank ever waits in one alone. Agreement makes one rank's failure everybody's.
+ *
+ * Units    bytes, seconds.
+ * Threads  `lock` guards what is marked so; all else belongs to the pump, which
+ *          is the loader's thread, or the caller.
+ * Failure  struct note: the first one stays.
+ */
+#ifndef CAPSTAN_LOADER_PRIV_H
+#define CAPSTAN_LOADER_PRIV_H
+
+#include "loader/reader/file_cache.h"
+#include "loader/format/index.h"
+#include "loader/plan/plan.h"
+#include "loader/reader/source.h"
+#include "loader/format/span.h"
+
+#include "loader/public.h"
+
+#include <mpi.h>
+#include <pthread.h>
+#include <stdbool.h>
+
+#define NOTE_SIZE 1024
+#define DEPTH_MAX 64u
+#define SAMPLE_ALIGN 64u
+#define FILES_SIZED_MAX 64u
+
+/* What failed first. */
+struct note {
+    int code; /* 0 or negative */
+    char text[NOTE_SIZE];
+};
+
+/** Note a failure unless there is one. @return the code that is noted. */
+int note_set(struct note *note, int code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/** Note what MPI returned, as -EIO, -ENOENT or -ENOMEM, if it is an error. */
+int note_mpi(struct note *note, int rc, const char *what, const char *object);
+
+/** The same for a file that was to be opened; also says if nothing could be. */
+int note_opened(struct note *note, int rc, const char *path);
+
+/** Give all ranks the failure of one, if there is any. Collective. */
+int note_agree(struct note *note, MPI_Comm comm);
+
+/** The same, when the code and rank of the worst are known already. */
+int note_spread(struct note *note, MPI_Comm comm, int worst, int rank);
+
+/* A file that is open, on all ranks or on this one. */
+struct open_file {
+    MPI_File handle;
+    struct source_file *source; /* instead of the handle, where there is one */
+    struct multifile_file *multifile; /* or this: file_cache.h */
+    uint32_t file;              /* in the index */
+    uint64_t used;              /* by which start last */
+};
+
+struct open_files {
+    const struct source *through; /* NULL: MPI */
+    MPI_Comm comm;                /* that they are opened on */
+    MPI_Info info;
+    struct open_file *list;
+    uint32_t count;
+    uint32_t room;
+};
+
+enum slot_state {
+    SLOT_FREE,
+    SLOT_GATED,   /* waits for the others' room */
+    SLOT_READING, /* requests are under way */
+    SLOT_TO_BROADCAST, /* waits for its turn in the group */
+    SLOT_BROADCASTING,
+    SLOT_READ,    /* waits for its turn to agree */
+    SLOT_AGREEING,
+    SLOT_TELLING, /* why it failed, if it did */
+    SLOT_READY    /* the caller's, from here until it is released */
+};
+
+/* The collective reads that are under way for a batch. */
+struct reads {
+    MPI_Request *requests;
+    MPI_Status *statuses;
+    struct read *list;
+    int count;
+    struct spans copies; /* in memory, when all has come */
+};
+
+/* What a rank reads of a batch by itself. */
+struct independent {
+    struct multifile_piece *pieces; /* in the order of the files */
+    uint32_t *files;                /* of each piece */
+    size_t count, room;
+    size_t first, past; /* those under way; their files are held */
+    struct multifile_read *read;
+    MPI_Request *requests; /* instead, with another MPI-IO */
+    MPI_Status *statuses;
+    int nrequests;
+    struct spans spans; /* of one sample */
+};
+
+/* The ranks of this one's group, where they read in turn. */
+struct broadcast {
+    bool is_on;
+    MPI_Comm comm;
+    uint64_t next; /* the batch whose turn it is */
+    size_t sent;   /* bytes of it */
+    int has_failed;
+};
+
+struct pair {
+    int code; /* negated */
+    int rank;
+};
+
+/* One batch, as this rank sees it. */
+struct slot {
+    enum slot_state state;
+    struct capstan_batch batch;
+    struct capstan_sample *samples; /* in the order of the plan */
+    uint64_t *order; /* their numbers, ascending, each once: nunique of them */
+    size_t *at;      /* where those lie in memory */
+    uint64_t nunique;
+    uint64_t room; /* of samples, order and at */
+    unsigned char *memory;
+    size_t memory_size;
+    size_t size;    /* of memory, in use */
+    uint64_t bytes; /* of its unique samples */
+    uint64_t need;  /* memory, on the rank that gets most; if is_tight */
+    struct open_files files; /* of all ranks, */
+    struct open_files alone; /* and a source's of this one */
+    struct reads reads;
+    struct independent independent;
+    MPI_Request shared; /* of the gate, the broadcast, the agreement */
+    int wants_stop, stops;
+    struct pair own, worst; /* of the agreement */
+    struct note note;
+};
+
+/* A place of a step. */
+struct touch {
+    uint32_t file;
+    uint32_t rank; /* the first of the group that gets it */
+};
+
+/* Memory that the ranks of a node share, or a rank's own. */
+struct block {
+    void *data;
+    size_t size;
+    bool is_mapped;
+    int file; /* until all have mapped it; -1: none */
+};
+
+/* Batches of which the storage is told before they are read. */
+struct tell {
+    bool is_on;
+    struct plan plan; /* of the epoch that it is at */
+    uint64_t next;    /* counted as batches; at this place: */
+    uint64_t epoch, step;
+    struct open_files files;
+    uint64_t *numbers; /* room for a batch, as all below */
+    MPI_Aint *offsets;
+    int *lengths;
+};
+
+struct capstan_loader {
+    struct capstan_loader_options options;
+    char *dataset;
+    struct index index;
+    struct block block; /* in which it lies */
+    uint32_t longest;   /* length of the longest sample */
+    struct plan plan;
+    uint32_t *weights;
+    bool has_plan;
+    bool is_auto;    /* progress was left to us */
+    bool has_files_max; /* the caller gave one */
+    bool is_foreign; /* files are read by Open MPI's own implementation */
+    bool has_single; /* no rank gets more than one sample a step: no views */
+    const struct source *source; /* who reads; NULL: MPI */
+    int rank, ranks;
+    MPI_Comm comm, gate_comm, agree_comm;
+
+    /* The pump's. Batches are counted from 0; batch n is in slot n % nslots. */
+    struct slot *slots;
+    uint32_t nslots;
+    uint64_t gated, started, agreed;
+    uint64_t epoch, step;  /* of the next batch to be gated */
+    bool is_stopped;       /* no batch will be started any more */
+    struct touch *touches; /* of the current start, as many as places */
+    uint32_t *files;       /* those that ranks read together, ascending */
+    size_t memory_used;
+    bool is_tight;         /* depth + 1 batches may be more than memory_max */
+    uint64_t memory_least; /* memory_max of the rank that has least */
+    uint64_t next_need;    /* slot.need of the next batch to be gated; 0: not
+                              known yet */
+    uint64_t kept; /* batches before it were released when the last was gated */
+    struct tell tell;
+    struct file_cache cache;
+    struct broadcast broadcast;
+    uint64_t reads, opens; /* atomic: the caller asks for them */
+    uint32_t sized;        /* files whose size was compared with the index's */
+    uint32_t sized_files[FILES_SIZED_MAX];
+
+    /* Under lock: between the caller and the pump. */
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    uint64_t ready;    /* batches that have been agreed upon */
+    uint64_t released; /* that the caller gave back */
+    bool is_closing;
+    bool is_over;     /* ready is final */
+    bool is_finished; /* nothing is under way any more */
+    struct note note; /* why it is over, if it failed */
+
+    /* The caller's. */
+    uint64_t taken;
+    pthread_t thread;
+    bool has_thread;
+    bool is_pumping;
+    struct capstan_loader_stats stats;
+};
+
+/** Begin and end the pump: a thread, or nothing. pump_stop() is collective and
+ *  returns when nothing is under way. @return 0 or -ENOMEM. */
+int pump_start(struct capstan_loader *loader);
+void pump_stop(struct capstan_loader *loader);
+
+/** Move reads on that are under way, if there is no thread for it. */
+void pump_progress(struct capstan_loader *loader);
+
+/** Wait until batch number n is ready. @return 0, -ENODATA or the failure. */
+int pump_wait(struct capstan_loader *loader, uint64_t n);
+
+/** Start a batch's reads. Collective, in step with all ranks; what fails is in
+ *  slot->note. */
+void slot_start(struct capstan_loader *loader, struct slot *slot);
+
+/** Bytes of memory that so long a sample takes. */
+uint64_t slot_aligned(uint64_t length);
+
+/** Memory of a step, on the rank that gets most: the same on all ranks. */
+uint64_t slot_need(struct capstan_loader *loader, uint64_t epoch,
+                   uint64_t step);
+
+/** Get ready to tell, if that is wanted. @return 0 or -ENOMEM. */
+int tell_init(struct capstan_loader *loader, const struct plan_shape *shape);
+
+/** Tell what comes up to options.plan batches behind the one just started.
+ * Local; whatever fails ends telling, and nothing else. */
+void tell_ahead(struct capstan_loader *loader);
+
+void tell_fini(struct capstan_loader *loader);
+
+/** Compare each sample with its sum. */
+void slot_check(const struct capstan_loader *loader, struct slot *slot);
+
+void slot_fini(struct capstan_loader *loader, struct slot *slot);
+
+/** Have room for so many, so that starting them cannot fail for want of it.
+ *  @return 0 or -ENOMEM. */
+int reads_init(struct reads *reads, uint64_t room);
+
+/** Start the reads of a batch: one collective for each of `files`, and
+ * independent reads of the rest. Collective; `files` are open, ascending, and
+ * the same on all ranks. */
+void reads_start(struct capstan_loader *loader, struct slot *slot,
+                 const uint32_t *files, uint32_t nfiles);
+
+/** Are they over? Then what failed is in slot->note. */
+bool reads_test(struct capstan_loader *loader, struct slot *slot);
+
+void reads_fini(struct reads *reads);
+
+/** Note that a read of a file brought fewer bytes than the index promises. */
+void reads_note_short(const struct capstan_loader *loader, struct slot *slot,
+                      uint32_t file, uint64_t got, uint64_t wanted);
+
+/** Add the slot's n-th sample, which lies in `file`. Samples come in order. */
+void independent_add(struct capstan_loader *loader, struct slot *slot,
+                     uint32_t file, uint64_t n);
+
+/** Start to read those that were added. Local. */
+void independent_start(struct capstan_loader *loader, struct slot *slot);
+
+/** Are they over? Then what failed is in slot->note, and the list is empty. */
+bool independent_test(struct capstan_loader *loader, struct slot *slot);
+
+void independent_fini(struct independent *own);
+
+/** Have groups read in turn, and end that. Collective. */
+void broadcast_init(struct capstan_loader *loader);
+void broadcast_fini(struct capstan_loader *loader);
+
+/** Does this rank read batch number n? */
+bool broadcast_is_reader(const struct capstan_loader *loader, uint64_t n);
+
+/** Move on the slot whose turn it is. @return true: it is SLOT_READ now. */
+bool broadcast_step(struct capstan_loader *loader, struct slot *slot);
+
+/**
+ * Have files open. Collective; all ranks give the same list.
+ *
+ * @param start  number of this start, larger than any before.
+ * @return 0 or the failure of any rank, the same on all.
+ */
+int files_open(struct capstan_loader *loader, struct open_files *files,
+               const uint32_t *wanted, uint32_t count, uint64_t start,
+               struct note *note);
+
+/** Have one file open that is this rank's own (files->comm is MPI_COMM_SELF);
+ * those beyond files_max that this start does not use are closed. Local.
+ * @return its entry until the next call, NULL: it cannot be opened. */
+struct open_file *files_open_own(struct capstan_loader *loader,
+                                 struct open_files *files, uint32_t file,
+                                 uint64_t start, struct note *note);
+
+/** The handle of a file that files_open() has opened, or its source's. */
+struct source_file *files_source(const struct open_files *files, uint32_t file);
+MPI_File files_handle(const struct open_files *files, uint32_t file);
+
+/** A file was just opened: warn if its size is not the index's, and note a
+ *  failure if its reads would never end. Local. */
+void files_check_size(struct capstan_loader *loader, const char *path,
+                      const struct open_file *file, struct note *note);
+
+#define FILES_WHY_SIZE 256
+
+/** Why a file has not what the index says: "; the file was changed ...", or
+ *  nothing. Local. */
+void files_explain(const struct capstan_loader *loader, const struct slot *slot,
+                   uint32_t file, char text[FILES_WHY_SIZE]);
+
+/** Close all. Collective. */
+void files_close(struct open_files *files);
+
+/** "DATASET/NAME", or the name alone if it is absolute or has a prefix of its
+ *  own. @return owned, NULL: out of memory. */
+char *files_path(const char *dataset, const char *name);
+
+/** Read the index: each node has it once, in memory that its ranks share.
+ *  Collective. @return the failure of any rank. */
+int load_index(struct capstan_loader *loader, const char *path);
+void load_fini(struct capstan_loader *loader);
+
+#endif
