@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# shellcheck shell=sh disable=SC2034
+# Environments from conda-forge, as users have them. To be sourced by sh, and called,
+# before HOME changes and before the network is left.
+#
+#   conda_env NAME      make or reuse it, and set $conda_prefix; else fail and set
+#                       $conda_lacks to the reason
+#   conda_env_all       make those of CONDA_DEFAULT; prints what became of each
+#   loopback_only ARG...  run this script again, with these arguments, in a network
+#                       namespace that has only loopback: launchers listen everywhere
+#
+# Environments stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/conda, under a name that changes
+# with their packages. CAPSTAN_TEST_CONDA_name gives a ready one instead, and
+# CAPSTAN_TEST_CONDA does so for `torch`.
+
+CONDA_DEFAULT=torch
+conda_root=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/conda
+conda_seconds=400 # within a test's own limit
+
+conda_packages() {
+    case $1 in
+    torch)
+        echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.13 lightning=2.6 \
+            torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
+    *) return 1 ;;
+    esac
+}
+
+# conda_create PREFIX PACKAGE...: one at a time, for they share a cache of packages. An
+# environment cannot be renamed, so a file marks it as whole. micromamba inherits the
+# lock: it holds while one that was left behind still writes.
+conda_create() (
+    prefix=$1
+    shift
+    exec 9>"$conda_root/lock" && flock -w "$conda_seconds" 9 || exit 1
+    [ ! -e "$prefix/.whole" ] || exit 0
+    rm -rf "$prefix"
+    timeout --foreground -k 10 "$conda_seconds" micromamba create --quiet --yes \
+        --root-prefix "$conda_root/mamba" --prefix "$prefix" \
+        --override-channels -c conda-forge "$@" >"$prefix.log" 2>&1 </dev/null &&
+        touch "$prefix/.whole"
+)
+
+conda_env() {
+    conda_lacks="tests/lib/conda.sh has no environment $1"
+    conda_list=$(conda_packages "$1") || return 1
+    conda_prefix=$(printenv "CAPSTAN_TEST_CONDA_$1") || conda_prefix=
+    [ "$1" != torch ] || conda_prefix=${conda_prefix:-${CAPSTAN_TEST_CONDA-}}
+    if [ -n "$conda_prefix" ]; then
+        conda_lacks="$conda_prefix is no environment"
+        [ -d "$conda_prefix/bin" ]
+        return
+    fi
+    conda_lacks="micromamba is not on PATH, to take from conda-forge: $conda_list"
+    command -v micromamba >/dev/null || return 1
+    conda_prefix=$conda_root/$1-$(echo "$conda_list" | cksum | cut -d ' ' -f 1)
+    conda_lacks="micromamba could not make the environment $1: see $conda_prefix.log"
+    [ ! -e "$conda_prefix/.whole" ] || return 0
+    # shellcheck disable=SC2086
+    mkdir -p "$conda_root" && conda_create "$conda_prefix" $conda_list
+}
+
+conda_env_all() {
+    conda_seconds=1200
+    for conda_name in $CONDA_DEFAULT; do
+        if conda_env "$conda_name"; then
+            echo "$conda_name: $conda_prefix"
+        else
+            echo "$conda_name: $conda_lacks"
+        fi
+    done
+}
+
+loopback_only() {
+    if [ "${CAPSTAN_TEST_LOOPBACK-}" = $$ ]; then
+        PATH=$PATH:/usr/sbin:/sbin ip link set lo up || exit 99
+        export GLOO_SOCKET_IFNAME=lo
+        return
+    fi
+    export CAPSTAN_TEST_LOOPBACK=$$
+    for loopback_how in -n -rn; do
+        ! unshare "$loopback_how" true 2>/dev/null ||
+            exec unshare "$loopback_how" "${BASH:-sh}" "$0" "$@"
+    done
+    echo "skipped: no network namespace can be made for launchers"
+    exit 77
+}
