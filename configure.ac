@@ -25,22 +25,32 @@ CAPSTAN_SANITIZE
 dnl Libraries; each failure names the Debian package.
 CAPSTAN_PKG([FABRIC], [libfabric >= 1.17], [libfabric-dev])
 CAPSTAN_FABRIC_ABI
-CAPSTAN_PKG([URING], [liburing >= 2.1], [liburing-dev])
-CAPSTAN_PKG([ROCKSDB], [rocksdb >= 7.0], [librocksdb-dev])
 CAPSTAN_PKG([ISAL], [libisal >= 2.30], [libisal-dev])
 CAPSTAN_PKG([CYAML], [libcyaml >= 1.3], [libcyaml-dev])
 CAPSTAN_PKG([YAML], [yaml-0.1 >= 0.2], [libyaml-dev])
 CAPSTAN_PKG([XXHASH], [libxxhash >= 0.8], [libxxhash-dev])
 CAPSTAN_LIB([NUMA], [numa.h], [numa], [numa_available], [libnuma-dev])
-CAPSTAN_PKG([BLKID], [blkid >= 2.36], [libblkid-dev])
 CAPSTAN_PKG([SODIUM], [libsodium >= 1.0.18], [libsodium-dev])
 dnl Loaded when it is needed (src/registry/http.c).
-CAPSTAN_PKG([CURL], [libcurl >= 7.87], [libcurl4-openssl-dev])
-CAPSTAN_PKG([JANSSON], [jansson >= 2.13], [libjansson-dev])
+CAPSTAN_PKG([CURL], [libcurl >= 7.66], [libcurl4-openssl-dev])
+CAPSTAN_PKG([JANSSON], [jansson >= 2.11], [libjansson-dev])
 CAPSTAN_HEADER([uthash.h], [uthash-dev])
-CAPSTAN_LIB([CUNIT], [CUnit/Basic.h], [cunit], [CU_initialize_registry],
-            [libcunit1-dev])
-CAPSTAN_PKG([FUSE3], [fuse3 >= 3.14], [libfuse3-dev])
+
+CAPSTAN_PART([server], [the server and the command that formats devices],
+  [CAPSTAN_PKG([URING], [liburing >= 2.2], [liburing-dev])
+   CAPSTAN_PKG([ROCKSDB], [rocksdb >= 7.0], [librocksdb-dev])
+   CAPSTAN_PKG([BLKID], [blkid >= 2.36], [libblkid-dev])])
+CAPSTAN_PART([mount], [the FUSE daemon],
+  [CAPSTAN_PKG([FUSE3], [fuse3 >= 3.10], [libfuse3-dev])
+   PKG_CHECK_EXISTS([fuse3 >= 3.13],
+     [AC_CHECK_DECL([FUSE_INIT_EXT], [have_fuse_custom_io=yes], [],
+                    [#include <linux/fuse.h>])])])
+AM_CONDITIONAL([HAVE_FUSE_CUSTOM_IO], [test "x$have_fuse_custom_io" = xyes])
+dnl For the tests alone, which also need both parts.
+AC_CHECK_LIB([cunit], [CU_initialize_registry], [AC_SUBST([CUNIT_LIBS], [-lcunit])])
+AM_CONDITIONAL([CAN_CHECK],
+  [test "$enable_server $enable_mount $CUNIT_LIBS" = "yes yes -lcunit"])
+
 CAPSTAN_MPI
 dnl Without it 'auth: munge' is refused.
 PKG_CHECK_MODULES([MUNGE], [munge], [have_munge=yes], [have_munge=no])

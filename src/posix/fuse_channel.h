@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The way to the kernel: a mounted session of libfuse whose first exchange we
- * read along.
- *
- * Since 6.6 Linux can map files that are otherwise read past its page cache, if
- * asked for it in the answer to INIT, by a flag that libfuse 3.14 does not
- * know.
+ * The way to the kernel: a mounted session of libfuse, and its capabilities.
  *
  * Threads  channel_mount() in the main one, before the crew starts.
  * Failure  libfuse says it on stderr.

@@ -162,7 +162,9 @@ static int transfer_init(struct transfer *transfer,
     curl.easy_setopt(easy, CURLOPT_URL, url);
     curl.easy_setopt(easy, CURLOPT_PROXY, "");
     curl.easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-    curl.easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* leave a slow resolver */
+#if CURL_AT_LEAST_VERSION(7, 87, 0) /* older ones wait for a slow resolver */
+    curl.easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
+#endif
     curl.easy_setopt(easy, CURLOPT_FRESH_CONNECT, 1L);
     curl.easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
     curl.easy_setopt(easy, CURLOPT_HTTPHEADER, transfer->headers);

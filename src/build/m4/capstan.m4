@@ -3,7 +3,17 @@ dnl Checks that end with the name of the Debian package to install.
 
 dnl CAPSTAN_MISSING(what, debian-package)
 AC_DEFUN([CAPSTAN_MISSING],
-  [AC_MSG_ERROR([$1 was not found. On Debian: apt install $2])])
+  [AC_MSG_ERROR([$1 was not found. On Debian: apt install $2$capstan_remedy])])
+
+dnl CAPSTAN_PART(name, what, checks): a part that --disable-name leaves out, with the
+dnl libraries that only it needs. Makefiles ask for BUILD_NAME.
+AC_DEFUN([CAPSTAN_PART],
+  [AC_ARG_ENABLE([$1], [AS_HELP_STRING([--disable-$1], [leave out $2])],
+     [], [enable_$1=yes])
+   capstan_remedy=". To do without it: --disable-$1"
+   AS_IF([test "x$enable_$1" = xyes], [$3])
+   capstan_remedy=
+   AM_CONDITIONAL(m4_toupper([BUILD_$1]), [test "x$enable_$1" = xyes])])
 
 dnl CAPSTAN_PKG(VAR, pkg-config spec, debian-package)
 AC_DEFUN([CAPSTAN_PKG],
