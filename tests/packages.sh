@@ -18,8 +18,8 @@ if [ "$(id -u)" != 0 ]; then
     echo "only root makes a root directory"
     exit 77
 fi
-DEPS_PACKAGES+=(lintian mmdebstrap)
-deps_install
+deps_install deb
+deps_add lintian mmdebstrap
 make -s -C "$build" deb
 # Whoever makes them for a test has no address.
 lintian --allow-root --fail-on error --suppress-tags \

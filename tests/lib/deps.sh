@@ -1,29 +1,44 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # shellcheck shell=bash
-# What the build and the tests need of Debian 12, and how it gets there. To be
-# sourced by bash.
+# Install the packages of Debian 12 or 13 that are missing:
 #
-#   deps_missing   print those packages that are not installed
-#   deps_install   install them; says what it does, and nothing if none is missing
+#     bash tests/lib/deps.sh [GROUP...]
 #
-# Root, or sudo, is needed only when something is missing. Where there is no apt
-# nothing is installed: configure then names each thing that it does not find.
+# Always those that Capstan is built and run with; none of them is a service. Groups:
+#
+#   deb        for `make deb`
+#   training   for the benchmarks of the loader
+#   tests      for tests/run; with the two above
+#   full       for tests/run --full; with all above
+#
+# Scripts source this file and call `deps_install [GROUP...]`. It says what it does, and
+# nothing if no package is missing. Root, or sudo, is needed only when one is. Where there
+# is no apt nothing is installed: configure then names each thing that it does not find.
 
-DEPS_PACKAGES=(
-    # the build
+DEPS_BUILD=(
     autoconf automake libtool pkg-config gcc libc6-dev make xz-utils
-    build-essential debhelper dh-python
-    clang libclang-rt-14-dev llvm
-    # what Capstan stands on
-    libopenmpi-dev openmpi-bin libfabric-dev liburing-dev libnuma-dev
-    librocksdb-dev libisal-dev libcyaml-dev libyaml-dev uthash-dev libxxhash-dev
-    libfuse3-dev fuse3 libblkid-dev libsodium-dev libmunge-dev
-    libmicrohttpd-dev libcurl4-openssl-dev libjansson-dev
-    # the tests: unit tests, MPI programs in C, Python and Fortran, HDF5 and
-    # PnetCDF over MPI-IO, cut links between network namespaces, copies
-    libcunit1-dev python3 python3-mpi4py python3-numpy
-    libhdf5-openmpi-dev libpnetcdf-dev python3-h5py-mpi gfortran
-    iproute2 procps munge etcd-server
+    libopenmpi-dev openmpi-bin libfabric-dev libnuma-dev libisal-dev
+    libcyaml-dev libyaml-dev uthash-dev libxxhash-dev libsodium-dev libmunge-dev
+    libcurl4-openssl-dev libjansson-dev libhdf5-openmpi-dev
+    # the server and the mount
+    liburing-dev librocksdb-dev libblkid-dev libmicrohttpd-dev libfuse3-dev fuse3
+    # README's example and benchmarks/demo
+    python3 python3-mpi4py
+)
+
+DEPS_DEB=(build-essential debhelper dh-python libmpich-dev)
+
+DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 procps)
+
+DEPS_TESTS=(
+    # the second build, with sanitizers
+    clang libclang-rt-dev llvm
+    # unit tests, MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
+    libcunit1-dev gfortran libpnetcdf-dev python3-h5py-mpi
+    # the same under MPICH; mpicc and mpirun stay Open MPI's, by Debian's priorities
+    mpich libhdf5-mpich-dev
+    # users, copies, cut links
+    munge etcd-server nftables
     # tests/lint.sh
     cppcheck shellcheck flake8 mypy
     # instructions of operations
@@ -32,22 +47,38 @@ DEPS_PACKAGES=(
     e2fsprogs mount
     # files for pandas
     python3-fsspec python3-pandas
-    # the wheel, the training run, README's Python
-    python3-setuptools python3-wheel python3-pip python3-torch python3-sklearn
-    python3-pil
+    # the wheel
+    python3-setuptools python3-wheel python3-pip
     # emulated machines with soft RoCE
     qemu-system-x86 kmod cpio ibverbs-providers
     # programs on a mount
     git rsync sqlite3
 )
 
-# What tests/run --full needs beside them: jobs of Slurm. (No openssh-server: it would
-# open the machine to others. Where it is, clusters by ssh are tested.)
-DEPS_FULL=(slurmctld slurmd slurm-client)
+# No openssh-server: it would open the machine to others. Where it is, clusters by ssh
+# are tested.
+DEPS_FULL=(slurmctld slurmd slurm-client lintian mmdebstrap debootstrap)
 
+# deps_list [GROUP...]: print their packages.
+deps_list() {
+    local group packages=("${DEPS_BUILD[@]}")
+    for group in "$@"; do
+        case $group in
+        deb) packages+=("${DEPS_DEB[@]}") ;;
+        training) packages+=("${DEPS_TRAINING[@]}") ;;
+        full) packages+=("${DEPS_FULL[@]}") ;&
+        tests) packages+=("${DEPS_DEB[@]}" "${DEPS_TRAINING[@]}" "${DEPS_TESTS[@]}") ;;
+        *) echo "deps: '$group' is not one of deb, training, tests, full" >&2
+            return 2 ;;
+        esac
+    done
+    printf '%s\n' "${packages[@]}" | sort -u
+}
+
+# deps_missing PACKAGE...: print those that are not installed.
 deps_missing() {
     local package
-    for package in "${DEPS_PACKAGES[@]}"; do
+    for package in "$@"; do
         dpkg-query -W -f='${db:Status-Status}\n' "$package" 2>/dev/null |
             grep -qx installed || printf '%s\n' "$package"
     done
@@ -83,13 +114,14 @@ deps_get() {
         -o DPkg::Lock::Timeout=300 install -y --no-install-recommends "$@" >/dev/null
 }
 
-deps_install() {
+# deps_add PACKAGE...: install those that are missing.
+deps_add() {
     local missing
     if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
         echo "deps: not a Debian system; configure will name what is missing"
         return 0
     fi
-    mapfile -t missing < <(deps_missing)
+    mapfile -t missing < <(deps_missing "$@")
     [ "${#missing[@]}" -gt 0 ] || return 0
     if [ "$(id -u)" != 0 ] && ! command -v sudo >/dev/null; then
         echo "deps: neither root nor sudo; as root, run:" >&2
@@ -104,3 +136,12 @@ deps_install() {
     echo "deps: that failed; once more with fresh package lists"
     deps_update && deps_get "${missing[@]}"
 }
+
+deps_install() {
+    local packages
+    packages=$(deps_list "$@") || return
+    # shellcheck disable=SC2086
+    deps_add $packages
+}
+
+[ "${BASH_SOURCE[0]}" != "$0" ] || deps_install "$@"
