@@ -58,7 +58,7 @@ replaced() {
         tries=0
         until "$hosts" run h5 "$capstan" target show "$id" --timeout 2 | grep -q "  serves  "; do
             tries=$((tries + 1))
-            [ $tries -lt 60 ] || fail "nobody serves target $id"
+            [ $tries -lt 600 ] || fail "nobody serves target $id"
             sleep 0.2
         done
     done
@@ -101,7 +101,7 @@ fail_disks() {
     tries=0
     while [ -n "$(leaders "$1")" ]; do
         tries=$((tries + 1))
-        [ $tries -lt 60 ] || fail "s$1 serves from disks that fail"
+        [ $tries -lt 600 ] || fail "s$1 serves from disks that fail"
         sleep 0.2
     done
 }

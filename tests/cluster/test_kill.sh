@@ -27,6 +27,7 @@ wait_for() {
 }
 
 for n in 4 7; do
+    : >"$work/out" # or the last job's words are taken for this one's
     CAPSTAN_TIMEOUT_MS=3000 timeout 100 "$MPIRUN" --oversubscribe -n $n \
         "$program" capstan:/data $bytes 0 >"$work/out" 2>&1 </dev/null &
     background=$!
@@ -43,6 +44,7 @@ for n in 4 7; do
 done
 
 # A server that comes back within the deadline is not noticed at all.
+: >"$work/out"
 timeout 100 "$MPIRUN" --oversubscribe -n 4 "$program" capstan:/data $bytes 100 \
     >"$work/out" 2>&1 </dev/null &
 background=$!

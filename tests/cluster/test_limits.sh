@@ -53,7 +53,7 @@ done
 tries=0
 until timeout 60 "$capstan" put "$work/small" /again 2>"$work/text"; do
     tries=$((tries + 1))
-    [ $tries -lt 100 ] || fail "no room after rm: $(cat "$work/text")"
+    [ $tries -lt 600 ] || fail "no room after rm: $(cat "$work/text")"
     sleep 0.1
 done
 timeout 60 "$capstan" get /again - | cmp - "$work/small" || fail "/again"

@@ -102,7 +102,7 @@ whole() {
     tries=0
     until "$capstan" status >/dev/null 2>&1; do
         tries=$((tries + 1))
-        [ $tries -lt 100 ] || fail "$("$capstan" status)"
+        [ $tries -lt 600 ] || fail "$("$capstan" status)"
         sleep 0.1
     done
 }

@@ -94,6 +94,7 @@ soon "$capstan" status
 for pid in "$background" "$(server_pid s1)" "$(server_pid s2)"; do
     stop "$pid"
 done
+: >"$root/s9.log"
 "$server" --cluster "$work/more.yaml" --name s9 >"$root/s9.log" 2>&1 &
 background=$!
 soon grep "ready" "$root/s9.log"

@@ -148,6 +148,7 @@ timeout 100 ip netns exec "$here" "$MPIRUN" --oversubscribe -n 3 \
     fail "reading over the cable that is whole again"
 
 # Cut and whole again within the deadline: nobody notices.
+: >"$work/out"
 timeout 100 ip netns exec "$here" "$MPIRUN" --oversubscribe -n 2 \
     "$program" capstan:/data $bytes 60 >"$work/out" 2>&1 </dev/null &
 background=$!

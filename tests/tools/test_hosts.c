@@ -113,7 +113,7 @@ static int run(const char *command, struct agent *agent, const char *script,
     said[0] = '\0';
     CU_ASSERT_EQUAL_FATAL(agent_init(agent, "n1"), 0);
     fputs(script, agent->script);
-    return agents_run(command, agent, 1, tool_now_ns() + sec * 1000000000u,
+    return agents_run(command, agent, 1, tool_now_ns() + sec * 1000000000ull,
                       "hosts", false);
 }
 
@@ -170,7 +170,7 @@ static void test_a_silent_agent_is_ended(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(said, "n1: no answer in time"));
     CU_ASSERT_EQUAL(agent.pid, 0);
     agent_fini(&agent);
-    CU_ASSERT_EQUAL(run(DIRECT, &agent, "echo $$\nexec sleep 1000\n", 1), -1);
+    CU_ASSERT_EQUAL(run(DIRECT, &agent, "echo $$\nexec sleep 1000\n", 5), -1);
     CU_ASSERT_PTR_NOT_NULL(strstr(said, "n1: not done in time"));
     CU_ASSERT_EQUAL_FATAL(sscanf(said, "n1: %d", &pid), 1);
     CU_ASSERT_NOT_EQUAL(kill(pid, 0), 0);
