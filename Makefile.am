@@ -17,7 +17,9 @@ check_LTLIBRARIES =
 check_SCRIPTS =
 dist_man_MANS =
 TESTS =
-EXTRA_DIST = autogen.sh
+# Scripts that only tests/run --full runs.
+FULL_TESTS =
+EXTRA_DIST = autogen.sh $(FULL_TESTS)
 CLEANFILES =
 mca_LTLIBRARIES =
 pkginclude_HEADERS =
