@@ -209,6 +209,33 @@ static void test_long_lists_are_shared_in_passes(MPI_Comm node)
     file_close(&file);
 }
 
+/* Two groups want alternating pieces. A stripe has three, so that the groups
+ * come in another order in every other realm; and the devices are no divisor of
+ * the nodes. A node that reads nothing leaves its link idle at the start. */
+static void test_every_node_reads_a_part(void)
+{
+    uint64_t piece = 16u << 10, bytes;
+    struct adio_file file;
+    struct access access;
+    struct adio_error error;
+
+    test.what = "readers of uneven stripes";
+    fault.layout = (struct adio_layout){
+        .listed_piece = 1, .stripe_size = 3 * piece, .width = 3};
+    file_fill(test.seed, SPAN);
+    file_open(&file);
+    access_init(&access, SPAN);
+    access_add(&access, (unsigned)test.rank % 2 * piece, piece, 2 * piece,
+               SPAN / 2 / piece, 0, (int64_t)piece);
+    CHECK(coll_run(&file, COLL_READ, access.runs, 1, NULL, &bytes, &error) ==
+          0);
+    CHECK(access_holds(&access, test.seed, SPAN));
+    CHECK(file.explain.aggregators == 4);
+    CHECK(file.explain.bytes_storage >= SPAN / 8);
+    access_fini(&access);
+    file_close(&file);
+}
+
 void test_share(uint64_t seed, int rounds)
 {
     const char *each = getenv("CAPSTAN_NODE_RANKS");
@@ -222,6 +249,8 @@ void test_share(uint64_t seed, int rounds)
         test_bytes_pass_each_link_once(seed + (unsigned)i, node);
     test_too_many_overlaps_go_in_two_phases();
     test_long_lists_are_shared_in_passes(node);
+    if (test.size == 4 && nodes_here() == 4)
+        test_every_node_reads_a_part();
     fault.layout = (struct adio_layout){0};
     MPI_Comm_free(&node);
 }

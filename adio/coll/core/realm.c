@@ -28,14 +28,6 @@ static uint64_t round_up(uint64_t n, uint64_t to)
     return (n + to - 1) / to * to;
 }
 
-static void lay_stripes(struct coll_realm *realm, uint32_t owners,
-                        uint64_t stripe_size, uint32_t width)
-{
-    realm->unit = stripe_size;
-    realm->width = width;
-    realm->owners = owners <= width ? owners : owners / width * width;
-}
-
 static void lay_even(struct coll_realm *realm, uint64_t begin, uint64_t end,
                      uint32_t owners, uint64_t align)
 {
@@ -52,7 +44,7 @@ void coll_realm_init(struct coll_realm *realm, uint64_t begin, uint64_t end,
 {
     *realm = (struct coll_realm){0};
     if (stripe_size > 0 && width > 0)
-        lay_stripes(realm, owners, stripe_size, width);
+        *realm = (struct coll_realm){0, stripe_size, width, owners};
     else
         lay_even(realm, begin, end, owners, align);
 }

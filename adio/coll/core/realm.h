@@ -2,11 +2,10 @@
 /*
  * File realms: which aggregator moves which bytes of the file.
  *
- * With a striped layout a realm is whole stripes, and a device is asked by as
- * few aggregators as possible: stripe s lies on device s % width, so with
- * fewer aggregators than devices each takes whole devices, with more each
- * device's stripes go round a few. Without a layout realms are even,
- * contiguous and aligned.
+ * With a striped layout a realm is whole stripes. Stripe s lies on device
+ * s % width, so with fewer aggregators than devices each takes whole devices.
+ * With more, the stripes go round all of them, because their links are the
+ * limit. Without a layout realms are even, contiguous and aligned.
  *
  * Units    bytes.
  * Threads  pure; any.

@@ -58,9 +58,12 @@ static int reserve_answers(struct coll_wishes *wishes,
     return 0;
 }
 
-static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t lane,
+/* A set's flows of different owners begin at different members. The order of
+ * the sets must not count: it differs from owner to owner. */
+static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t owner,
                        int tag)
 {
+    uint32_t lane = owner + (uint32_t)set->members[0].rank;
     uint64_t bytes = runs_bytes(set->list.runs, set->list.n);
     struct coll_traffic traffic =
         flow_traffic(op, coll_route_nodes(set->members, set->n), lane);
@@ -93,7 +96,7 @@ static int write_answers(struct coll_op *op, struct rank_set *set)
 
         if (tag > (uint64_t)op->context->tag_max)
             return -E2BIG;
-        write_flow(op, set, owner + (uint32_t)nshared, (int)tag);
+        write_flow(op, set, owner, (int)tag);
         nshared += set->n > 1;
     }
     op->share->local[SHARE_OVERLAP] = nshared > 0;
