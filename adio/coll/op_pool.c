@@ -17,9 +17,7 @@
 
 #include <string.h>
 
-#define RUNS_KEPT                                                              \
-    4096 /* memory for so many, from one operation to the next                 \
-          */
+#define RUNS_KEPT 4096 /* memory for so many stays for the next operation */
 
 /* The parts of one that needed none of them serve another one. */
 static struct coll_op *take_rested(struct coll_context *context)
@@ -102,10 +100,12 @@ void coll_op_free_rested(struct coll_context *context)
 
 bool coll_op_has_parts(struct coll_op *op)
 {
-    return op->agg != NULL || /* the last one: of a rested operation */
-           (coll_share_create(&op->share) == 0 &&
-            coll_stream_create(&op->stream) == 0 &&
-            coll_exchange_create(&op->exchange) == 0 &&
-            coll_client_create(&op->client) == 0 &&
-            coll_agg_create(&op->agg) == 0);
+    if (op->agg != NULL) /* the last one: of a rested operation */
+        return true;
+    op->share = mem_calloc(1, sizeof(*op->share));
+    op->stream = mem_calloc(1, sizeof(*op->stream));
+    return op->share != NULL && op->stream != NULL &&
+           coll_exchange_create(&op->exchange) == 0 &&
+           coll_client_create(&op->client) == 0 &&
+           coll_agg_create(&op->agg) == 0;
 }

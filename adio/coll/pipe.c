@@ -51,7 +51,7 @@ static void prepare(struct pass *pass, const struct run *runs, size_t nruns,
     if (pass->file->rank == 0 && pass->file->size > 1)
         pass->part = mem_calloc(1, PART);
     if (coll_list_take(&pass->list, runs, nruns, &is_tangled) != 0 ||
-        coll_scratch_reserve(&pass->scratch, pass->list.n + 1) != 0 ||
+        coll_scratch_reserve(&pass->scratch, pass->list.n + 2) != 0 ||
         (pass->part == NULL && pass->file->rank == 0 && pass->file->size > 1))
         adio_error_set(error, -ENOMEM, "%s: ordered access", path);
 }

@@ -97,21 +97,64 @@ static bool is_count(const char *text, size_t length)
            (length > 0 && strspn(text, "0123456789") >= length);
 }
 
-/* "host", "host:2" and "host:*", with commas or spaces between; "*" is any host.
- * coll_nodes_limit() reads them. */
+/* A word of cb_config_list: "host", "host:2" or "host:*"; "*" is any host. */
+struct host_word {
+    const char *text;
+    size_t length;
+    size_t name_length;
+};
+
+/* Commas or spaces lie between words. @return false: the list has ended. */
+static bool next_host(const char **list_inout, struct host_word *out)
+{
+    out->text = *list_inout + strspn(*list_inout, ", \t");
+    out->length = strcspn(out->text, ", \t");
+    out->name_length = strcspn(out->text, ":, \t");
+    *list_inout = out->text + out->length;
+    return out->length > 0;
+}
+
 static bool are_hosts(const char *list)
 {
-    for (;;) {
-        const char *word = list + strspn(list, ", \t");
-        size_t all = strcspn(word, ", \t"), name = strcspn(word, ":, \t");
+    for (struct host_word word; next_host(&list, &word);) {
+        size_t name = word.name_length;
 
-        if (all == 0)
-            return true;
         if (name == 0 ||
-            (name < all && !is_count(word + name + 1, all - name - 1)))
+            (name < word.length &&
+             !is_count(word.text + name + 1, word.length - name - 1)))
             return false;
-        list = word + all;
     }
+    return true;
+}
+
+/* ROMIO compares whole names. A first label matches too, because names come
+ * with and without their domain. */
+static bool names_host(const struct host_word *word, const char *host)
+{
+    size_t length = word->name_length;
+
+    if (length == 1 && *word->text == '*')
+        return true;
+    return strncmp(word->text, host, length) == 0 &&
+           (host[length] == '\0' || host[length] == '.');
+}
+
+int hints_host_limit(const char *list, const char *host, int ranks)
+{
+    struct host_word word;
+    long n = ranks; /* of an empty list */
+
+    for (; next_host(&list, &word); n = 0) {
+        const char *count = word.text + word.name_length;
+
+        if (!names_host(&word, host))
+            continue;
+        n = *count != ':'     ? 1
+            : count[1] == '*' ? ranks
+                              : strtol(count + 1, NULL, 10);
+        break;
+    }
+    return n < 0 ? 0 : n < ranks ? (int)n : ranks;
 }
 
 static bool store(const struct hint *hint, void *field, const char *value)

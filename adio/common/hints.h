@@ -59,6 +59,9 @@ void hints_take_text(struct adio_hints *hints, const char *path, char *text,
 void hints_take_file(struct adio_hints *hints, const char *system_file,
                      struct hint_warned *warned);
 
+/** How many of a host's ranks a cb_config_list lets aggregate; all, if it is empty. */
+int hints_host_limit(const char *list, const char *host, int ranks);
+
 /** How many hints there are; their keys are hints_key(0) and so on. */
 size_t hints_count(void);
 const char *hints_key(size_t i);

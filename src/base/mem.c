@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "base/mem.h"
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
+
+#define FIRST_ROOM_BYTES 384 /* of an array that is appended to */
 
 static int countdown = -1;
 static size_t taken;
@@ -39,6 +42,24 @@ void *mem_grow(void *old, size_t n, size_t size)
 {
     count(n * size);
     return fails_now() ? NULL : reallocarray(old, n, size);
+}
+
+int mem_reserve(void *array_p, size_t *room_inout, size_t n, size_t size)
+{
+    size_t room = n == 1 ? FIRST_ROOM_BYTES / size : *room_inout * 2;
+    void *array;
+
+    if (n <= *room_inout)
+        return 0;
+    if (room < n)
+        room = n;
+    memcpy(&array, array_p, sizeof(array));
+    array = mem_grow(array, room, size);
+    if (array == NULL)
+        return -ENOMEM;
+    memcpy(array_p, &array, sizeof(array));
+    *room_inout = room;
+    return 0;
 }
 
 char *mem_strdup(const char *text)

@@ -18,6 +18,15 @@ void *mem_calloc(size_t n, size_t size);
 /** As realloc(3) to n things of size bytes, with the product checked. */
 void *mem_grow(void *old, size_t n, size_t size);
 
+/**
+ * Give an array room for n things of size bytes. It at least doubles when it
+ * grows, so appending one by one takes linear time.
+ *
+ * @param array_p  the address of the array's pointer, which is NULL at first.
+ * @return 0, or -ENOMEM with array and room unchanged.
+ */
+int mem_reserve(void *array_p, size_t *room_inout, size_t n, size_t size);
+
 /** Copy a string; ended with free(3). */
 char *mem_strdup(const char *text);
 

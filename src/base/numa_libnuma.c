@@ -2,6 +2,7 @@
 #include "base/numa_pin.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <limits.h>
 #include <numa.h>
 #include <numaif.h>
@@ -48,6 +49,26 @@ int numa_node_of_path(const char *path)
         *slash = '\0';
     }
     return -1;
+}
+
+int numa_node_of_nic(void)
+{
+    static const char *const patterns[] = {
+        "/sys/class/infiniband/*/device/numa_node",
+        "/sys/class/cxi/*/device/numa_node",
+        "/sys/class/net/*/device/numa_node"};
+    int node = -1;
+
+    for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
+        glob_t found;
+
+        if (glob(patterns[i], 0, NULL, &found) != 0)
+            continue;
+        for (size_t k = 0; k < found.gl_pathc && node < 0; k++)
+            node = read_node(found.gl_pathv[k]);
+        globfree(&found);
+    }
+    return node;
 }
 
 int numa_pin_thread(int node)

@@ -12,6 +12,9 @@
 /** The node of the block device below a path, from /sys, or -1. */
 int numa_node_of_path(const char *path);
 
+/** The node of the first network card that has one, fabrics first, or -1. */
+int numa_node_of_nic(void);
+
 /** Run this thread, and take its memory, on a node. @return 0 or -ENOTSUP. */
 int numa_pin_thread(int node);
 

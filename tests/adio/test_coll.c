@@ -8,6 +8,7 @@
 #include "test_coll.h"
 
 #include "adio/coll/core/nodes.h"
+#include "adio/common/hints.h"
 
 #include <errno.h>
 #include <execinfo.h>
@@ -659,16 +660,16 @@ static void test_config_list_names_hosts_and_counts(void)
         .size = 6, .nnodes = 2, .cores = 4, .nodes = node};
 
     test.what = "cb_config_list";
-    CHECK(coll_nodes_limit("", "a", 4) == 4);
-    CHECK(coll_nodes_limit("*:2", "a", 4) == 2);
-    CHECK(coll_nodes_limit("*:*", "a", 4) == 4);
-    CHECK(coll_nodes_limit("*:9", "a", 4) == 4);
-    CHECK(coll_nodes_limit("a", "a", 4) == 1);
-    CHECK(coll_nodes_limit("a:3,b:2", "b", 4) == 2);
-    CHECK(coll_nodes_limit("a:3, b:0 ,*:1", "b", 4) == 0);
-    CHECK(coll_nodes_limit("a:3,*:1", "ab.site", 4) == 1);
-    CHECK(coll_nodes_limit("ab:3,*:1", "ab.site", 4) == 3);
-    CHECK(coll_nodes_limit("a:3", "b", 4) == 0);
+    CHECK(hints_host_limit("", "a", 4) == 4);
+    CHECK(hints_host_limit("*:2", "a", 4) == 2);
+    CHECK(hints_host_limit("*:*", "a", 4) == 4);
+    CHECK(hints_host_limit("*:9", "a", 4) == 4);
+    CHECK(hints_host_limit("a", "a", 4) == 1);
+    CHECK(hints_host_limit("a:3,b:2", "b", 4) == 2);
+    CHECK(hints_host_limit("a:3, b:0 ,*:1", "b", 4) == 0);
+    CHECK(hints_host_limit("a:3,*:1", "ab.site", 4) == 1);
+    CHECK(hints_host_limit("ab:3,*:1", "ab.site", 4) == 3);
+    CHECK(hints_host_limit("a:3", "b", 4) == 0);
     CHECK(coll_nodes_list(&nodes) == 0);
     CHECK(coll_nodes_count(&nodes, 100, 0, 1) == 3);
     CHECK(coll_nodes_rank(&nodes, 0, 3) == 0);

@@ -55,12 +55,33 @@ static void test_fault_fails_one_call_once(void)
     free(c);
 }
 
+static void test_reserve_doubles_and_keeps_contents(void)
+{
+    size_t room = 0, ngrown = 0, last;
+    int *array = NULL;
+
+    for (size_t n = 0; n < 100000; n++) {
+        last = room;
+        CU_ASSERT_FATAL(mem_reserve(&array, &room, n + 1, sizeof(int)) == 0);
+        ngrown += room != last;
+        array[n] = (int)n;
+    }
+    CU_ASSERT(ngrown < 17);
+    last = room;
+    mem_fault_set(0);
+    CU_ASSERT_EQUAL(mem_reserve(&array, &room, room + 1, sizeof(int)), -ENOMEM);
+    CU_ASSERT_EQUAL(room, last);
+    CU_ASSERT(array[0] == 0 && array[99999] == 99999);
+    free(array);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_memory_is_zeroed_or_aligned),
         UNIT_TEST(test_product_that_overflows_is_refused),
         UNIT_TEST(test_fault_fails_one_call_once),
+        UNIT_TEST(test_reserve_doubles_and_keeps_contents),
     };
 
     return UNIT_MAIN("base/mem", tests);

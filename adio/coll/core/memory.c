@@ -28,35 +28,20 @@ struct coll_packing {
 
 int coll_scratch_reserve(struct coll_scratch *scratch, size_t n)
 {
-    void *p;
+    size_t each = sizeof(MPI_Aint) + sizeof(MPI_Datatype) + sizeof(int);
 
-    if (coll_list_reserve(&scratch->list, n) != 0)
+    if (coll_list_reserve(&scratch->list, n) != 0 ||
+        mem_reserve(&scratch->displacements, &scratch->room, n, each) != 0)
         return -ENOMEM;
-    n = scratch->list.room;
-    if (n <= scratch->room)
-        return 0;
-    p = mem_grow(scratch->lengths, n, sizeof(*scratch->lengths));
-    if (p == NULL)
-        return -ENOMEM;
-    scratch->lengths = p;
-    p = mem_grow(scratch->displacements, n, sizeof(*scratch->displacements));
-    if (p == NULL)
-        return -ENOMEM;
-    scratch->displacements = p;
-    p = mem_grow(scratch->types, n, sizeof(MPI_Datatype));
-    if (p == NULL)
-        return -ENOMEM;
-    scratch->types = p;
-    scratch->room = n;
+    scratch->types = (void *)(scratch->displacements + scratch->room);
+    scratch->lengths = (void *)(scratch->types + scratch->room);
     return 0;
 }
 
 void coll_scratch_fini(struct coll_scratch *scratch)
 {
     coll_list_fini(&scratch->list);
-    free(scratch->lengths);
     free(scratch->displacements);
-    free(scratch->types);
     *scratch = (struct coll_scratch){0};
 }
 

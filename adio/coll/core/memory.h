@@ -35,9 +35,9 @@ struct coll_memory {
 /* Arrays for building datatypes, used again and again. */
 struct coll_scratch {
     struct coll_list list;
-    int *lengths;
-    MPI_Aint *displacements;
+    MPI_Aint *displacements; /* owns the memory of the next two */
     MPI_Datatype *types;
+    int *lengths;
     size_t room;
 };
 

@@ -8,64 +8,19 @@
  */
 #include "adio/coll/core/nodes.h"
 
+#include "adio/common/hints.h"
 #include "base/env.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/numa_pin.h"
 
 #include <errno.h>
-#include <glob.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #define SPREAD_BYTES (1u << 20) /* one aggregator more for each of these */
 #define SINGLE_NODE_MAX 4       /* aggregators chosen on a single node */
-
-/* The NUMA node of a device whose /sys directory says, or -1. */
-static int numa_of_file(const char *path)
-{
-    FILE *file = fopen(path, "r");
-    int numa = -1;
-
-    if (file == NULL)
-        return -1;
-    if (fscanf(file, "%d", &numa) != 1)
-        numa = -1;
-    fclose(file);
-    return numa;
-}
-
-/* That of the first network device which knows: fabrics before Ethernet. */
-static int numa_of_nic(void)
-{
-    static const char *const patterns[] = {
-        "/sys/class/infiniband/*/device/numa_node",
-        "/sys/class/cxi/*/device/numa_node",
-        "/sys/class/net/*/device/numa_node"};
-    int numa = -1;
-
-    for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
-        glob_t found;
-
-        if (glob(patterns[i], 0, NULL, &found) != 0)
-            continue;
-        for (size_t k = 0; k < found.gl_pathc && numa < 0; k++)
-            numa = numa_of_file(found.gl_pathv[k]);
-        globfree(&found);
-    }
-    return numa;
-}
-
-/* Where this rank runs now; a rank that is not bound may move on. */
-static int numa_here(void)
-{
-    unsigned cpu, numa;
-
-    return syscall(SYS_getcpu, &cpu, &numa, NULL) == 0 ? (int)numa : -1;
-}
 
 void coll_nodes_candidates(const int *numa, int n, int nic, int *out)
 {
@@ -98,7 +53,7 @@ static int describe_node(struct coll_nodes *nodes, MPI_Comm local, int rank,
     char host[MPI_MAX_PROCESSOR_NAME + 1];
     int chosen[NODE_CANDIDATES] = {0};
     int n = nodes->ranks_here;
-    int mine[2] = {rank, numa_here()};
+    int mine[2] = {rank, numa_node_of_thread()};
     int *all = mem_calloc((size_t)n, sizeof(mine));
     int *numa = mem_calloc((size_t)n, sizeof(*numa));
     int has_memory, length;
@@ -108,14 +63,14 @@ static int describe_node(struct coll_nodes *nodes, MPI_Comm local, int rank,
     PMPI_Allreduce(MPI_IN_PLACE, &has_memory, 1, MPI_INT, MPI_MIN, local);
     PMPI_Get_processor_name(host, &length);
     *node = (struct coll_node){.ranks = n,
-                               .limit = coll_nodes_limit(list, host, n)};
+                               .limit = hints_host_limit(list, host, n)};
     if (has_memory) {
         PMPI_Allgather(mine, 2, MPI_INT, all, 2, MPI_INT, local);
         for (int i = 0; i < n; i++) {
             nodes->locals[i] = all[2 * i];
             numa[i] = all[2 * i + 1];
         }
-        coll_nodes_candidates(numa, n, numa_of_nic(), chosen);
+        coll_nodes_candidates(numa, n, numa_node_of_nic(), chosen);
         for (int i = 0; i < NODE_CANDIDATES; i++)
             node->candidates[i] = nodes->locals[chosen[i]];
     }
@@ -203,40 +158,6 @@ int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list)
     if (rc == 0 && *list != '\0' && nodes->listed == NULL && rank == 0)
         warn_of_list(list);
     return rc;
-}
-
-/* Does a word of the list, up to its colon, name the host? ROMIO compares whole
- * names; a first label is taken too, for names come with and without domain. */
-static bool names_host(const char *word, size_t length, const char *host)
-{
-    if (length == 1 && *word == '*')
-        return true;
-    return strncmp(word, host, length) == 0 &&
-           (host[length] == '\0' || host[length] == '.');
-}
-
-int coll_nodes_limit(const char *list, const char *host, int ranks)
-{
-    if (list[strspn(list, ", \t")] == '\0')
-        return ranks;
-    for (;;) {
-        const char *word = list + strspn(list, ", \t");
-        size_t all = strcspn(word, ", \t");
-        size_t name = strcspn(word, ":, \t");
-        long n = 1;
-
-        if (all == 0)
-            return 0;
-        list = word + all;
-        if (!names_host(word, name, host))
-            continue;
-        if (word[name] == ':')
-            n = word[name + 1] == '*' ? ranks
-                                      : strtol(word + name + 1, NULL, 10);
-        if (n < 0)
-            n = 0;
-        return n < ranks ? (int)n : ranks;
-    }
 }
 
 int coll_nodes_list(struct coll_nodes *nodes)

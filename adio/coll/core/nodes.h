@@ -52,9 +52,6 @@ struct coll_nodes {
 int coll_nodes_init(struct coll_nodes *nodes, MPI_Comm comm, const char *list);
 void coll_nodes_fini(struct coll_nodes *nodes);
 
-/** How many ranks of `ranks` a list lets a host use; ranks without a list. */
-int coll_nodes_limit(const char *list, const char *host, int ranks);
-
 /** List who serves by the limits of nodes. @return 0 or -ENOMEM. */
 int coll_nodes_list(struct coll_nodes *nodes);
 

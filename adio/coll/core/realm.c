@@ -69,15 +69,9 @@ uint32_t coll_realm_owner(const struct coll_realm *realm, uint64_t offset,
 static int add_piece(struct pieces *pieces, uint32_t owner,
                      const struct run *run)
 {
-    if (pieces->n == pieces->room) {
-        size_t room = pieces->room * 2 + 16;
-        void *all = mem_grow(pieces->all, room, sizeof(*pieces->all));
-
-        if (all == NULL)
-            return -ENOMEM;
-        pieces->all = all;
-        pieces->room = room;
-    }
+    if (mem_reserve(&pieces->all, &pieces->room, pieces->n + 1,
+                    sizeof(*pieces->all)) != 0)
+        return -ENOMEM;
     pieces->all[pieces->n++] = (struct piece){owner, *run};
     return 0;
 }

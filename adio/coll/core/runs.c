@@ -12,27 +12,13 @@
 #include "base/mem.h"
 #include "base/rng.h"
 
-#include <errno.h>
-
-#define LIST_ROOM_MIN 16
 #define BORROWED_MIN 4096 /* runs: shorter lists are copied, and melted */
 
 int coll_list_reserve(struct coll_list *list, size_t n)
 {
-    struct run *runs;
-    size_t room = list->room;
-
-    if (n <= room)
-        return 0;
-    room = room * 2 > n ? room * 2 : n;
-    if (room < LIST_ROOM_MIN)
-        room = LIST_ROOM_MIN;
-    runs = mem_grow(list->runs, room, sizeof(*runs));
-    if (runs == NULL)
-        return -ENOMEM;
-    list->runs = runs;
-    list->room = room;
-    return 0;
+    return n <= list->room
+               ? 0
+               : mem_reserve(&list->runs, &list->room, n, sizeof(*list->runs));
 }
 
 void coll_list_fini(struct coll_list *list)

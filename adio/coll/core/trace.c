@@ -28,7 +28,6 @@
 #include <unistd.h>
 
 #define TAG_TRACE 1
-#define ROOM_MIN 256
 
 struct event {
     uint64_t since;
@@ -73,29 +72,14 @@ uint64_t coll_trace_now(const struct coll_trace *trace)
     return trace == NULL ? 0 : clock_now();
 }
 
-static bool has_room(struct coll_trace *trace)
-{
-    size_t room = trace->room > 0 ? trace->room * 2 : ROOM_MIN;
-    void *events;
-
-    if (trace->n < trace->room)
-        return true;
-    if (room > TRACE_EVENTS_MAX)
-        return false;
-    events = mem_grow(trace->events, room, sizeof(*trace->events));
-    if (events == NULL)
-        return false;
-    trace->events = events;
-    trace->room = room;
-    return true;
-}
-
 void coll_trace_span(struct coll_trace *trace, int track, enum trace_name name,
                      uint64_t number, uint64_t since)
 {
     if (trace == NULL)
         return;
-    if (!has_room(trace)) {
+    if (trace->n == TRACE_EVENTS_MAX ||
+        mem_reserve(&trace->events, &trace->room, trace->n + 1,
+                    sizeof(*trace->events)) != 0) {
         trace->ndropped++;
         return;
     }

@@ -28,16 +28,10 @@ int flows_add(struct flows *flows, const struct flow_spec *spec,
 {
     uint64_t bytes = runs_bytes(list->runs, list->n);
 
-    if (flows->n == flows->room) {
-        size_t room = flows->room * 2 + 2;
-        void *all = mem_grow(flows->all, room, sizeof(*flows->all));
-
-        if (all == NULL) {
-            coll_list_fini(list);
-            return -ENOMEM;
-        }
-        flows->all = all;
-        flows->room = room;
+    if (mem_reserve(&flows->all, &flows->room, flows->n + 1,
+                    sizeof(*flows->all)) != 0) {
+        coll_list_fini(list);
+        return -ENOMEM;
     }
     flows->all[flows->n++] = (struct flow){
         .spec = *spec,

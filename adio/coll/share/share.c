@@ -16,15 +16,8 @@
 #include "adio/coll/share/share.h"
 
 #include "adio/coll/core/combine.h"
-#include "base/mem.h"
 
-#include <errno.h>
-
-int coll_share_create(struct coll_share **share_out)
-{
-    *share_out = mem_calloc(1, sizeof(**share_out));
-    return *share_out == NULL ? -ENOMEM : 0;
-}
+#include <stdlib.h>
 
 void coll_share_free(struct coll_share **share_p)
 {

@@ -27,8 +27,6 @@ struct coll_share {
     bool is_receiving;
 };
 
-/** Made before CLASSIFY. @return 0 or -ENOMEM. */
-int coll_share_create(struct coll_share **share_out);
 void coll_share_free(struct coll_share **share_p);
 
 /** The steps of COLL_ASSIGN, COLL_READY and COLL_SHARE. */

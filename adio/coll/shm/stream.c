@@ -21,7 +21,6 @@
 #include "adio/coll/shm/stream.h"
 
 #include "base/copy.h"
-#include "base/mem.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -42,16 +41,6 @@ static bool swap(uint64_t *word, uint64_t from, uint64_t to)
 {
     return __atomic_compare_exchange_n(word, &from, to, false, __ATOMIC_ACQ_REL,
                                        __ATOMIC_ACQUIRE);
-}
-
-int coll_stream_create(struct coll_stream **stream_out)
-{
-    struct coll_stream *stream = mem_calloc(1, sizeof(*stream));
-
-    if (stream == NULL)
-        return -ENOMEM;
-    *stream_out = stream;
-    return 0;
 }
 
 void coll_stream_free(struct coll_stream **stream_p)

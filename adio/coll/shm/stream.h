@@ -9,10 +9,10 @@
  * A step is a part of the range, or, where all read the same pieces, of what
  * these are when laid end to end (packed.c).
  *
- * Units    bytes; where steps are packed a position counts from the first
- * piece. Threads  as coll.h; between ranks by atomics in the ring. Failure  a
- * step that failed is moved by another rank, once; a second failure of it ends
- * the operation on all ranks.
+ * Units    bytes; in packed steps a position counts from the first piece.
+ * Threads  as coll.h; between ranks by atomics in the ring.
+ * Failure  a step that failed is moved by another rank, once; a second failure
+ *          of it ends the operation on all ranks.
  */
 #ifndef CAPSTAN_ADIO_COLL_STREAM_H
 #define CAPSTAN_ADIO_COLL_STREAM_H
@@ -57,8 +57,6 @@ struct coll_stream {
     struct packed_place copied_early;
 };
 
-/** Made before CLASSIFY. @return 0 or -ENOMEM. */
-int coll_stream_create(struct coll_stream **stream_out);
 void coll_stream_free(struct coll_stream **stream_p);
 
 /** The step of COLL_STREAM. */

@@ -24,16 +24,9 @@
 static_assert(sizeof(struct coll_wire_run) == 4 * sizeof(uint64_t),
               "context->run_type is four MPI_UINT64_T");
 
-static int grow_wishes(struct coll_wishes *wishes)
+static int reserve_wishes(struct coll_wishes *wishes, size_t n)
 {
-    size_t room = wishes->room > 0 ? wishes->room * 2 : COLL_WISHES_MIN;
-    void *all = mem_grow(wishes->all, room, sizeof(*wishes->all));
-
-    if (all == NULL)
-        return -ENOMEM;
-    wishes->all = all;
-    wishes->room = room;
-    return 0;
+    return mem_reserve(&wishes->all, &wishes->room, n, sizeof(*wishes->all));
 }
 
 int coll_exchange_create(struct coll_exchange **exchange_out)
@@ -42,7 +35,7 @@ int coll_exchange_create(struct coll_exchange **exchange_out)
 
     if (exchange == NULL)
         return -ENOMEM;
-    if (grow_wishes(&exchange->wishes) != 0) {
+    if (reserve_wishes(&exchange->wishes, COLL_WISHES_MIN) != 0) {
         free(exchange);
         return -ENOMEM;
     }
@@ -147,7 +140,7 @@ void coll_exchange_start(struct coll_op *op)
 
 static struct coll_wish *new_wish(struct coll_wishes *wishes)
 {
-    if (wishes->n == wishes->room && grow_wishes(wishes) != 0)
+    if (reserve_wishes(wishes, wishes->n + 1) != 0)
         return NULL;
     wishes->all[wishes->n] = (struct coll_wish){.request = MPI_REQUEST_NULL};
     return &wishes->all[wishes->n++];

@@ -26,16 +26,9 @@ static int add_segment(struct coll_space *space, uint64_t begin, uint64_t end)
             last->end = end;
         return 0;
     }
-    if (space->n == space->room) {
-        size_t room = space->room * 2 + 16;
-        void *segments =
-            mem_grow(space->segments, room, sizeof(*space->segments));
-
-        if (segments == NULL)
-            return -ENOMEM;
-        space->segments = segments;
-        space->room = room;
-    }
+    if (mem_reserve(&space->segments, &space->room, space->n + 1,
+                    sizeof(*space->segments)) != 0)
+        return -ENOMEM;
     space->segments[space->n++] = (struct coll_segment){begin, end, 0};
     return 0;
 }

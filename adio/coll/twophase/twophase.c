@@ -20,8 +20,7 @@
 #include "adio/coll/twophase/aggregator.h"
 #include "adio/coll/twophase/client.h"
 
-#define BYTES_PER_RUN                                                          \
-    256 /* of a collective buffer: so long lists go in a pass */
+#define BYTES_PER_RUN 256 /* of cb_buffer_size, for a run in a pass */
 #define RUNS_MIN 1024
 
 /* Parts are whole rows of stripes, where there is more than one. */
