@@ -1,26 +1,26 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Training data for MPI ranks, loaded together.
+"""Training data, weights and checkpoints for the ranks of a job.
 
-    from mpi4py import MPI
     import capstan
 
     for batch in capstan.Dataset("capstan:/digits", batch=256, epochs=3):
         for sample in batch:
             train(sample.array)
 
-Everything here is collective over its communicator (MPI.COMM_WORLD): all ranks
-make the same calls in the same order. What fails raises capstan.Error, with the
-same text on all ranks. Files are whatever MPI-IO opens.
+The ranks are those of `comm`, else of torch.distributed, else of the launcher: mpirun,
+torchrun or srun. All ranks make the same calls in the same order. What fails raises
+capstan.Error. MPI is optional: mpi4py is imported only in a rank of mpirun, with the
+first call that can use it.
 
 capstan.torch has datasets for PyTorch, and capstan.fsspec the file system for
-pandas and others; where no MPI program runs, MPI is loaded with the first name
-that needs it.
+pandas and others.
 """
 import importlib
-import multiprocessing
 import os
 import sys
 from typing import TYPE_CHECKING
+
+from capstan import _end, _mpi
 
 if TYPE_CHECKING:
     from capstan._lib import Error
@@ -49,10 +49,8 @@ def __getattr__(name):
     raise AttributeError(f"module 'capstan' has no attribute '{name}'")
 
 
-if "mpi4py.MPI" in sys.modules or "OMPI_COMM_WORLD_SIZE" in os.environ:
-    if multiprocessing.parent_process() is not None:
-        # A worker that was not forked is no rank, though it has a rank's environment.
-        import mpi4py
-
-        mpi4py.rc.initialize = False
-    from capstan import _end  # noqa: F401  from here on, one that fails ends all
+if _mpi.is_worker():
+    if _mpi.is_launched():
+        os.environ["MPI4PY_RC_INITIALIZE"] = "false"
+elif "mpi4py.MPI" in sys.modules or _mpi.is_launched():
+    _end.watch()

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """A dataset read by one process for itself, without MPI: by workers of a DataLoader,
-and by ranks that something else than mpirun started. They see the same samples in
+and by ranks that have no MPI with Capstan in it. They see the same samples in
 the same steps as capstan_loader_next() gives.
 
 Files are those of this machine, or of a cluster by way of libcapstan. What a process
@@ -26,6 +26,7 @@ from capstan import _client, _lib, _types
 
 _FILES_MAX = 65536  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
+NEEDS_MPI = "that needs ranks of mpirun, and mpi4py for the MPI that Capstan was built for"
 # As index_has_prefix() in src/loader.
 _PREFIX = re.compile("^(capstan|daos|gpfs|ime|lustre|nfs|panfs|pvfs2|testfs|ufs|xfs|quobyte):",
                      re.IGNORECASE)
@@ -132,6 +133,20 @@ def find_classes(path: str | os.PathLike, index: str | None) -> dict[str, int]:
     return {name: i for i, name in enumerate(names)}
 
 
+def _why_refused(rc: int, index: bytes, options: _lib.Options | None, ranks: int) -> str:
+    if rc != -errno.EINVAL:
+        return {-errno.EPROTO: "not an index, or damaged",
+                -errno.ENOTSUP: f"HDF5 has to read its rows; {NEEDS_MPI}"}.get(
+                    rc, os.strerror(-rc))
+    samples = int.from_bytes(index[24:32], "little")
+    if samples == 0 or options is None:
+        return "it has no samples"
+    if ranks % (options.group or 1) != 0:
+        return f"group={options.group} does not divide {ranks} ranks"
+    return (f"a batch of {options.batch} is more than its {samples} samples: give a smaller "
+            'one, or tail="short"')
+
+
 class Samples:
     """The samples of a dataset. `options` are those of capstan.Dataset that say
     which samples are whose; there is a step's for each of `ranks`."""
@@ -156,19 +171,13 @@ class Samples:
         rc = _lib.library.capstan_samples_open(data, len(data), options, rank, ranks,
                                                self._handle)
         if rc != 0:
-            raise _lib.Error(rc, f"{self.path}: " + {
-                -errno.EPROTO: "not an index, or damaged",
-                -errno.ENOTSUP: "rows that HDF5 has to read need mpirun",
-                -errno.EINVAL: "no samples, an option has no such value, or a batch "
-                               "is more samples than there are"}.get(
-                    rc, os.strerror(-rc)))
-
+            raise _lib.Error(rc, f"{self.path}: {_why_refused(rc, data, options, ranks)}")
         self.type = _types.parse(_lib.library.capstan_samples_type(self._handle),
                                  functools.partial(find_classes, self.path, index))
 
-    def __del__(self) -> None:
-        if self._handle:
-            _lib.library.capstan_samples_close(self._handle)
+    def __del__(self, close: Any = _lib.library.capstan_samples_close) -> None:
+        if self._handle:  # at the program's end the module may be gone
+            close(self._handle)
 
     def __reduce__(self) -> Any:  # for those without options
         return Samples, (self.path, self._index, None, 0, 1, self._check)

@@ -11,6 +11,7 @@ import collections
 import ctypes
 import io
 import os
+import sys
 import threading
 from typing import Any, Callable, Iterator
 
@@ -65,7 +66,7 @@ class _Place(ctypes.Structure):
 
 
 def _load() -> ctypes.CDLL:
-    library = ctypes.CDLL(_find.find("libcapstan.so.0"))
+    library = _find.load("libcapstan.so.0")
     text, size, u64 = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
     out = ctypes.POINTER
     for name, result, arguments in (
@@ -107,7 +108,10 @@ class Session:
         self.library = _load()
         self.lock = threading.RLock()
         self.handle = _pointer()
-        rc = self.library.capstan_session_open(_Options(), self.handle)
+        # mpirun hands only the second on to other hosts.
+        cluster = None if os.environ.get("CAPSTAN_CLUSTER") else \
+            os.environb.get(b"OMPI_MCA_io_capstan_cluster") or None
+        rc = self.library.capstan_session_open(_Options(cluster), self.handle)
         if rc != 0:
             raise OSError(self.library.capstan_errno(rc),
                           self.library.capstan_open_error().decode("utf-8", "replace"))
@@ -315,8 +319,8 @@ class FileSet:
         self._session = session()
         self.opens = 0
 
-    def __del__(self) -> None:
-        if self._handles and self._session is _session:
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        if not is_finalizing() and self._handles and self._session is _session:
             self._close_oldest(len(self._handles))
 
     def _close_oldest(self, count: int) -> None:

@@ -20,12 +20,13 @@ from __future__ import annotations
 
 import _sitebuiltins
 import atexit
+import functools
 import os
 import signal
 import sys
 import threading
 
-from mpi4py import MPI
+from capstan import _mpi
 
 _pid = os.getpid()
 _exit_status = 0  # of the sys.exit() that ends the program
@@ -78,22 +79,22 @@ def status() -> int:
     return 128 + signal.SIGINT if is_interrupt else 1
 
 
-def _has_others() -> bool:
+def has_others() -> bool:
     """Are there other ranks? A child that was forked is none itself."""
-    return os.getpid() == _pid and MPI.Is_initialized() and \
-        not MPI.Is_finalized() and MPI.COMM_WORLD.size > 1
+    mpi = _mpi.loaded()
+    return os.getpid() == _pid and mpi is not None and mpi.COMM_WORLD.size > 1
 
 
 def abort_failed() -> None:
     """End all ranks if this one has failed; return if it has not, or is alone."""
-    if status() == 0 or _is_interactive() or not _has_others():
+    if status() == 0 or _is_interactive() or not has_others():
         return
     for stream in sys.stdout, sys.stderr:
         try:
             stream.flush()
         except (AttributeError, OSError, ValueError):
             pass  # closed, or none
-    MPI.COMM_WORLD.Abort(status())
+    _mpi.loaded().COMM_WORLD.Abort(status())
 
 
 def _abort_before_threads() -> None:
@@ -103,8 +104,12 @@ def _abort_before_threads() -> None:
         abort_failed()
 
 
-sys.exit = _exit
-setattr(_sitebuiltins, "SystemExit", _Exit)  # that exit() and quit() raise
-atexit.register(abort_failed)
-if hasattr(threading, "_register_atexit"):
-    threading._register_atexit(_abort_before_threads)
+@functools.lru_cache(None)
+def watch() -> None:
+    """From here on, a rank that fails ends all. Only for programs of MPI: other launchers
+    do that themselves."""
+    sys.exit = _exit
+    setattr(_sitebuiltins, "SystemExit", _Exit)  # that exit() and quit() raise
+    atexit.register(abort_failed)
+    if hasattr(threading, "_register_atexit"):
+        threading._register_atexit(_abort_before_threads)

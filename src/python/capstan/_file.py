@@ -6,7 +6,8 @@ import os
 import numpy
 from mpi4py import MPI
 
-from capstan._lib import Error, check_launch
+from capstan._lib import Error
+from capstan._mpi import check_launch
 
 PIECE = 1 << 30  # bytes a call: MPI counts in int
 

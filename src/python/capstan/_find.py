@@ -2,13 +2,19 @@
 """Where Capstan's libraries are: beside $CAPSTAN_LOADER_LIBRARY, or what that
 names itself; else in this package (a wheel); else installed together with it; else
 where the dynamic linker finds them."""
+from __future__ import annotations
+
+import ctypes
 import os
 import pathlib
+import struct
+
+_HERE = pathlib.Path(__file__).resolve().parent
+_PT_LOAD, _PT_DYNAMIC, _DT_NEEDED, _DT_STRTAB = 1, 2, 1, 5
 
 
 def find(name: str) -> str:
-    here = pathlib.Path(__file__).resolve()
-    places = [here.parent / "lib", here.parents[3]]  # LIBDIR/capstan/python/capstan
+    places = [_HERE / "lib", *_HERE.parents[2:3]]  # LIBDIR/capstan/python/capstan
     given = os.environ.get("CAPSTAN_LOADER_LIBRARY")
     if given:
         loader = pathlib.Path(given)
@@ -21,3 +27,38 @@ def find(name: str) -> str:
         if (place / name).exists():
             return str(place / name)
     return name
+
+
+def load(name: str) -> ctypes.CDLL:
+    return _load(find(name))
+
+
+def _load(path: str) -> ctypes.CDLL:
+    """A wheel has copies of what its libraries need. They are loaded only where the
+    machine's own do not serve: the whole process gets them, by their sonames."""
+    try:
+        return ctypes.CDLL(path)
+    except OSError:
+        spares = [_HERE / "lib" / "spare" / name for name in needed(path)]
+        for spare in filter(os.path.exists, spares):
+            _load(str(spare))
+    return ctypes.CDLL(path)
+
+
+def needed(path: str) -> list[str]:
+    """The libraries that a shared object names (elf(5), 64 bits), without loading it.
+    [] if it is none."""
+    try:
+        data = pathlib.Path(path).read_bytes()
+        first, size, count = struct.unpack_from("=32xQ14xHH", data)
+        segments = [struct.unpack_from("=I4xQQ8xQ", data, first + i * size)
+                    for i in range(count)]
+        tags = [tag for kind, offset, _, length in segments if kind == _PT_DYNAMIC
+                for tag in struct.iter_unpack("=qQ", data[offset:offset + length])]
+        table = {tag: value for tag, value in tags}[_DT_STRTAB]
+        names, = (offset + table - address for kind, offset, address, length in segments
+                  if kind == _PT_LOAD and address <= table < address + length)
+        return [os.fsdecode(data[names + at:data.index(0, names + at)])
+                for tag, at in tags if tag == _DT_NEEDED]
+    except (OSError, KeyError, ValueError, OverflowError, struct.error):
+        return []

@@ -1,18 +1,15 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""libcapstan_loader through ctypes: the structs and calls of capstan/loader.h.
+"""The structs and calls of capstan/samples.h and capstan/loader.h, through ctypes.
 
-The library is $CAPSTAN_LOADER_LIBRARY, else where _find.py says. ctypes gives the
-interpreter's lock up during each call.
+`library` is libcapstan_samples, which needs no MPI; _mpi.py loads the loader. ctypes gives
+the interpreter's lock up during each call.
 """
 import ctypes
 import os
 
 import numpy
-from mpi4py import MPI
 
 from capstan import _find
-
-_NAME = "libcapstan_loader.so.0"
 
 
 class Error(RuntimeError):
@@ -97,10 +94,9 @@ class CField(ctypes.Structure):
     ]
 
 
-def _load():
-    library = ctypes.CDLL(os.environ.get("CAPSTAN_LOADER_LIBRARY") or
-                          _find.find(_NAME))
-    pointer, size_p = ctypes.c_void_p, ctypes.POINTER(ctypes.c_size_t)
+def declare_loader(library: ctypes.CDLL) -> ctypes.CDLL:
+    """MPI's handles go as pointers, also where they are ints: in the same register."""
+    pointer = ctypes.c_void_p
     signatures = {
         "open": (ctypes.c_int, [pointer, ctypes.c_char_p,
                                 ctypes.POINTER(Options),
@@ -113,10 +109,20 @@ def _load():
         "steps": (ctypes.c_uint64, [pointer]),
         "stats": (None, [pointer, ctypes.POINTER(Stats)]),
         "type": (ctypes.c_char_p, [pointer]),
+        "name": (ctypes.c_char_p, [pointer, ctypes.c_uint64]),
     }
     for name, (result, arguments) in signatures.items():
         call = getattr(library, "capstan_loader_" + name)
         call.restype, call.argtypes = result, arguments
+    library.capstan_launch_check.restype = ctypes.c_int
+    library.capstan_launch_check.argtypes = [pointer, ctypes.c_char_p,
+                                             ctypes.c_char_p]
+    return library
+
+
+def _load() -> ctypes.CDLL:
+    library = _find.load("libcapstan_samples.so.0")
+    pointer, size_p = ctypes.c_void_p, ctypes.POINTER(ctypes.c_size_t)
     library.capstan_sample_field.restype = ctypes.c_int
     library.capstan_sample_field.argtypes = [
         ctypes.POINTER(CSample), size_p, ctypes.POINTER(CField)]
@@ -141,25 +147,7 @@ def _load():
             ("type", ctypes.c_char_p, [pointer])):
         call = getattr(library, "capstan_samples_" + name)
         call.restype, call.argtypes = result, arguments
-    library.capstan_loader_name.restype = ctypes.c_char_p
-    library.capstan_loader_name.argtypes = [pointer, u64]
-    library.capstan_launch_check.restype = ctypes.c_int
-    library.capstan_launch_check.argtypes = [pointer, ctypes.c_char_p,
-                                             ctypes.c_char_p]
     return library
 
 
 library = _load()
-
-
-def handle(thing):
-    """The C handle behind an mpi4py object: a pointer in Open MPI."""
-    return ctypes.c_void_p.from_address(MPI._addressof(thing)).value
-
-
-def check_launch(comm=MPI.COMM_NULL, path=None):
-    """What capstan_launch_check() says of them, as an Error."""
-    text = ctypes.create_string_buffer(768)
-    rc = library.capstan_launch_check(handle(comm), path, text)
-    if rc != 0:
-        raise Error(rc, text.value.decode("utf-8", "replace"))

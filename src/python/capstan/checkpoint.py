@@ -18,7 +18,8 @@ import numpy
 from mpi4py import MPI
 
 from capstan import _boxes, _commits, _dtypes, _file, _regions, _tree
-from capstan._lib import Error, check_launch
+from capstan._lib import Error
+from capstan._mpi import check_launch
 from capstan._node import Node
 from capstan._tree import Part
 

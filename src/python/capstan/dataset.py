@@ -13,14 +13,15 @@ import time
 from typing import Any, Iterator, Mapping
 
 import numpy
-from mpi4py import MPI
 
-from capstan import _alone, _end, _lib, _types
+from capstan import _alone, _client, _end, _lib, _mpi, _ranks, _types
 from capstan._fields import Fields
 
 _SHUFFLES = {"full": 0, "window": 1, "none": 2}
 _TAILS = {"drop": 0, "pad": 1, "short": 2, "each": 3}
 _PROGRESS = {"auto": 0, "caller": 1, "thread": 2}
+BATCH_TWICE = "batch is of all ranks, batch_size of one: give one of them"
+NO_EPOCHS = "epochs=0: give None for a run without end"
 
 
 def _choice(table, value, name):
@@ -29,7 +30,7 @@ def _choice(table, value, name):
     return table[value]
 
 
-def _count(value, name):
+def count(value, name):
     """A whole number that is not negative: ctypes would wrap others round."""
     try:
         number = operator.index(value)
@@ -42,7 +43,7 @@ def _count(value, name):
 
 _numbers = itertools.count()
 # Loaders by the order in which they were opened, the same on all ranks.
-_open: dict[int, ctypes.c_void_p] = {}
+_open: dict[int, _Together] = {}
 
 
 def _close_rest():
@@ -50,11 +51,10 @@ def _close_rest():
     MPI's end would come too early for it. Closing is as collective as that end:
     a rank that has failed ends the others instead."""
     _end.abort_failed()
-    if not _open or MPI.Is_finalized() or \
-            (_end.status() != 0 and MPI.COMM_WORLD.size > 1):
+    if not _open or _mpi.loaded() is None or (_end.status() != 0 and _end.has_others()):
         return
     for number in sorted(_open):
-        _lib.library.capstan_loader_close(ctypes.byref(_open.pop(number)))
+        _open[number].close()
 
 
 atexit.register(_close_rest)
@@ -179,55 +179,43 @@ class Batch:
         return self.samples[i]
 
 
-def launched() -> tuple[int, int] | None:
-    """(rank, ranks) of a job whose ranks torchrun or the like has started: to MPI
-    each of them is alone. None: it is not one."""
-    ranks, rank = os.environ.get("WORLD_SIZE", ""), os.environ.get("RANK", "")
-    if not (ranks.isdecimal() and rank.isdecimal()) or int(ranks) < 2 or \
-            "OMPI_COMM_WORLD_SIZE" in os.environ or MPI.COMM_WORLD.size > 1:
-        return None
-    return int(rank), int(ranks)
-
-
 class _Together:
     """The loader of all ranks: capstan/loader.h."""
 
-    def __init__(self, path: str | os.PathLike, comm: MPI.Comm,
+    def __init__(self, path: str | os.PathLike, comm: Any,
                  options: _lib.Options, copy: bool):
         self._loader = ctypes.c_void_p()
         self._number = -1  # in _open
         self._copy = copy
-        # mpi4py duplicates the communicator at its first allreduce() of objects. Among
-        # batches that may hang with Open MPI: doc/loader.md.
-        comm.allreduce(0)
-        rc = _lib.library.capstan_loader_open(
-            _lib.handle(comm), os.fsencode(path), ctypes.byref(options),
+        self._library: Any = _mpi.loader()
+        rc = self._library.capstan_loader_open(
+            _mpi.handle(comm), os.fsencode(path), ctypes.byref(options),
             ctypes.byref(self._loader))
         if self._loader:
             self._number = next(_numbers)
-            _open[self._number] = self._loader
+            _open[self._number] = self
         if rc != 0:
             error = self._error(rc)
             self.close()
             raise error
-        self.count = _lib.library.capstan_loader_samples(self._loader)
-        self.steps = _lib.library.capstan_loader_steps(self._loader)
+        self.count = self._library.capstan_loader_samples(self._loader)
+        self.steps = self._library.capstan_loader_steps(self._loader)
         self._has_names = self._name(0) is not None
         index = None if options.index is None else os.fsdecode(options.index)
-        self.type = _types.parse(_lib.library.capstan_loader_type(self._loader),
+        self.type = _types.parse(self._library.capstan_loader_type(self._loader),
                                  functools.partial(_alone.find_classes, path, index))
 
     def _error(self, rc):
-        text = _lib.library.capstan_loader_error(self._loader)
+        text = self._library.capstan_loader_error(self._loader)
         return _lib.Error(rc, text.decode("utf-8", "replace"))
 
     def _name(self, number):
-        name = _lib.library.capstan_loader_name(self._loader, number)
+        name = self._library.capstan_loader_name(self._loader, number)
         return None if name is None else os.fsdecode(name)
 
     def next(self) -> Batch | None:
         batch = _lib.CBatch()
-        rc = _lib.library.capstan_loader_next(self._loader, ctypes.byref(batch))
+        rc = self._library.capstan_loader_next(self._loader, ctypes.byref(batch))
         if rc == -errno.ENODATA:
             return None
         if rc != 0:
@@ -252,16 +240,16 @@ class _Together:
 
     def stats(self) -> dict[str, int | float]:
         stats = _lib.Stats()
-        _lib.library.capstan_loader_stats(self._loader, ctypes.byref(stats))
+        self._library.capstan_loader_stats(self._loader, ctypes.byref(stats))
         return {name: getattr(stats, name) for name, _ in stats._fields_}
 
     def progress(self) -> None:
-        _lib.library.capstan_loader_progress(self._loader)
+        self._library.capstan_loader_progress(self._loader)
 
     def close(self) -> None:
         if self._loader:
             _open.pop(self._number)
-            _lib.library.capstan_loader_close(ctypes.byref(self._loader))
+            self._library.capstan_loader_close(ctypes.byref(self._loader))
 
 
 class _Alone:
@@ -269,8 +257,8 @@ class _Alone:
 
     def __init__(self, path: str | os.PathLike, part: tuple[int, ...],
                  options: _lib.Options):
-        if options.weight > 1:
-            raise ValueError("weight: the ranks have to be started by mpirun")
+        if options.weight > 1 and part[1] > 1:
+            raise ValueError(f"weight: {_alone.NEEDS_MPI}")
         index = None if options.index is None else os.fsdecode(options.index)
         rank, ranks, *worker = part
         self._samples = _alone.Samples(path, index, options, rank, ranks,
@@ -351,11 +339,12 @@ class Dataset:
     state_dict() says where the job is, the same on all ranks; load_state_dict()
     goes on from there, on any number of ranks.
 
-    Where torchrun or the like has started the ranks, each reads its own samples by
-    itself, and nothing here is collective.
+    The ranks are those of `comm`, a communicator of mpi4py or a process group; else of
+    torch.distributed, else of the launcher. Without an MPI that has Capstan, as under
+    torchrun, each reads its own samples by itself, and nothing here is collective.
     """
 
-    def __init__(self, path: str | os.PathLike, *, comm: MPI.Comm | None = None,
+    def __init__(self, path: str | os.PathLike, *, comm: Any = None,
                  batch: int = 0, epochs: int | None = 1, epoch: int = 0,
                  step: int = 0, seed: int = 0, shuffle: str = "full",
                  tail: str = "drop", window: int = 0, weight: int = 0,
@@ -363,23 +352,21 @@ class Dataset:
                  files_max: int = 0, plan: int = 0, progress: str = "auto",
                  check: bool = True, independent: bool | None = None,
                  index: str | os.PathLike | None = None,
-                 info: MPI.Info = MPI.INFO_NULL, copy: bool = True,
+                 info: Any = None, copy: bool = True,
                  batch_size: int = 0,
-                 _part: tuple[int, int, int, int] | None = None):
+                 _part: tuple[int, ...] | None = None):
         self._engine: _Together | _Alone | None = None
         # (rank, ranks) to read alone as; of a worker also which steps are its.
-        self._ranks = _part or (launched() if comm is None else None)
-        self._comm = comm if comm is not None else MPI.COMM_WORLD
+        self._part, self._comm, self._info = _part, comm, info
         self._copy, self._is_over = copy, False
+        self._may_move = comm is None and _part is None  # to other ranks, until it begins
         self.path = path
         if epochs == 0:
-            raise ValueError("epochs=0: give None for a run without end")
+            raise ValueError(NO_EPOCHS)
         if batch and batch_size:
-            raise ValueError("batch is of all ranks, batch_size of one: give one of "
-                             "them")
-        ranks = self._ranks[1] if self._ranks else self._comm.size
+            raise ValueError(BATCH_TWICE)
+        self._batch, self._batch_size = count(batch, "batch"), count(batch_size, "batch_size")
         numbers = {
-            "batch": batch or _count(batch_size, "batch_size") * ranks,
             "epochs": 0 if epochs is None else epochs,
             "epoch": epoch, "step": step, "seed": seed, "window": window,
             "weight": weight, "group": group, "depth": depth,
@@ -391,18 +378,40 @@ class Dataset:
             is_unchecked=not check,
             is_independent=0 if independent is None else 1 if independent else -1,
             index=os.fsencode(index) if index else None,
-            info=_lib.handle(info),
-            **{name: _count(value, name) for name, value in numbers.items()})
-        self._options.batch = self._options.batch or 32 * ranks
+            **{name: count(value, name) for name, value in numbers.items()})
         self._next = self._options.epoch, self._options.step
         self._end = None if epochs is None else self._options.epoch + epochs
+        self._find_ranks()
         self._begin()
 
+    def _find_ranks(self) -> None:
+        self._ranks = self._part or _ranks.find(self._comm)[:2]
+        self._options.batch = self._batch or (self._batch_size or 32) * self._ranks[1]
+
+    def _open_together(self, comm: Any) -> bool:
+        """Open the loader on MPI, if all ranks can. Collective."""
+        is_able = _mpi.has_capstan() if _client.is_remote(os.fsdecode(self.path)) else \
+            _mpi.loader() is not None
+        # Needed anyway: mpi4py duplicates the communicator at its first allreduce() of
+        # objects. Among batches that may hang with Open MPI: doc/loader.md.
+        if comm.allreduce(int(not is_able)) > 0:
+            return False
+        info = _mpi.loaded().INFO_NULL if self._info is None else self._info
+        self._options.info = _mpi.handle(info)
+        self._engine = _Together(self.path, comm, self._options, self._copy)
+        return True
+
     def _begin(self) -> None:
-        if self._ranks:
+        comm = None if self._part else _ranks.communicator(self._comm)
+        if comm is not None and self._open_together(comm):
+            return
+        try:
             self._engine = _Alone(self.path, self._ranks, self._options)
-        else:
-            self._engine = _Together(self.path, self._comm, self._options, self._copy)
+        except _lib.Error as error:
+            # HDF5 reads through MPI, for which a lone process needs no launcher.
+            if error.code != -errno.ENOTSUP or self._ranks != (0, 1) or _mpi.is_launched() \
+                    or _mpi.start() is None or not self._open_together(_mpi.loaded().COMM_SELF):
+                raise
 
     def _open_engine(self) -> _Together | _Alone:
         if self._engine is None:
@@ -417,6 +426,11 @@ class Dataset:
         return self
 
     def __next__(self) -> Batch:
+        if self._may_move and self._engine and _ranks.find()[:2] != self._ranks:
+            state = self.state_dict()  # a process group was made meanwhile
+            self._find_ranks()
+            self.load_state_dict(state)
+        self._may_move = False
         engine = self._open_engine()
         is_over = self._end is not None and self._next[0] >= self._end
         batch = None if is_over else engine.next()
@@ -437,8 +451,9 @@ class Dataset:
         another number of samples now, the first may have some that were seen.
         Collective."""
         options, end = self._options, self._end
-        epoch, step = self._next = resume(state, options.batch, self.steps)
-        options.seed = _count(state["seed"], "seed")
+        steps = steps_of(len(self), options.batch, options.tail == _TAILS["drop"])
+        epoch, step = self._next = resume(state, options.batch, steps)
+        options.seed = count(state["seed"], "seed")
         self.close()
         self._is_over = False
         if end is not None and epoch >= end:  # opened all the same: it has a length
@@ -488,12 +503,16 @@ class Dataset:
     def __exit__(self, *exception):
         # A rank that fails alone must not wait here for the others.
         if exception[0] is None or issubclass(exception[0], _lib.Error) or \
-                self._comm.size == 1:
+                self._ranks[1] == 1 or isinstance(self._engine, _Alone):
             self.close()
+
+
+def steps_of(samples: int, batch: int, is_tail_dropped: bool) -> int:
+    return samples // batch if is_tail_dropped else -(-samples // batch)
 
 
 def resume(state: Mapping[str, Any], batch: int, steps: int) -> tuple[int, int]:
     """(epoch, step) of a state, for batches of so many samples, `steps` an epoch."""
-    epoch, step = _count(state["epoch"], "epoch"), _count(state["step"], "step")
-    step = step * _count(state["batch"], "batch") // batch
-    return (epoch, step) if step < steps else (epoch + 1, 0)
+    epoch, step = count(state["epoch"], "epoch"), count(state["step"], "step")
+    step = step * count(state["batch"], "batch") // batch
+    return (epoch, step) if step < steps or step == 0 else (epoch + 1, 0)

@@ -35,7 +35,8 @@ import torch
 from mpi4py import MPI
 
 from capstan import _boxes, _commits, _dtypes, _file, _shards
-from capstan._lib import Error, check_launch
+from capstan._lib import Error
+from capstan._mpi import check_launch
 from capstan.checkpoint import own_comm
 from capstan.safetensors import SafeTensors
 

@@ -32,11 +32,13 @@ from mpi4py import MPI
 
 from capstan import _dtypes, checkpoint
 from capstan._lib import Error
-from capstan._torch_data import Dataset, ImageFolder, IterableDataset, image
+from capstan._process_group import init_process_group
+from capstan._torch_data import Dataset, ImageFolder, image
+from capstan._torch_iterable import IterableDataset
 from capstan.safetensors import load
 
-__all__ = ["Dataset", "ImageFolder", "IterableDataset", "image", "load_checkpoint",
-           "load_safetensors"]
+__all__ = ["Dataset", "ImageFolder", "IterableDataset", "image", "init_process_group",
+           "load_checkpoint", "load_safetensors"]
 
 # What NumPy has no type for, and which of them this PyTorch has.
 _TYPES = {kind: getattr(torch, name) for kind, name in _dtypes.TORCH.items()
