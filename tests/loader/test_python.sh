@@ -33,7 +33,16 @@ refused() {
     env "$@" "$check" capstan:/tar batch=2 fails="$code" >"$work/out" 2>&1 &&
         grep -q "$text" "$work/out" || fail "C, $*: $(cat "$work/out")"
 }
-refused -95 'capstan env' -u OMPI_MCA_mca_base_component_path
+env -u OMPI_MCA_mca_base_component_path "$check" capstan:/tar batch=2 fails=-95 \
+    >"$work/out" 2>&1 && grep -q 'capstan env' "$work/out" || fail "C: $(cat "$work/out")"
+# Python reads by libcapstan where MPI lacks the component.
+mpi 2 env -u OMPI_MCA_mca_base_component_path "$python" -c '
+import capstan
+from mpi4py import MPI
+own = [sample.number for batch in capstan.Dataset("capstan:/tar", batch=30) for sample in batch]
+assert not capstan._mpi.has_capstan() and len(set(MPI.COMM_WORLD.allreduce(own))) == 150' ||
+    fail "without the component"
+"$python" "$top_srcdir/tests/loader/test_ranks.py" || fail "ranks by variables"
 refused -2 'no cluster file' -u CAPSTAN_CLUSTER -u OMPI_MCA_io_capstan_cluster HOME=/
 refused -22 'mpirun -n 2' WORLD_SIZE=2
 refused -22 'mpirun -n 16' SLURM_STEP_NUM_TASKS=16

@@ -36,3 +36,20 @@ assert "/site/" in _find.find("libcapstan.so.0")
 ' || die "fsspec will not find it"
 mpi 2 "$python" "$work/load.py" "$work/flat" "$work/site" ||
     die "what it has installed does not load"
+
+# Without mpi4py, on a machine that lacks MPI and the libraries which ours need.
+! grep -x 'Requires-Dist: mpi4py' "$work"/site/capstan-*/METADATA || die "it asks for mpi4py"
+how=-m
+unshare $how true 2>/dev/null || how=-rm
+unshare $how true 2>/dev/null || { echo "not tried: no mount namespace"; exit 0; }
+hidden=$(ldd "$work"/site/capstan/lib/*.so.0 |
+    awk '$1 ~ /^lib(mpi|isal|sodium|cyaml|yaml-0|munge|numa|xxhash)[.]/ { print $3 }' | sort -u)
+unshare $how sh -c 'for file in $0; do mount --bind /dev/null "$file" || exit; done; exec "$@"' \
+    "$hidden" "$python" -c '
+import sys
+sys.modules["mpi4py"] = None
+import capstan, capstan._find
+assert sum(map(len, capstan.Dataset(sys.argv[1], batch=100))) == 1000
+capstan._find.load("libcapstan.so.0")
+assert "/spare/libsodium" in open("/proc/self/maps").read()
+' "$work/flat" || die "it does not bring its libraries"
