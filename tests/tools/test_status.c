@@ -15,7 +15,9 @@
 static struct capstan_answer answers[MANY];
 static struct health_target targets[MANY];
 static struct capstan_copies copies[MANY];
-static struct troubles troubles;
+static struct trouble trouble_list[TROUBLES_SHARED + MANY];
+static struct troubles troubles = {.list = trouble_list,
+                                   .room = TROUBLES_SHARED + MANY};
 static char servers[MANY][8];
 
 /* What the library would have said. */
@@ -386,6 +388,49 @@ static void test_promote_is_advised_only_for_all_that_are_away(void)
         redundancy(6, NULL), "the copy on server s2 lacks data that it had"));
 }
 
+/* s3 waits for s9, which has everything and waits for s2. */
+static void test_no_server_that_runs_is_said_to_be_lost(void)
+{
+    make(6);
+    copy(6);
+    lose_target_3(CAPSTAN_COPY_WAITS_NEWER);
+    down(2, -ETIMEDOUT, "no answer");
+    copies[2].count = 3;
+    copies[2].copies[1].awaited = 2;
+    copies[2].copies[2] = (struct capstan_copy){
+        .copy = 2, .server = "s9", .state = CAPSTAN_COPY_WAITS_SILENT};
+    CU_ASSERT_STRING_EQUAL(
+        redundancy(6, NULL),
+        "lost: target 3: it waits for the copy on server s2, which may have "
+        "newer data; start server s2; if the data of s2 are lost: capstan "
+        "target promote --force 3");
+    copies[2].copies[0].state = CAPSTAN_COPY_EMPTY;
+    copies[2].copies[0].is_empty = true;
+    copies[2].copies[1].awaited = 0;
+    CU_ASSERT_PTR_NOT_NULL(strstr(
+        redundancy(6, NULL), "server s2, which is empty; all its servers run"));
+}
+
+static void test_every_target_that_waits_gets_its_advice(void)
+{
+    char command[32];
+
+    make(MANY);
+    for (size_t i = 0; i < MANY; i++) {
+        down(i, -ETIMEDOUT, "no answer");
+        targets[i].copies = &copies[i];
+        copies[i].count = 2;
+        copies[i].copies[1] = (struct capstan_copy){
+            .copy = 1, .server = "s0", .state = CAPSTAN_COPY_WAITS_NEWER};
+    }
+    health_check(targets, MANY, NULL, &troubles);
+    CU_ASSERT_EQUAL_FATAL(troubles.count, MANY);
+    for (size_t i = 0; i < MANY; i++) {
+        snprintf(command, sizeof(command), "promote --force %zu", i + 1);
+        CU_ASSERT_PTR_NOT_NULL(strstr(troubles.list[i].remedy, command));
+    }
+}
+
 static void test_a_cut_link_is_named_by_both_servers(void)
 {
     make(6);
@@ -524,6 +569,8 @@ int main(void)
         UNIT_TEST(test_redundancy_is_one_line),
         UNIT_TEST(test_a_target_that_nobody_serves_says_what_it_waits_for),
         UNIT_TEST(test_promote_is_advised_only_for_all_that_are_away),
+        UNIT_TEST(test_no_server_that_runs_is_said_to_be_lost),
+        UNIT_TEST(test_every_target_that_waits_gets_its_advice),
         UNIT_TEST(test_a_cut_link_is_named_by_both_servers),
         UNIT_TEST(test_targets_that_were_not_started_are_not_waited_for),
         UNIT_TEST(test_servers_may_stop_when_others_have_everything),

@@ -171,7 +171,7 @@ static void check_health(const struct look *look)
 {
     struct health_target *asked = calloc(look->check->targets, sizeof(*asked));
     bool is_ups = local_is_cluster_file(look->check->file);
-    struct troubles troubles = {.count = 0};
+    struct troubles troubles;
     char root[PATH_MAX];
     size_t n = 0;
 
@@ -182,11 +182,13 @@ static void check_health(const struct look *look)
     tool_path(root, "%s", look->check->file);
     if (is_ups)
         *strrchr(root, '/') = '\0';
-    health_check(asked, n, is_ups ? root : NULL, &troubles);
+    if (troubles_init(&troubles, n) == 0)
+        health_check(asked, n, is_ups ? root : NULL, &troubles);
     for (size_t i = 0; i < troubles.count; i++)
         if (troubles.list[i].is_fault)
             check_add(look->check, troubles.list[i].remedy, "%s",
                       troubles.list[i].text);
+    free(troubles.list);
     free(asked);
 }
 

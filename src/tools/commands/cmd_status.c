@@ -47,7 +47,8 @@ static int status_open(struct status *status)
     status->count = count;
     status->answers = look_create(status->session, count);
     status->targets = calloc(count, sizeof(*status->targets));
-    if (status->answers != NULL && status->targets != NULL)
+    if (status->answers != NULL && status->targets != NULL &&
+        troubles_init(&status->troubles, count) == 0)
         rc = copies_ask(status->session, status->answers, count,
                         &status->copies);
     if (rc != 0)
@@ -71,6 +72,7 @@ static int status_open(struct status *status)
 
 static void status_close(struct status *status)
 {
+    free(status->troubles.list);
     free(status->answers);
     free(status->copies);
     free(status->targets);

@@ -50,17 +50,29 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
  * One target.
  */
 
-/* The copy whose word tells most: etcd first, for without it the others know
- * nothing new; then a stale one, for which others may wait; then one that knows
- * of newer data. */
-static unsigned rank_of(const struct capstan_copy *copy)
+static bool is_away(const struct capstan_copies *all, unsigned copy)
 {
-    static const unsigned ranks[] = {[CAPSTAN_COPY_WAITS_ETCD] = 4,
-                                     [CAPSTAN_COPY_WAITS_STALE] = 3,
+    for (size_t i = 0; i < all->count; i++)
+        if (all->copies[i].copy == copy)
+            return all->copies[i].state == CAPSTAN_COPY_AWAY;
+    return false;
+}
+
+/* The copy whose word tells most: etcd first, for without it the others know
+ * nothing new; then a stale one, for which others may wait; then one that waits
+ * for a copy that is away, for others may wait for it in turn; then one that
+ * knows of newer data. */
+static unsigned rank_of(const struct capstan_copies *all,
+                        const struct capstan_copy *copy)
+{
+    static const unsigned ranks[] = {[CAPSTAN_COPY_WAITS_ETCD] = 6,
+                                     [CAPSTAN_COPY_WAITS_STALE] = 5,
                                      [CAPSTAN_COPY_WAITS_NEWER] = 2,
                                      [CAPSTAN_COPY_WAITS_SILENT] = 1};
+    bool awaits = copy->state == CAPSTAN_COPY_WAITS_NEWER ||
+                  copy->state == CAPSTAN_COPY_WAITS_SILENT;
 
-    return ranks[copy->state];
+    return ranks[copy->state] + (awaits && is_away(all, copy->awaited) ? 2 : 0);
 }
 
 static const struct capstan_copy *witness(const struct capstan_copies *all)
@@ -72,7 +84,7 @@ static const struct capstan_copy *witness(const struct capstan_copies *all)
 
         if (copy->state == CAPSTAN_COPY_SERVES)
             return NULL;
-        if (rank_of(copy) > (best != NULL ? rank_of(best) : 0))
+        if (rank_of(all, copy) > (best != NULL ? rank_of(all, best) : 0))
             best = copy;
     }
     return best;
@@ -114,18 +126,36 @@ bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
     return false;
 }
 
-/* "s1", "s1 and s3": the awaited one, and all others that may be further than
+/* "s1", "s1 and s3" or "": the servers that are away, and may be further than
  * what `promote` would find. */
-static void name_missing(const struct capstan_copies *all, const char *awaited,
-                         char *text, size_t room)
+static void name_missing(const struct capstan_copies *all, char *text,
+                         size_t room)
 {
-    size_t len = (size_t)snprintf(text, room, "%s", awaited);
+    size_t len = 0;
 
+    text[0] = '\0';
     for (size_t i = 0; i < all->count && len < room; i++)
-        if (all->copies[i].state == CAPSTAN_COPY_AWAY &&
-            strcmp(all->copies[i].server, awaited) != 0)
-            len += (size_t)snprintf(text + len, room - len, " and %s",
+        if (all->copies[i].state == CAPSTAN_COPY_AWAY)
+            len += (size_t)snprintf(text + len, room - len, "%s%s",
+                                    len > 0 ? " and " : "",
                                     all->copies[i].server);
+}
+
+/* A copy that runs may have come back empty, or not be reached. */
+static void say_awaited(const struct capstan_copies *all,
+                        const struct capstan_copy *copy,
+                        char text[COPIES_TEXT_MAX])
+{
+    const char *how = copy->state == CAPSTAN_COPY_WAITS_NEWER
+                          ? "has newer data"
+                          : "may have newer data";
+
+    for (size_t i = 0; i < all->count; i++)
+        if (all->copies[i].copy == copy->awaited && all->copies[i].is_empty)
+            how = "is empty";
+    snprintf(text, COPIES_TEXT_MAX,
+             "it waits for the copy on server %s, which %s",
+             server_of(all->copies, all->count, copy->awaited), how);
 }
 
 bool copies_say_lost(const struct capstan_copies *all, const char *root,
@@ -133,7 +163,6 @@ bool copies_say_lost(const struct capstan_copies *all, const char *root,
 {
     const struct capstan_copy *copy = witness(all);
     char start[COPIES_TEXT_MAX - 200], missing[120];
-    const char *server;
 
     if (copy == NULL)
         return false;
@@ -156,13 +185,18 @@ bool copies_say_lost(const struct capstan_copies *all, const char *root,
                  all->target);
         return true;
     }
-    server = server_of(all->copies, all->count, copy->awaited);
-    name_missing(all, server, missing, sizeof(missing));
+    say_awaited(all, copy, text);
+    name_missing(all, missing, sizeof(missing));
+    if (missing[0] == '\0') {
+        snprintf(remedy, COPIES_TEXT_MAX,
+                 "all its servers run; if they reach each other and it still "
+                 "waits, to go on with the furthest copy: capstan target "
+                 "promote --force %u",
+                 all->target);
+        return true;
+    }
     if (root == NULL)
         snprintf(start, sizeof(start), "start server %s", missing);
-    snprintf(text, COPIES_TEXT_MAX,
-             "it waits for the copy on server %s, which %s newer data", server,
-             copy->state == CAPSTAN_COPY_WAITS_NEWER ? "has" : "may have");
     snprintf(
         remedy, COPIES_TEXT_MAX,
         "%s; if the data of %s are lost: capstan target promote --force %u",

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <capstan/error.h>
@@ -17,6 +18,8 @@
 #define NAMED_MAX 6   /* targets in a text */
 #define STARTED_NS 10000000000u
 #define SERVERS_MAX 8 /* told one by one */
+/* For SERVERS_MAX, for those beyond, for versions, etcd, links and all kinds. */
+#define TROUBLES_SHARED 32
 
 static const struct {
     const char *word;
@@ -102,13 +105,18 @@ enum health health_of(const struct capstan_answer *answer)
     return health;
 }
 
-/* There is room for SERVERS_MAX, for those beyond, for versions, etcd, links
- * and all kinds. */
+int troubles_init(struct troubles *troubles, size_t ntargets)
+{
+    *troubles = (struct troubles){.room = TROUBLES_SHARED + ntargets};
+    troubles->list = calloc(troubles->room, sizeof(*troubles->list));
+    return troubles->list != NULL ? 0 : -ENOMEM;
+}
+
 static struct trouble *add(struct troubles *troubles, bool is_fault)
 {
     struct trouble *trouble;
 
-    assert(troubles->count < HEALTH_TROUBLES_MAX);
+    assert(troubles->count < troubles->room);
     trouble = &troubles->list[troubles->count++];
     troubles->faults += is_fault;
     trouble->is_fault = is_fault;
@@ -277,7 +285,16 @@ static bool waits(const struct health_target *target, const char *root,
            copies_say_lost(target->copies, root, text, remedy);
 }
 
-/* Are both down for one cause? Copies wait each for its own. */
+/* Does its remedy name the target? */
+static bool may_need_promote(const struct health_target *target)
+{
+    char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
+
+    return waits(target, NULL, text, remedy) &&
+           strstr(remedy, "promote") != NULL;
+}
+
+/* Are both down for one cause? */
 static bool is_alike(const struct health_target *a,
                      const struct health_target *b)
 {
@@ -287,7 +304,8 @@ static bool is_alike(const struct health_target *a,
         strcmp(a->where.server, b->where.server) != 0)
         return false;
     return a == b ||
-           (!waits(a, NULL, text, remedy) && !waits(b, NULL, text, remedy));
+           (!may_need_promote(a) && !may_need_promote(b) &&
+            waits(a, NULL, text, remedy) == waits(b, NULL, text, remedy));
 }
 
 static bool is_told(const struct health_target *targets, size_t index)
@@ -328,7 +346,7 @@ static void check_down(const struct health_target *targets, size_t count,
     for (size_t i = 0; i < count; i++) {
         if (!has(targets[i].answer, HEALTH_DOWN) || is_told(targets, i))
             continue;
-        if (++servers <= SERVERS_MAX)
+        if (may_need_promote(&targets[i]) || ++servers <= SERVERS_MAX)
             tell_server(targets, count, i, root, troubles);
     }
     if (servers <= SERVERS_MAX)

@@ -4,9 +4,10 @@
  *
  * Each kind of trouble is told once, with the targets that have it; targets
  * that do not answer are told by server, for each may have a cause of its own.
+ * Every target that may need `promote` is told by itself.
  *
  * Threads  one.
- * Failure  none; what is too long is cut.
+ * Failure  said at each call; what is too long is cut.
  */
 #ifndef CAPSTAN_TOOLS_HEALTH_H
 #define CAPSTAN_TOOLS_HEALTH_H
@@ -17,7 +18,6 @@
 #include <capstan/cluster.h>
 #include <capstan/copies.h>
 
-#define HEALTH_TROUBLES_MAX 32
 #define HEALTH_TEXT_MAX 1024
 
 /* The worst first: a target's state is the first that fits. */
@@ -41,7 +41,8 @@ struct trouble {
 };
 
 struct troubles {
-    struct trouble list[HEALTH_TROUBLES_MAX];
+    struct trouble *list; /* free() it */
+    size_t room;
     size_t count;
     size_t faults;
 };
@@ -52,6 +53,9 @@ struct health_target {
     const struct capstan_answer *answer;
     const struct capstan_copies *copies; /* or NULL */
 };
+
+/** Make room for all troubles of so many targets. @return 0 or -ENOMEM. */
+int troubles_init(struct troubles *troubles, size_t ntargets);
 
 enum health health_of(const struct capstan_answer *answer);
 
