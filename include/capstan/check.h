@@ -34,7 +34,9 @@ extern "C" {
     X(ORPHAN, "orphan", "a removed file's objects are not freed")             \
     X(STRAY, "stray", "a target holds data of an inode that is not there")     \
     X(SUMS, "sums", "a file of checksums is damaged or cannot be read")        \
-    X(FORMAT, "format", "a file of checksums has a format of another version")
+    X(FORMAT, "format", "a file of checksums has a format of another version") \
+    X(MISSING, "missing",                                                    \
+      "a copy has lost data that another one has: capstan scrub restores them")
 
 enum capstan_problem_kind {
 #define X(NAME, name, prose) CAPSTAN_PROBLEM_##NAME,

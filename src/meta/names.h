@@ -50,6 +50,10 @@ struct names;
 int names_create(struct kv *kv, uint16_t target, struct names **names_out);
 void names_destroy(struct names **names_p);
 
+/** Move the inode counter on as `nopens` more opens of the store would. Commits
+ *  a transaction of its own. @return 0, -EIO or -ENOSPC. */
+int names_skip_numbers(struct names *names, unsigned nopens);
+
 /* How a store stands to its cluster's list of targets. */
 struct names_standing {
     bool is_older;      /* an earlier version, which kept none, made the store */
@@ -186,6 +190,10 @@ int names_xattr_set(struct names *names, uint64_t ino,
 /** @return 0, -ESTALE, -ENODATA. */
 int names_xattr_remove(struct names *names, uint64_t ino, const char *text,
                        size_t text_len, uint64_t now_ns);
+
+/** Is there such an inode, with a name? @return 0 or as names_inode_get(), but
+ *  for -ESTALE. */
+int names_is_linked(struct names *names, uint64_t ino, bool *is_linked_out);
 
 /** Visit orphans, objects that some target may still hold, whose number is
  *  above `after`, in the order of their numbers. */

@@ -99,7 +99,7 @@ static int check_format(struct names *names, const void *value, size_t len,
     return 0;
 }
 
-static int move_counter(struct names *names)
+static int move_counter(struct names *names, uint64_t jump)
 {
     struct names_key key = names_key_kind(NAMES_COUNTER);
     unsigned char value[8];
@@ -114,8 +114,7 @@ static int move_counter(struct names *names)
         return rc;
     if (next == 0 || next > COUNTER_MAX + 1)
         return names_damaged(names, key.bytes, key.len);
-    next = next > COUNTER_MAX - COUNTER_JUMP ? COUNTER_MAX + 1
-                                             : next + COUNTER_JUMP;
+    next = next + jump > COUNTER_MAX ? COUNTER_MAX + 1 : next + jump;
     return put_counter(names, next);
 }
 
@@ -149,7 +148,7 @@ static int prepare(struct names *names, bool *is_old_out)
         return make_new(names);
     if (rc == 0)
         rc = check_format(names, value, len, is_old_out);
-    return rc == 0 ? move_counter(names) : rc;
+    return rc == 0 ? move_counter(names, COUNTER_JUMP) : rc;
 }
 
 /* One transaction, durable. */
@@ -193,6 +192,14 @@ int names_create(struct kv *kv, uint16_t target, struct names **names_out)
     }
     *names_out = names;
     return 0;
+}
+
+int names_skip_numbers(struct names *names, unsigned nopens)
+{
+    int rc = kv_begin(names->kv);
+
+    return rc != 0 ? rc
+                   : commit(names, move_counter(names, nopens * COUNTER_JUMP));
 }
 
 void names_destroy(struct names **names_p)

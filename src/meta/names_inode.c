@@ -40,6 +40,17 @@ int names_inode_get(struct names *names, uint64_t ino, struct inode *inode_out)
     return 0;
 }
 
+int names_is_linked(struct names *names, uint64_t ino, bool *is_linked_out)
+{
+    struct inode inode = {.nlink = 0};
+    int rc = names_inode_get(names, ino, &inode);
+
+    if (rc != 0 && rc != -ESTALE)
+        return rc;
+    *is_linked_out = inode.nlink > 0;
+    return 0;
+}
+
 int names_inode_write(struct names *names, const struct inode *inode)
 {
     struct names_key key = names_key_number(NAMES_INODE, inode->ino);

@@ -59,6 +59,7 @@
     X(61, inode_settle, PROTO_ONCE)                                            \
     X(62, check, 0)                                                            \
     X(63, repair, PROTO_ONCE)                                                  \
+    X(64, is_linked, 0)                                                        \
     X(70, scrub, 0)                                                            \
     X(71, plan, 0)                                                             \
     X(72, obj_allocate, PROTO_ONCE)                                            \
@@ -189,6 +190,8 @@
 /* Inodes, at their home. */
 #define PROTO_REQ_getattr(U8, U16, U32, U64, INODE, BYTES)                     \
     U64(ino) U32(want) U8(may) BYTES(cred, PROTO_CRED_MAX)
+/* Between targets, at the inode's home: has the file a name? */
+#define PROTO_REQ_is_linked(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REQ_setattr(U8, U16, U32, U64, INODE, BYTES)                     \
     U64(ino)                                                                   \
     U32(valid) /* CHANGE_* */                                                  \
@@ -295,6 +298,7 @@
     U64(term)                                                                  \
     U8(is_beacon) /* from the one that serves: it counts on the answer */      \
     U64(floor)    /* as in copy_object; 0: not told */                         \
+    U16(unreached) /* a target that the sender does not reach, or 0 */         \
     PROTO_MARKS(U64) /* mark 0: the receiver has not joined */                 \
     BYTES(marks, PROTO_COPIES_MAX) /* u64: what all have confirmed, by number */
 #define PROTO_REQ_copy_tell(U8, U16, U32, U64, INODE, BYTES)                   \
@@ -312,6 +316,7 @@
     U8(verb)    /* enum proto_copy_verb */                                     \
     U8(part)                                                                   \
     U8(is_durable)                                                             \
+    U8(makes_file) /* TRUNCATE: also if it is to be empty */                   \
     U64(ino)                                                                   \
     U64(offset)                                                                \
     U64(length)                                                                \
@@ -420,6 +425,7 @@
 #define PROTO_REP_entry_lock(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_entry_settle(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_inode_settle(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_is_linked(U8, U16, U32, U64, INODE, BYTES) U8(is_linked)
 #define PROTO_REP_check(U8, U16, U32, U64, INODE, BYTES)                       \
     U8(is_end) U32(count) BYTES(records, PROTO_ENTRIES_MAX)
 #define PROTO_REP_repair(U8, U16, U32, U64, INODE, BYTES) U8(unused)
@@ -449,6 +455,7 @@
     U8(has_gaps)  /* it is stale, or being filled */                           \
     U8(is_listed) /* in the view that it has read last */                      \
     U8(is_wanted) /* it has got a plea to serve just now */                    \
+    U16(reached)  /* a target that beacons name as unreached, or 0 */          \
     U64(progress) /* the mark up to which it has everything */                 \
     U64(view_age) /* of the newest view that it knows */                       \
     BYTES(marks, PROTO_COPIES_MAX) /* as in the request */                     \

@@ -21,7 +21,7 @@
 #include <stdint.h>
 
 #define PROTO_MAGIC 0x4e415043u /* "CPAN" */
-#define PROTO_VERSION 13
+#define PROTO_VERSION 14
 #define PROTO_HEADER_SIZE 64
 #define PROTO_MESSAGE_MAX 65536u /* header and body */
 #define PROTO_NAME_MAX 128u
@@ -48,6 +48,8 @@
 #define PROTO_COPIES_MAX 32u      /* bytes: a number for each copy */
 #define PROTO_COPY_INOS_MAX 1024u /* objects in one list */
 #define PROTO_COPY_LANES_MAX 256u /* in the answer to copy_tell */
+/* In the text of BUSY, before the id of a target that a change needs. */
+#define PROTO_UNREACHED_TEXT " does not reach target "
 #define PROTO_TEXT_MAX 256u /* of an error text behind a failed reply */
 
 enum { PROTO_ONCE = 1, PROTO_FREE = 2, PROTO_PROMPT = 4 };
@@ -265,6 +267,7 @@ enum {
     PROTO_CHECK_DAMAGED = 2,
     PROTO_CHECK_SUMS = 3,   /* an object's header of sums is damaged */
     PROTO_CHECK_FORMAT = 4, /* or of a format that the server does not know */
+    PROTO_CHECK_MISSING = 5, /* a copy has lost the object, or its end */
 };
 
 /* The kind that is no record but an object: a is its inode number. */

@@ -49,6 +49,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_unlock] = op_unlock,
     [PROTO_OP_renew] = op_renew,
     [PROTO_OP_getattr] = op_getattr,
+    [PROTO_OP_is_linked] = op_is_linked,
     [PROTO_OP_setattr] = op_setattr,
     [PROTO_OP_make] = op_make,
     [PROTO_OP_rename] = op_rename,

@@ -57,6 +57,7 @@ struct srv_target {
     bool leads;  /* this copy serves the target */
     bool was_alone; /* it did, when there was no other */
     bool gives_way; /* it has stopped serving so that another copy does */
+    bool was_forced; /* to serve, though it may lack names */
     bool has_failed;
     _Atomic(const struct cluster *) next_map; /* to go on with; or NULL */
     atomic_bool is_retired;                   /* it is not to begin to serve */
@@ -118,6 +119,7 @@ typedef void op_fn(struct srv_target *target, struct rpc_request *request);
 
 op_fn op_scrub;                                             /* op_scrub.c */
 op_fn op_ping, op_stats, op_origin;                          /* op_misc.c */
+op_fn op_is_linked;
 op_fn op_lookup, op_getattr, op_setattr, op_create, op_mkdir, op_make,
     op_set_striped, op_dir_state;                            /* op_names.c */
 op_fn op_unlink, op_rmdir, op_link, op_rename;               /* op_change.c */

@@ -38,6 +38,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#define SKIPPED_OPENS 4096u /* of the names, after a forced promotion */
 #define ROOT_MODE 0755u   /* of a new root directory, which is ours */
 #define RECEIVES_SPARE 32 /* for answers to our own calls, and HELLO */
 #define DATA_STEPS 2      /* in a turn */
@@ -173,6 +174,18 @@ static int open_objects(struct srv_target *target,
     return open_checked(target, &config);
 }
 
+/* A lost copy may have issued inode numbers of which this one knows nothing, and
+ * other targets have objects of them: a new file would begin with those bytes.
+ * Random, since the lost one may have skipped numbers too. */
+static unsigned take_skipped_opens(struct srv_target *target)
+{
+    if (!target->was_forced)
+        return 0;
+    target->was_forced = false;
+    return SKIPPED_OPENS +
+           (unsigned)(rng_mix(target->config.boot) % SKIPPED_OPENS);
+}
+
 static int open_names(struct srv_target *target,
                       const struct cluster_target *self)
 {
@@ -183,6 +196,7 @@ static int open_names(struct srv_target *target,
         .target = self->id,
         .members = &target->cluster->members,
         .log = target->copies != NULL ? target->copies->log : NULL,
+        .skipped_opens = take_skipped_opens(target),
     };
     struct inode root = {.mode = ROOT_MODE};
     char directory[PATH_MAX];

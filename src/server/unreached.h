@@ -5,7 +5,9 @@
  *
  * Such a target is pinged until it answers, and the counters name it for
  * `capstan status`. Its copies are asked to serve it (COPY_LEAD as a plea): one
- * that is reached tells its primary, which gives way.
+ * that is reached tells its primary, which gives way. If none is, this target
+ * moves instead: its beacons name the other one, its copies ping that, and one
+ * that gets an answer takes over (yield.c).
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.
@@ -16,19 +18,30 @@
 
 #include "rpc/rpc.h"
 
+#define UNREACHED_PINGS 32u /* targets at once */
+
 struct srv_target;
 
 /* A zeroed one is ready; its calls end with the target's rpc. */
 struct unreached {
-    uint16_t target; /* the one that is tried now; 0: all are reached */
+    uint16_t target;  /* whose copies are asked now; 0: all are reached */
+    uint16_t reached; /* of a backup: the one that has answered its last ping */
     uint64_t next_ns;
-    unsigned ncalls;                       /* under way */
-    struct rpc_call calls[1 + COPIES_MAX]; /* by place */
+    unsigned ncalls; /* under way */
+    struct rpc_call calls[UNREACHED_PINGS + COPIES_MAX];
     struct proto_req_copy_lead pleas[COPIES_MAX];
     struct proto_req_ping ping;
 };
 
 /** @return things done. */
 int unreached_poll(struct srv_target *target, uint64_t now);
+
+/** For a backup: ping the target that a beacon names, if that is not 0.
+ *  @return the target that has answered the last ping, or 0. */
+uint16_t unreached_try(struct srv_target *target, uint16_t id);
+
+/** "server s1 does not reach target 2 on server s2 or s3". */
+void unreached_say(const struct srv_target *target, uint16_t id,
+                   char text[PROTO_TEXT_MAX]);
 
 #endif

@@ -72,6 +72,7 @@ struct obj_io {
      * right in all places. */
     bool is_repair;
     bool is_size_only; /* STAT: mtime_ns_out is not wanted */
+    bool makes_file;   /* TRUNCATE to 0: an object that is not there is made */
     bool only_grows;   /* sums.h, TRUNCATE: not if it is as long already */
     /* sums.h: NULL, or one for each block of 4 KiB that the extent touches.
      * READ sets them; WRITE takes those of whole blocks as given. */

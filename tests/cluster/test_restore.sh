@@ -157,6 +157,27 @@ soon "" "$capstan" status
 [ -s "$lost" ] || fail "the object is not restored"
 echo "ok: a lost object"
 
+# --- the same where the other copy is compared in full; then a backup loses it -------
+"$capstan" target handover 2 s2 >/dev/null || soon "s2           serves" "$capstan" target show 2
+stop s3
+stop s2
+rm "$lost" "$lost.sum" "$top/srv/capstan/c2/copies"
+start s3
+start s2
+soon "" "$capstan" status
+soon "" test -s "$lost"
+soon "" "$capstan" status
+stop s2
+rm "$lost"
+start s2
+soon "" "$capstan" status
+soon "target 2: missing: inode" "$capstan" fsck
+"$capstan" scrub -q || fail scrub
+soon "" "$capstan" status
+"$capstan" fsck && [ -s "$lost" ] || fail "scrub does not restore the object"
+for file in a b c; do has /$file "$work/old"; done
+echo "ok: a full comparison, and fsck"
+
 # --- etcd comes back empty, and so without its users ----------------------------------
 stop etcd KILL
 rm -rf "$top/var/lib/etcd/capstan"

@@ -10,6 +10,7 @@
 #define SYNC_TRIES 1500 /* pauses until everything is in sync */
 #define AWAY_NS                                                                \
     (20 * NS_PER_SEC) /* a host that is lost, and one that is slow */
+#define LOST_MAX 4u /* objects at once */
 #define NOTICE_NS (5 * NS_PER_SEC) /* until an administrator looks */
 
 static unsigned draw(struct player *p, unsigned below)
@@ -124,20 +125,43 @@ static uint64_t any_object(struct player *p, const struct sim_server *primary)
     return count > 0 ? ino : 0;
 }
 
+/* Another copy of the target, or every one, loses power: the copy that has lost
+ * objects may then serve, and compare the others in full. */
+static void lose_power_beside(struct player *p, const struct sim_server *loser)
+{
+    struct sim_cluster *sim = &p->sim;
+    unsigned n = sim->config.ntargets, ncopies = sim->config.ncopies;
+    unsigned other = (loser->copy + 1 + draw(p, ncopies - 1)) % ncopies;
+
+    if (rng_chance(&p->rng, 50))
+        sim_power_loss(sim, sim->servers[other * n + loser->id - 1].machine);
+    else
+        for (unsigned i = 0; i < n; i++)
+            sim_power_loss(sim, i);
+}
+
 void incidents_lose_object(struct incidents *self, struct player *p)
 {
     struct sim_server *server = &p->sim.servers[draw(p, p->sim.nservers)];
-    uint64_t ino = 0, mended;
+    unsigned count = 1 + draw(p, LOST_MAX);
+    uint64_t inos[LOST_MAX] = {0}, mended;
     int rc;
 
+    settle(p);
+    player_sync(p);
     settle(p);
     for (unsigned i = 0; i < p->sim.nservers; i++)
         if (p->sim.servers[i].id == server->id &&
             p->sim.servers[i].target->copies != NULL)
-            ino = any_object(p, &p->sim.servers[i]);
-    if (ino == 0)
+            for (unsigned k = 0; k < count; k++)
+                inos[k] = any_object(p, &p->sim.servers[i]);
+    if (inos[0] == 0)
         return;
-    self->nobjects += sim_lose_object(server, ino, 0, rng_chance(&p->rng, 70));
+    for (unsigned k = 0; k < count; k++)
+        self->nobjects +=
+            sim_lose_object(server, inos[k], 0, rng_chance(&p->rng, 70));
+    if (rng_chance(&p->rng, 60))
+        lose_power_beside(p, server);
     incidents_await_end(p);
     if (rng_chance(&p->rng, 30))
         player_verify(p);

@@ -31,7 +31,8 @@ void incidents_back_up(struct incidents *self, struct player *p);
  *  @return may other faults strike at once? etcd can tell that it is stale. */
 bool incidents_restore(struct incidents *self, struct player *p);
 
-/** A copy loses an object; programs go on; then comes a scrub. */
+/** A copy loses objects, and others perhaps power; programs go on; then comes a
+ *  scrub. */
 void incidents_lose_object(struct incidents *self, struct player *p);
 
 /** A host is lost with its devices, and so is power or what etcd holds. Targets

@@ -2,6 +2,7 @@
 #include "sim/planted.h"
 
 #include "server/copies/backup.h"
+#include "server/copies/others.h"
 #include "server/copies/size_check.h"
 #include "server/server.h"
 
@@ -10,6 +11,7 @@
 
 WRAP(backup_dispatch);
 WRAP(copies_may_answer);
+WRAP(others_ask_home);
 WRAP(record_verify);
 WRAP(record_verify_kept);
 WRAP(size_check_start);
@@ -56,8 +58,17 @@ bool __wrap_record_verify_kept(struct record *record, uint64_t confirmed)
 
 void __wrap_size_check_start(struct size_check *check)
 {
-    if (copies_fault == COPIES_NO_SIZES)
-        check->done(check);
-    else
+    if (copies_fault != COPIES_NO_SIZES) {
         __real_size_check_start(check);
+        return;
+    }
+    check->compared = ~0u;
+    check->done(check);
+}
+
+void __wrap_others_ask_home(struct others *others, struct obj_io *io)
+{
+    if (copies_fault == COPIES_NO_NAMES)
+        io->ino = 0; /* which has no home, as if the file were removed */
+    __real_others_ask_home(others, io);
 }

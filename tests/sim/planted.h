@@ -15,6 +15,7 @@ enum copies_fault {
     COPIES_OLD_TERMS, /* copies take changes of an older term */
     COPIES_NO_MARKS,  /* no copy is ever found stale */
     COPIES_NO_SIZES,  /* no object is ever found lost */
+    COPIES_NO_NAMES,  /* what a primary lacks counts as removed */
 };
 
 extern enum copies_fault copies_fault;

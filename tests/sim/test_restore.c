@@ -8,6 +8,7 @@
 #include "sim/planted.h"
 #include "tests/base/unit.h"
 
+#include "capstan/check.h"
 #include "capstan/copies.h"
 #include "capstan/file.h"
 #include "capstan/namespace.h"
@@ -97,7 +98,8 @@ static void init(unsigned ntargets, unsigned ncopies)
                                       .timeout_ms = 30000};
 
     sim_init(&sim, &config);
-    await_copies();
+    if (ncopies > 1)
+        await_copies();
     write_files('a');
     sim_run(&sim, 3 * NS_PER_SEC);
 }
@@ -265,6 +267,36 @@ static void test_promote_takes_the_furthest_copy(void)
     }
 }
 
+/* The lost copy has made files in a term of its own, whose objects stay on the
+ * other target. */
+static void test_a_promoted_copy_issues_no_number_again(void)
+{
+    struct capstan_stat stat;
+    uint64_t last = 0;
+    char path[16];
+
+    init(3, 2);
+    sim_freeze(&sim, 1, 40 * NS_PER_SEC);
+    sim_run(&sim, 10 * NS_PER_SEC);
+    sim_kill(&sim, 0);
+    for (unsigned i = 0; i < 24; i++) {
+        snprintf(path, sizeof(path), "/n%u", i);
+        if (i == 12) {
+            sim_freeze(&sim, 0, LONG_NS);
+            sim_run(&sim, 60 * NS_PER_SEC);
+            CU_ASSERT_EQUAL(operator_promote(&sim, 1), 1);
+        }
+        CU_ASSERT_EQUAL(
+            capstan_mknod(sim.clients[0], path, CAPSTAN_FILE, 0600, 0), 0);
+        CU_ASSERT_EQUAL_FATAL(capstan_stat(sim.clients[0], path, &stat), 0);
+        if (ino_target(stat.ino) != 1)
+            continue;
+        CU_ASSERT(stat.ino > last);
+        last = stat.ino;
+    }
+    fini();
+}
+
 static void test_the_age_of_the_last_contact_outlasts_restarts(void)
 {
     char why[CAPSTAN_ERROR_TEXT_MAX];
@@ -338,6 +370,129 @@ static void test_a_fill_does_not_remove_what_the_primary_has_lost(void)
     fini();
 }
 
+static uint64_t ino_of_file(unsigned number)
+{
+    char path[16];
+
+    snprintf(path, sizeof(path), "/f%u", number);
+    return ino_of(path);
+}
+
+/* One copy of target 1 loses all objects, whichever target has their inodes, and
+ * the machines in `unpowered` lose power.
+ * @return files that read wrong from that copy alone. */
+static unsigned lose_all(unsigned ncopies, unsigned copy, unsigned unpowered,
+                         enum copies_fault fault)
+{
+    uint64_t inos[FILES];
+    unsigned n;
+
+    init(ncopies, ncopies);
+    copies_fault = fault;
+    for (unsigned i = 0; i < FILES; i++)
+        inos[i] = ino_of_file(i);
+    for (unsigned i = 0; i < FILES; i++)
+        CU_ASSERT(sim_lose_object(copy_of(copy), inos[i], 0, i % 2));
+    for (unsigned i = 0; i < ncopies; i++)
+        if (unpowered >> i & 1)
+            sim_power_loss(&sim, i);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    await_copies();
+    for (unsigned i = 0; i < ncopies; i++)
+        if (i != copy) {
+            sim_freeze(&sim, copy_of(i)->machine, LONG_NS);
+            sim_run(&sim, 10 * NS_PER_SEC);
+        }
+    n = count_wrong('a');
+    fini();
+    return n;
+}
+
+static void test_a_full_comparison_removes_no_lost_object(void)
+{
+    CU_ASSERT_EQUAL(lose_all(2, 0, 2, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(2, 0, 3, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(2, 1, 1, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(3, 0, 7, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(2, 0, 2, COPIES_NO_NAMES), FILES);
+}
+
+/* Each of the two others is once the one that has it. */
+static void test_the_only_copy_with_an_object_takes_over(void)
+{
+    for (unsigned holder = 1; holder < 3; holder++) {
+        uint64_t ino, other;
+
+        init(3, 3);
+        ino = ino_of("/f1");
+        CU_ASSERT(sim_lose_object(copy_of(3 - holder), ino, 0, true));
+        CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+        await_copies();
+        CU_ASSERT_EQUAL(count_wrong('a'), 0);
+        CU_ASSERT(are_same());
+        CU_ASSERT(
+            obj_mem_disk_is_same(copy_of(0)->disk, copy_of(2)->disk, &other));
+        CU_ASSERT_EQUAL(sim_view(&sim, 1).leader, holder);
+        fini();
+    }
+}
+
+static void test_a_full_comparison_removes_removed_files(void)
+{
+    uint64_t term;
+
+    init(2, 2);
+    sim_power_loss(&sim, 1);
+    sim_freeze(&sim, 1, 20 * NS_PER_SEC);
+    term = sim_view(&sim, 1).term;
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f0"), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f1"), 0);
+    CU_ASSERT_EQUAL(capstan_rename(sim.clients[0], "/f2", "/f3", 0), 0);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(sim_view(&sim, 1).term, term);
+    fini();
+}
+
+/* The primary loses /f1 while the other copy is away for 20 s. */
+static void lose_alone(void)
+{
+    uint64_t ino;
+
+    init(2, 2);
+    ino = ino_of("/f1");
+    sim_freeze(&sim, 1, 20 * NS_PER_SEC);
+    CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+}
+
+static void test_a_lost_object_is_back_with_the_other_copy(void)
+{
+    lose_alone();
+    CU_ASSERT_EQUAL(count_wrong('a'), 1);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    fini();
+}
+
+static void test_a_lost_object_that_was_truncated_stays_empty(void)
+{
+    struct capstan_file *file = NULL;
+    struct capstan_stat stat = {.size = 1};
+
+    lose_alone();
+    CU_ASSERT_EQUAL(
+        capstan_file_open(sim.clients[0], "/f1",
+                          CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE, NULL,
+                          &file),
+        0);
+    capstan_file_close(&file);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[0], "/f1", &stat), 0);
+    CU_ASSERT_EQUAL(stat.size, 0);
+    fini();
+}
+
 /* The primary has crashed before it wrote the checksums of a new file. It sums
  * the file again, and the other copy, which has lost it, fits the old sums. */
 static void test_a_lost_object_mends_nothing(void)
@@ -353,22 +508,38 @@ static void test_a_lost_object_mends_nothing(void)
     fini();
 }
 
+static void note_missing(void *ctx, const struct capstan_problem *problem)
+{
+    (void)ctx;
+    CU_ASSERT_EQUAL(problem->kind, CAPSTAN_PROBLEM_MISSING);
+    CU_ASSERT_EQUAL(problem->target, 1);
+}
+
+static uint64_t count_problems(void)
+{
+    const struct capstan_check_options options = {.problem = note_missing};
+    struct capstan_check_counts counts = {.problems = UINT64_MAX};
+
+    CU_ASSERT_EQUAL(capstan_check(sim.clients[0], &options, &counts), 0);
+    return counts.problems;
+}
+
 /* Each copy has lost one object, and the end of another. */
-static void test_scrub_restores_what_either_copy_has_lost(void)
+static void test_fsck_finds_and_scrub_restores_what_a_copy_has_lost(void)
 {
     uint64_t inos[FILES], mended;
-    char path[16];
 
     init(2, 2);
-    for (unsigned i = 0; i < FILES; i++) {
-        snprintf(path, sizeof(path), "/f%u", i);
-        inos[i] = ino_of(path);
-    }
+    for (unsigned i = 0; i < FILES; i++)
+        inos[i] = ino_of_file(i);
     for (unsigned i = 0; i < FILES; i++)
         CU_ASSERT(
             sim_lose_object(copy_of(i % 2), inos[i], i / 2 * BLOCK, i < 2));
+    await_copies();
+    CU_ASSERT_EQUAL(count_problems(), FILES);
     CU_ASSERT_EQUAL(operator_scrub(&sim, &mended), 0);
     CU_ASSERT(mended >= FILES);
+    CU_ASSERT_EQUAL(count_problems(), 0);
     CU_ASSERT(are_same());
     CU_ASSERT_EQUAL(count_wrong('a'), 0);
     fini();
@@ -431,28 +602,84 @@ static void test_clients_leave_a_primary_that_reaches_only_them(void)
     fini();
 }
 
-static void rename_around(void)
+/* @return the code of the first rename that fails, or 0; how long the last took. */
+static int rename_until_failure(const char *first, char letter,
+                                uint64_t *took_ns_out)
 {
-    char from[16] = "/f0", to[16];
+    char from[16], to[16];
+    int rc = 0;
 
-    for (unsigned i = 0; i < 24; i++) {
-        snprintf(to, sizeof(to), "/g%u", i);
-        CU_ASSERT_EQUAL_FATAL(capstan_rename(sim.clients[0], from, to, 0), 0);
+    snprintf(from, sizeof(from), "%s", first);
+    for (unsigned i = 0; i < 24 && rc == 0; i++) {
+        uint64_t began = sim.clock.now_ns;
+
+        snprintf(to, sizeof(to), "/%c%u", letter, i);
+        rc = capstan_rename(sim.clients[0], from, to, 0);
+        *took_ns_out = sim.clock.now_ns - began;
         memcpy(from, to, sizeof(to));
     }
+    return rc;
 }
 
+/* With two copies the target that is called may have none on the third server:
+ * then the caller moves. */
 static void test_renames_go_on_where_two_servers_are_cut(void)
 {
-    for (unsigned is_one_way = 0; is_one_way < 2; is_one_way++) {
-        init(3, 3);
+    uint64_t took_ns;
+
+    for (unsigned round = 0; round < 2 * 2 * FILES; round++) {
+        char first[16];
+
+        init(3, 2 + round % 2);
         sim.is_cut[0][1] = true;
-        sim.is_cut[1][0] = !is_one_way;
+        sim.is_cut[1][0] = round / 2 % 2;
         sim_part(&sim, LONG_NS);
-        rename_around();
+        snprintf(first, sizeof(first), "/f%u", round / 4);
+        CU_ASSERT_EQUAL(rename_until_failure(first, 'g', &took_ns), 0);
         CU_ASSERT(sim_view(&sim, 1).term + sim_view(&sim, 2).term > 2);
         fini();
     }
+}
+
+static void test_renames_fail_early_without_a_third_server(void)
+{
+    uint64_t took_ns;
+
+    init(2, 1);
+    sim.is_cut[0][1] = sim.is_cut[1][0] = true;
+    sim_part(&sim, 60 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(rename_until_failure("/f0", 'g', &took_ns), -EHOSTUNREACH);
+    CU_ASSERT(took_ns < 20 * NS_PER_SEC);
+    CU_ASSERT_PTR_NOT_NULL(
+        strstr(capstan_session_error(sim.clients[0]), "does not reach server s"));
+    sim_run(&sim, 60 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(rename_until_failure("/f1", 'h', &took_ns), 0);
+    fini();
+}
+
+/* The first server that calls another one leads a rename. */
+static void freeze_the_other(void *ctx, struct sim_server *server)
+{
+    uint64_t sent, resent;
+
+    (void)ctx;
+    rpc_call_counts(server->target->rpc, &sent, &resent);
+    if (sent == 0)
+        return;
+    sim.watch = NULL;
+    sim_freeze(&sim, 1 - server->machine, 25 * NS_PER_SEC);
+}
+
+static void test_renames_wait_for_a_server_that_is_down(void)
+{
+    uint64_t took_ns, began;
+
+    init(2, 1);
+    began = sim.clock.now_ns;
+    sim.watch = freeze_the_other;
+    CU_ASSERT_EQUAL(rename_until_failure("/f0", 'g', &took_ns), 0);
+    CU_ASSERT(sim.clock.now_ns - began > 25 * NS_PER_SEC);
+    fini();
 }
 
 /* Without copies nothing helps, but the counters tell. */
@@ -490,15 +717,23 @@ int main(void)
         UNIT_TEST(test_a_stale_primary_never_fills_the_newer_copy),
         UNIT_TEST(test_a_copy_restored_with_etcd_is_filled),
         UNIT_TEST(test_promote_takes_the_furthest_copy),
+        UNIT_TEST(test_a_promoted_copy_issues_no_number_again),
         UNIT_TEST(test_the_age_of_the_last_contact_outlasts_restarts),
         UNIT_TEST(test_a_lost_object_is_read_from_the_other_copy),
         UNIT_TEST(test_a_fill_does_not_remove_what_the_primary_has_lost),
+        UNIT_TEST(test_a_full_comparison_removes_no_lost_object),
+        UNIT_TEST(test_the_only_copy_with_an_object_takes_over),
+        UNIT_TEST(test_a_full_comparison_removes_removed_files),
+        UNIT_TEST(test_a_lost_object_is_back_with_the_other_copy),
+        UNIT_TEST(test_a_lost_object_that_was_truncated_stays_empty),
         UNIT_TEST(test_a_lost_object_mends_nothing),
-        UNIT_TEST(test_scrub_restores_what_either_copy_has_lost),
+        UNIT_TEST(test_fsck_finds_and_scrub_restores_what_a_copy_has_lost),
         UNIT_TEST(test_an_empty_etcd_deposes_nobody),
         UNIT_TEST(test_a_replaced_primary_does_not_fill_an_empty_etcd),
         UNIT_TEST(test_clients_leave_a_primary_that_reaches_only_them),
         UNIT_TEST(test_renames_go_on_where_two_servers_are_cut),
+        UNIT_TEST(test_renames_fail_early_without_a_third_server),
+        UNIT_TEST(test_renames_wait_for_a_server_that_is_down),
         UNIT_TEST(test_a_target_names_the_one_that_it_does_not_reach),
     };
 

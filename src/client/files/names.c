@@ -189,7 +189,7 @@ int cli_link_name(struct capstan_session *session, const struct cli_name *name,
     call.target = cli_name_owner(session, name);
     call.req.link = (struct proto_req_link){
         name->parent, cli_text(name), link->ino, (uint8_t)found.inode.type};
-    if (cli_call(session, &call, deadline_ns) != 0)
+    if (cli_change_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, link->what);
     forget(session, name);
     if (link->stat_out == NULL)
@@ -244,7 +244,7 @@ static int rmdir_call(struct capstan_session *session,
         .req.rmdir = {name->parent, cli_text(name), only},
     };
 
-    if (cli_call(session, &call, deadline_ns) != 0)
+    if (cli_change_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, what);
     cli_attrs_forget(session->dirs, call.rep.rmdir.ino);
     return 0;
@@ -354,7 +354,7 @@ static int rename_call(struct capstan_session *session,
                        .victim = victim},
     };
 
-    if (cli_call(session, &call, deadline_ns) != 0)
+    if (cli_change_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, args->what);
     if (may_hold && call.rep.rename.victim != 0)
         cli_hold_begin(session, call.rep.rename.victim, deadline_ns);

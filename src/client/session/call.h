@@ -48,6 +48,12 @@ int cli_calls_wait(struct capstan_session *session, struct cli_call *calls,
 int cli_call(struct capstan_session *session, struct cli_call *call,
              uint64_t deadline_ns);
 
+/** The same for a change of names. It ends early with -EHOSTUNREACH if two
+ *  servers that it needs do not reach each other; as after a deadline, it may
+ *  still take effect. */
+int cli_change_call(struct capstan_session *session, struct cli_call *call,
+                    uint64_t deadline_ns);
+
 /** Keep a failed call's text: "<what>: <target>: <cause>". @return call->rc */
 int cli_call_fail(struct capstan_session *session, const struct cli_call *call,
                   const char *what);

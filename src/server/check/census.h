@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * For SCRUB: list the objects of a shard that any copy of the target has.
+ * For SCRUB and CHECK: list the objects of a shard that any copy has.
  *
  * Threads  the target's reactor.
  * Failure  a copy that is away or does not answer is passed over.

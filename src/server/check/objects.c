@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * CHECK of objects, which are not in the name store: which there are, and
- * whether the header of their sums is one that this server knows.
+ * whether all copies have them, and whether the header of their sums is one that
+ * this server knows.
  *
- * The happy path: a page is what a listing of a shard directory tells at once,
- * of the first one that has any. Then the header of each is read from the
- * device, one after the other, and the page is answered. Before the first
- * object comes the list of boots, which is told only if it is wrong.
+ * The happy path: a page is what a listing of a shard on all copies tells at
+ * once, of the first one that has any. Then the sizes of each are compared, and
+ * its header is read from the device, one after the other, and the page is
+ * answered. Before the first object comes the list of boots, which is told only
+ * if it is wrong.
  *
  * Possible failure modes are: a header that is damaged, of another format or
  * not to be read (the record says so); a directory that cannot be listed.
  */
 #include "base/err.h"
 #include "server/check/page.h"
+#include "server/copies/forward.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -63,7 +66,7 @@ static void add_object(struct check_page *page, uint64_t ino, uint8_t state)
         page->count++;
 }
 
-static_assert(PROTO_ENTRIES_MAX >= (CHECK_INOS_MAX + 1) * 64,
+static_assert(PROTO_ENTRIES_MAX >= (CENSUS_INOS_MAX + 1) * 64,
               "a page holds a listing");
 
 static void answer(struct check_page *page, int rc)
@@ -78,24 +81,6 @@ static void answer(struct check_page *page, int rc)
     rpc_reply(page->request, rc, &rep, NULL);
 }
 
-/* The first shard from the place on that has objects; OBJ_SHARDS if none has.
- */
-static int list(struct check_page *page)
-{
-    struct check_place *place = &page->place;
-    int rc;
-
-    page->ninos = page->next = 0;
-    for (; place->shard < OBJ_SHARDS; place->shard++) {
-        rc = obj_list(page->target->objects, place->shard, false, place->ino,
-                      page->inos, CHECK_INOS_MAX, &page->ninos);
-        if (rc != 0 || page->ninos > 0)
-            return rc;
-        place->ino = 0;
-    }
-    return 0;
-}
-
 static uint8_t state_of(int64_t result)
 {
     if (result == -ENOTSUP)
@@ -103,7 +88,24 @@ static uint8_t state_of(int64_t result)
     return result == 0 ? 0 : PROTO_CHECK_SUMS;
 }
 
-static void header_read(struct obj_io *io);
+static struct check_page *of_io(struct obj_io *io)
+{
+    return (struct check_page *)((char *)io - offsetof(struct check_page, io));
+}
+
+static void check_next(struct check_page *page);
+
+static void header_read(struct obj_io *io)
+{
+    struct check_page *page = of_io(io);
+    uint8_t state = state_of(io->result);
+
+    if (page->target->is_closing)
+        return;
+    if (io->ino != BOOTS_INO || state != 0)
+        add_object(page, io->ino, state);
+    check_next(page);
+}
 
 static void read_header(struct check_page *page, uint64_t ino)
 {
@@ -112,25 +114,64 @@ static void read_header(struct check_page *page, uint64_t ino)
     obj_submit(page->target->objects, &page->io);
 }
 
-static void read_next(struct check_page *page)
+static void sizes_compared(struct obj_io *io)
 {
-    if (page->next < page->ninos)
-        read_header(page, page->inos[page->next++]);
-    else
-        answer(page, 0);
-}
-
-static void header_read(struct obj_io *io)
-{
-    struct check_page *page =
-        (struct check_page *)((char *)io - offsetof(struct check_page, io));
-    uint8_t state = state_of(io->result);
+    struct check_page *page = of_io(io);
+    bool is_gone = io->result == 0 && io->size_out == 0 && io->mtime_ns_out == 0;
 
     if (page->target->is_closing)
         return;
-    if (io->ino != BOOTS_INO || state != 0)
-        add_object(page, io->ino, state);
-    read_next(page);
+    if (io->result > 0)
+        add_object(page, io->ino, PROTO_CHECK_MISSING);
+    if (io->result > 0 || is_gone) /* removed, or a copy has its sums alone */
+        check_next(page);
+    else
+        read_header(page, io->ino);
+}
+
+static void check_object(struct check_page *page, uint64_t ino)
+{
+    page->place.ino = ino;
+    if (page->target->copies == NULL) {
+        read_header(page, ino);
+        return;
+    }
+    page->io =
+        (struct obj_io){.verb = OBJ_STAT, .ino = ino, .done = sizes_compared};
+    forward_check_size(page->target->copied, &page->io, SIZES_COMPARE);
+}
+
+static void end_shard_if_empty(struct check_page *page)
+{
+    if (page->census.count == 0)
+        page->place = (struct check_place){page->place.shard + 1, 0};
+}
+
+static void listed(struct census *census)
+{
+    struct check_page *page = census->target->check_page;
+
+    end_shard_if_empty(page);
+    check_next(page);
+}
+
+/* Listings follow each other until the page has a record. */
+static void check_next(struct check_page *page)
+{
+    struct check_place *place = &page->place;
+    int rc = 0;
+
+    while (rc == 0 && page->next == page->census.count && page->count == 0 &&
+           place->shard < OBJ_SHARDS) {
+        page->next = 0;
+        rc = census_start(&page->census, place->shard, place->ino);
+        if (rc == 0)
+            end_shard_if_empty(page);
+    }
+    if (rc == 0 && page->next < page->census.count)
+        check_object(page, page->census.inos[page->next++]);
+    else if (rc <= 0)
+        answer(page, rc);
 }
 
 void check_objects_start(struct srv_target *target, struct rpc_request *request)
@@ -141,14 +182,14 @@ void check_objects_start(struct srv_target *target, struct rpc_request *request)
 
     page->request = request;
     page->at = page->bytes;
-    page->count = 0;
-    if (rc == 0)
-        rc = list(page);
+    page->count = page->next = page->census.count = 0;
+    page->census.target = target;
+    page->census.done = listed;
     page->is_busy = true;
     if (rc != 0)
         answer(page, rc);
     else if (after->len == 0)
         read_header(page, BOOTS_INO);
     else
-        read_next(page);
+        check_next(page);
 }

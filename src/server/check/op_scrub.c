@@ -262,7 +262,7 @@ static void start_object(struct scrub *scrub, uint64_t ino)
     scrub->io =
         (struct obj_io){.verb = OBJ_STAT, .ino = ino, .done = stat_done};
     if (scrub->target->copies != NULL)
-        forward_check_size(scrub->target->copied, &scrub->io);
+        forward_check_size(scrub->target->copied, &scrub->io, SIZES_RESTORE);
     else
         obj_submit(scrub->target->objects, &scrub->io);
 }

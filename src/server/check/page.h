@@ -9,9 +9,8 @@
 #ifndef CAPSTAN_SERVER_CHECK_PAGE_H
 #define CAPSTAN_SERVER_CHECK_PAGE_H
 
+#include "server/check/census.h"
 #include "server/server.h"
-
-#define CHECK_INOS_MAX 256u
 
 /* Where a listing goes on, as the key of a record. */
 struct check_place {
@@ -29,8 +28,8 @@ struct check_page {
     /* Objects, whose headers are read one after the other. */
     struct rpc_request *request;
     struct check_place place;
-    uint64_t inos[CHECK_INOS_MAX];
-    unsigned ninos, next;
+    struct census census;
+    unsigned next;
     struct obj_io io;
 };
 

@@ -52,7 +52,6 @@ struct job {
     struct backup *backup;
     struct rpc_request *request;
     void *buffer;   /* or NULL */
-    bool is_making; /* an empty file: a cut alone makes none */
     struct job *next;
 };
 
@@ -157,12 +156,6 @@ static void applied(struct obj_io *io)
 {
     struct job *job = (struct job *)io;
 
-    if (job->is_making && io->result == 0) {
-        job->is_making = false;
-        io->offset = 0;
-        obj_submit(job->backup->objects, io);
-        return;
-    }
     if (io->result < 0)
         note_failure(job->backup, (int)io->result);
     end_job(job, io->result < 0 ? (int)io->result : 0, NULL);
@@ -288,16 +281,13 @@ static void op_object(struct backup *backup, struct rpc_request *request)
     job->io = (struct obj_io){.verb = verbs[req->verb],
                               .part = req->part,
                               .is_durable = req->is_durable,
+                              .makes_file = req->makes_file,
                               .ino = req->ino,
                               .offset = req->offset,
                               .length = req->length,
                               .mtime_ns = req->mtime_ns,
                               .memory = (void *)req->data.data,
                               .done = applied};
-    job->is_making = req->number == 0 && req->verb == PROTO_COPY_TRUNCATE &&
-                     req->offset == 0;
-    if (job->is_making)
-        job->io.offset = 1;
     if (req->verb != PROTO_COPY_WRITE || req->data.len > 0)
         apply(job);
     else if (backup->lacking != NULL || !read_bytes(job))
@@ -464,6 +454,8 @@ static void op_ask(struct backup *backup, struct rpc_request *request)
     rep.copy_ask.is_whole = state->is_whole != 0;
     rep.copy_ask.is_listed = election_is_listed(&backup->election);
     rep.copy_ask.is_wanted = now_of(backup) < backup->wanted_ns;
+    if (req->is_beacon)
+        rep.copy_ask.reached = unreached_try(backup->target, req->unreached);
     rep.copy_ask.heard_ns = since_contact(backup);
     rep.copy_ask.synced = record_synced(&state->view, ids);
     rep.copy_ask.waits = (uint8_t)election_wait(&backup->election, &awaited);

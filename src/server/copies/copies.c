@@ -137,8 +137,9 @@ void peer_leave(struct peer *peer, const char *why)
         log_warn("target %u: the copy on server %s left: %s", peer->self->id,
                  peer->self->server->name, why);
     peer->standing = PEER_AWAY;
-    peer->expect_ns = peer->lost_ino = 0;
-    peer->is_wanted = false;
+    peer->expect_ns = peer->reached = 0;
+    peer->lacks_lost |= peer->holds_lost;
+    peer->is_wanted = peer->holds_lost = false;
     peer->ask_ns = now_of(copies) + (peer->is_stale ? 0 : COPY_BEACON_NS);
     /* What was under way to it may or may not have arrived. */
     flights_lanes(&copies->record->lanes->flights, missing_of(peer));
@@ -226,7 +227,6 @@ static void tell(struct peer *peer, bool is_whole, rpc_done_fn *done)
 static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
 {
     struct copy_lanes *lanes = peer->copies->record->lanes;
-    struct copy_removals *removals = peer->copies->record->removals;
     unsigned copy = peer->self->copy;
     struct wire_in in = {rep->lanes.data, rep->lanes.data + rep->lanes.len};
     uint32_t lane;
@@ -234,19 +234,15 @@ static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
     if (lanes->of[copy].id != rep->id || rep->is_crowded ||
         (lanes->of[copy].is_by_view && !peer->was_whole)) {
         lanes_fill(missing_of(peer));
-        lanes_fill(&removals->lanes);
         lanes_clear(&peer->nearly);
     }
     lanes->of[copy].id = rep->id;
     lanes->of[copy].is_by_view = 0;
     while (wire_get_u32(&in, &lane) && lane < LANES) {
-        if (!removals->follows[copy])
-            lane_add(&removals->lanes, lane);
         if (!lane_has(missing_of(peer), lane) && !peer->has_lost_object)
             lane_add(&peer->nearly, lane);
         lane_add(missing_of(peer), lane);
     }
-    removals->follows[copy] = 1;
 }
 
 /* It takes changes from now on. */
@@ -263,6 +259,8 @@ static void joined(struct rpc_call *call, int rc, const union proto_rep *rep)
         return;
     peer->id = rep->copy_tell.id;
     take_lanes(peer, &rep->copy_tell);
+    forward_doubt_empty(copies->target->copied);
+    sums_doubt_empty(copies->target->objects);
     copies->nrestored += peer->has_lost_object;
     peer->standing = PEER_FILLING;
     peer->is_whole = false;
@@ -321,7 +319,7 @@ static void greet(struct peer *peer, const struct proto_rep_copy_ask *rep)
         peer->copies->record->lanes->of[peer->self->copy].id = 0;
     peer->was_whole = rep->is_whole != 0;
     peer->has_lost_object = rep->is_whole && rep->is_stale;
-    if (now_of(peer->copies) < peer->full_ns)
+    if (now_of(peer->copies) < peer->full_ns || copies_must_yield(peer->copies))
         return;
     if (peer->is_listed && (peer_lacks_names(peer) || peer_lacks_objects(peer)))
         unlist(peer);
@@ -366,6 +364,9 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     }
     peer->space_free = rep->copy_ask.space_free;
     peer->is_wanted = rep->copy_ask.is_wanted;
+    if (peer->reached != rep->copy_ask.reached)
+        peer->reached_ns = now_of(peer->copies);
+    peer->reached = rep->copy_ask.reached;
     confirm_beacon(peer, &rep->copy_ask);
     if (rep->copy_ask.term > state_of(peer->copies)->view.term)
         copies_depose(peer->copies, "a copy knows of a later term");
@@ -397,11 +398,13 @@ static void ask(struct peer *peer)
         .term = state_of(copies)->view.term,
         .is_beacon = 1,
         .floor = peer_floor(peer),
+        .unreached = rpc_is_unreached(copies->target->rpc, peer->reached, 0)
+                         ? peer->reached
+                         : copies->target->unreached.target,
     };
     peer_stamp(peer, &req->mark, &req->confirmed);
     if (!peer_has_joined(peer))
         req->mark = 0;
-    forward_forget_removals(copies->target->copied);
     req->marks =
         marks_encode(copies->record->marks, copies->self, peer->ask_ids);
     call_asking(peer, PROTO_OP_copy_ask, answered);
@@ -593,7 +596,8 @@ static int poll_filling(struct peer *peer)
         unlist(peer);
         return 0;
     }
-    if (peer->fill == NULL && peer_lacks_objects(peer))
+    if (peer->fill == NULL && peer_lacks_objects(peer) &&
+        now_of(copies) >= peer->refill_ns)
         begin_fill(peer);
     if (peer->fill != NULL && !fill_is_over(peer->fill))
         return fill_poll(peer->fill) + poll_survey(peer);

@@ -69,7 +69,10 @@ struct peer {
     bool was_whole; /* when it was asked last: as copy_ask says */
     bool has_lost_object; /* the same: it has stopped serving for that */
     bool is_wanted;       /* the same: another target pleads that it serve */
-    uint64_t lost_ino;    /* it has this object, which is lost here; or 0 */
+    uint16_t reached;     /* the same: a target that it reaches, unlike this */
+    uint64_t reached_ns;  /* since when */
+    bool holds_lost;      /* it has an object that is lost here */
+    bool lacks_lost;      /* it is not known to have all of those */
     bool is_whole;  /* it has been filled */
     bool is_logged; /* the names log counts on it */
     bool is_stale;  /* it refused names, and has those up to here: */
@@ -81,6 +84,7 @@ struct peer {
     bool has_part;
     size_t part_sent;
     struct fill *fill; /* while FILLING */
+    uint64_t refill_ns; /* no further fill begins before */
     /* Of the lanes that it may lack: there it has every change that has ended,
      * and differs by those that were under way when this copy began to serve. */
     struct lane_set nearly;
@@ -107,6 +111,7 @@ struct copies {
     uint64_t stalled_ns;  /* and when they were not */
     uint64_t settled_ns;  /* copies are given until then to get in sync */
     uint64_t nrestored;   /* objects that a copy had lost */
+    uint64_t lost_ino;    /* the last object that was found lost here */
     struct handover handover;
     const struct cluster *map; /* that the peers are to follow; NULL: they do */
 };
@@ -152,8 +157,9 @@ void copies_note_failure(struct copies *copies, int rc);
 /** Has the device here failed? */
 bool copies_lack_device(const struct copies *copies);
 
-/** That copy has an object that is lost here: it is to take over. */
-void copies_note_lost(struct peer *holder, uint64_t ino);
+/** An object is lost here: a copy that has it is to take over.
+ *  @param holders  a bit for each of them, by number. */
+void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders);
 
 /** Is a copy in sync to take over, for one of these reasons? */
 bool copies_must_yield(const struct copies *copies);

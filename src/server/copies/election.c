@@ -216,7 +216,6 @@ static void take_over_lanes(struct election *election)
 {
     struct copy_lanes *lanes = election->record->lanes;
     const struct copy_state *state = &election->record->state;
-    struct copy_removals *removals = election->record->removals;
     bool was_leader = served_last(election, &state->view);
 
     for (unsigned i = 0; i < COPIES_MAX; i++) {
@@ -229,12 +228,6 @@ static void take_over_lanes(struct election *election)
             lanes->of[i].id = 0;
         flights_lanes(&lanes->flights, &lanes->of[i].missing);
     }
-    if (was_leader && election->before.leader == self_of(election))
-        return;
-    memset(removals->follows, 0, sizeof(removals->follows));
-    if (!was_leader)
-        lanes_clear(&removals->lanes);
-    flights_lanes(&lanes->flights, &removals->lanes);
 }
 
 /* Copies that were silent may yet prove this one stale. One that may lack
@@ -271,6 +264,7 @@ static void begin_to_serve(struct election *election)
         return;
     }
     election->is_won = true;
+    election->target->was_forced = election->order != NULL && !election->has_all;
     log_info("target %u: this copy serves it, in term %llu",
              election->target->config.target,
              (unsigned long long)state->view.term);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The happy path, for each shard with lanes that the copy may lack: list the
- * copy's objects there, remove those that are gone here and cut the others to
- * their size here; then list ours and copy each (fill_step.c). The walk goes on
- * to the next shard while objects of earlier ones are on their way, for a shard
- * may have few. A lane is marked as done when all of its shard is.
+ * copy's objects there, remove those that were removed here and cut the others
+ * to their size here; then list ours and copy each (fill_step.c). The walk goes
+ * on to the next shard while objects of earlier ones are on their way, for a
+ * shard may have few. A lane is marked as done when all of its shard is.
  *
  * The pace: users go first. While they ask this target for anything, one step
  * is under way at a time, and then the fill rests for twice as long. So it

@@ -15,6 +15,7 @@
 
 #include "server/copies/fill.h"
 #include "server/copies/forward.h"
+#include "server/copies/size_check.h"
 #include "store/obj.h"
 
 #define STEPS 8u      /* under way at once */
@@ -22,6 +23,7 @@
 #define ITEM_PARTS 2u /* of an object */
 
 enum fill_stage {
+    FILL_VERIFY, /* leave the object alone, if it is lost here */
     FILL_BEGIN, /* remove the copy's file, if there is none here */
     FILL_BYTES,
     FILL_END, /* set size and time */
@@ -59,6 +61,7 @@ struct fill_step {
     uint64_t check_end;
     bool is_checking;
     bool is_checked;
+    struct size_check sizes; /* is_reading is set meanwhile */
 };
 
 struct fill {

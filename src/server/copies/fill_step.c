@@ -12,6 +12,9 @@
  * through the checksums first, without the lane: these mend what is damaged,
  * bytes and sums.
  *
+ * An object that has no file here is removed there only if its file has no name
+ * (size_check.h). Else it is lost here: the copy keeps its bytes and its sums.
+ *
  * A large file is synced as it comes. So the copy's device works beside the
  * network, its time counts for the pace, and no sync outlasts COPY_CALL_NS.
  */
@@ -29,10 +32,11 @@
 
 #define CHECK_MAX (64u << 20)  /* bytes, for one piece */
 #define SYNC_EVERY (32u << 20) /* bytes */
+#define REFILL_NS NS_PER_SEC   /* after an object that could not be judged */
 
 typedef void take_fn(struct fill_step *step);
 
-static take_fn take_beginning, take_bytes, send_end;
+static take_fn take_presence, take_beginning, take_bytes, send_end;
 
 /* What a stage looks at here, and with whom it shares the lane meanwhile. */
 static const struct stage {
@@ -40,6 +44,7 @@ static const struct stage {
     enum obj_verb verb;
     take_fn *take;
 } stages[] = {
+    [FILL_VERIFY] = {LANE_ALONE, OBJ_STAT, take_presence},
     [FILL_BEGIN] = {LANE_ALONE, OBJ_STAT, take_beginning},
     [FILL_BYTES] = {LANE_LOOK, OBJ_READ, take_bytes},
     [FILL_END] = {LANE_ALONE, OBJ_STAT, send_end},
@@ -136,19 +141,11 @@ static bool is_gone(const struct obj_io *io)
     return io->size_out == 0 && io->mtime_ns_out == 0;
 }
 
-/* Bytes that nobody has removed are lost here. If the copy has them they stay,
- * and the next look at the object finds them (size_check.h). */
-static bool is_lost(const struct fill_step *step)
-{
-    return is_gone(&step->io) && step->item->part == 0 &&
-           !lane_has(&step->fill->target->record.removals->lanes,
-                     step->hold.lane);
-}
-
 /* Its size and time, or that it is gone. */
 static void send_end(struct fill_step *step)
 {
-    if (is_lost(step)) {
+    if (is_gone(&step->io) && step->item->stage == FILL_END &&
+        step->item->part == 0) { /* a removal since has reached the copy too */
         end_item(step);
         return;
     }
@@ -158,6 +155,7 @@ static void send_end(struct fill_step *step)
     }
     step->req.offset = step->io.size_out;
     step->req.mtime_ns = step->io.mtime_ns_out;
+    step->req.makes_file = true;
     send(step, PROTO_COPY_TRUNCATE);
 }
 
@@ -302,6 +300,66 @@ static bool is_reading(const struct fill *fill)
     return false;
 }
 
+/* @return false: the fill was stopped meanwhile, and may be freed now. */
+static bool end_reading(struct fill_step *step)
+{
+    struct fill *fill = step->fill;
+
+    step->is_reading = false;
+    if (fill->peer != NULL)
+        return true;
+    leave(step);
+    if (!is_reading(fill))
+        fill_free(fill);
+    return false;
+}
+
+/* The object is not lost. The step goes on in the lane, with its own part. */
+static void begin_part(struct fill_step *step)
+{
+    step->item->stage = FILL_BEGIN;
+    if (step->item->part == 0) {
+        take_beginning(step);
+        return;
+    }
+    step->io.part = step->item->part;
+    step->is_reading = true;
+    obj_submit(engine(step->fill), &step->io);
+}
+
+static void sizes_checked(struct size_check *check)
+{
+    struct fill_step *step =
+        (struct fill_step *)((char *)check - offsetof(struct fill_step, sizes));
+    struct peer *peer = step->fill->peer;
+
+    if (!end_reading(step))
+        return;
+    if (check->is_undecided || !(check->compared >> peer->self->copy & 1)) {
+        peer_miss(peer, step->hold.lane);
+        peer->refill_ns = clock_now(step->fill->target->clock) + REFILL_NS;
+        end_item(step);
+    } else if (check->longer != 0) {
+        end_item(step);
+    } else {
+        begin_part(step);
+    }
+}
+
+static void take_presence(struct fill_step *step)
+{
+    if (!is_gone(&step->io)) {
+        begin_part(step);
+        return;
+    }
+    step->sizes = (struct size_check){.copies = step->fill->peer->copies,
+                                      .ino = step->item->ino,
+                                      .is_gone = true,
+                                      .done = sizes_checked};
+    step->is_reading = true;
+    size_check_start(&step->sizes);
+}
+
 /* Damage that nothing mends is copied as it is: its checksum tells of it. */
 static void check_next(struct fill_step *step)
 {
@@ -354,13 +412,8 @@ static void looked(struct obj_io *io)
         (struct fill_step *)((char *)io - offsetof(struct fill_step, io));
     struct fill *fill = step->fill;
 
-    step->is_reading = false;
-    if (fill->peer == NULL) {
-        leave(step);
-        if (!is_reading(fill))
-            fill_free(fill);
+    if (!end_reading(step))
         return;
-    }
     if (step->is_checking) {
         check_next(step);
         return;
@@ -397,6 +450,7 @@ uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
 {
     const struct stage *stage = &stages[item->stage];
     struct fill *fill = step->fill;
+    uint8_t part = item->stage == FILL_VERIFY ? 0 : item->part;
     uint64_t bytes;
 
     step->item = item;
@@ -412,7 +466,7 @@ uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
     }
     step->io = (struct obj_io){.verb = stage->verb,
                                .ino = item->ino,
-                               .part = item->part,
+                               .part = part,
                                .memory = step->buffer,
                                .done = looked};
     if (item->stage == FILL_BYTES)

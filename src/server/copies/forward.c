@@ -51,7 +51,7 @@ struct relay {
     struct relay *prev, *next;
     struct forward to[COPIES_MAX]; /* by number of the copy */
     uint32_t sums[SUMS_UNIT_BLOCKS];
-    bool checks_size; /* a STAT: also if the object is not empty */
+    enum size_use sizes; /* of a STAT */
     struct size_check check;
 };
 
@@ -193,20 +193,6 @@ void forward_move_floor(struct obj_store *store)
     move_floor(store_of(store));
 }
 
-void forward_forget_removals(struct obj_store *store)
-{
-    const struct forwarder *self = store_of(store);
-    struct lane_set *lanes = &self->copies->record->removals->lanes;
-    const struct relay *change;
-
-    if (!lanes_any(lanes) || !copies_are_complete(self->copies))
-        return;
-    DL_FOREACH(self->changes, change)
-    if (change->io.verb == OBJ_DESTROY)
-        return;
-    lanes_clear(lanes);
-}
-
 static void end_change(struct relay *change)
 {
     struct forwarder *self = change->store;
@@ -307,6 +293,7 @@ static void forward(struct relay *change, struct peer *peer)
         .verb = verb_of(io->verb),
         .part = io->part,
         .is_durable = io->is_durable,
+        .makes_file = io->makes_file,
         .ino = io->ino,
         .offset = io->offset,
         .length = io->length,
@@ -366,15 +353,24 @@ static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
            *empty_slot(self, io->ino) != io->ino;
 }
 
+void forward_doubt_empty(struct obj_store *store)
+{
+    memset(store_of(store)->empties, 0, sizeof(store_of(store)->empties));
+}
+
 static void size_checked(struct size_check *check)
 {
     struct relay *change =
         (struct relay *)((char *)check - offsetof(struct relay, check));
 
-    if (check->is_lost)
-        change->io.result =
-            copies_are_settling(check->copies) ? -ERR_BUSY : -ERR_CORRUPT;
-    else if (check->size == 0 && check->ncompared > 0)
+    if (change->sizes == SIZES_COMPARE)
+        change->io.result = (check->longer | check->shorter) != 0;
+    else if (check->longer != 0 && change->sizes == SIZES_RESTORE &&
+             !copies_are_settling(check->copies))
+        change->io.result = -ERR_CORRUPT;
+    else if (check->longer != 0 || check->is_undecided)
+        change->io.result = -ERR_BUSY;
+    else if (check->size == 0 && check->compared != 0)
         *empty_slot(change->store, check->ino) = check->ino;
     part_ended(change);
 }
@@ -383,12 +379,13 @@ static void check_size(struct relay *change)
 {
     const struct obj_io *io = &change->io;
 
-    change->check = (struct size_check){.copies = change->store->copies,
-                                        .ino = io->ino,
-                                        .size = io->size_out,
-                                        .is_gone = io->size_out == 0 &&
-                                                   io->mtime_ns_out == 0,
-                                        .done = size_checked};
+    change->check = (struct size_check){
+        .copies = change->store->copies,
+        .ino = io->ino,
+        .size = io->size_out,
+        .is_gone = io->size_out == 0 && io->mtime_ns_out == 0,
+        .only_compares = change->sizes == SIZES_COMPARE,
+        .done = size_checked};
     size_check_start(&change->check);
 }
 
@@ -398,7 +395,7 @@ static void made_here(struct obj_io *io)
         (struct relay *)((char *)io - offsetof(struct relay, io));
 
     if (io->result >= 0 &&
-        (change->checks_size ||
+        (change->sizes != SIZES_IF_EMPTY ||
          (io->size_out == 0 && may_find_loss(change->store, io)))) {
         check_size(change);
         return;
@@ -463,6 +460,10 @@ static void begin_change(struct lane_hold *hold)
         *empty_slot(change->store, io->ino) = 0;
     if (change->store->copies != NULL)
         keep_sums(change);
+    /* Else the old bytes on a copy that misses this would count as lost here. */
+    io->makes_file = io->verb == OBJ_TRUNCATE && io->part == 0 &&
+                     change->store->copies != NULL &&
+                     !copies_are_complete(change->store->copies);
     if (io->part == 0 && (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE))
         io->mtime_ns = clock_wall(change->store->target->clock);
     change->waiting = 1;
@@ -492,7 +493,8 @@ static bool goes_through(struct forwarder *self, const struct obj_io *io)
             !may_find_loss(self, io));
 }
 
-static void relay(struct forwarder *self, struct obj_io *io, bool checks_size)
+static void relay(struct forwarder *self, struct obj_io *io,
+                  enum size_use sizes)
 {
     struct relay *change = take_change(self);
 
@@ -503,7 +505,7 @@ static void relay(struct forwarder *self, struct obj_io *io, bool checks_size)
     }
     change->store = self;
     change->user = io;
-    change->checks_size = checks_size;
+    change->sizes = sizes;
     change->io = *io;
     change->io.done = made_here;
     change->io.is_size_only =
@@ -515,8 +517,6 @@ static void relay(struct forwarder *self, struct obj_io *io, bool checks_size)
         !io->is_repair)
         flights_add(&self->copies->record->lanes->flights, change->number,
                     io->ino);
-    if (self->copies != NULL && io->verb == OBJ_DESTROY)
-        lane_add(&self->copies->record->removals->lanes, change->hold.lane);
     DL_APPEND(self->changes, change);
     self->nchanges++;
     lane_enter(&self->store, &change->hold);
@@ -529,12 +529,13 @@ static void forward_submit(struct obj_store *base, struct obj_io *io)
     if (goes_through(self, io))
         obj_submit(self->below, io);
     else
-        relay(self, io, false);
+        relay(self, io, SIZES_IF_EMPTY);
 }
 
-void forward_check_size(struct obj_store *store, struct obj_io *io)
+void forward_check_size(struct obj_store *store, struct obj_io *io,
+                        enum size_use sizes)
 {
-    relay(store_of(store), io, true);
+    relay(store_of(store), io, sizes);
 }
 
 /*

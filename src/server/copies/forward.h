@@ -13,8 +13,8 @@
  * object may differ then, and is filled again.
  *
  * An object that is empty here may have been lost: STAT asks the other copies,
- * and fails if one has bytes of it (size_check.h): with -ERR_BUSY if that copy
- * will take over in a moment, else with -ERR_CORRUPT.
+ * and fails with -ERR_BUSY if one has bytes of it, until that one has taken over
+ * (size_check.h).
  *
  * Threads  the target's reactor.
  * Failure  as obj.h; a copy that fails leaves, and the change ends without it.
@@ -58,15 +58,23 @@ void lane_leave(struct obj_store *store, struct lane_hold *hold);
 /** Wait no longer for a lane that has not begun. */
 void lane_cancel(struct obj_store *store, struct lane_hold *hold);
 
-/** A STAT that compares the size with the other copies, whatever it is. */
-void forward_check_size(struct obj_store *store, struct obj_io *io);
+/* What a STAT does about the sizes on the other copies. */
+enum size_use {
+    SIZES_IF_EMPTY, /* as obj_submit() */
+    SIZES_RESTORE,  /* whatever the size is; -ERR_CORRUPT: a copy has more, and
+                       will not take over soon */
+    SIZES_COMPARE,  /* nothing is restored; result 1: they differ */
+};
+
+void forward_check_size(struct obj_store *store, struct obj_io *io,
+                        enum size_use sizes);
+
+/** A copy has joined, which may have objects that count as empty so far. */
+void forward_doubt_empty(struct obj_store *store);
 
 /** A copy has got in sync: changes that ended without it are under way no more.
  */
 void forward_move_floor(struct obj_store *store);
-
-/** Clear the record's removals, if all have reached every copy. */
-void forward_forget_removals(struct obj_store *store);
 
 /** Wait for this copy no more. */
 void forward_drop(struct obj_store *store, struct peer *peer);

@@ -14,8 +14,11 @@
 #include <utlist.h>
 
 struct other_read {
+    struct names_op op; /* first; if the inode's home is this target */
     struct rpc_call call;
     struct proto_req_copy_read req;
+    struct proto_req_is_linked question;
+    bool is_linked;
     struct others *others;
     struct obj_io *io;
     unsigned nth;
@@ -159,6 +162,83 @@ void others_read(void *ctx, unsigned nth, struct obj_io *io)
     rpc_call_start(others->target->rpc, &read->call);
 }
 
+/* What cannot be told to be removed stays. */
+static void end_question(struct other_read *read, int rc)
+{
+    if (rc == -EIO)
+        end_read(read, 1);
+    else
+        end_read(read, rc != 0 ? rc : read->is_linked);
+}
+
+static void home_answered(struct rpc_call *call, int rc,
+                          const union proto_rep *rep)
+{
+    struct other_read *read = call->ctx;
+
+    read->is_linked = rc == 0 && rep->is_linked.is_linked;
+    end_question(read, rc);
+}
+
+static void run_question(struct names_op *op, struct names *names)
+{
+    struct other_read *read = (struct other_read *)op;
+
+    op->rc = names_is_linked(names, read->question.ino, &read->is_linked);
+}
+
+static void question_done(struct names_op *op)
+{
+    end_question((struct other_read *)op, op->rc);
+}
+
+static void put_question(struct other_read *read, uint16_t home)
+{
+    struct srv_target *target = read->others->target;
+
+    if (home == target->config.target) {
+        read->op = (struct names_op){
+            .run = run_question, .done = question_done, .is_short = true};
+        names_exec_submit(target->exec, &read->op);
+        return;
+    }
+    read->call = (struct rpc_call){
+        .target = home,
+        .opcode = PROTO_OP_is_linked,
+        .req = (const union proto_req *)&read->question,
+        .deadline_ns = now_of(read->others) + OTHERS_WAIT_NS,
+        .done = home_answered,
+        .ctx = read,
+    };
+    rpc_call_start(target->rpc, &read->call);
+}
+
+void others_ask_home(struct others *others, struct obj_io *io)
+{
+    const struct srv_target *target = others->target;
+    uint16_t home = ino_home(io->ino, target->cluster->target_ids);
+    struct other_read *read;
+
+    if (cluster_target(target->cluster, home) == NULL) {
+        end(others, io, 0);
+        return;
+    }
+    if (others->is_stopped || rpc_is_unreached(target->rpc, home, 0)) {
+        end(others, io, -ETIMEDOUT);
+        return;
+    }
+    read = mem_calloc(1, sizeof(*read));
+    if (read == NULL) {
+        end(others, io, -ENOMEM);
+        return;
+    }
+    read->others = others;
+    read->io = io;
+    read->question.ino = io->ino;
+    DL_APPEND(others->reads, read);
+    put_question(read, home);
+}
+
 void others_await(void *ctx, struct obj_io *io)
 {
     struct others *others = ctx;
@@ -176,11 +256,11 @@ void others_note_failure(void *ctx, int rc)
 
 void others_stop(struct others *others)
 {
+    struct other_read *read;
+
     others->is_stopped = true;
-    while (others->reads != NULL) {
-        rpc_call_cancel(others->target->rpc, &others->reads->call);
-        end_read(others->reads, -ENOENT);
-    }
+    DL_FOREACH(others->reads, read)
+    rpc_call_cancel(others->target->rpc, &read->call);
 }
 
 static bool may_wait(const struct others *others)
@@ -193,6 +273,8 @@ static bool may_wait(const struct others *others)
 
 int others_poll(struct others *others)
 {
+    while (others->is_stopped && others->reads != NULL)
+        end_read(others->reads, -ENOENT);
     while (others->waiting.n > 0 && !may_wait(others))
         end(others, obj_line_take(&others->waiting), 0);
     return obj_line_call(&others->ended);

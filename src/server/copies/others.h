@@ -38,7 +38,8 @@ struct others {
 
 void others_init(struct others *others, struct srv_target *target);
 
-/** End all reads, and those to come, with -ENOENT. */
+/** End all reads, and those to come, with -ENOENT: at the next poll, which must
+ *  come after the names are closed. */
 void others_stop(struct others *others);
 
 /** Call back what has ended. @return how many. */
@@ -47,6 +48,14 @@ bool others_are_idle(const struct others *others);
 
 /** Read from number `nth` of the other copies. @param ctx  a struct others. */
 void others_read(void *ctx, unsigned nth, struct obj_io *io);
+
+/**
+ * Ask the home of an object's inode whether the file has a name.
+ *
+ * result: 1 it has, or its inode is damaged; 0 it has not; else the code of a
+ * home that does not answer.
+ */
+void others_ask_home(struct others *others, struct obj_io *io);
 
 /** The device here failed, and the others had nothing to mend it with. */
 void others_note_failure(void *ctx, int rc);

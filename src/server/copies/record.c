@@ -109,7 +109,6 @@ int record_open(struct record *record, const char *directory,
     }
     record->lanes = &record->file->lanes;
     record->marks = &record->file->marks;
-    record->removals = &record->file->removals;
     rc = take_state(record, directory);
     if (rc != 0) {
         record_close(record);
@@ -129,10 +128,6 @@ int record_open(struct record *record, const char *directory,
     for (unsigned i = 0; i < COPIES_MAX; i++)
         lanes_recount(&record->lanes->of[i].missing);
     lanes_recount(&record->lanes->flights.crowd);
-    lanes_recount(&record->removals->lanes);
-    if (!record->removals->is_valid)
-        lanes_fill(&record->removals->lanes);
-    record->removals->is_valid = 1;
     return rc;
 }
 

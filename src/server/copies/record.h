@@ -52,14 +52,6 @@ struct copy_lanes {
     } of[COPIES_MAX];            /* by number of the copy */
 };
 
-/* Where another copy may rightly have an object that the primary does not have.
- * Elsewhere the primary has lost it. Valid as long as the lanes are. */
-struct copy_removals {
-    uint64_t is_valid;
-    uint64_t follows[COPIES_MAX]; /* 1: it has no change but this primary's */
-    struct lane_set lanes;
-};
-
 /* The file, and what stands for it in a simulation. */
 struct record_file {
     struct record_slot {
@@ -71,7 +63,6 @@ struct record_file {
     } slots[2];
     struct copy_lanes lanes;
     struct copy_marks marks; /* the file of release 0.2 ends before: zeros */
-    struct copy_removals removals;
 };
 
 struct record {
@@ -83,7 +74,6 @@ struct record {
     struct copy_state state; /* change it, then record_keep() */
     struct copy_lanes *lanes;
     struct copy_marks *marks;
-    struct copy_removals *removals;
 };
 
 /**

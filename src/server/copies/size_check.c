@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "server/copies/forward.h"
+#include "server/copies/others.h"
 #include "server/server.h"
 
 static struct size_check *of_io(struct obj_io *io)
@@ -14,32 +15,73 @@ static struct size_check *of_io(struct obj_io *io)
     return (struct size_check *)((char *)io - offsetof(struct size_check, io));
 }
 
-/* Would its size tell? It has every change of the object; or the object is gone
- * here, and nobody has removed it. */
-static bool is_witness(const struct size_check *check, const struct peer *peer)
+static bool is_current(const struct size_check *check, const struct peer *peer)
 {
-    const struct record *record = check->copies->record;
-    unsigned lane = lane_of(check->ino);
-
-    return peer_has_joined(peer) &&
-           (!lane_has(&record->lanes->of[peer->self->copy].missing, lane) ||
-            (check->is_gone && !lane_has(&record->removals->lanes, lane)));
+    return !lane_has(&check->copies->record->lanes->of[peer->self->copy].missing,
+                     lane_of(check->ino));
 }
 
-static void judge(struct size_check *check, struct peer *peer, int64_t got)
+/* Would its size tell? */
+static bool is_witness(const struct size_check *check, const struct peer *peer)
 {
+    return peer_has_joined(peer) && (check->is_gone || is_current(check, peer));
+}
+
+static void judge(struct size_check *check, const struct peer *peer, int64_t got)
+{
+    unsigned bit = 1u << peer->self->copy;
     int64_t same = check->size > 0;
 
-    check->ncompared++;
-    if (got > same) {
-        check->is_lost = true;
-        copies_note_lost(peer, check->ino);
-    } else if (got < same) {
+    check->compared |= bit;
+    check->shorter |= got < same ? bit : 0;
+    check->longer |= got > same ? bit : 0;
+    check->is_proven |= got > same && is_current(check, peer);
+}
+
+static void restore(struct size_check *check)
+{
+    if (check->longer != 0) {
+        copies_note_lost(check->copies, check->ino, check->longer);
+        return;
+    }
+    for (unsigned i = 0; i < COPIES_MAX; i++) {
+        struct peer *peer = &check->copies->peers[i];
+
+        if (!(check->shorter >> i & 1) || !is_peer(check->copies, i))
+            continue;
         log_warn("object %016llx is lost or cut short on server %s, and is "
                  "copied there again",
                  (unsigned long long)check->ino, peer->self->server->name);
         peer_restore(peer, check->ino);
     }
+}
+
+static void end(struct size_check *check)
+{
+    if (!check->only_compares)
+        restore(check);
+    check->done(check);
+}
+
+static void home_answered(struct obj_io *io)
+{
+    struct size_check *check = of_io(io);
+
+    check->is_undecided = io->result < 0;
+    if (io->result <= 0)
+        check->longer = 0;
+    end(check);
+}
+
+static void all_answered(struct size_check *check)
+{
+    if (check->longer == 0 || check->is_proven) {
+        end(check);
+        return;
+    }
+    check->io = (struct obj_io){.ino = check->ino, .done = home_answered};
+    others_ask_home(forward_others(check->copies->target->copied).ctx,
+                    &check->io);
 }
 
 static void ask_next(struct size_check *check);
@@ -62,8 +104,8 @@ static void ask_next(struct size_check *check)
     while ((peer = copies_nth_peer(check->copies, check->nth)) != NULL &&
            !is_witness(check, peer))
         check->nth++;
-    if (peer == NULL || check->is_lost) {
-        check->done(check);
+    if (peer == NULL) {
+        all_answered(check);
         return;
     }
     check->io = (struct obj_io){.verb = OBJ_READ,
@@ -84,8 +126,6 @@ void size_check_start(struct size_check *check)
 {
     struct sums_others others = forward_others(check->copies->target->copied);
 
-    check->is_lost = false;
-    check->nth = check->ncompared = 0;
     check->io = (struct obj_io){.done = awaited};
     others.await(others.ctx, &check->io);
 }

@@ -80,6 +80,8 @@ static int open_names(struct names_batch *batch,
         return rc;
     rc = names_members_check(batch->names, config->members,
                              config->root != NULL, standing_out);
+    if (rc == 0 && config->skipped_opens > 0)
+        rc = names_skip_numbers(batch->names, config->skipped_opens);
     if (rc == 0 && config->root != NULL)
         rc = names_root(batch->names, config->root);
     if (rc != 0)

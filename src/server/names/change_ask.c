@@ -54,11 +54,20 @@ static void ask_op_done(struct names_op *op)
     answered(ask->task, op->rc);
 }
 
+static void note_silence(const struct rpc_call *call, int rc)
+{
+    struct change_task *task = ((struct change_ask *)call->ctx)->task;
+
+    if (rc == -ETIMEDOUT)
+        task->unreached = call->target;
+}
+
 static void ask_call_done(struct rpc_call *call, int rc,
                           const union proto_rep *rep)
 {
     struct change_ask *ask = call->ctx;
 
+    note_silence(call, rc);
     if (rc == 0 && ask->opcode == PROTO_OP_getattr)
         ask->inode = rep->getattr.inode;
     answered(ask->task, rc);
@@ -346,6 +355,7 @@ static void walk_call_done(struct rpc_call *call, int rc,
 {
     struct change_ask *ask = call->ctx;
 
+    note_silence(call, rc);
     if (rc == 0)
         ask->inode = rep->getattr.inode;
     walk_answered(ask->task, rc);

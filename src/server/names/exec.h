@@ -60,6 +60,7 @@ struct names_exec_config {
     const struct inode *root; /* the target keeps the root directory, which is
                                  made like this; else NULL */
     struct names_log *log; /* of copies, which results wait for; NULL: none */
+    unsigned skipped_opens; /* for names_skip_numbers() */
     bool is_raw; /* a store and no names: of the above only kv and kv_config
                     count, and run() gets NULL and works on names_exec.kv */
 };

@@ -26,6 +26,10 @@
  *   answered with the first cause; "busy, later" if that is a target's silence,
  *   since nothing has happened and the client may have more time than we had.
  *
+ * - A target that the request names is known not to be reached (unreached.h):
+ *   "busy, later" at once, and nothing is locked. Each "busy" that a silent
+ *   target causes names it.
+ *
  * - A part cannot be settled, or undone, now: the request is answered all the
  *   same, and the change WAITs and tries again until that target is back. The
  *   names stay locked until then. A rename is "busy, later" for so long: its
@@ -159,7 +163,7 @@ static void run_begin(struct names_op *op, struct names *names)
     op->rc = reply_recall(names, &task->key, &task->rep);
     task->is_over = op->rc == 0;
     if (op->rc == -ENOENT)
-        op->rc = change_begin(task, names);
+        op->rc = task->unreached != 0 ? -ERR_BUSY : change_begin(task, names);
     else if (op->rc == 0 && task->intent.kind == NAMES_RENAME)
         op->rc = names_lock_check(names, &task->intent.name); /* settled? */
 }
@@ -235,12 +239,41 @@ static void enter_forget(struct change_task *task)
  * The others.
  */
 
+static bool is_same_name(const struct name *a, const struct name *b)
+{
+    return a->parent == b->parent && a->len == b->len &&
+           memcmp(a->text, b->text, a->len) == 0;
+}
+
+/* What this change waits for, or an earlier one that has locked its name. */
+static uint16_t find_unreached(const struct change_task *task)
+{
+    const struct srv_target *target = task->target;
+
+    for (unsigned i = 0; i < target->config.limits.requests_max; i++) {
+        const struct change_task *other = &target->changes->tasks[i];
+
+        if (other->is_active && other->unreached != 0 &&
+            is_same_name(&other->intent.name, &task->intent.name) &&
+            rpc_is_unreached(target->rpc, other->unreached, 0))
+            return other->unreached;
+    }
+    return 0;
+}
+
 static void answer(struct change_task *task)
 {
     int rc = task->rc == -ETIMEDOUT ? -ERR_BUSY : task->rc;
+    char text[PROTO_TEXT_MAX];
+    uint16_t id = 0;
 
-    if (task->request != NULL)
-        rpc_reply(task->request, rc, &task->rep, NULL);
+    if (task->request == NULL)
+        return;
+    if (rc == -ERR_BUSY && task->target->unreached.target != 0)
+        id = find_unreached(task);
+    if (id != 0)
+        unreached_say(task->target, id, text);
+    rpc_reply(task->request, rc, &task->rep, id != 0 ? text : NULL);
     task->request = NULL;
 }
 
@@ -310,6 +343,19 @@ static bool has_home(const struct srv_target *target, uint64_t ino)
                           ino_home(ino, target->cluster->target_ids)) != NULL;
 }
 
+/* The old name's owner or the inode's home, if it is not reached; else 0. */
+static uint16_t unreached_part(const struct srv_target *target,
+                               const struct names_intent *intent)
+{
+    uint16_t id = ino_home(intent->ino, target->cluster->target_ids);
+
+    if (target->unreached.target == 0)
+        return 0;
+    if (!rpc_is_unreached(target->rpc, id, 0) && intent->kind == NAMES_RENAME)
+        id = change_owner(target, &intent->from);
+    return rpc_is_unreached(target->rpc, id, 0) ? id : 0;
+}
+
 /* Judge the names, take a task, begin. */
 static void start(struct srv_target *target, struct rpc_request *request,
                   struct names_intent *intent, unsigned rename_flags,
@@ -337,6 +383,7 @@ static void start(struct srv_target *target, struct rpc_request *request,
     task->request = request;
     task->rename_flags = rename_flags;
     task->wanted = wanted;
+    task->unreached = unreached_part(target, intent);
     task->key = (struct reply_key){request->client, request->number,
                                   request->floor, request->opcode};
     enter(task, CHANGE_BEGIN);

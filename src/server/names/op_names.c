@@ -350,6 +350,25 @@ void op_getattr(struct srv_target *target, struct rpc_request *request)
     submit_home(target, request, request->body.getattr.ino, &plan);
 }
 
+static void run_is_linked(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    bool is_linked = false;
+
+    op->rc =
+        names_is_linked(names, task->request->body.is_linked.ino, &is_linked);
+    task->rep.is_linked.is_linked = is_linked;
+}
+
+/* Unlike GETATTR it does not look at the object, which may be lost here too. */
+void op_is_linked(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {
+        .run = run_is_linked, .done = names_task_finish, .is_short = true};
+
+    submit_home(target, request, request->body.is_linked.ino, &plan);
+}
+
 /*
  * setattr: the object is asked first, for its time is what a new mtime must
  * outlive.

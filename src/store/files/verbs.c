@@ -45,7 +45,7 @@ bool verb_makes_file(const struct obj_io *io)
 {
     return ((io->verb == OBJ_WRITE || io->verb == OBJ_ALLOCATE) &&
             io->length > 0) ||
-           (io->verb == OBJ_TRUNCATE && io->offset > 0);
+           (io->verb == OBJ_TRUNCATE && (io->offset > 0 || io->makes_file));
 }
 
 static bool is_beyond_any_file(uint64_t offset, uint64_t length)

@@ -243,6 +243,11 @@ int image_write(struct image *image, uint64_t ino, uint64_t offset,
     return 0;
 }
 
+int image_make(struct image *image, uint64_t ino)
+{
+    return object_make(image, ino) != NULL ? 0 : -ENOMEM;
+}
+
 int image_truncate(struct image *image, uint64_t ino, uint64_t size)
 {
     struct image_object *object = image_find(image, ino);

@@ -56,6 +56,9 @@ size_t image_read(const struct image *image, uint64_t ino, uint64_t offset,
 int image_write(struct image *image, uint64_t ino, uint64_t offset,
                 const void *memory, size_t length);
 
+/** Make an empty object, if it is missing. @return 0 or -ENOMEM. */
+int image_make(struct image *image, uint64_t ino);
+
 /** Set the size; a size above 0 makes a missing object. @return 0, -ENOMEM. */
 int image_truncate(struct image *image, uint64_t ino, uint64_t size);
 

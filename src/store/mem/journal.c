@@ -50,6 +50,8 @@ static int apply(const struct change *change, struct image *durable)
                            change->length);
     case CHANGE_TRUNCATE:
         return image_truncate(durable, change->ino, change->offset);
+    case CHANGE_MAKE:
+        return image_make(durable, change->ino);
     case CHANGE_DESTROY:
         image_destroy(durable, change->ino);
         break;

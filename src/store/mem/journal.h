@@ -18,7 +18,7 @@
 
 #define JOURNAL_BYTES_MAX ((size_t)64 << 20)
 
-enum change_kind { CHANGE_WRITE, CHANGE_TRUNCATE, CHANGE_DESTROY };
+enum change_kind { CHANGE_WRITE, CHANGE_TRUNCATE, CHANGE_MAKE, CHANGE_DESTROY };
 
 struct change {
     struct change *next;

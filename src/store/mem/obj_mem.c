@@ -136,7 +136,11 @@ static int64_t do_truncate(struct obj_mem_disk *disk, const struct obj_io *io)
 
     if (io->offset > INT64_MAX)
         return -EFBIG;
-    rc = image_truncate(&disk->now, key_of(io), io->offset);
+    rc = io->makes_file ? image_make(&disk->now, key_of(io)) : 0;
+    if (rc == 0 && io->makes_file)
+        rc = note(disk, CHANGE_MAKE, io);
+    if (rc == 0)
+        rc = image_truncate(&disk->now, key_of(io), io->offset);
     if (rc == 0)
         rc = note(disk, CHANGE_TRUNCATE, io);
     touch(disk, io);

@@ -206,6 +206,16 @@ static void load_done(struct sum_op *op)
     await_places(op, ask_for_header);
 }
 
+void sums_doubt_empty(struct obj_store *base)
+{
+    struct sums_store *store = (struct sums_store *)base;
+
+    for (struct sum_object *object = store->objects_used; object != NULL;
+         object = object->next)
+        if (object->is_loaded && object->size == 0 && object->ops == NULL)
+            object->has_no_size = true;
+}
+
 void load_start(struct sum_op *op)
 {
     struct obj_io *io;

@@ -83,4 +83,8 @@ struct sums_config {
 int sums_create(struct obj_store *below, const struct sums_config *config,
                 struct obj_store **store_out);
 
+/** Ask the store below again for the size of each object that is known as
+ *  empty, before its next use. */
+void sums_doubt_empty(struct obj_store *base);
+
 #endif
