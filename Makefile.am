@@ -66,6 +66,7 @@ include src/posix/module.am
 include src/tools/module.am
 include adio/module.am
 include src/mpiio/module.am
+include src/build/mpi.am
 include include/capstan/module.am
 include tests/module.am
 include benchmarks/module.am

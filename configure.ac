@@ -64,7 +64,7 @@ PKG_CHECK_MODULES([PNETCDF], [pnetcdf], [have_pnetcdf=yes], [have_pnetcdf=no])
 AM_CONDITIONAL([HAVE_PNETCDF], [test "$have_pnetcdf" = yes])
 
 dnl Parallel HDF5 is needed by one program alone, which is left out without it.
-PKG_CHECK_MODULES([HDF5], [hdf5-openmpi], [have_hdf5=yes], [have_hdf5=no])
+PKG_CHECK_MODULES([HDF5], [$mpi_hdf5], [have_hdf5=yes], [have_hdf5=no])
 AM_CONDITIONAL([HAVE_HDF5], [test "x$have_hdf5" = xyes])
 
 AC_SUBST([mcadir], ['${libdir}/openmpi'])

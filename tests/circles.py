@@ -17,8 +17,8 @@ from pathlib import Path, PurePath
 Graph = dict[str, set[str]]
 INCLUDE = re.compile(r'^\s*#\s*include\s*[<"]([^>"]+)', re.M)
 ROOTS = ("src", "adio", "include")
-# It defines functions of the C library, for programs that it is loaded into.
-PRELOAD = "src/posix/preload"
+# They define functions of the C library or of MPI, for programs that they are loaded into.
+PRELOAD = ("src/posix/preload", "src/mpiio/library/dispatch")
 
 
 def circles(graph: Graph) -> list[set[str]]:

@@ -43,7 +43,7 @@ src/loader/plan    base loader loader/format loader/plan
 src/loader/reader  base loader loader/format loader/plan loader/reader
 src/loader/tensors base loader loader/format loader/reader loader/tensors
 src/loader/hdf5    base loader/format loader/reader loader/hdf5
-src/mpiio      base adio/common adio/coll adio/file mpiio
+src/mpiio      base adio/common adio/coll adio/file adio/gpu mpiio
 adio/common    base adio/common
 adio/coll/core     base adio/common adio/coll/core
 adio/coll/shm      base adio/common adio/coll/core adio/coll/shm
@@ -51,6 +51,7 @@ adio/coll/twophase base adio/common adio/coll/core adio/coll/twophase
 adio/coll/share    base adio/common adio/coll/core adio/coll/twophase adio/coll/share
 adio/coll      base adio/common adio/coll/core adio/coll/share adio/coll/shm adio/coll/twophase adio/coll
 adio/file      base adio/common adio/coll adio/file
+adio/gpu       base adio/common adio/coll adio/gpu
 adio/ad_null   base adio/common adio/ad_null
 adio/ad_posix  base adio/common adio/ad_posix
 adio/ad_capstan base adio/common adio/ad_capstan capstan
@@ -74,10 +75,10 @@ cyaml/         src/rpc/cluster_yaml[.]c
 yaml.h         src/rpc/cluster_where[.]c
 hdf5.h         src/loader/hdf5/ tests/
 fuse           src/posix/fuse_
-ompi/          src/mpiio/
-opal/          src/mpiio/
-orte/          src/mpiio/
-ompi_config.h  src/mpiio/
+ompi/          src/mpiio/component/
+opal/          src/mpiio/component/
+orte/          src/mpiio/component/
+ompi_config.h  src/mpiio/component/
 mpi.h          adio/ src/mpiio/ src/loader/(hdf5|reader|tensors)/ include/capstan/loader[.]h include/capstan/tensors[.]h tests/ benchmarks/
 '
 
@@ -172,9 +173,9 @@ check_vendors() {
                 if (index(name, vendor[i]) == 1 && $1 !~ place[i])
                     print $1 ":" $2 ": <" name "> does not belong here"
         }' | report vendors
-    sources -name '*.[ch]' ! -path src/mpiio/mca_compat.h |
+    sources -name '*.[ch]' ! -path src/mpiio/component/mca_compat.h |
         xargs grep -nE 'O(MPI|PAL)_(MAJOR|MINOR)_VERSION' /dev/null |
-        sed 's/$/ (only in src\/mpiio\/mca_compat.h)/' | report vendors
+        sed 's/$/ (only in src\/mpiio\/component\/mca_compat.h)/' | report vendors
 }
 
 check_licence() {
@@ -204,7 +205,9 @@ check_words() {
 compile_alone() {
     flags=$LAYERS_CFLAGS
     case $1 in
-    src/mpiio/*) flags="$flags ${LAYERS_OMPI_CFLAGS-}" ;;
+    src/mpiio/component/*)
+        [ -n "${LAYERS_OMPI_CFLAGS-}" ] || return 0 # it is not built here
+        flags="$flags $LAYERS_OMPI_CFLAGS" ;;
     esac
     # shellcheck disable=SC2086
     printf '#include "%s"\n' "$PWD/$1" |

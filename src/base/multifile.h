@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads of many files in one call: what Open MPI's component offers the loader
- * beside MPI_File.
+ * Reads of many files in one call: what src/mpiio offers the loader beside
+ * MPI_File.
  *
  * MPI has no access to several files at once, and each MPI_File costs a
  * communicator. Files here belong to one process, are only read, and cost a few
- * hundred bytes. The loader looks the table up in the component that Open MPI
- * has loaded, and uses MPI_File where there is none. The table is not installed;
- * any change to it takes a new name.
+ * hundred bytes. The loader asks libcapstan_mpi for the table, else the component
+ * that Open MPI has loaded, and uses MPI_File where there is none. The table is
+ * not installed; any change to it takes new names.
  *
  * Units    bytes.
  * Threads  any; a file or read belongs to one thread at a time.
@@ -21,7 +21,8 @@
 #include <stdint.h>
 
 #define MULTIFILE_LIBRARY "mca_io_capstan.so"
-#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_1"
+#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_2" /* a pointer */
+#define MULTIFILE_FINDER "capstan_mpi_multifile_1" /* multifile_finder_fn */
 #define MULTIFILE_TEXT_MAX 512
 #define MULTIFILE_OPEN_MAX 128u /* paths in one call */
 
@@ -54,5 +55,8 @@ struct multifile_ops {
     /** Move on. When *done_out is true the read is freed, and *read_p NULL. */
     int (*test)(struct multifile_read **read_p, bool *done_out, char *text);
 };
+
+/** @return NULL: libcapstan_mpi does not serve this process's MPI. */
+typedef const struct multifile_ops *multifile_finder_fn(void);
 
 #endif

@@ -10,6 +10,7 @@
  * without a form in the file; the program's functions.
  */
 #include "datarep.h"
+#include "datatype.h"
 
 #include "base/mem.h"
 
@@ -21,7 +22,7 @@ static struct face_rep external32 = {.name = "external32",
                                      .is_external32 = true};
 
 /* The program's, for as long as it runs; the standard has no way to end one.
- * Guarded by the component's lock while it grows. */
+ * Guarded by face_process.lock while it grows. */
 static struct face_rep users[DATAREP_USERS_MAX];
 static unsigned nusers;
 
@@ -54,23 +55,16 @@ static int add(const struct face_rep *rep)
     return MPI_SUCCESS;
 }
 
-int datarep_register(const char *name,
-                     MPI_Datarep_conversion_function *read_fn,
-                     MPI_Datarep_conversion_function *write_fn,
-                     MPI_Datarep_extent_function *extent_fn, void *state)
+int datarep_register(const char *name, struct face_rep rep)
 {
-    struct face_rep rep = {.read_fn = read_fn,
-                           .write_fn = write_fn,
-                           .extent_fn = extent_fn,
-                           .state = state};
     int rc;
 
-    if (extent_fn == NULL || strlen(name) >= sizeof(rep.name))
+    if (name == NULL || rep.extent_fn == NULL || strlen(name) >= sizeof(rep.name))
         return MPI_ERR_ARG;
     memcpy(rep.name, name, strlen(name) + 1);
-    OPAL_THREAD_LOCK(&mca_io_capstan_component.lock);
+    pthread_mutex_lock(&face_process.lock);
     rc = add(&rep);
-    OPAL_THREAD_UNLOCK(&mca_io_capstan_component.lock);
+    pthread_mutex_unlock(&face_process.lock);
     return rc;
 }
 
@@ -89,35 +83,12 @@ static int leaf(const struct face_rep *rep, MPI_Datatype type,
     return 0;
 }
 
-/* What a derived datatype was made of. */
-struct parts {
-    int combiner;
-    int nints, naddrs, ntypes;
-    int *ints;
-    MPI_Aint *addrs;
-    MPI_Datatype *types;
-};
-
-static void drop_types(MPI_Datatype *types, int ntypes)
+/* The same constructor over other types. @param i  the numbers, as ints. */
+static int build(const struct datatype_parts *parts, int *i,
+                 MPI_Datatype *types, MPI_Datatype *type_out)
 {
-    int nints, naddrs, ninner, combiner;
-
-    for (int i = 0; i < ntypes; i++) {
-        if (types[i] == MPI_DATATYPE_NULL)
-            continue;
-        PMPI_Type_get_envelope(types[i], &nints, &naddrs, &ninner, &combiner);
-        if (combiner != MPI_COMBINER_NAMED)
-            PMPI_Type_free(&types[i]);
-    }
-}
-
-/* The same constructor over other types. */
-static int build(const struct parts *parts, MPI_Datatype *types,
-                 MPI_Datatype *type_out)
-{
-    int *i = parts->ints;
-    MPI_Aint *a = parts->addrs;
-    int n = parts->nints > 0 ? i[0] : 0;
+    MPI_Aint *a = parts->numbers + parts->ncounts;
+    int n = i[0];
 
     switch (parts->combiner) {
     case MPI_COMBINER_DUP:
@@ -157,20 +128,26 @@ static int build(const struct parts *parts, MPI_Datatype *types,
 static int make_file_type(const struct face_rep *rep, MPI_Datatype type,
                           MPI_Datatype *type_out);
 
-static int rebuild(const struct face_rep *rep, const struct parts *parts,
-                   MPI_Datatype *type_out)
+static int rebuild(const struct face_rep *rep,
+                   const struct datatype_parts *parts, MPI_Datatype *type_out)
 {
-    MPI_Datatype *types = mem_calloc((size_t)parts->ntypes, sizeof(*types));
-    int rc = types == NULL ? -ENOMEM : 0;
+    MPI_Datatype *types = mem_calloc(parts->ntypes + 1, sizeof(*types));
+    int *ints = mem_calloc(parts->ncounts + 1, sizeof(*ints));
+    int rc = types == NULL || ints == NULL ? -ENOMEM : 0;
+    size_t nmade = 0;
 
-    for (int i = 0; types != NULL && i < parts->ntypes; i++)
-        types[i] = MPI_DATATYPE_NULL;
-    for (int i = 0; rc == 0 && i < parts->ntypes; i++)
-        rc = make_file_type(rep, parts->types[i], &types[i]);
-    if (rc == 0 && build(parts, types, type_out) != MPI_SUCCESS)
+    for (size_t i = 0; rc == 0 && i < parts->ncounts; i++)
+        if (__builtin_add_overflow(parts->numbers[i], 0, &ints[i]))
+            rc = -FACE_CONVERSION;
+    while (rc == 0 && nmade < parts->ntypes) {
+        rc = make_file_type(rep, parts->types[nmade], &types[nmade]);
+        nmade += rc == 0;
+    }
+    if (rc == 0 && build(parts, ints, types, type_out) != MPI_SUCCESS)
         rc = -FACE_CONVERSION;
-    if (types != NULL)
-        drop_types(types, parts->ntypes);
+    while (nmade > 0)
+        PMPI_Type_free(&types[--nmade]);
+    free(ints);
     free(types);
     return rc;
 }
@@ -179,25 +156,14 @@ static int rebuild(const struct face_rep *rep, const struct parts *parts,
 static int make_file_type(const struct face_rep *rep, MPI_Datatype type,
                           MPI_Datatype *type_out)
 {
-    struct parts parts = {0};
-    int rc = -ENOMEM;
+    struct datatype_parts parts;
+    int rc = datatype_parts_init(&parts, type);
 
-    PMPI_Type_get_envelope(type, &parts.nints, &parts.naddrs, &parts.ntypes,
-                           &parts.combiner);
-    if (parts.combiner == MPI_COMBINER_NAMED)
-        return leaf(rep, type, type_out);
-    parts.ints = mem_calloc((size_t)parts.nints + 1, sizeof(*parts.ints));
-    parts.addrs = mem_calloc((size_t)parts.naddrs + 1, sizeof(*parts.addrs));
-    parts.types = mem_calloc((size_t)parts.ntypes + 1, sizeof(*parts.types));
-    if (parts.ints != NULL && parts.addrs != NULL && parts.types != NULL) {
-        PMPI_Type_get_contents(type, parts.nints, parts.naddrs, parts.ntypes,
-                               parts.ints, parts.addrs, parts.types);
-        rc = rebuild(rep, &parts, type_out);
-        drop_types(parts.types, parts.ntypes);
-    }
-    free(parts.ints);
-    free(parts.addrs);
-    free(parts.types);
+    if (rc != 0)
+        return rc;
+    rc = parts.combiner == MPI_COMBINER_NAMED ? leaf(rep, type, type_out)
+                                              : rebuild(rep, &parts, type_out);
+    datatype_parts_fini(&parts);
     return rc;
 }
 
@@ -215,36 +181,31 @@ int datarep_file_type(const struct face_rep *rep, MPI_Datatype type,
 static int pack(void *memory, MPI_Datatype type, uint64_t count, void *packed,
                 bool is_unpack)
 {
-    struct iovec iov = {packed, type->super.size * count};
-    opal_convertor_t convertor;
-    size_t moved = iov.iov_len;
-    uint32_t n = 1;
-    int rc;
+    struct flat *flat;
+    uint8_t *to = packed;
+    int rc = face_flatten(type, &flat);
 
-    if (iov.iov_len == 0)
-        return 0;
-    OBJ_CONSTRUCT(&convertor, opal_convertor_t);
-    if (is_unpack) {
-        rc = opal_convertor_copy_and_prepare_for_recv(
-            ompi_mpi_local_convertor, &type->super, count, memory, 0,
-            &convertor);
-        if (rc == OPAL_SUCCESS)
-            rc = opal_convertor_unpack(&convertor, &iov, &n, &moved);
-    } else {
-        rc = opal_convertor_copy_and_prepare_for_send(
-            ompi_mpi_local_convertor, &type->super, count, memory, 0,
-            &convertor);
-        if (rc == OPAL_SUCCESS)
-            rc = opal_convertor_pack(&convertor, &iov, &n, &moved);
-    }
-    OBJ_DESTRUCT(&convertor);
-    return rc < 0 ? -FACE_CONVERSION : 0;
+    if (rc != 0)
+        return rc;
+    for (uint64_t n = 0; n < count; n++)
+        for (size_t v = 0; v < flat->nvecs; v++) {
+            const struct flat_vec *vec = &flat->vecs[v];
+            int64_t disp = (int64_t)n * flat->extent + vec->disp;
+
+            for (uint64_t i = 0; i < vec->count; i++, to += vec->length) {
+                void *at = datatype_at(memory, disp + (int64_t)i * vec->stride);
+
+                memcpy(is_unpack ? at : to, is_unpack ? to : at, vec->length);
+            }
+        }
+    flat_put(&flat);
+    return 0;
 }
 
 static int convert_external32(void *memory, MPI_Datatype type, uint64_t count,
                               void *file, bool is_to_file)
 {
-    uint64_t size = type->super.size * count;
+    uint64_t size = datatype_size(type) * count;
     void *packed = mem_calloc(1, size > 0 ? size : 1);
     int rc = packed == NULL ? -ENOMEM : 0;
 
@@ -258,13 +219,20 @@ static int convert_external32(void *memory, MPI_Datatype type, uint64_t count,
     return rc;
 }
 
-static int call(MPI_Datarep_conversion_function *fn, void *memory,
-                MPI_Datatype type, uint64_t count, void *file, void *state)
+static int call(const struct face_rep *rep, datarep_fn *fn, void *memory,
+                MPI_Datatype type, uint64_t count, void *file)
 {
-    if (count > INT32_MAX ||
-        fn(memory, type, (int)count, file, 0, state) != MPI_SUCCESS)
-        return -FACE_CONVERSION;
-    return 0;
+    typedef int large_fn(void *, MPI_Datatype, MPI_Count, void *, MPI_Offset,
+                         void *);
+    int rc = MPI_ERR_COUNT;
+
+    if (rep->is_large)
+        rc = ((large_fn *)fn)(memory, type, (MPI_Count)count, file, 0,
+                              rep->state);
+    else if (count <= INT32_MAX)
+        rc = ((MPI_Datarep_conversion_function *)fn)(memory, type, (int)count,
+                                                     file, 0, rep->state);
+    return rc == MPI_SUCCESS ? 0 : -FACE_CONVERSION;
 }
 
 int datarep_to_file(const struct face_rep *rep, const void *memory,
@@ -274,7 +242,7 @@ int datarep_to_file(const struct face_rep *rep, const void *memory,
         return convert_external32((void *)memory, type, count, file, true);
     if (rep->write_fn == NULL)
         return pack((void *)memory, type, count, file, false);
-    return call(rep->write_fn, (void *)memory, type, count, file, rep->state);
+    return call(rep, rep->write_fn, (void *)memory, type, count, file);
 }
 
 int datarep_from_file(const struct face_rep *rep, void *memory,
@@ -284,5 +252,5 @@ int datarep_from_file(const struct face_rep *rep, void *memory,
         return convert_external32(memory, type, count, (void *)file, false);
     if (rep->read_fn == NULL)
         return pack(memory, type, count, (void *)file, true);
-    return call(rep->read_fn, memory, type, count, (void *)file, rep->state);
+    return call(rep, rep->read_fn, memory, type, count, (void *)file);
 }

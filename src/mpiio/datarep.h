@@ -10,7 +10,7 @@
  * another representation than native goes through memory in the file's form.
  *
  * Units    bytes.
- * Threads  the registry: the component's lock. Else as the file.
+ * Threads  the registry: face_process.lock. Else as the file.
  * Failure  0 or a negative code; the text is in struct adio_error.
  */
 #ifndef CAPSTAN_MPIIO_DATAREP_H
@@ -20,23 +20,23 @@
 
 #define DATAREP_USERS_MAX 64
 
+typedef void datarep_fn(void); /* a conversion function of either form */
+
 struct face_rep {
     char name[MPI_MAX_DATAREP_STRING];
-    MPI_Datarep_conversion_function *read_fn; /* NULL: as native */
-    MPI_Datarep_conversion_function *write_fn;
+    datarep_fn *read_fn; /* NULL: as native */
+    datarep_fn *write_fn;
     MPI_Datarep_extent_function *extent_fn;
     void *state;
+    bool is_large; /* the two functions take an MPI_Count, not an int */
     bool is_external32;
 };
 
 /** Find by name. *rep_out is NULL for native. @return 0 or -FACE_DATAREP. */
 int datarep_find(const char *name, const struct face_rep **rep_out);
 
-/** MPI_Register_datarep. @return an MPI error class. */
-int datarep_register(const char *name,
-                     MPI_Datarep_conversion_function *read_fn,
-                     MPI_Datarep_conversion_function *write_fn,
-                     MPI_Datarep_extent_function *extent_fn, void *state);
+/** MPI_Register_datarep: all of rep but its name. @return an MPI error class. */
+int datarep_register(const char *name, struct face_rep rep);
 
 /** The file's form of a datatype; the caller frees it. @return 0,
  *  -FACE_CONVERSION (a type that has none, or the extent function failed). */

@@ -8,6 +8,7 @@
  */
 #include "face.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -23,7 +24,7 @@ static bool has_scheme(const char *path)
 
 static bool is_posix(const char *path)
 {
-    const char *prefix = mca_io_capstan_component.posix_prefix;
+    const char *prefix = face_process.posix_prefix;
 
     return prefix != NULL && *prefix != '\0' &&
            strncmp(path, prefix, strlen(prefix)) == 0;
@@ -32,7 +33,7 @@ static bool is_posix(const char *path)
 /* Are all local files ours? A mount is not local. */
 static bool takes_all(void)
 {
-    const char *prefix = mca_io_capstan_component.posix_prefix;
+    const char *prefix = face_process.posix_prefix;
 
     return prefix != NULL && strcmp(prefix, "*") == 0;
 }
@@ -68,6 +69,16 @@ static const struct adio_driver *driver_of(const char *path, bool is_name,
 const struct adio_driver *face_driver(const char *path, const char **rest_out)
 {
     return driver_of(path, false, rest_out);
+}
+
+bool face_takes(const char *path)
+{
+    const char *rest;
+    const struct adio_driver *driver = face_driver(path, &rest);
+
+    if (driver != NULL && face_process.verbose > 0)
+        fprintf(stderr, "capstan: %s: served by %s\n", path, driver->name);
+    return driver != NULL;
 }
 
 const struct adio_driver *face_driver_to_delete(const char *path,

@@ -10,7 +10,7 @@
  * that fails for ever does not grow, and a text is good until that many other
  * failures of its class have happened.
  *
- * Possible failure modes are: Open MPI cannot make a code: the class itself is
+ * Possible failure modes are: MPI cannot make a code: the class itself is
  * returned, with the class's own text.
  */
 #include "face.h"
@@ -21,47 +21,43 @@
 #include <stdio.h>
 #include <string.h>
 
-/* X(class, codes...): the first class that lists a code is its class. */
-#define CLASS_TABLE(X)                                                         \
-    X(MPI_ERR_NO_SUCH_FILE, ENOENT)                                            \
-    X(MPI_ERR_FILE_EXISTS, EEXIST)                                             \
-    X(MPI_ERR_ACCESS, EACCES, EPERM)                                           \
-    X(MPI_ERR_NO_SPACE, ENOSPC, EFBIG)                                         \
-    X(MPI_ERR_QUOTA, EDQUOT)                                                   \
-    X(MPI_ERR_READ_ONLY, EROFS, FACE_READ_ONLY)                                \
-    X(MPI_ERR_FILE_IN_USE, EBUSY, ETXTBSY)                                     \
-    X(MPI_ERR_BAD_FILE, ENAMETOOLONG, ENOTDIR, EISDIR, ELOOP)                  \
-    X(MPI_ERR_NO_MEM, ENOMEM)                                                  \
-    X(MPI_ERR_UNSUPPORTED_OPERATION, ENOTSUP, ENOSYS, ESPIPE)                          \
-    X(MPI_ERR_CONVERSION, FACE_CONVERSION)                                     \
-    X(MPI_ERR_UNSUPPORTED_DATAREP, FACE_DATAREP)                               \
-    X(MPI_ERR_AMODE, FACE_AMODE)                                               \
-    X(MPI_ERR_NOT_SAME, ENOTUNIQ)                                              \
-    X(MPI_ERR_TYPE, FACE_TYPE)                                                 \
-    X(MPI_ERR_ARG, FACE_ARG, EINVAL, EOVERFLOW)                                \
-    X(MPI_ERR_IO, EIO)
-
 #define CODES_MAX 6
 
+/* The first class that lists a code is its class. */
 static const struct {
     int class;
     int codes[CODES_MAX];
 } classes[] = {
-#define X(class, ...) {class, {__VA_ARGS__}},
-    CLASS_TABLE(X)
-#undef X
+    {MPI_ERR_NO_SUCH_FILE, {ENOENT}},
+    {MPI_ERR_FILE_EXISTS, {EEXIST}},
+    {MPI_ERR_ACCESS, {EACCES, EPERM}},
+    {MPI_ERR_NO_SPACE, {ENOSPC, EFBIG}},
+    {MPI_ERR_QUOTA, {EDQUOT}},
+    {MPI_ERR_READ_ONLY, {EROFS, FACE_READ_ONLY}},
+    {MPI_ERR_FILE_IN_USE, {EBUSY, ETXTBSY}},
+    {MPI_ERR_BAD_FILE, {ENAMETOOLONG, ENOTDIR, EISDIR, ELOOP}},
+    {MPI_ERR_NO_MEM, {ENOMEM}},
+    {MPI_ERR_UNSUPPORTED_OPERATION, {ENOTSUP, ENOSYS, ESPIPE}},
+    {MPI_ERR_CONVERSION, {FACE_CONVERSION}},
+    {MPI_ERR_UNSUPPORTED_DATAREP, {FACE_DATAREP}},
+    {MPI_ERR_AMODE, {FACE_AMODE}},
+    {MPI_ERR_NOT_SAME, {ENOTUNIQ}},
+    {MPI_ERR_TYPE, {FACE_TYPE}},
+    {MPI_ERR_COUNT, {FACE_COUNT}},
+    {MPI_ERR_ARG, {FACE_ARG, EINVAL, EOVERFLOW}},
+    {MPI_ERR_IO, {EIO}},
 };
 
 #define NCLASSES (sizeof(classes) / sizeof(classes[0]))
 
-/* Codes made so far; guarded by the component's lock. */
-struct class_codes {
+/* Codes made so far; guarded by face_process.lock. */
+static struct class_codes {
     unsigned next;
     struct {
         int code; /* 0: not made yet */
         char text[MPI_MAX_ERROR_STRING];
     } slots[FACE_CODES_PER_CLASS];
-};
+} table[NCLASSES];
 
 /* Which row of the table is a code in? What is in none is MPI_ERR_IO. */
 static size_t find_row(int code)
@@ -71,11 +67,6 @@ static size_t find_row(int code)
             if (classes[i].codes[k] == -code)
                 return i;
     return NCLASSES - 1;
-}
-
-int face_class(int code)
-{
-    return code == 0 ? MPI_SUCCESS : classes[find_row(code)].class;
 }
 
 void face_refuse(struct adio_error *error, int code, const char *format, ...)
@@ -121,9 +112,23 @@ static int code_with_text(struct class_codes *codes, int class,
     return codes->slots[i].code;
 }
 
+bool face_code_text(int code, char text[MPI_MAX_ERROR_STRING])
+{
+    bool is_ours = false;
+
+    pthread_mutex_lock(&face_process.lock);
+    for (size_t row = 0; row < NCLASSES && code != 0; row++)
+        for (size_t i = 0; i < FACE_CODES_PER_CLASS; i++)
+            if (table[row].slots[i].code == code) {
+                fit_text(text, table[row].slots[i].text);
+                is_ours = true;
+            }
+    pthread_mutex_unlock(&face_process.lock);
+    return is_ours;
+}
+
 int face_code(const struct adio_error *error)
 {
-    static struct class_codes table[NCLASSES];
     char text[MPI_MAX_ERROR_STRING];
     size_t row;
     int code;
@@ -133,8 +138,8 @@ int face_code(const struct adio_error *error)
     log_info("%s", error->text);
     row = find_row(error->code);
     fit_text(text, error->text);
-    OPAL_THREAD_LOCK(&mca_io_capstan_component.lock);
+    pthread_mutex_lock(&face_process.lock);
     code = code_with_text(&table[row], classes[row].class, text);
-    OPAL_THREAD_UNLOCK(&mca_io_capstan_component.lock);
+    pthread_mutex_unlock(&face_process.lock);
     return code;
 }

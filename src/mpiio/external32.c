@@ -14,9 +14,9 @@
  * memory.
  */
 #include "datarep.h"
+#include "datatype.h"
 
-#include "base/mem.h"
-
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,7 +56,7 @@ static const struct {
     {MPI_CXX_LONG_DOUBLE_COMPLEX, {QUAD_OF(2)}},
     {MPI_COMPLEX, {SWAP_OF(4, 2)}},
     {MPI_DOUBLE_COMPLEX, {SWAP_OF(8, 2)}},
-#ifdef MPI_COMPLEX8 /* where Open MPI has Fortran */
+#ifdef MPI_COMPLEX8 /* where the MPI has Fortran */
     {MPI_COMPLEX8, {SWAP_OF(4, 2)}},
 #endif
 #ifdef MPI_COMPLEX16
@@ -76,7 +76,7 @@ static const struct {
 /* The one or two items of a predefined type. @return false: it has none. */
 static bool find_items(MPI_Datatype type, struct item items[2])
 {
-    size_t size = type->super.size;
+    uint64_t size = datatype_size(type);
 
     memset(items, 0, 2 * sizeof(*items));
     for (size_t i = 0; i < sizeof(specials) / sizeof(specials[0]); i++)
@@ -142,57 +142,48 @@ static int push_type(struct signature *sig, MPI_Datatype type, uint64_t times);
 /* A derived type holds its inner types so often that the sizes agree; only a
  * struct says how often each. */
 static int push_derived(struct signature *sig, MPI_Datatype type,
-                        uint64_t times, int nints, int naddrs, int ntypes,
-                        int combiner)
+                        const struct datatype_parts *parts)
 {
-    int *ints = mem_calloc((size_t)nints + 1, sizeof(*ints));
-    MPI_Aint *addrs = mem_calloc((size_t)naddrs + 1, sizeof(*addrs));
-    MPI_Datatype *types = mem_calloc((size_t)ntypes + 1, sizeof(*types));
-    struct signature inner = {0};
-    int a, b, c, kind, rc = -ENOMEM;
+    int rc = parts->ntypes == 0 && datatype_size(type) > 0 ? -FACE_CONVERSION
+                                                           : 0;
 
-    if (ints == NULL || addrs == NULL || types == NULL)
-        goto out;
-    PMPI_Type_get_contents(type, nints, naddrs, ntypes, ints, addrs, types);
-    rc = 0;
-    for (int i = 0; i < ntypes; i++) {
-        uint64_t size = types[i]->super.size;
-        uint64_t n = combiner == MPI_COMBINER_STRUCT ? (uint64_t)ints[1 + i]
-                     : size > 0 ? type->super.size / size
-                                : 0;
+    for (size_t i = 0; i < parts->ntypes && rc == 0; i++) {
+        uint64_t size = datatype_size(parts->types[i]);
 
-        if (rc == 0)
-            rc = push_type(&inner, types[i], n);
-        PMPI_Type_get_envelope(types[i], &a, &b, &c, &kind);
-        if (kind != MPI_COMBINER_NAMED)
-            PMPI_Type_free(&types[i]);
+        if (parts->combiner == MPI_COMBINER_STRUCT)
+            rc = push_type(sig, parts->types[i],
+                           (uint64_t)parts->numbers[1 + i]);
+        else if (size > 0)
+            rc = push_type(sig, parts->types[i], datatype_size(type) / size);
     }
-    if (rc == 0)
-        rc = push_all(sig, &inner, times);
-out:
-    free(inner.items);
-    free(ints);
-    free(addrs);
-    free(types);
     return rc;
+}
+
+static int push_predefined(struct signature *sig, MPI_Datatype type)
+{
+    struct item items[2];
+    int rc;
+
+    if (!find_items(type, items))
+        return -FACE_CONVERSION;
+    rc = push(sig, &items[0], 1);
+    return rc != 0 ? rc : push(sig, &items[1], 1);
 }
 
 static int push_type(struct signature *sig, MPI_Datatype type, uint64_t times)
 {
     struct signature inner = {0};
-    int nints, naddrs, ntypes, combiner, rc;
-    struct item items[2];
+    struct datatype_parts parts;
+    int rc = datatype_parts_init(&parts, type);
 
-    PMPI_Type_get_envelope(type, &nints, &naddrs, &ntypes, &combiner);
-    if (combiner != MPI_COMBINER_NAMED)
-        return push_derived(sig, type, times, nints, naddrs, ntypes, combiner);
-    if (!find_items(type, items))
-        return -FACE_CONVERSION;
-    rc = push(&inner, &items[0], 1);
-    if (rc == 0)
-        rc = push(&inner, &items[1], 1);
+    if (rc != 0)
+        return rc;
+    rc = parts.combiner == MPI_COMBINER_NAMED
+             ? push_predefined(&inner, type)
+             : push_derived(&inner, type, &parts);
     if (rc == 0)
         rc = push_all(sig, &inner, times);
+    datatype_parts_fini(&parts);
     free(inner.items);
     return rc;
 }

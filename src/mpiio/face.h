@@ -1,23 +1,22 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The face: Open MPI's io component "capstan". What its files share.
+ * The face: MPI's file functions on struct adio_file. This core sees mpi.h
+ * alone. One of two shells brings calls to it: Open MPI's io component
+ * (component/), or the profiling interface of any MPI (library/).
  *
- * A call comes in by a slot of face_module, becomes a call on struct adio_file,
- * and goes back as an MPI error code made by face_code().
+ * A call goes back as an MPI error code made by face_code(); the shell calls
+ * error handlers.
  *
  * Units    as MPI's: offsets in etypes of the view, counts in datatypes.
  * Threads  face_file.lock is held through every call on a file; so two threads
- *          may use one file, one at a time. face_component.lock guards what
+ *          may use one file, one at a time. face_process.lock guards what
  *          all files share. Taken in that order. file_request.c tells about
- *          pending_lock.
+ *          the lock of pending calls.
  * Failure  an MPI error code whose class the standard names and whose string
  *          says file, operation and cause.
  */
 #ifndef CAPSTAN_MPIIO_FACE_H
 #define CAPSTAN_MPIIO_FACE_H
-
-#include "gpu_stage.h"
-#include "mca_compat.h"
 
 #include "adio/coll/coll.h"
 #include "adio/common/adio.h"
@@ -25,9 +24,15 @@
 #include "adio/common/hints.h"
 #include "adio/common/view.h"
 #include "adio/file/file.h"
+#include "adio/gpu/gpu_stage.h"
+#include "base/multifile.h"
 
-#define FACE_CODES_PER_CLASS 8 /* error texts of a class that live at a time   \
-                                */
+#include <errno.h>
+#include <mpi.h>
+#include <pthread.h>
+
+#define FACE_CODES_PER_CLASS 8 /* error texts of a class that live at a time */
+#define FACE_EXPORT __attribute__((visibility("default")))
 
 /* Causes that errno has no word for; error_class.c maps them. */
 enum {
@@ -36,39 +41,49 @@ enum {
     FACE_TYPE,
     FACE_READ_ONLY,
     FACE_ARG,
+    FACE_COUNT,
     FACE_CONVERSION,
     FACE_ROUNDS, /* no failure: a rank wants gpu_stage_rounds() */
 };
 
-/* What collectives did so far: read by tools through MPI_T (pvars.c). */
-struct face_pvars {
-    unsigned long long collectives;
-    unsigned long long bytes_storage;
-    unsigned long long bytes_mapped;
-    unsigned long long bytes_delivered;
-    unsigned long long messages;
-    unsigned long long plans_reused;
-    unsigned long long takeovers;
+/* What only a shell can do. `info` is the shell's form of an MPI_Info. */
+struct face_shell {
+    struct face_file *(*file)(MPI_File fh);
+
+    /** Keep a derived type that the program may free, and let it go. hold()
+     *  returns MPI_DATATYPE_NULL without memory. */
+    MPI_Datatype (*hold)(MPI_Datatype type);
+    void (*drop)(MPI_Datatype type);
+
+    /** Make a request. @return its state for complete(), NULL without memory. */
+    void *(*request)(MPI_File fh, MPI_Request *request_out);
+    void (*complete)(void *state, uint64_t bytes, int code);
+
+    /** Something is under way: have face_progress() called. Often repeated. */
+    void (*wake)(void);
+    /** Let MPI and face_progress() move on once. */
+    void (*idle)(void);
+
+    /** Give each entry to hints_take(), unless hints is NULL. @return false:
+     *  there is none. */
+    bool (*take_info)(void *info, struct adio_hints *hints,
+                      struct hint_warned *warned);
+
+    /* These two may be NULL. */
+    void (*changed)(MPI_File fh, bool is_collective); /* face_info_changed() */
+    const char *(*host)(MPI_Comm comm, int rank);
 };
 
-/* Open MPI's component, and what lives as long as the process. */
-struct face_component {
-    compat_component super; /* first: Open MPI knows this one */
-    int priority;
+/* What lives as long as the process. The shell sets the first three. */
+struct face_process {
+    const struct face_shell *shell;
     int verbose;
-    char *posix_prefix; /* "": off; "*": any path */
-    char *cluster;      /* file; "": the usual places */
-    opal_mutex_t lock;
+    char *posix_prefix; /* NULL or "": off; "*": any path */
+    pthread_mutex_t lock;
     struct hint_warned warned;
-    int flat_keyval;              /* of datatypes: their struct flat */
-    opal_mutex_t pending_lock;    /* guards the next two */
-    struct face_pvars pvars;      /* atomic */
-    struct face_pending *pending; /* nonblocking calls under way */
-    bool is_walking;              /* Open MPI walks them */
 };
 
-extern struct face_component mca_io_capstan_component;
-extern const compat_module face_module;
+extern struct face_process face_process;
 
 /* Where an access begins. */
 enum face_where {
@@ -84,8 +99,8 @@ struct face_rw {
     enum face_where where;
     MPI_Offset offset; /* FACE_AT: etypes of the view; else 0 */
     void *buf;         /* only read from when writing */
-    compat_count count;
-    ompi_datatype_t *type;
+    MPI_Count count;
+    MPI_Datatype type;
 };
 
 struct face_rep; /* datarep.h */
@@ -111,7 +126,7 @@ struct face_split {
 
 struct face_file {
     struct adio_file *adio;
-    opal_mutex_t lock;
+    pthread_mutex_t lock;
     struct flat *byte;     /* memory without holes is counted in these */
     struct run_list list;  /* of the current call; kept for its memory */
     MPI_Offset disp;       /* the view as the user gave it */
@@ -122,14 +137,23 @@ struct face_file {
     struct face_stage stage;    /* of the current call */
     struct face_split split;
     unsigned npending; /* nonblocking calls under way; atomic */
-    struct adio_hints shown_hints; /* as Open MPI's info has them */
-    struct adio_explain shown;
-    bool is_shown;
+    struct face_shown {
+        struct adio_hints hints;
+        struct adio_explain explain;
+        bool is_valid;
+    } shown; /* what face_info_show() has put last */
 };
 
-static inline struct face_file *face_of(ompi_file_t *fh)
+static inline struct face_file *face_of(MPI_File fh)
 {
-    return (struct face_file *)fh->f_io_selected_data;
+    return face_process.shell->file(fh);
+}
+
+/** A collective has ended, or else hints have changed. Under the file's lock. */
+static inline void face_info_changed(MPI_File fh, bool is_collective)
+{
+    if (face_process.shell->changed != NULL)
+        face_process.shell->changed(fh, is_collective);
 }
 
 /* drivers.c */
@@ -142,7 +166,10 @@ const struct adio_driver *face_driver(const char *path, const char **rest_out);
 enum face_way { FACE_BY_MOUNT = 0, FACE_BY_SCHEME = 1, FACE_BY_PREFIX = 2 };
 enum face_way face_way(const char *path);
 
-/** The same to delete a path: a symbolic link itself is what is served. */
+/** Is a path ours to open? With `verbose` this says so. */
+bool face_takes(const char *path);
+
+/** face_driver() to delete a path: a symbolic link itself is what is served. */
 const struct adio_driver *face_driver_to_delete(const char *path,
                                                 const char **rest_out);
 
@@ -156,84 +183,79 @@ int face_code(const struct adio_error *error);
 void face_refuse(struct adio_error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/** The MPI error class of a negative code. */
-int face_class(int code);
+/** Copy the text of a code that face_code() made. @return false: it made none
+ *  such. */
+bool face_code_text(int code, char text[MPI_MAX_ERROR_STRING]);
 
 /* flatten.c */
 
-/** Flatten a committed datatype. The caller owns a reference. */
-int face_flatten(ompi_datatype_t *type, struct flat **flat_out);
+/** Flatten a datatype. The caller owns a reference. @return 0, -ENOMEM or
+ *  -FACE_TYPE (a constructor that is not known here). */
+int face_flatten(MPI_Datatype type, struct flat **flat_out);
 
 /* file_info.c */
 
-/** Take the hints of an info: hints of ours, others are left alone. */
-void face_take_info(struct adio_hints *hints, opal_info_t *info);
+/** Take the hints of an info: hints of ours, others are left alone; hints
+ *  may be NULL. @return false: it is empty. */
+bool face_take_info(struct adio_hints *hints, void *info);
 
-/** Hear of MPI_File_set_info(). */
-void face_info_subscribe(ompi_file_t *fh);
+/** Make rank 0's hints everybody's. Collective; under the file's lock. */
+void face_share_info(MPI_File fh, void *info);
+int face_set_info(MPI_File fh, void *info);
 
-/** Put what is in force where MPI_File_get_info() finds it. */
-void face_info_refresh(ompi_file_t *fh);
-
-/* pvars.c */
-void face_pvars_register(void);
-
-/** Add what the last collective of a file did. */
-void face_pvars_count(const struct adio_file *adio);
+/** Put the hints in force and what the last collective did: all of it, or with
+ *  shown.is_valid what has changed. Under the file's lock. */
+typedef void face_put_fn(void *info, const char *key, const char *value);
+void face_info_show(struct face_file *face, face_put_fn *put, void *info);
 
 /* file_meet.c */
-/** Wait until all ranks open the file. If some do so through another component,
- *  this names a host of theirs and aborts the job. */
-void face_meet(ompi_communicator_t *comm, const char *path, enum face_way way);
 
-/* file_open.c, delete.c */
-int face_open(ompi_communicator_t *comm, const char *path, int amode,
-              opal_info_t *info, ompi_file_t *fh);
-int face_close(ompi_file_t *fh);
-int face_sync(ompi_file_t *fh);
-int face_delete_query(const char *path, opal_info_t *info,
-                      struct mca_io_base_delete_t **data_out, bool *usable_out,
-                      int *priority_out);
-int face_delete_select(const char *path, opal_info_t *info,
-                       struct mca_io_base_delete_t *data);
-int face_delete_unselect(const char *path, opal_info_t *info,
-                         struct mca_io_base_delete_t *data);
+/** Wait until all ranks open the file. If some do so without Capstan, this names
+ *  one of them and aborts the job. */
+void face_meet(MPI_Comm comm, const char *path, enum face_way way);
+void face_meet_progress(void);
+
+/* file_open.c */
+int face_open(MPI_Comm comm, const char *path, int amode, void *info,
+              struct face_file **face_out);
+/** Frees the file, whatever it returns. */
+int face_close(struct face_file *face);
+int face_sync(MPI_File fh);
+int face_delete(const char *path);
+
+/** MPI has ended: leave the clusters. */
+void face_fini(void);
 
 /* file_view.c */
-int face_set_view(ompi_file_t *fh, MPI_Offset disp, ompi_datatype_t *etype,
-                  ompi_datatype_t *filetype, const char *datarep,
-                  opal_info_t *info);
-int face_get_view(ompi_file_t *fh, MPI_Offset *disp_out,
-                  ompi_datatype_t **etype_out, ompi_datatype_t **filetype_out,
-                  char *datarep_out);
-int face_get_type_extent(ompi_file_t *fh, ompi_datatype_t *type,
-                         MPI_Aint *extent_out);
+int face_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
+                  MPI_Datatype filetype, const char *datarep, void *info);
+int face_get_view(MPI_File fh, MPI_Offset *disp_out, MPI_Datatype *etype_out,
+                  MPI_Datatype *filetype_out, char *datarep_out);
+int face_get_type_extent(MPI_File fh, MPI_Datatype type, MPI_Aint *extent_out);
 void face_view_fini(struct face_file *face);
 
 /* file_misc.c */
-int face_set_size(ompi_file_t *fh, MPI_Offset size);
-int face_preallocate(ompi_file_t *fh, MPI_Offset size);
-int face_get_size(ompi_file_t *fh, MPI_Offset *size_out);
-int face_get_amode(ompi_file_t *fh, int *amode_out);
-int face_seek(ompi_file_t *fh, MPI_Offset offset, int whence);
-int face_get_position(ompi_file_t *fh, MPI_Offset *offset_out);
-int face_get_byte_offset(ompi_file_t *fh, MPI_Offset offset,
-                         MPI_Offset *disp_out);
-int face_set_atomicity(ompi_file_t *fh, int is_atomic);
-int face_get_atomicity(ompi_file_t *fh, int *is_atomic_out);
+int face_set_size(MPI_File fh, MPI_Offset size);
+int face_preallocate(MPI_File fh, MPI_Offset size);
+int face_get_size(MPI_File fh, MPI_Offset *size_out);
+int face_get_amode(MPI_File fh, int *amode_out);
+int face_seek(MPI_File fh, MPI_Offset offset, int whence);
+int face_get_position(MPI_File fh, MPI_Offset *offset_out);
+int face_get_byte_offset(MPI_File fh, MPI_Offset offset, MPI_Offset *disp_out);
+int face_set_atomicity(MPI_File fh, int is_atomic);
+int face_get_atomicity(MPI_File fh, int *is_atomic_out);
 
 /* file_rw.c */
 
 /** By this rank alone. status may be MPI_STATUS_IGNORE. */
-int face_rw_alone(ompi_file_t *fh, const struct face_rw *rw,
-                  MPI_Status *status);
+int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
 
 /** By all ranks together. */
-int face_rw_all(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status);
+int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
 
 /** By all ranks together, in two calls. */
-int face_rw_begin(ompi_file_t *fh, const struct face_rw *rw);
-int face_rw_end(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status);
+int face_rw_begin(MPI_File fh, const struct face_rw *rw);
+int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status);
 
 /** The steps around a transfer: runs of a call, and what it leaves behind.
  *  Under the file's lock. @param chunk_bytes  for memory on a GPU. */
@@ -270,38 +292,50 @@ void face_stage_end(const struct face_file *face, struct face_stage *stage,
 void face_pointer_take(struct face_file *face, enum face_where where,
                        uint64_t bytes, int64_t *at_out,
                        struct adio_error *error);
-int face_seek_shared(ompi_file_t *fh, MPI_Offset offset, int whence);
-int face_get_position_shared(ompi_file_t *fh, MPI_Offset *offset_out);
+int face_seek_shared(MPI_File fh, MPI_Offset offset, int whence);
+int face_get_position_shared(MPI_File fh, MPI_Offset *offset_out);
 
-/** The end of the file in etypes of the view. */
-int face_find_end(struct adio_file *adio, MPI_Offset *end_out,
-                  struct adio_error *error);
+/** Where a seek leads, in etypes. @param current  where the pointer is.
+ *  @return error->code. */
+int face_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
+                 MPI_Offset *offset_inout, struct adio_error *error);
+
+/** Do all ranks give the same number? Collective. */
+bool face_is_same(const struct adio_file *adio, long long number);
 
 /** Refuse what MPI_MODE_SEQUENTIAL forbids. @return error->code. */
 int face_check_sequential(const struct adio_file *adio, const char *what,
                           struct adio_error *error);
 
 /** Take part in a collective that this rank has no memory for. */
-int face_rw_all_fail(ompi_file_t *fh, const struct face_rw *rw);
+int face_rw_all_fail(MPI_File fh, const struct face_rw *rw);
 
 /* file_request.c */
 
 /** Without blocking, by this rank alone or by all ranks together. */
-int face_rw_request(ompi_file_t *fh, const struct face_rw *rw,
+int face_rw_request(MPI_File fh, const struct face_rw *rw,
                     MPI_Request *request_out);
-int face_rw_all_request(ompi_file_t *fh, const struct face_rw *rw,
+int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
                         MPI_Request *request_out);
 
 /** Wait until nothing is under way on a file. Not under its lock. */
 void face_drain(struct face_file *face);
 
 /** Drop what is under way on a file that nobody can wait for any more. */
-void face_forget_pending(ompi_file_t *fh);
+void face_forget_pending(const struct face_file *face);
 
-/** Leave Open MPI's progress engine. */
-void face_pending_fini(void);
+/** Move all that is under way on by a step. From any thread, and from within
+ *  MPI. @return how many requests are complete by that. */
+int face_progress(void);
 
-/** multifile.c: leave Open MPI's progress engine. */
-void face_multifile_fini(void);
+/** Is anything under way? */
+bool face_is_busy(void);
+
+/* multifile.c */
+extern const struct multifile_ops face_multifile;
+
+/** Move its reads on. */
+void face_multifile_progress(void);
+bool face_multifile_is_busy(void);
 
 #endif

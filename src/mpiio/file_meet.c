@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Do all ranks open the file through this component?
+ * Do all ranks open the file through Capstan?
  *
- * Open MPI chooses a component on each rank for itself. On a host where it does
- * not find this one, or where no cluster is mounted, OMPIO or ROMIO opens the
- * file. Both begin with a duplicate of the communicator, and so with an
- * MPI_Iallreduce: the largest context id that a rank has free, an int that is
- * not negative.
+ * On a host that lacks the component or the library, or where no cluster is
+ * mounted, the MPI's own engine opens the file. ROMIO begins with an
+ * MPI_Allreduce, the largest error code. OMPIO begins with a duplicate of the
+ * communicator, and so with an MPI_Iallreduce, the largest context id that a rank
+ * has free. Each is of one int that is not negative, and neither matches the other.
  *
- * The happy path: we begin with the same call and a number below all ids. If it
+ * The happy path: we begin with both calls at once, and a negative number. If it
  * comes out, all ranks are here. Ranks that are late are waited for, as in any
  * collective call: no time-out could tell them from others. An attribute of the
- * communicator spares later opens the call.
+ * communicator spares later opens the calls.
  *
  * Possible failure modes are:
- *  - an id comes out. Other components are at work then, and stay in their
- * open, whose next step waits for us. As no error could get them out of there,
- * the job is aborted, by a rank that can name one of them: each of ours sends a
- *    message to the next rank, and some do not get one;
+ *  - another number comes out of one call, and the other never ends: so the
+ *    MPI_Iallreduce is watched from within MPI's progress. The other engine stays
+ *    in its open, whose next step waits for us. As no error could get it out of
+ *    there, the job is aborted, by a rank that can name one of them: each of ours
+ *    sends a message to the next rank, and some do not get one;
  *  - no memory for the attribute on some rank: all forget it.
  */
 #include "face.h"
@@ -30,28 +31,47 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ALL_REMEMBER = -2, ALL_HERE = -1 }; /* and else an id */
+enum { ALL_REMEMBER = -2, ALL_HERE = -1 }; /* and else another engine's */
 
 #define HEAR_MS 5000u /* a rank that says nothing for so long is not ours */
-/* This open is the only blocking collective call on the communicator. */
-#define TAG MCA_COLL_BASE_TAG_BARRIER
+#define PRINT_US 300000 /* for the launcher to pass that line on */
+#define TAG 32767    /* every MPI has it; the job ends anyway */
+
+#ifdef OPEN_MPI
+#define HAS_OMPIO true
+#else
+#define HAS_OMPIO false
+#endif
+
+/* An MPI_Iallreduce under way. */
+struct meeting {
+    struct meeting *next;
+    MPI_Comm comm;
+    const char *path;
+    enum face_way way;
+    MPI_Request request;
+    int most;
+};
+
+static pthread_mutex_t meetings_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct meeting *meetings; /* changed under that lock */
 
 static int keyval(void)
 {
     static int made = MPI_KEYVAL_INVALID;
     int key;
 
-    OPAL_THREAD_LOCK(&mca_io_capstan_component.lock);
+    pthread_mutex_lock(&face_process.lock);
     if (made == MPI_KEYVAL_INVALID)
         PMPI_Comm_create_keyval(MPI_COMM_DUP_FN, MPI_COMM_NULL_DELETE_FN, &made,
                                 NULL);
     key = made;
-    OPAL_THREAD_UNLOCK(&mca_io_capstan_component.lock);
+    pthread_mutex_unlock(&face_process.lock);
     return key;
 }
 
 /* @return ways or'ed. */
-static uintptr_t recall(ompi_communicator_t *comm, int key)
+static uintptr_t recall(MPI_Comm comm, int key)
 {
     void *value = NULL;
     int is_there = 0;
@@ -61,7 +81,7 @@ static uintptr_t recall(ompi_communicator_t *comm, int key)
     return is_there ? (uintptr_t)value : 0;
 }
 
-static bool remember(ompi_communicator_t *comm, int key, uintptr_t ways)
+static bool remember(MPI_Comm comm, int key, uintptr_t ways)
 {
     return key != MPI_KEYVAL_INVALID &&
            PMPI_Comm_set_attr(comm, key, (void *)ways) == MPI_SUCCESS;
@@ -79,61 +99,102 @@ static bool is_heard(MPI_Request *request, uint64_t for_ms)
     return is_done != 0;
 }
 
-static void name_other(ompi_communicator_t *comm, int rank, const char *path,
+static void name_other(MPI_Comm comm, int rank, const char *path,
                        enum face_way way)
 {
-    const char *host =
-        opal_get_proc_hostname(&ompi_comm_peer_lookup(comm, rank)->super);
+    const char *mount = way == FACE_BY_MOUNT ? "the cluster is not mounted, or "
+                                             : "";
+    const char *comma = way == FACE_BY_MOUNT ? "," : "";
 
-    log_error("%s: open: %s host %s (rank %d)", path,
-              way == FACE_BY_MOUNT
-                  ? "the cluster is not mounted, or Open MPI does not find "
-                    "Capstan, on"
-                  : "Open MPI does not find Capstan on",
-              host, rank);
+    if (face_process.shell->host != NULL)
+        log_error("%s: open: %sOpen MPI does not find Capstan%s on host %s "
+                  "(rank %d)", path, mount, comma,
+                  face_process.shell->host(comm, rank), rank);
+    else
+        log_error("%s: open: %sMPI does not find Capstan%s on the host of rank "
+                  "%d: all ranks need libcapstan_mpi", path, mount, comma, rank);
 }
 
 /* All ranks of ours come here. */
 static void __attribute__((noreturn))
-give_up(ompi_communicator_t *comm, const char *path, enum face_way way)
+give_up(MPI_Comm comm, const char *path, enum face_way way)
 {
     uint64_t wait_ms = env_number(ENV_TIMEOUT_MS, 2 * HEAR_MS) / 2;
-    int size = ompi_comm_size(comm), rank = ompi_comm_rank(comm);
-    int before = (rank + size - 1) % size;
+    int size, rank, before;
     MPI_Request heard, said;
 
+    PMPI_Comm_size(comm, &size);
+    PMPI_Comm_rank(comm, &rank);
+    before = (rank + size - 1) % size;
     if (wait_ms > HEAR_MS)
         wait_ms = HEAR_MS;
-    if (MCA_PML_CALL(irecv(NULL, 0, MPI_BYTE, before, TAG, comm, &heard)) ==
-            OMPI_SUCCESS &&
-        MCA_PML_CALL(isend(NULL, 0, MPI_BYTE, (rank + 1) % size, TAG,
-                           MCA_PML_BASE_SEND_STANDARD, comm, &said)) ==
-            OMPI_SUCCESS) {
+    if (PMPI_Irecv(NULL, 0, MPI_BYTE, before, TAG, comm, &heard) ==
+            MPI_SUCCESS &&
+        PMPI_Isend(NULL, 0, MPI_BYTE, (rank + 1) % size, TAG, comm, &said) ==
+            MPI_SUCCESS) {
         if (is_heard(&heard, wait_ms))
             usleep((useconds_t)(wait_ms * 1500)); /* for one that knows more */
         else
             name_other(comm, before, path, way);
     }
+    usleep(PRINT_US);
     PMPI_Abort(comm, 1);
     abort();
 }
 
-void face_meet(ompi_communicator_t *comm, const char *path, enum face_way way)
+void face_meet_progress(void)
 {
-    int key = keyval(), ours = ALL_HERE, most = ALL_HERE;
-    uintptr_t known = recall(comm, key);
-    MPI_Request request;
+    if (__atomic_load_n(&meetings, __ATOMIC_RELAXED) == NULL ||
+        pthread_mutex_trylock(&meetings_lock) != 0)
+        return;
+    for (struct meeting *m = meetings; m != NULL; m = m->next) {
+        int is_over = 0;
 
-    if (ompi_comm_size(comm) == 1 || (known & way) != 0)
+        PMPI_Request_get_status(m->request, &is_over, MPI_STATUS_IGNORE);
+        if (is_over && m->most > ALL_HERE)
+            give_up(m->comm, m->path, m->way);
+    }
+    pthread_mutex_unlock(&meetings_lock);
+}
+
+/* Put a meeting into the list, or take it out. */
+static void watch(struct meeting *meeting, bool is_watched)
+{
+    struct meeting **link = &meetings;
+
+    pthread_mutex_lock(&meetings_lock);
+    while (*link != NULL && *link != meeting)
+        link = &(*link)->next;
+    *link = is_watched ? meeting : meeting->next;
+    pthread_mutex_unlock(&meetings_lock);
+}
+
+void face_meet(MPI_Comm comm, const char *path, enum face_way way)
+{
+    struct meeting meeting = {.comm = comm, .path = path, .way = way};
+    int key = keyval(), ours = ALL_HERE, most = ALL_HERE, size;
+    uintptr_t known = recall(comm, key);
+    bool is_watched;
+
+    PMPI_Comm_size(comm, &size);
+    if (size == 1 || (known & way) != 0)
         return;
     if (way != FACE_BY_MOUNT && remember(comm, key, known | way))
         ours = ALL_REMEMBER;
-    if (PMPI_Iallreduce(&ours, &most, 1, MPI_INT, MPI_MAX, comm, &request) !=
-            MPI_SUCCESS ||
-        PMPI_Wait(&request, MPI_STATUS_IGNORE) != MPI_SUCCESS)
-        return; /* adio_open() will fail, too */
+    is_watched = HAS_OMPIO &&
+                 PMPI_Iallreduce(&ours, &meeting.most, 1, MPI_INT, MPI_MAX, comm,
+                                 &meeting.request) == MPI_SUCCESS;
+    if (is_watched) {
+        watch(&meeting, true);
+        face_process.shell->wake();
+    }
+    PMPI_Allreduce(&ours, &most, 1, MPI_INT, MPI_MAX, comm);
+    if (is_watched)
+        watch(&meeting, false);
     if (most > ALL_HERE)
         give_up(comm, path, way);
+    if (is_watched)
+        PMPI_Wait(&meeting.request, MPI_STATUS_IGNORE);
     if (most == ALL_HERE && recall(comm, key) != 0 && way != FACE_BY_MOUNT)
         PMPI_Comm_delete_attr(comm, key);
 }

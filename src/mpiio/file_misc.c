@@ -22,15 +22,19 @@ int face_check_sequential(const struct adio_file *adio, const char *what,
     return error->code;
 }
 
+bool face_is_same(const struct adio_file *adio, long long number)
+{
+    long long mine[2] = {number, ~number}, most[2];
+
+    PMPI_Allreduce(mine, most, 2, MPI_LONG_LONG, MPI_MAX, adio->comm);
+    return most[0] == ~most[1];
+}
+
 /* Do all ranks say the same, allowed thing? The error is agreed on. */
 static int agree_on_size(struct adio_file *adio, const char *what,
                          MPI_Offset size, struct adio_error *error)
 {
-    long long mine[2] = {size, -size};
-    long long most[2];
-
-    PMPI_Allreduce(mine, most, 2, MPI_LONG_LONG, MPI_MAX, adio->comm);
-    if (most[0] != -most[1])
+    if (!face_is_same(adio, size))
         adio_error_set(error, -ENOTUNIQ, "%s: %s: size differs by rank",
                        adio->display, what);
     else if (size < 0)
@@ -56,7 +60,7 @@ static void resize_here(struct adio_file *adio, const char *what, uint64_t size,
                        (unsigned long long)size);
 }
 
-static int resize(ompi_file_t *fh, const char *what, MPI_Offset size,
+static int resize(MPI_File fh, const char *what, MPI_Offset size,
                   bool is_allocation)
 {
     struct face_file *face = face_of(fh);
@@ -64,7 +68,7 @@ static int resize(ompi_file_t *fh, const char *what, MPI_Offset size,
     struct adio_error error = {0};
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if (agree_on_size(adio, what, size, &error) == 0) {
         if (adio->rank == 0)
             resize_here(adio, what, (uint64_t)size, is_allocation, &error);
@@ -72,16 +76,16 @@ static int resize(ompi_file_t *fh, const char *what, MPI_Offset size,
         if (adio_agree(adio->comm, &error) == 0 && size == 0 && !is_allocation)
             adio_forget_written(adio);
     }
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-int face_set_size(ompi_file_t *fh, MPI_Offset size)
+int face_set_size(MPI_File fh, MPI_Offset size)
 {
     return resize(fh, "set size", size, false);
 }
 
-int face_preallocate(ompi_file_t *fh, MPI_Offset size)
+int face_preallocate(MPI_File fh, MPI_Offset size)
 {
     return resize(fh, "preallocate", size, true);
 }
@@ -96,69 +100,61 @@ static int get_size(struct adio_file *adio, uint64_t *size_out,
     return rc;
 }
 
-int face_get_size(ompi_file_t *fh, MPI_Offset *size_out)
+int face_get_size(MPI_File fh, MPI_Offset *size_out)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     uint64_t size;
 
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if (get_size(face->adio, &size, &error) == 0)
         *size_out = (MPI_Offset)size;
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-int face_get_amode(ompi_file_t *fh, int *amode_out)
+int face_get_amode(MPI_File fh, int *amode_out)
 {
     *amode_out = face_of(fh)->adio->amode;
     return MPI_SUCCESS;
 }
 
-/* The end of the file in etypes of the view, the last one counted whole. */
-int face_find_end(struct adio_file *adio, MPI_Offset *end_out,
-                  struct adio_error *error)
+/* The end of the file is in etypes of the view, the last one counted whole. */
+int face_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
+                 MPI_Offset *offset_inout, struct adio_error *error)
 {
-    uint64_t etype = adio->view->etype_size;
-    uint64_t size;
-    int rc = get_size(adio, &size, error);
+    uint64_t etype = adio->view->etype_size, size;
+    MPI_Offset from = whence == MPI_SEEK_CUR ? current : 0;
 
-    if (rc == 0)
-        *end_out =
-            (MPI_Offset)((view_bytes_below(adio->view, size) + etype - 1) /
-                         etype);
-    return rc;
-}
-
-static void seek(struct adio_file *adio, MPI_Offset offset, int whence,
-                 struct adio_error *error)
-{
-    MPI_Offset from = 0, to;
-
-    if (whence == MPI_SEEK_CUR)
-        from = (MPI_Offset)adio->position;
-    else if (whence == MPI_SEEK_END && face_find_end(adio, &from, error) != 0)
-        return;
-    if (__builtin_add_overflow(from, offset, &to) || to < 0)
+    if (whence == MPI_SEEK_END && get_size(adio, &size, error) == 0)
+        from = (MPI_Offset)((view_bytes_below(adio->view, size) + etype - 1) /
+                            etype);
+    else if (whence != MPI_SEEK_SET && whence != MPI_SEEK_CUR && error->code == 0)
+        face_refuse(error, -FACE_ARG, "%s: seek: whence is %d", adio->display,
+                    whence);
+    if (error->code == 0 &&
+        (__builtin_add_overflow(from, *offset_inout, offset_inout) ||
+         *offset_inout < 0))
         face_refuse(error, -FACE_ARG, "%s: seek to before the start",
                     adio->display);
-    else
-        adio->position = (uint64_t)to;
+    return error->code;
 }
 
-int face_seek(ompi_file_t *fh, MPI_Offset offset, int whence)
+int face_seek(MPI_File fh, MPI_Offset offset, int whence)
 {
     struct face_file *face = face_of(fh);
+    struct adio_file *adio = face->adio;
     struct adio_error error = {0};
 
-    OPAL_THREAD_LOCK(&face->lock);
-    if (face_check_sequential(face->adio, "seek", &error) == 0)
-        seek(face->adio, offset, whence, &error);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
+    if (face_check_sequential(adio, "seek", &error) == 0 &&
+        face_seek_to(adio, (MPI_Offset)adio->position, whence, &offset, &error) == 0)
+        adio->position = (uint64_t)offset;
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-int face_get_position(ompi_file_t *fh, MPI_Offset *offset_out)
+int face_get_position(MPI_File fh, MPI_Offset *offset_out)
 {
     struct adio_file *adio = face_of(fh)->adio;
     struct adio_error error = {0};
@@ -168,8 +164,7 @@ int face_get_position(ompi_file_t *fh, MPI_Offset *offset_out)
     return face_code(&error);
 }
 
-int face_get_byte_offset(ompi_file_t *fh, MPI_Offset offset,
-                         MPI_Offset *disp_out)
+int face_get_byte_offset(MPI_File fh, MPI_Offset offset, MPI_Offset *disp_out)
 {
     struct adio_file *adio = face_of(fh)->adio;
     struct adio_error error = {0};
@@ -188,11 +183,7 @@ int face_get_byte_offset(ompi_file_t *fh, MPI_Offset offset,
 static void set_atomicity(struct adio_file *adio, bool is_atomic,
                           struct adio_error *error)
 {
-    int mine[2] = {is_atomic, -is_atomic};
-    int most[2];
-
-    PMPI_Allreduce(mine, most, 2, MPI_INT, MPI_MAX, adio->comm);
-    if (most[0] != -most[1])
+    if (!face_is_same(adio, is_atomic))
         adio_error_set(error, -ENOTUNIQ, "%s: set atomicity: differs by rank",
                        adio->display);
     else if (is_atomic && (adio->driver->features & ADIO_FEATURE_LOCKS) == 0)
@@ -202,19 +193,19 @@ static void set_atomicity(struct adio_file *adio, bool is_atomic,
         adio->is_atomic = is_atomic;
 }
 
-int face_set_atomicity(ompi_file_t *fh, int is_atomic)
+int face_set_atomicity(MPI_File fh, int is_atomic)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     set_atomicity(face->adio, is_atomic != 0, &error);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-int face_get_atomicity(ompi_file_t *fh, int *is_atomic_out)
+int face_get_atomicity(MPI_File fh, int *is_atomic_out)
 {
     *is_atomic_out = face_of(fh)->adio->is_atomic;
     return MPI_SUCCESS;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Open, sync and close a file.
+ * Open, sync, close and delete a file.
  *
  * Open: all ranks meet (file_meet.c), each checks the access mode, rank 0
  * gathers the hints (defaults, hints file, info), adio_open() does the work with
@@ -10,10 +10,9 @@
  * - a bad access mode: agreed on before anything is opened, so every rank
  *   returns it;
  * - open fails on some rank: adio_open() makes it everybody's;
- * - close fails: Open MPI drops what we return (ompi_file_close() always
- *   succeeds, in 4.1 and 5.0), so rank 0 says it on standard error, and each
- *   rank calls the file's error handler, as MPI_File_close should;
- * - the program forgot to close: Open MPI closes in MPI_Finalize, when nobody
+ * - close fails: rank 0 says it on standard error too, for Open MPI drops what
+ *   a component returns, and few programs look;
+ * - the program forgot to close: the shell closes in MPI_Finalize, when nobody
  *   may communicate any more; the file is then closed by each rank alone, which
  *   says so itself if that fails.
  */
@@ -27,6 +26,8 @@
 #include <stdlib.h>
 
 #define MODES (MPI_MODE_RDONLY | MPI_MODE_WRONLY | MPI_MODE_RDWR)
+
+struct face_process face_process = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* MPI-3.1, 13.2.1. */
 static void check_amode(const char *path, int amode, struct adio_error *error)
@@ -47,19 +48,17 @@ static void check_amode(const char *path, int amode, struct adio_error *error)
 }
 
 /* Only rank 0's count, so the others do not even look. */
-static void gather_hints(ompi_communicator_t *comm, opal_info_t *info,
-                         struct adio_hints *hints)
+static void gather_hints(MPI_Comm comm, void *info, struct adio_hints *hints)
 {
-    struct face_component *component = &mca_io_capstan_component;
     int rank;
 
     hints_init(hints);
     PMPI_Comm_rank(comm, &rank);
     if (rank != 0)
         return;
-    OPAL_THREAD_LOCK(&component->lock);
-    hints_take_file(hints, HINT_FILE_SYSTEM, &component->warned);
-    OPAL_THREAD_UNLOCK(&component->lock);
+    pthread_mutex_lock(&face_process.lock);
+    hints_take_file(hints, HINT_FILE_SYSTEM, &face_process.warned);
+    pthread_mutex_unlock(&face_process.lock);
     face_take_info(hints, info);
     hints_settle(hints);
 }
@@ -72,7 +71,7 @@ static struct face_file *face_new(struct adio_error *error, const char *path)
     if (face != NULL)
         rc = face_flatten(MPI_BYTE, &face->byte);
     if (rc == 0) {
-        OBJ_CONSTRUCT(&face->lock, opal_mutex_t);
+        pthread_mutex_init(&face->lock, NULL);
         face->etype = MPI_BYTE;
         face->filetype = MPI_BYTE;
         snprintf(face->datarep, sizeof(face->datarep), "native");
@@ -87,15 +86,14 @@ static void face_free(struct face_file *face)
 {
     if (face == NULL)
         return;
-    face_view_fini(face);
     run_list_fini(&face->list);
     flat_put(&face->byte);
-    OBJ_DESTRUCT(&face->lock);
+    pthread_mutex_destroy(&face->lock);
     free(face);
 }
 
-int face_open(ompi_communicator_t *comm, const char *path, int amode,
-              opal_info_t *info, ompi_file_t *fh)
+int face_open(MPI_Comm comm, const char *path, int amode,
+              void *info, struct face_file **face_out)
 {
     struct adio_error error = {0};
     struct adio_hints hints;
@@ -116,22 +114,20 @@ int face_open(ompi_communicator_t *comm, const char *path, int amode,
         return face_code(&error);
     }
     face->adio = adio;
-    fh->f_io_selected_data = (struct mca_io_base_file_t *)face;
-    face_info_subscribe(fh);
-    face_info_refresh(fh);
-    return OMPI_SUCCESS;
+    *face_out = face;
+    return MPI_SUCCESS;
 }
 
-int face_sync(ompi_file_t *fh)
+int face_sync(MPI_File fh)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if ((face->adio->amode & MPI_MODE_RDONLY) == 0)
         adio_sync(face->adio, &error);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
@@ -156,25 +152,37 @@ static void close_alone(struct face_file *face)
         log_error("close in MPI_Finalize: %s", error.text);
 }
 
-int face_close(ompi_file_t *fh)
+int face_close(struct face_file *face)
 {
-    struct face_file *face = face_of(fh);
     int is_finalized, code = MPI_SUCCESS;
 
-    if (face == NULL)
-        return OMPI_SUCCESS; /* it was never opened */
     PMPI_Finalized(&is_finalized);
     if (is_finalized) {
-        face_forget_pending(fh);
+        face_forget_pending(face);
         close_alone(face);
     } else {
         face_drain(face);
         code = close_together(face);
+        face_view_fini(face);
     }
-    fh->f_io_selected_data = NULL;
     face_free(face);
-    if (code != MPI_SUCCESS)
-        ompi_errhandler_invoke(fh->error_handler, fh, fh->errhandler_type, code,
-                               "MPI_File_close");
     return code;
+}
+
+int face_delete(const char *path)
+{
+    struct adio_error error = {0};
+    const char *rest;
+    const struct adio_driver *driver = face_driver_to_delete(path, &rest);
+    int rc = driver != NULL ? driver->delete(rest, &error) : -ENOENT;
+
+    if (rc != 0 && error.code == 0)
+        adio_error_set(&error, rc, "%s: delete", path);
+    return face_code(&error);
+}
+
+void face_fini(void)
+{
+    ad_capstan()->finalize();
+    ad_posix()->finalize();
 }

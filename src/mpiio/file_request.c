@@ -3,9 +3,8 @@
  * Nonblocking reads and writes, alone and collective.
  *
  * A call prepares its runs, starts the driver's transfer or the engine's
- * operation, and hands back a request of Open MPI's kind for I/O, whose errors
- * go to the error handler of the file. What has been started is in one list
- * that Open MPI's progress engine walks whenever any thread is inside MPI: each
+ * operation, and hands back a request that the shell makes. What has been
+ * started is in one list, which the shell has walked by face_progress(): each
  * transfer is moved on by one step, and one that is over completes its request.
  *
  * Collectives of other calls on the same file wait until the file has nothing
@@ -29,14 +28,13 @@
 #include "face.h"
 
 #include "base/mem.h"
-#include "ompi/request/request.h"
-#include "opal/runtime/opal_progress.h"
 
 #include <stdlib.h>
 
 struct face_pending {
     struct face_pending *next;
-    ompi_file_t *fh;
+    MPI_File fh;
+    struct face_file *face;
     enum coll_verb verb;
     struct run_list list;
     struct face_stage stage;
@@ -44,29 +42,17 @@ struct face_pending {
     struct adio_io *io;
     struct adio_error error;
     uint64_t bytes;
-    ompi_request_t *request; /* shared with the program */
+    void *request; /* the shell's */
     struct coll_wait wait;
 };
 
-/* The program's hold on the request ends; ours may last longer. */
-static int release(ompi_request_t **request)
-{
-    OMPI_REQUEST_FINI(*request);
-    OBJ_RELEASE(*request);
-    *request = MPI_REQUEST_NULL;
-    return OMPI_SUCCESS;
-}
-
-/* What is under way is not called back: the request completes as usual. */
-static int cancel(ompi_request_t *request, int is_complete)
-{
-    return OMPI_SUCCESS;
-}
+static pthread_mutex_t pending_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct face_pending *first; /* changed under that lock */
 
 /* One step. Under the file's lock. @return true when it is over. */
 static bool step(struct face_pending *pending)
 {
-    struct adio_file *adio = face_of(pending->fh)->adio;
+    struct adio_file *adio = pending->face->adio;
     bool is_over = true;
     int rc;
 
@@ -74,8 +60,7 @@ static bool step(struct face_pending *pending)
         if (!coll_step(pending->op))
             return false;
         coll_finish(&pending->op, &pending->bytes, &pending->error);
-        face_pvars_count(adio);
-        face_info_refresh(pending->fh);
+        face_info_changed(pending->fh, true);
     } else if (gpu_stage_is_chunked(pending->stage.gpu)) {
         return gpu_stage_step(pending->stage.gpu, &pending->bytes,
                               &pending->error);
@@ -90,47 +75,39 @@ static bool step(struct face_pending *pending)
 
 static void complete(struct face_pending *pending)
 {
-    struct face_file *face = face_of(pending->fh);
-    ompi_request_t *request = pending->request;
+    struct face_file *face = pending->face;
 
     face_stage_end(face, &pending->stage, &pending->bytes, &pending->error);
-    PMPI_Status_set_elements_x(&request->req_status, MPI_BYTE,
-                               (MPI_Count)pending->bytes);
-    request->req_status.MPI_ERROR = face_code(&pending->error);
     run_list_fini(&pending->list);
+    face_process.shell->complete(pending->request, pending->bytes,
+                                 face_code(&pending->error));
     free(pending);
     __atomic_sub_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
-    ompi_request_complete(request, true);
-    OBJ_RELEASE(request);
 }
 
 /* Is a collective all that is under way? */
 static bool is_alone(const struct face_pending *pending)
 {
-    return pending->op != NULL && mca_io_capstan_component.pending == pending &&
-           pending->next == NULL;
+    return pending->op != NULL && first == pending && pending->next == NULL;
 }
 
-/* Called by Open MPI from wherever it waits. @return how many are over. */
+/* @return how many are over. */
 static int walk(void)
 {
-    struct face_component *component = &mca_io_capstan_component;
-    struct face_pending **link, *pending;
+    struct face_pending **link = &first, *pending;
     int nover = 0;
 
-    if (__atomic_load_n(&component->pending, __ATOMIC_RELAXED) == NULL ||
-        opal_mutex_trylock(&component->pending_lock) != 0)
+    if (__atomic_load_n(&first, __ATOMIC_RELAXED) == NULL ||
+        pthread_mutex_trylock(&pending_lock) != 0)
         return 0;
-    link = &component->pending;
     while ((pending = *link) != NULL) {
-        struct face_file *face = face_of(pending->fh);
         bool is_over = false;
 
-        if (opal_mutex_trylock(&face->lock) == 0) {
+        if (pthread_mutex_trylock(&pending->face->lock) == 0) {
             is_over = step(pending);
             if (!is_over && is_alone(pending))
                 coll_wait_in_mpi(pending->op, &pending->wait);
-            opal_mutex_unlock(&face->lock);
+            pthread_mutex_unlock(&pending->face->lock);
         }
         if (!is_over) {
             link = &pending->next;
@@ -140,83 +117,65 @@ static int walk(void)
         complete(pending);
         nover++;
     }
-    opal_mutex_unlock(&component->pending_lock);
+    pthread_mutex_unlock(&pending_lock);
     return nover;
+}
+
+int face_progress(void)
+{
+    face_meet_progress();
+    face_multifile_progress();
+    return walk();
+}
+
+bool face_is_busy(void)
+{
+    return __atomic_load_n(&first, __ATOMIC_RELAXED) != NULL ||
+           face_multifile_is_busy();
 }
 
 static void append(struct face_pending *pending)
 {
-    struct face_component *component = &mca_io_capstan_component;
-    struct face_pending **link;
+    struct face_pending **link = &first;
 
-    opal_mutex_lock(&component->pending_lock);
-    if (!component->is_walking) {
-        component->is_walking = true;
-        opal_progress_register(walk);
-    }
-    link = &component->pending;
+    pthread_mutex_lock(&pending_lock);
     while (*link != NULL)
         link = &(*link)->next;
     *link = pending;
-    opal_mutex_unlock(&component->pending_lock);
-}
-
-void face_pending_fini(void)
-{
-    if (mca_io_capstan_component.is_walking)
-        opal_progress_unregister(walk);
+    pthread_mutex_unlock(&pending_lock);
+    face_process.shell->wake();
 }
 
 void face_drain(struct face_file *face)
 {
     while (__atomic_load_n(&face->npending, __ATOMIC_ACQUIRE) > 0)
-        opal_progress();
+        face_process.shell->idle();
 }
 
-void face_forget_pending(ompi_file_t *fh)
+void face_forget_pending(const struct face_file *face)
 {
-    struct face_component *component = &mca_io_capstan_component;
-    struct face_pending **link = &component->pending;
+    struct face_pending **link = &first;
 
-    opal_mutex_lock(&component->pending_lock);
+    pthread_mutex_lock(&pending_lock);
     while (*link != NULL)
-        if ((*link)->fh == fh)
+        if ((*link)->face == face)
             *link = (*link)->next;
         else
             link = &(*link)->next;
-    opal_mutex_unlock(&component->pending_lock);
+    pthread_mutex_unlock(&pending_lock);
 }
 
-/* A request of two references: the program's and ours. */
-static ompi_request_t *request_new(ompi_file_t *fh)
-{
-    ompi_request_t *request = OBJ_NEW(ompi_request_t);
-
-    if (request == NULL)
-        return NULL;
-    OMPI_REQUEST_INIT(request, false);
-    request->req_type = OMPI_REQUEST_IO;
-    request->req_state = OMPI_REQUEST_ACTIVE;
-    request->req_free = release;
-    request->req_cancel = cancel;
-    request->req_mpi_object.file = fh;
-    request->req_status.MPI_SOURCE = MPI_UNDEFINED;
-    request->req_status.MPI_TAG = MPI_UNDEFINED;
-    request->req_status._cancelled = 0;
-    OBJ_RETAIN(request);
-    return request;
-}
-
-static struct face_pending *pending_new(ompi_file_t *fh,
-                                        const struct face_rw *rw)
+static struct face_pending *pending_new(MPI_File fh, const struct face_rw *rw,
+                                        MPI_Request *request_out)
 {
     struct face_pending *pending = mem_calloc(1, sizeof(*pending));
 
     if (pending == NULL)
         return NULL;
     pending->fh = fh;
+    pending->face = face_of(fh);
     pending->verb = rw->verb;
-    pending->request = request_new(fh);
+    pending->request = face_process.shell->request(fh, request_out);
     if (pending->request != NULL)
         return pending;
     free(pending);
@@ -264,40 +223,39 @@ static void start_all(struct face_pending *pending, struct adio_file *adio)
 
 typedef void start_fn(struct face_pending *pending, struct adio_file *adio);
 
-static int start(ompi_file_t *fh, const struct face_rw *rw, start_fn *how,
-                 struct face_pending *pending, MPI_Request *request_out)
+static int start(const struct face_rw *rw, start_fn *how,
+                 struct face_pending *pending)
 {
-    struct face_file *face = face_of(fh);
+    struct face_file *face = pending->face;
 
-    *request_out = pending->request;
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
                     &pending->list, &pending->stage, &pending->error);
     how(pending, face->adio);
     face_rw_moved(face, rw, &pending->list, pending->error.code);
     __atomic_add_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     append(pending);
     return MPI_SUCCESS;
 }
 
-int face_rw_request(ompi_file_t *fh, const struct face_rw *rw,
+int face_rw_request(MPI_File fh, const struct face_rw *rw,
                     MPI_Request *request_out)
 {
-    struct face_pending *pending = pending_new(fh, rw);
+    struct face_pending *pending = pending_new(fh, rw, request_out);
 
     if (pending == NULL)
         return MPI_ERR_NO_MEM;
-    return start(fh, rw, start_alone, pending, request_out);
+    return start(rw, start_alone, pending);
 }
 
-int face_rw_all_request(ompi_file_t *fh, const struct face_rw *rw,
+int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
                         MPI_Request *request_out)
 {
-    struct face_pending *pending = pending_new(fh, rw);
+    struct face_pending *pending = pending_new(fh, rw, request_out);
 
     if (pending == NULL)
         return face_rw_all_fail(fh, rw);
-    return start(fh, rw, start_all, pending, request_out);
+    return start(rw, start_all, pending);
 }

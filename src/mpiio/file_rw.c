@@ -17,7 +17,7 @@
  * (MPI_ERR_ARG), memory that is not whole etypes (MPI_ERR_TYPE), and whatever
  * the driver or the engine say.
  */
-#include "face.h"
+#include "datatype.h"
 
 #include "adio/common/atomic.h"
 
@@ -35,7 +35,13 @@ static int check(const struct face_file *face, const struct face_rw *rw,
 {
     const struct adio_file *adio = face->adio;
 
-    if (rw->verb == COLL_READ && (adio->amode & MPI_MODE_WRONLY) != 0)
+    if (rw->count < 0)
+        face_refuse(error, -FACE_COUNT, "%s: %s: count is %lld", adio->display,
+                    verb_name(rw->verb), (long long)rw->count);
+    else if (rw->type == MPI_DATATYPE_NULL)
+        face_refuse(error, -FACE_TYPE, "%s: %s of MPI_DATATYPE_NULL",
+                    adio->display, verb_name(rw->verb));
+    else if (rw->verb == COLL_READ && (adio->amode & MPI_MODE_WRONLY) != 0)
         adio_error_set(error, -EACCES, "%s: read: opened WRONLY",
                        adio->display);
     else if (rw->verb == COLL_WRITE && (adio->amode & MPI_MODE_RDONLY) != 0)
@@ -71,21 +77,23 @@ static int64_t find_start(struct face_file *face, const struct face_rw *rw,
 
 /* Memory without holes is a number of bytes, whatever type it is of. */
 static int make_runs(struct face_file *face, const struct face_rw *rw,
-                     uint64_t at, struct run_list *list)
+                     uint64_t at, uint64_t bytes, struct run_list *list)
 {
-    const opal_datatype_t *type = &rw->type->super;
+    const struct adio_view *view = face->adio->view;
     struct flat *flat;
     int rc;
 
-    if (opal_datatype_is_contiguous_memory_layout(type, (int)rw->count))
-        return view_runs(face->adio->view, at,
-                         (const char *)rw->buf + type->true_lb, face->byte,
-                         type->size * (uint64_t)rw->count, list);
+    if (bytes == 0 || datatype_is_plain(rw->type))
+        return view_runs(view, at, rw->buf, face->byte, bytes, list);
     rc = face_flatten(rw->type, &flat);
     if (rc != 0)
         return rc;
-    rc = view_runs(face->adio->view, at, rw->buf, flat, (uint64_t)rw->count,
-                   list);
+    if (flat->vecs[0].length == flat->size &&
+        (rw->count == 1 || flat->extent == (int64_t)flat->size))
+        rc = view_runs(view, at, datatype_at(rw->buf, flat->vecs[0].disp),
+                       face->byte, bytes, list);
+    else
+        rc = view_runs(view, at, rw->buf, flat, (uint64_t)rw->count, list);
     flat_put(&flat);
     return rc;
 }
@@ -111,7 +119,7 @@ int face_rw_prepare(struct face_file *face, const struct face_rw *rw,
     else if (stage->memory != NULL)
         rc = view_runs(adio->view, at, stage->memory, face->byte, bytes, list);
     else
-        rc = make_runs(face, rw, at, list);
+        rc = make_runs(face, rw, at, bytes, list);
     if (adio->is_atomic || adio->pipe != 0)
         chunk_bytes = UINT64_MAX; /* the access must be one step */
     if (rc != 0)
@@ -194,13 +202,13 @@ static int move_together(struct adio_file *adio, enum coll_verb verb,
     return adio_agree(adio->comm, error);
 }
 
-int face_rw_alone(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
+int face_rw_alone(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     uint64_t bytes = 0;
 
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     face_rw_prepare(face, rw, GPU_CHUNK_BYTES, &face->list, &face->stage,
                     &error);
     if (gpu_stage_is_chunked(face->stage.gpu)) {
@@ -211,7 +219,7 @@ int face_rw_alone(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
     }
     face_stage_end(face, &face->stage, &bytes, &error);
     settle(face, rw, bytes, error.code, status);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
@@ -235,7 +243,7 @@ static int move_in_rounds(struct face_file *face, enum coll_verb verb,
 }
 
 /* Under the lock. */
-static int rw_all(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
+static int rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
     struct face_file *face = face_of(fh);
     struct adio_error local = {0}, error = {0};
@@ -247,24 +255,23 @@ static int rw_all(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
     rc = move_in_rounds(face, rw->verb, &local, &bytes, &error);
     face_stage_end(face, &face->stage, &bytes, &error);
     settle(face, rw, bytes, rc, status);
-    face_pvars_count(face->adio);
-    face_info_refresh(fh);
+    face_info_changed(fh, true);
     return face_code(&error);
 }
 
-int face_rw_all(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
+int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
     struct face_file *face = face_of(fh);
     int code;
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     code = rw_all(fh, rw, status);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return code;
 }
 
-int face_rw_all_fail(ompi_file_t *fh, const struct face_rw *rw)
+int face_rw_all_fail(MPI_File fh, const struct face_rw *rw)
 {
     struct face_file *face = face_of(fh);
     struct adio_error local = {0}, error = {0};
@@ -274,19 +281,19 @@ int face_rw_all_fail(ompi_file_t *fh, const struct face_rw *rw)
     adio_error_set(&local, -ENOMEM, "%s: %s", face->adio->display,
                    verb_name(rw->verb));
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     move_together(face->adio, rw->verb, &nothing, &local, &bytes, &error);
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-int face_rw_begin(ompi_file_t *fh, const struct face_rw *rw)
+int face_rw_begin(MPI_File fh, const struct face_rw *rw)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if (face->split.is_active) {
         face_refuse(&error, -FACE_ARG,
                     "%s: a split collective is active already",
@@ -298,7 +305,7 @@ int face_rw_begin(ompi_file_t *fh, const struct face_rw *rw)
         face->split.buf = rw->buf;
         face->split.is_active = true;
     }
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
@@ -310,13 +317,13 @@ static bool is_split_of(const struct face_split *split,
            split->where == rw->where && split->buf == rw->buf;
 }
 
-int face_rw_end(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
+int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     int code = MPI_SUCCESS;
 
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if (!is_split_of(&face->split, rw)) {
         face_refuse(&error, -FACE_ARG,
                     "%s: no such split collective with this buffer is active",
@@ -327,6 +334,6 @@ int face_rw_end(ompi_file_t *fh, const struct face_rw *rw, MPI_Status *status)
         if (status != MPI_STATUS_IGNORE)
             *status = face->split.status;
     }
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return error.code != 0 ? face_code(&error) : code;
 }

@@ -67,64 +67,45 @@ void face_pointer_take(struct face_file *face, enum face_where where,
 static void seek(struct adio_file *adio, MPI_Offset offset, int whence,
                  struct adio_error *error)
 {
-    MPI_Offset from = 0, to;
-    int64_t before;
+    int64_t before = 0;
 
-    if (whence == MPI_SEEK_END)
-        face_find_end(adio, &from, error);
-    else if (whence == MPI_SEEK_CUR &&
-             pointer_step(adio, false, 0, &before, error) == 0)
-        from = (MPI_Offset)before;
-    if (error->code != 0)
-        return;
-    if (__builtin_add_overflow(from, offset, &to) || to < 0)
-        face_refuse(error, -FACE_ARG, "%s: seek shared to before the start",
-                    adio->display);
-    else
-        pointer_step(adio, true, to, &before, error);
+    if (whence == MPI_SEEK_CUR)
+        pointer_step(adio, false, 0, &before, error);
+    if (error->code == 0 && face_seek_to(adio, before, whence, &offset, error) == 0)
+        pointer_step(adio, true, offset, &before, error);
 }
 
-static void agree_on_seek(struct adio_file *adio, MPI_Offset offset,
-                          int whence, struct adio_error *error)
-{
-    long long mine[4] = {offset, -offset, whence, -whence};
-    long long most[4];
-
-    PMPI_Allreduce(mine, most, 4, MPI_LONG_LONG, MPI_MAX, adio->comm);
-    if (most[0] != -most[1] || most[2] != -most[3])
-        adio_error_set(error, -ENOTUNIQ, "%s: seek shared: differs by rank",
-                       adio->display);
-}
-
-int face_seek_shared(ompi_file_t *fh, MPI_Offset offset, int whence)
+int face_seek_shared(MPI_File fh, MPI_Offset offset, int whence)
 {
     struct face_file *face = face_of(fh);
     struct adio_file *adio = face->adio;
     struct adio_error error = {0};
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
-    if (face_check_sequential(adio, "seek shared", &error) == 0)
-        agree_on_seek(adio, offset, whence, &error);
+    pthread_mutex_lock(&face->lock);
+    if (face_check_sequential(adio, "seek shared", &error) == 0 &&
+        !(face_is_same(adio, offset) && face_is_same(adio, whence)))
+        adio_error_set(&error, -ENOTUNIQ, "%s: seek shared: differs by rank",
+                       adio->display);
     if (error.code == 0) {
         if (adio->rank == 0)
             seek(adio, offset, whence, &error);
         adio_agree(adio->comm, &error);
     }
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-int face_get_position_shared(ompi_file_t *fh, MPI_Offset *offset_out)
+int face_get_position_shared(MPI_File fh, MPI_Offset *offset_out)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
     int64_t before;
 
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if (face_check_sequential(face->adio, "get position shared", &error) == 0 &&
         pointer_step(face->adio, false, 0, &before, &error) == 0)
         *offset_out = (MPI_Offset)before;
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }

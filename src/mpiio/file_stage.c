@@ -12,8 +12,9 @@
  * instances of the memory type only.
  */
 #include "datarep.h"
-#include "gpu.h"
+#include "datatype.h"
 
+#include "adio/gpu/gpu.h"
 #include "base/mem.h"
 
 #include <stdlib.h>
@@ -21,22 +22,20 @@
 int face_rw_bytes(const struct face_file *face, const struct face_rw *rw,
                   uint64_t *bytes_out, struct adio_error *error)
 {
-    MPI_Datatype form;
+    MPI_Datatype form = rw->type;
     int rc = 0;
 
-    if (face->rep == NULL) {
-        *bytes_out = rw->type->super.size * (uint64_t)rw->count;
-        return 0;
-    }
-    rc = datarep_file_type(face->rep, rw->type, &form);
-    if (rc != 0) {
-        face_refuse(error, rc, "%s: datatype in \"%s\"",
-                    face->adio->display, face->rep->name);
-        return rc;
-    }
-    *bytes_out = form->super.size * (uint64_t)rw->count;
-    PMPI_Type_free(&form);
-    return 0;
+    if (face->rep != NULL)
+        rc = datarep_file_type(face->rep, rw->type, &form);
+    if (rc != 0)
+        face_refuse(error, rc, "%s: datatype in \"%s\"", face->adio->display,
+                    face->rep->name);
+    else if (__builtin_mul_overflow(datatype_size(form), rw->count, bytes_out))
+        face_refuse(error, -FACE_COUNT, "%s: count %lld: too many bytes",
+                    face->adio->display, (long long)rw->count);
+    if (rc == 0 && face->rep != NULL)
+        PMPI_Type_free(&form);
+    return error->code;
 }
 
 int face_stage_fill(const struct face_file *face, const struct face_rw *rw,
@@ -62,16 +61,15 @@ int face_stage_fill(const struct face_file *face, const struct face_rw *rw,
     else if (rw->verb == COLL_WRITE)
         rc = datarep_to_file(face->rep, rw->buf, rw->type,
                              (uint64_t)rw->count, stage->memory);
+    if (rc == 0)
+        rc = datatype_hold(rw->type, &stage->rw.type);
     if (rc != 0) {
         free(stage->memory);
         stage->memory = NULL;
         face_refuse(error, rc, "%s: conversion to \"%s\"",
                     face->adio->display, face->rep->name);
-        return rc;
     }
-    if (!ompi_datatype_is_predefined(rw->type))
-        OBJ_RETAIN(rw->type);
-    return 0;
+    return rc;
 }
 
 void face_stage_end(const struct face_file *face, struct face_stage *stage,
@@ -92,9 +90,8 @@ void face_stage_end(const struct face_file *face, struct face_stage *stage,
     if (rc != 0)
         face_refuse(error, rc, "%s: conversion from \"%s\"",
                     face->adio->display, stage->rep->name);
-    *bytes_inout = rc == 0 ? whole * rw->type->super.size : 0;
+    *bytes_inout = rc == 0 ? whole * datatype_size(rw->type) : 0;
     free(stage->memory);
     stage->memory = NULL;
-    if (!ompi_datatype_is_predefined(rw->type))
-        OBJ_RELEASE(stage->rw.type);
+    datatype_drop(&stage->rw.type);
 }

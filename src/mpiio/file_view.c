@@ -14,30 +14,17 @@
  * (MPI_ERR_CONVERSION); no memory.
  */
 #include "datarep.h"
+#include "datatype.h"
 
 #include "adio/common/pointer.h"
 
 #include <stdio.h>
 #include <string.h>
 
-static void type_drop(MPI_Datatype *type)
-{
-    if (!ompi_datatype_is_predefined(*type))
-        OBJ_RELEASE(*type);
-    *type = MPI_BYTE;
-}
-
-static void type_keep(MPI_Datatype *kept, MPI_Datatype type)
-{
-    if (!ompi_datatype_is_predefined(type))
-        OBJ_RETAIN(type);
-    *kept = type;
-}
-
 void face_view_fini(struct face_file *face)
 {
-    type_drop(&face->etype);
-    type_drop(&face->filetype);
+    datatype_drop(&face->etype);
+    datatype_drop(&face->filetype);
 }
 
 /* The view's types as they lie in the file; the native ones are themselves. */
@@ -86,11 +73,11 @@ static int make_view(const char *path, MPI_Offset disp,
     }
     rc = face_flatten(forms->filetype, &flat);
     if (rc == 0) {
-        rc = view_create((uint64_t)disp, forms->etype->super.size, flat,
+        rc = view_create((uint64_t)disp, datatype_size(forms->etype), flat,
                          view_out);
         flat_put(&flat);
     }
-    if (rc == -EINVAL)
+    if (rc == -EINVAL || rc == -FACE_TYPE)
         face_refuse(error, -FACE_TYPE,
                     "%s: set view: filetype is not made of whole etypes at "
                     "displacements that never go back",
@@ -109,6 +96,10 @@ static void make_in_rep(struct face_file *face, MPI_Offset disp,
     struct forms forms;
     int rc = datarep_find(datarep, rep_out);
 
+    if (etype == MPI_DATATYPE_NULL || filetype == MPI_DATATYPE_NULL) {
+        face_refuse(error, -FACE_TYPE, "%s: set view: MPI_DATATYPE_NULL", path);
+        return;
+    }
     if (rc == 0)
         rc = forms_make(*rep_out, etype, filetype, &forms);
     if (rc != 0) {
@@ -141,17 +132,23 @@ static void find_displacement(struct adio_file *adio, MPI_Offset *disp_inout,
 
 /* @param has_hints_inout  in: here, out: on any rank. */
 static int set_view(struct face_file *face, MPI_Offset disp,
-                    ompi_datatype_t *etype, ompi_datatype_t *filetype,
+                    MPI_Datatype etype, MPI_Datatype filetype,
                     const char *datarep, uint32_t *has_hints_inout,
                     struct adio_error *error)
 {
     const struct face_rep *rep = NULL;
     struct adio_view *view = NULL;
+    MPI_Datatype kept[2] = {MPI_BYTE, MPI_BYTE};
 
     find_displacement(face->adio, &disp, error);
     if (error->code == 0)
         make_in_rep(face, disp, etype, filetype, datarep, &rep, &view, error);
+    if (error->code == 0 && (datatype_hold(etype, &kept[0]) != 0 ||
+                             datatype_hold(filetype, &kept[1]) != 0))
+        adio_error_set(error, -ENOMEM, "%s: set view", face->adio->display);
     if (coll_agree(face->adio, has_hints_inout, error) != 0) {
+        datatype_drop(&kept[0]);
+        datatype_drop(&kept[1]);
         view_destroy(&view);
         return error->code;
     }
@@ -161,10 +158,9 @@ static int set_view(struct face_file *face, MPI_Offset disp,
     snprintf(face->datarep, sizeof(face->datarep), "%s", datarep);
     pointer_renew(face->adio);
     face->disp = disp;
-    type_drop(&face->etype);
-    type_keep(&face->etype, etype);
-    type_drop(&face->filetype);
-    type_keep(&face->filetype, filetype);
+    face_view_fini(face);
+    face->etype = kept[0];
+    face->filetype = kept[1];
     return 0;
 }
 
@@ -185,65 +181,45 @@ static void tell_plan(struct adio_file *adio)
     flat_put(&bytes);
 }
 
-/* Rank 0's hints are everybody's. */
-static void take_hints(ompi_file_t *fh, opal_info_t *info)
-{
-    struct face_file *face = face_of(fh);
-
-    if (face->adio->rank == 0) {
-        face_take_info(&face->adio->hints, info);
-        hints_settle(&face->adio->hints);
-    }
-    adio_share_hints(face->adio);
-    face->is_shown = false; /* Open MPI changes its info too */
-    face_info_refresh(fh);
-}
-
-int face_set_view(ompi_file_t *fh, MPI_Offset disp, ompi_datatype_t *etype,
-                  ompi_datatype_t *filetype, const char *datarep,
-                  opal_info_t *info)
+int face_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
+                  MPI_Datatype filetype, const char *datarep, void *info)
 {
     struct face_file *face = face_of(fh);
     struct adio_error error = {0};
-    uint32_t has_hints = info != NULL && !opal_list_is_empty(&info->super);
+    uint32_t has_hints = face_take_info(NULL, info);
 
     face_drain(face);
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     if (set_view(face, disp, etype, filetype, datarep, &has_hints, &error) ==
         0) {
         if (has_hints)
-            take_hints(fh, info);
+            face_share_info(fh, info);
         tell_plan(face->adio);
     }
-    OPAL_THREAD_UNLOCK(&face->lock);
+    pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
 
-/* A handle for the program, which frees it unless it is predefined. */
-static ompi_datatype_t *type_handle(ompi_datatype_t *type)
-{
-    if (!ompi_datatype_is_predefined(type))
-        OBJ_RETAIN(type);
-    return type;
-}
-
-int face_get_view(ompi_file_t *fh, MPI_Offset *disp_out,
-                  ompi_datatype_t **etype_out, ompi_datatype_t **filetype_out,
-                  char *datarep_out)
+/* The program frees the types unless they are predefined. */
+int face_get_view(MPI_File fh, MPI_Offset *disp_out, MPI_Datatype *etype_out,
+                  MPI_Datatype *filetype_out, char *datarep_out)
 {
     struct face_file *face = face_of(fh);
+    struct adio_error error = {0};
 
-    OPAL_THREAD_LOCK(&face->lock);
+    pthread_mutex_lock(&face->lock);
     *disp_out = face->disp;
-    *etype_out = type_handle(face->etype);
-    *filetype_out = type_handle(face->filetype);
+    if (datatype_hold(face->etype, etype_out) != 0 ||
+        datatype_hold(face->filetype, filetype_out) != 0) {
+        datatype_drop(etype_out);
+        adio_error_set(&error, -ENOMEM, "%s: get view", face->adio->display);
+    }
     memcpy(datarep_out, face->datarep, strlen(face->datarep) + 1);
-    OPAL_THREAD_UNLOCK(&face->lock);
-    return MPI_SUCCESS;
+    pthread_mutex_unlock(&face->lock);
+    return face_code(&error);
 }
 
-int face_get_type_extent(ompi_file_t *fh, ompi_datatype_t *type,
-                         MPI_Aint *extent_out)
+int face_get_type_extent(MPI_File fh, MPI_Datatype type, MPI_Aint *extent_out)
 {
     const struct face_file *face = face_of(fh);
     struct adio_error error = {0};
@@ -251,6 +227,8 @@ int face_get_type_extent(ompi_file_t *fh, ompi_datatype_t *type,
     MPI_Aint lb;
     int rc;
 
+    if (type == MPI_DATATYPE_NULL)
+        return MPI_ERR_TYPE;
     if (face->rep == NULL)
         return PMPI_Type_get_extent(type, &lb, extent_out);
     rc = datarep_file_type(face->rep, type, &form);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The table of base/multifile.h. Paths have the drivers that MPI_File_open would
- * give them; local files that it would leave to Open MPI have ad_posix.
+ * give them; local files that it would leave to the MPI have ad_posix.
  *
  * Reads move on whenever a thread is inside MPI, as those of MPI_File do: a rank
  * that waits in a collective must not keep the servers' buffers occupied.
@@ -11,27 +11,20 @@
 #include "face.h"
 
 #include "adio/file/multifile.h"
-#include "opal/runtime/opal_progress.h"
 
 #include <stdio.h>
 
-static struct {
-    unsigned nreads;    /* under way; atomic, as the next */
-    bool is_registered; /* with Open MPI's progress engine */
-} progress;
+static unsigned nreads; /* under way; atomic */
 
-static int move_on(void)
+bool face_multifile_is_busy(void)
 {
-    if (__atomic_load_n(&progress.nreads, __ATOMIC_RELAXED) > 0)
-        ad_capstan()->progress();
-    return 0;
+    return __atomic_load_n(&nreads, __ATOMIC_RELAXED) > 0;
 }
 
-void face_multifile_fini(void)
+void face_multifile_progress(void)
 {
-    if (progress.is_registered)
-        opal_progress_unregister(move_on);
-    progress.is_registered = false;
+    if (face_multifile_is_busy())
+        ad_capstan()->progress();
 }
 
 static int with_text(int rc, const struct adio_error *error, char *text)
@@ -70,10 +63,9 @@ static int start(struct multifile_piece *pieces, size_t count,
     struct adio_error error = {0};
     int rc = multifile_start(pieces, count, read_out, &error);
 
-    if (!__atomic_exchange_n(&progress.is_registered, true, __ATOMIC_RELAXED))
-        opal_progress_register(move_on);
     if (rc == 0)
-        __atomic_add_fetch(&progress.nreads, 1, __ATOMIC_RELAXED);
+        __atomic_add_fetch(&nreads, 1, __ATOMIC_RELAXED);
+    face_process.shell->wake();
     return with_text(rc, &error, text);
 }
 
@@ -83,12 +75,11 @@ static int test(struct multifile_read **read_p, bool *done_out, char *text)
     int rc = multifile_test(read_p, done_out, &error);
 
     if (*done_out)
-        __atomic_sub_fetch(&progress.nreads, 1, __ATOMIC_RELAXED);
+        __atomic_sub_fetch(&nreads, 1, __ATOMIC_RELAXED);
     return with_text(rc, &error, text);
 }
 
-__attribute__((visibility("default")))
-const struct multifile_ops mca_io_capstan_component_multifile_1 = {
+const struct multifile_ops face_multifile = {
     .open = open_files,
     .close = multifile_close,
     .has_descriptor = has_descriptor,

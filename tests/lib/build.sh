@@ -19,7 +19,7 @@ build_cores() {
 build_stamp() {
     printf '%s\n' "$*"
     (cd "$top" && find . \( -name build -o -name 'build-*' \) ! -path './src/*' \
-        -prune -o \( -name '*.am' -o -name configure.ac -o -name capstan.m4 \) \
+        -prune -o \( -name '*.am' -o -name configure.ac -o -name capstan.m4 -o -name mpi.m4 \) \
         -print | LC_ALL=C sort | xargs cksum)
 }
 

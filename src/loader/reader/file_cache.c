@@ -44,7 +44,8 @@ static bool is_ours(const char *path)
 static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
                                             const char *index_path)
 {
-    const struct multifile_ops *ops;
+    const struct multifile_ops *const *ops;
+    const struct multifile_ops *preloaded = launch_library();
     void *component;
     MPI_File file;
 
@@ -57,12 +58,14 @@ static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
                       &file) != MPI_SUCCESS)
         return NULL;
     MPI_File_close(&file);
+    if (preloaded != NULL)
+        return preloaded;
     component = dlopen(MULTIFILE_LIBRARY, RTLD_LAZY | RTLD_NOLOAD);
     if (component == NULL)
         return NULL;
     ops = dlsym(component, MULTIFILE_SYMBOL);
     dlclose(component);
-    return ops;
+    return ops != NULL ? *ops : NULL;
 }
 
 void file_cache_init(struct capstan_loader *loader, const char *index_path)

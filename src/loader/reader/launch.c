@@ -5,11 +5,12 @@
  *
  *   - Something that is not MPI's launcher started several processes. Each is
  * an MPI job of its own, so all would load the same samples.
- *   - Open MPI has not found Capstan's component. To its own engines "capstan:"
- * is the beginning of a file's name, and there is no such file.
+ *   - The MPI has neither Capstan's component nor libcapstan_mpi. To its own engines
+ * "capstan:" is the beginning of a file's name, and there is no such file.
  */
 #include "loader/reader/priv.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -81,10 +82,18 @@ static int check_launcher(MPI_Comm comm, char *text)
     return 0;
 }
 
+const struct multifile_ops *launch_library(void)
+{
+    multifile_finder_fn *find =
+        (multifile_finder_fn *)dlsym(RTLD_DEFAULT, MULTIFILE_FINDER);
+
+    return find != NULL ? find() : NULL;
+}
+
 /* Components register their variables when Open MPI has loaded them. */
 static bool has_component(void)
 {
-    bool has = true;
+    bool has = false;
 #ifdef OPEN_MPI
     int provided, index;
 
@@ -100,7 +109,8 @@ static int check_component(const char *path, char *text)
 {
     const char *engine = getenv("OMPI_MCA_io");
 
-    if (strncmp(path, PREFIX, strlen(PREFIX)) != 0 || has_component())
+    if (strncmp(path, PREFIX, strlen(PREFIX)) != 0 || launch_library() != NULL ||
+        has_component())
         return 0;
     if (engine != NULL)
         snprintf(text, CAPSTAN_LAUNCH_TEXT_MAX,
@@ -108,9 +118,10 @@ static int check_component(const char *path, char *text)
                  engine);
     else
         snprintf(text, CAPSTAN_LAUNCH_TEXT_MAX,
-                 "%s: Open MPI has not found Capstan's component, "
-                 "mca_io_capstan: run `eval \"$(capstan env)\"' in this shell "
-                 "first",
+                 "%s: this process's MPI has not found Capstan's component, "
+                 "mca_io_capstan, nor libcapstan_mpi: run `eval \"$(capstan "
+                 "env)\"' in this shell first, with --mpi if it is not the one "
+                 "on PATH",
                  path);
     return -ENOTSUP;
 }

@@ -72,6 +72,9 @@ int note_agree(struct note *note, MPI_Comm comm);
 /** The same, when the code and rank of the worst are known already. */
 int note_spread(struct note *note, MPI_Comm comm, int worst, int rank);
 
+/** The table of libcapstan_mpi, or NULL: that does not serve this process. */
+const struct multifile_ops *launch_library(void);
+
 /* A file that is open, on all ranks or on this one. */
 struct open_file {
     MPI_File handle;

@@ -8,7 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define OBJECT "libcapstan_loader_hdf5.so"
+#ifndef SOURCE_SUFFIX /* each further MPI has its own (src/build/mpi.mk) */
+#define SOURCE_SUFFIX ""
+#endif
+#define OBJECT "libcapstan_loader_hdf5" SOURCE_SUFFIX ".so"
 
 static void *open_beside(void)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan env: what a shell must export so that MPI programs find Open MPI's
- * `capstan` component, libcapstan and the cluster.
+ * capstan env: what a shell must export so that MPI programs find Capstan and the
+ * cluster. The Open MPI that the component was built for is told of that; any
+ * other MPI gets libcapstan_mpi preloaded. Neither disturbs other programs.
  *
  * Works for an installed tree and for a build tree, where the component lies in
  * src/mpiio/.libs and the program itself in src/tools/.libs. A directory that a
@@ -16,11 +17,13 @@
 
 #include "base/env.h"
 #include "tools/local/local.h"
+#include "tools/local/which_mpi.h"
 #include "tools/options.h"
 
 #include "config.h"
 
 #define MCA_LIST "OMPI_MCA_mca_base_component_path"
+#define MPI_PRELOAD "libcapstan_mpi.so.0"
 
 /* Buffers of 16 KiB that each endpoint of libfabric's ofi_rxm makes, shared by
  * its connections: as in src/net, which may not set variables where MPI has
@@ -75,44 +78,82 @@ static void print_prepend(const char *name, const char *directory)
     puts("'");
 }
 
-/* Where the component lies. @return false: nowhere. */
-static bool find_component(const char *own, char *directory)
+/* Where a file of src/mpiio lies. @param below  its directory under lib, once it
+ * is installed. @return false: nowhere. */
+static bool find_built(const char *own, const char *name, const char *below,
+                       const char *installed, char *directory)
 {
-    static const char *const places[] = {"../../mpiio/.libs", "../mpiio/.libs",
-                                         "../lib/openmpi"};
+    const char *const places[] = {"../../mpiio/.libs", "../mpiio/.libs", below};
     char joined[PATH_MAX], file[PATH_MAX];
 
     for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
         tool_path(joined, "%s/%s", own, places[i]);
         if (realpath(joined, directory) == NULL)
             continue;
-        tool_path(file, "%s/mca_io_capstan.so", directory);
+        tool_path(file, "%s/%s", directory, name);
         if (access(file, R_OK) == 0)
             return true;
     }
-    tool_path(directory, "%s", TOOLS_MCADIR);
-    tool_path(file, "%s/mca_io_capstan.so", directory);
+    tool_path(directory, "%s", installed);
+    tool_path(file, "%s/%s", directory, name);
     return access(file, R_OK) == 0;
 }
 
-static void print_component(const char *own)
+/* Each Open MPI reads the two words as its own directories. */
+static void print_component(const char *directory)
 {
     const char *list = getenv(MCA_LIST);
-    char directory[PATH_MAX], value[PATH_MAX];
+    char value[PATH_MAX];
 
-    if (!find_component(own, directory)) {
-        tool_error("mca_io_capstan.so",
-                   "not found; MPI programs will not know capstan: names");
-        return;
-    }
     if (strcmp(directory, OMPI_MCA_DIR) == 0)
         return; /* Open MPI looks there anyway */
     if (list != NULL && *list != '\0') {
         print_prepend(MCA_LIST, directory);
         return;
     }
-    tool_path(value, "%s:%s", directory, OMPI_MCA_DIR);
+    tool_path(value, "%s:SYSTEM_DEFAULT:USER_DEFAULT", directory);
     print_export(MCA_LIST, value);
+}
+
+/* @param mpi  NULL: not known; the library finds out in each process. */
+static void print_preload(const char *own, const struct which_mpi *mpi)
+{
+    char directory[PATH_MAX], file[PATH_MAX];
+
+    if (!find_built(own, MPI_PRELOAD, "../lib", TOOLS_LIBDIR, directory)) {
+        tool_error(MPI_PRELOAD,
+                   "not found; MPI programs will not know capstan: names");
+        return;
+    }
+    if (mpi != NULL)
+        tool_path(file, "%s/libcapstan_mpi_%s.so", directory, mpi->name);
+    if (mpi != NULL && access(file, R_OK) != 0) {
+        tool_error(mpi->library,
+                   "Capstan has no library for this MPI. To build one: "
+                   "./configure --with-mpi=%s && make && make install",
+                   mpi->wrapper);
+        return;
+    }
+    tool_path(file, "%s/" MPI_PRELOAD, directory);
+    if (strpbrk(file, " :") == NULL) {
+        print_prepend("LD_PRELOAD", file);
+        return;
+    }
+    tool_error(file, "LD_PRELOAD cannot name a path with a space or a colon: "
+                     "link programs with -lcapstan_mpi");
+}
+
+static void print_mpi(const char *own, const struct which_mpi *mpi)
+{
+    char directory[PATH_MAX], built_for[PATH_MAX];
+
+    if ((mpi == NULL || (realpath(TOOLS_MPI_LIBRARY, built_for) != NULL &&
+                         strcmp(built_for, mpi->library) == 0)) &&
+        find_built(own, "mca_io_capstan.so", "../lib/openmpi", TOOLS_MCADIR,
+                   directory))
+        print_component(directory);
+    else
+        print_preload(own, mpi);
 }
 
 /* The library that this program runs with must be the programs' too, unless
@@ -214,7 +255,15 @@ static void print_fabric(void)
 int cmd_env(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
-    const struct option_row rows[] = {TOOL_PLACE_OPTIONS(&place), OPTIONS_END};
+    const char *wanted = NULL;
+    const struct option_row rows[] = {
+        TOOL_PLACE_OPTIONS(&place),
+        {0, "mpi", "MPI",
+         "its mpirun, mpicc or directory, or mpich, openmpi (the first on PATH)",
+         OPTION_TEXT, &wanted, 0, 0},
+        OPTIONS_END};
+    struct which_mpi mpi;
+    bool is_known;
     char own[PATH_MAX];
     int first, rc;
 
@@ -225,9 +274,15 @@ int cmd_env(const struct tool_command *command, int argc, char **argv)
         tool_error("--cluster", "not together with --root");
         return TOOL_USAGE;
     }
+    is_known = which_mpi(wanted, &mpi);
+    if (!is_known && wanted != NULL) {
+        tool_error(wanted, "no MPI is found by that: name its mpirun, its mpicc "
+                           "or the directory that holds its bin and lib");
+        return TOOL_FAILED;
+    }
     local_program_directory(own);
     print_cluster(&place);
-    print_component(own);
+    print_mpi(own, is_known ? &mpi : NULL);
     print_library();
     print_program(own);
     print_python(own);

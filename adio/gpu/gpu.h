@@ -7,8 +7,8 @@
  * Threads  any.
  * Failure  a copy returns NULL, or the vendor's name of the error.
  */
-#ifndef CAPSTAN_MPIIO_GPU_H
-#define CAPSTAN_MPIIO_GPU_H
+#ifndef CAPSTAN_ADIO_GPU_H
+#define CAPSTAN_ADIO_GPU_H
 
 #include "base/run.h"
 

@@ -9,8 +9,8 @@
  * Failure  in struct adio_error: no memory, a copy that fails (-EIO), and what
  *          the driver or the collective engine say.
  */
-#ifndef CAPSTAN_MPIIO_GPU_STAGE_H
-#define CAPSTAN_MPIIO_GPU_STAGE_H
+#ifndef CAPSTAN_ADIO_GPU_STAGE_H
+#define CAPSTAN_ADIO_GPU_STAGE_H
 
 #include "adio/common/adio.h"
 #include "adio/common/view.h"

@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The table of calls.h for one MPI, and struct face_shell by standard MPI: a type
+ * is held as a duplicate, and an info is read and written by MPI's functions.
+ *
+ * The component's parameters are read from the variables that would set them, so
+ * that a job's settings mean the same with either shell.
+ *
+ * Possible failure modes are: a process has HANDLES_MAX files open: the job ends,
+ * as other ranks would wait in the open; the program forgot to close: its files
+ * are closed after MPI_Finalize, in which libraries such as HDF5 still use theirs.
+ */
+#include "library.h"
+
+#include "mpiio/calls.h"
+#include "mpiio/datarep.h"
+#include "mpiio/slots.h"
+
+#include "base/log.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PARAMETER(name) getenv("OMPI_MCA_io_capstan_" name)
+
+static struct face_file *file(MPI_File fh)
+{
+    return ((struct handle *)fh)->face;
+}
+
+static MPI_Datatype hold(MPI_Datatype type)
+{
+    MPI_Datatype copy;
+
+    return PMPI_Type_dup(type, &copy) == MPI_SUCCESS ? copy : MPI_DATATYPE_NULL;
+}
+
+static void drop(MPI_Datatype type)
+{
+    PMPI_Type_free(&type);
+}
+
+static bool take_info(void *given, struct adio_hints *hints,
+                      struct hint_warned *warned)
+{
+    char key[MPI_MAX_INFO_KEY + 1], value[MPI_MAX_INFO_VAL + 1];
+    MPI_Info info = *(MPI_Info *)given;
+    int nkeys = 0, is_there = 0;
+
+    if (info != MPI_INFO_NULL)
+        PMPI_Info_get_nkeys(info, &nkeys);
+    for (int i = 0; hints != NULL && i < nkeys; i++) {
+        PMPI_Info_get_nthkey(info, i, key);
+        PMPI_Info_get(info, key, MPI_MAX_INFO_VAL, value, &is_there);
+        if (is_there)
+            hints_take(hints, key, value, warned);
+    }
+    return nkeys > 0;
+}
+
+static const struct face_shell shell = {
+    .file = file,
+    .hold = hold,
+    .drop = drop,
+    .request = request_create,
+    .complete = request_complete,
+    .wake = progress_wake,
+    .idle = progress_idle,
+    .take_info = take_info,
+};
+
+VERB_SLOTS(read, , COLL_READ, , int)
+VERB_SLOTS(read, , COLL_READ, _c, MPI_Count)
+END_SLOTS(read, , COLL_READ)
+VERB_SLOTS(write, const, COLL_WRITE, , int)
+VERB_SLOTS(write, const, COLL_WRITE, _c, MPI_Count)
+END_SLOTS(write, const, COLL_WRITE)
+
+static int set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
+                    MPI_Datatype filetype, const char *datarep, MPI_Info info)
+{
+    return face_set_view(fh, disp, etype, filetype,
+                         datarep != NULL ? datarep : "", &info);
+}
+
+static int set_info(MPI_File fh, MPI_Info info)
+{
+    return face_set_info(fh, &info);
+}
+
+/* MPI refuses an empty value. */
+static void put(void *info, const char *key, const char *value)
+{
+    if (*value != '\0')
+        PMPI_Info_set(*(MPI_Info *)info, key, value);
+}
+
+static int get_info(MPI_File fh, MPI_Info *info_out)
+{
+    struct face_file *face = file(fh);
+    int code = PMPI_Info_create(info_out);
+
+    if (code != MPI_SUCCESS)
+        return code;
+    pthread_mutex_lock(&face->lock);
+    face->shown.is_valid = false;
+    face_info_show(face, put, info_out);
+    pthread_mutex_unlock(&face->lock);
+    return MPI_SUCCESS;
+}
+
+static int get_group(MPI_File fh, MPI_Group *group_out)
+{
+    return PMPI_Comm_group(file(fh)->adio->comm, group_out);
+}
+
+/* What is wrong with a communicator is for the MPI to say. */
+static int library_File_open(NEXT(File_open), MPI_Comm comm, const char *path,
+                             int amode, MPI_Info info, MPI_File *fh_out)
+{
+    struct handle *handle;
+    int code, is_inter = 1;
+
+    if (comm != MPI_COMM_NULL)
+        PMPI_Comm_test_inter(comm, &is_inter);
+    if (is_inter || path == NULL || !face_takes(path))
+        return next(comm, path, amode, info, fh_out);
+    handle = handle_create();
+    if (handle == NULL) {
+        log_error("%s: open: %d files are open already", path, HANDLES_MAX);
+        return PMPI_Abort(comm, 1);
+    }
+    code = face_open(comm, path, amode, &info, &handle->face);
+    *fh_out = code == MPI_SUCCESS ? (MPI_File)handle : MPI_FILE_NULL;
+    if (code != MPI_SUCCESS)
+        handle_destroy(handle);
+    return handle_raise(MPI_FILE_NULL, code);
+}
+
+static int library_File_close(NEXT(File_close), MPI_File *fh)
+{
+    struct handle *handle = fh != NULL ? handle_of(*fh) : NULL;
+    int code;
+
+    if (handle == NULL)
+        return next(fh);
+    if (handle->face == NULL)
+        return handle_raise(MPI_FILE_NULL, MPI_ERR_FILE);
+    code = handle_raise(*fh, face_close(handle->face));
+    handle_destroy(handle);
+    *fh = MPI_FILE_NULL;
+    return code;
+}
+
+static int library_File_delete(NEXT(File_delete), const char *path, MPI_Info info)
+{
+    const char *rest;
+
+    if (path == NULL || face_driver_to_delete(path, &rest) == NULL)
+        return next(path, info);
+    return handle_raise(MPI_FILE_NULL, face_delete(path));
+}
+
+/* For our files alone: no other engine can use a representation. */
+#define REGISTER_DATAREP(function, is_large)                                   \
+    static int function(call_fn *next, const char *name, datarep_fn *read_fn,  \
+                        datarep_fn *write_fn,                                  \
+                        MPI_Datarep_extent_function *extent_fn, void *state)   \
+    {                                                                          \
+        struct face_rep rep = {"",    read_fn,  write_fn, extent_fn,           \
+                               state, is_large, false};                        \
+                                                                               \
+        return handle_raise(MPI_FILE_NULL, datarep_register(name, rep));       \
+    }
+REGISTER_DATAREP(library_Register_datarep, false)
+REGISTER_DATAREP(library_Register_datarep_c, true)
+
+/* MPICH 4.0 loses the text of a code that is added to a class of the standard. */
+static int library_Error_string(NEXT(Error_string), int code, char *text,
+                                int *length_out)
+{
+    if (!face_code_text(code, text))
+        return next(code, text, length_out);
+    *length_out = (int)strlen(text);
+    return MPI_SUCCESS;
+}
+
+static int library_Finalize(NEXT(Finalize))
+{
+    int code;
+
+    progress_stop();
+    code = next();
+    for (size_t i = 0; i < HANDLES_MAX && handles[i].serial != 0; i++)
+        if (handles[i].face != NULL)
+            face_close(handles[i].face);
+    face_fini();
+    return code;
+}
+
+static int raise_error(void *fh, int code)
+{
+    return handle_raise(fh, code);
+}
+
+/* The compiler compares the function's type with MPI's. */
+#define CHECKED(name, function)                                                \
+    [CALL_File_##name] = (call_fn *)(1 ? function : PMPI_File_##name),
+#define COUNTED(name, count)                                                   \
+    CHECKED(name, file_##name)[CALL_File_##name##_c] = (call_fn *)file_##name##_c,
+#define OTHER(name, loads) [CALL_##name] = (call_fn *)library_##name,
+
+_Static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "for get_type_extent_c");
+
+static const struct backend backend = {
+    .files_begin = handles,
+    .files_end = handles + HANDLES_MAX,
+    .calls = {[CALL_File_get_type_extent_c] = (call_fn *)face_get_type_extent,
+              COUNT_CALLS(COUNTED) FILE_CALLS(CHECKED) OTHER_CALLS(OTHER)},
+    .raise = raise_error,
+    .multifile = &face_multifile,
+};
+
+FACE_EXPORT backend_fn capstan_mpi_backend_1;
+
+const struct backend *capstan_mpi_backend_1(void)
+{
+    const char *verbose = PARAMETER("verbose"), *cluster = PARAMETER("cluster");
+    const char *prefix = PARAMETER("posix_prefix");
+
+    face_process.shell = &shell;
+    face_process.verbose = verbose != NULL ? atoi(verbose) : 0;
+    face_process.posix_prefix = prefix != NULL ? strdup(prefix) : NULL;
+    if (cluster != NULL && *cluster != '\0')
+        setenv("CAPSTAN_CLUSTER", cluster, 0);
+    progress_init();
+    return &backend;
+}

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The shell that stands on the profiling interface: the backend of libcapstan_mpi
+ * for one MPI. What its files share.
+ *
+ * library_NAME() serves MPI_NAME; `next` is what the program would call without us.
+ *
+ * Units, threads and failure are the core's (mpiio/face.h).
+ */
+#ifndef CAPSTAN_MPIIO_LIBRARY_H
+#define CAPSTAN_MPIIO_LIBRARY_H
+
+#include "mpiio/face.h"
+
+#define NEXT(name) __typeof__(PMPI_##name) *next
+#define HANDLES_MAX 65536 /* files that a process has open */
+
+/* handles.c */
+
+/* An MPI_File of ours is the address of one of these. The MPI never sees it. */
+struct handle {
+    struct face_file *face; /* NULL until it is open */
+    MPI_Errhandler handler; /* we have a reference */
+    unsigned serial;        /* odd while it is in use */
+};
+
+extern struct handle handles[HANDLES_MAX];
+
+/** @return NULL: it is the MPI's. */
+struct handle *handle_of(MPI_File fh);
+
+/** One with the handler of MPI_FILE_NULL. @return NULL: all are in use. */
+struct handle *handle_create(void);
+void handle_destroy(struct handle *handle);
+
+/** Call the handler of a file of ours, or of MPI_FILE_NULL. @return the code. */
+int handle_raise(MPI_File fh, int code);
+
+int handle_set_errhandler(MPI_File fh, MPI_Errhandler handler);
+int handle_get_errhandler(MPI_File fh, MPI_Errhandler *handler_out);
+int handle_call_errhandler(MPI_File fh, int code);
+int library_File_create_errhandler(NEXT(File_create_errhandler),
+                                   MPI_File_errhandler_function *function,
+                                   MPI_Errhandler *handler_out);
+MPI_Fint library_File_c2f(NEXT(File_c2f), MPI_File fh);
+MPI_File library_File_f2c(NEXT(File_f2c), MPI_Fint number);
+
+/* progress.c */
+
+/** Find out how this MPI lets us move on. */
+void progress_init(void);
+
+/** As struct face_shell has them. */
+void progress_wake(void);
+void progress_idle(void);
+
+/** Must those who wait call face_progress() themselves, now? */
+bool progress_needs_polls(void);
+
+/** Before MPI ends. */
+void progress_stop(void);
+
+/* requests.c */
+
+/** As struct face_shell has them. */
+void *request_create(MPI_File fh, MPI_Request *request_out);
+void request_complete(void *state, uint64_t bytes, int code);
+
+int library_Wait(NEXT(Wait), MPI_Request *request, MPI_Status *status);
+int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,
+                    MPI_Status *statuses);
+int library_Waitany(NEXT(Waitany), int count, MPI_Request *requests, int *index,
+                    MPI_Status *status);
+int library_Waitsome(NEXT(Waitsome), int count, MPI_Request *requests, int *nover,
+                     int *indices, MPI_Status *statuses);
+int library_Test(NEXT(Test), MPI_Request *request, int *flag, MPI_Status *status);
+int library_Testall(NEXT(Testall), int count, MPI_Request *requests, int *flag,
+                    MPI_Status *statuses);
+int library_Testany(NEXT(Testany), int count, MPI_Request *requests, int *index,
+                    int *flag, MPI_Status *status);
+int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests, int *nover,
+                     int *indices, MPI_Status *statuses);
+int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
+                               int *flag, MPI_Status *status);
+int library_Iprobe(NEXT(Iprobe), int source, int tag, MPI_Comm comm, int *flag,
+                   MPI_Status *status);
+
+#endif

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Requests are MPI's generalized ones. The functions that wait and test for them
+ * pass through here, for two reasons.
+ *
+ * Progress: where the MPI has no hook (progress.c), each test moves all transfers
+ * on, and a wait is a loop of tests while any is under way.
+ *
+ * Errors: MPI would give that of a generalized request to a communicator's handler,
+ * which ends the job. So within these functions a request that failed reports
+ * success, and notes its code; afterwards the code goes to the file's handler and
+ * to the caller. A status carries it in its source and tag, which mean nothing for I/O.
+ *
+ * Possible failure modes are: no memory for a request; one that is completed by a
+ * function that we do not know: its error takes MPI's way.
+ */
+#include "library.h"
+
+#include "base/mem.h"
+
+#include <limits.h>
+
+#define SOURCE_FAILED INT_MIN /* the tag is an error code */
+
+struct request {
+    unsigned refs; /* the MPI's and the transfer's; atomic */
+    MPI_Request mpi;
+    struct handle *file;
+    unsigned serial; /* of the file: it may be closed before the wait */
+    uint64_t bytes;
+    int code;
+};
+
+/* A call that completes requests. */
+struct completion {
+    struct completion *outer; /* steps of transfers make such calls too */
+    struct request failed;    /* the first one; code 0: none */
+};
+
+static _Thread_local struct completion *current;
+
+static int query(void *state, MPI_Status *status)
+{
+    const struct request *request = state;
+
+    PMPI_Status_set_elements_x(status, MPI_BYTE, (MPI_Count)request->bytes);
+    PMPI_Status_set_cancelled(status, 0);
+    status->MPI_SOURCE = status->MPI_TAG = MPI_UNDEFINED;
+    if (request->code == MPI_SUCCESS || current == NULL)
+        return request->code;
+    status->MPI_SOURCE = SOURCE_FAILED;
+    status->MPI_TAG = request->code;
+    if (current->failed.code == MPI_SUCCESS)
+        current->failed = *request;
+    return MPI_SUCCESS;
+}
+
+static int put(void *state)
+{
+    struct request *request = state;
+
+    if (__atomic_sub_fetch(&request->refs, 1, __ATOMIC_ACQ_REL) == 0)
+        free(request);
+    return MPI_SUCCESS;
+}
+
+/* What is under way is not called back: the request completes as usual. */
+static int cancel(void *state, int is_complete)
+{
+    return MPI_SUCCESS;
+}
+
+void *request_create(MPI_File fh, MPI_Request *request_out)
+{
+    struct request *request = mem_calloc(1, sizeof(*request));
+
+    if (request == NULL ||
+        PMPI_Grequest_start(query, put, cancel, request, &request->mpi) !=
+            MPI_SUCCESS) {
+        free(request);
+        return NULL;
+    }
+    request->refs = 2;
+    request->file = handle_of(fh);
+    request->serial = request->file->serial;
+    *request_out = request->mpi;
+    return request;
+}
+
+void request_complete(void *state, uint64_t bytes, int code)
+{
+    struct request *request = state;
+
+    request->bytes = bytes;
+    request->code = code;
+    PMPI_Grequest_complete(request->mpi);
+    put(request);
+}
+
+static void begin(struct completion *completion)
+{
+    if (progress_needs_polls())
+        face_progress();
+    completion->outer = current;
+    completion->failed.code = MPI_SUCCESS;
+    current = completion;
+}
+
+/* @param code  the MPI's. */
+static int end(const struct completion *completion, int code)
+{
+    const struct request *failed = &completion->failed;
+
+    current = completion->outer;
+    if (failed->code == MPI_SUCCESS)
+        return code;
+    if (failed->file->serial == failed->serial)
+        handle_raise((MPI_File)failed->file, failed->code);
+    return failed->code;
+}
+
+/* The same for a call that has completed *count requests, if it succeeded. */
+static int end_many(struct completion *completion, int code, const int *count,
+                    MPI_Status *statuses)
+{
+    if (completion->failed.code == MPI_SUCCESS || *count <= 0) {
+        current = completion->outer;
+        return code;
+    }
+    for (int i = 0; statuses != MPI_STATUSES_IGNORE && i < *count; i++)
+        if (statuses[i].MPI_SOURCE == SOURCE_FAILED)
+            statuses[i].MPI_ERROR = statuses[i].MPI_TAG;
+        else if (code == MPI_SUCCESS)
+            statuses[i].MPI_ERROR = MPI_SUCCESS;
+    end(completion, code);
+    return MPI_ERR_IN_STATUS;
+}
+
+int library_Test(NEXT(Test), MPI_Request *request, int *flag, MPI_Status *status)
+{
+    struct completion completion;
+
+    begin(&completion);
+    return end(&completion, next(request, flag, status));
+}
+
+int library_Testall(NEXT(Testall), int count, MPI_Request *requests, int *flag,
+                    MPI_Status *statuses)
+{
+    struct completion completion;
+    int code;
+
+    begin(&completion);
+    code = next(count, requests, flag, statuses);
+    if (code == MPI_SUCCESS && !*flag)
+        count = 0; /* MPICH has asked those that are over all the same */
+    return end_many(&completion, code, &count, statuses);
+}
+
+int library_Testany(NEXT(Testany), int count, MPI_Request *requests, int *index,
+                    int *flag, MPI_Status *status)
+{
+    struct completion completion;
+
+    begin(&completion);
+    return end(&completion, next(count, requests, index, flag, status));
+}
+
+int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests, int *nover,
+                     int *indices, MPI_Status *statuses)
+{
+    struct completion completion;
+
+    begin(&completion);
+    return end_many(&completion, next(count, requests, nover, indices, statuses),
+                    nover, statuses);
+}
+
+int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
+                               int *flag, MPI_Status *status)
+{
+    struct completion completion;
+
+    begin(&completion);
+    return end(&completion, next(request, flag, status));
+}
+
+int library_Iprobe(NEXT(Iprobe), int source, int tag, MPI_Comm comm, int *flag,
+                   MPI_Status *status)
+{
+    if (progress_needs_polls())
+        face_progress();
+    return next(source, tag, comm, flag, status);
+}
+
+/* Is a wait over, after a test that said this? */
+static bool is_over(int code, const int *flag)
+{
+    if (code == MPI_SUCCESS && *flag == 0)
+        progress_idle();
+    return code != MPI_SUCCESS || *flag != 0;
+}
+
+int library_Wait(NEXT(Wait), MPI_Request *request, MPI_Status *status)
+{
+    struct completion completion;
+    int code, flag;
+
+    while (progress_needs_polls())
+        if (is_over(code = PMPI_Test(request, &flag, status), &flag))
+            return code;
+    begin(&completion);
+    return end(&completion, next(request, status));
+}
+
+int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,
+                    MPI_Status *statuses)
+{
+    struct completion completion;
+    int code, flag;
+
+    while (progress_needs_polls())
+        if (is_over(code = PMPI_Testall(count, requests, &flag, statuses), &flag))
+            return code;
+    begin(&completion);
+    return end_many(&completion, next(count, requests, statuses), &count,
+                    statuses);
+}
+
+int library_Waitany(NEXT(Waitany), int count, MPI_Request *requests, int *index,
+                    MPI_Status *status)
+{
+    struct completion completion;
+    int code, flag;
+
+    while (progress_needs_polls())
+        if (is_over(code = PMPI_Testany(count, requests, index, &flag, status),
+                    &flag))
+            return code;
+    begin(&completion);
+    return end(&completion, next(count, requests, index, status));
+}
+
+int library_Waitsome(NEXT(Waitsome), int count, MPI_Request *requests, int *nover,
+                     int *indices, MPI_Status *statuses)
+{
+    struct completion completion;
+    int code;
+
+    while (progress_needs_polls())
+        if (is_over(code = PMPI_Testsome(count, requests, nover, indices, statuses),
+                    nover))
+            return code;
+    begin(&completion);
+    return end_many(&completion, next(count, requests, nover, indices, statuses),
+                    nover, statuses);
+}
