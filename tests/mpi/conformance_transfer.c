@@ -101,6 +101,18 @@ static int64_t bytes_expected(const struct run *run, const struct plan *plan,
     return below;
 }
 
+/* MPICH miscounts elements of different sizes whatever made the status, and aborts
+ * for a darray of them (get_elements_x.c). */
+static bool can_count_elements(const struct ctype *type)
+{
+#ifdef MPICH_VERSION
+    for (size_t i = 1; i < type->nelements; i++)
+        if (type->elements[i] != type->elements[0])
+            return false;
+#endif
+    return true;
+}
+
 static void check_status(struct run *run, const struct access *access,
                          int64_t bytes, MPI_Status *status)
 {
@@ -122,6 +134,8 @@ static void check_status(struct run *run, const struct access *access,
                       : MPI_UNDEFINED))
         conf_fault(run, FAULT_COUNT, "MPI_Get_count: %d for %lld bytes", count,
                    (long long)bytes);
+    if (!can_count_elements(type))
+        return;
     MPI_Get_elements(status, type->mpi, &got_elements);
     if (elements >= 0 && got_elements != elements)
         conf_fault(run, FAULT_COUNT, "MPI_Get_elements: %d, not %lld",

@@ -18,3 +18,13 @@ for prefix in "" /somewhere/else/; do
         exit 1
     fi
 done
+
+# A rank without the component, whichever engine it has, is named, and the job ends.
+for engine in ompio ^capstan,ompio; do
+    # shellcheck disable=SC2016
+    CAPSTAN_TIMEOUT_MS=1000 mpi 2 sh -c \
+        '[ "$OMPI_COMM_WORLD_RANK" = 0 ] || export OMPI_MCA_io="$1"; exec "$0" "$2"' \
+        "$bin/test_open" "$engine" "${files}f" >"$work/out" 2>&1
+    grep -aq "does not find Capstan on host .* (rank 1)" "$work/out" ||
+        { cat "$work/out"; echo "$engine: no host is named"; exit 1; }
+done
