@@ -55,7 +55,8 @@ AC_DEFUN([CAPSTAN_FABRIC_ABI],
         ["`AS_ECHO(["$fabric_abi"]) | sed -n 's/^fi_]m4_defn([name])[ //p'`"],
         [version of fi_]m4_defn([name])[ to load])
      ])
-   AC_MSG_RESULT([`AS_ECHO(["$fabric_abi"]) | sed 's/.* //' | sort -u | tr '\n' ' '`])])
+   fabric_abi=`AS_ECHO(["$fabric_abi"]) | sed 's/.* //' | sort -u | xargs`
+   AC_MSG_RESULT([$fabric_abi])])
 
 dnl Warnings, and --enable-werror.
 AC_DEFUN([CAPSTAN_WARNINGS],
