@@ -4,7 +4,7 @@
 # a node, and at 4 with a node each. TEST_COLL_SEED and TEST_COLL_ROUNDS repeat or lengthen a run.
 : "${MPIRUN:=mpirun}" "${top_builddir:=.}"
 seed=${TEST_COLL_SEED:-$(date +%s)}
-rounds=${TEST_COLL_ROUNDS:-4}
+rounds=${TEST_COLL_ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 4))}
 dir=$(mktemp -d) || exit 99
 trap 'rm -rf "$dir"' EXIT
 export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1

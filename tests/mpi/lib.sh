@@ -36,9 +36,10 @@ mpi() {
     return $rc
 }
 
-# each PROGRAM ARGS...: with every number of ranks
+# each PROGRAM ARGS...: with every number of ranks; in a short run not with 7
 each() {
     for n in $ranks; do
+        [ "$n" != 7 ] || [ -z "${CAPSTAN_TEST_SHORT-}" ] || continue
         mpi "$n" "$@" || { echo "failed with $n ranks: $*" >&2; exit 1; }
     done
 }

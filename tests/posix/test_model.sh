@@ -11,7 +11,7 @@ CAPSTAN_TEST_TIMEOUT=3600
 
 model=$top_builddir/tests/posix/model
 paths=$top_builddir/tests/posix/model_paths
-seeds=${SEEDS:-100}
+seeds=${SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 30 : 100))}
 first=${FIRST:-1}
 mkdir "$work/oracle"
 "$model" "$work" "$work/oracle" "$first" 5 >/dev/null || fail "two local trees"
