@@ -454,23 +454,41 @@ static void test_a_full_comparison_removes_removed_files(void)
     fini();
 }
 
-/* The primary loses /f1 while the other copy is away for 20 s. */
-static void lose_alone(void)
+/* The primary loses an object while the other copy is away for 20 s. */
+static void lose_alone(uint64_t ino)
 {
-    uint64_t ino;
-
-    init(2, 2);
-    ino = ino_of("/f1");
     sim_freeze(&sim, 1, 20 * NS_PER_SEC);
     CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
 }
 
+/* A small file is read with its inode, and the checksums remember it as empty. */
 static void test_a_lost_object_is_back_with_the_other_copy(void)
 {
-    lose_alone();
-    CU_ASSERT_EQUAL(count_wrong('a'), 1);
+    struct capstan_file *file = NULL, *reader = NULL;
+    char path[] = "/a", got[8] = "";
+    size_t done;
+
+    init(2, 2);
+    do {
+        capstan_file_close(&file);
+        path[1]++;
+        CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], path,
+                                          CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE |
+                                              CAPSTAN_OPEN_CREATE,
+                                          NULL, &file) == 0);
+    } while (ino_target(ino_of(path)) != 1);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, "small", 5, &done), 0);
+    sim_run(&sim, 5 * NS_PER_SEC);
+    lose_alone(ino_of(path));
+    capstan_file_open(sim.clients[0], path,
+                      CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD, NULL, &reader);
+    CU_ASSERT(capstan_file_read(reader, 0, got, 5, &done) == 0 && done == 0);
     sim_run(&sim, 20 * NS_PER_SEC);
-    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, "S", 1, &done), 0);
+    CU_ASSERT_EQUAL(capstan_file_read(file, 0, got, 5, &done), 0);
+    CU_ASSERT_STRING_EQUAL(got, "Small");
+    capstan_file_close(&reader);
+    capstan_file_close(&file);
     fini();
 }
 
@@ -479,7 +497,8 @@ static void test_a_lost_object_that_was_truncated_stays_empty(void)
     struct capstan_file *file = NULL;
     struct capstan_stat stat = {.size = 1};
 
-    lose_alone();
+    init(2, 2);
+    lose_alone(ino_of("/f1"));
     CU_ASSERT_EQUAL(
         capstan_file_open(sim.clients[0], "/f1",
                           CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE, NULL,
@@ -657,14 +676,20 @@ static void test_renames_fail_early_without_a_third_server(void)
     fini();
 }
 
-/* The first server that calls another one leads a rename. */
-static void freeze_the_other(void *ctx, struct sim_server *server)
+static uint64_t count_calls(const struct sim_server *server)
 {
     uint64_t sent, resent;
 
-    (void)ctx;
     rpc_call_counts(server->target->rpc, &sent, &resent);
-    if (sent == 0)
+    return sent;
+}
+
+/* The first server that calls the other one leads a rename. */
+static void freeze_the_other(void *ctx, struct sim_server *server)
+{
+    const uint64_t *before = ctx;
+
+    if (count_calls(server) == before[server->machine])
         return;
     sim.watch = NULL;
     sim_freeze(&sim, 1 - server->machine, 25 * NS_PER_SEC);
@@ -672,13 +697,15 @@ static void freeze_the_other(void *ctx, struct sim_server *server)
 
 static void test_renames_wait_for_a_server_that_is_down(void)
 {
-    uint64_t took_ns, began;
+    uint64_t took_ns, before[2];
 
     init(2, 1);
-    began = sim.clock.now_ns;
+    for (unsigned i = 0; i < 2; i++)
+        before[i] = count_calls(&sim.servers[i]);
     sim.watch = freeze_the_other;
+    sim.watch_ctx = before;
     CU_ASSERT_EQUAL(rename_until_failure("/f0", 'g', &took_ns), 0);
-    CU_ASSERT(sim.clock.now_ns - began > 25 * NS_PER_SEC);
+    CU_ASSERT(sim_counter(&sim, COUNTER_busy) > 20);
     fini();
 }
 
