@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * One run of `capstan up`. commands/cmd_up.c lists its steps.
+ *
+ * Units    nanoseconds of tool_now_ns().
+ * Threads  one.
+ * Failure  -1 or UP_FAILED, after a message.
+ */
+#ifndef CAPSTAN_TOOLS_LOCAL_UP_H
+#define CAPSTAN_TOOLS_LOCAL_UP_H
+
+#include "tools/local/cards.h"
+#include "tools/local/wish.h"
+
+struct up {
+    char root[PATH_MAX];
+    char program[PATH_MAX];
+    struct local_shape shape;
+    uint64_t deadline_ns;
+    struct hosts hosts; /* none: this machine alone */
+    struct hosts_answer answers[HOSTS_MAX];
+    unsigned missing; /* hosts that the cluster does without */
+    bool is_made;     /* by this run */
+    bool seeks_cards; /* the hosts are to tell of them when they start */
+    bool may_drop_rdma;      /* we chose it, not the user */
+    char why_tcp[CARDS_WHY_MAX]; /* though there is a device; or "" */
+    struct cards cards[HOSTS_MAX];
+    uint64_t wait_ns;
+    unsigned raise;   /* so many copies each target gets, when all runs; or 0 */
+    pid_t pids[LOCAL_SERVERS_MAX];   /* children of this run; 0: not ours */
+    bool is_ours[LOCAL_SERVERS_MAX]; /* started by this run */
+};
+
+enum up_outcome {
+    UP_ANSWERS,
+    UP_LACKS, /* the newest copy */
+    UP_IN_USE, /* or the file must be written anew for another reason */
+    UP_FAILED
+};
+
+/* --- up_prepare.c --- */
+
+/** Adopt the cluster that is there, or make the files of a new one. A directory
+ * that is missing from an old one held data: it is made anew only for a target
+ * with copies. */
+int up_prepare(struct up *up, const struct wish *wish);
+
+/** Make the directories of copies; the targets fill them. */
+int up_make_copies(const struct up *up);
+
+/* --- up_network.c --- */
+
+/** Give the shape its cards' addresses, if any. A cluster of one machine
+ *  without authentication stays on loopback. */
+int up_choose_network(struct up *up, const struct wish *wish);
+
+/** Follow --rdma in an old cluster. If that changes it, all servers stop. */
+int up_change_network(struct up *up, const struct wish *wish);
+
+/** @return true if the cluster has RDMA from now on. */
+bool up_take_cards(struct up *up);
+
+/** After a failure over RDMA. @return UP_IN_USE. */
+enum up_outcome up_drop_rdma(struct up *up);
+
+/* --- up_start.c --- */
+
+/** Start what is missing. After a failure, stop what this run has started. */
+int up_start(struct up *up);
+
+/** Also servers that this run has not started. */
+int up_stop_all(struct up *up);
+
+/** Bring the cluster file up to date.
+ * The map in etcd may be newer than the cluster file, and a change begins from
+ * the one that counts. If etcd does not answer, it is started alone, on new
+ * ports. Until it has told its map the file must not become a newer one. */
+int up_pull_map(struct up *up);
+
+/** New ports for all, and the hosts' addresses: nobody may stay on old ones.
+ * Copies that a command has moved stay where they are. */
+int up_renumber(struct up *up);
+
+/** For all hosts, with the time that is left. */
+struct hosts_task up_task(struct up *up);
+
+/* --- up_wait.c --- */
+
+/** Until every target has answered, or one cannot. */
+enum up_outcome up_wait(struct up *up);
+
+/** @param alive  set for each server of this machine.
+ *  @return how many live; on several hosts all: none is known to be away. */
+unsigned up_count_alive(const struct up *up, bool *alive);
+
+/** May something be missing? Not before all targets have been served once. */
+bool up_may_lack(const struct up *up);
+
+#endif
