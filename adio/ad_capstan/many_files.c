@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Opening and reading many files at once, for the loader (base/multifile.h). */
+#include "adio/ad_capstan/priv.h"
+
+#include "base/mem.h"
+
+#include <capstan/gather.h>
+
+#include <errno.h>
+#include <stdio.h>
+
+/* Locked. */
+static int open_many(struct multifile_file *const *files, size_t count,
+                     struct adc_opened *const *opened, size_t *failed_out,
+                     struct adio_error *error)
+{
+    struct capstan_file *handles[MULTIFILE_OPEN_MAX];
+    const char *paths[MULTIFILE_OPEN_MAX] = {NULL};
+    struct capstan_session *session;
+    int rc = adc_session_need(files[0]->path, "", &session, error);
+
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < count; i++)
+        paths[i] = files[i]->path;
+    rc = capstan_file_open_many(session, paths, count, handles, failed_out);
+    if (rc != 0)
+        return adc_fail_in(session, paths[*failed_out], rc, error);
+    for (size_t i = 0; i < count; i++) {
+        *opened[i] = (struct adc_opened){handles[i], session};
+        files[i]->driver_data = opened[i];
+    }
+    return 0;
+}
+
+int adc_open_many(struct multifile_file *const *files, size_t count,
+                  size_t *failed_out, struct adio_error *error)
+{
+    struct adc_opened *opened[MULTIFILE_OPEN_MAX] = {NULL};
+    size_t made = 0;
+    int rc = -ENOMEM;
+
+    while (made < count &&
+           (opened[made] = mem_calloc(1, sizeof(struct adc_opened))) != NULL)
+        made++;
+    if (made == count) {
+        adc_enter();
+        rc = open_many(files, count, opened, failed_out, error);
+        adc_leave();
+    } else {
+        adio_error_set(error, rc, "%s: open", files[0]->path);
+    }
+    while (rc != 0 && made > 0)
+        free(opened[--made]);
+    return rc;
+}
+
+struct adio_gather {
+    struct capstan_session *session;
+    struct capstan_gather *gather;
+    struct multifile_piece *given;
+    const bool *is_taken;
+    size_t ngiven;
+    struct capstan_piece pieces[];
+};
+
+static void fail_gather(const struct adio_gather *gather, int code,
+                        struct adio_error *error)
+{
+    error->code = code;
+    snprintf(error->text, sizeof(error->text), "%s",
+             capstan_session_error(gather->session));
+}
+
+int adc_igather(struct multifile_piece *pieces, size_t count,
+                bool *is_taken, struct adio_gather **gather_out,
+                struct adio_error *error)
+{
+    struct adio_gather *gather =
+        mem_calloc(1, sizeof(*gather) + count * sizeof(*gather->pieces));
+    size_t taken = 0;
+    int rc;
+
+    if (gather == NULL) {
+        adio_error_set(error, -ENOMEM, "a list of %zu pieces", count);
+        return -ENOMEM;
+    }
+    *gather = (struct adio_gather){
+        .given = pieces, .is_taken = is_taken, .ngiven = count};
+    for (size_t i = 0; i < count; i++) {
+        const struct adc_opened *opened = pieces[i].file->driver_data;
+
+        if (pieces[i].file->driver->igather != adc_igather ||
+            (taken > 0 && opened->session != gather->session))
+            continue;
+        gather->session = opened->session;
+        gather->pieces[taken++] =
+            (struct capstan_piece){opened->file, pieces[i].offset,
+                                   pieces[i].length, pieces[i].memory, 0};
+        is_taken[i] = true;
+    }
+    adc_enter();
+    rc = capstan_gather_start(gather->session, gather->pieces, taken,
+                              &gather->gather);
+    if (rc != 0)
+        fail_gather(gather, rc, error);
+    adc_leave();
+    if (rc == 0)
+        *gather_out = gather;
+    else
+        free(gather);
+    return rc;
+}
+
+void adc_test_gather(struct adio_gather **gather_p,
+                     struct adio_error *error)
+{
+    struct adio_gather *gather = *gather_p;
+    bool is_done;
+    int rc;
+
+    adc_enter();
+    rc = capstan_gather_test(&gather->gather, &is_done);
+    if (rc != 0)
+        fail_gather(gather, rc, error);
+    adc_leave();
+    if (!is_done && rc == 0)
+        return;
+    for (size_t i = 0, taken = 0; i < gather->ngiven; i++)
+        if (gather->is_taken[i])
+            gather->given[i].done = gather->pieces[taken++].done;
+    free(gather);
+    *gather_p = NULL;
+}

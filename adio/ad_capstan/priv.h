@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The inside of the driver of capstan: paths. Operations are those of struct
+ * adio_driver.
+ *
+ * Units    bytes.
+ * Threads  any; the library is called between adc_enter() and adc_leave().
+ * Failure  the library's code, with its text in the adio error.
+ */
+#ifndef ADIO_AD_CAPSTAN_PRIV_H
+#define ADIO_AD_CAPSTAN_PRIV_H
+
+#include "adio/common/adio.h"
+
+#include <capstan/file.h>
+
+#define ADC_IDLE_US 100 /* longest wait between two tests of a request */
+
+/* A file of ours: what driver_data points to. */
+struct adc_opened {
+    struct capstan_file *file;
+    struct capstan_session *session;
+};
+
+static inline struct capstan_file *adc_file(struct adio_file *file)
+{
+    return ((struct adc_opened *)file->driver_data)->file;
+}
+
+static inline struct capstan_session *adc_session(struct adio_file *file)
+{
+    return ((struct adc_opened *)file->driver_data)->session;
+}
+
+/* --- sessions.c --- */
+
+void adc_enter(void);
+void adc_leave(void);
+void adc_finalize(void);
+void adc_progress(void);
+
+/** The session of a cluster; locked. */
+int adc_session_need(const char *path, const char *cluster_file,
+                     struct capstan_session **session_out,
+                     struct adio_error *error);
+
+/** Turn a failure of the library into an adio error; locked. session NULL: it
+ * could not be opened. @return code */
+int adc_fail_in(const struct capstan_session *session, const char *path,
+                int code, struct adio_error *error);
+int adc_fail(struct adio_file *file, int code, struct adio_error *error);
+
+/* --- lists.c --- */
+
+int adc_ireadlist(struct adio_file *file, const struct run *runs,
+                  size_t nruns, struct adio_io **io_out,
+                  struct adio_error *error);
+int adc_iwritelist(struct adio_file *file, const struct run *runs,
+                   size_t nruns, struct adio_io **io_out,
+                   struct adio_error *error);
+int adc_test(struct adio_file *file, struct adio_io **io_p,
+             bool *done_out, uint64_t *bytes_out,
+             struct adio_error *error);
+
+/** Whatever becomes of it, nobody waits for more than what is read anyway. */
+void adc_plan(struct adio_file *file, const struct run *runs,
+              size_t nruns);
+void adc_idle(struct adio_file *file);
+
+/* --- locks.c --- */
+
+int adc_lock(struct adio_file *file, struct adio_lock *lock,
+             struct adio_error *error);
+int adc_unlock(struct adio_file *file, struct adio_lock *lock,
+               struct adio_error *error);
+int adc_pointer_step(struct adio_file *file, bool is_set, int64_t value,
+                     int64_t *before_out, struct adio_error *error);
+
+/** A counter that cannot be dropped now goes when it has been idle for long. */
+void adc_pointer_drop(struct adio_file *file);
+
+/* --- many_files.c --- */
+
+int adc_open_many(struct multifile_file *const *files, size_t count,
+                  size_t *failed_out, struct adio_error *error);
+
+/** Takes the pieces that lie in the cluster of the first. */
+int adc_igather(struct multifile_piece *pieces, size_t count,
+                bool *is_taken, struct adio_gather **gather_out,
+                struct adio_error *error);
+void adc_test_gather(struct adio_gather **gather_p,
+                     struct adio_error *error);
+
+#endif
