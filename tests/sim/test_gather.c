@@ -3,6 +3,7 @@
  * requests, and their failures. */
 #include "base/mem.h"
 #include "client/cli.h"
+#include "client/io/pack.h"
 #include "sim/sim_cluster.h"
 #include "tests/base/unit.h"
 
@@ -80,7 +81,7 @@ static void start(struct sim_config config)
 {
     config.ntargets = TARGETS;
     config.nclients = 2;
-    config.stripe_size = STRIPE;
+    config.stripe_size = config.stripe_size != 0 ? config.stripe_size : STRIPE;
     config.timeout_ms = config.timeout_ms != 0 ? config.timeout_ms : 600000;
     umask(022);
     sim_init(&sim, &config);
@@ -209,11 +210,12 @@ static struct model any_model(void)
 }
 
 /* Some files become striped after they were opened. */
-static void play(uint64_t seed)
+static void play(uint64_t seed, bool pins_memory)
 {
     unsigned faults = seed % 2 == 0 ? 3 : 0;
 
     start((struct sim_config){.seed = seed,
+                              .pins_memory = pins_memory,
                               .drop_percent = faults,
                               .duplicate_percent = faults,
                               .reorder_percent = faults,
@@ -245,7 +247,62 @@ static void play(uint64_t seed)
 static void test_holes_ends_and_faults_are_as_for_reads(void)
 {
     for (uint64_t seed = 10; seed < 22; seed++)
-        play(seed);
+        play(seed, false);
+    for (uint64_t seed = 22; seed < 28; seed++)
+        play(seed, true);
+}
+
+static uint64_t registrations(void)
+{
+    struct net_sim_counts counts;
+
+    net_sim_counts(sim.fabric, &counts);
+    return counts.registrations;
+}
+
+/* @return how many a second gather of the same shape makes. */
+static uint64_t count_registrations(unsigned count, uint32_t length)
+{
+    uint64_t before = 0;
+
+    for (unsigned turn = 0; turn < 2; turn++) {
+        before = registrations();
+        for (unsigned i = 0; i < count; i++)
+            set_piece(i, i % nfiles, below(LONGEST - length), length);
+        CU_ASSERT(read_and_compare(count) <= TARGETS);
+    }
+    return registrations() - before;
+}
+
+static void test_only_large_gathers_pin_memory(void)
+{
+    start((struct sim_config){.seed = 9, .pins_memory = true});
+    add_files(8, LONGEST);
+    open_all();
+    CU_ASSERT_EQUAL(count_registrations(1, 100), 0);
+    CU_ASSERT_EQUAL(count_registrations(3, 50000), 0);
+    CU_ASSERT_EQUAL(count_registrations(200, 4000), 0);
+    stop();
+}
+
+/* The memory is refused, and the messages outnumber the bounce buffers. */
+static void test_memory_that_cannot_be_pinned_is_staged(void)
+{
+    enum { LENGTH = 700000, COUNT = 5 };
+    struct io_bounce *held[IO_BOUNCES_MAX];
+
+    start((struct sim_config){.seed = 30,
+                              .stripe_size = 1u << 20,
+                              .pins_memory = true,
+                              .register_max = IO_BOUNCE_BYTES});
+    add_files(COUNT, LENGTH + 1000);
+    open_all();
+    for (unsigned i = 0; i < IO_BOUNCES_MAX - 2; i++)
+        held[i] = io_bounce_take(reader());
+    CU_ASSERT(read_and_compare(set_one_each(LENGTH)) <= 2 * COUNT);
+    for (unsigned i = 0; i < IO_BOUNCES_MAX - 2; i++)
+        io_bounce_put(reader(), held[i]);
+    stop();
 }
 
 static void test_damage_names_its_file(void)
@@ -388,6 +445,8 @@ int main(void)
         UNIT_TEST(test_many_files_take_one_request_a_target),
         UNIT_TEST(test_long_lists_take_more_messages),
         UNIT_TEST(test_holes_ends_and_faults_are_as_for_reads),
+        UNIT_TEST(test_only_large_gathers_pin_memory),
+        UNIT_TEST(test_memory_that_cannot_be_pinned_is_staged),
         UNIT_TEST(test_damage_names_its_file),
         UNIT_TEST(test_a_removed_file_is_named),
         UNIT_TEST(test_a_silent_server_costs_one_timeout),

@@ -93,8 +93,9 @@ static void step_messages(struct capstan_gather *gather)
 
         if (i > 0 && message->chunks->target != message[-1].chunks->target)
             nsent = 0;
-        if (message->state == GATHER_WAITING && nsent < MESSAGES_PER_TARGET)
-            gather_message_send(message);
+        if (message->state == GATHER_WAITING && nsent < MESSAGES_PER_TARGET &&
+            !gather_message_send(message))
+            return;
         nsent += message->state == GATHER_SENT;
     }
 }

@@ -12,6 +12,9 @@
  * stripe of a stuffed file, or if its message failed: so holes, ends of files,
  * damage and refusals are dealt with, and worded, in one place.
  *
+ * Where registering pins memory, a gather is *staged* by the same rules as any
+ * request (pack.h): all its messages then use bounce buffers.
+ *
  * Units    bytes.
  * Threads  the session's owner.
  * Failure  the first failure is kept with its text. When a gather has ended,
@@ -58,6 +61,8 @@ struct capstan_gather {
     struct gather_chunk *chunks;
     size_t nchunks;
     struct io_memory memory;
+    bool is_staged;
+    unsigned nbounces; /* that its messages hold */
     struct gather_message *messages; /* by target */
     size_t nmessages;
     size_t nover;
@@ -72,7 +77,8 @@ struct capstan_gather {
     char text[CAPSTAN_ERROR_TEXT_MAX];
 };
 
-/** Fill is_single, chunks, memory and messages. @return 0 or -ENOMEM. */
+/** Fill is_single, chunks, memory, is_staged and messages.
+ *  @return 0 or -ENOMEM. */
 int gather_plan(struct capstan_gather *gather);
 
 /** Do so many chunks of so many bytes travel through a bounce buffer? */
@@ -82,8 +88,9 @@ static inline bool gather_is_packed(uint64_t nchunks, uint64_t bytes)
            bytes <= nchunks * IO_PACK_LENGTH_MAX;
 }
 
-/** Send a waiting message; if that fails, it is answered with the cause. */
-void gather_message_send(struct gather_message *message);
+/** Send a waiting message; if that fails, it is answered with the cause.
+ *  @return false: it waits on, for the bounce buffer of another message. */
+bool gather_message_send(struct gather_message *message);
 
 /** End a message in any state, and give up its buffers. */
 void gather_message_end(struct gather_message *message);

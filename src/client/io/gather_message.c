@@ -75,15 +75,24 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
     set_answered(message, rc != 0 ? rc : take_reply(message, &rep->gather));
 }
 
+static void take_bounce(struct gather_message *message)
+{
+    struct capstan_gather *gather = message->gather;
+
+    if (gather->is_staged || (message->bytes <= IO_BOUNCE_BYTES &&
+                              gather_is_packed(message->nchunks, message->bytes)))
+        message->bounce = io_bounce_take(gather->session);
+    gather->nbounces += message->bounce != NULL;
+}
+
 static int register_memory(struct gather_message *message)
 {
     struct capstan_session *session = message->gather->session;
     struct net_remote remote;
     int rc;
 
-    if (message->bytes <= IO_BOUNCE_BYTES &&
-        gather_is_packed(message->nchunks, message->bytes))
-        message->bounce = io_bounce_take(session);
+    if (message->bounce == NULL && message->gather->is_staged)
+        return -ENOMEM; /* single reads wait for the buffers of other requests */
     if (message->bounce == NULL) {
         message->req.span = message->span->high - message->span->low;
         rc = io_span_register(session->net, message->span, NET_REMOTE_WRITE,
@@ -134,17 +143,22 @@ static int encode(struct gather_message *message)
     return 0;
 }
 
-void gather_message_send(struct gather_message *message)
+bool gather_message_send(struct gather_message *message)
 {
-    struct capstan_session *session = message->gather->session;
+    const struct capstan_gather *gather = message->gather;
+    struct capstan_session *session = gather->session;
     struct rpc_call *call = &message->call;
-    int rc = register_memory(message);
+    int rc;
 
+    take_bounce(message);
+    if (message->bounce == NULL && gather->is_staged && gather->nbounces > 0)
+        return false;
+    rc = register_memory(message);
     if (rc == 0)
         rc = encode(message);
     if (rc != 0) {
         set_answered(message, rc);
-        return;
+        return true;
     }
     message->req.wants_sums = !session->no_sums;
     call->target = message->chunks->target;
@@ -155,6 +169,7 @@ void gather_message_send(struct gather_message *message)
     call->ctx = message;
     message->state = GATHER_SENT;
     cli_rpc_start(session, call);
+    return true;
 }
 
 void gather_message_end(struct gather_message *message)
@@ -171,6 +186,7 @@ void gather_message_end(struct gather_message *message)
         io_bounce_revoke(session, message->bounce);
     else
         io_bounce_put(session, message->bounce);
+    message->gather->nbounces -= message->bounce != NULL;
     free(message->encoded);
     message->bounce_mr = NULL;
     message->bounce = NULL;

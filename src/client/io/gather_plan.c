@@ -42,11 +42,19 @@ static bool must_be_single(const struct capstan_piece *piece)
            has_old_pass(file->session, file->inode.ino);
 }
 
-static size_t count_stripes(const struct capstan_piece *piece)
+/* A gather that may be staged has no chunk larger than a bounce buffer. */
+static uint64_t chunk_max(const struct capstan_piece *piece)
+{
+    return piece->file->session->pins_memory ? IO_BOUNCE_BYTES : UINT64_MAX;
+}
+
+/* At most. */
+static size_t count_chunks(const struct capstan_piece *piece)
 {
     uint32_t size = piece->file->inode.layout.stripe_size;
 
-    return (piece->offset + piece->length - 1) / size - piece->offset / size + 1;
+    return (piece->offset + piece->length - 1) / size - piece->offset / size +
+           1 + piece->length / chunk_max(piece);
 }
 
 static void add_chunks(struct capstan_gather *gather, size_t number)
@@ -63,6 +71,8 @@ static void add_chunks(struct capstan_gather *gather, size_t number)
                    &length);
         if (length > piece->length - done)
             length = piece->length - done;
+        if (length > chunk_max(piece))
+            length = chunk_max(piece);
         gather->chunks[gather->nchunks++] = (struct gather_chunk){
             .ino = piece->file->inode.ino,
             .offset = object,
@@ -95,7 +105,7 @@ static int make_chunks(struct capstan_gather *gather)
             continue;
         gather->is_single[i] = must_be_single(&gather->pieces[i]);
         if (!gather->is_single[i])
-            count += count_stripes(&gather->pieces[i]);
+            count += count_chunks(&gather->pieces[i]);
     }
     gather->chunks = mem_calloc(count + 1, sizeof(*gather->chunks));
     if (gather->chunks == NULL)
@@ -122,19 +132,39 @@ static int find_spans(struct capstan_gather *gather)
     return rc;
 }
 
+static bool must_stage(struct capstan_gather *gather)
+{
+    uint64_t bytes = 0;
+
+    if (!gather->session->pins_memory)
+        return false;
+    for (size_t i = 0; i < gather->nchunks; i++)
+        bytes += gather->chunks[i].length;
+    return gather_is_packed(gather->nchunks, bytes) ||
+           !io_pack_pin(gather->session, &gather->memory, bytes,
+                        NET_REMOTE_WRITE);
+}
+
 static uint64_t count_fragments(const struct gather_chunk *chunk)
 {
     return (chunk->offset + chunk->length - 1) / PROTO_FRAGMENT -
            chunk->offset / PROTO_FRAGMENT + 1;
 }
 
-/* Would the chunk make a message of small chunks outgrow its bounce buffer? */
-static bool overflows_bounce(const struct gather_message *message,
-                             const struct gather_chunk *chunk)
+/* Does the chunk lie in the message's span, and fit its bounce buffer? */
+static bool fits_memory(const struct gather_message *message,
+                        const struct gather_chunk *chunk)
 {
-    return message->bytes <= IO_BOUNCE_BYTES &&
-           message->bytes + chunk->length > IO_BOUNCE_BYTES &&
-           gather_is_packed(message->nchunks, message->bytes);
+    const struct capstan_gather *gather = message->gather;
+    bool fits_bounce = message->bytes + chunk->length <= IO_BOUNCE_BYTES;
+
+    if (gather->is_staged)
+        return fits_bounce;
+    if (!fits_bounce && message->bytes <= IO_BOUNCE_BYTES &&
+        gather_is_packed(message->nchunks, message->bytes))
+        return false;
+    return io_memory_find(&gather->memory, (uintptr_t)chunk->memory) ==
+           message->span;
 }
 
 /* The message that begins with a chunk. */
@@ -158,9 +188,7 @@ static struct gather_message cut_message(struct capstan_gather *gather,
         if (chunk->target != chunks->target || nfragments > PROTO_SUMS_MAX ||
             nfiles > PROTO_GATHER_FILES_MAX ||
             message.bytes + chunk->length > IO_PART_BYTES ||
-            overflows_bounce(&message, chunk) ||
-            io_memory_find(&gather->memory, (uintptr_t)chunk->memory) !=
-                message.span)
+            !fits_memory(&message, chunk))
             break;
         message.nchunks++;
         message.bytes += chunk->length;
@@ -191,6 +219,7 @@ int gather_plan(struct capstan_gather *gather)
     if (gather->is_single == NULL || make_chunks(gather) != 0 ||
         find_spans(gather) != 0)
         return -ENOMEM;
+    gather->is_staged = must_stage(gather);
     qsort(gather->chunks, gather->nchunks, sizeof(*gather->chunks), by_target);
     return make_messages(gather);
 }

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "client/cli.h"
+#include "client/io/mem.h"
 
 /* Does it lie in memory as it will on the way? Then the server joins it with
  * its neighbours, packed or not. */
@@ -73,6 +74,14 @@ void io_bounce_put(struct capstan_session *session, struct io_bounce *bounce)
         return;
     bounce->next = session->bounces;
     session->bounces = bounce;
+}
+
+bool io_pack_pin(struct capstan_session *session, struct io_memory *memory,
+                 uint64_t bytes, unsigned access)
+{
+    if (session->nbounces == 0)
+        io_bounce_put(session, io_bounce_take(session));
+    return io_memory_pin(session->net, memory, bytes, access);
 }
 
 void io_bounce_revoke(struct capstan_session *session, struct io_bounce *bounce)

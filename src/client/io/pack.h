@@ -37,6 +37,7 @@
 #define IO_PIN_MIN (256u << 10) /* so much is copied faster than pinned */
 
 struct capstan_session;
+struct io_memory;
 
 struct io_bounce {
     struct io_bounce *next; /* free */
@@ -47,6 +48,11 @@ struct io_bounce {
 /** Are these runs made of pieces so small and scattered that they are packed?
  */
 bool io_pack_pays(const struct run *runs, size_t nruns);
+
+/** As io_memory_pin(). One buffer is pinned first, so that the limit always
+ *  leaves room for the fallback. @return false: stage the operation. */
+bool io_pack_pin(struct capstan_session *session, struct io_memory *memory,
+                 uint64_t bytes, unsigned access);
 
 /** A buffer, or NULL: too many are in use, or no memory. */
 struct io_bounce *io_bounce_take(struct capstan_session *session);

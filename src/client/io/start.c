@@ -108,20 +108,15 @@ static size_t count_sums(const struct capstan_request *request)
     return most < PROTO_SUMS_MAX ? most + 1 : PROTO_SUMS_MAX; /* or a fold */
 }
 
-/* One bounce is pinned before any other memory, so that the limit always leaves
- * room for the fallback. */
 static bool must_stage(struct capstan_request *request)
 {
     struct capstan_session *session = request->session;
 
     if (!session->pins_memory || request->total <= PROTO_INLINE_MAX)
         return false;
-    if (session->nbounces == 0)
-        io_bounce_put(session, io_bounce_take(session));
     return request->is_packed ||
-           !io_memory_pin(session->net, &request->memory, request->total,
-                          request->is_write ? NET_REMOTE_READ
-                                            : NET_REMOTE_WRITE);
+           !io_pack_pin(session, &request->memory, request->total,
+                        request->is_write ? NET_REMOTE_READ : NET_REMOTE_WRITE);
 }
 
 static int allocate_parts(struct capstan_request *request)
