@@ -85,6 +85,7 @@ struct hosts_task {
     struct hosts_answer *answers;
     struct cards *cards; /* start: one a host, zeroed; NULL: none are wanted */
     uint64_t wait_sec;
+    uint64_t deadline_ns; /* stop: hosts may take until then, if that is longer */
 };
 
 /** Start the servers that do not run.

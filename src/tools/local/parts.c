@@ -243,6 +243,8 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
     *stopped_out = 0;
     if (agents == NULL)
         return -1;
+    if (deadline_ns < task->deadline_ns)
+        deadline_ns = task->deadline_ns;
     rc = agents_run(agent_command(task->hosts), agents, count, deadline_ns,
                     "hosts have stopped", true);
     for (unsigned i = 0; i < count; i++)

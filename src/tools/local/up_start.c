@@ -166,6 +166,7 @@ int up_stop_all(struct up *up)
     unsigned stopped;
 
     task.wait_sec = STOP_WAIT_SEC;
+    task.deadline_ns = up->deadline_ns;
     memset(all, true, sizeof(all));
     return up->hosts.count > 0 ? hosts_stop(&task, &stopped)
                                : stop_here(up, all);
