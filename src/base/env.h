@@ -32,6 +32,7 @@
     X(CWD, TEXT, 0, 0) /* the preload library's, for a program it executes */  \
     X(FABRIC, TEXT, 0, 0)                                                      \
     X(FUSE, TEXT, 0, 0)                                                        \
+    X(JOIN_SECONDS, NUMBER, 0, 1u << 24) /* the Python package's */            \
     X(LANES, SWITCH, 0, 1)                                                     \
     X(LAZY, SWITCH, 0, 1)                                                      \
     X(LOADER_LIBRARY, TEXT, 0, 0) /* the Python package's */                   \

@@ -16,7 +16,7 @@ import numpy
 from mpi4py import MPI
 
 import capstan
-from capstan import _boxes, _commits
+from capstan import _commits, _mpi_file
 from test_weights import LARGE
 
 files = sys.argv[2]
@@ -138,15 +138,15 @@ def check(path):
 
 def die():
     capstan.save_checkpoint(files + "killed", state(7, 1))
-    _boxes.WINDOW = _boxes.STEP = 4096
-    move = _boxes._move_step
+    _mpi_file.WINDOW = _mpi_file.STEP = 4096
+    move = _mpi_file._move_step
 
     def move_or_die(*arguments):
         if world.rank == 0 and arguments[1].at[0] > 30000:
             os.kill(os.getpid(), signal.SIGKILL)
         move(*arguments)
 
-    _boxes._move_step = move_or_die
+    _mpi_file._move_step = move_or_die
     capstan.save_checkpoint(files + "killed", state(7, 2))
 
 

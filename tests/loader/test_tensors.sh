@@ -63,6 +63,7 @@ echo "ok: checkpoints"
 if find_python sys; then
     mpi 2 "$python" -c '
 import capstan, numpy
+from mpi4py import MPI
 found, meta = capstan.load_checkpoint("capstan:/ck")
 assert meta == {"by": "C"}, meta
 assert found["half"].tolist() == [1.5] * 5
@@ -70,7 +71,7 @@ w = found["w"]
 assert (w == 5000000 + numpy.arange(w.size).reshape(w.shape)).all()
 g, n = 6, 1000 + 6 * 300
 w = (g * 1000000 + numpy.arange(n * 3, dtype="<u4").reshape(n, 3))
-comm = capstan.checkpoint.MPI.COMM_WORLD
+comm = MPI.COMM_WORLD
 first, last = (n * (comm.rank + i) // comm.size for i in (0, 1))
 capstan.save_checkpoint("capstan:/ck", {
     "w": capstan.Part(w[first:last].astype("<u4"), first, n),

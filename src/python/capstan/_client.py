@@ -82,6 +82,8 @@ def _load() -> ctypes.CDLL:
              [_pointer, out(text), size, out(_pointer), out(size)]),
             ("gather_read", ctypes.c_int, [_pointer, _pointer, size]),
             ("file_write", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
+            ("file_readv", ctypes.c_int, [_pointer, _pointer, size, out(u64)]),
+            ("file_writev", ctypes.c_int, [_pointer, _pointer, size, out(u64)]),
             ("file_append", ctypes.c_int, [_pointer, _pointer, size, out(u64)]),
             ("file_size", ctypes.c_int, [_pointer, out(u64)]),
             ("file_truncate", ctypes.c_int, [_pointer, u64]),
@@ -199,8 +201,8 @@ def strip(path: str | os.PathLike) -> str:
 
 class File(io.RawIOBase):
     """An open file of a cluster, without buffers: io.BufferedReader and
-    io.BufferedWriter give it some. `mode` as for open(). What a parent has opened
-    for reading, a child opens again."""
+    io.BufferedWriter give it some. `mode` as for open(); "c+" is "r+" of a file that is
+    made if it is missing. What a parent has opened for reading, a child opens again."""
 
     def __init__(self, path: str | os.PathLike, mode: str = "rb") -> None:
         super().__init__()
@@ -208,7 +210,7 @@ class File(io.RawIOBase):
         flags = {"r": READ, "r+": READ | WRITE, "w": WRITE | CREATE | TRUNCATE,
                  "w+": READ | WRITE | CREATE | TRUNCATE, "x": WRITE | CREATE | EXCL,
                  "x+": READ | WRITE | CREATE | EXCL, "a": WRITE | CREATE,
-                 "a+": READ | WRITE | CREATE}.get(kind)
+                 "a+": READ | WRITE | CREATE, "c+": READ | WRITE | CREATE}.get(kind)
         if flags is None:
             raise ValueError(f"invalid mode: {mode!r}")
         self._handle = _pointer()
@@ -222,7 +224,8 @@ class File(io.RawIOBase):
         self._session = session()
         self._session.call("file_open", self.name, self._flags, None, self._handle)
 
-    def _call(self, name: str, *arguments: Any) -> None:
+    def call(self, name: str, *arguments: Any) -> None:
+        """capstan_file_NAME()."""
         if self.closed:
             raise ValueError("I/O operation on closed file")
         if self._session is not _session and self._flags == READ:
@@ -243,7 +246,7 @@ class File(io.RawIOBase):
 
     def size(self) -> int:
         size = ctypes.c_uint64()
-        self._call("size", size)
+        self.call("size", size)
         return size.value
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
@@ -259,7 +262,7 @@ class File(io.RawIOBase):
 
     def pread(self, address: int, length: int, offset: int) -> int:
         done = ctypes.c_size_t()
-        self._call("read", offset, address, length, done)
+        self.call("read", offset, address, length, done)
         return done.value
 
     def readinto(self, buffer: Any) -> int:
@@ -282,21 +285,21 @@ class File(io.RawIOBase):
         source = numpy.frombuffer(view, numpy.uint8)
         if self._appends:
             end = ctypes.c_uint64()
-            self._call("append", source.ctypes.data, len(view), end)
+            self.call("append", source.ctypes.data, len(view), end)
             self._at = end.value
         else:
             done = ctypes.c_size_t()
-            self._call("write", self._at, source.ctypes.data, len(view), done)
+            self.call("write", self._at, source.ctypes.data, len(view), done)
             self._at += done.value
         return len(view)
 
     def truncate(self, size: int | None = None) -> int:
         size = self._at if size is None else size
-        self._call("truncate", size)
+        self.call("truncate", size)
         return size
 
     def sync(self) -> None:
-        self._call("sync")
+        self.call("sync")
 
     def close(self) -> None:
         if self.closed:

@@ -27,19 +27,16 @@ it, however many ranks wrote it. The index:
 from __future__ import annotations
 
 import errno
-import hashlib
 import itertools
 import json
-import os
-import pickle
 import struct
 import zlib
-from typing import Any, NamedTuple, Sequence
+from typing import Any, Iterable, NamedTuple, Sequence
 
 import numpy
-from mpi4py import MPI
 
 from capstan import _boxes, _dtypes, _file
+from capstan._group import Group
 from capstan._lib import Error
 
 _MAGIC = b"CAPCKPT1"
@@ -78,21 +75,26 @@ class Last(NamedTuple):
     content: dict[str, Any]  # its index
 
 
-def find_last(comm: MPI.Comm, file: MPI.File, path: Any) -> Last | None:
+def _read_records(file: Any, size: int) -> list[Any]:
     records = numpy.zeros(_BEGIN, numpy.uint8)
-    size = _file.attempt(comm, file.Get_size)
-    if size < _BEGIN:
-        return None
-    _file.read_all(comm, file, 0, records, path)
-    found = [_parse(records[i * _RECORD:(i + 1) * _RECORD].tobytes())
-             for i in (0, 1)]
+    if size >= _BEGIN:
+        file.read_all(0, records)
+    return [_parse(records[i * _RECORD:(i + 1) * _RECORD].tobytes()) for i in (0, 1)]
+
+
+def find_last(file: Any) -> Last | None:
+    size = file.size()
+    return _find_last(file, size, _read_records(file, size))
+
+
+def _find_last(file, size, found):
     for i in sorted((0, 1), key=lambda i: found[i].generation if found[i] else 0,
                     reverse=True):
         record = found[i]
         if record is None or record.at + record.length > size:
             continue
         index = numpy.empty(record.length, numpy.uint8)
-        _file.read_all(comm, file, record.at, index, path)
+        file.read_all(record.at, index)
         if zlib.crc32(index.tobytes()) == record.crc:
             return Last(record, 1 - i, json.loads(index.tobytes()))
     return None
@@ -135,42 +137,42 @@ def _is_whole(shape, boxes):
     return not any(corners.values())
 
 
-def gather(comm: MPI.Comm, own: Any) -> list[Any]:
-    """Of all ranks; one alone if all have the same. Collective."""
-    digest = hashlib.sha256(pickle.dumps(own)).digest()
-    if len(set(comm.allgather(digest))) == 1:
-        return [own]
-    return comm.allgather(own)
+def describe(own: dict[str, Given]) -> dict[str, Any]:
+    """What other ranks must know of them."""
+    return {name: (given.dtype, list(given.shape),
+                   [part.box() for part in given.parts if 0 not in part.lengths])
+            for name, given in own.items()}
+
+
+def merge(described: Iterable[tuple[int, dict[str, Any]]]
+          ) -> tuple[dict[str, dict[str, Any]], dict[str, dict[Any, int]]]:
+    """Of (rank, describe()) the entries of the index, and the first rank that has each
+    box of each tensor. Raises an Error unless all tensors are whole."""
+    entries: dict[str, dict[str, Any]] = {}
+    owners: dict[str, dict[Any, int]] = {}
+    for rank, tensors in described:
+        for name, (dtype, shape, boxes) in tensors.items():
+            entry = entries.setdefault(name, {"dtype": dtype, "shape": shape})
+            if entry != {"dtype": dtype, "shape": shape}:
+                raise Error(-errno.EINVAL, f"{name}: ranks differ on it")
+            for box in boxes:
+                owners.setdefault(name, {}).setdefault(box, rank)
+    for name, entry in entries.items():
+        if 0 not in entry["shape"] and not _is_whole(entry["shape"], owners.get(name, ())):
+            raise Error(-errno.EINVAL, f"{name}: parts of {entry['shape']} are nobody's, "
+                                       "or two ranks'")
+    return entries, owners
 
 
 class Table:
     """The tensors of all ranks: `entries`, and `mine`, the parts that this rank is to
     write: of equal ones the first rank's. Collective."""
 
-    def __init__(self, comm: MPI.Comm, own: dict[str, Given]):
-        self.entries: dict[str, dict[str, Any]] = {}
-        self.mine: list[tuple[str, Part]] = []
-        described = {name: (given.dtype, list(given.shape),
-                            [part.box() for part in given.parts if 0 not in part.lengths])
-                     for name, given in own.items()}
-        _file.attempt(comm, self._merge, comm.rank, gather(comm, described), own)
-
-    def _merge(self, rank, described, own):
-        owners: dict[str, dict[Any, int]] = {}
-        for other, tensors in enumerate(described):
-            for name, (dtype, shape, boxes) in tensors.items():
-                entry = self.entries.setdefault(name, {"dtype": dtype, "shape": shape})
-                if entry != {"dtype": dtype, "shape": shape}:
-                    raise Error(-errno.EINVAL, f"{name}: ranks differ on it")
-                for box in boxes:
-                    owners.setdefault(name, {}).setdefault(box, other)
-        for name, entry in self.entries.items():
-            if 0 not in entry["shape"] and \
-                    not _is_whole(entry["shape"], owners.get(name, ())):
-                raise Error(-errno.EINVAL, f"{name}: parts of {entry['shape']} are "
-                                           "nobody's, or two ranks'")
+    def __init__(self, group: Group, own: dict[str, Given]):
+        self.entries, owners = group.attempt(merge, [
+            (ranks[0], tensors) for ranks, tensors in group.allgather_distinct(describe(own))])
         self.mine = [(name, part) for name, given in own.items() for part in given.parts
-                     if owners.get(name, {}).get(part.box()) == rank]
+                     if owners.get(name, {}).get(part.box()) == group.rank]
 
     def take(self, must_copy: bool = False) -> None:
         """Have this rank's parts as arrays."""
@@ -186,57 +188,73 @@ def _lay_out(entries, begin):
     return begin
 
 
-class Writing:
-    """A checkpoint that is being written. Each call is collective."""
+def write(file: Any, entries: dict[str, dict[str, Any]],
+          parts: Iterable[tuple[str, Part]]) -> None:
+    """Bring this rank's parts, which are arrays, to their tensors' places. Collective."""
+    file.move([_boxes.Box(entries[name]["offset"], part.data.itemsize, entries[name]["shape"],
+                          part.start, part.lengths, part.data.ctypes.data)
+               for name, part in parts], True)
 
-    def __init__(self, comm: MPI.Comm, file: MPI.File, path: Any, table: Table,
-                 index_size: int):
-        """Bring the tensors into the file, clear of the last checkpoint: before it, if
-        there is room also for an index of index_size bytes."""
-        self.path, self._entries = path, table.entries
-        last = find_last(comm, file, path)
+
+class Writing:
+    """A checkpoint that is being written. Each call is collective over its file's ranks."""
+
+    def __init__(self, file: Any, entries: dict[str, dict[str, Any]]):
+        """Give the tensors their offsets, clear of the last checkpoint: before it, if there
+        is room."""
+        size = file.size()
+        self._entries, self._records = entries, _read_records(file, size)
+        last = _find_last(file, size, self._records)
         self._slot, self._generation = (last.slot, last.record.generation + 1) \
             if last is not None else (0, 1)
         self._begin, self._limit, self._behind = _BEGIN, None, 0
-        end = _lay_out(self._entries, _BEGIN)
+        self._end = _lay_out(entries, _BEGIN)
         if last is not None:
             self._limit = last.content["begin"]
             self._behind = -(-(last.record.at + last.record.length) // _ALIGN) * _ALIGN
-            if end + index_size > self._limit:
+            if self._end >= self._limit:
                 self._begin, self._limit = self._behind, None
-                end = _lay_out(self._entries, self._begin)
-        self._end = end
-        _boxes.move(comm, file, self._boxes(table), True, os.fsdecode(path))
+                self._end = _lay_out(entries, self._begin)
 
-    def _boxes(self, table):
-        for name, part in table.mine:
-            entry = self._entries[name]
-            yield _boxes.Box(entry["offset"], part.data.itemsize, entry["shape"],
-                             part.start, part.lengths, part.data.ctypes.data)
+    def _index(self, at: int, more: dict[str, Any], objects: dict[str, bytes]) -> bytes:
+        entries = dict(self._entries)
+        for name, data in objects.items():
+            entries[name] = {"dtype": "|u1", "shape": [len(data)], "offset": at}
+            at += len(data)
+        return json.dumps({"begin": self._begin, **more, "tensors": entries}).encode()
 
-    def commit(self, comm: MPI.Comm, file: MPI.File, more: dict[str, Any]) -> int:
-        """Make it the last one. The tensors are durable, or were written by the ranks
-        of comm. @return its generation."""
-        index = json.dumps({"begin": self._begin, **more,
-                            "tensors": self._entries}).encode()
-        at = self._end
-        if self._limit is not None and at + len(index) > self._limit:
+    def commit(self, file: Any, more: dict[str, Any],
+               objects: dict[str, bytes] | None = None) -> int:
+        """Make it the last one. The tensors are durable, or were written by the file's
+        ranks. `objects` become tensors of bytes, in front of the index. @return its
+        generation."""
+        objects = objects or {}
+        data, at = b"".join(objects.values()), self._end
+        index = self._index(at, more, objects)
+        if self._limit is not None and at + len(data) + len(index) > self._limit:
             at = self._behind
+            index = self._index(at, more, objects)
         # The order is all: what a record names is durable before it is written.
-        self._write_first(comm, file, at, index)
-        self._write_first(comm, file, self._slot * _RECORD,
-                          _record(self._generation, at, index))
+        self._write_first(file, at, data + index)
+        if _read_records(file, file.size()) != self._records:
+            raise Error(-errno.EBUSY, f"{file.path}: another process saved to it at the same "
+                        "time, so it may hold parts of both: save again, with all ranks "
+                        "together or to a file for each")
+        self._write_first(file, self._slot * _RECORD,
+                          _record(self._generation, at + len(data), index))
         return self._generation
 
-    def _write_first(self, comm, file, offset, data):
+    @staticmethod
+    def _write_first(file, offset, data):
         """The first rank's bytes, and all that was written before them, durable."""
-        size = len(data) if comm.rank == 0 else 0
-        _file.write_all(comm, file, offset,
-                        numpy.frombuffer(data[:size], numpy.uint8), self.path)
-        _file.attempt(comm, file.Sync)
+        size = len(data) if file.group.rank == 0 else 0
+        file.write_all(offset, numpy.frombuffer(data[:size], numpy.uint8))
+        file.sync()
 
 
-def index_size(table: Table, more: dict[str, Any]) -> int:
-    """Of an index at most."""
-    places = len(table.entries) * len(', "offset": ') + 20 * (len(table.entries) + 1)
-    return len(json.dumps({"begin": 0, **more, "tensors": table.entries})) + places
+def save(group: Group, path: Any, info: Any, table: Table, more: dict[str, Any]) -> int:
+    """Write a checkpoint and commit it. Collective. @return its generation."""
+    with _file.opened(group, path, info, True) as file:
+        writing = Writing(file, table.entries)
+        write(file, table.entries, table.mine)
+        return writing.commit(file, more)

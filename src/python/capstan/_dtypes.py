@@ -91,11 +91,12 @@ def describe(value: Any) -> tuple[str, tuple[int, ...]]:
     if type(value).__name__ in ("DTensor", "ShardedTensor"):
         raise TypeError(f"a {type(value).__name__}: capstan.torch.StorageWriter saves "
                         "those")
-    kind = _OF_TORCH.get(str(value.dtype))
-    if kind is None:
-        torch = sys.modules["torch"]
-        kind = torch.empty(0, dtype=value.dtype).numpy().dtype.str
-    return kind, tuple(value.shape)
+    return of_torch(value.dtype), tuple(value.shape)
+
+
+def of_torch(dtype: Any) -> str:
+    return _OF_TORCH.get(str(dtype)) or \
+        sys.modules["torch"].empty(0, dtype=dtype, device="cpu").numpy().dtype.str
 
 
 def take(value: Any, must_copy: bool = False) -> numpy.ndarray:

@@ -1,91 +1,87 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""MPI files for the rest of this package: whole transfers, errors for all."""
-import errno
+"""A file that all ranks of a group have open: by MPI-IO where the group's MPI has Capstan
+(_mpi_file.py), else by each rank itself, and they pass on what they read (_ring.py).
+
+Every call is collective. Transfers are whole, and what fails on one rank is raised on all.
+"""
+from __future__ import annotations
+
+import contextlib
 import os
+from typing import Any, Iterable
 
 import numpy
-from mpi4py import MPI
 
-from capstan._lib import Error
-from capstan._mpi import check_launch
-
-PIECE = 1 << 30  # bytes a call: MPI counts in int
+from capstan import _boxes, _client, _handles, _mpi, _ring
+from capstan._group import Group
 
 
-def _code(error):
-    if isinstance(error, Error):
-        return error.code
-    if isinstance(error, MPI.Exception):
-        if error.Get_error_class() == MPI.ERR_NO_SUCH_FILE:
-            return -errno.ENOENT
-        if str(error).endswith(os.strerror(errno.EISDIR)):
-            return -errno.EISDIR
-    if isinstance(error, (TypeError, ValueError, IndexError)):
-        return -errno.EINVAL  # of the caller's, on this rank
-    return -errno.EIO
+class File:
+    is_mpi = False
+
+    def __init__(self, group: Group, path: str, is_writable: bool):
+        self.group, self.path = group, path
+        with contextlib.ExitStack() as undo:
+            group.attempt(self._open, is_writable, undo)
+            undo.pop_all()
+
+    def _open(self, is_writable: bool, undo: contextlib.ExitStack) -> None:
+        self._handle = _handles.Handle(self.path, is_writable)
+        undo.callback(self._handle.close)
+
+    def size(self) -> int:
+        return self.group.broadcast(self.group.attempt(
+            lambda: self._handle.size() if self.group.rank == 0 else None))
+
+    def sync(self) -> None:
+        self.group.attempt(self._handle.sync)
+
+    def move(self, boxes: Iterable[_boxes.Box], is_write: bool) -> None:
+        """Write this rank's boxes; or read them, each byte once for all that want it."""
+        if is_write or self.group.size == 1:
+            self.group.attempt(self._handle.move, boxes, is_write)
+        else:
+            _ring.read(self.group, {self.path: boxes},
+                       lambda _, own: self._handle.move(own))
+
+    def read_all(self, offset: int, array: numpy.ndarray) -> None:
+        self.move([_boxes.extent(offset, array)], False)
+
+    def write_all(self, offset: int, array: numpy.ndarray) -> None:
+        self.move([_boxes.extent(offset, array)], True)
+
+    def read_piece(self, offset: int, piece: numpy.ndarray, is_own: bool) -> None:
+        """As read_all(), but a failure may be one rank's. is_own, equal on all ranks: no
+        two of them want the same bytes."""
+        if is_own:
+            self._handle.move([_boxes.extent(offset, piece)])
+        else:
+            self.read_all(offset, piece)
+
+    def close(self) -> None:
+        self._handle.close()
 
 
-def agree(comm, error):
-    """One rank's error is everybody's: raise it on all. Collective."""
-    own = None
-    if error is not None:
-        own = (_code(error), str(error) or repr(error))
-    worst = [pair for pair in comm.allgather(own) if pair is not None]
-    if worst:
-        raise Error(*worst[0]) from error
+def _takes_mpi(group: Group, path: str, info: Any) -> bool:
+    if group.comm is None:
+        return False
+    # Hints and prefixes are for the MPI's own file systems too.
+    is_mpis = not _client.is_remote(path) and bool(info or _handles.MPI_PREFIX.match(path))
+    return all(group.allgather(is_mpis or _mpi.has_capstan()))
 
 
-def attempt(comm, call, *arguments):
-    """Call it on all ranks; what fails on one is raised on all. Collective."""
-    result, error = None, None
-    try:
-        result = call(*arguments)
-    except Exception as caught:  # whatever it is, the others have to know
-        error = caught
-    agree(comm, error)
-    return result
+def open_file(group: Group, path: str | os.PathLike, info: Any = None,
+              is_writable: bool = False) -> Any:
+    """A File or an MpiFile, to be closed. One for writing is made if it is missing."""
+    name = os.fsdecode(path)
+    if not _takes_mpi(group, name, info):
+        return File(group, name, is_writable)
+    from capstan._mpi_file import MpiFile
+
+    return MpiFile(group, name, is_writable, info)
 
 
-def open_file(comm, path, mode, info=MPI.INFO_NULL):
-    try:
-        return attempt(comm, MPI.File.Open, comm, os.fspath(path), mode, info)
-    except Error as error:
-        check_launch(path=os.fsencode(path))
-        # Open MPI's own text does not say which.
-        if os.fsdecode(path) in str(error):
-            raise
-        raise Error(error.code, f"cannot open {os.fsdecode(path)}: {error}") from error
-
-
-def move_piece(call, offset, piece, what):
-    """call(offset, piece, status), and whole."""
-    status = MPI.Status()
-    try:
-        call(offset, [piece, piece.size, MPI.BYTE], status)
-    except MPI.Exception as caught:
-        raise Error(-errno.EIO, f"{what}: {caught}") from None
-    got = status.Get_elements(MPI.BYTE)
-    if got != piece.size:
-        raise Error(-errno.EIO, f"{what}: {got} bytes of {piece.size} at {offset}")
-
-
-def _transfer_all(comm, call, offset, array, what):
-    """Pieces until all ranks have moved their arrays; all make the same number of
-    calls. Collective."""
-    flat = array.reshape(-1).view(numpy.uint8)
-    pieces = comm.allreduce(-(-flat.size // PIECE), MPI.MAX)
-    error = None
-    for i in range(pieces):
-        try:
-            move_piece(call, offset + i * PIECE, flat[i * PIECE:(i + 1) * PIECE], what)
-        except Error as caught:
-            error = error or caught
-    agree(comm, error)
-
-
-def read_all(comm, file, offset, array, what):
-    _transfer_all(comm, file.Read_at_all, offset, array, what)
-
-
-def write_all(comm, file, offset, array, what):
-    _transfer_all(comm, file.Write_at_all, offset, array, what)
+def opened(group: Group, path: str | os.PathLike, info: Any = None,
+           is_writable: bool = False) -> Any:
+    """The same for `with`."""
+    return contextlib.closing(open_file(group, path, info, is_writable))

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Whole tensors of a file for all ranks: neighbours are read together, once a node."""
+"""Tensors of a file into new memory, once a node: whole ones, of which neighbours are read
+together, and parts."""
 from __future__ import annotations
 
+import math
 from typing import Any, Iterable, Iterator, NamedTuple
 
 import numpy
-from mpi4py import MPI
 
-from capstan import _file
+from capstan import _boxes
 from capstan._node import Node
 
 RUN = 256 << 20  # bytes that a rank reads at a time, unless one tensor has more
@@ -35,26 +36,51 @@ def _runs(regions, size):
         yield run
 
 
-def _read_run(comm, file, begin, size, node, what):
+def _read_run(file, begin, size, node):
     if node is None or size == 0:
-        buffer = _file.attempt(comm, numpy.empty, size, numpy.uint8)
-        _file.read_all(comm, file, begin, buffer, what)
+        buffer = file.group.attempt(numpy.empty, size, numpy.uint8)
+        file.read_all(begin, buffer)
         return buffer
-    call = file.Read_at if node.is_alone else file.Read_at_all
-    return node.fill(size, lambda offset, piece: _file.move_piece(
-        call, begin + offset, piece, what))
+    return node.fill(size, lambda offset, piece: file.read_piece(
+        begin + offset, piece, node.is_alone))
 
 
-def read(comm: MPI.Comm, file: MPI.File, regions: Iterable[Region], node: Node | None,
-         what: Any) -> Iterator[tuple[list[str], list[numpy.ndarray]]]:
+def read(file: Any, regions: Iterable[Region], node: Node | None
+         ) -> Iterator[tuple[list[str], list[numpy.ndarray]]]:
     """The names and the bytes of some tensors after the other, in the file's order; in
     memory that the ranks of a node share, if it is given. Collective; the same regions
     on all ranks. Views of one run keep all of it."""
     for run in _runs(regions, RUN if node is None else RUN_SHARED):
         begin, size = run[0].begin, run[-1].end - run[0].begin
-        buffer = _read_run(comm, file, begin, size, node, what)
+        buffer = _read_run(file, begin, size, node)
         yield [region.name for region in run], \
             [buffer[region.begin - begin:region.end - begin] for region in run]
+
+
+class Part(NamedTuple):
+    """A box without memory."""
+    offset: int
+    itemsize: int
+    shape: tuple[int, ...]
+    start: tuple[int, ...]
+    lengths: tuple[int, ...]
+
+
+def read_parts(file: Any, parts: Iterable[Part], may_share: bool = True
+               ) -> dict[Part, numpy.ndarray]:
+    """The bytes of this rank's parts. Collective. Without MPI-IO the ranks of a node share
+    the memory of equal ones."""
+    def fill(rooms: dict[Part, numpy.ndarray]) -> None:
+        file.move([_boxes.Box(*part, room.ctypes.data) for part, room in rooms.items()], False)
+
+    sizes = {part: part.itemsize * math.prod(part.lengths) for part in parts}
+    node = Node.find(file.group) if may_share and not file.is_mpi else None
+    if node is not None:
+        return node.fill_parts(sizes, fill)
+    found = file.group.attempt(lambda: {part: numpy.empty(size, numpy.uint8)
+                                        for part, size in sizes.items()})
+    fill(found)
+    return found
 
 
 def as_array(data: numpy.ndarray, dtype: numpy.dtype, shape: Iterable[int]

@@ -16,9 +16,9 @@ import posixpath
 from typing import Any, Callable
 
 import numpy
-from mpi4py import MPI
 
 from capstan import _file
+from capstan._group import Group
 from capstan._lib import Error
 
 INDEX_MAX = 100 << 20
@@ -30,23 +30,23 @@ NAMES = [stem + ending
          for ending in (".safetensors", ".safetensors.index.json")]
 
 
-def find(comm: MPI.Comm, path: str | os.PathLike,
-         info: MPI.Info) -> dict[str, list[str] | None]:
+def find(group: Group, path: str | os.PathLike,
+         info: Any) -> dict[str, list[str] | None]:
     """The files of a model, each with the tensors that an index says are in it;
     None: there is no index."""
     name = os.fspath(path)
     name = os.fsdecode(name)
-    if is_directory(comm, name, info):
-        name = _find_in(comm, name, info)
+    if is_directory(group, name, info):
+        name = _find_in(group, name, info)
     if not name.endswith(".json"):
         return {name: None}
-    return _read_index(comm, name, info)
+    return _read_index(group, name, info)
 
 
-def _exists(comm, name, info):
-    """Is it a file? MPI has no other way to ask."""
+def probe(group: Group, name: str, info: Any) -> int:
+    """0 if it is a file, else -ENOENT or -EISDIR. MPI has no other way to ask."""
     try:
-        _file.open_file(comm, name, MPI.MODE_RDONLY, info).Close()
+        _file.open_file(group, name, info).close()
     except Error as error:
         if error.code in (-errno.ENOENT, -errno.EISDIR):
             return error.code
@@ -54,33 +54,36 @@ def _exists(comm, name, info):
     return 0
 
 
-def is_directory(comm: MPI.Comm, name: str, info: MPI.Info) -> bool:
+def is_directory(group: Group, name: str, info: Any) -> bool:
     # MPI opens local directories, and Capstan says what they are.
     if name.startswith("capstan:"):
-        return _exists(comm, name, info) == -errno.EISDIR
-    return comm.bcast(os.path.isdir(name) if comm.rank == 0 else None)
+        return probe(group, name, info) == -errno.EISDIR
+    return group.broadcast(os.path.isdir(name) if group.rank == 0 else None)
 
 
-def _find_in(comm, directory, info):
+def _find_in(group, directory, info):
     for name in NAMES:
-        if _exists(comm, posixpath.join(directory, name), info) == 0:
+        if probe(group, posixpath.join(directory, name), info) == 0:
             return posixpath.join(directory, name)
     raise Error(-errno.ENOENT, f"{directory}: a directory without "
                                f"{' or '.join(NAMES[:2])}; name the file")
 
 
-def _read_index(comm, path, info):
-    file = _file.open_file(comm, path, MPI.MODE_RDONLY, info)
-    try:
-        size = _file.attempt(comm, file.Get_size)
+def read_text(group: Group, path: str, info: Any) -> bytes:
+    """A small file."""
+    with _file.opened(group, path, info) as file:
+        size = file.size()
         if size > INDEX_MAX:
             raise Error(-errno.EPROTO, f"{path}: an index of {size} bytes")
         text = numpy.empty(size, numpy.uint8)
-        _file.read_all(comm, file, 0, text, path)
-    finally:
-        file.Close()
+        file.read_all(0, text)
+    return text.tobytes()
+
+
+def _read_index(group, path, info):
+    text = read_text(group, path, info)
     try:
-        places = json.loads(text.tobytes())["weight_map"].items()
+        places = json.loads(text)["weight_map"].items()
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise Error(-errno.EPROTO, f"{path}: not an index of safetensors files: "
                                    f"{error!r}") from None

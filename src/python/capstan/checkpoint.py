@@ -15,11 +15,9 @@ import weakref
 from typing import Any, Callable, Collection, Iterable, Mapping
 
 import numpy
-from mpi4py import MPI
 
-from capstan import _boxes, _commits, _dtypes, _file, _regions, _tree
+from capstan import _commits, _dtypes, _file, _join, _regions, _tree
 from capstan._lib import Error
-from capstan._mpi import check_launch
 from capstan._node import Node
 from capstan._tree import Part
 
@@ -52,8 +50,8 @@ class Saving:
     """A checkpoint that may not be durable yet. Until it is, a load gives the last
     one. The program's end waits for it."""
 
-    def __init__(self, save: Callable[[], int]):
-        self._outcome: dict[str, Any] = {}
+    def __init__(self, save: Callable[[], int], is_first: bool = True):
+        self._outcome: dict[str, Any] = {"is_first": is_first}
         self._thread = threading.Thread(target=self._run, args=(save, self._outcome),
                                         name="capstan-checkpoint")
         self._complain = weakref.finalize(self, _complain, self._outcome)
@@ -82,107 +80,75 @@ class Saving:
 
 def _complain(outcome):
     """Of a failure that nobody waited for."""
-    if "error" in outcome and MPI.COMM_WORLD.rank == 0:
+    if "error" in outcome and outcome["is_first"]:
         print(f"capstan: a checkpoint was not saved: {outcome['error']}", file=sys.stderr)
 
 
 _under_way: list[threading.Thread] = []  # the last one, on all ranks alike
-_own_key = None  # of a communicator's duplicate for the thread
 
 
-def own_comm(comm: MPI.Comm) -> MPI.Comm:
-    """Its duplicate, for a thread whose messages must not be taken for others'. The
-    first call is collective."""
-    global _own_key
-    if _own_key is None:
-        _own_key = MPI.Comm.Create_keyval()
-    own = comm.Get_attr(_own_key)
-    if isinstance(own, MPI.Comm):
-        return own
-    own = comm.Dup()
-    comm.Set_attr(_own_key, own)
-    return own
-
-
-def _save(comm, path, info, table, more):
-    file = _file.open_file(comm, path, MPI.MODE_RDWR | MPI.MODE_CREATE, info)
-    try:
-        return _commits.Writing(comm, file, path, table,
-                                _commits.index_size(table, more)).commit(comm, file, more)
-    finally:
-        file.Close()
-
-
-def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any],
-                    comm: MPI.Comm | None = None, info: MPI.Info = MPI.INFO_NULL,
-                    meta: Any = None, wait: bool = True) -> Any:
+def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: Any = None,
+                    info: Any = None, meta: Any = None, wait: bool = True) -> Any:
     """Write a checkpoint; the one that is there stays until it is complete.
 
     tensors  this rank's: {name: array, tensor of PyTorch, or Part}, also dictionaries,
              lists and tuples of them, numbers, strings and None, as state_dict() gives
              them. What several ranks give whole is written by the first of them.
+    comm     and info: as for load_safetensors()
     meta     whatever JSON can hold; rank 0's.
     wait     False: return when the tensors are copied, a Saving, and write in a thread;
-             without MPI_THREAD_MULTIPLE it is written when that is returned
+             under an MPI without MPI_THREAD_MULTIPLE it is written by then
 
     Collective. Returns the generation.
     """
-    comm = comm if comm is not None else MPI.COMM_WORLD
-    check_launch(comm)
     for thread in _under_way:
         thread.join()
     _under_way.clear()
-    meta = comm.bcast(_file.attempt(comm, json.dumps,
-                                    meta if comm.rank == 0 else None))
-    tree, given = _file.attempt(comm, _pack, tensors)
-    table = _commits.Table(comm, given)
-    more = {"meta": json.loads(meta), "tree": _tree.unite(_commits.gather(comm, tree))}
-    has_threads = MPI.Query_thread() == MPI.THREAD_MULTIPLE
-    _file.attempt(comm, table.take, not wait and has_threads)
+    group = _join.to_save(comm, path)
+    meta = group.broadcast(group.attempt(json.dumps, meta if group.rank == 0 else None))
+    tree, given = group.attempt(_pack, tensors)
+    table = _commits.Table(group, given)
+    more = {"meta": json.loads(meta),
+            "tree": _tree.unite([other for _, other in group.allgather_distinct(tree)])}
+    own = None if wait else group.for_thread()
+    group.attempt(table.take, own is not None)
     if wait:
-        return _save(comm, path, info, table, more)
-    own = own_comm(comm)
-    saving = Saving(lambda: _save(own, path, info, table, more))
+        return _commits.save(group, path, info, table, more)
+    saving = Saving(lambda: _commits.save(own or group, path, info, table, more),
+                    group.rank == 0)
     _under_way.append(saving._thread)
-    if not has_threads:
+    if own is None:
         saving._thread.join()
     return saving
 
 
 def _rows(entry, wanted):
-    """Room for those rows of a tensor, and where they are."""
-    shape, start = list(entry["shape"]), [0] * len(entry["shape"])
-    start[0], stop, _ = slice(*wanted).indices(shape[0])
-    shape[0] = max(stop - start[0], 0)
-    array = numpy.empty(shape, _dtypes.stored(entry["dtype"]))
-    return array, _boxes.Box(entry["offset"], array.itemsize, entry["shape"], start,
-                             array.shape, array.ctypes.data)
+    """Those rows of a tensor."""
+    shape = tuple(entry["shape"])
+    start, stop, _ = slice(*wanted).indices(shape[0])
+    return _regions.Part(entry["offset"], _dtypes.stored(entry["dtype"]).itemsize, shape,
+                         (start, *[0] * len(shape[1:])), (max(stop - start, 0), *shape[1:]))
 
 
-def _read_rows(comm, file, tensors, rows, what):
+def _read_rows(file, tensors, rows):
     """{name: array}: this rank's rows, also none."""
     # What is wrong with them on one rank must not leave the others in the read.
-    found = _file.attempt(comm, lambda: {
+    parts = file.group.attempt(lambda: {
         name: _rows(tensors[name], wanted) for name, wanted in rows.items()})
-    _boxes.move(comm, file, [box for _, box in found.values()], False, what)
-    return {name: array for name, (array, _) in found.items()}
+    data = _regions.read_parts(file, parts.values())
+    return {name: _regions.as_array(data[part], _dtypes.stored(tensors[name]["dtype"]),
+                                    part.lengths) for name, part in parts.items()}
 
 
-def _read_whole(comm, file, tensors, names, what):
+def _read_whole(file, tensors, names):
     """{name: array}, in memory that the ranks of a node share."""
     found = {}
     regions = [_regions.Region(tensors[name]["offset"], tensors[name]["offset"] +
                                _commits.nbytes(tensors[name]), name) for name in names]
-    node = Node(comm) if comm.size > 1 else None
-    try:
-        for run, data in _regions.read(
-                comm, file, regions, node if node and node.can_share else None, what):
-            for name, piece in zip(run, data):
-                found[name] = _regions.as_array(
-                    piece, _dtypes.stored(tensors[name]["dtype"]), tensors[name]["shape"])
-    finally:
-        if node is not None:
-            node.close()
+    for run, data in _regions.read(file, regions, Node.find(file.group)):
+        for name, piece in zip(run, data):
+            found[name] = _regions.as_array(
+                piece, _dtypes.stored(tensors[name]["dtype"]), tensors[name]["shape"])
     return found
 
 
@@ -201,16 +167,16 @@ def _choose(index, names):
     return ["dict", *chosen]
 
 
-def load(path: str | os.PathLike, comm: MPI.Comm | None,
+def load(path: str | os.PathLike, comm: Any,
          names: Iterable[str] | None, rows: dict[str, tuple[int, int]] | None,
-         info: MPI.Info, bits: Collection[str],
+         info: Any, bits: Collection[str],
          give: Callable[[str, numpy.ndarray], Any]) -> tuple[dict[Any, Any], Any]:
     """load_checkpoint(), with give(type, array) in place of each array; of the types
     `bits` the array has the bits."""
-    comm = comm if comm is not None else MPI.COMM_WORLD
-    file = _file.open_file(comm, path, MPI.MODE_RDONLY, info)
-    try:
-        last = _commits.find_last(comm, file, path)
+    names = None if names is None else list(names)
+    group = _join.to_load(comm, path, "checkpoint", names)
+    with _file.opened(group, path, info) as file:
+        last = _commits.find_last(file)
         if last is None:
             raise Error(-errno.ENODATA, f"{path}: no complete checkpoint")
         tensors = last.content["tensors"]
@@ -221,14 +187,11 @@ def load(path: str | os.PathLike, comm: MPI.Comm | None,
         wanted = dict.fromkeys(_tree.names(tree))
         # Whole is what no rank wants in rows.
         rows = {name: rows[name] for name in wanted if name in rows} if rows else {}
-        parted = set().union(*comm.allgather(set(rows)))
-        found = _read_whole(comm, file, tensors, [name for name in wanted
-                                                  if name not in parted], path)
-        found.update(_read_rows(comm, file, tensors, {
-            name: rows.get(name, (None,)) for name in wanted if name in parted},
-            os.fsdecode(path)))
-    finally:
-        file.Close()
+        parted = set().union(*group.allgather(set(rows)))
+        found = _read_whole(file, tensors, [name for name in wanted if name not in parted])
+        if parted:
+            found.update(_read_rows(file, tensors, {
+                name: rows.get(name, (None,)) for name in wanted if name in parted}))
 
     def take(name):
         dtype, array = tensors[name]["dtype"], found[name]
@@ -240,11 +203,10 @@ def load(path: str | os.PathLike, comm: MPI.Comm | None,
     return _tree.unpack(tree, take), last.content.get("meta")
 
 
-def load_checkpoint(path: str | os.PathLike, comm: MPI.Comm | None = None,
+def load_checkpoint(path: str | os.PathLike, comm: Any = None,
                     names: Iterable[str] | None = None,
                     rows: dict[str, tuple[int, int]] | None = None,
-                    info: MPI.Info = MPI.INFO_NULL
-                    ) -> tuple[dict[Any, Any], Any]:
+                    info: Any = None) -> tuple[dict[Any, Any], Any]:
     """Read the last complete checkpoint: (the dictionary that was saved, with arrays for
     its tensors; meta). Collective.
 

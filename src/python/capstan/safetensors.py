@@ -7,6 +7,7 @@ models in several files, _dtypes.py the types.
 """
 from __future__ import annotations
 
+import collections
 import contextlib
 import errno
 import json
@@ -15,9 +16,9 @@ import warnings
 from typing import Any, Callable, Collection, Iterator, NamedTuple
 
 import numpy
-from mpi4py import MPI
 
-from capstan import _boxes, _dtypes, _file, _regions, _shards
+from capstan import _dtypes, _file, _join, _regions, _shards, _tied
+from capstan._group import Group
 from capstan._lib import Error
 from capstan._node import Node
 
@@ -51,35 +52,35 @@ class SafeTensors:
             whole numbers, not the values as float32; or the types to do so for
     """
 
-    def __init__(self, path: str | os.PathLike, comm: MPI.Comm | None = None,
-                 info: MPI.Info = MPI.INFO_NULL,
+    def __init__(self, path: str | os.PathLike, comm: Any = None, info: Any = None,
                  bits: bool | Collection[str] = False):
         self.path = path
-        self.comm = comm if comm is not None else MPI.COMM_WORLD
+        self._group = _join.to_load(comm, path, "file")
+        self.comm = self._group.comm
         as_bits = _dtypes.DECODE if bits is True else bits or ()
         self._decode = {name: decode for name, decode in _dtypes.DECODE.items()
                         if name not in as_bits}
-        self._file = _file.open_file(self.comm, path, MPI.MODE_RDONLY, info)
+        self._file = _file.open_file(self._group, path, info)
         try:
             self._read_header()
         except Error:
-            self._file.Close()
+            self._file.close()
             raise
 
     def _refuse(self, why):
         raise Error(-errno.EPROTO, f"{self.path}: not safetensors: {why}")
 
     def _read_header(self):
-        size = _file.attempt(self.comm, self._file.Get_size)
+        size = self._file.size()
         if size < 8:
             self._refuse(f"{size} bytes")
         length = numpy.empty(1, "<u8")
-        _file.read_all(self.comm, self._file, 0, length, self.path)
+        self._file.read_all(0, length)
         length = int(length[0])
         if length > min(size - 8, HEADER_MAX):
             self._refuse(f"a header of {length} bytes in a file of {size}")
         header = numpy.empty(length, numpy.uint8)
-        _file.read_all(self.comm, self._file, 8, header, self.path)
+        self._file.read_all(8, header)
         self._data, self._size = 8 + length, size
         try:
             header = json.loads(header.tobytes())
@@ -99,6 +100,9 @@ class SafeTensors:
                 entry.type in DTYPES and end - begin != _nbytes(entry):
             self._refuse(f"{name}: bytes {begin} to {end} for {shape}")
         return entry
+
+    def _add_name(self, name: str, of: str) -> None:
+        self._tensors[name] = self._tensors[of]
 
     def _find(self, name):
         """The entry of a tensor that can be given."""
@@ -141,9 +145,8 @@ class SafeTensors:
         """A tensor, or its rows start to stop along the first axis: the same on
         all ranks (each byte is read once) or this rank's own."""
         # What is wrong on one rank only must not leave the others in the read.
-        begin, array = _file.attempt(self.comm, self._rows, name, start, stop)
-        _file.read_all(self.comm, self._file, self._data + begin, array,
-                       f"{self.path}: {name}")
+        begin, array = self._group.attempt(self._rows, name, start, stop)
+        self._file.read_all(self._data + begin, array)
         decode = self._decode.get(self.type(name))
         return decode(array) if decode is not None else array
 
@@ -188,7 +191,7 @@ class SafeTensors:
         node share, if it is given."""
         regions = [_regions.Region(self.offset(name), self._data + self._tensors[name].end,
                                    name) for name in self._known(names)]
-        for run, data in _regions.read(self.comm, self._file, regions, node, self.path):
+        for run, data in _regions.read(self._file, regions, node):
             # None of the run is kept where most of it is not needed.
             has_decoded = any(self.type(name) in self._decode for name in run)
             for name, piece in zip(run, data):
@@ -202,32 +205,34 @@ class SafeTensors:
                     yield name, array.copy() if has_decoded else array
 
     def read_parts(self, shard: Callable[[str, tuple[int, ...]], Any],
-                   names: Collection[str] | None = None) -> dict[str, numpy.ndarray]:
-        """This rank's parts of them: shard(name, shape) is as for load_safetensors()."""
+                   names: Collection[str] | None = None, share: bool = True
+                   ) -> dict[str, numpy.ndarray]:
+        """This rank's parts of them: shard and share are as for load_safetensors()."""
         # What is wrong on one rank only must not leave the others in the read.
-        parts, boxes = _file.attempt(self.comm, self._choose, shard, self._known(names))
-        _boxes.move(self.comm, self._file, boxes, False, str(self.path))
-        for name, array in parts.items():
+        parts = self._group.attempt(self._choose, shard, self._known(names))
+        data = _regions.read_parts(self._file, parts.values(), share)
+        users = collections.Counter(parts.values())
+        found = {}
+        for name, part in parts.items():
+            users[part] -= 1
+            array = _regions.as_array(data[part] if users[part] else data.pop(part),
+                                      numpy.dtype(DTYPES[self.type(name)]), part.lengths)
             decode = self._decode.get(self.type(name))
-            if decode is not None:
-                parts[name] = decode(array)
-        return parts
+            found[name] = decode(array) if decode is not None else array
+        return found
 
     def _choose(self, shard, names):
-        parts, boxes = {}, []
+        parts = {}
         for name in names:
             kind, shape, begin, _ = self._tensors[name]
             index = shard(name, shape)
-            if index is None:
-                continue
-            start, lengths = _part(name, shape, index)
-            parts[name] = array = numpy.empty(lengths, DTYPES[kind])
-            boxes.append(_boxes.Box(self._data + begin, array.itemsize, shape, start,
-                                    lengths, array.ctypes.data))
-        return parts, boxes
+            if index is not None:
+                parts[name] = _regions.Part(self._data + begin, _dtypes.stored(kind).itemsize,
+                                            shape, *_part(name, shape, index))
+        return parts
 
     def close(self) -> None:
-        self._file.Close()
+        self._file.close()
 
     def __enter__(self):
         return self
@@ -254,32 +259,44 @@ def _part(name, shape, index):
         raise Error(-errno.EINVAL, f"{name}: {index} are not slices of {shape}")
     edges = [one.indices(n)[:2] for one, n in zip(index, shape)]
     edges += [(0, n) for n in shape[len(index):]]
-    return ([begin for begin, _ in edges],
-            [max(end - begin, 0) for begin, end in edges])
+    return (tuple(begin for begin, _ in edges),
+            tuple(max(end - begin, 0) for begin, end in edges))
 
 
-def rows_of(comm: MPI.Comm) -> Callable[[str, tuple[int, ...]], Any]:
+def rows_of(comm: Any) -> Callable[[str, tuple[int, ...]], Any]:
     """A shard() that gives each rank as many rows, and all of them a single number."""
+    rank, size = comm.place if isinstance(comm, Group) else (comm.rank, comm.size)
+
     def shard(_, shape):
         if not shape:
             return ...
-        return slice(*(shape[0] * (comm.rank + i) // comm.size for i in (0, 1)))
+        return slice(*(shape[0] * (rank + i) // size for i in (0, 1)))
 
     return shard
 
 
-class _Model:
-    """The files of a model, open on all ranks of comm."""
+class Model:
+    """The files of a model, open on all ranks of a group until `stack` is closed.
 
-    def __init__(self, stack, comm, path, info, bits):
-        shards = _shards.find(comm, path, info)
+    files   each with the names of the tensors to take from it
+    ties    {name that was left out: name of the same tensor}, if they are asked for
+    """
+
+    def __init__(self, stack: contextlib.ExitStack, group: Group, path: str | os.PathLike,
+                 info: Any, bits: bool | Collection[str], has_ties: bool):
+        shards = _shards.find(group, path, info)
         files = _shards.open_all(
             shards, lambda path: stack.enter_context(
-                SafeTensors(path, comm, info, bits)))
+                SafeTensors(path, group, info, bits)))
         self.files = list(zip(files, _shards.share_out(shards, files)))
         self.refused: dict[str, Error] = {}
         for file in files:
             self.refused.update(file.refused())
+        self.ties = _tied.find(group, path, info, files, set(self.names())) if has_ties else {}
+        for name, stored in self.ties.items():
+            file, names = next(pair for pair in self.files if stored in pair[1])
+            file._add_name(name, stored)
+            names.add(name)
 
     def names(self) -> Iterator[str]:
         """Of all that can be read, as the files' headers have them."""
@@ -288,62 +305,61 @@ class _Model:
                         name not in self.refused)
 
 
-def _load_parts(model, shard, give):
-    for file, names in model.files:
-        for name, array in file.read_parts(shard, names).items():
-            yield name, give(file.type(name), array)
+def _load_parts(model, shard, share, give):
+    return {name: give(file.type(name), array) for file, names in model.files
+            for name, array in file.read_parts(shard, names, share).items()}
 
 
 def _load_whole(model, node, give):
+    tensors = dict.fromkeys(model.names())
     for file, names in model.files:
-        for name, array in file.read_each(names, node):
-            yield name, give(file.type(name), array)
+        for name, array in file.read_each(names - model.ties.keys(), node):
+            tensors[name] = give(file.type(name), array)
+    return tensors | {name: tensors[stored] for name, stored in model.ties.items()}
 
 
-def load(path: str | os.PathLike, comm: MPI.Comm | None, info: MPI.Info,
+def load(path: str | os.PathLike, comm: Any, info: Any,
          bits: bool | Collection[str], give: Callable[[str, numpy.ndarray], Any],
          shard: str | Callable[[str, tuple[int, ...]], Any] | None = None,
-         share: bool = True) -> dict[str, Any]:
+         share: bool = True, has_ties: bool = False) -> dict[str, Any]:
     """load_safetensors(), with give(type, array) in place of each array."""
-    comm = comm if comm is not None else MPI.COMM_WORLD
     if isinstance(shard, str) and shard != "rows":
         raise Error(-errno.EINVAL, f"shard={shard!r} is neither 'rows' nor a function")
+    group = _join.to_load(comm, path, "model", shard is None, share, has_ties)
     with contextlib.ExitStack() as stack:
-        model = _Model(stack, comm, path, info, bits)
+        model = Model(stack, group, path, info, bits, has_ties)
         if shard is not None:
-            shard = rows_of(comm) if isinstance(shard, str) else shard
-            tensors = dict(_load_parts(model, shard, give))
+            shard = rows_of(group) if isinstance(shard, str) else shard
+            tensors = _load_parts(model, shard, share, give)
         else:
-            node = Node(comm, not share) if comm.size > 1 else None
-            if node is not None:
-                stack.callback(node.close)
-            tensors = dict.fromkeys(model.names())
-            tensors.update(_load_whole(
-                model, node if node is not None and node.can_share else None, give))
+            tensors = _load_whole(model, Node.find(group, not share), give)
         refused = model.refused
     if not refused:
         return tensors
-    if comm.rank == 0:
+    if group.place[0] == 0:
         warnings.warn(f"left out: {'; '.join(map(str, refused.values()))}",
                       stacklevel=3)
     return _Incomplete(tensors, refused)
 
 
-def load_safetensors(path: str | os.PathLike, comm: MPI.Comm | None = None,
-                     info: MPI.Info = MPI.INFO_NULL, bits: bool = False,
+def load_safetensors(path: str | os.PathLike, comm: Any = None, info: Any = None,
+                     bits: bool = False,
                      shard: str | Callable[[str, tuple[int, ...]], Any] | None = None,
                      share: bool = True) -> dict[str, numpy.ndarray]:
     """The tensors of a model on all ranks: {name: array}. Collective.
 
     path    a safetensors file, the index of a model in several files
             (model.safetensors.index.json), or a directory with either
+    comm    None: all ranks of the job; a communicator of mpi4py; a process group of
+            PyTorch; "self": this process alone
+    info    hints, where MPI-IO reads
     bits    give what NumPy has no type for (BF16, F8_...) as its bits, not as
             float32
     shard   None: all ranks get whole tensors
             "rows": each rank gets its part of the rows, in order of the ranks
             shard(name, shape): what this rank gets of a tensor: a slice or a tuple
             of slices; ... for all of it; None to leave it out
-    share   whole tensors are in a node's memory once, until a rank changes them;
+    share   equal tensors are in a node's memory once, until a rank changes them;
             False: each rank has memory of its own from the beginning
 
     Each byte that a rank wants is read once for all. A tensor whose type is not

@@ -28,9 +28,8 @@ from typing import Any, Callable, Iterable
 
 import numpy
 import torch
-from mpi4py import MPI
 
-from capstan import _dtypes, checkpoint
+from capstan import _checkpoint_id, _dtypes, checkpoint
 from capstan._lib import Error
 from capstan._process_group import init_process_group
 from capstan._torch_data import Dataset, ImageFolder, image
@@ -46,6 +45,8 @@ _TYPES = {kind: getattr(torch, name) for kind, name in _dtypes.TORCH.items()
 # Where there are no unsigned numbers of more than 8 bits (before PyTorch 2.3).
 _WIDER = {} if hasattr(torch, "uint16") else {"u2": "i4", "u4": "i8", "u8": "i8"}
 
+_checkpoint_id.install()
+
 
 def _tensor(kind: str, array: numpy.ndarray) -> torch.Tensor:
     if kind in _TYPES:  # then the array is its bits
@@ -59,21 +60,20 @@ def _tensor(kind: str, array: numpy.ndarray) -> torch.Tensor:
     return torch.from_numpy(array.astype(wider))
 
 
-def load_safetensors(path: str | os.PathLike, comm: MPI.Comm | None = None,
-                     info: MPI.Info = MPI.INFO_NULL,
+def load_safetensors(path: str | os.PathLike, comm: Any = None, info: Any = None,
                      shard: str | Callable[[str, tuple[int, ...]], Any] | None = None,
                      share: bool = True) -> dict[str, torch.Tensor]:
     """capstan.load_safetensors() with PyTorch's types: BF16 is torch.bfloat16,
     F8_E4M3 torch.float8_e4m3fn. Where this PyTorch lacks a type, the values come in
     one that holds them exactly: float32 for F8_..., int32 or int64 for U16, U32 and
-    U64."""
-    return load(path, comm, info, _TYPES, _tensor, shard, share)
+    U64. Tied weights, which a file has once, come under all their names."""
+    return load(path, comm, info, _TYPES, _tensor, shard, share, True)
 
 
-def load_checkpoint(path: str | os.PathLike, comm: MPI.Comm | None = None,
+def load_checkpoint(path: str | os.PathLike, comm: Any = None,
                     names: Iterable[str] | None = None,
                     rows: dict[str, tuple[int, int]] | None = None,
-                    info: MPI.Info = MPI.INFO_NULL
+                    info: Any = None
                     ) -> tuple[dict[str, torch.Tensor], Any]:
     """capstan.load_checkpoint() with the types of the tensors that were saved."""
     return checkpoint.load(path, comm, names, rows, info, _TYPES, _tensor)

@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""StorageReader. Each rank reads the index by itself, and learns PyTorch's other ranks from
+the plans; in read_data() they read the tensors together."""
+from __future__ import annotations
+
+import base64
+import contextlib
+import dataclasses
+import errno
+import io
+import pickle
+from typing import Any, NamedTuple
+
+import numpy
+import torch
+
+from capstan import _boxes, _commits, _dcp, _dtypes, _file, _gloo, _handles, _join, _shards
+from capstan import _torch_directory
+from capstan._group import Group
+from capstan._lib import Error
+from capstan.safetensors import Model
+
+
+class _Place(NamedTuple):
+    """A tensor of a file, or a pickled object: then its shape is its length."""
+    file: int
+    dtype: str
+    shape: tuple[int, ...]
+    offset: int
+    is_object: bool
+
+
+def _torch_type(kind):
+    """None: this PyTorch has none."""
+    if kind in _dtypes.TORCH:
+        return getattr(torch, _dtypes.TORCH[kind], None)
+    try:
+        return torch.from_numpy(numpy.empty(0, _dtypes.stored(kind))).dtype
+    except TypeError:
+        return None
+
+
+class StorageReader(_dcp.Storage, _dcp.Reader):
+    """Reads what StorageWriter, save_checkpoint() or PyTorch's FileSystemWriter wrote, and
+    models in safetensors files: each byte once for all ranks that want it.
+
+    path   the checkpoint; a safetensors file, an index of several, or their directory
+    comm   mpi4py's communicator of PyTorch's ranks, for MPI-IO; "self": each reads alone
+    """
+
+    _names: list[str]  # of the files
+    _places: dict[str, _Place]
+    _generation = 0
+    _directory: Any = None  # the metadata of FileSystemWriter's
+
+    def _add_checkpoint(self, index: dict[str, Any]) -> Any:
+        """Returns the planner's data."""
+        more = index.get("torch", {})
+        objects = set(more.get("objects", ()))
+        for name, entry in index["tensors"].items():
+            self._places[name] = _Place(0, entry["dtype"], tuple(entry["shape"]),
+                                        entry["offset"], name in objects)
+        for name, rank in more.get("own", ()):
+            place = self._places.pop(_dcp.own_name(name, rank))
+            if rank == _dcp.torch_rank():
+                self._places[name] = place
+        return pickle.loads(base64.b64decode(more["planner"])) if more else None
+
+    def _add_safetensors(self) -> None:
+        with contextlib.ExitStack() as stack:
+            files = Model(stack, self._alone, self._name, self._info, False, True).files
+            for i, (file, names) in enumerate(files):
+                for name in names:
+                    if file.type(name) in _dtypes.STORED:
+                        self._places[name] = _Place(i, file.type(name), file.shape(name),
+                                                    file.offset(name), False)
+        self._names = [file.path for file, _ in files]
+
+    def read_metadata(self) -> Any:
+        """Each rank by itself: PyTorch has not said yet which ranks take part."""
+        self._names, self._places = [self._name], {}
+        self._generation, self._directory, last, planner_data = 0, None, None, None
+        if _shards.is_directory(self._alone, self._name, self._info):
+            self._directory = _torch_directory.find_metadata(self._name, _dcp.torch_rank())
+            if self._directory is not None:
+                return self._directory
+        else:
+            with _file.opened(self._alone, self._name, self._info) as file:
+                last = _commits.find_last(file)
+        if last is None:
+            self._add_safetensors()
+        else:
+            self._generation = last.record.generation
+            planner_data = self._add_checkpoint(last.content)
+        return _dcp.metadata.Metadata(
+            {name: self._describe(place) for name, place in self._places.items()
+             if place.is_object or _torch_type(place.dtype) is not None}, planner_data)
+
+    @staticmethod
+    def _describe(place):
+        if place.is_object:
+            return _dcp.metadata.BytesStorageMetadata()
+        shape = torch.Size(place.shape)
+        return _dcp.metadata.TensorStorageMetadata(
+            _dcp.metadata.TensorProperties(dtype=_torch_type(place.dtype)), shape,
+            [_dcp.metadata.ChunkStorageMetadata(torch.Size([0] * len(shape)), shape)])
+
+    def set_up_storage_reader(self, metadata: Any, is_coordinator: bool, *_: Any,
+                              **__: Any) -> None:
+        pass
+
+    init = set_up_storage_reader  # before PyTorch 2
+
+    def prepare_local_plan(self, plan: Any) -> Any:
+        return dataclasses.replace(
+            plan, storage_data=(_dcp.torch_rank(), self._name, self._generation))
+
+    def prepare_global_plan(self, plans: list[Any]) -> list[Any]:
+        """Tell each rank who the others are."""
+        ranks: Any = [plan.storage_data[0] for plan in plans]
+        found = {plan.storage_data[1:] for plan in plans}
+        if len(found) > len({name for name, _ in found}):
+            raise Error(-errno.EBUSY, f"{self._name}: ranks found different checkpoints in it: "
+                                      "load when the save has ended")
+        if ranks == list(range(len(ranks))):
+            ranks = range(len(ranks))
+        return [dataclasses.replace(plan, storage_data=ranks) for plan in plans]
+
+    def _meet(self, ranks: Any) -> Group:
+        if self._mpi and (self._mpi.size == len(ranks) or self._comm is not None or
+                          _join.torch_world() is None):
+            return self._mpi
+        if len(ranks) == 1 or self._comm == "self":
+            return self._alone
+        met = _gloo.meet(ranks, ranks.index(_dcp.torch_rank()), _join.load_use(),
+                         _handles.identify(self._name))
+        return met if isinstance(met, Group) else self._alone
+
+    def _prepare(self, plan, planner):
+        """What this rank wants: boxes of each file, and what to do with the memory."""
+        boxes, ends = [[] for _ in self._names], []
+        for item in plan.items:
+            place = self._places[item.storage_index.fqn]
+            if place.is_object:
+                data = numpy.empty(place.shape, numpy.uint8)
+                boxes[place.file].append(_boxes.whole(place.offset, data))
+                ends.append((planner.load_bytes, item, data, None))
+                continue
+            target = planner.resolve_tensor(item).detach()
+            memory = target
+            if target.device.type != "cpu" or not target.is_contiguous() or \
+                    target.dtype != _torch_type(place.dtype):
+                memory = torch.empty(target.shape, dtype=_torch_type(place.dtype), device="cpu")
+            first = item.storage_index.offset or [0] * len(place.shape)
+            start = [a + b for a, b in zip(first, item.storage_offsets)]
+            if tuple(target.shape) != tuple(item.lengths):
+                raise Error(-errno.EINVAL, f"{item.storage_index.fqn}: {item.lengths} for "
+                                           f"a tensor of {target.shape}")
+            boxes[place.file].append(_boxes.Box(
+                place.offset, memory.element_size(), place.shape, start, item.lengths,
+                memory.data_ptr()))
+            ends.append((planner.commit_tensor, item, memory, target))
+        return boxes, ends
+
+    @staticmethod
+    def _finish(ends):
+        for call, item, memory, target in ends:
+            if target is None:
+                memory = io.BytesIO(memory.tobytes())
+            elif memory is not target:
+                target.copy_(memory)
+            call(item, memory if target is None else target)
+
+    def read_data(self, plan: Any, planner: Any) -> torch.futures.Future:
+        group = self._meet(plan.storage_data)
+        if self._directory is not None:
+            _torch_directory.read(group, self._name, self._directory, plan.items, planner)
+            return _dcp.done(None)
+        boxes, ends = group.attempt(self._prepare, plan, planner)
+        for name, wanted in zip(self._names, boxes):
+            if any(group.allgather(bool(wanted))):
+                with _file.opened(group, name, self._info) as file:
+                    file.move(wanted, False)
+        group.attempt(self._finish, ends)
+        return _dcp.done(None)

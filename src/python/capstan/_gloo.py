@@ -1,0 +1,226 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""PyTorch's ranks as a Group: a gloo group of our own, which the program's process
+groups know nothing of, whatever their backend.
+
+Ranks find each other in the store of the default process group, or before there is one
+in torchrun's. Programs also load on one rank only, so each call begins with a meeting:
+
+    1. A rank counts itself in the open round, and waits until all are counted or
+       nobody has come for PATIENCE seconds.
+    2. The first rank that stops waiting sets the verdict, "together" or "alone", and the
+       others take it. The next round is open then.
+    3. Together, the ranks connect if this is their first time, and compare their tasks.
+
+Possible failures: a rank that dies is an Error on the others, as soon as gloo notices.
+"""
+from __future__ import annotations
+
+import atexit
+import contextlib
+import datetime
+import errno
+import functools
+import hashlib
+import ipaddress
+import os
+import pickle
+import socket
+import time
+import warnings
+from typing import Any, Callable, Iterator, Sequence
+
+import numpy
+import torch
+import torch.distributed as dist
+
+from capstan._group import Group
+from capstan._lib import Error
+
+PATIENCE = 20.0  # seconds; $CAPSTAN_JOIN_SECONDS
+SAVE_PATIENCE = 30  # times as long for a save, which cannot go on alone
+_TIMEOUT = datetime.timedelta(minutes=30)  # of one transfer, as in PyTorch
+_INLINE = 248  # bytes of a value that travel with its length
+
+
+@contextlib.contextmanager
+def _as_error() -> Iterator[None]:
+    try:
+        yield
+    except RuntimeError as error:
+        raise Error(-errno.ECONNRESET, f"another rank cannot be reached: {error}") from error
+
+
+def _wait(work: Any) -> None:
+    with _as_error():
+        work.wait()
+
+
+def _route(host: str) -> str:
+    """This host's address on the way there. Nothing is sent."""
+    family, kind, _, _, address = socket.getaddrinfo(host, 1, type=socket.SOCK_DGRAM)[0]
+    with socket.socket(family, kind) as probe:
+        probe.connect(address)
+        return probe.getsockname()[0]
+
+
+def _address(store: Any, rank: int, size: int) -> str:
+    """Where the other ranks reach this one; "": as gloo thinks. gloo goes by the host's
+    name, which Debian resolves to a loopback address."""
+    own = ""
+    with contextlib.suppress(KeyError, OSError):
+        own = _route(os.environ["MASTER_ADDR"])
+    store.set(f"address/{rank}", own or "-")
+    if not own or not ipaddress.ip_address(own).is_loopback:
+        return own
+    for other in range(size):  # this is the master's host
+        address = store.get(f"address/{other}").decode()
+        if address != "-" and not ipaddress.ip_address(address).is_loopback:
+            return _route(address)
+    return own
+
+
+def _connect(store: Any, rank: int, size: int) -> Any:
+    gloo: Any = dist.ProcessGroupGloo
+    address = _address(store, rank, size)
+    if not address or os.environ.get("GLOO_SOCKET_IFNAME"):
+        return gloo(store, rank, size, _TIMEOUT)
+    options = gloo._Options()
+    options._timeout, options._devices = _TIMEOUT, [gloo.create_device(hostname=address)]
+    return gloo(store, rank, size, options)
+
+
+def _node_name() -> Any:
+    """Equal where processes see each other in /proc."""
+    try:
+        with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+            return file.read(), os.readlink("/proc/self/ns/pid")
+    except OSError:
+        return socket.gethostname()
+
+
+class GlooGroup(Group):
+    def __init__(self, store: Any, rank: int, size: int):
+        super().__init__((rank, size))
+        self.rank, self.size = rank, size
+        with _as_error():
+            self._gloo = _connect(store, rank, size)
+        first: dict[Any, int] = {}
+        self._nodes = [first.setdefault(name, i)
+                       for i, name in enumerate(self.allgather(_node_name()))]
+
+    def _allgather_bytes(self, data: bytes, length: int) -> numpy.ndarray:
+        own = torch.frombuffer(bytearray(data.ljust(length, b"\0")), dtype=torch.uint8)
+        rows = numpy.empty((self.size, length), numpy.uint8)
+        _wait(self._gloo.allgather([list(map(torch.from_numpy, rows))], [own]))
+        return rows
+
+    def allgather(self, value: Any) -> list[Any]:
+        data = pickle.dumps(value)
+        rows = self._allgather_bytes(len(data).to_bytes(8, "little") + data[:_INLINE],
+                                     8 + _INLINE)
+        longest = int(rows[:, :8].copy().view("<u8").max())
+        rows = rows[:, 8:] if longest <= _INLINE else self._allgather_bytes(data, longest)
+        return [pickle.loads(row.data) for row in rows]
+
+    def broadcast(self, value: Any) -> Any:
+        data = bytearray(pickle.dumps(value) if self.rank == 0 else b"")
+        data = data.ljust(self.allgather(len(data))[0])
+        _wait(self._gloo.broadcast([torch.frombuffer(data, dtype=torch.uint8)]))
+        return pickle.loads(data)
+
+    def nodes(self) -> list[int]:
+        return self._nodes
+
+    def send(self, data: numpy.ndarray, rank: int) -> Callable[[], Any]:
+        with _as_error():
+            return functools.partial(_wait, self._gloo.send([torch.from_numpy(data)], rank, 0))
+
+    def receive(self, data: numpy.ndarray, rank: int) -> Callable[[], Any]:
+        with _as_error():
+            return functools.partial(_wait, self._gloo.recv([torch.from_numpy(data)], rank, 0))
+
+    def close(self) -> None:
+        self._gloo = None
+
+
+_groups: dict[str, GlooGroup] = {}  # by their names in the store
+
+
+@atexit.register
+def _close_all() -> None:
+    """gloo's threads must end before the interpreter does."""
+    for group in _groups.values():
+        group.close()
+
+
+_abandoned: list[Any] = []  # a forked child lacks the threads that closing would join
+
+
+def _forget() -> None:
+    _abandoned.extend(_groups.values())
+    _groups.clear()
+    _launcher_store.cache_clear()
+
+
+os.register_at_fork(after_in_child=_forget)
+
+
+@functools.lru_cache(None)
+def _launcher_store() -> Any:
+    return dist.TCPStore(os.environ["MASTER_ADDR"], int(os.environ["MASTER_PORT"]),
+                         is_master=False)
+
+
+def members_of(process_group: Any) -> list[int]:
+    """Its ranks' numbers in the default process group."""
+    return [dist.get_global_rank(process_group, i) for i in range(process_group.size())]
+
+
+def _await_all(store: Any, key: str, size: int, patience: float, is_needed: bool) -> int:
+    """Count this rank, and wait for the others. Returns how many have come."""
+    count, since, has_told = store.add(key, 1), time.monotonic(), False
+    while count < size:
+        waited = time.monotonic() - since
+        if waited > patience * (SAVE_PATIENCE if is_needed else 1):
+            break
+        if waited > patience and not has_told:
+            has_told = True
+            warnings.warn(f"a checkpoint waits for {size - count} of {size} ranks")
+        time.sleep(min(0.002 + waited / 8, 0.25))
+        before, count = count, store.add(key, 0)
+        if count != before:
+            since = time.monotonic()
+    return count
+
+
+def _hold_round(store: Any, size: int, is_needed: bool) -> tuple[int, str]:
+    """Its number, and the verdict: "together", or how many ranks came."""
+    given = os.environ.get("CAPSTAN_JOIN_SECONDS", "")
+    patience = int(given) if given.isdecimal() else PATIENCE
+    number = int(store.compare_set("round", "", "0"))
+    count = _await_all(store, f"{number}/count", size, patience, is_needed)
+    verdict = store.compare_set(f"{number}/verdict", "",
+                                "together" if count >= size else str(count)).decode()
+    store.compare_set("round", str(number), str(number + 1))
+    if count < size:
+        store.add(f"{number}/count", size)  # so that the others stop waiting
+    return number, verdict
+
+
+def meet(members: Sequence[int], rank: int, use: str, task: Any,
+         is_needed: bool = False) -> Group | str:
+    """The group of those ranks, of which this is members[rank], if all come for the same
+    use. Else why not; "": their tasks differ."""
+    name = hashlib.sha256(repr((list(members), use, dist.is_initialized(), os.environ.get(
+        "TORCHELASTIC_RESTART_COUNT"))).encode()).hexdigest()[:16]
+    with _as_error():
+        store = dist.PrefixStore(f"capstan/{name}", dist.distributed_c10d._get_default_store()
+                                 if dist.is_initialized() else _launcher_store())
+        number, verdict = _hold_round(store, len(members), is_needed)
+    if verdict != "together":
+        return f"only {verdict} of {len(members)} ranks came"
+    # The mark is in the store, so a process group that is made anew gets a new group.
+    if store.add(f"connected/{rank}", 1) == 1 or name not in _groups:
+        _groups[name] = GlooGroup(dist.PrefixStore(str(number), store), rank, len(members))
+    group = _groups[name]
+    return group if all(other == task for other in group.allgather(task)) else ""
