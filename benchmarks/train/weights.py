@@ -2,18 +2,23 @@
 """What benchmarks/weights runs: a model, and ranks that load it.
 
     weights.py make DIRECTORY MB       model.safetensors, and model.pt by torch.save()
-    weights.py load WAY MODEL          under mpirun; prints an object of JSON
+    weights.py run WAY MODEL MB        under mpirun or torchrun; prints an object of JSON
     weights.py table ROWS [RATE SERVERS]   ROWS: an object a line; RATE: bytes a second
                                        of each link
 
-Ways: mount, torch.load() on each rank; broadcast, torch.load() on one rank, and each
-tensor to the others by MPI_Bcast; capstan, capstan.torch.load_safetensors(); shards, the
-same in two tensor shards: half of the rows or, in turn, of the columns of each matrix.
+Ways: mount, torch.load() on each rank; safetensors, its own load_file() on each rank;
+broadcast, torch.load() on one rank, and each tensor to the others by MPI_Bcast; capstan,
+capstan.torch.load_safetensors(); shards, the same in two tensor shards: half of the rows
+or, in turn, of the columns of each matrix.
+
+Two ways save a model whose rows are spread over the ranks, by torch.distributed.checkpoint
+under torchrun: save, by Capstan's StorageWriter; save-mount, by PyTorch's own writer.
 
 A rank is done when it has read each number of its tensors once, so memory that is
 merely mapped is no advantage. The sums are compared between ranks, and by the script
 between ways.
 """
+import importlib
 import json
 import os
 import struct
@@ -61,6 +66,12 @@ def from_mount(path, _):
     return torch.load(path)
 
 
+def by_safetensors(path: str, _: Any) -> Any:
+    import safetensors.torch
+
+    return safetensors.torch.load_file(path)
+
+
 def by_broadcast(path, comm):
     """The usual way: what there is, then one tensor after the other."""
     import torch
@@ -95,8 +106,27 @@ def in_shards(path: str, comm: Any) -> Any:
     return capstan.torch.load_safetensors(path, shard=shard)
 
 
-WAYS = {"mount": from_mount, "broadcast": by_broadcast, "capstan": from_capstan,
-        "shards": in_shards}
+WAYS = {"mount": from_mount, "safetensors": by_safetensors, "broadcast": by_broadcast,
+        "capstan": from_capstan, "shards": in_shards}
+
+
+class TorchRanks:
+    """What is used here of an MPI communicator, for ranks of torchrun."""
+
+    def __init__(self) -> None:
+        import torch.distributed as dist
+
+        dist.init_process_group("gloo")
+        self.rank, self.size, self.Barrier = dist.get_rank(), dist.get_world_size(), dist.barrier
+        self._dist = dist
+
+    def allgather(self, value: Any) -> list[Any]:
+        values = [None] * self.size
+        self._dist.all_gather_object(values, value)
+        return values
+
+    def close(self) -> None:
+        self._dist.destroy_process_group()
 
 
 def memory():
@@ -113,12 +143,45 @@ def total(tensors):
                for tensor in tensors.values())
 
 
-def load(way, path):
-    from mpi4py import MPI
+def save(way: str, path: str, megabytes: float, comm: Any) -> None:
+    import torch
+    import torch.distributed.checkpoint as dcp
+    from torch.distributed.tensor import DeviceMesh, Shard, distribute_tensor
 
-    import capstan.torch  # noqa: F401  that no way pays for imports
+    from capstan.torch import StorageWriter
 
-    comm = MPI.COMM_WORLD
+    mesh = DeviceMesh("cpu", list(range(comm.size)))
+    state = {name: distribute_tensor(torch.rand(shape, dtype=torch.bfloat16), mesh, [Shard(0)],
+                                     src_data_rank=None) for name, shape in layers(megabytes)}
+    writer = StorageWriter(path) if way == "save" else dcp.FileSystemWriter(path)
+    before, processor = memory(), time.process_time()
+    comm.Barrier()
+    begin = time.perf_counter()
+    dcp.save(state, storage_writer=writer)
+    seconds = max(comm.allgather(time.perf_counter() - begin))
+    used = sum(comm.allgather(time.process_time() - processor))
+    grown = sum(comm.allgather(memory() - before))
+    size = sum(tensor.numel() * 2 for tensor in state.values())
+    if comm.rank == 0:
+        print(json.dumps({"way": way, "ranks": comm.size, "seconds": seconds, "processor": used,
+                          "memory": grown, "load_seconds": seconds, "bytes": size,
+                          "rank_bytes": size // comm.size}))
+
+
+def run(way: str, path: str, megabytes: str) -> None:
+    comm: Any = TorchRanks() if "TORCHELASTIC_RUN_ID" in os.environ else \
+        importlib.import_module("mpi4py.MPI").COMM_WORLD
+    # So that no way pays for imports.
+    importlib.import_module("safetensors.torch" if way == "safetensors" else "capstan.torch")
+    if way in WAYS:
+        load(way, path, comm)
+    else:
+        save(way, path, float(megabytes), comm)
+    if isinstance(comm, TorchRanks):
+        comm.close()
+
+
+def load(way, path, comm):
     before, processor = memory(), time.process_time()
     comm.Barrier()
     begin = time.perf_counter()
@@ -127,11 +190,11 @@ def load(way, path):
     sums = total(tensors)
     comm.Barrier()
     seconds = time.perf_counter() - begin
-    used = comm.reduce(time.process_time() - processor)
+    used = sum(comm.allgather(time.process_time() - processor))
     # All have theirs now, so what they share is counted once.
-    grown = comm.reduce(memory() - before)
-    sums = comm.gather(sums)
-    loaded = comm.reduce(loaded, MPI.MAX)
+    grown = sum(comm.allgather(memory() - before))
+    sums = comm.allgather(sums)
+    loaded = max(comm.allgather(loaded))
     if comm.rank == 0:
         parts = 2 if way == "shards" else 1
         assert sums[parts:] == sums[:-parts], "ranks have different weights"
@@ -148,7 +211,7 @@ def load(way, path):
 def table(path, rate=None, servers=None):
     with open(path, encoding="utf-8") as file:
         rows = [json.loads(line) for line in file]
-    assert len({row["sum"] for row in rows}) == 1, "ways have different weights"
+    assert len({row["sum"] for row in rows if "sum" in row}) <= 1, "ways have different weights"
     ways = {row["way"]: [] for row in rows}
     for row in sorted(rows, key=lambda row: row["seconds"]):
         ways[row["way"]].append(row)
@@ -167,7 +230,7 @@ def table(path, rate=None, servers=None):
 if __name__ == "__main__":
     if sys.argv[1] == "make":
         make(sys.argv[2], float(sys.argv[3]))
-    elif sys.argv[1] == "load":
-        load(*sys.argv[2:])
+    elif sys.argv[1] == "run":
+        run(*sys.argv[2:])
     else:
         table(sys.argv[2], *map(int, sys.argv[3:]))
