@@ -2,6 +2,7 @@
 /* buffers CASE...: move bytes from and to kinds of memory; say why that fails. */
 #include <capstan/cluster.h>
 #include <capstan/file.h>
+#include <capstan/gather.h>
 #include <capstan/namespace.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -126,6 +127,34 @@ static void gap(void)
          "success, but wrong bytes");
 }
 
+/* Pieces of one size, from the end of the file to its start. */
+static void gather_into(char *memory, size_t count, size_t length, size_t stride)
+{
+    struct capstan_piece pieces[64];
+
+    for (size_t i = 0; i < count; i++) {
+        pieces[i] = (struct capstan_piece){file, N - (i + 1) * length, length,
+                                           memory + i * stride, 0};
+        memset(pieces[i].memory, 0, length);
+    }
+    TRY(capstan_gather_read(session, pieces, count));
+    for (size_t i = 0; i < count; i++)
+        must(pieces[i].done == length &&
+                 memcmp(pieces[i].memory, want + pieces[i].offset, length) == 0,
+             "success, but wrong bytes");
+}
+
+/* Small pieces, memory that is pinned, and memory that cannot be. */
+static void gather(void)
+{
+    char *memory = pages(NULL, 2 * N);
+
+    gather_into(memory, 64, 3000, 4000);
+    gather_into(memory, 10, N / 10, N / 10);
+    munmap(memory + N - 8192, 4096);
+    gather_into(memory, 2, N / 2, N);
+}
+
 /* The child opens a session of its own, as a worker of a data loader does. */
 static void forked(void)
 {
@@ -152,7 +181,9 @@ static void late(void)
     int rc;
 
     kill(server, SIGSTOP);
-    sleep(1);
+    must(system("while grep -h ^State: /proc/$SERVER/task/*/status | "
+                "grep -qv stopped; do sleep 0.2; done") == 0,
+         "the server does not stop");
     capstan_session_set_timeout(session, 1000);
     rc = capstan_file_read(file, 0, memory, N, &done);
     capstan_session_set_timeout(session, 0);
@@ -161,9 +192,9 @@ static void late(void)
     must(rc != 0, "the read did not time out");
     for (time_t end = time(NULL) + 3; time(NULL) < end;)
         capstan_session_wait(session, 100000);
+    read_into(got); /* so the server has dealt with the old request */
     for (size_t i = 0; i < N; i++)
         must(memory[i] == 0, "the server wrote to the buffer after the deadline");
-    read_into(got);
 }
 
 /* More than a low limit on locked memory leaves. */
@@ -182,24 +213,26 @@ static void large(void)
     write_from(want);
 }
 
-/* The command $OUTAGE takes a link down for $OUTAGE_S seconds. Reads fail
- * meanwhile, and the same session works afterwards. */
+/* The command $LINK_DOWN takes a link down, and $LINK_UP brings it back
+ * $OUTAGE_S seconds later. Reads fail meanwhile, and the same session works
+ * afterwards. */
 static void outage(void)
 {
-    time_t end = time(NULL) + atoi(variable("OUTAGE_S"));
     char name[] = "/gone1";
     unsigned nfailed = 0;
+    time_t end;
 
-    must(system(variable("OUTAGE")) == 0, "no outage");
+    must(system(variable("LINK_DOWN")) == 0, "no outage");
+    end = time(NULL) + atoi(variable("OUTAGE_S"));
     capstan_session_set_timeout(session, 3000);
-    while (time(NULL) < end) {
-        if (capstan_file_read(file, 0, got, N, &done) == 0)
-            continue;
-        nfailed++;
+    do {
+        must(capstan_file_read(file, 0, got, N, &done) != 0,
+             "a read has worked without the link");
         capstan_unlink(session, name);
-        name[5] = (char)('1' + nfailed % 6);
-    }
-    must(nfailed > 0, "no read has failed");
+        name[5] = (char)('1' + ++nfailed % 6);
+    } while (time(NULL) < end);
+    must(system(variable("LINK_UP")) == 0, "the outage does not end");
+    end = time(NULL);
     capstan_session_set_timeout(session, 0);
     read_into(got);
     printf("%u reads failed; one worked %ld s after the outage\n", nfailed,
@@ -216,7 +249,7 @@ static void run(const char *name)
                  {"mapped", mapped}, {"read_only", read_only},
                  {"gap", gap},       {"forked", forked},
                  {"late", late},     {"large", large},
-                 {"outage", outage}};
+                 {"gather", gather}, {"outage", outage}};
 
     puts(name);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)

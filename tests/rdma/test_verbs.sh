@@ -6,14 +6,22 @@
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 . "$top_srcdir/tests/rdma/lib.sh"
 
+with_cluster() {
+    [ -n "${SERVER:-}" ] || {
+        says "network: RDMA at $GUEST_ADDRESS" \
+            capstan up --wait $patience_s --stripe-size 256k &&
+            SERVER=$(cat ~/.capstan/local/s1.pid) && export SERVER
+    }
+}
+
 case_up() {
-    says "network: RDMA at $GUEST_ADDRESS" capstan up --wait 300 --stripe-size 256k &&
-        SERVER=$(cat ~/.capstan/local/s1.pid) && export SERVER && copies_by rdma
+    copies_by rdma
 }
 
 # With this variable programs share libfabric with their MPI, as on real cards.
 case_memory() {
-    FI_UNIVERSE_SIZE=32 buffers reused reused_unseen mapped read_only gap late forked
+    FI_UNIVERSE_SIZE=32 buffers reused reused_unseen mapped read_only gap gather late \
+        forked
 }
 
 case_pin_limit() {
@@ -22,13 +30,14 @@ case_pin_limit() {
 
 case_no_pinning() {
     says "This host uses TCP: locked memory is limited to 8 MiB" \
-        unprivileged 8192 capstan status --timeout 120 &&
+        unprivileged 8192 capstan status --timeout $patience_s &&
         copies_by tcp unprivileged 8192
 }
 
 inside() {
     guest_enter
-    run_cases up memory pin_limit no_pinning
+    run_cases with_cluster up memory pin_limit no_pinning
+    verdict
 }
 
 [ $# = 0 ] || { "$@"; exit; }

@@ -30,7 +30,7 @@ def main() -> None:
             path.parent.mkdir(parents=True)
             Image.fromarray(pixels(number)).save(path)
         subprocess.run(["capstan", "put", "-r", str(top), "/"], check=True)
-    subprocess.run(["capstan", "index", "/images"], check=True)
+    subprocess.run(["capstan", "index", "--format", "raw", "capstan:/images"], check=True)
     data = capstan.torch.ImageFolder("capstan:/images", to_tensor)
     assert data[0][0].numpy().tobytes() == pixels(0).tobytes()
     loader = torch.utils.data.DataLoader(data, batch_size=2, num_workers=4)
