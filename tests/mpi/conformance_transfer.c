@@ -101,16 +101,15 @@ static int64_t bytes_expected(const struct run *run, const struct plan *plan,
     return below;
 }
 
-/* MPICH miscounts elements of different sizes whatever made the status, and aborts
- * for a darray of them (get_elements_x.c). */
+/* Whatever made the status, MPICH miscounts the elements of a type that has several
+ * kinds of them, or crashes (get_elements_x.c). */
 static bool can_count_elements(const struct ctype *type)
 {
 #ifdef MPICH_VERSION
-    for (size_t i = 1; i < type->nelements; i++)
-        if (type->elements[i] != type->elements[0])
-            return false;
-#endif
+    return type->is_basic;
+#else
     return true;
+#endif
 }
 
 static void check_status(struct run *run, const struct access *access,

@@ -7,6 +7,8 @@
 
 #include "conformance_type_make.h"
 
+#include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -256,9 +258,24 @@ static bool agrees(const struct ctype *type, int count)
     return agrees;
 }
 
+static sigjmp_buf in_pack;
+
+static void leave_pack(int number)
+{
+    siglongjmp(in_pack, 1);
+}
+
+/* MPICH 4.0 divides by zero in MPI_Pack of some types: it does not agree. */
 bool type_agrees_with_pack(const struct ctype *type)
 {
-    return type->size == 0 || (agrees(type, 1) && agrees(type, 3));
+    struct sigaction leave = {.sa_handler = leave_pack}, before;
+    volatile bool is_same = false;
+
+    sigaction(SIGFPE, &leave, &before);
+    if (sigsetjmp(in_pack, 1) == 0)
+        is_same = type->size == 0 || (agrees(type, 1) && agrees(type, 3));
+    sigaction(SIGFPE, &before, NULL);
+    return is_same;
 }
 
 int64_t type_elements(const struct ctype *type, int64_t bytes)
