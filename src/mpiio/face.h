@@ -69,7 +69,8 @@ struct face_shell {
     bool (*take_info)(void *info, struct adio_hints *hints,
                       struct hint_warned *warned);
 
-    /* These two may be NULL. */
+    /* These may be NULL. */
+    int (*push_type)(struct flat *flat, MPI_Datatype type); /* a faster way */
     void (*changed)(MPI_File fh, bool is_collective); /* face_info_changed() */
     const char *(*host)(MPI_Comm comm, int rank);
 };

@@ -223,11 +223,14 @@ static void start_all(struct face_pending *pending, struct adio_file *adio)
 
 typedef void start_fn(struct face_pending *pending, struct adio_file *adio);
 
-static int start(const struct face_rw *rw, start_fn *how,
-                 struct face_pending *pending)
+static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
+                 MPI_Request *request_out)
 {
-    struct face_file *face = pending->face;
+    struct face_pending *pending = pending_new(fh, rw, request_out);
+    struct face_file *face = face_of(fh);
 
+    if (pending == NULL)
+        return how == start_all ? face_rw_all_fail(fh, rw) : MPI_ERR_NO_MEM;
     pthread_mutex_lock(&face->lock);
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,
@@ -243,19 +246,11 @@ static int start(const struct face_rw *rw, start_fn *how,
 int face_rw_request(MPI_File fh, const struct face_rw *rw,
                     MPI_Request *request_out)
 {
-    struct face_pending *pending = pending_new(fh, rw, request_out);
-
-    if (pending == NULL)
-        return MPI_ERR_NO_MEM;
-    return start(rw, start_alone, pending);
+    return start(fh, rw, start_alone, request_out);
 }
 
 int face_rw_all_request(MPI_File fh, const struct face_rw *rw,
                         MPI_Request *request_out)
 {
-    struct face_pending *pending = pending_new(fh, rw, request_out);
-
-    if (pending == NULL)
-        return face_rw_all_fail(fh, rw);
-    return start(rw, start_all, pending);
+    return start(fh, rw, start_all, request_out);
 }

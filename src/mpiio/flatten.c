@@ -242,8 +242,9 @@ static int make_flat(MPI_Datatype type, struct flat **flat_out)
 
     if (rc != 0)
         return rc;
-    rc = datatype_is_predefined(type) ? push_predefined(flat, type)
-                                      : push_derived(flat, type);
+    rc = face_process.shell->push_type != NULL ? face_process.shell->push_type(flat, type)
+         : datatype_is_predefined(type)        ? push_predefined(flat, type)
+                                               : push_derived(flat, type);
     PMPI_Type_get_extent_x(type, &lb, &extent);
     flat_end(flat, lb, extent);
     if (rc == 0 && flat->size != datatype_size(type))

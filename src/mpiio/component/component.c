@@ -25,11 +25,11 @@
 static int priority;
 static char *cluster; /* file; "": the usual places */
 
-static void register_number(const char *name, const char *prose, int *value)
+static void register_one(const char *name, const char *prose,
+                         mca_base_var_type_t type, void *value)
 {
-    mca_base_component_var_register(&mca_io_capstan_component.io_version,
-                                    name, prose, MCA_BASE_VAR_TYPE_INT, NULL, 0,
-                                    0, OPAL_INFO_LVL_9,
+    mca_base_component_var_register(&mca_io_capstan_component.io_version, name,
+                                    prose, type, NULL, 0, 0, OPAL_INFO_LVL_9,
                                     MCA_BASE_VAR_SCOPE_READONLY, value);
 }
 
@@ -61,22 +61,18 @@ static int register_parameters(void)
     face_process.posix_prefix = "";
     priority = 100;
     cluster = "";
-    register_number("priority", "Priority for the paths that we serve",
-                    &priority);
-    register_number("verbose", "1: say which files we take",
-                    &face_process.verbose);
-    mca_base_component_var_register(
-        &mca_io_capstan_component.io_version, "posix_prefix",
-        "Serve paths of the local file system that start so; \"*\": all of "
-        "them; empty: none",
-        MCA_BASE_VAR_TYPE_STRING, NULL, 0, 0, OPAL_INFO_LVL_9,
-        MCA_BASE_VAR_SCOPE_READONLY, &face_process.posix_prefix);
-    mca_base_component_var_register(
-        &mca_io_capstan_component.io_version, "cluster",
-        "Cluster file, where CAPSTAN_CLUSTER is not set: mpirun hands this on "
-        "to other hosts",
-        MCA_BASE_VAR_TYPE_STRING, NULL, 0, 0, OPAL_INFO_LVL_9,
-        MCA_BASE_VAR_SCOPE_READONLY, &cluster);
+    register_one("priority", "Priority for the paths that we serve",
+                 MCA_BASE_VAR_TYPE_INT, &priority);
+    register_one("verbose", "1: say which files we take", MCA_BASE_VAR_TYPE_INT,
+                 &face_process.verbose);
+    register_one("posix_prefix",
+                 "Serve paths of the local file system that start so; \"*\": all "
+                 "of them; empty: none",
+                 MCA_BASE_VAR_TYPE_STRING, &face_process.posix_prefix);
+    register_one("cluster",
+                 "Cluster file, where CAPSTAN_CLUSTER is not set: mpirun hands "
+                 "this on to other hosts",
+                 MCA_BASE_VAR_TYPE_STRING, &cluster);
     if (cluster != NULL && *cluster != '\0')
         setenv("CAPSTAN_CLUSTER", cluster, 0);
     component_pvars_register();

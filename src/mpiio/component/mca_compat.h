@@ -50,10 +50,6 @@ typedef char *compat_info_text;
 
 /* Where Open MPI 4 keeps what the user said beside what is in force, and
  * prefers it in MPI_File_get_info. */
-#if defined(OPAL_INFO_SAVE_PREFIX)
-#define COMPAT_INFO_SAVED OPAL_INFO_SAVE_PREFIX
-#else
 #define COMPAT_INFO_SAVED "_OMPI_IN_"
-#endif
 
 #endif

@@ -146,7 +146,9 @@ static int library_File_close(NEXT(File_close), MPI_File *fh)
         return next(fh);
     if (handle->face == NULL)
         return handle_raise(MPI_FILE_NULL, MPI_ERR_FILE);
-    code = handle_raise(*fh, face_close(handle->face));
+    code = face_close(handle->face);
+    handle->face = NULL;
+    handle_raise(*fh, code);
     handle_destroy(handle);
     *fh = MPI_FILE_NULL;
     return code;
