@@ -12,7 +12,7 @@ export OMPI_MCA_mca_base_component_path=$top_builddir/src/mpiio/.libs:$OMPI_MCA_
 export OMPI_MCA_btl_vader_single_copy_mechanism=none
 # A waiting rank gives its core away, to servers and to other tests.
 export OMPI_MCA_mpi_yield_when_idle=1
-unset ROMIO_HINTS CAPSTAN_REPORT
+unset ROMIO_HINTS CAPSTAN_REPORT OMPI_MCA_opal_mca_base_component_path
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/capstan-mpi.XXXXXX") || exit 99
 trap 'rm -rf "$work"' EXIT

@@ -11,7 +11,7 @@
 #   open_without_library       a job in which rank 1 lacks it ends, and says so
 
 src=$top_srcdir/tests/mpi
-unset OMPI_MCA_mca_base_component_path
+unset OMPI_MCA_mca_base_component_path OMPI_MCA_opal_mca_base_component_path
 export OMPI_CC="${CC:-cc}" MPICH_CC="${CC:-cc}" UCX_TLS=self,sm
 export CAPSTAN_TIMEOUT_MS=120000
 ${CC:-cc} -shared -fPIC "$src/yield_preload.c" -o "$work/yield.so" -ldl ||

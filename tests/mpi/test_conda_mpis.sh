@@ -10,6 +10,7 @@ loopback_only "$@"
 . "$top_srcdir/tests/cluster/lib.sh"
 openmpi=$(printenv CAPSTAN_TEST_CONDA_openmpi)
 mpich=$(printenv CAPSTAN_TEST_CONDA_mpich)
+unset OMPI_MCA_mca_base_component_path
 cluster_up --servers 2
 
 # With what is exported for the system's Open MPI, conda's is as it was. Where it

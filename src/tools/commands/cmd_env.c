@@ -22,7 +22,10 @@
 
 #include "config.h"
 
+/* Two names of one parameter; the long one counts first. Open MPI 5 hands the short
+ * one on to PMIx, which complains of every file there in each program. */
 #define MCA_LIST "OMPI_MCA_mca_base_component_path"
+#define MCA_LIST_LONG "OMPI_MCA_opal_mca_base_component_path"
 #define MPI_PRELOAD "libcapstan_mpi.so.0"
 
 /* Buffers of 16 KiB that each endpoint of libfabric's ofi_rxm makes, shared by
@@ -102,17 +105,18 @@ static bool find_built(const char *own, const char *name, const char *below,
 /* Each Open MPI reads the two words as its own directories. */
 static void print_component(const char *directory)
 {
-    const char *list = getenv(MCA_LIST);
+    const char *name = getenv(MCA_LIST_LONG) != NULL ? MCA_LIST_LONG : MCA_LIST;
+    const char *list = getenv(name);
     char value[PATH_MAX];
 
     if (strcmp(directory, OMPI_MCA_DIR) == 0)
         return; /* Open MPI looks there anyway */
     if (list != NULL && *list != '\0') {
-        print_prepend(MCA_LIST, directory);
+        print_prepend(name, directory);
         return;
     }
     tool_path(value, "%s:SYSTEM_DEFAULT:USER_DEFAULT", directory);
-    print_export(MCA_LIST, value);
+    print_export(MCA_LIST_LONG, value);
 }
 
 /* @param mpi  NULL: not known; the library finds out in each process. */
