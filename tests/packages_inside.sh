@@ -14,8 +14,17 @@ user() {
 if [ $# = 0 ]; then
     say install
     export DEBIAN_FRONTEND=noninteractive
-    apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends \
-        /packages/*.deb gcc libc6-dev pkg-config iproute2 openssh-server
+    get() {
+        apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends "$@"
+    }
+    get /packages/capstan_*.deb /packages/python3-capstan_*.deb
+    python3 -c 'import capstan'
+    if dpkg-query -W | grep -E 'mpi4py|openmpi|mpich'; then
+        echo "Python's package needs an MPI"
+        exit 1
+    fi
+    get /packages/*.deb gcc libc6-dev pkg-config iproute2 openssh-server \
+        python3-mpi4py mpich libmpich-dev
     # A network and processes of their own keep servers to themselves, and end them.
     exec unshare --net --pid --fork --kill-child --mount-proc sh "$0" use
 fi
@@ -41,6 +50,29 @@ assert text == b"all of it\n", text
 file.Close()
 END
 user 'mpirun --oversubscribe -n 2 python3 read.py'
+
+say "MPICH"
+cat >size.c <<'END'
+#include <mpi.h>
+
+int main(int argc, char **argv)
+{
+    MPI_Offset size = 0;
+    MPI_File file;
+
+    MPI_Init(&argc, &argv);
+    if (MPI_File_open(MPI_COMM_WORLD, "capstan:/text", MPI_MODE_RDONLY, MPI_INFO_NULL,
+                      &file) == MPI_SUCCESS) {
+        MPI_File_get_size(file, &size);
+        MPI_File_close(&file);
+    }
+    MPI_Finalize();
+    return size != 10;
+}
+END
+user 'mpicc.mpich size.c -o size
+    eval "$(capstan env --mpi mpich)"
+    mpirun.mpich -n 2 ./size'
 
 say "Python"
 cat >load.py <<'END'
@@ -102,7 +134,8 @@ bash /packages/packages_hosts.sh
 
 say "purged"
 rm -r /srv/capstan /etc/capstan/cluster.yaml
-dpkg --purge capstan-server capstan capstan-openmpi libcapstan-dev python3-capstan
+dpkg --purge capstan-server capstan capstan-mpich capstan-openmpi libcapstan-dev \
+    python3-capstan
 left=$(find / -xdev -iname '*capstan*' ! -path '/packages/*' ! -path '/home/*')
 if [ -n "$left" ] || getent passwd capstan; then
     echo "left behind: $left"

@@ -26,7 +26,7 @@ DEPS_BUILD=(
     python3 python3-mpi4py
 )
 
-DEPS_DEB=(build-essential debhelper dh-python libmpich-dev)
+DEPS_DEB=(build-essential debhelper dh-python libmpich-dev libhdf5-mpich-dev)
 
 DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 procps)
 
@@ -36,7 +36,7 @@ DEPS_TESTS=(
     # unit tests, MPI programs in Fortran, HDF5 and PnetCDF over MPI-IO
     libcunit1-dev gfortran libpnetcdf-dev python3-h5py-mpi
     # the same under MPICH; mpicc and mpirun stay Open MPI's, by Debian's priorities
-    mpich libhdf5-mpich-dev
+    mpich
     # users, copies, cut links
     munge etcd-server nftables
     # tests/lint.sh
