@@ -61,6 +61,18 @@ static bool find_program(const char *wanted, char *real_out)
            find_in(list, NULL, text, real_out);
 }
 
+/* Not under another name: Debian 13's libmpi.so.12 leads to libmpich. */
+static bool is_library(const char *path, const char *stem, char *real_out)
+{
+    size_t len = strlen(stem);
+    const char *name;
+
+    if (realpath(path, real_out) == NULL)
+        return false;
+    name = strrchr(real_out, '/') + 1;
+    return strncmp(name, stem, len) == 0 && name[len] == '.';
+}
+
 static bool find_library(const char *prefix, const char *stem, char *real_out)
 {
     static const char *const places[] = {"lib", "lib64", "lib/release",
@@ -73,7 +85,8 @@ static bool find_library(const char *prefix, const char *stem, char *real_out)
 
         tool_path(pattern, "%s/%s/%s.so.[0-9]*", prefix, places[i], stem);
         if (glob(pattern, 0, NULL, &found) == 0)
-            is_found = realpath(found.gl_pathv[0], real_out) != NULL;
+            for (size_t j = 0; j < found.gl_pathc && !is_found; j++)
+                is_found = is_library(found.gl_pathv[j], stem, real_out);
         globfree(&found);
     }
     return is_found;
