@@ -31,7 +31,7 @@ readme_commands() {
 
 # As an installer leaves it, but that apt asks nothing and starts no service.
 make_root() {
-    local mirror
+    local mirror program
     # shellcheck disable=SC2016
     mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
     [ -n "$mirror" ] || die "apt knows no mirror of Debian: run apt-get update"
@@ -42,6 +42,10 @@ make_root() {
     echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/no-sync"
     printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
     chmod +x "$root/usr/sbin/policy-rc.d"
+    for program in apt apt-get; do
+        printf '#!/bin/sh\nexec nsenter --net=/run/outside /usr/bin/%s "$@"\n' $program |
+            install /dev/stdin "$root/usr/local/bin/$program"
+    done
     ln -sf /proc/self/mounts "$root/etc/mtab"
     mknod -m 666 "$root/dev/fuse" c 10 229
     chroot "$root" useradd --create-home --shell /bin/bash somebody
@@ -55,11 +59,15 @@ copy_sources() {
     chroot "$root" chown -R somebody: "$sources"
 }
 
-# In namespaces of its own: mounts and processes end with it.
+# enter PID: in namespaces of its own, so that mounts and processes end with it. The
+# network is loopback alone; apt uses that of process PID.
 enter() {
+    ip link set lo up
     mount --bind "$root" "$root"
     mount -o remount,bind,dev,suid,exec "$root"
     cd "$root"
+    touch run/outside
+    mount --bind "/proc/$1/ns/net" run/outside
     mount -t proc proc proc
     mount -t sysfs -o ro sysfs sys
     mount -t tmpfs tmpfs dev/shm
@@ -105,7 +113,7 @@ use_installed() {
 case ${1-} in
 --enter)
     root=$2
-    enter ;;
+    enter "$3" ;;
 --inside)
     inside
     use_installed /usr
@@ -122,9 +130,10 @@ if [ "$(id -u)" != 0 ] || [ ! -e "$top/.git" ]; then
     echo "it needs root, and a checkout of git"
     exit 77
 fi
-deps_add debootstrap git
+deps_add debootstrap git iproute2
 jobs_init capstan-readme
 root=${README_ROOT:-$jobs_tmp/root}
 [ -e "$root/etc/sudoers.d/somebody" ] || jobs_run make_root
 copy_sources
-jobs_run unshare --mount --ipc --pid --fork --kill-child bash "$0" --enter "$root"
+jobs_run unshare --mount --net --ipc --pid --fork --kill-child \
+    bash "$0" --enter "$root" $$
