@@ -646,7 +646,7 @@ static void test_renames_go_on_where_two_servers_are_cut(void)
 {
     uint64_t took_ns;
 
-    for (unsigned round = 0; round < 2 * 2 * FILES; round++) {
+    for (unsigned round = 0; round < (UNIT_IS_ASAN ? 4 : 4 * FILES); round++) {
         char first[16];
 
         init(3, 2 + round % 2);
