@@ -7,6 +7,7 @@ A rank and the workers of its DataLoader share a state:
     first      the epoch from which iterations of `epochs` epochs are counted
     seed
     is_set     the program calls set_epoch(): Lightning's epoch does not count
+    lead       epochs that the dataset was ahead of Lightning's when they first met
     workers    the workers' latest iteration: its key, who has joined, its span, is_done
 
 The first worker to begin an iteration takes its span from `begin`, and the others take
@@ -72,7 +73,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
     Ranks are looked for when an iteration begins. Each iteration takes the next `epochs`
     epochs. One that is left before its last item, by all ranks, does not count; its
     loader is closed when the next one begins, by close(), or at the program's end. Under
-    Lightning's Trainer the epoch is at least the trainer's. state_dict() says where the
+    Lightning's Trainer the epochs follow the trainer's. state_dict() says where the
     job is, for any number of ranks.
 
     A DataLoader may have the workers instead, by num_workers. They work ahead, so call
@@ -106,7 +107,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
         epoch, step, seed = (dataset.count(options.pop(name, 0), name)
                              for name in ("epoch", "step", "seed"))
         self._shared = SharedState({"begin": (epoch, step, 0), "first": epoch, "seed": seed,
-                                    "is_set": False, "workers": None})
+                                    "is_set": False, "lead": None, "workers": None})
         self._count: int | None = None
         self._data: dataset.Dataset | None = None
         self._position: _Span | None = None  # behind this process's last item
@@ -224,7 +225,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
             if "end" in state:
                 self._resumed = _Span(**state)
             else:
-                shared.update(begin=begin, workers=None)
+                shared.update(begin=begin, lead=None, workers=None)
                 self._position = None
 
     def close(self) -> None:
@@ -233,11 +234,11 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if data is not None:
             data.close()
 
-    def _least_epoch(self, job: _Job, shared: dict[str, Any]) -> int:
-        """Lightning may leave epochs early, resume without a state, or make the dataset
-        anew. Workers that persist have seen only the trainer's first epoch."""
+    def _trainer_epoch(self, job: _Job, shared: dict[str, Any]) -> int | None:
+        """Lightning may leave epochs early, begin one twice, resume without a state, or
+        make the dataset anew. Workers that persist have seen only its first epoch."""
         if job.trainer_epoch is None or shared["is_set"]:
-            return 0
+            return None
         return (job.trainer_epoch + self._iterations) * (self._epochs or 1)
 
     def _next_span(self, job: _Job, shared: dict[str, Any]) -> _Span:
@@ -247,7 +248,12 @@ class IterableDataset(torch.utils.data.IterableDataset):
                                          job.batch, self._steps(job.batch))
         elif step >= max(self._steps(job.batch), 1):
             raise Error(-errno.EINVAL, f"step {step}: an epoch has {self._steps(job.batch)}")
-        epoch, step = max((epoch, step), (self._least_epoch(job, shared), 0))
+        wanted = self._trainer_epoch(job, shared)
+        if wanted is not None:
+            lead: int = max(epoch - wanted, 0) if shared["lead"] is None else shared["lead"]
+            shared["lead"] = lead
+            if epoch != wanted + lead:
+                epoch, step = wanted + lead, 0
         if job.trainer_epoch is not None and step > 0 and batch not in (0, job.batch):
             warnings.warn(f"steps had {batch} samples and have {job.batch} now: Lightning "
                           "counts on by steps, and may end this epoch before all samples "
@@ -277,7 +283,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
         key = [worker.seed - worker.id, worker.num_workers, self._iterations]
         resumed, self._resumed = self._resumed, None
         with self._shared.locked() as shared:
-            if resumed is not None and resumed.epoch < self._least_epoch(job, shared):
+            if resumed is not None and resumed.epoch < (self._trainer_epoch(job, shared) or 0):
                 resumed = None
             own = shared["workers"]
             if not own or own["key"] != key or worker.id in own["joined"]:
