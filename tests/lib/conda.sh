@@ -23,7 +23,7 @@ conda_packages() {
         echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.13 lightning=2.6 \
             torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
     openmpi) echo python=3.12 openmpi=5 mpi4py ;;
-    mpich) echo python=3.12 mpich=4 mpi4py ;;
+    mpich) echo python=3.12 mpich=4 mpi4py numpy ;;
     *) return 1 ;;
     esac
 }

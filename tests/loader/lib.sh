@@ -4,6 +4,8 @@
 #
 #   make_tree          $work/tree, and $work/list of its files as they are sorted
 #   make_records       $work/flat/records, 1000 records of 96 bytes
+#   make_pictures N    $work/images in 10 classes, and $work/model for their 64 grey values
+#   example TITLE      the indented lines of README behind the line that begins with TITLE
 #   load N DATASET K=V...   check_load with N ranks
 #   background_load DATASET K=V...   with 4 ranks, until it has begun to load
 #   kill_rank               one of those, and the run has to end
@@ -49,6 +51,34 @@ make_records() {
 import random, sys
 random.seed(5)
 open(sys.argv[1], "wb").write(random.randbytes(96000))' "$work/flat/records"
+}
+
+make_pictures() {
+    $python - "$work" "$1" <<'END'
+import json, os, random, struct, sys
+os.chdir(sys.argv[1])
+os.mkdir("images")
+random.seed(2)
+for i in range(10):
+    os.mkdir(f"images/class{i}")
+for i in range(int(sys.argv[2])):
+    with open(f"images/class{i % 10}/{i:04d}.pgm", "wb") as file:
+        file.write(b"P5 8 8 255\n" + bytes([i % 10]) + random.randbytes(63))
+data = struct.pack("<650f", *range(650))
+header = json.dumps({
+    "weight": {"dtype": "F32", "shape": [10, 64], "data_offsets": [0, 2560]},
+    "bias": {"dtype": "F32", "shape": [10], "data_offsets": [2560, 2600]}})
+with open("model", "wb") as file:
+    file.write(struct.pack("<Q", len(header)) + header.encode() + data)
+END
+}
+
+example() {
+    awk -v title="$1" '
+        index($0, title) == 1 { has_title = 1; next }
+        has_title && /^[^ ]/ { if (has_lines) exit; next }
+        has_title && /^    / { has_lines = 1 }
+        has_lines { print substr($0, 5) }' "$top_srcdir/README"
 }
 
 load() {

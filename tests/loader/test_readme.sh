@@ -5,40 +5,13 @@
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 
-# example TITLE: the indented lines behind the line that begins with TITLE.
-example() {
-    awk -v title="$1" '
-        index($0, title) == 1 { has_title = 1; next }
-        has_title && /^[^ ]/ { if (has_lines) exit; next }
-        has_title && /^    / { has_lines = 1 }
-        has_lines { print substr($0, 5) }' "$top_srcdir/README"
-}
-
 example "A training loop in C" >"$work/loop.c"
 example "And in Python" >"$work/loop.py"
 for file in loop.c loop.py; do
     [ "$(grep -c . "$work/$file")" -ge 8 ] || fail "README has no $file"
 done
 
-# 600 pictures in 10 directories, of which two batches of 256 are an epoch; a model for
-# their 64 grey values.
-$python - "$work" <<'END' || fail "no data"
-import json, os, random, struct, sys
-os.chdir(sys.argv[1])
-os.mkdir("images")
-random.seed(2)
-for i in range(10):
-    os.mkdir(f"images/class{i}")
-for i in range(600):
-    with open(f"images/class{i % 10}/{i:04d}.pgm", "wb") as file:
-        file.write(b"P5 8 8 255\n" + bytes([i % 10]) + random.randbytes(63))
-data = struct.pack("<650f", *range(650))
-header = json.dumps({
-    "weight": {"dtype": "F32", "shape": [10, 64], "data_offsets": [0, 2560]},
-    "bias": {"dtype": "F32", "shape": [10], "data_offsets": [2560, 2600]}})
-with open("model", "wb") as file:
-    file.write(struct.pack("<Q", len(header)) + header.encode() + data)
-END
+make_pictures 600 || fail "no data" # two batches of 256 are an epoch
 cluster_up --servers 1 --targets 2
 (cd "$work" && "$capstan" pack images capstan:/images) || fail "pack"
 "$capstan" put "$work/model" / || fail "put"

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# What tests with PyTorch 2 from conda-forge begin with. To be sourced by sh.
+#
+# The script goes on in a network namespace with loopback only, with a cluster that has
+# capstan:/images (96 pictures) and capstan:/model, and with $python of the environment.
+#
+#   quiet WHAT COMMAND...   it succeeds, and prints no traceback; $work/out is its output
+. "$top_srcdir/tests/lib/conda.sh"
+conda_env torch || { echo "skipped: $conda_lacks"; exit 77; }
+loopback_only "$@"
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/loader/lib.sh"
+
+[ -e "$top_builddir/src/loader/.libs/libcapstan_samples.so.0" ] ||
+    skip "the loader is built without sharing"
+# A user has no variables but those of `capstan env'.
+unset OMPI_MCA_mca_base_component_path
+cluster_up --servers 1 --targets 2
+cd "$work" || exit 99
+make_pictures 96
+"$capstan" pack images capstan:/images && "$capstan" put model / || fail "no data"
+CAPSTAN_TEST_PYTHON=$conda_prefix/bin/python find_python torch || fail "$python_lacks"
+
+quiet() {
+    what=$1
+    shift
+    timeout -k 10 500 "$@" >"$work/out" 2>&1 </dev/null &&
+        ! grep -Eq 'Traceback|Exception ignored' "$work/out" ||
+        { cat "$work/out"; fail "$what"; }
+    echo "ok: $what"
+}
