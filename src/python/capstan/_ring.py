@@ -30,7 +30,7 @@ from capstan import _boxes
 from capstan._group import Group
 
 CHUNK_MIN, CHUNK_MAX = 64 << 10, 2 << 20
-_TURNS = 64  # of each node, if chunks are not too small then: the ring is soon full
+_TURNS = 32  # of each node, if chunks are not too small then: the ring is soon full
 _OWN = 32 << 20  # a chunk that no other rank wants
 _AHEAD = 4  # steps
 
