@@ -194,7 +194,8 @@ def load(way, path, comm):
     # All have theirs now, so what they share is counted once.
     grown = sum(comm.allgather(memory() - before))
     sums = comm.allgather(sums)
-    loaded = max(comm.allgather(loaded))
+    # load_file() only maps the file.
+    loaded = seconds if way == "safetensors" else max(comm.allgather(loaded))
     if comm.rank == 0:
         parts = 2 if way == "shards" else 1
         assert sums[parts:] == sums[:-parts], "ranks have different weights"
