@@ -283,8 +283,10 @@ def save() -> None:
 
     _gloo._node_name = lambda: RANK // 2
     make_models()
+    interface = os.environ.pop("GLOO_SOCKET_IFNAME")  # MASTER_ADDR is enough
     check_readme()
     check_rows(3)
+    os.environ["GLOO_SOCKET_IFNAME"] = interface
     dist.init_process_group("gloo")
     check_ties()
     check_weights()
