@@ -68,7 +68,8 @@ add_alice() {
 # dpkg would take minutes to read the lists of all installed files.
 set_up_apt() {
     local lists=(/var/lib/dpkg/info/*.list)
-    mount -t tmpfs none /var/lib/dpkg/info && touch "${lists[@]}" || return 1
+    mkdir -p /run/dpkg/{info,triggers,updates} && cp /var/lib/dpkg/status /run/dpkg &&
+        mount --bind /run/dpkg /var/lib/dpkg && touch "${lists[@]}" || return 1
     echo 1 >/var/lib/dpkg/info/format
     rm -rf /etc/apt/apt.conf.d /etc/apt/sources.list.d /var/lib/apt/lists
     mkdir -p /etc/apt/apt.conf.d /etc/apt/sources.list.d /var/lib/apt/lists/partial
