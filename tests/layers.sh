@@ -30,12 +30,13 @@ src/net/tcp    base net net/tcp
 src/proto      base proto
 src/auth       base auth
 src/registry   base registry
+src/repository base repository
 src/store      base store
 src/meta       base meta
 src/rpc        base auth net proto rpc
 src/server     base auth net proto registry rpc store meta server
 src/client     base auth net proto rpc client capstan
-src/tools      base auth registry tools loader/format capstan
+src/tools      base auth registry repository tools loader/format capstan
 src/posix      base posix capstan
 src/loader     loader
 src/loader/format  base loader loader/format

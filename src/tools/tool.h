@@ -47,6 +47,7 @@ int cmd_env(const struct tool_command *command, int argc, char **argv);
 int cmd_put(const struct tool_command *command, int argc, char **argv);
 int cmd_get(const struct tool_command *command, int argc, char **argv);
 int cmd_cp(const struct tool_command *command, int argc, char **argv);
+int cmd_sync(const struct tool_command *command, int argc, char **argv);
 int cmd_ls(const struct tool_command *command, int argc, char **argv);
 int cmd_stat(const struct tool_command *command, int argc, char **argv);
 int cmd_mkdir(const struct tool_command *command, int argc, char **argv);

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the drivers share. A temporary name holds host and process, so that the
+ * next run can tell the remains of a killed one from the work of a running one.
+ */
+#include "repository/repository.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/crc32c.h"
+
+#define TEMPORARY ".capstan-sync-"
+#define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
+#define CHUNK_MIN (8u << 20)
+#define CHUNKS_MAX 10000
+
+struct repo *repo_open(const char *name, const struct repo_options *options,
+                       char *error)
+{
+    size_t scheme = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789");
+
+    snprintf(error, REPO_ERROR_MAX, "%s: %s", name, strerror(ENOMEM));
+    if (*name != '\0' && strncmp(name + scheme, "://", 3) != 0)
+        return repo_posix_open(name);
+    snprintf(error, REPO_ERROR_MAX,
+             "'%s': not a directory", name);
+    return NULL;
+}
+
+void repo_close(struct repo *repo)
+{
+    if (repo != NULL)
+        repo->ops->close(repo);
+}
+
+size_t repo_chunk_size(uint64_t file_size)
+{
+    return (size_t)(file_size / CHUNKS_MAX / CHUNK_MIN + 1) * CHUNK_MIN;
+}
+
+bool repo_key_is_valid(const char *key)
+{
+    for (;; key++) {
+        size_t len = strcspn(key, "/");
+
+        if (len <= 2 && strspn(key, ".") == len)
+            return false;
+        key += len;
+        if (*key == '\0')
+            return true;
+    }
+}
+
+static const char *last_name(const char *key)
+{
+    const char *slash = strrchr(key, '/');
+
+    return slash != NULL ? slash + 1 : key;
+}
+
+static uint32_t host_number(void)
+{
+    char name[HOST_NAME_MAX + 1] = "";
+
+    gethostname(name, sizeof(name) - 1);
+    return crc32c(0, name, strlen(name));
+}
+
+static bool parse_temporary(const char *key, uint32_t *host_out,
+                            unsigned *pid_out)
+{
+    const char *name = last_name(key);
+    int end = 0;
+
+    return sscanf(name, TEMPORARY "%8" SCNx32 "-%9u-%*[0-9a-f]%n", host_out,
+                  pid_out, &end) == 2 &&
+           name[end] == '\0';
+}
+
+bool repo_is_temporary(const char *key)
+{
+    uint32_t host;
+    unsigned pid;
+
+    return parse_temporary(key, &host, &pid);
+}
+
+bool repo_is_abandoned(const struct repo_entry *entry)
+{
+    uint32_t host;
+    unsigned pid;
+
+    if (!parse_temporary(entry->key, &host, &pid))
+        return false;
+    if (host == host_number() && kill((pid_t)pid, 0) != 0 && errno == ESRCH)
+        return true;
+    return entry->mtime_ns < (int64_t)clock_wall(clock_real()) - ABANDONED_NS;
+}
+
+void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top)
+{
+    size_t len = strnlen(top, sizeof(repo->top) - 1);
+
+    while (len > 0 && top[len - 1] == '/')
+        len--;
+    repo->ops = ops;
+    memcpy(repo->top, top, len);
+    repo->top[len] = '\0';
+}
+
+int repo_fail(struct repo *repo, int code, const char *key, const char *format,
+              ...)
+{
+    char cause[500];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(cause, sizeof(cause), format, args);
+    va_end(args);
+    snprintf(repo->error, sizeof(repo->error), "%.2000s%s%.2000s: %s",
+             repo->top, *key != '\0' || *repo->top == '\0' ? "/" : "", key,
+             cause);
+    repo->code = code;
+    return code;
+}
+
+int repo_fail_changed(struct repo *repo, const char *key)
+{
+    return repo_fail(repo, -ESTALE, key,
+                     "changed meanwhile, and was not copied");
+}
+
+int repo_path(struct repo *repo, const char *key, char *path)
+{
+    if (snprintf(path, PATH_MAX, "%s/%s", repo->top, key) < PATH_MAX)
+        return 0;
+    return repo_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
+}
+
+int repo_temporary_path(struct repo *repo, const char *key, char *path)
+{
+    if (snprintf(path, PATH_MAX,
+                 "%s/%.*s" TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64, repo->top,
+                 (int)(last_name(key) - key), key, host_number(), (int)getpid(),
+                 (unsigned)gettid(), clock_wall(clock_real())) < PATH_MAX)
+        return 0;
+    return repo_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
+}
+
+bool repo_is_same_version(const struct repo_entry *a,
+                          const struct repo_entry *b)
+{
+    return a->type == b->type && a->size == b->size && a->ino == b->ino &&
+           a->mtime_ns == b->mtime_ns;
+}

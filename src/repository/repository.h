@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A repository: files below a directory or an S3 prefix, behind one table of
+ * operations. A key is a relative path without empty names, "." or "..".
+ * Symbolic links on a key's way are followed: callers take keys from listings.
+ *
+ * A file is read and written from its start, in chunks of repo_chunk_size().
+ * A handle reads one file and writes one file at a time.
+ *
+ * Units    bytes, nanoseconds since the epoch.
+ * Threads  a handle belongs to one thread; clone() makes one for another.
+ * Failure  a negative code, and object and cause in `error`. A file that is not
+ *          committed leaves the old one as it was.
+ */
+#ifndef CAPSTAN_REPOSITORY_REPOSITORY_H
+#define CAPSTAN_REPOSITORY_REPOSITORY_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define REPO_ERROR_MAX (PATH_MAX + 512)
+
+enum repo_type { REPO_DIRECTORY, REPO_FILE, REPO_SYMLINK, REPO_SPECIAL };
+
+struct repo_entry {
+    const char *key;
+    const char *text; /* a link's target, an object's ETag, or "" */
+    enum repo_type type;
+    uint32_t mode; /* permission bits */
+    uint64_t size;
+    uint64_t ino;
+    int64_t mtime_ns;
+};
+
+struct repo;
+
+/** Borrows the entry. @return 0, or a negative code that ends the listing. */
+typedef int repo_found_fn(void *ctx, const struct repo_entry *entry);
+
+struct repo_ops {
+    /* An object store: it keeps no directories and links, and its listing has
+     * the time of the upload where stat() and read() have the file's. */
+    bool is_flat;
+    /** Everything below the top, in no order. A flat one may give keys that are
+     *  not valid. @return -ENOENT: there is no top. */
+    int (*list)(struct repo *repo, repo_found_fn *found, void *ctx);
+    /** Fill in the file entry->key. Its text lasts until the next stat(). */
+    int (*stat)(struct repo *repo, struct repo_entry *entry);
+    /** Read exactly `length` bytes; sets the entry's time as stat() does.
+     *  @return -ESTALE: the file is no longer the one that the entry describes.
+     */
+    int (*read)(struct repo *repo, struct repo_entry *entry, uint64_t offset,
+                void *bytes, size_t length);
+    /** Write a chunk. The last one makes the file durable and gives it its
+     *  name, mode and time. After any failure, call abort(). */
+    int (*write)(struct repo *repo, const struct repo_entry *entry,
+                 uint64_t offset, const void *bytes, size_t length);
+    /** Drop the file that is being written, if any. Keeps `error`. */
+    void (*abort)(struct repo *repo);
+    /** Make a directory ("": the top and its parents), or replace a link.
+     *  NULL if flat. */
+    int (*make)(struct repo *repo, const struct repo_entry *entry);
+    /** Remove a file or an empty directory; a missing one is no error. */
+    int (*remove)(struct repo *repo, const struct repo_entry *entry);
+    /** @return a handle to be closed before `repo`, or NULL without memory. */
+    struct repo *(*clone)(const struct repo *repo);
+    void (*close)(struct repo *repo);
+};
+
+struct repo {
+    const struct repo_ops *ops;
+    char top[PATH_MAX]; /* without a slash at its end */
+    char error[REPO_ERROR_MAX];
+    int code; /* of that error */
+};
+
+struct repo_options {
+    bool is_anonymous;        /* S3: sign nothing */
+    bool (*is_stopped)(void); /* ends long waits with -ECANCELED; may be NULL */
+};
+
+/** Open s3://BUCKET/PREFIX or a directory. Neither is looked at yet.
+ *  @param error  REPO_ERROR_MAX bytes. @return NULL on failure. */
+struct repo *repo_open(const char *name, const struct repo_options *options,
+                       char *error);
+
+/** NULL is allowed. */
+void repo_close(struct repo *repo);
+
+/** 8 MiB, or more where a file would have over 10,000 chunks, S3's limit. */
+size_t repo_chunk_size(uint64_t file_size);
+
+bool repo_key_is_valid(const char *key);
+
+/** Is this the name of a file that write() has not finished? */
+bool repo_is_temporary(const char *key);
+
+/** Of such a file: has its process ended, or not written for an hour? */
+bool repo_is_abandoned(const struct repo_entry *entry);
+
+/*
+ * For drivers.
+ */
+struct repo *repo_posix_open(const char *path);
+
+void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top);
+
+/** Set `error` to "TOP/KEY: cause". @return code. */
+int repo_fail(struct repo *repo, int code, const char *key, const char *format,
+              ...) __attribute__((format(printf, 4, 5)));
+
+/** @return -ESTALE, with its text. */
+int repo_fail_changed(struct repo *repo, const char *key);
+
+/** @param path  PATH_MAX bytes. @return 0 or -ENAMETOOLONG. */
+int repo_path(struct repo *repo, const char *key, char *path);
+
+/** A new name in the directory of `key`. As repo_path(). */
+int repo_temporary_path(struct repo *repo, const char *key, char *path);
+
+bool repo_is_same_version(const struct repo_entry *a,
+                          const struct repo_entry *b);
+
+#endif

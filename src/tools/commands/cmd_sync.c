@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan sync: its command line, and the summary. The work is in tools/sync.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "tools/options.h"
+#include "tools/sync/sync.h"
+
+#define JOBS 8
+
+static bool is_cluster(const char *name)
+{
+    return strncmp(name, "capstan:", 8) == 0;
+}
+
+static int usage(const char *object, const char *cause)
+{
+    tool_error(object, "%s", cause);
+    return TOOL_USAGE;
+}
+
+static int check_options(struct sync_options *options)
+{
+    options->is_from_cluster = is_cluster(options->source);
+    if (options->is_from_cluster == is_cluster(options->destination))
+        return usage("sync", "exactly one side must begin with 'capstan:'");
+    return OPTIONS_RUN;
+}
+
+static void print_summary(struct sync *sync, bool is_complete)
+{
+    const struct sync_counts *counts = &sync->counts;
+    struct json *json = &sync->json;
+    char size[16];
+
+    if (sync->options.is_json) {
+        if (sync->options.is_dry)
+            json_close(json, ']');
+        else
+            json_open(json, NULL, '{');
+        json_number(json, "copied", counts->copied);
+        json_number(json, "bytes", counts->bytes);
+        json_number(json, "unchanged", counts->unchanged);
+        json_number(json, "deleted", counts->deleted);
+        json_number(json, "skipped", counts->skipped);
+        json_number(json, "failed", counts->failed);
+        json_bool(json, "complete", is_complete);
+        json_close(json, '}');
+        json_end(json);
+    } else {
+        progress_size(size, (double)counts->bytes);
+        printf("%s%" PRIu64 " copied (%s), %" PRIu64 " unchanged, %" PRIu64
+               " deleted, %" PRIu64 " skipped, %" PRIu64 " failed%s\n",
+               sync->options.is_dry ? "dry run: " : "", counts->copied, size,
+               counts->unchanged, counts->deleted, counts->skipped,
+               counts->failed, is_complete ? "" : "; not complete");
+    }
+}
+
+static int run_opened(struct sync *sync)
+{
+    const struct sync_options *options = &sync->options;
+    int rc;
+
+    progress_start(&sync->progress, 0);
+    sync->progress.is_shown &= !options->is_dry;
+    json_init(&sync->json, stdout);
+    if (options->is_json && options->is_dry) {
+        json_open(&sync->json, NULL, '{');
+        json_open(&sync->json, "changes", '[');
+    }
+    rc = sync_once(sync, false);
+    if (sync->progress.is_drawn)
+        progress_stop(&sync->progress);
+    print_summary(sync, rc == 0);
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+}
+
+static int run(struct sync *sync)
+{
+    const struct sync_options *options = &sync->options;
+    const struct repo_options how = {options->is_anonymous, tool_interrupted};
+    bool is_export = options->is_from_cluster;
+    struct repo *outside, *inside = NULL;
+    char error[REPO_ERROR_MAX];
+    int rc;
+
+    outside = repo_open(is_export ? options->destination : options->source,
+                        &how, error);
+    if (outside == NULL) {
+        fprintf(stderr, "capstan: %s\n", error);
+        return TOOL_FAILED;
+    }
+    rc = tool_session_open(&options->place, &sync->session);
+    if (rc == TOOL_OK) {
+        inside = sync_cluster_open(
+            sync->session,
+            tool_remote(is_export ? options->source : options->destination));
+        sync->from = is_export ? inside : outside;
+        sync->to = is_export ? outside : inside;
+        if (inside == NULL)
+            tool_error("sync", "%s", strerror(ENOMEM));
+        rc = inside != NULL ? run_opened(sync) : TOOL_FAILED;
+    }
+    repo_close(inside);
+    repo_close(outside);
+    capstan_session_close(&sync->session);
+    return rc;
+}
+
+int cmd_sync(const struct tool_command *command, int argc, char **argv)
+{
+    struct sync sync = {.options.jobs = JOBS,
+                        .lock = PTHREAD_MUTEX_INITIALIZER};
+    struct sync_options *options = &sync.options;
+    const struct option_row rows[] = {
+        {'n', "dry-run", NULL, "print what would be done, and change nothing",
+         OPTION_FLAG, &options->is_dry, 0, 0},
+        {0, "delete", NULL, "delete from DEST what SOURCE does not have",
+         OPTION_FLAG, &options->is_deleting, 0, 0},
+        {0, "verify", NULL,
+         "read copies back, and compare files that look the same", OPTION_FLAG,
+         &options->is_verifying, 0, 0},
+        {'j', "jobs", "N", "files to copy at once (8)",
+         OPTION_SIZE, &options->jobs, 1, CREW_JOBS_MAX},
+        {0, "json", NULL, "print the summary for programs", OPTION_FLAG,
+         &options->is_json, 0, 0},
+        TOOL_PLACE_OPTIONS(&options->place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    options->source = argv[first];
+    options->destination = argv[first + 1];
+    rc = check_options(options);
+    if (rc != OPTIONS_RUN)
+        return rc;
+    tool_catch_interrupts();
+    rc = run(&sync);
+    tool_end_if_interrupted();
+    return rc;
+}

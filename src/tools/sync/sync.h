@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan sync. Both sides are repositories, the cluster too (cluster.c). A
+ * pass compares their listings (pass.c) and gives files to workers
+ * (transfer.c).
+ * No state is kept: a file with the source's size and time is
+ * whole.
+ *
+ * Units    bytes.
+ * Threads  the caller's, and workers during a pass.
+ * Failure  said on stderr and counted; the other files go on.
+ */
+#ifndef CAPSTAN_TOOLS_SYNC_H
+#define CAPSTAN_TOOLS_SYNC_H
+
+#include "tools/json.h"
+#include "tools/progress.h"
+#include "tools/sync/inventory.h"
+#include "tools/trees/workers.h"
+
+struct sync_options {
+    struct tool_place place;
+    const char *source, *destination; /* as typed */
+    uint64_t jobs;
+    bool is_from_cluster;
+    bool is_dry, is_json, is_deleting, is_verifying, is_anonymous;
+};
+
+struct sync_counts {
+    uint64_t copied, bytes, unchanged, deleted, skipped, failed;
+};
+
+struct sync {
+    struct sync_options options;
+    struct capstan_session *session;
+    struct repo *from, *to;
+    struct progress progress;
+    pthread_mutex_t lock; /* over the rest */
+    struct sync_counts counts;
+    unsigned failures_in_a_row;
+    struct json json;
+};
+
+enum sync_event { SYNC_COPIED, SYNC_UNCHANGED, SYNC_DELETED, SYNC_SKIPPED };
+
+/** Count an entry; --dry-run prints it. Any thread. */
+void sync_count(struct sync *sync, enum sync_event event,
+                const struct repo_entry *entry);
+
+/** Print and count the repository's error. Any thread. @return -1. */
+int sync_fail(struct sync *sync, const struct repo *repo);
+
+/** Interrupted, or so many files have failed in a row that the rest would too.
+ */
+bool sync_is_stopped(struct sync *sync);
+
+/** Read the source. @return 0 or -1. */
+int sync_list(struct sync *sync, struct inventory *source_out);
+
+/** Bring over the items that are due; those that succeed become done.
+ *  @return 0 or -1. */
+int sync_pass(struct sync *sync, struct inventory *source);
+
+/** List and pass. @param is_outline  make only the directories. */
+int sync_once(struct sync *sync, bool is_outline);
+
+/** Can it be told from the listings that a file need not be copied? */
+bool sync_looks_same(const struct sync *sync, const struct repo_entry *from,
+                     const struct repo_entry *to);
+
+/** Workers whose jobs are items, to be copied or else removed. */
+struct crew_trade sync_trade(struct sync *sync, bool is_removal);
+
+/** @param session  borrowed. @return NULL without memory. */
+struct repo *sync_cluster_open(struct capstan_session *session,
+                               const char *path);
+
+#endif

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The workers of a pass. Each chunk is read, found to be of the listed version,
+ * and only then written; so the last write never publishes a mix of two.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "tools/sync/sync.h"
+
+struct worker {
+    struct sync *sync;
+    struct repo *from, *to;
+    void *buffer;
+    size_t room;
+};
+
+static struct repo *reopen(const struct repo *repo,
+                           struct capstan_session *session)
+{
+    return repo->ops->clone != NULL ? repo->ops->clone(repo)
+                                    : sync_cluster_open(session, repo->top);
+}
+
+static int worker_create(void *ctx, struct capstan_session *session,
+                         void **kit_out)
+{
+    struct worker *worker = mem_calloc(1, sizeof(*worker));
+    struct sync *sync = ctx;
+
+    *kit_out = worker;
+    if (worker != NULL) {
+        *worker = (struct worker){.sync = sync,
+                                  .from = reopen(sync->from, session),
+                                  .to = reopen(sync->to, session)};
+        if (worker->from != NULL && worker->to != NULL)
+            return 0;
+    }
+    tool_error("sync", "%s", strerror(ENOMEM));
+    return -1;
+}
+
+static void worker_destroy(void *kit)
+{
+    struct worker *worker = kit;
+
+    if (worker == NULL)
+        return;
+    repo_close(worker->from);
+    repo_close(worker->to);
+    free(worker->buffer);
+    free(worker);
+}
+
+/* Some file systems, Lustre among them, keep whole seconds. */
+bool sync_looks_same(const struct sync *sync, const struct repo_entry *from,
+                     const struct repo_entry *to)
+{
+    bool is_coarse = sync->options.is_from_cluster && !sync->to->ops->is_flat;
+    struct timespec a = clock_timespec(from->mtime_ns);
+    struct timespec b = clock_timespec(to->mtime_ns);
+
+    return to->type == REPO_FILE && from->size == to->size &&
+           a.tv_sec == b.tv_sec &&
+           (a.tv_nsec == b.tv_nsec || (is_coarse && b.tv_nsec == 0));
+}
+
+/* Read a file; write it to `to` unless that is NULL. */
+static int stream(struct worker *worker, struct repo *from,
+                  struct repo_entry *entry, struct repo *to, uint32_t *sum_out)
+{
+    size_t chunk = repo_chunk_size(entry->size);
+    uint64_t offset = 0;
+
+    if (worker->room < chunk) {
+        free(worker->buffer);
+        worker->buffer = mem_pages(chunk);
+        worker->room = worker->buffer != NULL ? chunk : 0;
+    }
+    *sum_out = 0;
+    do {
+        size_t length =
+            entry->size - offset < chunk ? entry->size - offset : chunk;
+
+        if (worker->buffer == NULL)
+            repo_fail(from, -ENOMEM, entry->key, "%s", strerror(ENOMEM));
+        if (tool_interrupted() || worker->buffer == NULL ||
+            from->ops->read(from, entry, offset, worker->buffer, length) != 0)
+            return sync_fail(worker->sync, from);
+        if (worker->sync->options.is_verifying)
+            *sum_out = crc32c(*sum_out, worker->buffer, length);
+        if (to != NULL) {
+            if (to->ops->write(to, entry, offset, worker->buffer, length) != 0)
+                return sync_fail(worker->sync, to);
+            progress_add(&worker->sync->progress, length);
+        }
+        offset += length;
+    } while (offset < entry->size);
+    return 0;
+}
+
+/* Look closer at two files of one size. @return 1: same, 0: not, or -1. */
+static int compare(struct worker *worker, struct repo_entry from,
+                   struct repo_entry to)
+{
+    uint32_t from_sum, to_sum;
+
+    if (!sync_looks_same(worker->sync, &from, &to)) {
+        struct repo *flat =
+            worker->to->ops->is_flat ? worker->to : worker->from;
+        int rc = flat->ops->is_flat
+                     ? flat->ops->stat(flat, flat == worker->to ? &to : &from)
+                     : -ENOENT;
+
+        if (rc != 0)
+            return rc == -ENOENT ? 0 : sync_fail(worker->sync, flat);
+        if (!sync_looks_same(worker->sync, &from, &to))
+            return 0;
+    }
+    if (!worker->sync->options.is_verifying)
+        return 1;
+    if (stream(worker, worker->from, &from, NULL, &from_sum) != 0 ||
+        stream(worker, worker->to, &to, NULL, &to_sum) != 0)
+        return -1;
+    return from_sum == to_sum;
+}
+
+static int copy(struct worker *worker, struct repo_entry entry)
+{
+    uint64_t size = entry.size;
+    struct repo *to = worker->to;
+    uint32_t sum, back;
+
+    if (stream(worker, worker->from, &entry, to, &sum) != 0) {
+        to->ops->abort(to);
+        return -1;
+    }
+    if (!worker->sync->options.is_verifying)
+        return 0;
+    if (to->ops->stat(to, &entry) != 0)
+        return sync_fail(worker->sync, to);
+    if (stream(worker, to, &entry, NULL, &back) != 0)
+        return -1;
+    if (back == sum && entry.size == size)
+        return 0;
+    repo_fail(to, -EIO, entry.key,
+              "reads back with other bytes than were written");
+    return sync_fail(worker->sync, to);
+}
+
+static int work_copy(void *ctx, struct capstan_session *session, void *kit,
+                     void *job)
+{
+    struct item *item = job;
+    const struct item *there = item->there;
+    struct sync *sync = ctx;
+    int same = 0;
+
+    (void)session;
+    if (sync_is_stopped(sync))
+        return -1;
+    if (there != NULL && there->entry.type == REPO_FILE &&
+        there->entry.size == item->entry.size)
+        same = compare(kit, item->entry, there->entry);
+    if (same < 0 ||
+        (!same && !sync->options.is_dry && copy(kit, item->entry) != 0))
+        return -1;
+    if (same) /* it was counted as to come; the sum wraps */
+        progress_more(&sync->progress, 0 - item->entry.size);
+    sync_count(sync, same ? SYNC_UNCHANGED : SYNC_COPIED, &item->entry);
+    item->state = ITEM_DONE;
+    return 0;
+}
+
+static int work_remove(void *ctx, struct capstan_session *session, void *kit,
+                       void *job)
+{
+    struct repo *to = ((struct worker *)kit)->to;
+    const struct item *item = job;
+    struct sync *sync = ctx;
+
+    (void)session;
+    if (sync_is_stopped(sync))
+        return -1;
+    if (!sync->options.is_dry && to->ops->remove(to, &item->entry) != 0)
+        return sync_fail(sync, to);
+    sync_count(sync, SYNC_DELETED, &item->entry);
+    return 0;
+}
+
+/* Items belong to their inventory. */
+static void drop(void *ctx, void *job)
+{
+    (void)ctx, (void)job;
+}
+
+struct crew_trade sync_trade(struct sync *sync, bool is_removal)
+{
+    return (struct crew_trade){.place = &sync->options.place,
+                               .ctx = sync,
+                               .fit = worker_create,
+                               .unfit = worker_destroy,
+                               .work = is_removal ? work_remove : work_copy,
+                               .drop = drop};
+}
