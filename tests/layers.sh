@@ -30,7 +30,7 @@ src/net/tcp    base net net/tcp
 src/proto      base proto
 src/auth       base auth
 src/registry   base registry
-src/repository base repository
+src/repository base registry repository
 src/store      base store
 src/meta       base meta
 src/rpc        base auth net proto rpc
@@ -67,9 +67,9 @@ liburing.h     src/store/files/queue_uring[.]c
 rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa
 blkid/         src/base/device_blkid[.]c
-sodium.h       src/auth/ src/registry/etcd_json[.]c
-curl/          src/registry/http[.]c
-jansson.h      src/registry/etcd_json[.]c
+sodium.h       src/auth/ src/registry/etcd_json[.]c src/repository/s3_text[.]c
+curl/          src/registry/libcurl[.]h
+jansson.h      src/registry/etcd_json[.]c src/repository/s3_config[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/rpc/cluster_yaml[.]c

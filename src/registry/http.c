@@ -6,75 +6,19 @@
 #include "registry/http.h"
 
 #include "base/err.h"
-#include "base/log.h"
 #include "base/mem.h"
+#include "registry/libcurl.h"
 
-#include <curl/curl.h>
-#include <dlfcn.h>
-#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
-#define LIBRARY "libcurl.so.4"
-#define LIBRARY_GNUTLS "libcurl-gnutls.so.4"
-#define LIBRARY_PACKAGE "libcurl4"
 #define WAIT_MS 1000 /* libcurl wakes sooner when it has to */
-
-/* What we call of it: field, name. */
-#define FUNCTIONS(X)                                                           \
-    X(global_init, curl_global_init)                                           \
-    X(easy_init, curl_easy_init)                                               \
-    X(easy_cleanup, curl_easy_cleanup)                                         \
-    X(easy_setopt, curl_easy_setopt)                                           \
-    X(easy_getinfo, curl_easy_getinfo)                                         \
-    X(easy_strerror, curl_easy_strerror)                                       \
-    X(slist_append, curl_slist_append)                                         \
-    X(slist_free_all, curl_slist_free_all)                                     \
-    X(multi_init, curl_multi_init)                                             \
-    X(multi_cleanup, curl_multi_cleanup)                                       \
-    X(multi_add_handle, curl_multi_add_handle)                                 \
-    X(multi_remove_handle, curl_multi_remove_handle)                           \
-    X(multi_perform, curl_multi_perform)                                       \
-    X(multi_poll, curl_multi_poll)                                             \
-    X(multi_info_read, curl_multi_info_read)
-
-static struct {
-#define X(field, name) __typeof__(name) *field;
-    FUNCTIONS(X)
-#undef X
-} curl;
-static bool is_loaded;
 
 struct http {
     CURLM *multi; /* NULL: there was no request yet */
     int stop_fd;
 };
-
-static bool find(void *handle, const char *name, void *function_out)
-{
-    void *found = dlsym(handle, name);
-
-    memcpy(function_out, &found, sizeof(found));
-    return found != NULL;
-}
-
-/* It stays loaded. Nothing here needs its TLS. */
-static void load(void)
-{
-    void *handle = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);
-
-    if (handle == NULL)
-        handle = dlopen(LIBRARY_GNUTLS, RTLD_NOW | RTLD_LOCAL);
-    is_loaded = handle != NULL;
-#define X(field, name)                                                         \
-    is_loaded = is_loaded && find(handle, #name, &curl.field);
-    FUNCTIONS(X)
-#undef X
-    is_loaded = is_loaded && curl.global_init(CURL_GLOBAL_NOTHING) == CURLE_OK;
-    if (!is_loaded)
-        log_error("registry: %s cannot be used: %s", LIBRARY, dlerror());
-}
 
 struct http *http_create(int stop_fd)
 {
@@ -88,7 +32,7 @@ struct http *http_create(int stop_fd)
 void http_destroy(struct http *http)
 {
     if (http != NULL && http->multi != NULL)
-        curl.multi_cleanup(http->multi);
+        libcurl_get()->multi_cleanup(http->multi);
     free(http);
 }
 
@@ -119,7 +63,7 @@ static size_t take_bytes(char *bytes, size_t size, size_t n, void *ctx)
 
 static bool add_header(struct transfer *transfer, const char *line)
 {
-    struct curl_slist *list = curl.slist_append(transfer->headers, line);
+    struct curl_slist *list = libcurl_get()->slist_append(transfer->headers, line);
 
     if (list != NULL)
         transfer->headers = list;
@@ -141,17 +85,20 @@ static bool add_headers(struct transfer *transfer, const char *token)
 
 static void transfer_fini(struct transfer *transfer)
 {
+    const struct libcurl *curl = libcurl_get();
+
     if (transfer->easy != NULL)
-        curl.easy_cleanup(transfer->easy);
-    curl.slist_free_all(transfer->headers);
+        curl->easy_cleanup(transfer->easy);
+    curl->slist_free_all(transfer->headers);
 }
 
 static int transfer_init(struct transfer *transfer,
                          const struct http_request *request,
                          struct http_reply *reply)
 {
+    const struct libcurl *curl = libcurl_get();
     char url[512];
-    CURL *easy = curl.easy_init();
+    CURL *easy = curl->easy_init();
 
     *transfer = (struct transfer){.easy = easy, .reply = reply};
     if (easy == NULL || !add_headers(transfer, request->token)) {
@@ -159,34 +106,35 @@ static int transfer_init(struct transfer *transfer,
         return -ENOMEM;
     }
     snprintf(url, sizeof(url), "http://%s%s", request->place, request->path);
-    curl.easy_setopt(easy, CURLOPT_URL, url);
-    curl.easy_setopt(easy, CURLOPT_PROXY, "");
-    curl.easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+    curl->easy_setopt(easy, CURLOPT_URL, url);
+    curl->easy_setopt(easy, CURLOPT_PROXY, "");
+    curl->easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
 #if CURL_AT_LEAST_VERSION(7, 87, 0) /* older ones wait for a slow resolver */
-    curl.easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
+    curl->easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
 #endif
-    curl.easy_setopt(easy, CURLOPT_FRESH_CONNECT, 1L);
-    curl.easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
-    curl.easy_setopt(easy, CURLOPT_HTTPHEADER, transfer->headers);
-    curl.easy_setopt(easy, CURLOPT_POSTFIELDS, request->body);
-    curl.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS,
+    curl->easy_setopt(easy, CURLOPT_FRESH_CONNECT, 1L);
+    curl->easy_setopt(easy, CURLOPT_FORBID_REUSE, 1L);
+    curl->easy_setopt(easy, CURLOPT_HTTPHEADER, transfer->headers);
+    curl->easy_setopt(easy, CURLOPT_POSTFIELDS, request->body);
+    curl->easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS,
                      (long)request->connect_ms);
-    curl.easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)request->limit_ms);
-    curl.easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_bytes);
-    curl.easy_setopt(easy, CURLOPT_WRITEDATA, reply);
-    curl.easy_setopt(easy, CURLOPT_ERRORBUFFER, transfer->error);
+    curl->easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)request->limit_ms);
+    curl->easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_bytes);
+    curl->easy_setopt(easy, CURLOPT_WRITEDATA, reply);
+    curl->easy_setopt(easy, CURLOPT_ERRORBUFFER, transfer->error);
     return 0;
 }
 
 static int judge(const struct transfer *transfer, CURLcode code)
 {
+    const struct libcurl *curl = libcurl_get();
     struct http_reply *reply = transfer->reply;
     long sent = 0, error = 0;
 
     if (code == CURLE_OK)
         return 0;
-    curl.easy_getinfo(transfer->easy, CURLINFO_REQUEST_SIZE, &sent);
-    curl.easy_getinfo(transfer->easy, CURLINFO_OS_ERRNO, &error);
+    curl->easy_getinfo(transfer->easy, CURLINFO_REQUEST_SIZE, &sent);
+    curl->easy_getinfo(transfer->easy, CURLINFO_OS_ERRNO, &error);
     if (code == CURLE_COULDNT_CONNECT && error != 0)
         snprintf(reply->text, HTTP_TEXT_MAX, "%s", err_text(-(int)error));
     else if (code == CURLE_OPERATION_TIMEDOUT)
@@ -196,7 +144,7 @@ static int judge(const struct transfer *transfer, CURLcode code)
     else
         snprintf(reply->text, HTTP_TEXT_MAX, "%.150s",
                  transfer->error[0] != '\0' ? transfer->error
-                                            : curl.easy_strerror(code));
+                                            : curl->easy_strerror(code));
     if (code == CURLE_OUT_OF_MEMORY)
         return -ENOMEM;
     return sent > 0 ? -ETIMEDOUT : -EHOSTUNREACH;
@@ -204,17 +152,18 @@ static int judge(const struct transfer *transfer, CURLcode code)
 
 static int perform(struct http *http, const struct transfer *transfer)
 {
+    const struct libcurl *curl = libcurl_get();
     struct curl_waitfd stop = {.fd = http->stop_fd, .events = CURL_WAIT_POLLIN};
     int running = 1, n;
 
-    while (curl.multi_perform(http->multi, &running) == CURLM_OK && running) {
-        curl.multi_poll(http->multi, &stop, http->stop_fd >= 0, WAIT_MS, &n);
+    while (curl->multi_perform(http->multi, &running) == CURLM_OK && running) {
+        curl->multi_poll(http->multi, &stop, http->stop_fd >= 0, WAIT_MS, &n);
         if (stop.revents != 0) {
             snprintf(transfer->reply->text, HTTP_TEXT_MAX, "stopped");
             return -ECANCELED;
         }
     }
-    for (CURLMsg *msg; (msg = curl.multi_info_read(http->multi, &n)) != NULL;)
+    for (CURLMsg *msg; (msg = curl->multi_info_read(http->multi, &n)) != NULL;)
         if (msg->msg == CURLMSG_DONE)
             return judge(transfer, msg->data.result);
     snprintf(transfer->reply->text, HTTP_TEXT_MAX, "libcurl has failed");
@@ -224,26 +173,24 @@ static int perform(struct http *http, const struct transfer *transfer)
 int http_post(struct http *http, const struct http_request *request,
               struct http_reply *reply)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    const struct libcurl *curl = libcurl_get();
     struct transfer transfer;
     int rc;
 
     *reply = (struct http_reply){.body = NULL};
-    pthread_once(&once, load);
-    if (!is_loaded) {
-        snprintf(reply->text, HTTP_TEXT_MAX,
-                 LIBRARY " is not there: install " LIBRARY_PACKAGE);
+    if (curl == NULL) {
+        snprintf(reply->text, HTTP_TEXT_MAX, LIBCURL_MISSING);
         return -EIO;
     }
     if (http->multi == NULL)
-        http->multi = curl.multi_init();
+        http->multi = curl->multi_init();
     if (http->multi == NULL || transfer_init(&transfer, request, reply) != 0) {
         snprintf(reply->text, HTTP_TEXT_MAX, "no memory");
         return -ENOMEM;
     }
-    curl.multi_add_handle(http->multi, transfer.easy);
+    curl->multi_add_handle(http->multi, transfer.easy);
     rc = perform(http, &transfer);
-    curl.multi_remove_handle(http->multi, transfer.easy);
+    curl->multi_remove_handle(http->multi, transfer.easy);
     transfer_fini(&transfer);
     if (rc != 0) {
         free(reply->body);

@@ -27,10 +27,12 @@ struct repo *repo_open(const char *name, const struct repo_options *options,
     size_t scheme = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789");
 
     snprintf(error, REPO_ERROR_MAX, "%s: %s", name, strerror(ENOMEM));
+    if (strncmp(name, REPO_S3, strlen(REPO_S3)) == 0)
+        return repo_s3_open(name, options, error);
     if (*name != '\0' && strncmp(name + scheme, "://", 3) != 0)
         return repo_posix_open(name);
     snprintf(error, REPO_ERROR_MAX,
-             "'%s': not a directory", name);
+             "'%s': neither a directory nor s3://BUCKET/PREFIX", name);
     return NULL;
 }
 

@@ -21,6 +21,7 @@
 #include <stdint.h>
 
 #define REPO_ERROR_MAX (PATH_MAX + 512)
+#define REPO_S3 "s3://"
 
 enum repo_type { REPO_DIRECTORY, REPO_FILE, REPO_SYMLINK, REPO_SPECIAL };
 
@@ -104,6 +105,8 @@ bool repo_is_abandoned(const struct repo_entry *entry);
  * For drivers.
  */
 struct repo *repo_posix_open(const char *path);
+struct repo *repo_s3_open(const char *url, const struct repo_options *options,
+                          char *error);
 
 void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top);
 

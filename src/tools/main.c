@@ -42,7 +42,7 @@ static const struct tool_command commands[] = {
     {"cp", "SOURCE... DEST", "copy into, out of or within the cluster", 2, -1,
      cmd_cp},
     {"sync", "SOURCE DEST",
-     "copy what has changed, between the cluster and a directory", 2, 2,
+     "copy what has changed, between the cluster and a directory or S3", 2, 2,
      cmd_sync},
     {"ls", "[PATH...]", "list directories and files", 0, -1, cmd_ls},
     {"stat", "PATH", "show all that is known of a file or directory", 1, 1,

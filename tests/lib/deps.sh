@@ -51,6 +51,8 @@ DEPS_TESTS=(
     python3-setuptools python3-wheel python3-pip
     # emulated machines with soft RoCE
     qemu-system-x86 kmod cpio ibverbs-providers
+    # a certificate for S3 over HTTPS
+    openssl
     # programs on a mount
     git rsync sqlite3
 )

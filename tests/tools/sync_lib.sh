@@ -7,6 +7,12 @@
 #   syncs COUNTS ARG...           sync succeeds with "COPIED UNCHANGED DELETED"
 #   soon WHAT COMMAND...          wait until it succeeds
 #   same DIR DIR                  names, bytes and files' times are equal
+#   s3_round_trip URL             what any S3 server must do with a tree
+
+# No request may go anywhere but to the test's own server.
+for name in $(env | sed -n 's/^\(AWS_[A-Z0-9_]*\|[A-Za-z]*_proxy\|[A-Z]*_PROXY\)=.*/\1/p'); do
+    unset "$name"
+done
 
 sync_end() {
     set +e
@@ -57,4 +63,37 @@ same() {
     diff -r --no-dereference "$1" "$2" || fail "$2 differs from $1"
     picture "$1" >"$work/picture"
     picture "$2" | diff "$work/picture" - || fail "$2 has other times than $1"
+}
+
+# Leaves 11 files in $work/tree, capstan:/tree and the URL; `big` has two parts.
+s3_round_trip() {
+    mkdir -p "$work/tree/a b/c" "$work/tree/many"
+    head -c 9000001 /dev/urandom >"$work/tree/big"
+    : >"$work/tree/empty"
+    for name in 'a b/c/1+1=2' 'a b/é ü' "a b/<&>'%41?#" 'a b.x' many/1 many/2 many/3 \
+        many/4 many/5; do
+        echo "$name" >"$work/tree/$name"
+    done
+    syncs '11 0 0' "$work/tree" capstan:/tree
+    syncs '11 0 0' --verify capstan:/tree "$1"
+    syncs '0 11 0' capstan:/tree "$1"
+    syncs '0 11 0' "$1" capstan:/tree
+    syncs '11 0 0' "$1/" capstan:/back
+    syncs '0 11 0' "$1" capstan:/back
+    syncs '11 0 0' capstan:/back "$work/back"
+    same "$work/tree" "$work/back"
+
+    # Of the same size, and older than the object
+    echo many/X >"$work/tree/many/1"
+    touch -d 2001-02-03 "$work/tree/many/1"
+    mv "$work/tree/many/2" "$work/tree/many/6"
+    syncs '2 9 1' --delete "$work/tree" capstan:/tree
+    syncs '2 9 0' capstan:/tree "$1"
+    syncs '0 11 1' --delete capstan:/tree "$1"
+    syncs '2 9 1' --delete "$1" capstan:/back
+    syncs '2 9 1' --delete capstan:/back "$work/back"
+    same "$work/tree" "$work/back"
+    # A prefix is a whole name, and a mistyped one deletes nothing.
+    refuses 1 'no object has this prefix' sync --delete "$1/man" capstan:/back
+    syncs '0 11 0' "$1" capstan:/back
 }

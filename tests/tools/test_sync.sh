@@ -62,7 +62,7 @@ refuses 1 'No such file' sync --delete "$work/typo" capstan:/in/t
 refuses 1 '/typo: ' sync --delete capstan:/typo "$out"
 refuses 1 'ot a directory' sync capstan:/in/t "$tree/a/big"
 refuses 1 'ot a directory' sync capstan:/in/t/a/big "$out"
-refuses 1 'not a directory' sync capstan:/in/t gs://bucket
+refuses 1 'neither a directory nor' sync capstan:/in/t gs://bucket
 refuses 2 'exactly one side' sync "$tree" "$out"
 same "$tree" "$out"
 mkdir "$work/odd"

@@ -126,6 +126,8 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          &options->is_verifying, 0, 0},
         {'j', "jobs", "N", "files to copy at once (8)",
          OPTION_SIZE, &options->jobs, 1, CREW_JOBS_MAX},
+        {0, "anonymous", NULL, "use no credentials, for a public bucket",
+         OPTION_FLAG, &options->is_anonymous, 0, 0},
         {0, "json", NULL, "print the summary for programs", OPTION_FLAG,
          &options->is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&options->place),

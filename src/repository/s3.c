@@ -1,0 +1,424 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * An S3 prefix as a repository. A file of one chunk is one PUT, a longer one a
+ * multipart upload; either appears whole or not at all. Ranges are read with
+ * If-Match, so they are all of one object.
+ *
+ * A file's time travels as x-amz-meta-mtime, in seconds with a fraction.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "repository/repository.h"
+#include "repository/s3_request.h"
+
+#define BUCKET_MAX 255
+#define ID_MAX 2048 /* of an upload, or of a listing's next page */
+#define PAGES_MAX 10000000
+#define PART_XML_MAX (S3_ETAG_MAX + 80)
+
+struct s3 {
+    struct repo repo; /* first */
+    struct s3_connection connection;
+    struct s3_config *own_config; /* NULL in a clone */
+    char prefix[S3_KEY_MAX + 2];  /* "" or with a slash at its end */
+    char etag[S3_ETAG_MAX];       /* of the last stat() */
+    char upload_key[S3_KEY_MAX + 1];
+    char upload_id[3 * ID_MAX]; /* encoded; "": no upload */
+    char *parts;                /* the XML that completes it */
+    size_t parts_len, parts_room;
+};
+
+/* request.key is relative to the prefix. */
+static int call(struct s3 *s3, struct s3_request request)
+{
+    const char *key = request.key;
+    char whole[S3_KEY_MAX + 1];
+    int rc;
+
+    if (snprintf(whole, sizeof(whole), "%s%s", s3->prefix, key) > S3_KEY_MAX)
+        return repo_fail(&s3->repo, -ENAMETOOLONG, key,
+                         "S3 takes keys of at most %d bytes", S3_KEY_MAX);
+    request.key = *key != '\0' ? whole : "";
+    rc = s3_request(&s3->connection, &request);
+    return rc == 0 ? 0
+                   : repo_fail(&s3->repo, rc, key, "%s", s3->connection.error);
+}
+
+static int malformed(struct s3 *s3, const char *key)
+{
+    return repo_fail(&s3->repo, -EPROTO, key, "%s: the reply is not one of S3",
+                     s3->connection.origin);
+}
+
+static int64_t stamp_of(time_t seconds, long ns)
+{
+    return clock_stamp(&(struct timespec){seconds, ns});
+}
+
+struct lister {
+    struct s3 *s3;
+    repo_found_fn *found;
+    void *ctx;
+    char last[S3_KEY_MAX + 8]; /* the key before */
+    bool is_any;
+};
+
+/* A key that ends in a slash only stands for a directory. */
+static int list_object(struct lister *lister, struct s3_xml xml)
+{
+    char whole[S3_KEY_MAX + 8], etag[S3_ETAG_MAX], size[32], modified[48];
+    size_t prefix_len = strlen(lister->s3->prefix);
+    char *key = whole + prefix_len;
+    struct repo_entry entry = {
+        .key = key, .text = "", .type = REPO_DIRECTORY, .mode = 0777};
+    int rc = 0;
+
+    if (!s3_xml_text(xml, "Key", whole, sizeof(whole)) ||
+        !s3_xml_text(xml, "Size", size, sizeof(size)) ||
+        !s3_xml_text(xml, "LastModified", modified, sizeof(modified)) ||
+        strncmp(whole, lister->s3->prefix, prefix_len) != 0)
+        return malformed(lister->s3, "");
+    s3_xml_text(xml, "ETag", etag, sizeof(etag));
+    etag[strcspn(etag, "\r\n")] = '\0';
+    lister->is_any = true;
+    for (char *end = key; rc == 0 && (end = strchr(end, '/')) != NULL; end++) {
+        if (strncmp(key, lister->last, (size_t)(end - key) + 1) == 0)
+            continue;
+        *end = '\0';
+        if (repo_key_is_valid(key))
+            rc = lister->found(lister->ctx, &entry);
+        *end = '/';
+    }
+    memcpy(lister->last, key, strlen(key) + 1);
+    entry =
+        (struct repo_entry){.key = key,
+                            .text = etag,
+                            .type = REPO_FILE,
+                            .mode = 0666,
+                            .size = strtoull(size, NULL, 10),
+                            .mtime_ns = stamp_of(s3_parse_time(modified), 0)};
+    if (rc != 0 ||
+        (entry.size == 0 && (*key == '\0' || key[strlen(key) - 1] == '/')))
+        return rc;
+    return lister->found(lister->ctx, &entry);
+}
+
+/* @param token  of this page, then of the next; "": the first, and none. */
+static int list_page(struct lister *lister, char *token)
+{
+    char prefix[3 * sizeof(lister->s3->prefix)], before[3 * ID_MAX];
+    char query[S3_QUERY_MAX], more[16];
+    struct s3_xml xml, page, object;
+    struct s3 *s3 = lister->s3;
+    int rc;
+
+    s3_encode(s3->prefix, false, prefix);
+    s3_encode(token, false, before);
+    snprintf(query, sizeof(query), "%s%s%slist-type=2&prefix=%s",
+             *token ? "continuation-token=" : "", before, *token ? "&" : "",
+             prefix);
+    rc = call(s3,
+              (struct s3_request){.method = "GET", .key = "", .query = query});
+    if (rc != 0)
+        return rc == -ENOENT ? -EIO : rc;
+    xml = s3_reply_xml(&s3->connection);
+    if (!s3_xml_next(&xml, "ListBucketResult", &page) ||
+        !s3_xml_text(page, "IsTruncated", more, sizeof(more)))
+        return malformed(s3, "");
+    memcpy(before, token, strlen(token) + 1);
+    *token = '\0';
+    if (strcmp(more, "false") != 0 &&
+        (!s3_xml_text(page, "NextContinuationToken", token, ID_MAX) ||
+         *token == '\0' || strcmp(token, before) == 0))
+        return malformed(s3, "");
+    while (rc == 0 && s3_xml_next(&page, "Contents", &object))
+        rc = list_object(lister, object);
+    return rc;
+}
+
+static int s3_list(struct repo *repo, repo_found_fn *found, void *ctx)
+{
+    struct lister lister = {
+        .s3 = (struct s3 *)repo, .found = found, .ctx = ctx};
+    char token[ID_MAX] = "";
+    unsigned pages = 0;
+    int rc;
+
+    do
+        rc = ++pages > PAGES_MAX ? malformed(lister.s3, "")
+                                 : list_page(&lister, token);
+    while (rc == 0 && *token != '\0');
+    if (rc == 0 && !lister.is_any)
+        return repo_fail(repo, -ENOENT, "", "no object has this prefix");
+    return rc;
+}
+
+static int64_t time_of(const struct s3_reply *reply)
+{
+    char *end;
+    time_t seconds = strtoll(reply->mtime, &end, 10);
+    struct tm tm = {0};
+    long ns = 0;
+
+    if (end == reply->mtime || (*end != '.' && *end != '\0'))
+        return strptime(reply->modified, "%a, %d %b %Y %H:%M:%S", &tm) != NULL
+                   ? stamp_of(timegm(&tm), 0)
+                   : 0;
+    end += *end == '.';
+    for (int i = 0; i < 9; i++)
+        ns = 10 * ns + (*end >= '0' && *end <= '9' ? *end++ - '0' : 0);
+    return stamp_of(seconds, ns);
+}
+
+static int s3_stat(struct repo *repo, struct repo_entry *entry)
+{
+    struct s3 *s3 = (struct s3 *)repo;
+    const struct s3_reply *reply = &s3->connection.reply;
+    int rc = call(s3, (struct s3_request){.method = "HEAD", .key = entry->key});
+
+    if (rc != 0)
+        return rc;
+    memcpy(s3->etag, reply->etag, sizeof(s3->etag));
+    *entry = (struct repo_entry){.key = entry->key,
+                                 .text = s3->etag,
+                                 .type = REPO_FILE,
+                                 .mode = 0666,
+                                 .size = reply->content_length,
+                                 .mtime_ns = time_of(reply)};
+    return 0;
+}
+
+static int s3_read(struct repo *repo, struct repo_entry *entry, uint64_t offset,
+                   void *bytes, size_t length)
+{
+    struct s3 *s3 = (struct s3 *)repo;
+    const struct s3_reply *reply = &s3->connection.reply;
+    char range[80];
+    int rc = call(s3, (struct s3_request){.method = "GET",
+                                          .key = entry->key,
+                                          .etag = entry->text,
+                                          .into = bytes,
+                                          .offset = offset,
+                                          .length = length});
+
+    if (rc != 0 && rc != -ESTALE && rc != -ENOENT)
+        return rc;
+    snprintf(range, sizeof(range), "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64,
+             offset, offset + length - 1, entry->size);
+    if (rc != 0 || reply->length != length ||
+        (reply->status == 206 ? strcmp(reply->range, range) != 0
+                              : length != entry->size))
+        return repo_fail_changed(repo, entry->key);
+    entry->mtime_ns = time_of(reply);
+    return 0;
+}
+
+static int add_xml(struct s3 *s3, const char *text)
+{
+    size_t len = strlen(text);
+
+    if (mem_reserve(&s3->parts, &s3->parts_room, s3->parts_len + len, 1) != 0)
+        return repo_fail(&s3->repo, -ENOMEM, s3->upload_key, "%s",
+                         strerror(ENOMEM));
+    memcpy(s3->parts + s3->parts_len, text, len);
+    s3->parts_len += len;
+    return 0;
+}
+
+static int begin_upload(struct s3 *s3, const char *key, const char *mtime)
+{
+    char id[ID_MAX];
+    int rc = call(s3, (struct s3_request){.method = "POST",
+                                          .key = key,
+                                          .query = "uploads=",
+                                          .mtime = mtime,
+                                          .body = ""});
+
+    if (rc != 0)
+        return rc;
+    if (!s3_xml_text(s3_reply_xml(&s3->connection), "UploadId", id, sizeof(id)))
+        return malformed(s3, key);
+    s3_encode(id, false, s3->upload_id);
+    snprintf(s3->upload_key, sizeof(s3->upload_key), "%s", key);
+    s3->parts_len = 0;
+    return add_xml(s3, "<CompleteMultipartUpload>");
+}
+
+static int put_part(struct s3 *s3, uint64_t number, const void *bytes,
+                    size_t length)
+{
+    char query[S3_QUERY_MAX], xml[PART_XML_MAX];
+    int rc;
+
+    snprintf(query, sizeof(query), "partNumber=%" PRIu64 "&uploadId=%s", number,
+             s3->upload_id);
+    rc = call(s3, (struct s3_request){.method = "PUT",
+                                      .key = s3->upload_key,
+                                      .query = query,
+                                      .body = bytes,
+                                      .length = length});
+    if (rc != 0)
+        return rc;
+    snprintf(xml, sizeof(xml),
+             "<Part><PartNumber>%" PRIu64 "</PartNumber><ETag>%s</ETag></Part>",
+             number, s3->connection.reply.etag);
+    return add_xml(s3, xml);
+}
+
+static int end_upload(struct s3 *s3)
+{
+    int rc = add_xml(s3, "</CompleteMultipartUpload>");
+    char query[S3_QUERY_MAX];
+    struct s3_xml xml, inside;
+
+    snprintf(query, sizeof(query), "uploadId=%s", s3->upload_id);
+    if (rc == 0)
+        rc = call(s3, (struct s3_request){.method = "POST",
+                                          .key = s3->upload_key,
+                                          .query = query,
+                                          .body = s3->parts,
+                                          .length = s3->parts_len});
+    if (rc != 0)
+        return rc;
+    xml = s3_reply_xml(&s3->connection);
+    if (!s3_xml_next(&xml, "CompleteMultipartUploadResult", &inside))
+        return malformed(s3, s3->upload_key);
+    s3->upload_id[0] = '\0';
+    return 0;
+}
+
+static int s3_write(struct repo *repo, const struct repo_entry *entry,
+                    uint64_t offset, const void *bytes, size_t length)
+{
+    struct timespec time = clock_timespec(entry->mtime_ns);
+    struct s3 *s3 = (struct s3 *)repo;
+    char mtime[48];
+    int rc = 0;
+
+    snprintf(mtime, sizeof(mtime), "%lld.%09ld", (long long)time.tv_sec,
+             time.tv_nsec);
+    if (length == entry->size)
+        return call(s3, (struct s3_request){.method = "PUT",
+                                            .key = entry->key,
+                                            .mtime = mtime,
+                                            .body = bytes,
+                                            .length = length});
+    if (offset == 0)
+        rc = begin_upload(s3, entry->key, mtime);
+    if (rc == 0)
+        rc = put_part(s3, offset / repo_chunk_size(entry->size) + 1, bytes,
+                      length);
+    return rc == 0 && offset + length == entry->size ? end_upload(s3) : rc;
+}
+
+static void s3_abort(struct repo *repo)
+{
+    char query[S3_QUERY_MAX], error[REPO_ERROR_MAX];
+    struct s3 *s3 = (struct s3 *)repo;
+
+    if (s3->upload_id[0] == '\0')
+        return;
+    memcpy(error, repo->error, sizeof(error));
+    snprintf(query, sizeof(query), "uploadId=%s", s3->upload_id);
+    call(s3, (struct s3_request){.method = "DELETE",
+                                 .key = s3->upload_key,
+                                 .query = query,
+                                 .is_cleanup = true});
+    memcpy(repo->error, error, sizeof(error));
+    s3->upload_id[0] = '\0';
+}
+
+static int s3_remove(struct repo *repo, const struct repo_entry *entry)
+{
+    int rc = call((struct s3 *)repo,
+                  (struct s3_request){.method = "DELETE", .key = entry->key});
+
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static struct repo *s3_clone(const struct repo *repo)
+{
+    const struct s3 *from = (const struct s3 *)repo;
+    struct s3 *s3 = mem_calloc(1, sizeof(*s3));
+
+    if (s3 == NULL)
+        return NULL;
+    repo_init(&s3->repo, repo->ops, repo->top);
+    memcpy(s3->prefix, from->prefix, sizeof(s3->prefix));
+    s3->connection.config = from->connection.config;
+    s3->connection.is_stopped = from->connection.is_stopped;
+    memcpy(s3->connection.origin, from->connection.origin,
+           sizeof(s3->connection.origin));
+    memcpy(s3->connection.base, from->connection.base,
+           sizeof(s3->connection.base));
+    return &s3->repo;
+}
+
+static void s3_close(struct repo *repo)
+{
+    struct s3 *s3 = (struct s3 *)repo;
+
+    s3_abort(repo);
+    s3_connection_fini(&s3->connection);
+    free(s3->own_config);
+    free(s3->parts);
+    free(s3);
+}
+
+static const struct repo_ops ops = {.is_flat = true,
+                                    .list = s3_list,
+                                    .stat = s3_stat,
+                                    .read = s3_read,
+                                    .write = s3_write,
+                                    .abort = s3_abort,
+                                    .remove = s3_remove,
+                                    .clone = s3_clone,
+                                    .close = s3_close};
+
+static int configure(struct s3 *s3, const char *name, bool is_anonymous)
+{
+    size_t len = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-_"
+                              "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+    const char *prefix = name + len + (name[len] == '/');
+    char bucket[BUCKET_MAX + 1], *error = s3->connection.error;
+
+    if (len == 0 || len > BUCKET_MAX || strchr("/", name[len]) == NULL ||
+        strlen(prefix) >= S3_KEY_MAX ||
+        (*prefix != '\0' && !repo_key_is_valid(prefix))) {
+        snprintf(error, S3_TEXT_MAX, "not of the form s3://BUCKET/PREFIX");
+        return -1;
+    }
+    snprintf(bucket, sizeof(bucket), "%.*s", (int)len, name);
+    snprintf(s3->prefix, sizeof(s3->prefix), "%s%s", prefix,
+             *prefix ? "/" : "");
+    if (s3_config_read(s3->own_config, is_anonymous, error) != 0)
+        return -1;
+    return s3_connection_aim(&s3->connection, bucket);
+}
+
+struct repo *repo_s3_open(const char *url, const struct repo_options *options,
+                          char *error)
+{
+    struct s3 *s3 = mem_calloc(1, sizeof(*s3));
+
+    if (s3 == NULL)
+        return NULL;
+    repo_init(&s3->repo, &ops, url);
+    s3->connection.is_stopped = options->is_stopped;
+    s3->connection.config = s3->own_config =
+        mem_calloc(1, sizeof(*s3->own_config));
+    if (s3->own_config != NULL) {
+        /* Of "s3://" alone, only "s3:" is left; zeros follow. */
+        if (configure(s3, s3->repo.top + strlen(REPO_S3),
+                      options->is_anonymous) == 0)
+            return &s3->repo;
+        snprintf(error, REPO_ERROR_MAX, "%s: %s", url, s3->connection.error);
+    }
+    s3_close(&s3->repo);
+    return NULL;
+}

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Signed requests to one bucket, over a connection that is kept. A request is
+ * repeated after 5xx, 429 and broken connections, with growing pauses.
+ *
+ * Units    bytes.
+ * Threads  one for each connection.
+ * Failure  -ENOENT (no such key), -ESTALE (If-Match), -EACCES, -ECANCELED,
+ *          -ENOMEM or -EIO, and the cause in `error`.
+ */
+#ifndef CAPSTAN_REPOSITORY_S3_REQUEST_H
+#define CAPSTAN_REPOSITORY_S3_REQUEST_H
+
+#include <stdint.h>
+
+#include "repository/s3_config.h"
+#include "repository/s3_text.h"
+
+#define S3_KEY_MAX 1024
+#define S3_ETAG_MAX 128
+#define S3_QUERY_MAX 10000
+
+struct s3_request {
+    const char *method;
+    const char *key;   /* at most S3_KEY_MAX bytes; "": the bucket */
+    const char *query; /* as s3_sign() wants it; may be NULL */
+    const char *etag;  /* for If-Match; may be NULL */
+    const char *mtime; /* for x-amz-meta-mtime; may be NULL */
+    const void *body;
+    void *into;      /* not NULL: a range is read into it */
+    uint64_t offset; /* of the range */
+    size_t length;   /* of body or range */
+    bool is_cleanup; /* one short attempt, also when stopped */
+};
+
+struct s3_reply {
+    long status;
+    size_t length; /* of the body, here or in `into` */
+    uint64_t content_length;
+    char etag[S3_ETAG_MAX];
+    char mtime[40];
+    char modified[40];
+    char range[80];
+    char region[64];
+};
+
+struct s3_connection {
+    struct s3_config *config; /* borrowed */
+    bool (*is_stopped)(void);
+    char origin[S3_VALUE_MAX + 400]; /* scheme://host */
+    char base[S3_VALUE_MAX + 400];   /* the path before "/KEY" */
+    void *easy;
+    char *body;
+    size_t room;
+    struct s3_reply reply; /* of the last request */
+    char error[S3_TEXT_MAX];
+};
+
+/** Set origin and base from the config. @return 0 or -EINVAL. */
+int s3_connection_aim(struct s3_connection *connection, const char *bucket);
+void s3_connection_fini(struct s3_connection *connection);
+
+int s3_request(struct s3_connection *connection,
+               const struct s3_request *request);
+
+/** The body of the last reply, unless that went to `into`. */
+struct s3_xml s3_reply_xml(const struct s3_connection *connection);
+
+#endif

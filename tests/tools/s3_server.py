@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""A small S3 server on loopback, with pages of three keys: s3_server.py DIR.
+
+It checks signatures and bodies. Files in DIR steer it:
+
+    cert.pem  its certificate and key
+    ports     written: of HTTP, and of HTTPS
+    log       written: a line for each request
+    faults    lines "PATTERN FAULT"; each is used up by the first request that matches.
+              FAULT is a status, `late` (an error in a 200), `cut`, `replace` (the
+              object changes), or `hold` (make DIR/held, and wait until it is removed)
+"""
+import hashlib
+import hmac
+import os
+import re
+import ssl
+import sys
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qsl, quote, unquote
+from xml.sax.saxutils import escape
+
+SECRETS = {"user": "the-secret", "guest": "guest-secret"}
+lock = threading.Lock()
+objects: dict[str, tuple[bytes, str]] = {
+    "/public/" + key: (b"" if key.endswith("/") else b"odd\n", "")
+    for key in ["p/", "p/../out", "p/a", "p/a/b", "p/dir/", "p/good", "p/x//y"]}
+uploads: dict[str, tuple[dict[int, bytes], str]] = {}
+
+
+def sha(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()
+
+
+def etag(data: bytes) -> str:
+    return f'"{sha(data)[:32]}"'
+
+
+def take_fault(line: str) -> str:
+    with lock, open("log", "a") as log, open("faults", "a+") as file:
+        print(line, file=log)
+        file.seek(0)
+        faults = file.readlines()
+        for fault in faults:
+            if re.search(fault.split()[0], line):
+                faults.remove(fault)
+                file.truncate(0)
+                file.writelines(faults)
+                return fault.split()[1]
+    return ""
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    fault = ""
+
+    def log_message(self, *args: object) -> None:
+        pass
+
+    def reply(self, status: int, body: bytes = b"", **headers: str) -> None:
+        self.send_response(status)
+        for name, value in headers.items():
+            if value:
+                self.send_header(name.replace("_", "-"), value)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        if self.fault == "cut":
+            body, self.close_connection = body[:len(body) // 2], True
+        if self.command != "HEAD":
+            self.wfile.write(body)
+
+    def error(self, status: int, code: str) -> None:
+        self.reply(status, f"<Error><Code>{code}</Code></Error>".encode())
+
+    def is_signed(self, path: str, query: dict[str, str], body: bytes) -> bool:
+        found = re.search(r"Credential=(\w+)/(.*),SignedHeaders=(.*),Signature=(.*)",
+                          self.headers.get("authorization", ""))
+        if not found:
+            return path.startswith("/public")
+        user, scope, names, signature = found.groups()
+        canonical = "\n".join([
+            self.command, quote(path),
+            "&".join(f"{k}={quote(v, safe='')}" for k, v in sorted(query.items())),
+            *(f"{name}:{self.headers[name]}" for name in sorted(names.split(";"))),
+            "", names, sha(body)])
+        text = "\n".join(["AWS4-HMAC-SHA256", self.headers["x-amz-date"], scope,
+                          sha(canonical.encode())])
+        key = ("AWS4" + SECRETS.get(user, "")).encode()
+        for part in [*scope.split("/"), text]:
+            key = hmac.digest(key, part.encode(), "sha256")
+        token = self.headers.get("x-amz-security-token")
+        return key.hex() == signature and token == ("the-token" if user == "guest" else None)
+
+    def list_page(self, bucket: str, query: dict[str, str]) -> None:
+        after = query.get("continuation-token", "+/=")[3:]
+        paths = sorted(p for p in list(objects)
+                       if p.startswith(f"{bucket}/{query['prefix']}") and p > after)
+        text = f"<IsTruncated>{str(len(paths) > 3).lower()}</IsTruncated>"
+        for path in paths[:3]:
+            data = objects[path][0]
+            text += (f"<Contents><Key>{escape(path[len(bucket) + 1:])}</Key>"
+                     "<LastModified>2020-01-02T03:04:05.678Z</LastModified>"
+                     f"<ETag>&quot;{etag(data)[1:-1]}&#34;</ETag>"
+                     f"<Size>{len(data)}</Size></Contents>")
+        if len(paths) > 3:
+            text += f"<NextContinuationToken>+/={escape(paths[2])}</NextContinuationToken>"
+        self.reply(200, f'<ListBucketResult xmlns="s3">{text}</ListBucketResult>'.encode())
+
+    def get(self, path: str) -> None:
+        if path not in objects:
+            return self.error(404, "NoSuchKey")
+        data, mtime = objects[path]
+        if self.fault == "replace":
+            data = data[::-1]
+        if self.headers.get("if-match", etag(data)) != etag(data):
+            return self.error(412, "PreconditionFailed")
+        headers = {"ETag": etag(data), "x_amz_meta_mtime": mtime,
+                   "Last_Modified": "Thu, 02 Jan 2020 03:04:05 GMT"}
+        if "range" not in self.headers:
+            return self.reply(200, data, **headers)
+        first, last = map(int, self.headers["range"][6:].split("-"))
+        self.reply(206, data[first:last + 1], **headers,
+                   Content_Range=f"bytes {first}-{last}/{len(data)}")
+
+    def upload(self, path: str, query: dict[str, str], body: bytes) -> None:
+        if query["uploadId"] not in uploads:
+            return self.error(404, "NoSuchUpload")
+        parts, mtime = uploads[query["uploadId"]]
+        if self.command == "PUT":
+            parts[int(query["partNumber"])] = body
+            return self.reply(200, ETag=etag(body))
+        del uploads[query["uploadId"]]
+        if self.command == "DELETE":
+            return self.reply(204)
+        listed = re.findall(r"<PartNumber>(\d+)</PartNumber><ETag>(.*?)<", body.decode())
+        if listed != [(str(n), etag(parts[n])) for n in sorted(parts)]:
+            return self.error(400, "InvalidPart")
+        objects[path] = (b"".join(parts[n] for n in sorted(parts)), mtime)
+        self.reply(200, b"<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
+
+    def serve(self) -> None:
+        path, _, text = self.path.partition("?")
+        path, query = unquote(path), dict(parse_qsl(text, keep_blank_values=True))
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        mtime = self.headers.get("x-amz-meta-mtime", "")
+        self.fault = take_fault(f"{self.command}:{self.path}:{self.headers.get('range')}")
+        if self.fault == "hold":
+            open("held", "w").close()
+            while os.path.exists("held"):
+                time.sleep(0.02)
+        if self.fault.isdigit() or self.fault == "late":
+            self.error(200 if self.fault == "late" else int(self.fault), "SlowDown")
+        elif not self.is_signed(path, query, body):
+            self.error(403, "SignatureDoesNotMatch")
+        elif "list-type" in query:
+            self.list_page(path, query)
+        elif "uploads" in query:
+            name = f"{time.monotonic_ns()}+/="
+            uploads[name] = ({}, mtime)
+            self.reply(200, f"<Result><UploadId>{name}</UploadId></Result>".encode())
+        elif "uploadId" in query:
+            self.upload(path, query, body)
+        elif self.command == "PUT":
+            objects[path] = (body, mtime)
+            self.reply(200)
+        elif self.command == "DELETE":
+            objects.pop(path, None)
+            self.reply(204)
+        else:
+            self.get(path)
+
+    do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = serve
+
+
+class Server(ThreadingHTTPServer):
+    request_queue_size = 64
+
+    def server_bind(self) -> None:
+        self.socket.bind(self.server_address)  # without looking up a name
+
+
+os.chdir(sys.argv[1])
+plain, secure = (Server(("127.0.0.1", 0), Handler) for _ in range(2))
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain("cert.pem")
+secure.socket = context.wrap_socket(secure.socket, server_side=True)
+threading.Thread(target=secure.serve_forever, daemon=True).start()
+with open("ports", "w") as ports:
+    print(plain.socket.getsockname()[1], secure.socket.getsockname()[1], file=ports)
+plain.serve_forever()

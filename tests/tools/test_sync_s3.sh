@@ -1,0 +1,124 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# capstan sync against s3_server.py: pages, HTTPS, credentials, faults, and sources
+# that change.
+set -eu
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/tools/sync_lib.sh"
+
+command -v openssl >/dev/null || skip "no openssl, to make a certificate"
+s3=$work/s3
+mkdir "$s3" "$work/.aws"
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=test \
+    -addext subjectAltName=IP:127.0.0.1 -keyout "$s3/key.pem" -out "$s3/ca.pem"
+cat "$s3/key.pem" "$s3/ca.pem" >"$s3/cert.pem"
+python3 "$top_srcdir/tests/tools/s3_server.py" "$s3" &
+background=$!
+soon 'the server' test -s "$s3/ports"
+read -r port secure_port <"$s3/ports"
+export AWS_ENDPOINT_URL="http://127.0.0.1:$port"
+export AWS_ACCESS_KEY_ID=user AWS_SECRET_ACCESS_KEY=the-secret
+cluster_up
+
+# with NAME=VALUE COMMAND...
+with() {
+    before=$(printenv "${1%%=*}") || before=
+    variable=${1%%=*}
+    export "${1?}"
+    shift
+    "$@"
+    export "$variable=$before"
+}
+
+faults() {
+    [ ! -s "$s3/faults" ] || fail "faults that did not strike: $(cat "$s3/faults")"
+    [ $# = 0 ] || printf '%s\n' "$@" >"$s3/faults"
+}
+
+url='s3://bucket/pre fix'
+s3_round_trip "$url"
+grep -q continuation-token "$s3/log" || fail "there was only one page"
+
+# --- HTTPS and credentials ------------------------------------------------------
+export AWS_ENDPOINT_URL_S3="https://127.0.0.1:$secure_port"
+refuses 1 certificate sync "$url" capstan:/tree
+with AWS_CA_BUNDLE="$s3/ca.pem" syncs '5 0 0' capstan:/tree/many s3://bucket/tls
+unset AWS_ENDPOINT_URL_S3
+with AWS_SECRET_ACCESS_KEY=wrong-secret refuses 1 '403 SignatureDoesNotMatch' \
+    sync capstan:/tree "$url"
+! grep -q wrong-secret "$work/said" || fail "a secret was shown"
+
+unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
+refuses 1 'no credentials' sync s3://public/p capstan:/odd
+refuses 1 'p/../out: a key with' sync --anonymous s3://public/p capstan:/odd
+said 'p/x//y: a key with'
+said 'p/a: is an object and a prefix'
+[ "$(cap find /odd | sort | xargs)" = \
+    '/odd /odd/a /odd/a/b /odd/dir /odd/good /odd/x' ] || fail "odd keys: $(cap find /)"
+
+printf '[default]\r\naws_access_key_id=user\r\naws_secret_access_key = the-secret\r\n' \
+    >"$work/.aws/credentials"
+cat >"$work/.aws/config" <<END
+# A comment
+[profile process]
+s3 =
+  aws_access_key_id = nested
+credential_process = echo >>"$work/runs"; cat "$work/keys"
+[profile broken]
+credential_process = false
+END
+echo '{"Version": 1, "AccessKeyId": "guest", "SecretAccessKey": "guest-secret",
+    "SessionToken": "the-token", "Expiration": "2001-01-01T00:00:00Z"}' >"$work/keys"
+syncs '5 0 0' "$url/many" capstan:/spread
+with AWS_PROFILE=process syncs '0 5 0' "$url/many" capstan:/spread
+[ "$(wc -l <"$work/runs")" -gt 1 ] || fail "expired keys were not renewed"
+with AWS_PROFILE=broken refuses 1 'credential_process has failed' sync "$url" capstan:/x
+with AWS_PROFILE=typo refuses 1 'has a profile typo' sync "$url" capstan:/x
+refuses 1 'not of the form' sync s3:// capstan:/x
+! grep -rqa 'the-secret' "$root"/*.log "$root/cluster.yaml" || fail "a secret was stored"
+
+# --- faults ---------------------------------------------------------------------
+faults 'list-type 503' 'list-type cut' 'partNumber=2 503' 'POST.*uploadId late' \
+    'PUT.*empty 500' 'GET.*big:bytes=0 cut' 'GET.*big:bytes=8 429'
+syncs '11 0 0' capstan:/tree s3://bucket/faults
+syncs '11 0 0' s3://bucket/faults capstan:/faults
+syncs '11 0 0' capstan:/faults "$work/faults"
+same "$work/tree" "$work/faults"
+
+# A listing that breaks off deletes nothing.
+faults 'continuation 503' 'continuation 503'
+with AWS_MAX_ATTEMPTS=2 refuses 1 '503 SlowDown' sync --delete "$url" capstan:/faults
+syncs '0 11 0' "$url" capstan:/faults
+
+# An object that is replaced between two ranges
+faults 'big:bytes=8 replace'
+refuses 1 'big: changed meanwhile' sync "$url" capstan:/changed
+! cap ls -a /changed | grep -e big -e capstan-sync || fail "a mix of two objects was kept"
+syncs '1 10 0' "$url" capstan:/changed
+
+# A file that is rewritten between two parts
+faults 'partNumber=1 hold'
+(
+    trap - EXIT
+    soon 'the first part' test -e "$s3/held"
+    head -c 9000001 /dev/zero | "$capstan" put - /tree/big
+    rm "$s3/held"
+) &
+writer=$!
+refuses 1 'big: changed meanwhile' sync capstan:/tree s3://bucket/changed
+wait "$writer"
+grep -q '^DELETE:/bucket/changed/big?uploadId' "$s3/log" || fail "the upload was left"
+syncs '1 10 0' capstan:/tree s3://bucket/changed
+
+# A signal in the middle of an upload
+faults 'partNumber=2 hold'
+"$capstan" sync capstan:/tree s3://bucket/stopped &
+stopped=$!
+soon 'the second part' test -e "$s3/held"
+kill "$stopped"
+if wait "$stopped"; then fail "a stopped sync has succeeded"; fi
+rm "$s3/held"
+grep -q '^DELETE:/bucket/stopped/big?uploadId' "$s3/log" || fail "the upload was left"
+cap sync capstan:/tree s3://bucket/stopped
+syncs '0 11 0' --verify s3://bucket/stopped capstan:/tree
+faults

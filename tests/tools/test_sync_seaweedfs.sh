@@ -1,0 +1,48 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# capstan sync against a real S3 server, in a network namespace that has only
+# loopback: so its usual ports are free.
+set -eu
+. "$top_srcdir/tests/lib/conda.sh"
+conda_env seaweedfs || {
+    echo "skipped: $conda_lacks"
+    exit 77
+}
+loopback_only "$@"
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/tools/sync_lib.sh"
+
+weed=$conda_prefix/bin/weed
+mkdir "$work/weed"
+cd "$work/weed"
+echo '{"identities": [{"name": "user", "actions": ["Admin", "Read", "Write", "List"],
+    "credentials": [{"accessKey": "user", "secretKey": "the-secret"}]}]}' >identities.json
+"$weed" server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false \
+    -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=200MiB \
+    -filer.localSocket="$work/filer.sock" -s3 -s3.localSocket="$work/s3.sock" \
+    -s3.port.iceberg=0 -s3.config=identities.json >"$work/weed.log" 2>&1 &
+server=$!
+trap 'kill -9 "$server" 2>/dev/null && wait "$server" || :; sync_end' EXIT
+export AWS_ENDPOINT_URL=http://127.0.0.1:8333 AWS_ACCESS_KEY_ID=user
+cluster_up
+
+is_ready() {
+    AWS_MAX_ATTEMPTS=1 "$capstan" sync s3://bucket capstan:/x 2>&1 | grep -q answers
+}
+
+# Without an identity it would accept everybody.
+export AWS_SECRET_ACCESS_KEY=wrong
+soon seaweedfs is_ready
+echo 's3.bucket.create -name bucket' | timeout 300 "$weed" shell -master=127.0.0.1:9333
+refuses 1 '403 SignatureDoesNotMatch' sync s3://bucket capstan:/x
+refuses 1 '403 AccessDenied' sync --anonymous s3://bucket capstan:/x
+export AWS_SECRET_ACCESS_KEY=the-secret
+refuses 1 '404 NoSuchBucket' sync s3://typo capstan:/x
+s3_round_trip 's3://bucket/pre fix'
+
+# More than a page
+mkdir "$work/pages"
+for i in $(seq 1100); do echo "$i" >"$work/pages/f+$i"; done
+syncs '1100 0 0' "$work/pages" capstan:/pages
+syncs '1100 0 0' capstan:/pages s3://bucket/pages
+syncs '0 1100 0' s3://bucket/pages capstan:/pages
