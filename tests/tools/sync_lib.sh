@@ -6,6 +6,7 @@
 #   refuses STATUS WORDS ARG...   capstan ends so, and says this
 #   syncs COUNTS ARG...           sync succeeds with "COPIED UNCHANGED DELETED"
 #   soon WHAT COMMAND...          wait until it succeeds
+#   watch ARG...                  start sync --watch; sets $watcher
 #   same DIR DIR                  names, bytes and files' times are equal
 #   s3_round_trip URL             what any S3 server must do with a tree
 
@@ -14,7 +15,10 @@ for name in $(env | sed -n 's/^\(AWS_[A-Z0-9_]*\|[A-Za-z]*_proxy\|[A-Z]*_PROXY\)
     unset "$name"
 done
 
+watcher=
 sync_end() {
+    [ -z "$watcher" ] || kill -9 "$watcher" 2>/dev/null || :
+    rm -f "$root"/sync-watch.*
     set +e
     end
 }
@@ -53,6 +57,13 @@ soon() {
         [ $tries -lt 2000 ] || fail "in vain: $what"
         sleep 0.1
     done
+}
+
+watch() {
+    timeout 300 "$capstan" sync --watch "$@" >"$work/watch.log" 2>&1 ||
+        fail "sync --watch: $(cat "$work/watch.log")"
+    watcher=$(sed -n 's/^capstan: process \([0-9]*\) exports .*/\1/p' "$work/watch.log")
+    [ -n "$watcher" ] || fail "no process was named"
 }
 
 picture() {

@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# capstan sync with a directory: both ways.
+# capstan sync with a directory: both ways, --watch and `capstan down`.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/tools/sync_lib.sh"
@@ -64,6 +64,7 @@ refuses 1 'ot a directory' sync capstan:/in/t "$tree/a/big"
 refuses 1 'ot a directory' sync capstan:/in/t/a/big "$out"
 refuses 1 'neither a directory nor' sync capstan:/in/t gs://bucket
 refuses 2 'exactly one side' sync "$tree" "$out"
+refuses 2 'only exports' sync --watch "$tree" capstan:/in/t
 same "$tree" "$out"
 mkdir "$work/odd"
 mkfifo "$work/odd/fifo"
@@ -84,3 +85,21 @@ fi
 ls "$out"/a/.capstan-sync-* "$out/extra" || fail "it was not killed in the middle"
 syncs '1 11 1' --delete capstan:/in/t "$out"
 same "$tree" "$out"
+
+# --- --watch --------------------------------------------------------------------
+refuses 1 '/typo: ' sync --watch capstan:/typo "$work/saved"
+cap mkdir /run
+watch capstan:/run "$work/saved"
+kill -9 "$watcher"
+cap put "$tree/a/b/f1" /run/first
+refuses 1 'the export has not finished' down --purge --root "$root"
+
+watch --delete capstan:/run "$work/saved"
+soon 'an export in the background' test -f "$work/saved/first"
+cap put "$tree/a/big" /run/last
+cap rm /run/first
+cap down --purge --root "$root"
+watcher=
+cmp "$tree/a/big" "$work/saved/last" || fail "down has not waited"
+[ "$(ls -A "$work/saved")" = last ] || fail "the last pass has not deleted"
+[ ! -e "$root" ] || fail "the root was not purged"

@@ -45,7 +45,7 @@ refuses 1 certificate sync "$url" capstan:/tree
 with AWS_CA_BUNDLE="$s3/ca.pem" syncs '5 0 0' capstan:/tree/many s3://bucket/tls
 unset AWS_ENDPOINT_URL_S3
 with AWS_SECRET_ACCESS_KEY=wrong-secret refuses 1 '403 SignatureDoesNotMatch' \
-    sync capstan:/tree "$url"
+    sync --watch capstan:/tree "$url"
 ! grep -q wrong-secret "$work/said" || fail "a secret was shown"
 
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
@@ -121,4 +121,14 @@ rm "$s3/held"
 grep -q '^DELETE:/bucket/stopped/big?uploadId' "$s3/log" || fail "the upload was left"
 cap sync capstan:/tree s3://bucket/stopped
 syncs '0 11 0' --verify s3://bucket/stopped capstan:/tree
+
+# A last pass that fails keeps the cluster up.
 faults
+watch capstan:/tree s3://bucket/changed
+seq 100 | sed 's/.*/PUT.*late 403/' >"$s3/faults"
+cap put "$work/tree/empty" /tree/late
+refuses 1 'the export has not finished' down --root "$root"
+watcher=
+: >"$s3/faults"
+syncs '1 11 0' capstan:/tree s3://bucket/changed
+cap down --root "$root"

@@ -46,3 +46,10 @@ for i in $(seq 1100); do echo "$i" >"$work/pages/f+$i"; done
 syncs '1100 0 0' "$work/pages" capstan:/pages
 syncs '1100 0 0' capstan:/pages s3://bucket/pages
 syncs '0 1100 0' s3://bucket/pages capstan:/pages
+
+watch capstan:/tree 's3://bucket/pre fix'
+cap put "$work/tree/big" /tree/last
+cap down --root "$root"
+watcher=
+cluster_up
+syncs '0 12 0' --verify 's3://bucket/pre fix' capstan:/tree

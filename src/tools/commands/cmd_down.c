@@ -16,6 +16,7 @@
 
 #include "tools/local/etcd.h"
 #include "tools/options.h"
+#include "tools/sync/exports.h"
 
 static int purge(const char *root, const struct local_shape *shape)
 {
@@ -114,7 +115,7 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
     lock_fd = local_lock(root, wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
-    rc = run(root, is_purge, wait_sec);
+    rc = exports_finish(root) == 0 ? run(root, is_purge, wait_sec) : TOOL_FAILED;
     close(lock_fd);
     return rc;
 }

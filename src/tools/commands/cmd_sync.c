@@ -27,6 +27,11 @@ static int check_options(struct sync_options *options)
     options->is_from_cluster = is_cluster(options->source);
     if (options->is_from_cluster == is_cluster(options->destination))
         return usage("sync", "exactly one side must begin with 'capstan:'");
+    if (options->is_watching && !options->is_from_cluster)
+        return usage("--watch",
+                     "only exports: SOURCE must begin with 'capstan:'");
+    if (options->is_watching && options->is_dry)
+        return usage("--watch", "not together with --dry-run");
     return OPTIONS_RUN;
 }
 
@@ -60,7 +65,7 @@ static void print_summary(struct sync *sync, bool is_complete)
     }
 }
 
-static int run_opened(struct sync *sync)
+static int run_opened(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
     int rc;
@@ -72,14 +77,17 @@ static int run_opened(struct sync *sync)
         json_open(&sync->json, NULL, '{');
         json_open(&sync->json, "changes", '[');
     }
-    rc = sync_once(sync, false);
+    if (options->is_watching)
+        rc = sync_watch(sync, ready_fd);
+    else
+        rc = sync_once(sync, false);
     if (sync->progress.is_drawn)
         progress_stop(&sync->progress);
     print_summary(sync, rc == 0);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
-static int run(struct sync *sync)
+static int run(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
     const struct repo_options how = {options->is_anonymous, tool_interrupted};
@@ -103,7 +111,7 @@ static int run(struct sync *sync)
         sync->to = is_export ? outside : inside;
         if (inside == NULL)
             tool_error("sync", "%s", strerror(ENOMEM));
-        rc = inside != NULL ? run_opened(sync) : TOOL_FAILED;
+        rc = inside != NULL ? run_opened(sync, ready_fd) : TOOL_FAILED;
     }
     repo_close(inside);
     repo_close(outside);
@@ -124,6 +132,9 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
         {0, "verify", NULL,
          "read copies back, and compare files that look the same", OPTION_FLAG,
          &options->is_verifying, 0, 0},
+        {0, "watch", NULL,
+         "go on exporting in the background, until `capstan down`", OPTION_FLAG,
+         &options->is_watching, 0, 0},
         {'j', "jobs", "N", "files to copy at once (8)",
          OPTION_SIZE, &options->jobs, 1, CREW_JOBS_MAX},
         {0, "anonymous", NULL, "use no credentials, for a public bucket",
@@ -132,7 +143,8 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          &options->is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&options->place),
         OPTIONS_END};
-    int first, rc = options_parse(command, rows, argc, argv, &first);
+    int first, ready_fd = -1,
+               rc = options_parse(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;
@@ -141,8 +153,10 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     rc = check_options(options);
     if (rc != OPTIONS_RUN)
         return rc;
+    if (options->is_watching && (ready_fd = sync_detach()) < 0)
+        return TOOL_FAILED;
     tool_catch_interrupts();
-    rc = run(&sync);
+    rc = run(&sync, ready_fd);
     tool_end_if_interrupted();
     return rc;
 }

@@ -3,6 +3,7 @@
  * capstan sync. Both sides are repositories, the cluster too (cluster.c). A
  * pass compares their listings (pass.c) and gives files to workers
  * (transfer.c).
+ * --watch repeats passes (watch.c).
  * No state is kept: a file with the source's size and time is
  * whole.
  *
@@ -23,7 +24,7 @@ struct sync_options {
     const char *source, *destination; /* as typed */
     uint64_t jobs;
     bool is_from_cluster;
-    bool is_dry, is_json, is_deleting, is_verifying, is_anonymous;
+    bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
 };
 
 struct sync_counts {
@@ -74,5 +75,13 @@ struct crew_trade sync_trade(struct sync *sync, bool is_removal);
 /** @param session  borrowed. @return NULL without memory. */
 struct repo *sync_cluster_open(struct capstan_session *session,
                                const char *path);
+
+/** Go into the background. Returns only there, or on failure (-1); the caller's
+ *  process exits once sync_watch() has begun, or has failed.
+ *  @return the descriptor for sync_watch(). */
+int sync_detach(void);
+
+/** Export until `capstan down` or a signal. @return 0 or -1. */
+int sync_watch(struct sync *sync, int ready_fd);
 
 #endif

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * How `capstan down` waits for `capstan sync --watch`. Each watcher holds a
+ * locked record ROOT/sync-watch.XXXXXX with its operands. `down` lengthens it
+ * and waits for the lock; the watcher makes a last pass and, if that succeeds,
+ * removes the record. So a record that outlives its lock tells of missing data.
+ *
+ * Units    -
+ * Threads  one.
+ * Failure  said on stderr.
+ */
+#ifndef CAPSTAN_TOOLS_EXPORTS_H
+#define CAPSTAN_TOOLS_EXPORTS_H
+
+#include <limits.h>
+#include <sys/types.h>
+
+#include "tools/tool.h"
+
+struct export_record {
+    int fd; /* -1: `capstan up` did not make this cluster here */
+    off_t size;
+    char path[PATH_MAX];
+};
+
+/** @return 0 or -1. */
+int exports_register(const struct tool_place *place, const char *source,
+                     const char *destination, struct export_record *record_out);
+
+/** Has `down` asked for the last pass? */
+bool exports_is_ending(const struct export_record *record);
+
+/** Remove the record. Its lock ends with the process. */
+void exports_withdraw(const struct export_record *record);
+
+/** End all watchers of a root. @return 0, or -1: one has not finished, which is
+ *  said once. */
+int exports_finish(const char *root);
+
+#endif
