@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# capstan sync with a directory: both ways, --watch and `capstan down`.
+# capstan sync with a directory: both ways, --hosts, --watch and `capstan down`.
 set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/tools/sync_lib.sh"
@@ -85,6 +85,22 @@ fi
 ls "$out"/a/.capstan-sync-* "$out/extra" || fail "it was not killed in the middle"
 syncs '1 11 1' --delete capstan:/in/t "$out"
 same "$tree" "$out"
+
+# --- --hosts: the agent runs its shell here, in another directory -----------------
+cat >"$work/agent" <<'END'
+#!/bin/sh
+[ "$1" != lost ] || exit 255
+cd / && env -i PATH="$PATH" "$2" | tee "${0%/*}/host-$1"
+END
+chmod +x "$work/agent"
+cd "$work"
+syncs '12 0 0' --hosts one,two --agent "$work/agent" tree capstan:/spread
+awk '$3 ~ /^[0-9]+$/ { hosts += $3 > 0; files += $3 }
+    END { exit !(hosts == 2 && files == 11) }' host-one host-two ||
+    fail "the hosts have not shared the files: $(cat host-one host-two)"
+refuses 0 'this host copies the rest' sync --hosts one,lost --agent "$work/agent" \
+    capstan:/spread spread
+same "$tree" spread
 
 # --- --watch --------------------------------------------------------------------
 refuses 1 '/typo: ' sync --watch capstan:/typo "$work/saved"

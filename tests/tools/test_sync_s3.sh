@@ -48,6 +48,14 @@ with AWS_SECRET_ACCESS_KEY=wrong-secret refuses 1 '403 SignatureDoesNotMatch' \
     sync --watch capstan:/tree "$url"
 ! grep -q wrong-secret "$work/said" || fail "a secret was shown"
 
+cat >"$work/agent" <<'END'
+#!/bin/sh
+env -i PATH="$PATH" "$2" | tee "${0%/*}/host-$1"
+END
+chmod +x "$work/agent"
+syncs '5 0 0' --hosts one --agent "$work/agent" "$url/many" capstan:/spread
+grep -q ': 5 ' "$work/host-one" || fail "the host has not copied: $(cat "$work/host-one")"
+
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
 refuses 1 'no credentials' sync s3://public/p capstan:/odd
 refuses 1 'p/../out: a key with' sync --anonymous s3://public/p capstan:/odd
@@ -69,7 +77,7 @@ credential_process = false
 END
 echo '{"Version": 1, "AccessKeyId": "guest", "SecretAccessKey": "guest-secret",
     "SessionToken": "the-token", "Expiration": "2001-01-01T00:00:00Z"}' >"$work/keys"
-syncs '5 0 0' "$url/many" capstan:/spread
+syncs '0 5 0' "$url/many" capstan:/spread
 with AWS_PROFILE=process syncs '0 5 0' "$url/many" capstan:/spread
 [ "$(wc -l <"$work/runs")" -gt 1 ] || fail "expired keys were not renewed"
 with AWS_PROFILE=broken refuses 1 'credential_process has failed' sync "$url" capstan:/x

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "tools/local/agents.h"
 #include "tools/options.h"
 #include "tools/sync/sync.h"
 
@@ -22,7 +23,7 @@ static int usage(const char *object, const char *cause)
     return TOOL_USAGE;
 }
 
-static int check_options(struct sync_options *options)
+static int check_options(struct sync_options *options, const char *share)
 {
     options->is_from_cluster = is_cluster(options->source);
     if (options->is_from_cluster == is_cluster(options->destination))
@@ -30,8 +31,14 @@ static int check_options(struct sync_options *options)
     if (options->is_watching && !options->is_from_cluster)
         return usage("--watch",
                      "only exports: SOURCE must begin with 'capstan:'");
-    if (options->is_watching && options->is_dry)
-        return usage("--watch", "not together with --dry-run");
+    if (options->is_watching && (options->is_dry || options->hosts != NULL))
+        return usage("--watch", "not together with --dry-run or --hosts");
+    if (options->agent != NULL && options->hosts == NULL)
+        return usage("--agent", "only together with --hosts");
+    if (share != NULL &&
+        (sscanf(share, "%9u/%9u", &options->share, &options->shares) != 2 ||
+         options->share >= options->shares))
+        return usage("--share", "must be I/N, with I below N");
     return OPTIONS_RUN;
 }
 
@@ -41,7 +48,11 @@ static void print_summary(struct sync *sync, bool is_complete)
     struct json *json = &sync->json;
     char size[16];
 
-    if (sync->options.is_json) {
+    if (sync->options.shares > 0) {
+        if (is_complete)
+            printf(AGENTS_VERDICT "%" PRIu64 " %" PRIu64 "\n", counts->copied,
+                   counts->bytes);
+    } else if (sync->options.is_json) {
         if (sync->options.is_dry)
             json_close(json, ']');
         else
@@ -79,6 +90,8 @@ static int run_opened(struct sync *sync, int ready_fd)
     }
     if (options->is_watching)
         rc = sync_watch(sync, ready_fd);
+    else if (options->hosts != NULL && !options->is_dry)
+        rc = sync_spread(sync);
     else
         rc = sync_once(sync, false);
     if (sync->progress.is_drawn)
@@ -124,6 +137,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     struct sync sync = {.options.jobs = JOBS,
                         .lock = PTHREAD_MUTEX_INITIALIZER};
     struct sync_options *options = &sync.options;
+    const char *share = NULL;
     const struct option_row rows[] = {
         {'n', "dry-run", NULL, "print what would be done, and change nothing",
          OPTION_FLAG, &options->is_dry, 0, 0},
@@ -135,8 +149,15 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
         {0, "watch", NULL,
          "go on exporting in the background, until `capstan down`", OPTION_FLAG,
          &options->is_watching, 0, 0},
-        {'j', "jobs", "N", "files to copy at once (8)",
+        {'j', "jobs", "N", "files to copy at once, on each host (8)",
          OPTION_SIZE, &options->jobs, 1, CREW_JOBS_MAX},
+        {0, "hosts", "NAMES", "let these hosts copy the files", OPTION_TEXT,
+         &options->hosts, 0, 0},
+        {0, "agent", "COMMAND",
+         "starts a shell on a host (ssh; in a job: srun)", OPTION_TEXT,
+         &options->agent, 0, 0},
+        {0, "share", "I/N", "do one host's part; --hosts passes it",
+         OPTION_TEXT, &share, 0, 0},
         {0, "anonymous", NULL, "use no credentials, for a public bucket",
          OPTION_FLAG, &options->is_anonymous, 0, 0},
         {0, "json", NULL, "print the summary for programs", OPTION_FLAG,
@@ -150,7 +171,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
         return rc;
     options->source = argv[first];
     options->destination = argv[first + 1];
-    rc = check_options(options);
+    rc = check_options(options, share);
     if (rc != OPTIONS_RUN)
         return rc;
     if (options->is_watching && (ready_fd = sync_detach()) < 0)

@@ -19,6 +19,8 @@
 #ifndef CAPSTAN_TOOLS_HOSTS_H
 #define CAPSTAN_TOOLS_HOSTS_H
 
+#include <stdio.h>
+
 #include "tools/local/local.h"
 
 #define HOSTS_MAX 1024
@@ -62,6 +64,12 @@ int hosts_find_addresses(struct hosts *hosts);
 bool hosts_have_moved(const char *root, const struct hosts *hosts);
 
 void hosts_destroy(struct hosts *hosts);
+
+/** The command for agents_run(). */
+const char *hosts_agent(const struct hosts *hosts);
+
+/** Begin the line of a script that runs `capstan COMMAND` on its host. */
+void hosts_write_program(FILE *script, const char *command);
 
 /* What became of one host in hosts_start(). */
 struct hosts_answer {

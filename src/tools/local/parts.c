@@ -41,7 +41,7 @@
     "--ntasks=1 --cpu-bind=none --mpi=none --nodelist"
 #define ANSWER_SEC 15 /* for a connection, beside what the servers take */
 
-static const char *agent_command(const struct hosts *hosts)
+const char *hosts_agent(const struct hosts *hosts)
 {
     if (hosts->agent[0] != '\0')
         return hosts->agent;
@@ -49,7 +49,7 @@ static const char *agent_command(const struct hosts *hosts)
 }
 
 /* This program, there: at the same place, else by the shell's PATH. */
-static void write_program(FILE *script)
+void hosts_write_program(FILE *script, const char *command)
 {
     char own[PATH_MAX], path[PATH_MAX];
     size_t len;
@@ -61,9 +61,14 @@ static void write_program(FILE *script)
     tool_path(path, "%s/capstan", own);
     fputs("program=", script);
     agent_quote(script, path);
-    fputs("\ntest -x \"$program\" || program=capstan\n"
-          "exec \"$program\" part",
-          script);
+    fprintf(script,
+            "\ntest -x \"$program\" || program=capstan\nexec \"$program\" %s",
+            command);
+}
+
+static void write_program(FILE *script)
+{
+    hosts_write_program(script, "part");
 }
 
 static void write_options(FILE *script, const struct hosts_task *task,
@@ -209,7 +214,7 @@ int hosts_start(const struct hosts_task *task)
 
     if (agents == NULL)
         return -1;
-    rc = agents_run(agent_command(task->hosts), agents, count, deadline_ns,
+    rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
                     "hosts have started", false);
     for (unsigned i = 0; i < count; i++) {
         struct hosts_answer *answer = &task->answers[i];
@@ -245,7 +250,7 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
         return -1;
     if (deadline_ns < task->deadline_ns)
         deadline_ns = task->deadline_ns;
-    rc = agents_run(agent_command(task->hosts), agents, count, deadline_ns,
+    rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
                     "hosts have stopped", true);
     for (unsigned i = 0; i < count; i++)
         if (strncmp(agents[i].verdict, "stopped ", 8) == 0)
@@ -268,7 +273,7 @@ int hosts_find_etcd(const struct hosts *hosts, uint64_t wait_sec)
         fputs(" --find-etcd </dev/null\n", agents[n++].script);
     }
     if (n == members)
-        rc = agents_run(agent_command(hosts), agents, n, deadline_ns,
+        rc = agents_run(hosts_agent(hosts), agents, n, deadline_ns,
                         "hosts have looked for etcd", false);
     while (n > 0)
         agent_fini(&agents[--n]);
@@ -293,7 +298,7 @@ int hosts_find_cards(const struct hosts_task *task)
         fputs(" </dev/null\n", agents[count++].script);
     }
     if (agents != NULL && count == hosts->count)
-        rc = agents_run(agent_command(hosts), agents, count, deadline_ns,
+        rc = agents_run(hosts_agent(hosts), agents, count, deadline_ns,
                         "hosts have looked for cards", false);
     for (unsigned i = 0; rc == 0 && i < count; i++)
         tell_lines(&agents[i], take_card, &task->cards[i]);
@@ -320,7 +325,7 @@ int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
     if (agents == NULL || count < hosts->count)
         rc = -1;
     else
-        agents_run(agent_command(hosts), agents, count, deadline_ns,
+        agents_run(hosts_agent(hosts), agents, count, deadline_ns,
                    "hosts have looked", false);
     for (unsigned i = 0; rc == 0 && i < count; i++) {
         if (agents[i].verdict[0] != '\0')

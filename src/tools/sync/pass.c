@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "tools/show.h"
 #include "tools/sync/sync.h"
 
@@ -177,6 +178,17 @@ static int make(struct sync *sync, struct item *item)
     return 0;
 }
 
+/* Bad names and conflicts are left to the controlling host's last pass. */
+static bool is_of_share(const struct sync *sync, const struct item *item)
+{
+    const char *key = item->entry.key;
+
+    return item->entry.type == REPO_FILE && repo_key_is_valid(key) &&
+           crc32c(0, key, strlen(key)) % 65521 % sync->options.shares ==
+               sync->options.share &&
+           (item->there == NULL || item->there->entry.type == REPO_FILE);
+}
+
 /* @param is_second  S3 has a directory of this name too. */
 static int visit(struct pass *pass, struct item *item, bool is_second)
 {
@@ -191,6 +203,8 @@ static int visit(struct pass *pass, struct item *item, bool is_second)
         item->state = ITEM_DONE;
     if (item->state != ITEM_DUE || (pass->is_outline && !is_directory))
         return 0;
+    if (sync->options.shares > 0)
+        return !is_second && is_of_share(sync, item) ? add_file(pass, item) : 0;
     if (!repo_key_is_valid(item->entry.key))
         return refuse(sync, sync->from, item,
                       "a key with an empty name, . or .. cannot become a file");
@@ -220,7 +234,7 @@ static void sweep(struct pass *pass)
             !repo_key_is_valid(item->entry.key) ||
             (sync->to->ops->is_flat && item->entry.type == REPO_DIRECTORY))
             item->state = ITEM_DONE;
-        if (!sync->options.is_dry &&
+        if (!sync->options.is_dry && sync->options.shares == 0 &&
             !sync->to->ops->is_flat && repo_is_abandoned(&item->entry))
             sync->to->ops->remove(sync->to, &item->entry);
     }
@@ -251,7 +265,8 @@ static int list_destination(struct pass *pass)
 
     if (rc == -ENOENT && (to->ops->is_flat || sync->options.is_dry))
         return 0;
-    if (rc == -ENOENT) {
+    /* A host that does not see the directory must not make one of its own. */
+    if (rc == -ENOENT && sync->options.shares == 0) {
         if (!sync->from->ops->is_flat &&
             sync->from->ops->stat(sync->from, &top) != 0)
             return sync_fail(sync, sync->from);
@@ -265,7 +280,7 @@ static int run(struct sync *sync, struct inventory *source, bool is_outline)
     struct pass pass = {.sync = sync,
                         .trade = sync_trade(sync, false),
                         .is_outline = is_outline};
-    bool is_whole = !is_outline;
+    bool is_whole = !is_outline && sync->options.shares == 0;
     int rc = 0;
 
     sync->failures_in_a_row = 0;

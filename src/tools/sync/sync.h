@@ -3,8 +3,8 @@
  * capstan sync. Both sides are repositories, the cluster too (cluster.c). A
  * pass compares their listings (pass.c) and gives files to workers
  * (transfer.c).
- * --watch repeats passes (watch.c).
- * No state is kept: a file with the source's size and time is
+ * --watch repeats passes (watch.c); --hosts runs parts of one on other hosts
+ * (spread.c). No state is kept: a file with the source's size and time is
  * whole.
  *
  * Units    bytes.
@@ -22,7 +22,9 @@
 struct sync_options {
     struct tool_place place;
     const char *source, *destination; /* as typed */
+    const char *hosts, *agent;
     uint64_t jobs;
+    unsigned share, shares; /* this host's part of --hosts; 0 shares: all */
     bool is_from_cluster;
     bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
 };
@@ -83,5 +85,8 @@ int sync_detach(void);
 
 /** Export until `capstan down` or a signal. @return 0 or -1. */
 int sync_watch(struct sync *sync, int ready_fd);
+
+/** A pass in which the hosts copy the files. @return 0 or -1. */
+int sync_spread(struct sync *sync);
 
 #endif
