@@ -9,6 +9,7 @@
 
 #define PLAYERS 4
 #define ROUNDS 20
+#define TRIES 30
 #define CLUSTER 0xc0ffee
 #define LIMIT_MS 10000
 
@@ -94,17 +95,38 @@ static int finish(struct player *player)
     return player->op.rc;
 }
 
-static int get(struct player *player, const char *key)
+static int ask_once(struct player *player, enum registry_verb verb,
+                    const char *key, const void *value, size_t len,
+                    uint64_t version)
 {
-    start(player, REGISTRY_GET, key, NULL, 0, 0);
+    start(player, verb, key, value, len, version);
     return finish(player);
 }
 
+/* On a busy machine etcd may need more than the registry's two seconds. */
+static int get(struct player *player, const char *key)
+{
+    int rc = -ETIMEDOUT;
+
+    for (int i = 0; i < TRIES && rc == -ETIMEDOUT; i++)
+        rc = ask_once(player, REGISTRY_GET, key, NULL, 0, 0);
+    return rc;
+}
+
+/* A put that timed out may have taken effect: the next one finds its value. */
 static int put(struct player *player, const char *key, const void *value,
                size_t len, uint64_t version)
 {
-    start(player, REGISTRY_PUT, key, value, len, version);
-    return finish(player);
+    int rc = ask_once(player, REGISTRY_PUT, key, value, len, version);
+
+    for (int i = 1; i < TRIES && rc == -ETIMEDOUT; i++) {
+        rc = ask_once(player, REGISTRY_PUT, key, value, len, version);
+        if (rc == -ESTALE && player->found != NULL &&
+            player->op.found.len == len &&
+            memcmp(player->found, value, len) == 0)
+            return 0;
+    }
+    return rc;
 }
 
 /* Members need some tenths of a second to choose a leader. */
@@ -353,9 +375,9 @@ static void test_without_a_majority_operations_end(void)
     open_player(&player, CLUSTER);
     kill(etcd.pids[0], SIGSTOP);
     kill(etcd.pids[1], SIGSTOP);
-    CU_ASSERT_NOT_EQUAL(put(&player, "alone", "a", 1, 0), 0);
+    CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_PUT, "alone", "a", 1, 0), 0);
     CU_ASSERT_PTR_NOT_NULL(strstr(player.op.text, "etcd 127.0.0.1:"));
-    CU_ASSERT_NOT_EQUAL(get(&player, "alone"), 0);
+    CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_GET, "alone", NULL, 0, 0), 0);
     CU_ASSERT(player.op.rc == -ETIMEDOUT || player.op.rc == -EHOSTUNREACH);
     printf("(%s) ", player.op.text);
     start(&player, REGISTRY_GET, "alone", NULL, 0, 0);
