@@ -116,8 +116,9 @@ case ${1-} in
     enter "$3" ;;
 --inside)
     inside
-    use_installed /usr
     use_installed /usr/local
+    user "sudo make -s -C build uninstall && sudo ldconfig" || die "make uninstall"
+    use_installed /usr
     echo "ok: README on $(. /etc/os-release && echo "$PRETTY_NAME")"
     exit ;;
 '' | -*)
