@@ -24,6 +24,10 @@ PATH=$work/site/bin:$PATH "$capstan" env >"$work/out" 2>"$work/said" &&
     grep -q -- "configure --with-mpi=.*/site/bin/mpicc && make" "$work/said" ||
     fail "env with an unknown MPI: $(cat "$work/said")"
 
+# Of all libraries only Capstan's own come before those that a program names.
+(unset LD_LIBRARY_PATH && eval "$("$capstan" env)" &&
+    [ "${LD_LIBRARY_PATH#*:}" = "$LD_LIBRARY_PATH" ]) || fail "env: LD_LIBRARY_PATH"
+
 use_mpi mpicc.mpich mpiexec.mpich
 # The preloaded library does no harm to a program of another MPI, or of none.
 mpi 2 "$top_builddir/tests/mpi/test_open" "$work/local" >"$work/out" 2>&1 &&

@@ -160,6 +160,31 @@ static void print_mpi(const char *own, const struct which_mpi *mpi)
         print_preload(own, mpi);
 }
 
+/* libtool's wrapper may have put the system's directory behind the build tree's.
+ * Exported, it would make programs of other MPIs load the system's libmpi. */
+static void forget_system_libraries(void)
+{
+    char second[PATH_MAX], real[PATH_MAX], libc[PATH_MAX];
+    const char *list = getenv("LD_LIBRARY_PATH");
+    const char *rest = list != NULL ? strstr(list, "/.libs:") : NULL;
+    size_t length;
+    Dl_info info;
+    char *kept;
+
+    if (rest == NULL || dladdr((void *)(uintptr_t)getpid, &info) == 0 ||
+        realpath(info.dli_fname, libc) == NULL)
+        return;
+    *strrchr(libc, '/') = '\0';
+    rest += strlen("/.libs:");
+    length = strcspn(rest, ":");
+    tool_path(second, "%.*s", (int)length, rest);
+    if (realpath(second, real) == NULL || strcmp(real, libc) != 0 ||
+        asprintf(&kept, "%.*s%s", (int)(rest - 1 - list), list, rest + length) < 0)
+        return;
+    setenv("LD_LIBRARY_PATH", kept, 1);
+    free(kept);
+}
+
 /* The library that this program runs with must be the programs' too, unless
  * it lies where it was installed to, which the component knows. */
 static void print_library(void)
@@ -175,6 +200,7 @@ static void print_library(void)
     if (slash == NULL || strstr(slash, ".so") == NULL)
         return;
     *slash = '\0';
+    forget_system_libraries();
     if (strcmp(path, TOOLS_LIBDIR) != 0)
         print_prepend("LD_LIBRARY_PATH", path);
 }
