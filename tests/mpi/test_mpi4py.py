@@ -220,6 +220,24 @@ def check_missing():
         assert ".none" in error.Get_error_string(), error.Get_error_string()
 
 
+def check_mpi4py_4() -> None:
+    """What version 4 of mpi4py has added."""
+    if not hasattr(MPI.File, "Create_errhandler"):
+        return
+    heard = []
+    f = opened(MPI.MODE_CREATE | MPI.MODE_RDWR | MPI.MODE_DELETE_ON_CLOSE)
+    expect("group", (f.group_rank, f.group_size), (rank, size))
+    expect("handle", f.fromhandle(f.handle), f.f)
+    if hasattr(MPI.File, "toint"):
+        expect("number", f.fromint(f.toint()), f.f)
+    handler = f.Create_errhandler(lambda file, code: heard.append((file == f.f, code)))
+    f.Set_errhandler(handler)
+    handler.Free()
+    f.Call_errhandler(MPI.ERR_OTHER)
+    expect("handler", heard, [(True, MPI.ERR_OTHER)])
+    f.free()
+
+
 def check_complete():
     names = {n for n in dir(MPI.File) if not n.startswith("_")}
     expect("calls left out", names - called, set())
@@ -243,4 +261,6 @@ comm.Barrier()
 check_missing()
 if rank == 0:
     MPI.File.Delete(path)
+comm.Barrier()
+check_mpi4py_4()
 check_complete()
