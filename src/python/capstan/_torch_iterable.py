@@ -202,9 +202,11 @@ class IterableDataset(torch.utils.data.IterableDataset):
             return self._position._asdict()
         with self._shared.locked() as shared:
             if shared["workers"] and not shared["workers"]["is_done"]:
-                raise RuntimeError(
-                    "the dataset does not see how far a DataLoader's workers are: give it "
-                    "workers=N instead, or take the state of torchdata's StatefulDataLoader")
+                warnings.warn(
+                    "the dataset does not see how far a DataLoader's workers are, so this "
+                    "state repeats the iteration: give the dataset workers=N instead, or "
+                    "take the state of torchdata's StatefulDataLoader",
+                    RuntimeWarning, stacklevel=2)
             epoch, step, batch = shared["begin"]
             if self._position is not None and not shared["workers"]:
                 epoch, step, _, batch, _ = self._position
