@@ -145,7 +145,8 @@ case_cluster_file() {
     on_both "sudo ip address add 198.51.100.\${GUEST_ADDRESS##*.}/24 dev card0" &&
         on_both "$(page 'One file' 2 | grep -v systemctl)" &&
         use_file "$(page RDMA 2 | grep -v ' rdma: ')" &&
-        sudo env PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" capstan chown alice / &&
+        sudo env PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" \
+            CAPSTAN_CLUSTER=/etc/capstan/cluster.yaml capstan chown alice / &&
         copies_by tcp && capstan put data /old &&
         use_file "$(page RDMA 2)" && on_both "$(as_root set_clock)" &&
         page_says "all is well" check && page_says "This host uses RDMA" status &&
