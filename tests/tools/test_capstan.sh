@@ -394,7 +394,9 @@ if command -v etcd >/dev/null; then
     kill "$lost"
     wait "$lost" || fail "a server with copies ended with $?: $(cat "$dir/s1.out")"
     rm -r "$dir/copied/s2" # what is newer is gone
-    copied 1 "if the data of s2 are lost: capstan target promote --force 2" up
+    copied 1 "target 2: it waits for the copy on server s2, which is empty" up
+    grep -q "capstan target promote --force 2$" "$dir/both" ||
+        fail "no advice for an empty copy: $(cat "$dir/both")"
     copied 0 "serves it now" target promote --force 1
     copied 0 "serves it now" target promote --force 2
     copied 0 "already running" up
