@@ -564,6 +564,21 @@ static void test_fsck_finds_and_scrub_restores_what_a_copy_has_lost(void)
     fini();
 }
 
+/* The copy leaves at its first lost object, and needs etcd to come back. */
+static void test_scrub_awaits_the_copy_that_it_restores(void)
+{
+    uint64_t mended;
+
+    init(2, 2);
+    for (unsigned i = 0; i < FILES; i++)
+        CU_ASSERT(sim_lose_object(copy_of(1), ino_of_file(i), 0, true));
+    registry_world_stop(sim.registry, sim.clock.now_ns + 12 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(operator_scrub(&sim, &mended), 0);
+    await_copies();
+    CU_ASSERT(are_same());
+    fini();
+}
+
 /*
  * etcd.
  */
@@ -755,6 +770,7 @@ int main(void)
         UNIT_TEST(test_a_lost_object_that_was_truncated_stays_empty),
         UNIT_TEST(test_a_lost_object_mends_nothing),
         UNIT_TEST(test_fsck_finds_and_scrub_restores_what_a_copy_has_lost),
+        UNIT_TEST(test_scrub_awaits_the_copy_that_it_restores),
         UNIT_TEST(test_an_empty_etcd_deposes_nobody),
         UNIT_TEST(test_a_replaced_primary_does_not_fill_an_empty_etcd),
         UNIT_TEST(test_clients_leave_a_primary_that_reaches_only_them),

@@ -162,6 +162,7 @@ void peer_miss(struct peer *peer, unsigned lane)
 void peer_restore(struct peer *peer, uint64_t ino)
 {
     peer_miss(peer, lane_of(ino));
+    peer->is_restoring = true;
     peer->copies->nrestored++;
     peer->copies->settled_ns = now_of(peer->copies) + SETTLE_NS;
 }
@@ -263,7 +264,7 @@ static void joined(struct rpc_call *call, int rc, const union proto_rep *rep)
     sums_doubt_empty(copies->target->objects);
     copies->nrestored += peer->has_lost_object;
     peer->standing = PEER_FILLING;
-    peer->is_whole = false;
+    peer->is_whole = peer->is_restoring = false;
     if (peer->is_stale)
         names_log_refused(copies->log, copy, &peer->names_at);
     else if (!peer->is_logged)
@@ -484,7 +485,16 @@ bool copies_are_complete(const struct copies *copies)
 
 bool copies_are_settling(const struct copies *copies)
 {
-    return !copies_are_complete(copies) && now_of(copies) < copies->settled_ns;
+    uint64_t now = now_of(copies);
+
+    for (unsigned i = 0; i < COPIES_MAX; i++) {
+        const struct peer *peer = &copies->peers[i];
+
+        if (is_peer(copies, i) && peer->is_restoring && !peer_has_joined(peer) &&
+            now >= peer->full_ns && now < peer->heard_ns + COPY_LEASE_NS)
+            return true;
+    }
+    return !copies_are_complete(copies) && now < copies->settled_ns;
 }
 
 struct view copies_in_sync(const struct copies *copies)

@@ -73,6 +73,7 @@ struct peer {
     uint64_t reached_ns;  /* since when */
     bool holds_lost;      /* it has an object that is lost here */
     bool lacks_lost;      /* it is not known to have all of those */
+    bool is_restoring;    /* it is to join again, for an object that it lost */
     bool is_whole;  /* it has been filled */
     bool is_logged; /* the names log counts on it */
     bool is_stale;  /* it refused names, and has those up to here: */
@@ -174,7 +175,8 @@ bool copies_are_coming(const struct copies *copies);
 /** Does every copy of the map have everything? */
 bool copies_are_complete(const struct copies *copies);
 
-/** Is a copy likely to be in sync in a moment, and not yet? */
+/** Is a copy likely to be in sync in a moment, and not yet? One that has lost an
+ *  object is awaited for as long as it answers: it may have lost more. */
 bool copies_are_settling(const struct copies *copies);
 
 /** May anybody be told anything now? */
