@@ -22,6 +22,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* NULL under another version of Open MPI, which may keep this library loaded. */
+FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_2;
+
 static int priority;
 static char *cluster; /* file; "": the usual places */
 
@@ -56,6 +59,7 @@ static int register_parameters(void)
 {
     if (!is_our_version())
         return OMPI_ERR_NOT_AVAILABLE;
+    mca_io_capstan_component_multifile_2 = &face_multifile;
     face_process.shell = &component_shell;
     face_process.verbose = 0;
     face_process.posix_prefix = "";
@@ -142,9 +146,6 @@ static int delete_unselect(const char *path, opal_info_t *info,
 {
     return OMPI_SUCCESS;
 }
-
-FACE_EXPORT const struct multifile_ops *const
-    mca_io_capstan_component_multifile_2 = &face_multifile;
 
 FACE_EXPORT compat_component mca_io_capstan_component = {
     .io_version =

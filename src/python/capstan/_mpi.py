@@ -6,6 +6,7 @@ with is in the process already, so there is never a second MPI.
 """
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
 import glob
@@ -20,6 +21,8 @@ from typing import Any
 from capstan import _find
 
 _LOADER = "libcapstan_loader.so.0"
+_COMPONENT = "mca_io_capstan.so"
+_COMPONENT_TABLE = "mca_io_capstan_component_multifile_2"  # base/multifile.h
 _MPI_LIBRARY = re.compile(r"libmpi\w*\.so")
 _MPICH_LIBRARY = re.compile(r"libmpi\w*\.so\.12$")  # of MPICH and its descendants
 _TEXT_MAX = 768  # CAPSTAN_LAUNCH_TEXT_MAX
@@ -118,9 +121,25 @@ def check_launch(comm: Any = None, path: bytes | None = None) -> None:
         raise _lib.Error(rc, text.value.decode("utf-8", "replace"))
 
 
+def _loads_component() -> bool:
+    """A quick yes: capstan_launch_check() has Open MPI load all its components, which takes
+    a quarter of a second. An open loads those for files alone."""
+    module = loaded()
+    if module.get_vendor()[0] != "Open MPI" or \
+            module.FILE_NULL.Get_errhandler() != module.ERRORS_RETURN:
+        return False
+    with contextlib.suppress(module.Exception):
+        module.File.Open(module.COMM_SELF, "/proc/self/no-file", module.MODE_RDONLY)
+    try:
+        component = ctypes.CDLL(_COMPONENT, os.RTLD_NOLOAD)
+        return bool(ctypes.c_void_p.in_dll(component, _COMPONENT_TABLE).value)
+    except (OSError, ValueError):  # it is not loaded, or of another release
+        return False
+
+
 @functools.lru_cache(None)
 def has_capstan() -> bool:
     """Does MPI_File_open of the MPI that is loaded know "capstan:"?"""
     library = loader()
-    return library is not None and library.capstan_launch_check(
-        handle(loaded().COMM_NULL), b"capstan:", ctypes.create_string_buffer(_TEXT_MAX)) == 0
+    return library is not None and (_loads_component() or library.capstan_launch_check(
+        handle(loaded().COMM_NULL), b"capstan:", ctypes.create_string_buffer(_TEXT_MAX)) == 0)
