@@ -324,6 +324,16 @@ static void play(struct player *p, unsigned operations, unsigned per_mille)
     player_verify(p);
 }
 
+static void play_seed(struct player *p, uint64_t seed, unsigned operations,
+                      unsigned per_mille)
+{
+    printf("seed %llu\n", (unsigned long long)seed);
+    make_cluster(p, seed);
+    play(p, operations, per_mille);
+    incidents_forget(&incidents);
+    player_fini(p);
+}
+
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
@@ -339,13 +349,10 @@ int main(int argc, char **argv)
     if (getenv("COPIES_FAULT") != NULL)
         copies_fault = (enum copies_fault)atoi(getenv("COPIES_FAULT"));
     setlinebuf(stdout);
-    for (uint64_t seed = first; seed < first + count; seed++) {
-        printf("seed %llu\n", (unsigned long long)seed);
-        make_cluster(p, seed);
-        play(p, operations, per_mille);
-        incidents_forget(&incidents);
-        player_fini(p);
-    }
+    for (uint64_t seed = first; seed < first + count; seed++)
+        play_seed(p, seed, operations, per_mille);
+    if (argc == 1) /* etcd is emptied while a primary yields for a lost object */
+        play_seed(p, 26137, 1000, 8);
     nemesis_report(&nemesis);
     incidents_report(&incidents);
     puts("all as the model says");

@@ -425,7 +425,7 @@ bool copies_list_stranger(const struct copies *copies)
     return false;
 }
 
-bool copies_may_answer(const struct copies *copies)
+bool copies_hold_leases(const struct copies *copies)
 {
     uint64_t now = now_of(copies);
     const struct peer *peer;
@@ -436,8 +436,12 @@ bool copies_may_answer(const struct copies *copies)
                                 now >= peer->heard_ns + COPY_LEASE_NS))
             return false;
     }
-    return !copies->is_deposed && !copies_must_yield(copies) &&
-           !copies_list_stranger(copies);
+    return !copies->is_deposed && !copies_list_stranger(copies);
+}
+
+bool copies_may_answer(const struct copies *copies)
+{
+    return copies_hold_leases(copies) && !copies_must_yield(copies);
 }
 
 bool copies_are_together(const struct copies *copies)

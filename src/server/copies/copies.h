@@ -182,6 +182,9 @@ bool copies_are_settling(const struct copies *copies);
 /** May anybody be told anything now? */
 bool copies_may_answer(const struct copies *copies);
 
+/** Is it sure that no other copy serves? Also true while this one must yield. */
+bool copies_hold_leases(const struct copies *copies);
+
 /** Does every listed copy get all changes? Else what ends may be here alone,
  * should another one begin to serve. */
 bool copies_are_together(const struct copies *copies);

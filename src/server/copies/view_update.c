@@ -171,13 +171,14 @@ static bool drops_a_copy(const struct copies *copies, const struct view *wanted)
     return copies_list_stranger(copies);
 }
 
-/* The registry has lost the view. */
+/* The registry has lost the view. A primary that must yield puts it back too:
+ * its heir takes over only when the view lists it. */
 static void put_back(struct copies *copies, const struct view *wanted,
                      uint64_t now)
 {
     unsigned id = copies->target->config.target;
 
-    if (copies_may_answer(copies)) {
+    if (copies_hold_leases(copies)) {
         log_warn("target %u: etcd has lost its view, and gets it again", id);
         change(copies, wanted);
     } else if (drops_a_copy(copies, wanted)) {
