@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The inside of a loader. Who reads what when is in loader/plan.
+ * The inside of a loader. The order of reads is in loader/plan.
  *
  *   open.c    options and index, agreed upon by all ranks
  *   load.c    the index, once a node

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Who calls face_progress(): standard MPI has no hook for it.
+ * The callers of face_progress(): standard MPI has no hook for it.
  *
  * Open MPI exports its own, so that all is as with the component. With other MPIs
  * the functions that wait and test do it (requests.c), and under
