@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Sealed files, and sealed files whose bytes are in cheaper storage.
+ *
+ * A sealed file never changes again. It can be read, renamed, linked and
+ * removed; whatever would change its bytes gives -EPERM. If it has an origin in
+ * a repository, its bytes may be released, and it is then absent.
+ *
+ * A read of an absent file waits until a mover, a client that runs as the
+ * file's owner, has fetched it. It waits beyond the session's timeout while a
+ * mover keeps its lease, and fails with -EIO and a text if there is no mover, or
+ * if the fetch fails. Opening never waits. capstan_file_plan() of an absent
+ * file asks for a fetch without waiting.
+ *
+ * A mover's loop:
+ *
+ *     while (capstan_fetch_claim(session, &claim, &fetch, &info) == 0) {
+ *         ...                  read info.origin, capstan_fetch_write()
+ *         capstan_fetch_end(&fetch, is_good ? NULL : "why not");
+ *     }
+ *
+ * Units    bytes, nanoseconds since the epoch.
+ * Threads  as the session.
+ * Failure  as capstan/inode.h. Calls for the owner (or user 0) give others
+ *          -EPERM. What is no regular file gives -EINVAL. After any failure or
+ *          crash a call may be repeated, which finishes it.
+ */
+#ifndef CAPSTAN_TIER_H
+#define CAPSTAN_TIER_H
+
+#include <capstan/inode.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Longest texts, each with its NUL. */
+#define CAPSTAN_REPOSITORY_MAX 1024
+#define CAPSTAN_KEY_MAX 2048
+#define CAPSTAN_VERSION_MAX 192
+#define CAPSTAN_FAILURE_MAX 256
+
+enum capstan_state {
+    CAPSTAN_WRITABLE, /* an ordinary file, or no file */
+    CAPSTAN_SEALING,  /* a seal is under way, or was interrupted */
+    CAPSTAN_SEALED,
+    CAPSTAN_ABSENT, /* sealed, and the bytes are only at the origin */
+};
+
+/* Where the bytes of a sealed file are, too. Servers keep these texts and do
+ * not interpret them. */
+struct capstan_origin {
+    char repository[CAPSTAN_REPOSITORY_MAX]; /* not ""; no credentials */
+    char key[CAPSTAN_KEY_MAX];
+    char version[CAPSTAN_VERSION_MAX]; /* ETag, or time of modification */
+    uint32_t crc;                      /* CRC32C of the whole file */
+    bool has_crc;
+    bool is_archive; /* Capstan put it there; else it was imported */
+};
+
+/** The state as this opening last saw it. Asks no server. */
+enum capstan_state capstan_file_state(const struct capstan_file *file);
+
+/** The state of the entry that capstan_dir_read() returned last. */
+enum capstan_state capstan_dir_state(const struct capstan_dir *dir);
+
+struct capstan_tier_stat {
+    enum capstan_state state;
+    uint64_t size;       /* SEALED, ABSENT */
+    int64_t fetched_ns;  /* the end of the last fetch; 0: none */
+    int64_t used_ns;     /* the last seal, fetch or read */
+    uint64_t read_bytes; /* since the last fetch; may count too few */
+    bool is_unread;      /* fetched, and not read since */
+    bool is_queued;      /* ABSENT: a fetch was asked for */
+    bool is_pinned;
+    bool has_origin;
+    struct capstan_origin origin;
+};
+
+/** For the owner, or with the right to read. Servers count reads in memory; when the owner
+ *  calls this, the file's record keeps the time of the last one, to the hour.
+ */
+int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
+                      struct capstan_tier_stat *stat_out);
+
+/* A file that has an origin, as its record says. Reads since the owner's last
+ * capstan_tier_stat() do not count here. */
+struct capstan_tier_entry {
+    uint64_t ino;
+    uint64_t size;
+    int64_t fetched_ns;
+    int64_t used_ns;
+    bool is_absent;
+    bool is_unread;
+    bool is_pinned;
+};
+
+/** May not use the session. @return 0 to go on. */
+typedef int capstan_tier_list_fn(void *ctx,
+                                 const struct capstan_tier_entry *entry);
+
+/** List the files of the session's user that have an origin, in no order.
+ *  @param repository  only those of this one; NULL: all.
+ *  @return 0, or the first other value of `each`. */
+int capstan_tier_list(struct capstan_session *session, const char *repository,
+                      capstan_tier_list_fn *each, void *ctx);
+
+/** Seal a file, for its owner. Writes that have returned are in it, durably;
+ *  later ones fail. A file that is sealed already gives anybody 0. */
+int capstan_seal(struct capstan_session *session, uint64_t ino);
+
+struct capstan_import {
+    uint32_t mode; /* as capstan_layout's */
+    uint64_t size;
+    int64_t mtime_ns;
+    const struct capstan_origin *origin;
+};
+
+/** Make name, absent file and origin in one step; an empty file is SEALED.
+ *  To replace a name, import under another one and rename.
+ *  @return 0, -EEXIST, -EINVAL (origin), -EFBIG, -ENOSPC. */
+int capstan_import_at(struct capstan_session *session, uint64_t dir,
+                      const char *name, const struct capstan_import *import,
+                      struct capstan_stat *stat_out);
+
+/** Give a file an origin or another one, for its owner, who vouches that the
+ *  bytes are durable there. @return 0, -EINVAL (not SEALED; origin). */
+int capstan_origin_set(struct capstan_session *session, uint64_t ino,
+                       const struct capstan_origin *origin);
+
+/** A pinned file is not released. For its owner; this does not fetch it.
+ *  @return 0, -EINVAL (no origin). */
+int capstan_pin(struct capstan_session *session, uint64_t ino, bool is_pinned);
+
+enum capstan_release_flags {
+    CAPSTAN_RELEASE_FORCE = 1, /* also if it is unread, or being read */
+};
+
+/** Free the bytes of a file that has an origin, for its owner.
+ *  @return 0 (also: it was absent), -EINVAL (no origin), -EBUSY (it is pinned,
+ *          being fetched, unread, or was read in the last second). */
+int capstan_release(struct capstan_session *session, uint64_t ino,
+                    unsigned flags);
+
+enum capstan_want_flags {
+    CAPSTAN_WANT_WAIT = 1, /* until it is there, as a read does */
+};
+
+/** Ask for a file to be fetched. Needs the right to read.
+ *  @return 0 (it is there, or queued), -EIO (WAIT: no mover, or the fetch
+ *          failed), -EAGAIN (without WAIT: the queue is full), -ETIMEDOUT. */
+int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags);
+
+/*
+ * Movers.
+ */
+struct capstan_fetch;
+
+struct capstan_claim {
+    const char *repository; /* only files of this one; NULL: of any */
+    uint32_t wait_ms;       /* for a file to be wanted */
+    uint64_t ahead_bytes;   /* the largest file to take for which no reader
+                               waits; these come last, in the order asked for */
+};
+
+struct capstan_fetch_info {
+    uint64_t ino;
+    uint64_t size;
+    bool is_awaited; /* a reader waits for it */
+    struct capstan_origin origin;
+};
+
+/* A fetch that is not written to or renewed for so long goes to another mover.
+ * A mover that has not claimed, written or renewed for so long counts as gone.
+ */
+#define CAPSTAN_FETCH_LEASE_MS 15000u
+
+/**
+ * Take a wanted file of the session's user from any target.
+ *
+ * @param fetch_out  ended by capstan_fetch_end(), before the session.
+ * @return 0, -EAGAIN (none within wait_ms), -ENOSPC, -ENOMEM, -ETIMEDOUT.
+ */
+int capstan_fetch_claim(struct capstan_session *session,
+                        const struct capstan_claim *claim,
+                        struct capstan_fetch **fetch_out,
+                        struct capstan_fetch_info *info_out);
+
+/** Append the next bytes. After a failure the same ones may be given again.
+ *  @return 0, -ESTALE (the fetch is another's, or the file is gone), -EFBIG
+ *          (beyond the file's size), -ENOSPC, -EIO, -ETIMEDOUT. */
+int capstan_fetch_write(struct capstan_fetch *fetch, const void *memory,
+                        size_t length);
+
+/** Keep the lease while there is nothing to write. Cheap to call often.
+ *  Readers go on waiting, so the mover must set a limit.
+ *  @return 0, -ESTALE, -ETIMEDOUT. */
+int capstan_fetch_renew(struct capstan_fetch *fetch);
+
+/**
+ * Make the bytes durable and let readers have them; or give up. The bytes must
+ * be all of the file and fit the origin's CRC32C, which is stored if it had
+ * none. *fetch_p becomes NULL.
+ *
+ * @param failure  NULL, or why the fetch failed: waiting readers get this text.
+ *                 "": nothing is wrong, and the file is queued again.
+ * @return 0, -EIO (size or CRC32C differ, which readers are told), -ESTALE,
+ *         -ENOSPC, -ETIMEDOUT.
+ */
+int capstan_fetch_end(struct capstan_fetch **fetch_p, const char *failure);
+
+/* Of all users and all targets that answer. */
+struct capstan_tier_summary {
+    uint64_t queued; /* files that are wanted, with those being fetched */
+    uint64_t queued_bytes;
+    uint64_t awaited;   /* of them, those for which readers wait */
+    uint64_t fetching;  /* those that a mover has */
+    uint64_t unserved;  /* those that no mover would take */
+    uint64_t oldest_ns; /* how long the oldest has been queued */
+    uint64_t movers;    /* sessions that claim */
+    uint64_t fetched;   /* files, since the targets were started */
+    uint64_t fetched_bytes;
+    uint64_t failed;
+    uint64_t failure_age_ns;           /* of the last failure */
+    /* "": none, or another user's */
+    char failure[CAPSTAN_FAILURE_MAX];
+    char unserved_repository[CAPSTAN_REPOSITORY_MAX]; /* of one such file */
+};
+
+/** @return 0, or why no target answers. */
+int capstan_tier_summary(struct capstan_session *session,
+                         struct capstan_tier_summary *summary_out);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
