@@ -8,6 +8,8 @@
 #include "sim/sim_cluster.h"
 
 #include "capstan/file.h"
+#include "server/copies/fill_private.h"
+#include "server/server.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -174,6 +176,40 @@ static void test_cut_bytes_stay_away(struct sim_cluster *sim, const char *bytes)
     require_equal(sim);
 }
 
+/* The peer of target 1, if its fill has begun the bytes of an object but not its
+ * checksums. */
+static struct peer *between_parts(struct sim_cluster *sim)
+{
+    struct copies *copies = sim->servers[0].target->copies;
+    struct peer *peer = copies_nth_peer(copies, 0);
+
+    return peer->fill != NULL && peer->fill->part == 1 ? peer : NULL;
+}
+
+/* A lane is put off, as after a failed change, in the middle of its object. */
+static void test_next_object_is_whole(struct sim_cluster *sim, const char *bytes)
+{
+    uint64_t deadline = sim->clock.now_ns + AWAIT_NS;
+    struct peer *peer;
+    char name[16];
+
+    for (unsigned i = 0; i < 40; i++) {
+        struct capstan_file *file;
+
+        snprintf(name, sizeof(name), "/small%u", i);
+        file = open_file(sim, name);
+        write_at(file, 0, bytes, 100);
+        require(capstan_file_close(&file) == 0, "close", 0);
+    }
+    require_equal(sim);
+    sim_device_loss(sim, BACKUP);
+    while ((peer = between_parts(sim)) == NULL && sim->clock.now_ns < deadline)
+        net_sim_step(sim->fabric, deadline);
+    require(peer != NULL, "the fill never rests within an object", 0);
+    peer_miss(peer, lane_of(peer->fill->inos[peer->fill->next]));
+    require_equal(sim);
+}
+
 int main(void)
 {
     static struct sim_cluster sim;
@@ -192,6 +228,7 @@ int main(void)
     test_pace(&sim, bytes);
     test_zeros_replace_old_bytes(&sim, bytes);
     test_cut_bytes_stay_away(&sim, bytes);
+    test_next_object_is_whole(&sim, bytes);
     sim_fini(&sim);
     return 0;
 }

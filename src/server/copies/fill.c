@@ -158,6 +158,7 @@ static struct fill_item *next_item(struct fill *fill, struct fill_item *idle)
     while (idle != NULL && fill->next < fill->ninos) {
         ino = fill->inos[fill->next];
         if (!lane_has(&fill->wanted, lane_of(ino))) {
+            fill->part = 0; /* fill_again() may have come between two parts */
             fill->after = fill->inos[fill->next++];
             continue;
         }
