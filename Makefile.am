@@ -47,8 +47,8 @@ AM_TESTS_ENVIRONMENT += \
 	export OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1;
 
 # A convenience library names no other: whoever links lists them, once each.
-rpc_libs = src/rpc/librpc.la src/auth/libauth.la src/net/libnet.la \
-	src/proto/libproto.la src/base/libbase.la
+rpc_libs = src/rpc/librpc.la src/map/libmap.la src/auth/libauth.la \
+	src/net/libnet.la src/proto/libproto.la src/base/libbase.la
 
 include src/base/module.am
 include src/auth/module.am
@@ -58,6 +58,7 @@ include src/proto/module.am
 include src/net/module.am
 include src/store/module.am
 include src/meta/module.am
+include src/map/module.am
 include src/rpc/module.am
 include src/server/module.am
 include src/client/module.am

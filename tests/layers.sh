@@ -33,9 +33,10 @@ src/registry   base registry
 src/repository base registry repository
 src/store      base store
 src/meta       base meta
-src/rpc        base auth net proto rpc
-src/server     base auth net proto registry rpc store meta server
-src/client     base auth net proto rpc client capstan
+src/map        base auth map
+src/rpc        base auth map net proto rpc
+src/server     base auth map net proto registry rpc store meta server
+src/client     base auth map net proto rpc client capstan
 src/tools      base auth registry repository tools loader/format capstan
 src/posix      base posix capstan
 src/loader     loader
@@ -72,8 +73,8 @@ curl/          src/registry/libcurl[.]h
 jansson.h      src/registry/etcd_json[.]c src/repository/s3_config[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
-cyaml/         src/rpc/cluster_yaml[.]c
-yaml.h         src/rpc/cluster_where[.]c
+cyaml/         src/map/cluster_yaml[.]c
+yaml.h         src/map/cluster_where[.]c
 hdf5.h         src/loader/hdf5/ tests/
 fuse           src/posix/fuse_
 ompi/          src/mpiio/component/

@@ -30,7 +30,7 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "net/net.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 #include "rpc/rpc.h"
 
 #include <sys/types.h>

@@ -33,7 +33,7 @@
 #include "base/clock.h"
 #include "net/net.h"
 #include "proto/proto.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 #include "rpc/needs.h"
 
 #include <stdbool.h>

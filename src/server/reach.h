@@ -8,7 +8,7 @@
 #ifndef CAPSTAN_SERVER_REACH_H
 #define CAPSTAN_SERVER_REACH_H
 
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 /** Does it listen elsewhere than on loopback? */
 bool srv_is_reachable(const struct cluster *cluster,

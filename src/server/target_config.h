@@ -10,7 +10,7 @@
 #include "meta/kv.h"
 #include "net/net.h"
 #include "registry/registry.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 #include "store/obj.h"
 
 #include <stdatomic.h>

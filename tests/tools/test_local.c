@@ -5,7 +5,7 @@
 #include "tools/local/local.c"
 #include "tools/local/processes.c"
 
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include "tests/base/unit.h"
 

@@ -22,7 +22,7 @@
 #define CAPSTAN_SERVER_COPIES_MARKS_H
 
 #include "proto/proto.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include <stdbool.h>
 #include <stdint.h>

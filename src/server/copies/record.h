@@ -20,7 +20,7 @@
 
 #include "base/hash.h"
 #include "proto/proto.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 #include "server/copies/flights.h"
 #include "server/copies/lanes.h"
 #include "server/copies/marks.h"

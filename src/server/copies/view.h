@@ -20,7 +20,7 @@
 #define CAPSTAN_SERVER_VIEW_H
 
 #include "registry/registry.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_SERVER_MOUNT_H
 #define CAPSTAN_SERVER_MOUNT_H
 
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include <stdbool.h>
 

@@ -10,7 +10,7 @@
 #ifndef CAPSTAN_SERVER_METRICS_HTTP_H
 #define CAPSTAN_SERVER_METRICS_HTTP_H
 
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 #include "server/target.h"
 
 struct metrics;

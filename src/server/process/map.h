@@ -22,7 +22,7 @@
 
 #include "auth/auth.h"
 #include "registry/registry.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include <stdbool.h>
 

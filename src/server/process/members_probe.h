@@ -14,7 +14,7 @@
 
 #include "auth/auth.h"
 #include "proto/proto.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 enum members_verdict {
     MEMBERS_UNKNOWN,

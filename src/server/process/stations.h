@@ -16,7 +16,7 @@
 
 #include "auth/auth.h"
 #include "registry/registry.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 #include "server/metrics/http.h"
 
 #include <semaphore.h>

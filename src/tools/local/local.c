@@ -584,7 +584,7 @@ int local_map_keep(const char *root, uint64_t version, const char *text)
     return replace(root, next);
 }
 
-/* A file that a command has changed, line by line (rpc/cluster_write.c). */
+/* A file that a command has changed, line by line (map/cluster_write.c). */
 struct renumbering {
     const struct local_shape *shape;
     const struct local_etcd *etcd;

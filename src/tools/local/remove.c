@@ -72,7 +72,7 @@ int local_etcd_remove(const char *root, unsigned member)
     return 0;
 }
 
-/* Copies that commands have put there: rpc/cluster_edit.c names them. */
+/* Copies that commands have put there: map/cluster_edit.c names them. */
 static int remove_moved(const char *root, unsigned server)
 {
     char path[PATH_MAX];

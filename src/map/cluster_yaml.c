@@ -11,7 +11,7 @@
  * into a field path. The line numbers in the backtrace are those of the event
  * before, so the line is looked up again (cluster_where.c).
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -23,7 +23,7 @@
 #include <cyaml/cyaml.h>
 
 #include "base/mem.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #define TEXT_FIELD(key, flags, type, member)                                   \
     CYAML_FIELD_STRING_PTR(key, CYAML_FLAG_POINTER | (flags), type, member, 0, \

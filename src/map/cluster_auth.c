@@ -5,7 +5,7 @@
  *
  * A secret without `auth` is refused, for it would protect nothing.
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #include <errno.h>
 #include <pwd.h>
@@ -14,7 +14,7 @@
 
 #include "base/err.h"
 #include "base/mem.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #define SECRET_DEFAULT "secret"
 #define USER_BYTES_MAX 16384u /* of one entry of the user database */

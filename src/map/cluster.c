@@ -11,7 +11,7 @@
  * one beyond CLUSTER_FILE_MAX, one that is malformed, no memory. None leaves
  * anything behind.
  */
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +25,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "base/own_cluster.h"
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #define CLUSTER_FILE_MAX (32u << 20) /* 65535 targets fit several times */
 #define CLUSTER_FILE_CHUNK (64u << 10)

@@ -10,7 +10,7 @@
  * What can go wrong here must not hide the refusal itself: out of memory, or a
  * path that does not exist, costs the line number and nothing else.
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@
 
 #include <yaml.h>
 
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 struct where {
     unsigned long line;  /* 1 is the first; 0: not known */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "rpc/cluster.c"
-#include "rpc/cluster_auth.c"
-#include "rpc/cluster_check.c"
-#include "rpc/cluster_copies.c"
-#include "rpc/cluster_where.c"
-#include "rpc/cluster_yaml.c"
+#include "map/cluster.c"
+#include "map/cluster_auth.c"
+#include "map/cluster_check.c"
+#include "map/cluster_copies.c"
+#include "map/cluster_where.c"
+#include "map/cluster_yaml.c"
 
 #include <CUnit/Basic.h>
 #include <sys/stat.h>

@@ -8,8 +8,8 @@
  * Failure  every refusal goes through cluster_refuse(), so that all texts look
  *          alike: "file: line N: field: cause".
  */
-#ifndef CAPSTAN_RPC_CLUSTER_RAW_H
-#define CAPSTAN_RPC_CLUSTER_RAW_H
+#ifndef CAPSTAN_MAP_CLUSTER_RAW_H
+#define CAPSTAN_MAP_CLUSTER_RAW_H
 
 #include <stdbool.h>
 #include <stddef.h>

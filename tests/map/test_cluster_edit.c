@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include "tests/base/unit.h"
 

@@ -9,7 +9,7 @@
  * Each target must have one entry in some server's list `targets`. If that one
  * is removed, the entry of another copy moves there from `copies`.
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -19,7 +19,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #define PORT_MAX 65535u
 #define PORT_MIN 1024u

@@ -4,9 +4,9 @@
  * target lie on the same server, and each has a number of its own. Those
  * without one get the lowest that are free, the target's own entry first.
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #include <stdio.h>
 

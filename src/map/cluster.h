@@ -44,8 +44,8 @@
  * Failure  a file that cannot be used is refused whole; the text names file,
  *          line and field.
  */
-#ifndef CAPSTAN_RPC_CLUSTER_H
-#define CAPSTAN_RPC_CLUSTER_H
+#ifndef CAPSTAN_MAP_CLUSTER_H
+#define CAPSTAN_MAP_CLUSTER_H
 
 #include "auth/auth.h"
 #include "base/members.h"

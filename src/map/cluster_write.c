@@ -3,7 +3,7 @@
  * A cluster file from its strings, each in single quotes. `capstan up` reads
  * some lines of it (tools/local), so their form stays.
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
  * one sort of all targets and a look at neighbours; the sort by id comes last
  * and its order stays.
  */
-#include "rpc/cluster_raw.h"
+#include "map/cluster_raw.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@
 #include "base/inode.h"
 #include "base/mem.h"
 #include "base/rdma.h"
-#include "rpc/cluster.h"
+#include "map/cluster.h"
 
 #define STRIPE_SIZE_DEFAULT (1u << 20)
 #define PLAN_MEMORY_MAX ((uint64_t)1 << 40)
