@@ -37,7 +37,7 @@ src/map        base auth map
 src/rpc        base auth map net proto rpc
 src/server     base auth map net proto registry rpc store meta server
 src/client     base auth map net proto rpc client capstan
-src/tools      base auth registry repository tools loader/format capstan
+src/tools      base auth map registry repository tools loader/format capstan
 src/posix      base posix capstan
 src/loader     loader
 src/loader/format  base loader loader/format
