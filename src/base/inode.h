@@ -115,6 +115,14 @@ static inline uint16_t ino_home(uint64_t ino, const uint16_t *targets)
     return ino == INO_ROOT ? targets[0] : ino_target(ino);
 }
 
+#define INO_GENERATION_SHIFT 44
+
+/** The generation of targets (base/members.h) in which a number was issued. */
+static inline unsigned ino_generation(uint64_t ino)
+{
+    return (unsigned)(ino >> INO_GENERATION_SHIFT & 15);
+}
+
 /** The n-th number (1 .. 2^48 - 1) that a target issues. */
 static inline uint64_t ino_make(uint16_t target, uint64_t n)
 {

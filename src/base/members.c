@@ -25,6 +25,39 @@ void members_set(struct members *members, uint64_t cluster,
     }
 }
 
+static uint32_t generation_word(const struct members *members, unsigned number)
+{
+    uint64_t hash = 0;
+
+    for (unsigned i = 0; number > 0 && i <= number; i++)
+        hash = hash_ino(hash + ((uint64_t)members->ranges[i].first << 16 |
+                                members->ranges[i].last));
+    return (uint32_t)hash << 8 | number;
+}
+
+void members_set_ranges(struct members *members,
+                        const struct members_range *ranges, unsigned count)
+{
+    memcpy(members->ranges, ranges, count * sizeof(*ranges));
+    members->generation = generation_word(members, count - 1);
+}
+
+bool members_have_grown(const struct members *earlier,
+                        const struct members *members)
+{
+    unsigned number = members_generation(earlier);
+
+    if (earlier->cluster != members->cluster ||
+        number >= members_generation(members) ||
+        earlier->generation != generation_word(members, number))
+        return false;
+    for (unsigned id = 0; id < TARGETS_MAX; id++)
+        if (members_has(earlier, id) !=
+            (members_has(members, id) && id <= members->ranges[number].last))
+            return false;
+    return true;
+}
+
 int members_decode(const uint8_t *bitmap, size_t len, struct members *members)
 {
     if (len > MEMBERS_BYTES_MAX || (len > 0 && bitmap[len - 1] == 0))
@@ -111,12 +144,19 @@ void members_differ(const char *a_name, const struct members *a,
 
     while (i < TARGETS_MAX && members_has(a, i) == members_has(b, i))
         i++;
-    if (a->cluster != b->cluster || i == TARGETS_MAX) {
+    if (a->cluster == b->cluster && i == TARGETS_MAX) {
+        snprintf(text, MEMBERS_DIFFER_MAX,
+                 "%s and %s have different `generations` of the targets of "
+                 "cluster %" PRIx64,
+                 a_name, b_name, a->cluster);
+        return;
+    }
+    if (a->cluster != b->cluster) {
         snprintf(text, MEMBERS_DIFFER_MAX,
                  "%s has cluster %" PRIx64 " (generation %u of its targets), "
                  "%s cluster %" PRIx64 " (generation %u)",
-                 a_name, a->cluster, a->generation, b_name, b->cluster,
-                 b->generation);
+                 a_name, a->cluster, members_generation(a), b_name, b->cluster,
+                 members_generation(b));
         return;
     }
     print_targets(a, a_text, sizeof(a_text));

@@ -21,16 +21,39 @@
 #define MEMBERS_DIFFER_MAX 220u /* with the server's name before it, this fits
                                    the text of a failed reply */
 
+#define GENERATIONS_MAX 16u     /* as many as ino_generation() tells apart */
+
+/* The targets that take the new directories of one generation, by their ids. */
+struct members_range {
+    uint16_t first, last;
+};
+
 struct members {
     uint64_t cluster;
-    uint32_t generation; /* of the list: rises when targets are added */
+    uint32_t generation; /* its number in the low byte; above it, unless that is
+                            0, a hash of all ranges so far */
     uint32_t len;        /* of the bitmap; its last byte is not 0 */
     uint8_t targets[MEMBERS_BYTES_MAX]; /* target i: bit i % 8 of byte i / 8 */
+    struct members_range ranges[GENERATIONS_MAX]; /* of a map's members alone */
 };
+
+/** How often targets were added. */
+static inline unsigned members_generation(const struct members *members)
+{
+    return members->generation & 0xff;
+}
 
 /** The members of a cluster's map. */
 void members_set(struct members *members, uint64_t cluster,
                  const uint16_t *target_ids, unsigned n);
+
+/** Give them their generations: 1 .. GENERATIONS_MAX. */
+void members_set_ranges(struct members *members,
+                        const struct members_range *ranges, unsigned count);
+
+/** Are `earlier` the members of a map at one of its earlier generations? */
+bool members_have_grown(const struct members *earlier,
+                        const struct members *members);
 
 /** Take a bitmap from outside. @return 0 or -EINVAL (longer than any, or with a
  *  zero at its end). */

@@ -13,6 +13,7 @@
  *     admins: [ops, 1001]          # users that may act for others, as root may
  *     root_squash: false           # true: root is nobody, but on servers
  *     etcd: ["192.0.2.1:2379"]      # decides which copy serves; HOST:PORT each
+ *     generations: [1-2, 1-8]      # once targets were added; never edited
  *     defaults:                    # all optional
  *       stripe_size: 1048576
  *       width: 0                   # 0: all targets, at most 64
@@ -37,8 +38,8 @@
  *             service: "40002"
  *             directory: /nvme1/capstan
  *
- * Which copies lie where may differ between two maps of a cluster; the targets
- * never do.
+ * Which copies lie where may differ between two maps of a running cluster. Its
+ * targets change only while it is stopped, and only by additions.
  *
  * Threads  a map is read-only once loaded.
  * Failure  a file that cannot be used is refused whole; the text names file,
@@ -48,6 +49,7 @@
 #define CAPSTAN_MAP_CLUSTER_H
 
 #include "auth/auth.h"
+#include "base/inode.h"
 #include "base/members.h"
 
 #include <stdbool.h>
@@ -94,6 +96,12 @@ struct cluster_auth {
     bool is_root_squashed;
 };
 
+/* The targets that take the directories of one generation. */
+struct cluster_generation {
+    const uint16_t *ids; /* ascending; within target_ids */
+    unsigned count;
+};
+
 struct cluster {
     uint64_t id;
     uint64_t version;       /* 0: nobody has changed it since it was written */
@@ -115,6 +123,7 @@ struct cluster {
     uint16_t *target_ids;                  /* the same, ids only */
     unsigned ntargets;
     struct members members; /* the same, to compare with others' */
+    struct cluster_generation generations[GENERATIONS_MAX];
 };
 
 /**
@@ -139,6 +148,22 @@ void cluster_destroy(struct cluster **cluster_p);
 /** The target with this id, or NULL. */
 const struct cluster_target *cluster_target(const struct cluster *cluster,
                                             uint16_t id);
+
+/** As placement_fanout(), over the targets of the directory's generation. */
+unsigned cluster_fanout(const struct cluster *cluster, uint64_t dir,
+                        uint16_t fanout_out[FANOUT_MAX]);
+
+/** As placement_owner(), likewise. */
+uint16_t cluster_owner(const struct cluster *cluster, uint64_t parent,
+                       const char *text, size_t len);
+
+/** Does the target take nothing of directories that are made now? */
+bool cluster_is_closed(const struct cluster *cluster, uint16_t id);
+
+/** The targets of a new file: its name's owner, then targets that are not
+ *  closed. @param width  1 .. LAYOUT_WIDTH_MAX. @return how many: at most that. */
+unsigned cluster_columns(const struct cluster *cluster, uint16_t owner,
+                         unsigned width, uint16_t *columns_out);
 
 /** How many copies a target has, its own entry included. */
 static inline unsigned cluster_copies(const struct cluster_target *target)

@@ -613,6 +613,8 @@ int cluster_check(const struct cluster_source *source, struct raw_cluster *raw,
     if (rc == 0)
         rc = check_targets(source, cluster);
     if (rc == 0)
+        rc = cluster_check_generations(source, raw, cluster);
+    if (rc == 0)
         rc = check_defaults(source, &raw->defaults, cluster);
     return rc;
 }

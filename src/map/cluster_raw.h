@@ -62,6 +62,8 @@ struct raw_cluster {
     unsigned admins_count;
     char **etcd;
     unsigned etcd_count;
+    char **generations;
+    unsigned generations_count;
     struct raw_defaults defaults;
     struct raw_server *servers;
     unsigned servers_count;
@@ -102,6 +104,11 @@ int cluster_check(const struct cluster_source *source, struct raw_cluster *raw,
  *  number them. The targets are known and ordered. @return 0 or -EINVAL. */
 int cluster_check_copies(const struct cluster_source *source,
                          struct cluster *cluster);
+
+/** The same for `generations`. @return 0 or -EINVAL. */
+int cluster_check_generations(const struct cluster_source *source,
+                              const struct raw_cluster *raw,
+                              struct cluster *cluster);
 
 /** Write a file that reads the same. Lines of `old` that begin with # come
  *  first. @return 0; -EINVAL: some text has a control character; -ENOMEM. */

@@ -124,6 +124,7 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
     put_field(&writer, "provider", raw->provider);
     put_field(&writer, "rdma_provider", raw->rdma_provider);
     put_list(&writer, "etcd", raw->etcd, raw->etcd_count);
+    put_list(&writer, "generations", raw->generations, raw->generations_count);
     put_defaults(&writer, &raw->defaults);
     fputs("servers:\n", writer.out);
     for (unsigned i = 0; i < raw->servers_count; i++)

@@ -62,7 +62,7 @@ struct names_standing {
 
 /**
  * Is this the cluster that the store belongs to? A new store takes its list of
- * targets. Commits a transaction of its own.
+ * targets, and an old one a later generation. Commits a transaction of its own.
  *
  * @param keeps_root  the root directory belongs here.
  * @return 0, -ERR_CLUSTER (other targets; logged, nothing was written), -EIO,

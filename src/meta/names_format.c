@@ -202,6 +202,13 @@ int names_skip_numbers(struct names *names, unsigned nopens)
                    : commit(names, move_counter(names, nopens * COUNTER_JUMP));
 }
 
+int names_begin_generation(struct names *names, unsigned generation)
+{
+    uint64_t first = (uint64_t)generation << INO_GENERATION_SHIFT;
+
+    return names->next < first ? put_counter(names, first) : 0;
+}
+
 void names_destroy(struct names **names_p)
 {
     free(*names_p);

@@ -3,7 +3,8 @@
  * The targets of the cluster that a store belongs to.
  *
  * The happy path: a new store has an empty list, made with its format; the
- * first start fills it in, and each later one finds the same.
+ * first start fills it in, and each later one finds the same, or a later
+ * generation of it. That one is stored, and inode numbers tell it from then on.
  *
  * Possible failure modes are:
  *
@@ -180,6 +181,26 @@ static int judge_older(struct names *names, const struct members *members,
     return stranger != 0 || has_root != keeps_root ? -ERR_CLUSTER : 0;
 }
 
+static int take(struct names *names, const struct members *members, bool is_older)
+{
+    int rc = names_members_put(names, members, is_older);
+
+    return rc != 0 ? rc
+                   : names_begin_generation(names, members_generation(members));
+}
+
+/* Directories whose numbers tell a later generation would lose their names. */
+static int grow(struct names *names, const struct members *kept,
+                const struct members *members, bool is_older)
+{
+    if (names->next >> INO_GENERATION_SHIFT <= members_generation(kept))
+        return take(names, members, is_older);
+    log_error("names of target %u: no targets can be added: it was started so "
+              "often that its inode numbers have left their generation",
+              names->target);
+    return -ERR_CLUSTER;
+}
+
 static int compare(const struct names *names, const struct members *kept,
                    const struct members *members)
 {
@@ -205,7 +226,10 @@ static int check(struct names *names, const struct members *members,
     }
     *is_new_out = rc == 0 && kept.len == 0;
     if (*is_new_out)
-        return names_members_put(names, members, false);
+        return take(names, members, false);
+    *is_new_out = rc == 0 && members_have_grown(&kept, members);
+    if (*is_new_out)
+        return grow(names, &kept, members, standing->is_older);
     return rc == 0 ? compare(names, &kept, members) : rc;
 }
 

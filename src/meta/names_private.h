@@ -43,6 +43,9 @@ int names_del(struct names *names, const struct names_key *key);
 /** Log that the value of a key is damaged. @return -EIO. */
 int names_damaged(const struct names *names, const void *key, size_t len);
 
+/** Issue numbers of this generation from now on, in the open transaction. */
+int names_begin_generation(struct names *names, unsigned generation);
+
 int names_dir_put(struct names *names, uint64_t dir_ino,
                   const struct names_dir_state *state);
 

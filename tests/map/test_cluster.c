@@ -3,6 +3,7 @@
 #include "map/cluster_auth.c"
 #include "map/cluster_check.c"
 #include "map/cluster_copies.c"
+#include "map/cluster_generations.c"
 #include "map/cluster_where.c"
 #include "map/cluster_yaml.c"
 

@@ -45,6 +45,68 @@ static void test_a_new_store_keeps_its_first_list(void)
     fixture_stop();
 }
 
+static int check_ranges(const struct members_range *ranges, unsigned count)
+{
+    static const uint16_t all[] = {7, 8, 9, 12, 13};
+    struct names_standing standing;
+    struct members members;
+    unsigned n = 0;
+    int rc;
+
+    while (n < 5 && all[n] <= ranges[count - 1].last)
+        n++;
+    members_set(&members, 0xc1, all, n);
+    members_set_ranges(&members, ranges, count);
+    CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
+    rc = names_members_check(fixture.names, &members, false, &standing);
+    CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
+    return rc;
+}
+
+static unsigned generation_issued(void)
+{
+    uint64_t ino = 0;
+
+    CU_ASSERT_EQUAL(names_issue(fixture.names, &ino), 0);
+    return ino_generation(ino);
+}
+
+static void test_a_store_follows_its_own_generations_alone(void)
+{
+    static const struct members_range ours[] = {{7, 9}, {7, 12}, {13, 13}};
+    static const struct members_range other_start[] = {{7, 8}, {7, 12}};
+    static const struct members_range other_past[] = {{7, 9}, {12, 12}, {7, 13}};
+
+    fixture_start();
+    CU_ASSERT_EQUAL(check_ranges(ours, 1), 0);
+    CU_ASSERT_EQUAL(check_ranges(other_start, 2), -ERR_CLUSTER);
+    CU_ASSERT_EQUAL(generation_issued(), 0);
+    CU_ASSERT_EQUAL(check_ranges(ours, 2), 0);
+    CU_ASSERT_EQUAL(generation_issued(), 1);
+    fixture_reopen();
+    CU_ASSERT_EQUAL(check_ranges(ours, 1), -ERR_CLUSTER);
+    CU_ASSERT_EQUAL(check_ranges(other_past, 2), -ERR_CLUSTER);
+    CU_ASSERT_EQUAL(check_ranges(other_past, 3), -ERR_CLUSTER);
+    CU_ASSERT_EQUAL(generation_issued(), 1);
+    CU_ASSERT_EQUAL(check_ranges(ours, 3), 0);
+    CU_ASSERT_EQUAL(generation_issued(), 2);
+    fixture_stop();
+}
+
+static void test_a_counter_beyond_its_generation_refuses_growth(void)
+{
+    static const struct members_range ours[] = {{7, 9}, {7, 12}};
+
+    fixture_start();
+    CU_ASSERT_EQUAL(check_ranges(ours, 1), 0);
+    CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
+    CU_ASSERT_EQUAL(names_skip_numbers(fixture.names, 1u << 20), 0);
+    CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
+    CU_ASSERT_EQUAL(check_ranges(ours, 2), -ERR_CLUSTER);
+    CU_ASSERT_EQUAL(check_ranges(ours, 1), 0);
+    fixture_stop();
+}
+
 static void test_an_older_store_is_told_apart(void)
 {
     struct names_standing standing = {false, false};
@@ -128,6 +190,8 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_a_new_store_keeps_its_first_list),
+        UNIT_TEST(test_a_store_follows_its_own_generations_alone),
+        UNIT_TEST(test_a_counter_beyond_its_generation_refuses_growth),
         UNIT_TEST(test_an_older_store_is_told_apart),
         UNIT_TEST(test_an_older_store_refuses_a_list_that_is_too_short),
         UNIT_TEST(test_the_root_shows_which_target_was_the_first),

@@ -15,7 +15,6 @@
  */
 #include "client/files/names.h"
 
-#include "base/placement.h"
 #include "client/files/file.h"
 
 #include <string.h>
@@ -85,8 +84,7 @@ static int reset_directory(struct capstan_session *session, uint64_t dir,
     unsigned i, n;
     int rc;
 
-    n = placement_fanout(dir, session->cluster->target_ids,
-                         session->cluster->ntargets, fanout);
+    n = cluster_fanout(session->cluster, dir, fanout);
     for (i = 0; i < n; i++) {
         calls[i].target = fanout[i];
         calls[i].opcode = PROTO_OP_dir_state;

@@ -17,7 +17,6 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "base/placement.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -71,8 +70,7 @@ static int dir_new(struct capstan_session *session, const char *path,
     memcpy(dir->path, path, strlen(path) + 1);
     dir->session = session;
     dir->ino = inode->ino;
-    dir->count = placement_fanout(dir->ino, session->cluster->target_ids,
-                                  session->cluster->ntargets, dir->fanout);
+    dir->count = cluster_fanout(session->cluster, dir->ino, dir->fanout);
     dir->next = dir->page;
     *dir_out = dir;
     return 0;

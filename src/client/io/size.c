@@ -13,7 +13,6 @@
 #include "client/io/size.h"
 
 #include "base/mem.h"
-#include "base/placement.h"
 #include "client/io/open_file.h"
 
 #include <stdlib.h>
@@ -125,8 +124,7 @@ static bool see_dir(struct capstan_session *session, struct cli_size *size)
     uint16_t fanout[FANOUT_MAX];
     unsigned i, n;
 
-    n = placement_fanout(size->inode.ino, session->cluster->target_ids,
-                         session->cluster->ntargets, fanout);
+    n = cluster_fanout(session->cluster, size->inode.ino, fanout);
     if (!make_calls(size, n))
         return end(size, -ENOMEM, NULL);
     for (i = 0; i < n; i++) {

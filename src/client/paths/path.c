@@ -16,7 +16,6 @@
 #include "client/paths/path.h"
 
 #include "base/mem.h"
-#include "base/placement.h"
 #include "client/paths/lookup.h"
 
 #include <stdio.h>
@@ -36,9 +35,7 @@ struct walk {
 uint16_t cli_name_owner(const struct capstan_session *session,
                         const struct cli_name *name)
 {
-    return placement_owner(name->parent, name->text, name->len,
-                           session->cluster->target_ids,
-                           session->cluster->ntargets);
+    return cluster_owner(session->cluster, name->parent, name->text, name->len);
 }
 
 static int fail(const struct walk *walk, int rc)

@@ -14,6 +14,7 @@ void space_init(struct space *space, int fd)
     space->taken = 0;
     space->look_ns = 0;
     atomic_init(&space->is_low, false);
+    atomic_init(&space->is_spent, false);
     atomic_init(&space->is_gone, false);
 }
 
@@ -31,6 +32,7 @@ static void look_for_file(struct space *space)
     log_error("the directory was removed: nothing is taken any more");
     atomic_store_explicit(&space->is_gone, true, memory_order_relaxed);
     atomic_store_explicit(&space->is_low, true, memory_order_relaxed);
+    atomic_store_explicit(&space->is_spent, true, memory_order_relaxed);
 }
 
 /* Is less left than is kept, or than a third of what there is at all? A file
@@ -38,6 +40,14 @@ static void look_for_file(struct space *space)
 static bool is_short(uint64_t left, uint64_t total, uint64_t reserve)
 {
     return total > 0 && left < (total / 3 < reserve ? total / 3 : reserve);
+}
+
+/* The same for bytes or inodes, and one `part`-th of the reserve. */
+static bool lacks(const struct statvfs *fs, uint64_t left, unsigned part)
+{
+    return is_short(left * part, (uint64_t)fs->f_blocks * fs->f_frsize,
+                    SPACE_RESERVE) ||
+           is_short((uint64_t)fs->f_favail * part, fs->f_files, SPACE_INODES);
 }
 
 /* A full device that has room again after a removal must be seen soon, and so
@@ -55,9 +65,9 @@ static void look(struct space *space)
     if (space->copies != NULL &&
         obj_space(space->copies, &total, &least) == 0 && least < left)
         left = least;
-    is_low =
-        is_short(left, (uint64_t)fs.f_blocks * fs.f_frsize, SPACE_RESERVE) ||
-        is_short(fs.f_favail, fs.f_files, SPACE_INODES);
+    is_low = lacks(&fs, left, 1);
+    atomic_store_explicit(&space->is_spent, is_low && lacks(&fs, left, 2),
+                          memory_order_relaxed);
     if (is_low != space_is_low(space))
         log_warn("%llu MiB and %llu inodes left: data and new names are %s",
                  (unsigned long long)(left >> 20),

@@ -41,7 +41,8 @@ struct space {
     uint64_t taken;
     uint64_t look_ns; /* when to look again; 0: at once */
     atomic_bool is_low;
-    atomic_bool is_gone; /* the directory was removed; then is_low too */
+    atomic_bool is_spent; /* half of the reserve is; then is_low too */
+    atomic_bool is_gone;  /* the directory was removed; then both too */
 };
 
 void space_init(struct space *space, int fd);
@@ -64,6 +65,11 @@ static inline int space_code(const struct space *space)
 static inline bool space_is_low(const struct space *space)
 {
     return atomic_load_explicit(&space->is_low, memory_order_relaxed);
+}
+
+static inline bool space_is_spent(const struct space *space)
+{
+    return atomic_load_explicit(&space->is_spent, memory_order_relaxed);
 }
 
 #endif

@@ -11,21 +11,17 @@
  * locked for another change ("busy, later"), a directory that is being removed.
  */
 #include "base/err.h"
-#include "base/placement.h"
 #include "server/names/change.h"
 
 uint16_t change_owner(const struct srv_target *target, const struct name *name)
 {
-    return placement_owner(name->parent, name->text, name->len,
-                           target->cluster->target_ids,
-                           target->cluster->ntargets);
+    return cluster_owner(target->cluster, name->parent, name->text, name->len);
 }
 
 unsigned change_fanout(const struct srv_target *target, uint64_t dir,
                        uint16_t fanout_out[FANOUT_MAX])
 {
-    return placement_fanout(dir, target->cluster->target_ids,
-                            target->cluster->ntargets, fanout_out);
+    return cluster_fanout(target->cluster, dir, fanout_out);
 }
 
 bool change_moves_directory(const struct change_task *task)

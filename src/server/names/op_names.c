@@ -19,7 +19,6 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
-#include "base/placement.h"
 #include "server/access.h"
 #include "server/names/task.h"
 #include "server/server.h"
@@ -53,9 +52,8 @@ void names_tasks_fini(struct srv_target *target)
 bool owns_name(const struct srv_target *target, uint64_t parent,
                const struct proto_bytes *text)
 {
-    return placement_owner(parent, (const char *)text->data, text->len,
-                           target->cluster->target_ids,
-                           target->cluster->ntargets) == target->config.target;
+    return cluster_owner(target->cluster, parent, (const char *)text->data,
+                         text->len) == target->config.target;
 }
 
 bool owns_directory(const struct srv_target *target, uint64_t dir)
@@ -63,8 +61,7 @@ bool owns_directory(const struct srv_target *target, uint64_t dir)
     uint16_t fanout[FANOUT_MAX];
     unsigned i, n;
 
-    n = placement_fanout(dir, target->cluster->target_ids,
-                         target->cluster->ntargets, fanout);
+    n = cluster_fanout(target->cluster, dir, fanout);
     for (i = 0; i < n; i++)
         if (fanout[i] == target->config.target)
             return true;
@@ -441,18 +438,15 @@ static int choose_layout(const struct srv_target *target,
     const struct cluster *cluster = target->cluster;
     unsigned width = req->width != 0 ? req->width : cluster->width;
 
-    if (width > cluster->ntargets)
-        width = cluster->ntargets;
     if (width > LAYOUT_WIDTH_MAX)
         width = LAYOUT_WIDTH_MAX;
     *layout_out = (struct layout){
         .stripe_size =
             req->stripe_size != 0 ? req->stripe_size : cluster->stripe_size,
-        .width = (uint16_t)width,
         .replicas = 1,
     };
-    placement_columns(target->config.target, cluster->target_ids,
-                      cluster->ntargets, width, layout_out->targets);
+    layout_out->width = (uint16_t)cluster_columns(
+        cluster, target->config.target, width, layout_out->targets);
     return layout_check(layout_out);
 }
 
@@ -540,6 +534,13 @@ void op_create(struct srv_target *target, struct rpc_request *request)
                  &request->body.create.text, &plan);
 }
 
+/* A directory leads away from a closed target: it may use half of the reserve. */
+static bool has_room_for_dir(const struct srv_target *target)
+{
+    return cluster_is_closed(target->cluster, target->config.target) &&
+           !space_is_spent(&target->space);
+}
+
 static void run_mkdir(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -553,7 +554,7 @@ static void run_mkdir(struct names_op *op, struct names *names)
     };
 
     if (is_decided(task, names, &task->rep.mkdir.inode) ||
-        is_refused(task, names, &name))
+        (!has_room_for_dir(task->target) && is_refused(task, names, &name)))
         return;
     stamp(task->target, &inode);
     op->rc = names_insert(names, &name, &inode);

@@ -71,7 +71,8 @@ static int put_if_confirmed(struct map *map, const struct cluster *cluster)
         return map->is_confirmed ? put(map, cluster) : 0;
     if (!map->is_refusal_told)
         log_error("%s does not fit the running cluster, and is not published "
-                  "(targets cannot be added or removed, only copies): %s",
+                  "(`capstan target add` adds targets while all servers are "
+                  "stopped): %s",
                   map->file, text);
     map->is_refusal_told = true;
     return -EINVAL;
