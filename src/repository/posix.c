@@ -135,23 +135,43 @@ static int posix_stat(struct repo *repo, struct repo_entry *entry)
     return 0;
 }
 
+/* Open a file without following a symbolic link below the top. It may have
+ * become a FIFO since it was listed. @return as open(). */
+static int open_beneath(const struct repo *repo, const char *key)
+{
+    int fd = open(*repo->top != '\0' ? repo->top : "/", O_PATH | O_CLOEXEC);
+    char name[PATH_MAX];
+
+    while (fd >= 0 && *key != '\0') {
+        size_t len = strcspn(key, "/");
+        int how = key[len] == '/' ? O_PATH | O_DIRECTORY : O_RDONLY | O_NONBLOCK;
+        int dir_fd = fd, code;
+
+        snprintf(name, sizeof(name), "%.*s", (int)len, key);
+        fd = openat(dir_fd, name, how | O_NOFOLLOW | O_CLOEXEC);
+        code = errno;
+        close(dir_fd);
+        errno = code;
+        key += len + (key[len] == '/');
+    }
+    return fd;
+}
+
 static int posix_read(struct repo *repo, struct repo_entry *entry,
                       uint64_t offset, void *bytes, size_t length)
 {
     struct posix *posix = (struct posix *)repo;
     struct repo_entry now;
-    char path[PATH_MAX];
     struct stat st;
     size_t done = 0;
     ssize_t n = 1;
 
     if (offset == 0) {
         close_fd(&posix->read_fd);
-        if (repo_path(repo, entry->key, path) != 0)
-            return -ENAMETOOLONG;
-        /* It may have become a FIFO since it was listed. */
-        posix->read_fd =
-            open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+        posix->read_fd = open_beneath(repo, entry->key);
+        if (posix->read_fd < 0 && (errno == ENOTDIR || errno == ELOOP))
+            return repo_fail(repo, -ESTALE, entry->key,
+                             "a symbolic link or a file is in its way");
         if (posix->read_fd < 0)
             return errno == ENOENT ? repo_fail_changed(repo, entry->key)
                                    : fail(repo, entry->key);

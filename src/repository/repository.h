@@ -2,7 +2,8 @@
 /*
  * A repository: files below a directory or an S3 prefix, behind one table of
  * operations. A key is a relative path without empty names, "." or "..".
- * Symbolic links on a key's way are followed: callers take keys from listings.
+ * read() follows no symbolic link below the top. The other operations follow
+ * those on a key's way: callers take keys from listings, or look first.
  *
  * A file is read and written from its start, in chunks of repo_chunk_size().
  * A handle reads one file and writes one file at a time.
