@@ -45,6 +45,7 @@ static int check_options(struct sync_options *options, const char *share)
 static void print_summary(struct sync *sync, bool is_complete)
 {
     const struct sync_counts *counts = &sync->counts;
+    const char *done = sync->import != NULL ? "imported" : "copied";
     struct json *json = &sync->json;
     char size[16];
 
@@ -57,7 +58,7 @@ static void print_summary(struct sync *sync, bool is_complete)
             json_close(json, ']');
         else
             json_open(json, NULL, '{');
-        json_number(json, "copied", counts->copied);
+        json_number(json, done, counts->copied);
         json_number(json, "bytes", counts->bytes);
         json_number(json, "unchanged", counts->unchanged);
         json_number(json, "deleted", counts->deleted);
@@ -68,10 +69,10 @@ static void print_summary(struct sync *sync, bool is_complete)
         json_end(json);
     } else {
         progress_size(size, (double)counts->bytes);
-        printf("%s%" PRIu64 " copied (%s), %" PRIu64 " unchanged, %" PRIu64
+        printf("%s%" PRIu64 " %s (%s), %" PRIu64 " unchanged, %" PRIu64
                " deleted, %" PRIu64 " skipped, %" PRIu64 " failed%s\n",
-               sync->options.is_dry ? "dry run: " : "", counts->copied, size,
-               counts->unchanged, counts->deleted, counts->skipped,
+               sync->options.is_dry ? "dry run: " : "", counts->copied, done,
+               size, counts->unchanged, counts->deleted, counts->skipped,
                counts->failed, is_complete ? "" : "; not complete");
     }
 }
@@ -81,7 +82,10 @@ static int run_opened(struct sync *sync, int ready_fd)
     const struct sync_options *options = &sync->options;
     int rc;
 
-    progress_start(&sync->progress, 0);
+    if (sync->import != NULL)
+        progress_start_count(&sync->progress, "files");
+    else
+        progress_start(&sync->progress, 0);
     sync->progress.is_shown &= !options->is_dry;
     json_init(&sync->json, stdout);
     if (options->is_json && options->is_dry) {
@@ -100,7 +104,7 @@ static int run_opened(struct sync *sync, int ready_fd)
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
-static int run(struct sync *sync, int ready_fd)
+int sync_command(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
     const struct repo_options how = {options->is_anonymous, tool_interrupted};
@@ -177,7 +181,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     if (options->is_watching && (ready_fd = sync_detach()) < 0)
         return TOOL_FAILED;
     tool_catch_interrupts();
-    rc = run(&sync, ready_fd);
+    rc = sync_command(&sync, ready_fd);
     tool_end_if_interrupted();
     return rc;
 }

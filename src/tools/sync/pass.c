@@ -30,7 +30,9 @@ struct pass {
 void sync_count(struct sync *sync, enum sync_event event,
                 const struct repo_entry *entry)
 {
-    const char *action = event == SYNC_COPIED ? "copy" : "delete";
+    const char *action = event != SYNC_COPIED   ? "delete"
+                         : sync->import != NULL ? "import"
+                                                : "copy";
     bool is_shown =
         sync->options.is_dry && (event == SYNC_COPIED || event == SYNC_DELETED);
     uint64_t size = entry->type == REPO_FILE ? entry->size : 0;
@@ -143,6 +145,8 @@ static int add_file(struct pass *pass, struct item *item)
 {
     struct sync *sync = pass->sync;
 
+    if (sync->import != NULL)
+        return add_job(pass, item);
     if (item->there != NULL && !sync->options.is_verifying &&
         sync_looks_same(sync, &item->entry, &item->there->entry)) {
         sync_count(sync, SYNC_UNCHANGED, &item->entry);

@@ -33,8 +33,16 @@ struct sync_counts {
     uint64_t copied, bytes, unchanged, deleted, skipped, failed;
 };
 
+struct sync;
+
+/** Bring a file over in another way than by copying, and count it.
+ *  @param to  the worker's own. @return 0 or -1. */
+typedef int sync_import_fn(struct sync *sync, struct capstan_session *session,
+                           struct repo *to, const struct item *item);
+
 struct sync {
     struct sync_options options;
+    sync_import_fn *import; /* NULL: files are copied */
     struct capstan_session *session;
     struct repo *from, *to;
     struct progress progress;
@@ -85,6 +93,10 @@ int sync_detach(void);
 
 /** Export until `capstan down` or a signal. @return 0 or -1. */
 int sync_watch(struct sync *sync, int ready_fd);
+
+/** Open both sides, do what the options say, and print the summary.
+ *  @param ready_fd  for --watch. @return the exit status. */
+int sync_command(struct sync *sync, int ready_fd);
 
 /** A pass in which the hosts copy the files. @return 0 or -1. */
 int sync_spread(struct sync *sync);

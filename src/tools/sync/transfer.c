@@ -159,9 +159,10 @@ static int work_copy(void *ctx, struct capstan_session *session, void *kit,
     struct sync *sync = ctx;
     int same = 0;
 
-    (void)session;
     if (sync_is_stopped(sync))
         return -1;
+    if (sync->import != NULL)
+        return sync->import(sync, session, ((struct worker *)kit)->to, item);
     if (there != NULL && there->entry.type == REPO_FILE &&
         there->entry.size == item->entry.size)
         same = compare(kit, item->entry, there->entry);
