@@ -11,6 +11,7 @@
  *     ROOT/sN.pid          the process, which may be long dead
  *     ROOT/sN.log          what it says; sN.log.old: what the one before said
  *     ROOT/etcdN...        with copies: local/etcd.h
+ *     ROOT/mover-N...      tier/background.h
  *
  * A pid file is believed only if /proc says that the process is that server of
  * that root, so a number that was given to another process is never signalled.
@@ -156,7 +157,7 @@ struct local_program {
 };
 
 /** What local_pid(), local_start() and local_stop() do, for one process by its
- *  name: sN, or etcdN. */
+ *  name: sN, etcdN or mover-N. */
 pid_t local_process(const char *root, const char *name);
 pid_t local_process_start(const char *root, const char *name,
                           const struct local_program *program);

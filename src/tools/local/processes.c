@@ -5,7 +5,8 @@
  * A server is known by its command line, "--cluster ROOT/cluster.yaml --name
  * sN" in /proc/PID/cmdline. That holds through libtool's wrapper script, which
  * execs the program with the same arguments; a zombie's command line is empty.
- * A member of etcd is known by "--name etcdN --data-dir ROOT/".
+ * A member of etcd is known by "--name etcdN --data-dir ROOT/", a mover by
+ * "--pid-file ROOT/mover-N.pid".
  */
 #include "tools/local/local.h"
 
@@ -28,6 +29,7 @@ static const struct timespec pause_20ms = {0, 20000000};
 
 /* With its closing NUL, so that s1 is not found in s12. */
 #define SERVER_WORDS "--cluster%c%s/cluster.yaml%c--name%c%s%c"
+#define MOVER_WORDS "--pid-file%c%s/%s.pid"
 #define ETCD_WORDS "--name%c%s%c--data-dir%c%s/"
 
 /* Do the arguments hold our four in a row? */
@@ -40,6 +42,8 @@ static bool is_ours(const char *args, size_t len, const char *root,
     if (name[0] == 's')
         want_len =
             snprintf(want, sizeof(want), SERVER_WORDS, 0, root, 0, 0, name, 0);
+    else if (name[0] == 'm')
+        want_len = snprintf(want, sizeof(want), MOVER_WORDS, 0, root, name);
     else
         want_len =
             snprintf(want, sizeof(want), ETCD_WORDS, 0, name, 0, 0, root);
