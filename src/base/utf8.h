@@ -42,6 +42,17 @@ static inline unsigned utf8_sequence(const unsigned char *s, size_t left)
     return length;
 }
 
+/** Write a code point of at most U+10FFFF. @return its length, 1 to 4. */
+static inline size_t utf8_encode(unsigned long c, char *out)
+{
+    size_t len = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
+
+    for (size_t i = len - 1; i > 0; i--, c >>= 6)
+        out[i] = (char)(0x80 | (c & 0x3f));
+    out[0] = (char)(len == 1 ? c : c | (0xf00u >> len));
+    return len;
+}
+
 /** Print the inside of a JSON string. A byte XX outside well-formed UTF-8
  *  becomes \udcXX, as in Python's file names (PEP 383), so different names stay
  *  different. */

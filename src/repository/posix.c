@@ -225,10 +225,8 @@ static int posix_write(struct repo *repo, const struct repo_entry *entry,
                                      clock_timespec(entry->mtime_ns)};
 
     if (offset == 0) {
-        if (repo_temporary_path(repo, entry->key, posix->temporary) != 0) {
-            posix->temporary[0] = '\0';
+        if (repo_temporary_path(repo, entry->key, posix->temporary) != 0)
             return -ENAMETOOLONG;
-        }
         posix->write_fd =
             open(posix->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
                  entry->mode);
@@ -261,41 +259,29 @@ static void posix_abort(struct repo *repo)
     posix->temporary[0] = '\0';
 }
 
-static int make_link(struct posix *posix, const struct repo_entry *entry)
+static int make_directory(struct repo *repo, const char *path, uint32_t mode,
+                          const char *key)
 {
-    char path[PATH_MAX];
-    int rc;
-
-    if (repo_temporary_path(&posix->repo, entry->key, path) != 0)
-        return -ENAMETOOLONG;
-    if (symlink(entry->text, path) != 0)
-        return fail(&posix->repo, entry->key);
-    memcpy(posix->temporary, path, sizeof(path));
-    rc = publish(posix, entry->key);
-    posix_abort(&posix->repo);
-    return rc;
+    if (mkdir(path, mode) != 0)
+        return errno == EEXIST ? 0 : fail(repo, key);
+    return strchr(path, '/') == NULL || sync_parent(path) == 0 ? 0
+                                                               : fail(repo, key);
 }
 
 static int posix_make(struct repo *repo, const struct repo_entry *entry)
 {
-    char path[PATH_MAX];
+    struct posix *posix = (struct posix *)repo;
+    int rc;
 
-    if (entry->type == REPO_SYMLINK)
-        return make_link((struct posix *)repo, entry);
-    if (repo_path(repo, entry->key, path) != 0)
-        return -ENAMETOOLONG;
-    if (*entry->key != '\0') {
-        if (mkdir(path, entry->mode | 0700) != 0)
-            return errno == EEXIST ? 0 : fail(repo, entry->key);
-        return sync_parent(path) == 0 ? 0 : fail(repo, entry->key);
-    }
-    for (char *end = path; (end = strchr(end + 1, '/')) != NULL; *end = '/') {
-        *end = '\0';
-        if (mkdir(path, end[1] == '\0' ? entry->mode | 0700 : 0777) != 0 &&
-            errno != EEXIST)
-            return fail(repo, "");
-    }
-    return 0;
+    if (entry->type != REPO_SYMLINK)
+        return repo_make_directory(repo, entry, make_directory);
+    rc = repo_temporary_path(repo, entry->key, posix->temporary);
+    if (rc == 0)
+        rc = symlink(entry->text, posix->temporary) == 0
+                 ? publish(posix, entry->key)
+                 : fail(repo, entry->key);
+    posix_abort(repo);
+    return rc;
 }
 
 static int posix_remove(struct repo *repo, const struct repo_entry *entry)

@@ -153,7 +153,24 @@ int repo_temporary_path(struct repo *repo, const char *key, char *path)
                  (int)(last_name(key) - key), key, host_number(), (int)getpid(),
                  (unsigned)gettid(), clock_wall(clock_real())) < PATH_MAX)
         return 0;
+    *path = '\0';
     return repo_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
+}
+
+int repo_make_directory(struct repo *repo, const struct repo_entry *entry,
+                        repo_mkdir_fn *make)
+{
+    char path[PATH_MAX];
+    int rc = repo_path(repo, entry->key, path);
+
+    if (rc == 0 && *entry->key != '\0')
+        return make(repo, path, entry->mode | 0700, entry->key);
+    for (char *end = path; rc == 0 && (end = strchr(end + 1, '/')) != NULL;
+         *end = '/') {
+        *end = '\0';
+        rc = make(repo, path, end[1] == '\0' ? entry->mode | 0700 : 0777, "");
+    }
+    return rc;
 }
 
 bool repo_is_same_version(const struct repo_entry *a,

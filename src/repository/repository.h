@@ -121,8 +121,16 @@ int repo_fail_changed(struct repo *repo, const char *key);
 /** @param path  PATH_MAX bytes. @return 0 or -ENAMETOOLONG. */
 int repo_path(struct repo *repo, const char *key, char *path);
 
-/** A new name in the directory of `key`. As repo_path(). */
+/** A new name in the directory of `key`. As repo_path(); "" on failure. */
 int repo_temporary_path(struct repo *repo, const char *key, char *path);
+
+/** Make one directory. @return 0 (also: it exists), or as repo_fail(). */
+typedef int repo_mkdir_fn(struct repo *repo, const char *path, uint32_t mode,
+                          const char *key);
+
+/** make() of a directory. */
+int repo_make_directory(struct repo *repo, const struct repo_entry *entry,
+                        repo_mkdir_fn *make);
 
 bool repo_is_same_version(const struct repo_entry *a,
                           const struct repo_entry *b);

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/utf8.h"
 #include "repository/s3_config.h"
 
 #define HASH_BYTES crypto_hash_sha256_BYTES
@@ -160,16 +161,6 @@ static unsigned long resolve(const char **text_p)
     return *end == ';' && c <= 0x10ffff ? c : 0;
 }
 
-static size_t put_utf8(unsigned long c, char *out)
-{
-    size_t len = c < 0x80 ? 1 : c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
-
-    for (size_t i = len - 1; i > 0; i--, c >>= 6)
-        out[i] = (char)(0x80 | (c & 0x3f));
-    out[0] = (char)(len == 1 ? c : c | (0xf00u >> len));
-    return len;
-}
-
 bool s3_xml_text(struct s3_xml xml, const char *name, char *text, size_t room)
 {
     struct s3_xml inside = {NULL, NULL};
@@ -184,7 +175,7 @@ bool s3_xml_text(struct s3_xml xml, const char *name, char *text, size_t room)
         else if (*inside.start != '&')
             text[len++] = *inside.start++;
         else if ((c = resolve(&inside.start)) != 0)
-            len += put_utf8(c, text + len);
+            len += utf8_encode(c, text + len);
         else
             is_good = false;
     }

@@ -3,6 +3,8 @@
  * and nothing else. */
 #include "loader/format/json.h"
 
+#include "base/utf8.h"
+
 #include <string.h>
 
 void json_begin(struct json *json, const char *text, size_t length)
@@ -65,19 +67,13 @@ static bool put(struct json *json, char **out, const char *end, unsigned byte)
 static bool put_utf8(struct json *json, char **out, const char *end,
                      uint32_t code)
 {
-    if (code < 0x80)
-        return put(json, out, end, code);
-    if (code < 0x800)
-        return put(json, out, end, 0xc0 | code >> 6) &&
-               put(json, out, end, 0x80 | (code & 0x3f));
-    if (code < 0x10000)
-        return put(json, out, end, 0xe0 | code >> 12) &&
-               put(json, out, end, 0x80 | (code >> 6 & 0x3f)) &&
-               put(json, out, end, 0x80 | (code & 0x3f));
-    return put(json, out, end, 0xf0 | code >> 18) &&
-           put(json, out, end, 0x80 | (code >> 12 & 0x3f)) &&
-           put(json, out, end, 0x80 | (code >> 6 & 0x3f)) &&
-           put(json, out, end, 0x80 | (code & 0x3f));
+    char bytes[4];
+    size_t len = utf8_encode(code, bytes);
+
+    for (size_t i = 0; i < len; i++)
+        if (!put(json, out, end, (unsigned char)bytes[i]))
+            return false;
+    return true;
 }
 
 /* Four hexadecimal digits. */

@@ -125,12 +125,6 @@ static int cluster_stat(struct repo *repo, struct repo_entry *entry)
     return rc;
 }
 
-static void close_file(struct capstan_file **file_p)
-{
-    if (*file_p != NULL)
-        capstan_file_close(file_p);
-}
-
 static int cluster_read(struct repo *repo, struct repo_entry *entry,
                         uint64_t offset, void *bytes, size_t length)
 {
@@ -143,7 +137,7 @@ static int cluster_read(struct repo *repo, struct repo_entry *entry,
     if (rc != 0)
         return rc;
     if (offset == 0) {
-        close_file(&cluster->reading);
+        capstan_file_close(&cluster->reading);
         rc = capstan_file_open(cluster->session, path,
                                CAPSTAN_OPEN_READ | CAPSTAN_OPEN_NOFOLLOW, NULL,
                                &cluster->reading);
@@ -158,15 +152,6 @@ static int cluster_read(struct repo *repo, struct repo_entry *entry,
         capstan_file_ino(cluster->reading) != entry->ino)
         return repo_fail_changed(repo, entry->key);
     return 0;
-}
-
-static int name_temporary(struct cluster *cluster, const char *key)
-{
-    int rc = repo_temporary_path(&cluster->repo, key, cluster->temporary);
-
-    if (rc != 0)
-        cluster->temporary[0] = '\0';
-    return rc;
 }
 
 static int publish(struct cluster *cluster, const char *key)
@@ -195,7 +180,7 @@ static int cluster_write(struct repo *repo, const struct repo_entry *entry,
     int rc = 0;
 
     if (offset == 0) {
-        if (name_temporary(cluster, entry->key) != 0)
+        if (repo_temporary_path(repo, entry->key, cluster->temporary) != 0)
             return -ENAMETOOLONG;
         rc = capstan_file_open(cluster->session, cluster->temporary,
                                CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
@@ -217,16 +202,17 @@ static void cluster_abort(struct repo *repo)
 {
     struct cluster *cluster = (struct cluster *)repo;
 
-    close_file(&cluster->writing);
+    capstan_file_close(&cluster->writing);
     if (cluster->temporary[0] != '\0')
         capstan_unlink(cluster->session, cluster->temporary);
     cluster->temporary[0] = '\0';
 }
 
-static int make_directory(struct cluster *cluster, const char *path,
-                          uint32_t mode, const char *key)
+static int make_directory(struct repo *repo, const char *path, uint32_t mode,
+                          const char *key)
 {
-    int rc = capstan_mkdir(cluster->session, path, mode | 0700);
+    struct cluster *cluster = (struct cluster *)repo;
+    int rc = capstan_mkdir(cluster->session, path, mode);
 
     return check(cluster, rc == -EEXIST ? 0 : rc, key);
 }
@@ -234,28 +220,15 @@ static int make_directory(struct cluster *cluster, const char *path,
 static int cluster_make(struct repo *repo, const struct repo_entry *entry)
 {
     struct cluster *cluster = (struct cluster *)repo;
-    char path[PATH_MAX];
-    int rc = repo_path(repo, entry->key, path);
+    int rc;
 
-    if (rc != 0)
-        return rc;
-    if (entry->type == REPO_SYMLINK) {
-        if (name_temporary(cluster, entry->key) != 0)
-            return -ENAMETOOLONG;
-        rc = capstan_symlink(cluster->session, entry->text, cluster->temporary);
-        rc = rc == 0 ? publish(cluster, entry->key)
-                     : check(cluster, rc, entry->key);
-        cluster_abort(repo);
-        return rc;
-    }
-    if (*entry->key != '\0')
-        return make_directory(cluster, path, entry->mode, entry->key);
-    for (char *end = path; rc == 0 && (end = strchr(end + 1, '/')) != NULL;
-         *end = '/') {
-        *end = '\0';
-        rc = make_directory(cluster, path, end[1] == '\0' ? entry->mode : 0777,
-                            "");
-    }
+    if (entry->type != REPO_SYMLINK)
+        return repo_make_directory(repo, entry, make_directory);
+    if (repo_temporary_path(repo, entry->key, cluster->temporary) != 0)
+        return -ENAMETOOLONG;
+    rc = capstan_symlink(cluster->session, entry->text, cluster->temporary);
+    rc = rc == 0 ? publish(cluster, entry->key) : check(cluster, rc, entry->key);
+    cluster_abort(repo);
     return rc;
 }
 
@@ -275,7 +248,7 @@ static int cluster_remove(struct repo *repo, const struct repo_entry *entry)
 static void cluster_close(struct repo *repo)
 {
     cluster_abort(repo);
-    close_file(&((struct cluster *)repo)->reading);
+    capstan_file_close(&((struct cluster *)repo)->reading);
     free(repo);
 }
 
