@@ -36,7 +36,11 @@ extern "C" {
     X(SUMS, "sums", "a file of checksums is damaged or cannot be read")        \
     X(FORMAT, "format", "a file of checksums has a format of another version") \
     X(MISSING, "missing",                                                    \
-      "a copy has lost data that another one has: capstan scrub restores them")
+      "a copy has lost data that another one has: capstan scrub restores them") \
+    X(SEALING, "sealing", "the seal of a file was interrupted")                \
+    X(UNSEALED, "unsealed", "a part of a sealed file has lost its seal or bytes") \
+    X(ORIGIN, "origin", "an absent file has no origin, so its bytes are lost") \
+    X(LEFTOVER, "leftover", "an absent file still takes space")
 
 enum capstan_problem_kind {
 #define X(NAME, name, prose) CAPSTAN_PROBLEM_##NAME,

@@ -61,14 +61,19 @@ struct capstan_origin {
 /** The state as this opening last saw it. Asks no server. */
 enum capstan_state capstan_file_state(const struct capstan_file *file);
 
-/** The state of the entry that capstan_dir_read() returned last. */
+/** The state of the entry that capstan_dir_read() returned last. WRITABLE also
+ *  if its stat is partial. */
 enum capstan_state capstan_dir_state(const struct capstan_dir *dir);
+
+/** While this is set, a read that is started and finds its file absent asks for
+ *  a fetch and fails with -ENODATA. */
+void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait);
 
 struct capstan_tier_stat {
     enum capstan_state state;
     uint64_t size;       /* SEALED, ABSENT */
     int64_t fetched_ns;  /* the end of the last fetch; 0: none */
-    int64_t used_ns;     /* the last seal, fetch or read */
+    int64_t used_ns;     /* the last fetch or read; no origin: or ctime */
     uint64_t read_bytes; /* since the last fetch; may count too few */
     bool is_unread;      /* fetched, and not read since */
     bool is_queued;      /* ABSENT: a fetch was asked for */
@@ -137,8 +142,8 @@ enum capstan_release_flags {
 };
 
 /** Free the bytes of a file that has an origin, for its owner.
- *  @return 0 (also: it was absent), -EINVAL (no origin), -EBUSY (it is pinned,
- *          being fetched, unread, or was read in the last second). */
+ *  @return 0 (also: it was absent, or is empty), -EINVAL (no origin), -EBUSY (it
+ *          is pinned, being fetched, unread, or was read in the last second). */
 int capstan_release(struct capstan_session *session, uint64_t ino,
                     unsigned flags);
 
@@ -146,7 +151,8 @@ enum capstan_want_flags {
     CAPSTAN_WANT_WAIT = 1, /* until it is there, as a read does */
 };
 
-/** Ask for a file to be fetched. Needs the right to read.
+/** Ask for a file to be fetched; of one that is there this counts as a read of
+ *  no bytes. Needs the right to read.
  *  @return 0 (it is there, or queued), -EIO (WAIT: no mover, or the fetch
  *          failed), -EAGAIN (without WAIT: the queue is full), -ETIMEDOUT. */
 int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags);

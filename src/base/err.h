@@ -25,7 +25,9 @@
     X(ERR_FROZEN, 2007, "directory is being removed", RETRY)                   \
     X(ERR_LINK, 2008, "connection lost", RECONNECT)                            \
     X(ERR_GONE, 2009, "directory was removed", GIVE_UP)                        \
-    X(ERR_ELSEWHERE, 2010, "served by another copy", RETRY)
+    X(ERR_ELSEWHERE, 2010, "served by another copy", RETRY)                    \
+    X(ERR_SEALED, 2011, "the file is sealed", GIVE_UP)                         \
+    X(ERR_ABSENT, 2012, "the file's bytes are not in the cluster", GIVE_UP)
 
 enum {
 #define X(name, value, text, action) name = value,

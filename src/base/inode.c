@@ -69,3 +69,13 @@ uint64_t layout_map(uint32_t stripe_size, unsigned columns, unsigned column,
     *length_out = stripe_size - within;
     return (row * columns + column) * stripe_size + within;
 }
+
+void inode_take_time(struct inode *inode, uint64_t object_ns)
+{
+    if (inode_is_sealed(inode) || object_ns <= inode->object_ns)
+        return;
+    if (inode->object_ns != 0 || (int64_t)object_ns > inode->mtime_ns)
+        inode->mtime_ns = (int64_t)object_ns;
+    if ((int64_t)object_ns > inode->ctime_ns)
+        inode->ctime_ns = (int64_t)object_ns;
+}

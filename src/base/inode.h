@@ -49,6 +49,15 @@ struct layout {
     uint16_t targets[LAYOUT_WIDTH_MAX];
 };
 
+/* A file goes from writable to sealing to sealed, and then between sealed and
+ * absent. On disk and on the wire too. */
+enum inode_state {
+    INODE_WRITABLE,
+    INODE_SEALING, /* some columns may refuse writes already */
+    INODE_SEALED,
+    INODE_ABSENT, /* sealed; its bytes are only at its origin */
+};
+
 struct inode {
     uint64_t ino;
     enum inode_type type;
@@ -65,7 +74,18 @@ struct inode {
     uint64_t object_ns; /* objects changed no later say nothing of mtime: it
                            was set after that */
     struct layout layout;
+    enum inode_state state;
+    uint32_t turn; /* counts releases and fetches; columns refuse older ones */
+    uint64_t size; /* once it is sealed; then objects say nothing of mtime */
 };
+
+static inline bool inode_is_sealed(const struct inode *inode)
+{
+    return inode->state >= INODE_SEALED;
+}
+
+/** Set the times of a file whose objects last changed at object_ns. */
+void inode_take_time(struct inode *inode, uint64_t object_ns);
 
 /** Is every field in range? @return 0 or -EINVAL. */
 int layout_check(const struct layout *layout);

@@ -24,6 +24,7 @@
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 #include <capstan/session.h>
+#include <capstan/tier.h>
 #include <capstan/unsynced.h>
 #pragma GCC visibility pop
 
@@ -104,7 +105,9 @@ struct capstan_session {
     bool pins_memory;                 /* as the net's caps say */
     struct capstan_lock *locks;       /* held or asked for */
     struct cli_hold *holds;           /* removed files that are open */
-    uint64_t next_lock;
+    struct capstan_fetch *fetches;    /* of a mover */
+    bool is_nowait;                   /* reads do not wait for absent files */
+    uint64_t next_lock;               /* and of claims */
     uint64_t started;                 /* calls so far */
     uint64_t bytes_read;
     uint64_t bytes_written;

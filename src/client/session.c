@@ -22,6 +22,7 @@
 #include "client/io/readahead.h"
 #include "client/paths/dirs.h"
 #include "client/session/passes.h"
+#include "client/tiers/tiers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -159,10 +160,11 @@ static void free_mark(volatile uint8_t *mark)
 }
 
 static const struct cli_part parts[] = {
-    {cli_requests_pump, NULL, cli_requests_extend},
+    {cli_requests_pump, cli_requests_next_timer, cli_requests_extend},
     {cli_gathers_pump, NULL, NULL},
     {cli_locks_pump, cli_locks_next_timer, NULL},
     {cli_holds_pump, cli_holds_next_timer, NULL},
+    {cli_fetches_pump, cli_fetches_next_timer, NULL},
     {0},
 };
 
@@ -287,6 +289,7 @@ void capstan_session_close(struct capstan_session **session_p)
     cli_gathers_abandon(session);
     cli_requests_abandon(session);
     cli_locks_abandon(session, NULL);
+    cli_fetches_abandon(session);
     cli_files_abandon(session);
     cli_readahead_free(session);
     cli_holds_abandon(session, cli_is_ours(session));

@@ -28,6 +28,7 @@
 
 #include "base/inode.h"
 #include "base/members.h"
+#include "base/origin.h"
 #include "meta/kv.h"
 
 #include <stdbool.h>
@@ -139,6 +140,19 @@ int names_symlink_put(struct names *names, uint64_t ino, const void *text,
                       size_t len);
 int names_symlink_get(struct names *names, uint64_t ino, char *text,
                       size_t room, size_t *len_out);
+
+/** The origin of a sealed file. @return put: 0; get: 0, -ENOENT. */
+int names_origin_put(struct names *names, uint64_t ino,
+                     const struct origin *origin);
+int names_origin_get(struct names *names, uint64_t ino,
+                     struct origin *origin_out);
+
+/** Visit the origins of files whose number is above `after`, in that order,
+ *  while `each` says true. Damaged ones are logged and passed over. */
+typedef bool names_origin_fn(void *ctx, uint64_t ino,
+                             const struct origin *origin);
+int names_origins(struct names *names, uint64_t after, names_origin_fn *each,
+                  void *ctx);
 
 /** How a name of an inode goes. */
 struct names_gone {

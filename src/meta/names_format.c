@@ -2,7 +2,8 @@
 /*
  * Opening the name store: its format, its owner and the inode counter.
  *
- * The happy path: a store of format 1 is converted (names_convert.c); a new
+ * The happy path: a store of format 1 is converted (names_convert.c), and one of
+ * format 2 only gets the new version, which older servers refuse; a new
  * store is given a format record and a counter of 1. An old one is of our
  * version and target; its counter is moved on by COUNTER_JUMP, past every
  * number that may have been issued and then lost with the power. Either is
@@ -76,7 +77,7 @@ static int make_new(struct names *names)
 }
 
 static int check_format(struct names *names, const void *value, size_t len,
-                        bool *is_old_out)
+                        uint32_t *version_out)
 {
     struct names_key key = names_key_kind(NAMES_FORMAT);
     uint32_t version;
@@ -84,8 +85,8 @@ static int check_format(struct names *names, const void *value, size_t len,
 
     if (names_format_decode(value, len, &version, &target) != 0)
         return names_damaged(names, key.bytes, key.len);
-    *is_old_out = version == NAMES_FORMAT_OLD;
-    if (version != NAMES_FORMAT_VERSION && !*is_old_out) {
+    *version_out = version;
+    if (version > NAMES_FORMAT_VERSION || version < NAMES_FORMAT_OLD) {
         log_error("names of target %u: the store has format version %u, this "
                   "program knows version %u",
                   names->target, version, NAMES_FORMAT_VERSION);
@@ -132,14 +133,14 @@ static int leave_copies(struct names *names)
     return rc == 0 && position.run != 0 ? names_position_forget(names->kv) : rc;
 }
 
-static int prepare(struct names *names, bool *is_old_out)
+static int prepare(struct names *names, uint32_t *version_out)
 {
     struct names_key key = names_key_kind(NAMES_FORMAT);
     unsigned char value[64];
     size_t len;
     int rc;
 
-    *is_old_out = false;
+    *version_out = NAMES_FORMAT_VERSION;
     rc = leave_copies(names);
     if (rc != 0)
         return rc;
@@ -147,7 +148,7 @@ static int prepare(struct names *names, bool *is_old_out)
     if (rc == -ENOENT)
         return make_new(names);
     if (rc == 0)
-        rc = check_format(names, value, len, is_old_out);
+        rc = check_format(names, value, len, version_out);
     return rc == 0 ? move_counter(names, COUNTER_JUMP) : rc;
 }
 
@@ -162,14 +163,15 @@ static int commit(struct names *names, int rc)
 
 static int open_store(struct names *names)
 {
-    bool is_old;
+    uint32_t version;
     int rc = kv_begin(names->kv);
 
     if (rc == 0)
-        rc = commit(names, prepare(names, &is_old));
-    if (rc != 0 || !is_old)
+        rc = commit(names, prepare(names, &version));
+    if (rc != 0 || version == NAMES_FORMAT_VERSION)
         return rc;
-    rc = names_convert(names);
+    if (version == NAMES_FORMAT_OLD)
+        rc = names_convert(names);
     if (rc == 0)
         rc = kv_begin(names->kv);
     return rc == 0 ? commit(names, put_format(names)) : rc;

@@ -75,6 +75,7 @@ int names_inode_forget(struct names *names, uint64_t ino)
 {
     struct names_key inode = names_key_number(NAMES_INODE, ino);
     struct names_key text = names_key_number(NAMES_SYMLINK, ino);
+    struct names_key origin = names_key_number(NAMES_ORIGIN, ino);
     struct inode old;
     int rc = names_inode_get(names, ino, &old);
 
@@ -82,6 +83,8 @@ int names_inode_forget(struct names *names, uint64_t ino)
         return 0;
     if (rc == 0 && old.type == INODE_SYMLINK)
         rc = names_del(names, &text);
+    if (rc == 0 && inode_is_sealed(&old))
+        rc = names_del(names, &origin);
     if (rc == 0 && (old.special != 0 || !names_xattr_is_marked(&old)))
         rc = names_xattr_forget(names, ino);
     return rc == 0 ? names_del(names, &inode) : rc;

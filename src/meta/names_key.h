@@ -21,6 +21,7 @@ enum names_kind {
     NAMES_INODE = 'a',
     NAMES_SYMLINK = 's',
     NAMES_XATTR = 'x',
+    NAMES_ORIGIN = 'g',
     NAMES_INTENT = 'i', /* of format 1 */
     NAMES_FROZEN = 'f',
     NAMES_ORPHAN = 'o',

@@ -80,6 +80,9 @@ int names_record_check(const struct inode *inode)
         return -EINVAL;
     if (inode->mode > MODE_MAX)
         return -EINVAL;
+    if (inode->state > (inode->type == INODE_FILE ? INODE_ABSENT : 0) ||
+        inode->size > INT64_MAX)
+        return -EINVAL;
     if (inode->type != INODE_FILE)
         return inode->layout.width == 0 ? 0 : -EINVAL;
     return layout_check(&inode->layout);
@@ -92,7 +95,7 @@ size_t names_record_encode(const struct inode *inode,
 
     put(&writer, RECORD_VERSION, 1);
     put(&writer, inode->type, 1);
-    put(&writer, 0, 2);
+    put(&writer, inode->state, 2);
     put(&writer, inode->mode, 4);
     put(&writer, inode->uid, 4);
     put(&writer, inode->gid, 4);
@@ -105,6 +108,10 @@ size_t names_record_encode(const struct inode *inode,
     put(&writer, (uint64_t)inode->ctime_ns, 8);
     put(&writer, inode->object_ns, 8);
     put_layout(&writer, &inode->layout);
+    if (inode->state != INODE_WRITABLE) {
+        put(&writer, inode->size, 8);
+        put(&writer, inode->turn, 4);
+    }
     return (size_t)(writer.at - value);
 }
 
@@ -113,10 +120,10 @@ int names_record_decode(const void *value, size_t len, struct inode *inode_out)
     struct reader reader = reader_of(value, len);
     uint64_t version = take(&reader, 1);
     uint64_t type = take(&reader, 1);
-    uint64_t reserved = take(&reader, 2);
+    uint64_t state = take(&reader, 2);
     bool is_old = version == RECORD_VERSION_OLD;
 
-    if ((version != RECORD_VERSION && !is_old) || reserved != 0 ||
+    if ((version != RECORD_VERSION && !is_old) || state > INODE_ABSENT ||
         type < INODE_FILE || type > INODE_TYPE_MAX)
         return -EIO;
     *inode_out = (struct inode){.type = (enum inode_type)type};
@@ -133,6 +140,11 @@ int names_record_decode(const void *value, size_t len, struct inode *inode_out)
     inode_out->ctime_ns = (int64_t)take(&reader, 8);
     inode_out->object_ns = is_old ? 0 : take(&reader, 8);
     take_layout(&reader, &inode_out->layout);
+    inode_out->state = (enum inode_state)state;
+    if (state != INODE_WRITABLE) {
+        inode_out->size = take(&reader, 8);
+        inode_out->turn = (uint32_t)take(&reader, 4);
+    }
     if (finish(&reader) != 0 || inode_out->ino == 0 ||
         names_record_check(inode_out) != 0)
         return -EIO;
@@ -219,8 +231,8 @@ int names_format_decode(const void *value, size_t len, uint32_t *version_out,
 
     *version_out = (uint32_t)take(&reader, 4);
     *target_out = 0;
-    if (!reader.has_failed && *version_out != NAMES_FORMAT_VERSION &&
-        *version_out != NAMES_FORMAT_OLD)
+    if (!reader.has_failed && (*version_out > NAMES_FORMAT_VERSION ||
+                               *version_out < NAMES_FORMAT_OLD))
         return 0;
     *target_out = (uint16_t)take(&reader, 2);
     return finish(&reader);

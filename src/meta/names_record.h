@@ -16,7 +16,7 @@
 #include <stddef.h>
 
 #define NAMES_LAYOUT_MAX (4 + 2 + 2 + 1 + 1 + 2 * LAYOUT_WIDTH_MAX)
-#define NAMES_RECORD_MAX (1 + 1 + 2 + 4 * 4 + 7 * 8 + NAMES_LAYOUT_MAX)
+#define NAMES_RECORD_MAX (1 + 1 + 2 + 4 * 4 + 7 * 8 + NAMES_LAYOUT_MAX + 8 + 4)
 #define NAMES_ENTRY_LEN (1 + 1 + 2 + 8)
 #define NAMES_DIR_LEN (1 + 3 * 8)
 
@@ -46,10 +46,10 @@ size_t names_layout_encode(const struct layout *layout,
 int names_layout_decode(const void *value, size_t len,
                         struct layout *layout_out);
 
-/** The format version of a store, and whose it is. A version other than
+/** The format version of a store, and whose it is. A version later than
  *  NAMES_FORMAT_VERSION decodes with *target_out 0: its rest is not known. */
-#define NAMES_FORMAT_VERSION 2
-#define NAMES_FORMAT_OLD 1 /* converted when opened */
+#define NAMES_FORMAT_VERSION 3
+#define NAMES_FORMAT_OLD 1 /* and all since: converted when opened */
 size_t names_format_encode(uint16_t target, unsigned char value[6]);
 int names_format_decode(const void *value, size_t len, uint32_t *version_out,
                         uint16_t *target_out);

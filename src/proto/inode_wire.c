@@ -9,7 +9,7 @@ bool inode_put(struct wire_out *out, const struct inode *inode)
     if (layout->width > LAYOUT_WIDTH_MAX ||
         !(wire_put_u64(out, inode->ino) &&
           wire_put_u8(out, (uint8_t)inode->type) &&
-          wire_put_u8(out, layout->is_striped) &&
+          wire_put_u8(out, (uint8_t)(layout->is_striped | inode->state << 1)) &&
           wire_put_u16(out, layout->width) && wire_put_u32(out, inode->mode) &&
           wire_put_u32(out, inode->uid) && wire_put_u32(out, inode->gid) &&
           wire_put_u32(out, inode->nlink) &&
@@ -25,17 +25,18 @@ bool inode_put(struct wire_out *out, const struct inode *inode)
     for (i = 0; i < layout->width; i++)
         if (!wire_put_u16(out, layout->targets[i]))
             return false;
-    return true;
+    return inode->state == INODE_WRITABLE ||
+           (wire_put_u64(out, inode->size) && wire_put_u32(out, inode->turn));
 }
 
 bool inode_get(struct wire_in *in, struct inode *inode)
 {
     struct layout *layout = &inode->layout;
-    uint8_t type, is_striped;
+    uint8_t type, flags;
     unsigned i;
 
     if (!(wire_get_u64(in, &inode->ino) && wire_get_u8(in, &type) &&
-          wire_get_u8(in, &is_striped) && wire_get_u16(in, &layout->width) &&
+          wire_get_u8(in, &flags) && wire_get_u16(in, &layout->width) &&
           wire_get_u32(in, &inode->mode) && wire_get_u32(in, &inode->uid) &&
           wire_get_u32(in, &inode->gid) && wire_get_u32(in, &inode->nlink) &&
           wire_get_u64(in, &inode->parent) &&
@@ -47,14 +48,20 @@ bool inode_get(struct wire_in *in, struct inode *inode)
           wire_get_u32(in, &layout->stripe_size) &&
           wire_get_u16(in, &layout->replicas)))
         return false;
-    if (type < INODE_FILE || type > INODE_TYPE_MAX || is_striped > 1 ||
+    if (type < INODE_FILE || type > INODE_TYPE_MAX || flags >> 1 > INODE_ABSENT ||
         layout->width > LAYOUT_WIDTH_MAX)
         return false;
     inode->type = type;
-    layout->is_striped = is_striped != 0;
+    layout->is_striped = flags & 1;
+    inode->state = (enum inode_state)(flags >> 1);
+    inode->size = inode->turn = 0;
     for (i = 0; i < layout->width; i++)
         if (!wire_get_u16(in, &layout->targets[i]))
             return false;
+    if (inode->state != INODE_WRITABLE &&
+        !(layout->width > 0 && wire_get_u64(in, &inode->size) &&
+          wire_get_u32(in, &inode->turn)))
+        return false;
     return layout->width == 0 || (type == INODE_FILE &&
                                   layout_check(layout) == 0);
 }

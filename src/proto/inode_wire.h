@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * An inode on the wire: u64 ino, u8 type, u8 is_striped, u16 width, u32 mode,
+ * An inode on the wire: u64 ino, u8 type, u8 flags, u16 width, u32 mode,
  * u32 uid, u32 gid, u32 nlink, u64 parent, u64 special, u64 atime, u64 mtime,
  * u64 ctime, u64 object_ns, u32 stripe_size, u16 replicas, then width u16 target
- * ids. What is no file has width 0.
+ * ids. What is no file has width 0. Bit 0 of the flags is is_striped, the others
+ * are the state; unless that is 0, u64 size and u32 turn follow.
  *
  * Threads  pure; any.
  * Failure  false: too short, or a layout that layout_check() refuses.

@@ -70,7 +70,17 @@
     X(84, copy_list, PROTO_FREE)                                               \
     X(85, copy_lead, PROTO_ONCE | PROTO_FREE)                                  \
     X(86, copy_read, PROTO_FREE)                                               \
-    X(87, map, PROTO_FREE)
+    X(87, map, PROTO_FREE)                                                     \
+    X(90, obj_state, 0)                                                        \
+    X(91, import, PROTO_ONCE)                                                  \
+    X(92, tier_get, 0)                                                         \
+    X(93, tier_set, PROTO_ONCE)                                                \
+    X(94, tier_list, 0)                                                        \
+    X(95, tier_summary, 0)                                                     \
+    X(96, want, 0)                                                             \
+    X(97, fetch_wait, 0)                                                       \
+    X(98, fetch_claim, 0)                                                      \
+    X(99, fetch_step, PROTO_ONCE)
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -162,6 +172,7 @@
     U64(key)                                                                   \
     U64(addr)                                                                  \
     U64(span)                                                                  \
+    U32(turn) /* of a fetch, or 0 */                                           \
     BYTES(data, PROTO_WRITE_INLINE_MAX) /* empty: read it by RMA */            \
     U8(sums_kind)                                                              \
     BYTES(sums, 4 * PROTO_SUMS_MAX) /* of what goes by RMA */                  \
@@ -356,6 +367,39 @@
 #define PROTO_REQ_map(U8, U16, U32, U64, INODE, BYTES)                         \
     U64(version) /* that `offset` is of; another one begins anew */            \
     U64(offset)
+/* Sealed and absent files. At a column: */
+#define PROTO_REQ_obj_state(U8, U16, U32, U64, INODE, BYTES)                   \
+    U64(ino) U8(mark) /* enum proto_mark */                                    \
+    U32(turn) U64(size) /* that the object must have */
+/* At the owner of the name; an origin is encoded as in base/origin.h. */
+#define PROTO_REQ_import(U8, U16, U32, U64, INODE, BYTES)                      \
+    U64(parent) BYTES(text, 255) U32(mode) U32(uid) U32(gid)                   \
+    U64(size) U64(mtime_ns) BYTES(origin, ORIGIN_MAX)
+/* At the home. */
+#define PROTO_REQ_tier_get(U8, U16, U32, U64, INODE, BYTES)                    \
+    U64(ino)                                                                   \
+    U8(as_owner) /* then without a pass; else cred must be allowed to read */  \
+    BYTES(cred, PROTO_CRED_MAX)
+#define PROTO_REQ_tier_set(U8, U16, U32, U64, INODE, BYTES)                    \
+    U64(ino) U8(what) /* enum proto_tier */                                    \
+    U32(turn) U64(size) U64(time_ns) BYTES(origin, ORIGIN_MAX)
+#define PROTO_REQ_want(U8, U16, U32, U64, INODE, BYTES)                        \
+    U64(ino) U8(waits) /* a reader does, and will ask again */                 \
+    U64(waited_ns)     /* so far: failures before then do not count */
+#define PROTO_REQ_fetch_step(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(ino) U32(turn) U8(what) /* enum proto_fetch */                         \
+    U32(crc) BYTES(text, PROTO_TEXT_MAX - 1)
+/* At any target, of the caller's files that it is the home of. `repository` is
+ * origin_repository() of theirs, or 0: any. */
+#define PROTO_REQ_tier_list(U8, U16, U32, U64, INODE, BYTES)                   \
+    U64(repository) U64(after) /* an inode number */
+#define PROTO_REQ_fetch_wait(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(repository) U64(ahead_bytes) /* as in struct capstan_claim */          \
+    U32(hold_ns)                     /* while there is no work */
+#define PROTO_REQ_fetch_claim(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(repository) U64(ahead_bytes)                                           \
+    U64(id) /* of the caller: a repeat gets the same file */
+#define PROTO_REQ_tier_summary(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 
 /* Replies; the status is in the header, a text may follow on failure. */
 #define PROTO_REP_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -386,6 +430,7 @@
 #define PROTO_REP_thaw(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_read(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(object_size) /* at the time of reading */                              \
+    U8(is_sealed)    /* the object, and as long as it was then */              \
     U64(bytes)       /* moved */                                               \
     BYTES(sums, 4 * PROTO_SUMS_MAX)                                            \
     BYTES(data, PROTO_INLINE_MAX)
@@ -489,4 +534,29 @@
     U64(offset)                                                                \
     U64(length) /* of the whole text; 0: nobody has changed it */              \
     BYTES(text, PROTO_MAP_PAGE_MAX)
+#define PROTO_REP_obj_state(U8, U16, U32, U64, INODE, BYTES)                   \
+    U8(is_sealed) U64(size) U64(mtime_ns)                                      \
+    U64(read_bytes)  /* since its last mark */                                 \
+    U64(read_age_ns) /* of the last read; UINT64_MAX: none is known */
+#define PROTO_REP_import(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
+#define PROTO_REP_tier_get(U8, U16, U32, U64, INODE, BYTES)                    \
+    INODE(inode) U8(is_queued) BYTES(origin, ORIGIN_MAX) /* empty: none */
+#define PROTO_REP_tier_set(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
+#define PROTO_REP_want(U8, U16, U32, U64, INODE, BYTES)                        \
+    INODE(inode) U8(has_mover) BYTES(repository, ORIGIN_REPOSITORY_MAX - 1)
+#define PROTO_REP_fetch_step(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_tier_list(U8, U16, U32, U64, INODE, BYTES)                   \
+    U64(after) /* for the next page; 0: this is the last */                    \
+    BYTES(entries, PROTO_INLINE_MAX)
+#define PROTO_REP_fetch_wait(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(work) /* enum proto_work */                                             \
+    U64(age_ns) /* of that want */
+#define PROTO_REP_fetch_claim(U8, U16, U32, U64, INODE, BYTES)                 \
+    INODE(inode) U8(is_awaited) BYTES(origin, ORIGIN_MAX)
+/* As struct capstan_tier_summary. */
+#define PROTO_REP_tier_summary(U8, U16, U32, U64, INODE, BYTES)                \
+    U64(queued) U64(queued_bytes) U64(awaited) U64(fetching) U64(unserved)     \
+    U64(oldest_ns) U64(movers) U64(fetched) U64(fetched_bytes) U64(failed)     \
+    U64(failure_age_ns) BYTES(failure, PROTO_TEXT_MAX - 1)                     \
+    BYTES(unserved_repository, ORIGIN_REPOSITORY_MAX - 1)
 #endif

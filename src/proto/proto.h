@@ -13,6 +13,7 @@
 
 #include "base/cred.h"
 #include "base/inode.h"
+#include "base/origin.h"
 #include "base/run.h"
 #include "proto/msgs.h"
 
@@ -21,7 +22,7 @@
 #include <stdint.h>
 
 #define PROTO_MAGIC 0x4e415043u /* "CPAN" */
-#define PROTO_VERSION 14
+#define PROTO_VERSION 15
 #define PROTO_HEADER_SIZE 64
 #define PROTO_MESSAGE_MAX 65536u /* header and body */
 #define PROTO_NAME_MAX 128u
@@ -74,6 +75,48 @@ enum proto_sums {
  * longer only, with storage for all of it first (obj_allocate has taken its
  * place). */
 enum proto_resize { PROTO_RESIZE, PROTO_GROW, PROTO_ALLOCATE };
+
+#define PROTO_SEALED_TEXT                                                      \
+    "the file is sealed: `capstan unseal` gives this name a writable copy"
+#define PROTO_FETCH_LEASE_NS 15000000000ull
+#define PROTO_HOLD_MAX_NS 900000000u /* of FETCH_WAIT: no link doubts us yet */
+
+/* What OBJ_STATE does: as enum obj_mark of store/obj.h, or only ask. */
+enum proto_mark {
+    PROTO_MARK_SEAL,
+    PROTO_MARK_RELEASE,
+    PROTO_MARK_BEGIN_FETCH,
+    PROTO_MARK_END_FETCH,
+    PROTO_MARK_RESEAL,
+    PROTO_MARK_NOTHING,
+};
+
+/* What TIER_SET does, and with which of its fields. */
+enum proto_tier {
+    PROTO_TIER_BEGIN_SEAL,
+    PROTO_TIER_END_SEAL, /* size; time_ns: the last change of any object */
+    PROTO_TIER_ORIGIN,   /* origin */
+    PROTO_TIER_PIN,
+    PROTO_TIER_UNPIN,
+    PROTO_TIER_READ, /* in this turn, last at time_ns */
+    PROTO_TIER_RELEASE,
+    PROTO_TIER_FORCE_RELEASE,
+};
+
+/* What FETCH_STEP does. */
+enum proto_fetch {
+    PROTO_FETCH_RENEW,
+    PROTO_FETCH_DONE,     /* crc */
+    PROTO_FETCH_FAIL,     /* text */
+    PROTO_FETCH_PUT_BACK,
+};
+
+/* What a mover could claim; the higher, the more urgent. */
+enum proto_work { PROTO_WORK_NONE, PROTO_WORK_AHEAD, PROTO_WORK_AWAITED };
+
+/* In a page of TIER_LIST: u64 ino, size, fetched_ns, used_ns; u8 enum
+ * origin_flags; u8 is it absent? */
+#define PROTO_TIER_ENTRY_SIZE 34u
 
 /* What COPY_OBJECT does: as the verb of store/obj.h. */
 enum proto_copy_verb {
@@ -268,6 +311,7 @@ enum {
     PROTO_CHECK_SUMS = 3,   /* an object's header of sums is damaged */
     PROTO_CHECK_FORMAT = 4, /* or of a format that the server does not know */
     PROTO_CHECK_MISSING = 5, /* a copy has lost the object, or its end */
+    PROTO_CHECK_SEALED = 6,  /* nothing: a file that is not writable */
 };
 
 /* The kind that is no record but an object: a is its inode number. */

@@ -40,6 +40,7 @@
     X(22, TOOBIG, E2BIG)                                                       \
     X(23, LOOP, ELOOP)                                                         \
     X(24, AGAIN, EAGAIN)                                                       \
+    X(25, INUSE, EBUSY)                                                        \
     X(100, BUSY, ERR_BUSY)                                                     \
     X(101, VERSION, ERR_VERSION)                                               \
     X(102, SESSION, ERR_SESSION)                                               \
@@ -48,7 +49,8 @@
     X(105, CLUSTER, ERR_CLUSTER)                                               \
     X(106, FROZEN, ERR_FROZEN)                                                 \
     X(107, GONE, ERR_GONE)                                                     \
-    X(108, ELSEWHERE, ERR_ELSEWHERE)
+    X(108, ELSEWHERE, ERR_ELSEWHERE)                                           \
+    X(109, ABSENT, ERR_ABSENT)
 
 enum proto_status {
 #define X(number, name, code) PROTO_STATUS_##name = number,

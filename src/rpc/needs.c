@@ -79,7 +79,29 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_ping:
     case PROTO_OP_stats:
     case PROTO_OP_gather: /* op_gather.c admits each file as a READ of it */
+    case PROTO_OP_tier_summary:
+    case PROTO_OP_tier_set: /* these five concern the caller's own files alone */
+    case PROTO_OP_tier_list:
+    case PROTO_OP_fetch_wait:
+    case PROTO_OP_fetch_claim:
+    case PROTO_OP_fetch_step:
         return NEEDS_NOTHING;
+    case PROTO_OP_tier_get:
+        if (req->tier_get.as_owner)
+            return NEEDS_NOTHING;
+        add(list, req->tier_get.ino, 0);
+        break;
+    case PROTO_OP_want:
+        add(list, req->want.ino, PASS_READ);
+        break;
+    case PROTO_OP_obj_state:
+        add(list, req->obj_state.ino,
+            req->obj_state.mark == PROTO_MARK_NOTHING ? 0 : PASS_OWNS)
+            ->type = INODE_FILE;
+        break;
+    case PROTO_OP_import:
+        add(list, req->import.parent, CHANGES_NAMES);
+        break;
     case PROTO_OP_lookup:
         add(list, req->lookup.parent, PASS_EXEC);
         break;
@@ -136,7 +158,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->plan.ino, PASS_READ);
         break;
     case PROTO_OP_write:
-        add(list, req->write.ino, PASS_WRITE);
+        add(list, req->write.ino, req->write.turn ? PASS_OWNS : PASS_WRITE);
         break;
     case PROTO_OP_obj_truncate:
         add(list, req->obj_truncate.ino, PASS_WRITE);

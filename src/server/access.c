@@ -219,6 +219,14 @@ static void set_identity(const struct access *access,
     case PROTO_OP_xattr_set:
         body->xattr_set.cred = cred;
         break;
+    case PROTO_OP_tier_get:
+        body->tier_get.cred = cred;
+        break;
+    case PROTO_OP_import:
+        set_owner(access, request, body->import.parent, &body->import.uid,
+                  &body->import.gid);
+        drop_foreign_set_gid(request, body->import.gid, &body->import.mode);
+        break;
     case PROTO_OP_create:
         body->create.cred = cred;
         set_owner(access, request, body->create.parent, &body->create.uid,
@@ -385,7 +393,11 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
                           : 0);
         break;
     case PROTO_OP_mkdir:
-    case PROTO_OP_make: /* replies are alike */
+    case PROTO_OP_import:
+    case PROTO_OP_tier_get:
+    case PROTO_OP_tier_set:
+    case PROTO_OP_fetch_claim:
+    case PROTO_OP_make: /* replies begin alike */
         add_inode(access, request, &rep->make.inode, 0);
         break;
     case PROTO_OP_setattr:
@@ -401,7 +413,8 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
         renew(access, request, req->read.ino);
         break;
     case PROTO_OP_write:
-        renew(access, request, req->write.ino);
+        if (req->write.turn == 0) /* a mover's must go on saying PASS_OWNS */
+            renew(access, request, req->write.ino);
         break;
     }
     *passes_out = access->room;

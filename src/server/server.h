@@ -15,6 +15,7 @@
 #ifndef CAPSTAN_SERVER_SERVER_H
 #define CAPSTAN_SERVER_SERVER_H
 
+#include "base/err.h"
 #include "base/pool.h"
 #include "base/spin.h"
 #include "proto/counters.h"
@@ -49,6 +50,7 @@ struct check_page;
 struct orphans;
 struct reaper;
 struct scrub;
+struct wants;
 
 struct srv_target {
     struct srv_target_config config;
@@ -99,6 +101,7 @@ struct srv_target {
     struct reaper *reaper;
     struct scrub *scrub;
     struct locks *locks;
+    struct wants *wants;
     struct unreached unreached;
 
     struct names_op sync_op; /* once a second while there is something new */
@@ -134,6 +137,11 @@ op_fn op_read;                                               /* op_read.c */
 op_fn op_write;                                              /* op_write.c */
 op_fn op_obj_stat, op_obj_truncate, op_obj_allocate, op_obj_sync,
     op_obj_destroy;                                          /* op_object.c */
+op_fn op_obj_state;
+op_fn op_import;                                             /* op_names.c */
+op_fn op_tier_get, op_tier_set, op_tier_list;                /* op_tier.c */
+op_fn op_want, op_fetch_wait, op_fetch_claim, op_fetch_step,
+    op_tier_summary;                                         /* op_fetch.c */
 op_fn op_lock, op_unlock, op_renew;                           /* op_lock.c */
 op_fn op_counter_step, op_counter_drop;                      /* op_counter.c */
 op_fn op_copy_ask, op_copy_lead, op_copy_other;              /* op_copies.c */
@@ -199,6 +207,22 @@ static inline int target_open_view(const struct srv_target *target,
 void target_sync(struct srv_target *target);
 /** The same when it is time. @return things done. */
 int names_sync_poll(struct srv_target *target, uint64_t now);
+
+/** On whose behalf a request comes. */
+static inline uint32_t user_of(const struct rpc_request *request)
+{
+    return request->caller != NULL ? request->caller->cred.uid : request->user;
+}
+
+/** Answer with a code that may be the store's -ERR_SEALED. */
+static inline void srv_reply(struct rpc_request *request, int rc,
+                             const union proto_rep *rep, const char *text)
+{
+    if (rc == -ERR_SEALED)
+        rpc_reply(request, -EPERM, NULL, PROTO_SEALED_TEXT);
+    else
+        rpc_reply(request, rc, rep, text);
+}
 
 /** A name as names.h wants it. */
 static inline struct name name_of(uint64_t parent,

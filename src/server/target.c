@@ -30,6 +30,7 @@
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/server.h"
+#include "server/tiers/wants.h"
 #include "store/sums/sums.h"
 
 #include <limits.h>
@@ -238,6 +239,9 @@ static int make_tasks(struct srv_target *target)
         rc = lock_table_init(target);
     if (rc == 0)
         rc = scrub_create(target);
+    if (rc == 0)
+        rc = wants_create(target->clock, target->config.limits.requests_max / 4,
+                          &target->wants);
     if (rc == 0)
         rc = reaper_create(target, &target->reaper);
     if (rc == 0)
@@ -468,6 +472,7 @@ static void close_parts(struct srv_target *target)
     orphans_destroy(&target->orphans);
     check_page_fini(target);
     locks_destroy(&target->locks);
+    wants_destroy(&target->wants);
     changes_fini(target);
     listings_fini(target);
     plan_tasks_fini(target);
@@ -570,6 +575,7 @@ static int poll_timers(struct srv_target *target)
     n += reaper_poll(target->reaper, now);
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
+    n += wants_poll(target->wants, now);
     return n;
 }
 
@@ -640,6 +646,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, locks_next_timer(target->locks));
+    next = least(next, wants_next_timer(target->wants));
     return least(next, changes_next_timer(target));
 }
 

@@ -44,12 +44,28 @@ enum obj_verb {
     OBJ_INSPECT,  /* is what is kept beside the bytes sound? result: 0,
                      -ERR_CORRUPT or -ENOTSUP (a format of the future). Object 0
                      stands for what the store keeps of itself */
+    OBJ_MARK,     /* sums.h: change the object's state, durably; as STAT */
+};
+
+/* sums.h. A sealed object refuses changes with -ERR_SEALED. An absent one
+ * refuses reads with -ERR_ABSENT, and takes only writes of its turn. On disk. */
+enum obj_state { OBJ_OPEN, OBJ_SEALED, OBJ_ABSENT };
+
+/* Each gives -ESTALE if the object has a later turn, or does not come from the
+ * state named; and -ENODATA if it has not `length` bytes where that is named. */
+enum obj_mark {
+    OBJ_SEAL,        /* open to sealed; the turn is 0 */
+    OBJ_RELEASE,     /* to absent and empty; from sealed, in a later turn */
+    OBJ_BEGIN_FETCH, /* the same, but a repeat keeps what was written since */
+    OBJ_END_FETCH,   /* absent to sealed, with `length` bytes */
+    OBJ_RESEAL,      /* open to sealed, with `length` bytes: it was before */
 };
 
 /** Does it change what is read? */
 static inline bool obj_changes(enum obj_verb verb)
 {
-    return verb == OBJ_WRITE || verb == OBJ_TRUNCATE || verb == OBJ_DESTROY;
+    return verb == OBJ_WRITE || verb == OBJ_TRUNCATE || verb == OBJ_DESTROY ||
+           verb == OBJ_MARK;
 }
 
 /** The end of an operation: io->result is bytes or a negative code. */
@@ -81,6 +97,12 @@ struct obj_io {
     /* READ: the rest of the first and of the last block may be written to
      * `memory` too, before and behind what is asked for. */
     bool has_margins;
+    bool wants_state; /* sums.h, STAT: read the header, if that takes it */
+    uint8_t mark;     /* MARK: enum obj_mark */
+    /* sums.h: enum obj_state. Open also if the header was not read, or if the
+     * object is not as long as when it was sealed. */
+    uint8_t state_out;
+    uint32_t turn; /* sums.h, MARK; WRITE: of a fetch, or 0 */
     obj_done_fn *done;
     int64_t result;
     uint64_t bad_offset;   /* sums.h, -ERR_CORRUPT: of the block */

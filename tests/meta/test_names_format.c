@@ -30,12 +30,27 @@ static int reopen_with(enum names_kind kind, const void *value, size_t len,
 static void test_other_formats_are_refused(void)
 {
     fixture_start();
-    CU_ASSERT_EQUAL(reopen_with('v', "\3\0\0\0\7\0", 6, 7), -EINVAL);
-    CU_ASSERT_EQUAL(reopen_with('v', "\3\0\0\0new fields", 14, 7), -EINVAL);
+    CU_ASSERT_EQUAL(reopen_with('v', "\4\0\0\0\7\0", 6, 7), -EINVAL);
+    CU_ASSERT_EQUAL(reopen_with('v', "\4\0\0\0new fields", 14, 7), -EINVAL);
     CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7\0", 6, 8), -EINVAL);
     CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7", 5, 7), -EIO);
     CU_ASSERT_EQUAL(reopen_with('v', "", 0, 7), -EIO);
     CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7\0", 6, 7), 0);
+    fixture_stop();
+}
+
+/* Servers that know format 2 alone must refuse it from then on. */
+static void test_a_store_of_format_2_gets_the_new_version(void)
+{
+    struct names_key key = names_key_kind(NAMES_FORMAT);
+    char value[8];
+    size_t len = 0;
+
+    fixture_start();
+    CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7\0", 6, 7), 0);
+    CU_ASSERT_EQUAL(names_get(fixture.names, &key, value, sizeof(value), &len),
+                    0);
+    CU_ASSERT(len == 6 && memcmp(value, "\3\0\0\0\7\0", 6) == 0);
     fixture_stop();
 }
 
@@ -84,7 +99,7 @@ static void test_a_store_of_format_1_is_converted(void)
     CU_ASSERT_EQUAL(names_dir_get(fixture.names, 5, &state), 0);
     CU_ASSERT_EQUAL(state.entries, N);
     CU_ASSERT_EQUAL(state.subdirs, N / 10);
-    fixture_reopen(); /* it is of format 2 now */
+    fixture_reopen(); /* it is of format 3 now */
     CU_ASSERT_EQUAL(names_dir_get(fixture.names, 5, &state), 0);
     CU_ASSERT_EQUAL(state.entries, N);
     fixture_stop();
@@ -211,6 +226,7 @@ int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(test_other_formats_are_refused),
+    UNIT_TEST(test_a_store_of_format_2_gets_the_new_version),
         UNIT_TEST(test_a_store_of_format_1_is_converted),
         UNIT_TEST(test_damaged_counter_is_an_error),
         UNIT_TEST(test_foreign_store_is_refused),

@@ -436,6 +436,31 @@ static int xattr_remove(struct capstan_session *s)
     return capstan_xattr_remove(s, ino.file, "user.a");
 }
 
+static int seal(struct capstan_session *s)
+{
+    return capstan_seal(s, ino.file);
+}
+
+static int tier_stat(struct capstan_session *s)
+{
+    struct capstan_tier_stat got;
+
+    return capstan_tier_stat(s, ino.file, &got);
+}
+
+static int want(struct capstan_session *s)
+{
+    return capstan_want(s, ino.file, 0);
+}
+
+static const struct capstan_origin origin = {.repository = "r", .key = "k"};
+static const struct capstan_import six_bytes = {0666, 6, 0, &origin};
+
+static int import_at(struct capstan_session *s)
+{
+    return capstan_import_at(s, ino.dir, "new", &six_bytes, NULL);
+}
+
 /* Function, and what it needs of the closed directory or what is in it. */
 static const struct row {
     const char *name;
@@ -446,6 +471,10 @@ static const struct row {
     {"file_open to write", file_write, "search, write the file"},
     {"file_open to create", file_create, "search, write"},
     {"file_open to truncate", file_truncate, "search, write the file"},
+    {"seal", seal, "own the file"},
+    {"tier_stat", tier_stat, "own the file; or search, read the file"},
+    {"want", want, "own the file; or search, read the file"},
+    {"import_at", import_at, "search, write"},
     {"stat", stat_, "search"},
     {"lstat", lstat_, "search"},
     {"mkdir", mkdir_, "search, write"},
@@ -685,6 +714,7 @@ static union proto_req request(uint16_t opcode)
     case PROTO_OP_create:
     case PROTO_OP_mkdir:
     case PROTO_OP_make:
+    case PROTO_OP_import:
     case PROTO_OP_unlink:
     case PROTO_OP_rmdir:
     case PROTO_OP_readdir:
@@ -723,6 +753,13 @@ static bool is_open_to_all(uint16_t opcode)
            opcode == PROTO_OP_map;
 }
 
+/* They name no inode, and concern the caller's own files alone. */
+static bool is_of_own_files(uint16_t opcode)
+{
+    return opcode == PROTO_OP_tier_list || opcode == PROTO_OP_tier_summary ||
+           opcode == PROTO_OP_fetch_wait || opcode == PROTO_OP_fetch_claim;
+}
+
 /* Every message there is, also those between servers. */
 static void send_all(uint32_t user, int code, int or_code)
 {
@@ -733,10 +770,11 @@ static void send_all(uint32_t user, int code, int or_code)
     int rc;
 
     for (size_t i = 0; i < sizeof(opcodes) / sizeof(opcodes[0]); i++) {
-        if (is_open_to_all(opcodes[i]))
+        if (is_open_to_all(opcodes[i]) ||
+            (is_of_own_files(opcodes[i]) && user == OTHER))
             continue;
         req = request(opcodes[i]);
-        rc = ask(opcodes[i], &req, user);
+        rc = ask_at(ino_target(ino.file), opcodes[i], &req, user);
         CU_ASSERT(rc == code || rc == or_code);
         if (rc != code && rc != or_code)
             printf("\n    %s for user %u: %d", proto_op_name(opcodes[i]), user,
@@ -1106,6 +1144,72 @@ static void test_paths_go_up_by_number(void)
     stop();
 }
 
+static int count_entry(void *count, const struct capstan_tier_entry *entry)
+{
+    ++*(unsigned *)count;
+    return 0;
+}
+
+/* The other user may read and write the file, and has passes that say so. */
+static void test_only_its_owner_moves_a_file(void)
+{
+    const struct capstan_claim all = {.ahead_bytes = UINT64_MAX};
+    struct capstan_session *owner, *other;
+    struct capstan_tier_summary summary;
+    struct capstan_fetch_info info;
+    struct capstan_tier_stat state;
+    struct capstan_fetch *fetch;
+    struct capstan_stat stat;
+    union proto_req req;
+    unsigned count = 0;
+
+    start();
+    hand_open(OTHER);
+    owner = sim.clients[1];
+    other = sim.clients[2];
+    CU_ASSERT_EQUAL(capstan_stat(owner, "/open", &stat), 0);
+    CU_ASSERT_EQUAL(capstan_import_at(owner, stat.ino, "f", &six_bytes, &stat),
+                    0);
+    hand_finds("/open/f");
+    CU_ASSERT_EQUAL(capstan_want(other, stat.ino, 0), 0);
+    CU_ASSERT_EQUAL(capstan_fetch_claim(other, &all, &fetch, &info), -EAGAIN);
+    CU_ASSERT_EQUAL(capstan_fetch_claim(root(), &all, &fetch, &info), -EAGAIN);
+    CU_ASSERT_EQUAL(capstan_tier_list(other, NULL, count_entry, &count), 0);
+    CU_ASSERT_EQUAL(count, 0);
+    CU_ASSERT_EQUAL(capstan_tier_summary(other, &summary), 0);
+    CU_ASSERT_EQUAL(summary.unserved, 1);
+    CU_ASSERT_STRING_EQUAL(summary.unserved_repository, "");
+
+    CU_ASSERT_EQUAL_FATAL(capstan_fetch_claim(owner, &all, &fetch, &info), 0);
+    for (uint8_t what = 0; what <= PROTO_FETCH_PUT_BACK; what++) {
+        req.fetch_step = (struct proto_req_fetch_step){
+            .ino = stat.ino, .turn = 1, .what = what};
+        CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_fetch_step, &req), -EPERM);
+    }
+    for (uint8_t mark = 0; mark < PROTO_MARK_NOTHING; mark++) {
+        req.obj_state = (struct proto_req_obj_state){stat.ino, mark, 2, 0};
+        CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_obj_state, &req), -EACCES);
+    }
+    req.write = (struct proto_req_write){.ino = stat.ino, .turn = 1};
+    CU_ASSERT_EQUAL(ask_keeper(PROTO_OP_write, &req), -EACCES);
+    CU_ASSERT_EQUAL(capstan_fetch_write(fetch, "abcdef", 6), 0);
+    CU_ASSERT_EQUAL(capstan_fetch_end(&fetch, NULL), 0);
+
+    CU_ASSERT_EQUAL(capstan_origin_set(other, stat.ino, &origin), -EPERM);
+    CU_ASSERT_EQUAL(capstan_pin(other, stat.ino, true), -EPERM);
+    CU_ASSERT_EQUAL(open_it(other, "/open/f", CAPSTAN_OPEN_READ), 0);
+    for (unsigned flags = 0; flags <= CAPSTAN_RELEASE_FORCE; flags++)
+        CU_ASSERT_EQUAL(capstan_release(other, stat.ino, flags), -EPERM);
+    CU_ASSERT_EQUAL(capstan_seal(other, stat.ino), 0); /* it is already */
+    CU_ASSERT_EQUAL(capstan_tier_stat(other, stat.ino, &state), 0);
+    CU_ASSERT_EQUAL(state.state, CAPSTAN_SEALED);
+    give("/open/f", 0400);
+    CU_ASSERT_EQUAL(capstan_tier_stat(other, stat.ino, &state), -EACCES);
+    CU_ASSERT_EQUAL(capstan_want(other, stat.ino, 0), -EACCES);
+    hand_close();
+    stop();
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
@@ -1126,6 +1230,7 @@ int main(void)
         UNIT_TEST(test_new_files_are_their_makers),
         UNIT_TEST(test_admins_act_for_others_and_root_may_be_squashed),
         UNIT_TEST(test_paths_go_up_by_number),
+        UNIT_TEST(test_only_its_owner_moves_a_file),
     };
 
     return UNIT_MAIN("who may do what", tests);

@@ -257,7 +257,7 @@ static void plant_sums(uint16_t target, uint64_t ino, bool is_newer)
     obj_submit(store, &io);
     obj_poll(store);
     CU_ASSERT_EQUAL(io.result, (int64_t)sizeof(head));
-    head[1] += is_newer;
+    head[1] = is_newer ? 4 : head[1];
     head[2] = 0;
     head[2] = crc32c(0, head, sizeof(head));
     head[9] ^= is_newer ? 0 : 4;

@@ -434,6 +434,9 @@ static void judge(unsigned object)
     case OBJ_INSPECT:
         CU_ASSERT_EQUAL(io->result, 0);
         break;
+    case OBJ_MARK:
+        CU_ASSERT_EQUAL(io->result, -ENOTSUP);
+        break;
     case OBJ_DESTROY:
         set_size(model, io, 0);
         break;

@@ -326,7 +326,7 @@ static void test_sums_of_the_future_are_left_alone(void)
     end_orderly(store);
     store = fixture_open();
     CU_ASSERT_EQUAL(raw(OBJ_READ, 1, 0, head, sizeof(head)), sizeof(head));
-    head[1] = 3;
+    head[1] = 4;
     head[2] = 0;
     head[2] = crc32c(0, head, sizeof(head));
     CU_ASSERT_EQUAL(raw(OBJ_WRITE, 1, 0, head, sizeof(head)), sizeof(head));

@@ -10,16 +10,19 @@
  *
  * Repair, only what needs no guess: an entry without an inode goes; an inode
  * without a name comes to /lost+found under its number; counts are counted
- * anew; a lock whose change is forgotten is lifted. Not repaired: damaged
- * records, impossible layouts, directories with several names, checksums (a
- * damaged head is made anew when the object is touched), objects that a copy has
- * lost; nor is data freed whose inode is gone, for it may be all that is left of
- * a file.
+ * anew; a lock whose change is forgotten is lifted. Of sealed files: a seal is
+ * finished or restored, and bytes that an origin has too are released.
+ * Not repaired: damaged records, impossible layouts, directories with several
+ * names,
+ * checksums (a damaged head is made anew when the object is touched), objects
+ * that a copy has lost; nor is data freed whose inode is gone, for it may be all
+ * that is left of a file.
  *
  * Possible failure modes are: a target that does not answer (no verdict); more
  * names than fit memory.
  */
 #include "client/paths/lookup.h"
+#include "client/tiers/tiers.h"
 
 #include "base/mem.h"
 
@@ -239,6 +242,19 @@ static void judge_entry(struct check *check, const struct thing *entry)
         suspect(check, CAPSTAN_PROBLEM_DANGLING, entry, 0);
 }
 
+/* Its home and its columns are asked now; one that is gone by now is right. */
+static void judge_sealed(struct check *check, const struct thing *inode)
+{
+    struct cli_verdict verdict;
+    int rc = check->rc != 0 ? check->rc
+                            : cli_tier_judge(check->session, inode->a, &verdict);
+
+    if (rc == 0 && verdict.is_wrong)
+        suspect(check, verdict.kind, inode, verdict.turn);
+    else if (rc != -ESTALE)
+        check->rc = rc;
+}
+
 static void judge_inode(struct check *check, const struct thing *inode)
 {
     size_t names, orphans;
@@ -247,6 +263,8 @@ static void judge_inode(struct check *check, const struct thing *inode)
     check->counts.inodes++;
     if (inode->state == PROTO_CHECK_LAYOUT)
         suspect(check, CAPSTAN_PROBLEM_LAYOUT, inode, 0);
+    if (inode->state == PROTO_CHECK_SEALED && inode->n > 0)
+        judge_sealed(check, inode);
     if (inode->a == INO_ROOT)
         return;
     find(check, 'o', inode->a, &orphans);
@@ -493,6 +511,11 @@ static int repair(struct check *check, const struct suspect *suspect)
         req.what = PROTO_REPAIR_LOCK;
         req.text = text_of(check, thing);
         break;
+    case CAPSTAN_PROBLEM_SEALING:
+        return capstan_seal(check->session, thing->a);
+    case CAPSTAN_PROBLEM_UNSEALED:
+    case CAPSTAN_PROBLEM_LEFTOVER:
+        return cli_tier_repair(check->session, thing->a);
     default:
         return -ENOTSUP;
     }

@@ -32,6 +32,7 @@ struct capstan_dir {
     bool is_end;                 /* its last page is here */
     uint64_t place;              /* of the last entry; 0: before the first */
     char name[NAME_LEN_MAX + 1]; /* of the last entry */
+    enum inode_state state;      /* of the last entry */
     const uint8_t *next;         /* in page */
     size_t page_len;
     uint8_t page[PROTO_ENTRIES_MAX];
@@ -195,6 +196,7 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
         rc = take_entry(dir, &entry);
         if (rc == 0) {
             set_entry(dir, &entry, entry_out);
+            dir->state = entry.inode.state;
             return 0;
         }
         if (rc != -ENOENT)
@@ -211,6 +213,11 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
 uint64_t capstan_dir_ino(const struct capstan_dir *dir)
 {
     return dir->ino;
+}
+
+enum capstan_state capstan_dir_state(const struct capstan_dir *dir)
+{
+    return (enum capstan_state)dir->state;
 }
 
 void capstan_dir_seek(struct capstan_dir *dir, uint64_t cookie)

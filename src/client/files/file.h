@@ -20,6 +20,10 @@ int cli_opened(const struct inode *inode, struct capstan_opened **opened_out);
 int cli_open_found(struct capstan_session *session, const char *path,
                    const struct inode *inode, struct capstan_file **file_out);
 
+/** Open an absent file for the writes of its turn. @return as above. */
+int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
+                     struct capstan_file **file_out);
+
 /** Cut or extend the objects of a file of this layout, which is made striped if
  *  it needs be. @return 0; the text is set. */
 int cli_resize(struct capstan_session *session, struct inode *inode,

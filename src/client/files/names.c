@@ -29,6 +29,8 @@ void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
     stat->gid = inode->gid;
     stat->nlink = inode->nlink;
     stat->size = inode->type == INODE_SYMLINK ? inode->special : size;
+    if (inode_is_sealed(inode))
+        stat->size = inode->size;
     stat->atime_ns = inode->atime_ns;
     stat->mtime_ns = inode->mtime_ns;
     stat->ctime_ns = inode->ctime_ns;
@@ -47,10 +49,11 @@ void cli_stat_quick(struct capstan_stat *stat, const struct cli_found *found)
     if (stat == NULL)
         return;
     if (is_file)
-        cli_size_times(&inode, found->object_mtime_ns);
+        inode_take_time(&inode, found->object_mtime_ns);
     cli_stat_set(stat, &inode, found->object_size);
     stat->is_partial = inode.type == INODE_DIR ||
-                       (is_file && layout_columns(&inode.layout) != 1);
+                       (is_file && layout_columns(&inode.layout) != 1 &&
+                        !inode_is_sealed(&inode));
     if (stat->is_partial)
         stat->size = 0;
 }

@@ -22,7 +22,7 @@
 uint32_t cli_mode(uint32_t mode, uint32_t usual);
 
 /** Public attributes of an inode whose data has this size; times are those of
- *  the inode (cli_size_times()). stat may be NULL. */
+ *  the inode (inode_take_time()). stat may be NULL. */
 void cli_stat_set(struct capstan_stat *stat, const struct inode *inode,
                   uint64_t size);
 

@@ -115,6 +115,10 @@ static int judge(struct capstan_session *session, struct open_args *args)
         return cli_fail(session, -ERR_PROTOCOL, "%s: layout", file->path);
     if (cli_layout_known(session, &inode->layout) != 0)
         return cli_fail(session, -ERR_CLUSTER, "%s: layout", file->path);
+    if ((file->flags & CAPSTAN_OPEN_WRITE) && inode->state != INODE_WRITABLE &&
+        file->turn == 0)
+        return cli_fail_said(session, -EPERM, PROTO_SEALED_TEXT, "%s",
+                             file->path);
     file->inode = *inode;
     return 0;
 }
@@ -216,7 +220,9 @@ static void keep_ahead(const struct capstan_session *session,
         return;
     if ((file->flags & (CAPSTAN_OPEN_CREATE | CAPSTAN_OPEN_TRUNCATE)) ||
         found->inode.layout.is_striped ||
-        found->object_size != found->data_len ||
+        (inode_is_sealed(&found->inode) ? found->inode.size
+                                        : found->object_size) !=
+            found->data_len ||
         found->data_len == CLI_AHEAD_MAX) {
         free(file->ahead);
         file->ahead = NULL;
@@ -350,6 +356,19 @@ int cli_open_found(struct capstan_session *session, const char *path,
     if (rc != 0)
         return rc;
     args.found.inode = *inode;
+    return finish(session, &args, judge(session, &args), file_out);
+}
+
+int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
+                     struct capstan_file **file_out)
+{
+    struct open_args args = {.found.inode = *inode};
+    int rc = prepare(session, "fetched file",
+                     CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &args);
+
+    if (rc != 0)
+        return rc;
+    args.file->turn = inode->turn;
     return finish(session, &args, judge(session, &args), file_out);
 }
 

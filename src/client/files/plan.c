@@ -3,14 +3,15 @@
  * Telling servers what will be read soon.
  *
  * The happy path: the runs are encoded, a message at a time, and each message
- * goes to all columns at once, which take from it what is theirs.
+ * goes to all columns at once, which take from it what is theirs. A sealed file
+ * is asked for at its home first: if it is absent, that queues its fetch.
  *
  * Possible failure modes are: a server that is slow or gone: a plan is advice,
  * so it is not waited for longer than PLAN_WAIT_NS, and the end of a long one is
  * not told.
  */
 #include "client/files/file.h"
-#include "client/session/call.h"
+#include "client/io/absent.h"
 
 #include "base/mem.h"
 
@@ -85,6 +86,18 @@ static int send_all(struct plan *plan, uint32_t length)
     return rc == 0 ? 0 : cli_call_fail(session, failed, plan->file->path);
 }
 
+static int want_sealed(struct plan *plan)
+{
+    struct capstan_file *file = plan->file;
+    struct cli_call call = cli_want_call(file->session, file->inode.ino);
+
+    if (cli_call(file->session, &call, plan->deadline_ns) == 0)
+        file->inode = call.rep.want.inode;
+    else if (call.rc != -EAGAIN)
+        return cli_call_fail(file->session, &call, file->path);
+    return 0;
+}
+
 int capstan_file_plan(struct capstan_file *file, const struct capstan_run *runs,
                       size_t nruns, uint64_t *bytes_out)
 {
@@ -107,7 +120,9 @@ int capstan_file_plan(struct capstan_file *file, const struct capstan_run *runs,
     plan->calls = mem_calloc(plan->ncalls, sizeof(*plan->calls));
     if (plan->calls == NULL)
         rc = cli_fail(session, -ENOMEM, "plan to read %s", file->path);
-    while (rc == 0 && at < nruns &&
+    if (rc == 0 && inode_is_sealed(&file->inode))
+        rc = want_sealed(plan);
+    while (rc == 0 && at < nruns && file->inode.state != INODE_ABSENT &&
            clock_now(session->clock) < plan->deadline_ns - PLAN_WAIT_NS / 2) {
         size_t first = at;
         uint32_t length = encode(plan, runs, nruns, &at);

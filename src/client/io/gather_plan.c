@@ -38,7 +38,7 @@ static bool must_be_single(const struct capstan_piece *piece)
     if (!layout->is_striped && layout->width > 1 &&
         piece->offset + piece->length > layout->stripe_size)
         return true;
-    return piece->length > PIECE_MAX ||
+    return piece->length > PIECE_MAX || file->inode.state == INODE_ABSENT ||
            has_old_pass(file->session, file->inode.ino);
 }
 

@@ -16,6 +16,10 @@
  * else what is missing below the size is a hole, and is zeroed. The end of the
  * file is what that one question told, for the whole operation.
  *
+ * The size of a sealed file is known beforehand. A read that finds it absent, by
+ * its record or by a column's answer, waits for a mover (IO_WANT) and then reads
+ * all again. Only a column that says that it is sealed may have holes.
+ *
  * Offsets are always mapped over the layout's full width. Of a stuffed file
  * only column 0 is asked, whose first stripe is the same in both states, so a
  * file that becomes striped under a read never gives it wrong bytes.
@@ -28,6 +32,7 @@
 #include "client/io/io.h"
 
 #include "base/mem.h"
+#include "client/io/absent.h"
 #include "client/io/open_file.h"
 #include "client/io/readahead.h"
 #include "client/io/size.h"
@@ -103,6 +108,8 @@ static void stop_all(struct capstan_request *request)
         cli_size_stop(session, request->size);
     if (request->stripe != NULL)
         cli_call_stop(session, request->stripe);
+    if (request->want != NULL)
+        cli_call_stop(session, &request->want->call);
 }
 
 static void release(struct capstan_request *request)
@@ -110,10 +117,12 @@ static void release(struct capstan_request *request)
     io_memory_fini(request->session->net, &request->memory);
     free(request->size);
     free(request->stripe);
+    free(request->want);
     free(request->parts);
     free(request->slab);
     request->size = NULL;
     request->stripe = NULL;
+    request->want = NULL;
     request->parts = NULL;
     request->nparts = 0;
     request->slab = NULL;
@@ -241,13 +250,27 @@ static void generate(struct capstan_request *request)
     }
 }
 
+/* Does a column of a sealed file lack bytes, and not vouch for the hole? */
+static bool is_missing(const struct io_part *part)
+{
+    const struct capstan_request *request = part->request;
+
+    return request->is_sealed && !part->is_sealed &&
+           part->object_size < layout_object_size(request->map.stripe_size,
+                                                  request->map.columns,
+                                                  part->column, request->eof) &&
+           io_part_is_short(part);
+}
+
 static void collect_part(struct capstan_request *request, struct io_part *part)
 {
     part->state = IO_PART_FREE;
     io_part_let_go(part);
     request->nsent--;
     request->moved += part->moved;
-    if (part->rc != 0) {
+    if (part->rc == -ERR_ABSENT || (part->rc == 0 && is_missing(part))) {
+        request->is_absent = true;
+    } else if (part->rc != 0) {
         fail_part(request, part, part->rc);
     } else if (request->is_write) {
         request->session->bytes_written += part->moved;
@@ -324,7 +347,7 @@ static enum io_state step_run(struct capstan_request *request)
     if (request->rc == -ETIMEDOUT)
         return finish(request);
     wants_size = request->is_short && !request->has_eof;
-    if (request->rc == 0 && !wants_size) {
+    if (request->rc == 0 && !wants_size && !request->is_absent) {
         generate(request);
         if (request->is_all_given || request->nsent == 0)
             send_open(request);
@@ -332,6 +355,8 @@ static enum io_state step_run(struct capstan_request *request)
     }
     if (request->nsent > 0)
         return IO_RUN;
+    if (request->rc == 0 && request->is_absent)
+        return IO_WANT;
     if (request->rc == 0 && wants_size)
         return IO_SIZE;
     if (request->rc == 0 && !request->is_all_given && request->is_staged)
@@ -356,6 +381,19 @@ static void restart(struct capstan_request *request)
     request->is_all_given = false;
 }
 
+/* The file turns out to be sealed: read all again, as of such a one. */
+static enum io_state take_sealed(struct capstan_request *request,
+                                 const struct inode *inode)
+{
+    request->file->inode = *inode;
+    request->is_spread |= inode->layout.is_striped;
+    request->is_sealed = request->has_eof = true;
+    request->is_absent = false;
+    request->eof = inode->size;
+    restart(request);
+    return io_first_state(request);
+}
+
 static void fill_short(struct capstan_request *request)
 {
     struct io_part *part;
@@ -373,6 +411,7 @@ static void fill_short(struct capstan_request *request)
 static enum io_state take_size(struct capstan_request *request)
 {
     struct cli_size *size = request->size;
+    enum io_state next = IO_RUN;
 
     if (size->rc != 0) {
         fail_call(request, size->rc, size->failed);
@@ -380,7 +419,9 @@ static enum io_state take_size(struct capstan_request *request)
     }
     request->has_eof = true;
     request->eof = size->size;
-    if (!request->is_spread && size->inode.layout.is_striped) {
+    if (inode_is_sealed(&size->inode)) {
+        next = take_sealed(request, &size->inode);
+    } else if (!request->is_spread && size->inode.layout.is_striped) {
         request->file->inode = size->inode;
         request->is_spread = true;
         restart(request);
@@ -390,7 +431,7 @@ static enum io_state take_size(struct capstan_request *request)
     cli_size_stop(request->session, size);
     free(size);
     request->size = NULL;
-    return IO_RUN;
+    return next;
 }
 
 static enum io_state step_size(struct capstan_request *request)
@@ -408,6 +449,36 @@ static enum io_state step_size(struct capstan_request *request)
         cli_size_start(request->session, size, request->guard_ns);
     }
     return cli_size_step(request->session, size) ? take_size(request) : IO_SIZE;
+}
+
+/* Its bounces go back meanwhile, for the reads of other files. */
+static enum io_state step_want(struct capstan_request *request)
+{
+    struct cli_want *want = request->want;
+
+    if (want == NULL)
+        want = request->want = mem_calloc(1, sizeof(*want));
+    if (want == NULL) {
+        io_request_fail(request, -ENOMEM, "", "absent");
+        return finish(request);
+    }
+    if (!want->is_active) {
+        restart(request);
+        cli_want_start(request->session, want, request->file->inode.ino,
+                       !request->is_nowait);
+    }
+    request->guard_ns = cli_deadline(request->session);
+    if (!cli_want_step(request->session, want))
+        return IO_WANT;
+    if (want->rc == 0 && want->inode.state == INODE_SEALED)
+        return take_sealed(request, &want->inode);
+    if (want->rc == 0)
+        request->file->inode = want->inode;
+    if (want->rc == 0 || want->rc == -EAGAIN)
+        io_request_fail(request, -ENODATA, "", "absent");
+    else
+        io_request_fail(request, want->rc, want->text, "absent");
+    return finish(request);
 }
 
 static enum io_state step_ahead(struct capstan_request *request)
@@ -463,6 +534,7 @@ static void pump(struct capstan_request *request)
         [IO_STRIPE] = step_stripe,
         [IO_RUN] = step_run,
         [IO_SIZE] = step_size,
+        [IO_WANT] = step_want,
     };
     enum io_state before;
 
@@ -505,6 +577,18 @@ int cli_requests_pump(struct capstan_session *session)
         moved += request->state == IO_DONE;
     }
     return moved;
+}
+
+uint64_t cli_requests_next_timer(const struct capstan_session *session)
+{
+    const struct capstan_request *request;
+    uint64_t next = UINT64_MAX;
+
+    DL_FOREACH(session->requests, request)
+        if (request->state == IO_WANT && request->want != NULL &&
+            request->want->ask_ns < next)
+            next = request->want->ask_ns;
+    return next;
 }
 
 void cli_request_stop(struct capstan_request *request)

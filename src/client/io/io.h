@@ -61,6 +61,7 @@ struct io_part {
     int rc;
     uint64_t moved;
     uint64_t object_size; /* read: at that time */
+    bool is_sealed;       /* read: the object, and whole */
     union {
         struct proto_req_read read;
         struct proto_req_write write;
@@ -73,6 +74,7 @@ enum io_state {
     IO_STRIPE, /* asks the owner to mark the file striped */
     IO_RUN,    /* parts go out and come back */
     IO_SIZE,   /* bytes were missing: asks for record and size */
+    IO_WANT,   /* the file is absent: waits for a mover */
     IO_DONE,
 };
 
@@ -118,11 +120,18 @@ struct capstan_request {
     uint64_t eof;
     struct cli_size *size;   /* IO_SIZE */
     struct cli_call *stripe; /* IO_STRIPE */
+    struct cli_want *want;   /* IO_WANT, and from then on */
+    bool is_sealed;          /* read: eof is the record's */
+    bool is_absent;          /* a column has said so */
+    bool is_nowait;
     char text[CAPSTAN_ERROR_TEXT_MAX];
 };
 
 /** Move every request on whose calls brought something. @return how many. */
 int cli_requests_pump(struct capstan_session *session);
+
+/** When one that waits for a mover asks again. */
+uint64_t cli_requests_next_timer(const struct capstan_session *session);
 
 /** Move the deadline of every request: the program was elsewhere so long. */
 void cli_requests_extend(struct capstan_session *session, uint64_t ns);

@@ -17,6 +17,7 @@ struct capstan_file {
     unsigned flags;                   /* enum capstan_open_flags */
     bool is_dirty;                    /* written and not yet synced */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
+    uint32_t turn;  /* of the fetch that writes it, or 0 */
     unsigned active;                  /* requests under way */
     uint8_t *ahead; /* the whole file, as it was when it was opened; or NULL */
     uint32_t ahead_len;

@@ -464,6 +464,7 @@ static int take_read(struct io_part *part, const struct proto_rep_read *rep)
 {
     part->moved = rep->bytes;
     part->object_size = rep->object_size;
+    part->is_sealed = rep->is_sealed != 0;
     if (part->req.read.is_inline)
         return scatter(part, &rep->data);
     if (part->req.read.sums_kind != PROTO_SUMS_NONE)
@@ -609,6 +610,7 @@ static int fill_write(struct io_part *part)
     req->column = part->column;
     req->runs = runs_to_send(part);
     req->span = span_to_send(part);
+    req->turn = request->file->turn;
     req->data = inline_data(part);
     if (req->data.data != NULL)
         return 0;

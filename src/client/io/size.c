@@ -49,16 +49,6 @@ static bool end(struct cli_size *size, int rc, const struct cli_call *failed)
  * Files.
  */
 
-void cli_size_times(struct inode *inode, uint64_t object_ns)
-{
-    if (object_ns <= inode->object_ns)
-        return;
-    if (inode->object_ns != 0 || (int64_t)object_ns > inode->mtime_ns)
-        inode->mtime_ns = (int64_t)object_ns;
-    if ((int64_t)object_ns > inode->ctime_ns)
-        inode->ctime_ns = (int64_t)object_ns;
-}
-
 static void see_column(struct cli_size *size, unsigned column,
                        uint64_t object_size, uint64_t mtime_ns)
 {
@@ -94,7 +84,7 @@ static void ask_columns(struct capstan_session *session, struct cli_size *size)
 
 static bool end_file(struct cli_size *size)
 {
-    cli_size_times(&size->inode, size->object_ns);
+    inode_take_time(&size->inode, size->object_ns);
     return end(size, 0, NULL);
 }
 
@@ -106,6 +96,10 @@ static bool see_file(struct capstan_session *session, struct cli_size *size)
         return end(size, -ERR_PROTOCOL, NULL);
     if (cli_layout_known(session, layout) != 0)
         return end(size, -ERR_CLUSTER, NULL);
+    if (inode_is_sealed(&size->inode)) {
+        size->size = size->inode.size;
+        return end(size, 0, NULL);
+    }
     see_column(size, 0, size->found.object_size, size->found.object_mtime_ns);
     if (layout_columns(layout) == 1)
         return end_file(size);
@@ -184,6 +178,12 @@ bool cli_size_step(struct capstan_session *session, struct cli_size *size)
             return false;
     for (i = 0; i < size->ncalls; i++) {
         call = &size->calls[i];
+        if (call->rc == -ERR_ABSENT) { /* the record knows the size by now */
+            cli_size_stop(session, size);
+            size->has_found = false;
+            cli_size_start(session, size, size->deadline_ns);
+            return false;
+        }
         if (call->rc != 0)
             return end(size, call->rc, call);
         if (size->inode.type == INODE_DIR)

@@ -3,7 +3,7 @@
  * What an inode is now, with what is spread over targets: a GETATTR at its home,
  * which knows its own column; then, of a striped file, an OBJ_STAT to each
  * other column, and of a directory a DIR_STATE to each target that holds
- * entries. No size is kept anywhere, so none is ever stale.
+ * entries. Only the size of a sealed file is kept, so none is ever stale.
  *
  * Units    bytes, nanoseconds.
  * Threads  the session's owner.
@@ -49,8 +49,5 @@ void cli_size_stop(struct capstan_session *session, struct cli_size *size);
 /** Start, wait and stop; on failure the text is set: "<what>: <cause>". */
 int cli_size_run(struct capstan_session *session, struct cli_size *size,
                  uint64_t deadline_ns, const char *what);
-
-/** The times of a file, whose objects last changed at object_ns. */
-void cli_size_times(struct inode *inode, uint64_t object_ns);
 
 #endif

@@ -173,13 +173,20 @@ static void set_map(struct capstan_request *request)
     request->is_spread = layout->is_striped || layout->width == 1;
     request->cursor.runs = request->runs;
     request->cursor.nruns = request->nruns;
+    request->is_sealed = request->has_eof =
+        !request->is_write && inode_is_sealed(&request->file->inode);
+    request->eof = request->file->inode.size;
 }
 
-/* A write that leaves stripe 0 of a stuffed file makes it striped first. */
+/* A write that leaves stripe 0 of a stuffed file makes it striped first. The
+ * columns of a file that was never fetched do not know that it is absent. */
 enum io_state io_first_state(const struct capstan_request *request)
 {
     size_t i;
 
+    if (request->is_sealed && request->file->inode.state == INODE_ABSENT &&
+        split_bytes_below(request->runs, request->nruns, request->eof) > 0)
+        return IO_WANT;
     if (request->is_spread || !request->is_write)
         return IO_RUN;
     for (i = 0; i < request->nruns; i++)
@@ -240,6 +247,7 @@ static int begin(const struct capstan_request *like,
     request->file = file;
     request->is_write = like->is_write;
     request->is_leased = like->is_leased;
+    request->is_nowait = like->is_leased || like->session->is_nowait;
     rc = prepare(request, runs, nruns);
     if (rc != 0) {
         destroy(request);

@@ -174,6 +174,12 @@ static void read_done(struct obj_io *io)
     bool is_good = io->result >= 0;
 
     spend(scrub, io->length);
+    if (io->result == -ERR_ABSENT) { /* what it holds is nobody's data yet */
+        scrub->objects++;
+        scrub->offset = 0;
+        next_object(scrub);
+        return;
+    }
     if (io->result < 0 && io->length > BLOCK) {
         scrub->single = next; /* which of them is it? */
         next = io->offset;

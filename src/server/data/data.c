@@ -123,6 +123,7 @@ void data_destroy(struct data **data_p)
 
     if (data == NULL)
         return;
+    uses_fini(&data->uses);
     free(data->job_sums);
     free(data->lines_all);
     free(data->jobs_all);

@@ -28,6 +28,7 @@
 #include "rpc/rpc.h"
 #include "server/data/leases.h"
 #include "server/data/pieces.h"
+#include "server/data/uses.h"
 #include "store/obj.h"
 
 #include <stdbool.h>
@@ -116,6 +117,7 @@ struct job {
     uint64_t client;
     uint64_t losses; /* read: net_losses() when it began */
     uint64_t ino;
+    uint32_t turn; /* write: of a fetch, or 0 */
     uint64_t key;
     uint64_t addr;
     uint64_t object_size; /* read: when it began */
@@ -144,6 +146,7 @@ struct job {
 struct data {
     struct pool pool;
     struct leases leases;
+    struct uses uses;
     struct slot *slots_all, *slots_free;
     uint32_t *slot_sums, *job_sums;
     unsigned nslots_free;

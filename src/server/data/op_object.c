@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on one object: obj_stat, obj_truncate, obj_allocate, obj_sync,
- * obj_destroy.
+ * obj_destroy, obj_state.
  *
  * The happy path: one operation of the object store, then the answer. A sync
  * is one of the names too, at the same time, for a file that is durable has a
@@ -82,7 +82,7 @@ static void answer(struct object_task *task, int rc,
     struct srv_target *target = task->target;
 
     if (!target->is_closing)
-        rpc_reply(task->request, rc, rep, NULL);
+        srv_reply(task->request, rc, rep, NULL);
     task->next = target->objects_free;
     target->objects_free = task;
 }
@@ -104,7 +104,8 @@ static void stat_done(struct obj_io *io)
 {
     union proto_rep rep = {.obj_stat = {io->size_out, io->mtime_ns_out}};
 
-    answer((struct object_task *)io, code_of(io), &rep);
+    answer((struct object_task *)io,
+           io->state_out == OBJ_ABSENT ? -ERR_ABSENT : code_of(io), &rep);
 }
 
 void op_obj_stat(struct srv_target *target, struct rpc_request *request)
@@ -121,6 +122,54 @@ void op_obj_destroy(struct srv_target *target, struct rpc_request *request)
         task_take(target, request, OBJ_DESTROY,
                   request->body.obj_destroy.ino, plain_done);
 
+    obj_submit(target->objects, &task->io);
+}
+
+/*
+ * obj_state
+ */
+
+static void state_done(struct obj_io *io)
+{
+    struct object_task *task = (struct object_task *)io;
+    struct uses *uses = &task->target->data->uses;
+    union proto_rep rep = {.obj_state = {io->state_out == OBJ_SEALED,
+                                         io->size_out, io->mtime_ns_out, 0,
+                                         UINT64_MAX}};
+    struct use *use = uses_find(uses, io->ino);
+
+    if (use != NULL && io->verb == OBJ_MARK && io->result >= 0) {
+        *use = (struct use){0};
+    } else if (use != NULL) {
+        rep.obj_state.read_bytes = use->bytes;
+        rep.obj_state.read_age_ns = clock_now(task->target->clock) - use->at_ns;
+    }
+    answer(task, code_of(io), &rep);
+}
+
+void op_obj_state(struct srv_target *target, struct rpc_request *request)
+{
+    static const enum obj_mark marks[PROTO_MARK_NOTHING + 1] = {
+        [PROTO_MARK_SEAL] = OBJ_SEAL,
+        [PROTO_MARK_RELEASE] = OBJ_RELEASE,
+        [PROTO_MARK_BEGIN_FETCH] = OBJ_BEGIN_FETCH,
+        [PROTO_MARK_END_FETCH] = OBJ_END_FETCH,
+        [PROTO_MARK_RESEAL] = OBJ_RESEAL,
+    };
+    const struct proto_req_obj_state *req = &request->body.obj_state;
+    struct object_task *task;
+
+    if (req->mark > PROTO_MARK_NOTHING || req->ino == 0) {
+        rpc_reply(request, -EINVAL, NULL, NULL);
+        return;
+    }
+    task = task_take(target, request,
+                     req->mark == PROTO_MARK_NOTHING ? OBJ_STAT : OBJ_MARK,
+                     req->ino, state_done);
+    task->io.wants_state = true;
+    task->io.mark = marks[req->mark];
+    task->io.turn = req->turn;
+    task->io.length = req->size;
     obj_submit(target->objects, &task->io);
 }
 

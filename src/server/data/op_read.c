@@ -66,6 +66,7 @@ static void answer(struct job *job)
     if (job->rc == 0 && has_lost(job))
         job_fail(job, -ERR_BUSY, NULL);
     rep.read.object_size = job->object_size;
+    rep.read.is_sealed = job->stat.state_out == OBJ_SEALED;
     rep.read.bytes = job->bytes;
     if (job->has_fold) {
         fold = htole64(job->fold);
@@ -103,8 +104,8 @@ static void stat_done(struct obj_io *io)
     struct job *job =
         (struct job *)((char *)io - offsetof(struct job, stat));
 
-    if (io->result < 0) {
-        job_fail(job, (int)io->result, NULL);
+    if (io->result < 0 || io->state_out == OBJ_ABSENT) {
+        job_fail(job, io->result < 0 ? (int)io->result : -ERR_ABSENT, NULL);
         job_settle(job);
         return;
     }
@@ -162,6 +163,7 @@ void op_read(struct srv_target *target, struct rpc_request *request)
     job->stat = (struct obj_io){.verb = OBJ_STAT,
                                 .ino = req->ino,
                                 .is_size_only = true,
+                                .wants_state = true,
                                 .done = stat_done};
     obj_submit(target->objects, &job->stat);
 }

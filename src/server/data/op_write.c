@@ -48,7 +48,7 @@ static void answer(struct job *job)
         srv_count(job->target, COUNTER_inline_bytes,
                   job->is_inline ? job->bytes : 0);
     }
-    rpc_reply(job->request, job->rc, &rep, job->text);
+    srv_reply(job->request, job->rc, &rep, job->text);
 }
 
 /* Are the runs on this column exactly as long as the data that came along? */
@@ -100,6 +100,7 @@ void op_write(struct srv_target *target, struct rpc_request *request)
     job->steps = job->is_inline ? inline_steps : rma_steps;
     job->answer = answer;
     job->ino = req->ino;
+    job->turn = req->turn;
     job->key = req->key;
     job->addr = req->addr;
     if (!is_sound(job, req)) {

@@ -10,7 +10,7 @@
  *
  * Possible failure modes are those of extents and moves, told to the job; a
  * read that ends early (the object was cut meanwhile) leaves zeros, never what
- * the buffer held before.
+ * the buffer held before. One that was released meanwhile fails.
  */
 #include "base/err.h"
 #include "server/data/data.h"
@@ -87,6 +87,7 @@ static void add_extent(struct slot *slot, const struct piece *piece)
     extent->io.memory = slot->job->is_in_place ? (void *)slot->job->source
                                                : slot->memory + slot->fill;
     extent->io.sums = NULL;
+    extent->io.turn = slot->job->turn;
     extent->io.is_compared_later = slot->job->is_compared_later;
 }
 
@@ -206,6 +207,9 @@ static void extent_done(struct obj_io *io)
     struct slot *slot = ((struct slot_extent *)io)->slot;
     struct job *job = slot->job;
 
+    if (io->state_out == OBJ_SEALED && io->result > 0)
+        uses_note(&job->target->data->uses, io->ino, (uint64_t)io->result,
+                  clock_now(job->target->clock));
     if (io->result == -ERR_CORRUPT)
         job_fail_corrupt(job, io->bad_offset, "on the device");
     else if (io->result < 0)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on names and inodes that are one step in the executor: lookup,
- * getattr, setattr, create, mkdir, make, set_striped, dir_state.
+ * getattr, setattr, create, mkdir, make, import, set_striped,
+ * dir_state.
  *
  * The happy path: the handler checks that the name is this target's, takes a
  * task and submits it; run_*() does the work on the names thread, with the
@@ -20,6 +21,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "server/access.h"
+#include "server/data/data.h"
 #include "server/names/task.h"
 #include "server/server.h"
 
@@ -73,7 +75,7 @@ static void answer(struct names_task *task, int rc)
     struct srv_target *target = task->target;
 
     if (!target->is_closing)
-        rpc_reply(task->request, rc, &task->rep, NULL);
+        srv_reply(task->request, rc, &task->rep, task->text);
     task->next = target->names_free;
     target->names_free = task;
 }
@@ -83,9 +85,9 @@ void names_task_finish(struct names_op *op)
     answer((struct names_task *)op, op->rc);
 }
 
-static struct names_task *task_take(struct srv_target *target,
-                                    struct rpc_request *request,
-                                    const struct names_plan *plan)
+struct names_task *names_task_take(struct srv_target *target,
+                                   struct rpc_request *request,
+                                   const struct names_plan *plan)
 {
     struct names_task *task = target->names_free;
 
@@ -95,6 +97,7 @@ static struct names_task *task_take(struct srv_target *target,
     task->request = request;
     task->stat = (struct obj_io){.verb = OBJ_STAT};
     task->rep = (union proto_rep){0};
+    task->text = NULL;
     task->is_fresh = false;
     task->op.run = plan->run;
     task->op.done = plan->done;
@@ -107,7 +110,8 @@ static struct names_task *task_take(struct srv_target *target,
 void names_task_submit(struct srv_target *target, struct rpc_request *request,
                        const struct names_plan *plan)
 {
-    names_exec_submit(target->exec, &task_take(target, request, plan)->op);
+    names_exec_submit(target->exec,
+                      &names_task_take(target, request, plan)->op);
 }
 
 /* For a name that must be ours. */
@@ -259,7 +263,10 @@ static void stat_done(struct obj_io *io)
 
     task->rep.getattr.object_size = io->size_out;
     task->rep.getattr.object_mtime_ns = io->mtime_ns_out;
-    answer(task, io->result < 0 ? (int)io->result : 0);
+    if (io->state_out == OBJ_ABSENT) /* since its record was read */
+        answer(task, -ERR_BUSY);
+    else
+        answer(task, io->result < 0 ? (int)io->result : 0);
 }
 
 static void ask_stat(struct names_task *task, uint64_t ino, obj_done_fn *done)
@@ -274,13 +281,23 @@ static void data_read(struct obj_io *io)
     struct names_task *task =
         (struct names_task *)((char *)io - offsetof(struct names_task, stat));
 
+    if (io->result == -ERR_ABSENT) { /* since its record was read */
+        answer(task, inode_is_sealed(&task->rep.getattr.inode) ? 0 : -ERR_BUSY);
+        return;
+    }
     if (io->result < 0 || task->target->is_closing) {
         answer(task, io->result < 0 ? (int)io->result : 0);
         return;
     }
     task->rep.getattr.data.data = task->data;
     task->rep.getattr.data.len = (uint32_t)io->result;
-    ask_stat(task, io->ino, stat_done);
+    if (!inode_is_sealed(&task->rep.getattr.inode)) {
+        ask_stat(task, io->ino, stat_done);
+        return;
+    }
+    uses_note(&task->target->data->uses, io->ino, (uint64_t)io->result,
+              clock_now(task->target->clock));
+    answer(task, 0);
 }
 
 static uint32_t want_of(const struct names_task *task)
@@ -300,6 +317,12 @@ static void inode_done(struct names_op *op)
 
     if (op->rc != 0 || inode->type != INODE_FILE || task->rep.getattr.is_away ||
         inode->layout.targets[0] != task->target->config.target) {
+        names_task_finish(op);
+        return;
+    }
+    if (inode_is_sealed(inode) &&
+        (inode->state == INODE_ABSENT || inode->size >= want ||
+         inode->layout.is_striped)) {
         names_task_finish(op);
         return;
     }
@@ -329,9 +352,9 @@ bool is_home(const struct srv_target *target, uint64_t ino)
     return ino_home(ino, target->cluster->target_ids) == target->config.target;
 }
 
-/* For an inode that must be ours. */
-static void submit_home(struct srv_target *target, struct rpc_request *request,
-                        uint64_t ino, const struct names_plan *plan)
+void names_task_submit_home(struct srv_target *target,
+                            struct rpc_request *request, uint64_t ino,
+                            const struct names_plan *plan)
 {
     if (is_home(target, ino))
         names_task_submit(target, request, plan);
@@ -344,7 +367,7 @@ void op_getattr(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {
         .run = run_getattr, .done = inode_done, .is_short = true};
 
-    submit_home(target, request, request->body.getattr.ino, &plan);
+    names_task_submit_home(target, request, request->body.getattr.ino, &plan);
 }
 
 static void run_is_linked(struct names_op *op, struct names *names)
@@ -363,7 +386,7 @@ void op_is_linked(struct srv_target *target, struct rpc_request *request)
     static const struct names_plan plan = {
         .run = run_is_linked, .done = names_task_finish, .is_short = true};
 
-    submit_home(target, request, request->body.is_linked.ino, &plan);
+    names_task_submit_home(target, request, request->body.is_linked.ino, &plan);
 }
 
 /*
@@ -388,6 +411,9 @@ static void run_setattr(struct names_op *op, struct names *names)
         op->rc = names_inode_get(names, req->ino, &rep->inode);
     if (op->rc == 0)
         op->rc = cred_may_change(&cred, &rep->inode, &change);
+    if (op->rc == 0 && rep->inode.state != INODE_WRITABLE &&
+        (req->valid & (CHANGE_SIZE | CHANGE_WRITTEN)))
+        op->rc = -ERR_SEALED;
     if (op->rc != 0)
         return;
     cred_apply(&cred, &change, clock_wall(task->target->clock), &rep->inode);
@@ -421,7 +447,7 @@ void op_setattr(struct srv_target *target, struct rpc_request *request)
     uint64_t ino = request->body.setattr.ino;
 
     if (is_home(target, ino))
-        ask_stat(task_take(target, request, &plan), ino, setattr_stated);
+        ask_stat(names_task_take(target, request, &plan), ino, setattr_stated);
     else
         rpc_reply(request, -ESTALE, NULL, NULL);
 }
@@ -637,6 +663,61 @@ void op_make(struct srv_target *target, struct rpc_request *request)
 }
 
 /*
+ * import: name, absent file and origin
+ */
+
+static void run_import(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_import *req = &task->request->body.import;
+    struct name name = name_of(req->parent, &req->text);
+    struct inode inode = {
+        .type = INODE_FILE,
+        .mode = req->mode & MODE_MASK,
+        .uid = req->uid,
+        .gid = req->gid,
+        .state = req->size > 0 ? INODE_ABSENT : INODE_SEALED,
+        .size = req->size,
+    };
+    struct origin origin;
+
+    if (is_decided(task, names, &task->rep.import.inode) ||
+        is_refused(task, names, &name))
+        return;
+    op->rc = origin_decode(req->origin.data, req->origin.len, &origin);
+    if (op->rc == 0)
+        op->rc = choose_layout(task->target, &(struct proto_req_create){0},
+                               &inode.layout);
+    if (op->rc != 0)
+        return;
+    inode.layout.is_striped =
+        inode.layout.width > 1 && inode.size > inode.layout.stripe_size;
+    stamp(task->target, &inode);
+    inode.mtime_ns = (int64_t)req->mtime_ns;
+    op->rc = names_insert(names, &name, &inode);
+    task->rep.import.inode = inode;
+    if (op->rc != 0)
+        return;
+    origin.used_ns = inode.ctime_ns;
+    op->rc = names_origin_put(names, inode.ino, &origin);
+    op->is_broken = op->rc != 0;
+    if (op->rc == 0)
+        names_task_keep(task, names);
+}
+
+void op_import(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_import,
+                                           .done = names_task_finish,
+                                           .is_write = true,
+                                           .is_short = true};
+
+    space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
+    submit_owned(target, request, request->body.import.parent,
+                 &request->body.import.text, &plan);
+}
+
+/*
  * set_striped: durable before it is answered, since afterwards bytes land on
  * other targets.
  */
@@ -650,6 +731,8 @@ static void run_set_striped(struct names_op *op, struct names *names)
     op->rc = names_inode_get(names, req->ino, inode);
     if (op->rc == 0 && inode->type != INODE_FILE)
         op->rc = inode->type == INODE_DIR ? -EISDIR : -EINVAL;
+    if (op->rc == 0 && inode->state != INODE_WRITABLE)
+        op->rc = -ERR_SEALED;
     if (op->rc != 0 || inode->layout.is_striped)
         return;
     inode->layout.is_striped = true;
@@ -663,7 +746,8 @@ void op_set_striped(struct srv_target *target, struct rpc_request *request)
                                            .is_write = true,
                                            .wants_sync = true};
 
-    submit_home(target, request, request->body.set_striped.ino, &plan);
+    names_task_submit_home(target, request, request->body.set_striped.ino,
+                           &plan);
 }
 
 /*

@@ -173,6 +173,7 @@ static void ask_sizes(struct listing *listing)
             break;
         listing->at += next - at;
         if (entry.inode.type == INODE_FILE && !entry.is_away &&
+            !inode_is_sealed(&entry.inode) &&
             entry.inode.layout.targets[0] == listing->target->config.target)
             ask_size(listing, at, entry.inode.ino);
     }

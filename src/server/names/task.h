@@ -19,8 +19,10 @@ struct names_task {
     struct rpc_request *request;
     union proto_rep rep;
     struct obj_io stat;
+    const char *text; /* with a failure: more words, or NULL */
     bool is_fresh; /* run() made a file, with a number of its own */
-    uint8_t data[PROTO_INLINE_MAX]; /* that the reply's byte fields point to */
+    /* That the reply's byte fields point to. */
+    _Alignas(uint64_t) uint8_t data[PROTO_INLINE_MAX];
     struct names_task *next;
 };
 
@@ -33,9 +35,19 @@ struct names_plan {
     bool is_short;
 };
 
+/** Take a task for a request; the caller submits it. */
+struct names_task *names_task_take(struct srv_target *target,
+                                   struct rpc_request *request,
+                                   const struct names_plan *plan);
+
 /** Take a task for a request and submit it. */
 void names_task_submit(struct srv_target *target, struct rpc_request *request,
                        const struct names_plan *plan);
+
+/** The same for an inode that must be ours; else it answers -ESTALE. */
+void names_task_submit_home(struct srv_target *target,
+                            struct rpc_request *request, uint64_t ino,
+                            const struct names_plan *plan);
 
 /** Answer the task's request and give the task back. */
 void names_task_finish(struct names_op *op);

@@ -571,6 +571,9 @@ void verb_start(struct files_store *store, struct obj_io *io)
     case OBJ_INSPECT:
         end_op(store, io, 0);
         break;
+    case OBJ_MARK:
+        end_op(store, io, -ENOTSUP);
+        break;
     }
 }
 
@@ -598,6 +601,7 @@ void verb_go_on(struct files_store *store, struct obj_io *io, int result)
         break;
     case OBJ_STAT:
     case OBJ_INSPECT:
+    case OBJ_MARK:
         assert(!"ended where it started");
         break;
     }

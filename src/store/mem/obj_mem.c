@@ -203,6 +203,8 @@ static int64_t carry_out(struct obj_mem_disk *disk, struct obj_io *io)
         return (int64_t)io->length;
     case OBJ_INSPECT:
         return 0;
+    case OBJ_MARK:
+        return -ENOTSUP;
     }
     assert(!"a verb of the table");
     return -EINVAL;

@@ -181,6 +181,7 @@ static void destroyed(struct sum_op *op)
     memset(&object->dirty, 0, sizeof(object->dirty));
     memset(&object->stale, 0, sizeof(object->stale));
     object->size = object->nunits = 0;
+    object->seal = (struct sums_seal){0};
     object->has_header = object->is_current = object->has_no_size = false;
     object->is_foreign = false;
     object->is_near = true;

@@ -7,6 +7,7 @@
 
 #include "base/crc32c.h"
 #include "base/err.h"
+#include "store/obj.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -17,6 +18,7 @@
 #define BOOTS_MAGIC 0x42504143u  /* "CAPB" */
 #define FORMAT 1u
 #define FORMAT_NEAR 2u /* of a header: is_near */
+#define FORMAT_SEAL 3u /* of a header: sealed or absent */
 
 struct sector_head {
     uint32_t magic;
@@ -31,7 +33,11 @@ struct header_sector {
     uint64_t boot;
     uint64_t dirty[SUMS_WORDS];
     uint64_t stale[SUMS_WORDS];
-    uint8_t zeros[224];
+    uint64_t size; /* from here on zeros in formats 1 and 2 */
+    uint32_t turn;
+    uint8_t state;
+    uint8_t is_near;
+    uint8_t zeros[210];
 };
 
 struct boots_sector {
@@ -122,14 +128,22 @@ static int open_seal(const void *at, size_t len, uint32_t magic,
 void sums_header_encode(const struct sums_header *header, void *at)
 {
     struct header_sector sector = {0};
+    uint32_t format = header->is_near ? FORMAT_NEAR : FORMAT;
 
+    if (header->seal.state != OBJ_OPEN) {
+        format = FORMAT_SEAL;
+        sector.size = htole64(header->seal.size);
+        sector.turn = htole32(header->seal.turn);
+        sector.state = (uint8_t)header->seal.state;
+        sector.is_near = header->is_near;
+    }
     sector.ino = htole64(header->ino);
     sector.boot = htole64(header->boot);
     for (unsigned i = 0; i < SUMS_WORDS; i++) {
         sector.dirty[i] = htole64(header->dirty.word[i]);
         sector.stale[i] = htole64(header->stale.word[i]);
     }
-    seal(&sector.head, HEADER_MAGIC, header->is_near ? FORMAT_NEAR : FORMAT, 0);
+    seal(&sector.head, HEADER_MAGIC, format, 0);
     memcpy(at, &sector, sizeof(sector));
 }
 
@@ -137,15 +151,17 @@ int sums_header_decode(const void *at, size_t len, uint64_t ino,
                        struct sums_header *header_out)
 {
     struct header_sector sector;
-    int format = open_seal(at, len, HEADER_MAGIC, FORMAT_NEAR);
+    int format = open_seal(at, len, HEADER_MAGIC, FORMAT_SEAL);
 
     if (format < 0)
         return format;
     memcpy(&sector, at, sizeof(sector));
-    if (le64toh(sector.ino) != ino)
+    if (le64toh(sector.ino) != ino || sector.state > OBJ_ABSENT)
         return -ERR_CORRUPT;
     header_out->ino = ino;
-    header_out->is_near = format == FORMAT_NEAR;
+    header_out->is_near = format == FORMAT_NEAR || sector.is_near;
+    header_out->seal = (struct sums_seal){sector.state, le32toh(sector.turn),
+                                          le64toh(sector.size)};
     header_out->boot = le64toh(sector.boot);
     for (unsigned i = 0; i < SUMS_WORDS; i++) {
         header_out->dirty.word[i] = le64toh(sector.dirty[i]);

@@ -37,12 +37,19 @@ struct sums_regions {
     uint64_t word[SUMS_WORDS];
 };
 
+struct sums_seal {
+    uint32_t state; /* enum obj_state */
+    uint32_t turn;
+    uint64_t size; /* of a sealed object */
+};
+
 struct sums_header {
     uint64_t ino;
     uint64_t boot;             /* of the process that wrote it */
     struct sums_regions dirty; /* written to, perhaps not summed or synced */
     struct sums_regions stale; /* of them: to be summed again before use */
     bool is_near; /* the first unit lies behind the header, in one block with it */
+    struct sums_seal seal;
 };
 
 /* Processes that ended in order: their sums may be trusted on this machine

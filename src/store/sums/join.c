@@ -88,6 +88,7 @@ bool writes_join(struct sum_op *op, bool keeps_block)
     for (other = op->next; other != NULL; other = other->next)
         if (other->user->verb == OBJ_WRITE && !other->user->is_repair &&
             !other->is_active && other != task &&
+            other->user->turn == op->user->turn &&
             is_within(other->user, block))
             join(op, other, block);
         else if (is_a_bar(other->user, block))
@@ -117,6 +118,7 @@ static void rider_end(struct sum_op *op, struct obj_io *io, int64_t result)
 {
     io->result = result;
     io->bad_offset = op->bad_offset;
+    io->state_out = state_of(op->object);
     op->store->nactive--;
     obj_line_add(&op->store->ended, io);
 }

@@ -2,8 +2,8 @@
 /*
  * Between the files of the checked store: sums.c (queue, order, driver),
  * io.c (reads and writes), cut.c (truncate, destroy), region.c (load, intent),
- * resum.c (summing again), clean.c (back to the device), unit.c (sums in memory)
- * and mend.c (damaged blocks).
+ * resum.c (summing again), clean.c (back to the device), unit.c (sums in memory),
+ * mend.c (damaged blocks) and state.c (sealed and absent objects).
  *
  * An operation is a caller's request or one of our own; it runs through steps,
  * each of which starts transfers of the store below and goes on when the last
@@ -128,6 +128,7 @@ struct sum_object {
     uint64_t written_ns; /* the last of them */
     struct sums_regions dirty;
     struct sums_regions stale;
+    struct sums_seal seal;
     struct sum_op *ops; /* in order of coming */
     unsigned nwaiting;  /* of them, not begun */
     unsigned nchanging; /* of them, those that change it */
@@ -292,6 +293,13 @@ void riders_fail(struct sum_op *op);
 /* cut.c */
 void truncate_start(struct sum_op *op);
 void destroy_start(struct sum_op *op);
+
+/* state.c */
+/** @return 0, or the code with which a loaded object refuses an operation. */
+int state_refusal(const struct sum_object *object, const struct obj_io *io);
+/** For obj_io.state_out. */
+enum obj_state state_of(const struct sum_object *object);
+void mark_start(struct sum_op *op);
 
 /* region.c */
 void load_start(struct sum_op *op);

@@ -68,6 +68,7 @@ static void take_header(struct sum_op *op, const struct sums_header *header)
     object->is_foreign = header->boot != op->store->config.boot;
     object->dirty = header->dirty;
     object->stale = header->stale;
+    object->seal = header->seal;
     for (unsigned i = 0; !trusts && i < SUMS_WORDS; i++)
         object->stale.word[i] |= object->dirty.word[i];
     object->is_current = trusts;
@@ -242,7 +243,8 @@ void object_header(const struct sum_object *object, uint64_t boot, void *at)
                                  .boot = boot,
                                  .is_near = object->is_near,
                                  .dirty = object->dirty,
-                                 .stale = object->stale};
+                                 .stale = object->stale,
+                                 .seal = object->seal};
 
     sums_header_encode(&header, at);
 }

@@ -222,12 +222,16 @@ static bool is_passive(enum obj_verb verb)
            verb == OBJ_ADVISE || verb == OBJ_INSPECT;
 }
 
+static bool runs_alone(enum obj_verb verb)
+{
+    return verb == OBJ_TRUNCATE || verb == OBJ_DESTROY || verb == OBJ_MARK;
+}
+
 /* Must `later` wait until `earlier` has ended? */
 static bool is_in_the_way(const struct obj_io *earlier,
                           const struct obj_io *later)
 {
-    if (earlier->verb == OBJ_TRUNCATE || earlier->verb == OBJ_DESTROY ||
-        later->verb == OBJ_TRUNCATE || later->verb == OBJ_DESTROY ||
+    if (runs_alone(earlier->verb) || runs_alone(later->verb) ||
         later->verb == OBJ_SYNC)
         return true;
     if (is_passive(earlier->verb) || is_passive(later->verb))
@@ -381,7 +385,7 @@ static bool make_ready(struct sum_op *op)
     uint64_t from, to;
     int stale;
 
-    if (is_passive(verb))
+    if (is_passive(verb) && (object->is_loaded || !op->user->wants_state))
         return true;
     if (verb == OBJ_DESTROY)
         return object->task == NULL;
@@ -390,6 +394,10 @@ static bool make_ready(struct sum_op *op)
             load_start(op);
         return false;
     }
+    if (state_refusal(object, op->user) != 0)
+        return true;
+    if (verb == OBJ_MARK)
+        return object->task == NULL;
     range_of(op, &from, &to);
     while ((stale = sums_regions_find(&object->stale, from, to)) >= 0) {
         if (resum_needless(object, (unsigned)stale))
@@ -413,14 +421,18 @@ static bool try_begin(struct sum_op *op)
         [OBJ_STAT] = stat_start,         [OBJ_SYNC] = sync_start,
         [OBJ_TRUNCATE] = truncate_start, [OBJ_DESTROY] = destroy_start,
         [OBJ_ALLOCATE] = pass_start,     [OBJ_ADVISE] = pass_start,
-        [OBJ_INSPECT] = inspect_start,
+        [OBJ_INSPECT] = inspect_start,   [OBJ_MARK] = mark_start,
     };
 
     if (op->object->task == op || must_wait(op) || !make_ready(op))
         return false;
     op->is_active = true;
     op->object->nwaiting--;
-    start[op->user->verb](op);
+    op->rc = state_refusal(op->object, op->user);
+    if (op->rc != 0)
+        op_end(op, 0);
+    else
+        start[op->user->verb](op);
     return true;
 }
 
@@ -447,6 +459,7 @@ static void leave(struct sum_op *op, int64_t result)
         store->config.others.note_failure(store->config.others.ctx,
                                           (int)op->user->result);
     op->user->bad_offset = op->bad_offset;
+    op->user->state_out = state_of(object);
     obj_line_add(&store->ended, op->user);
     pass_over(op);
     DL_DELETE(object->ops, op);
@@ -507,6 +520,7 @@ static bool is_over(const struct obj_io *io, int64_t *result_out)
     case OBJ_ALLOCATE:
     case OBJ_ADVISE:
     case OBJ_INSPECT:
+    case OBJ_MARK:
         break;
     }
     return false;
@@ -516,7 +530,7 @@ static bool is_over(const struct obj_io *io, int64_t *result_out)
 static struct sum_object *place_of(struct sums_store *store,
                                    const struct obj_io *io)
 {
-    if ((io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE) &&
+    if (obj_changes(io->verb) && io->verb != OBJ_DESTROY &&
         !objects_may_dirty(store, object_find(store, io->ino)))
         return NULL;
     return object_get(store, io->ino);

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "client/io/absent.h"
+
+#include "client/paths/lookup.h"
+
+#include <stdio.h>
+
+#define PAUSE_MIN_NS (2 * NS_PER_MS)
+#define PAUSE_MAX_NS (250 * NS_PER_MS)
+#define GRACE_NS (5 * NS_PER_SEC) /* for a mover to start, or to come back */
+
+struct cli_call cli_want_call(const struct capstan_session *session,
+                              uint64_t ino)
+{
+    return (struct cli_call){.target = cli_home(session, ino),
+                             .opcode = PROTO_OP_want,
+                             .req.want.ino = ino};
+}
+
+static int take_repository(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *repository = &rep->want.repository;
+    struct cli_want *want = ctx;
+
+    snprintf(want->text, sizeof(want->text),
+             "no mover runs: the file's owner must start `capstan mover %.*s`",
+             (int)repository->len, (const char *)repository->data);
+    return 0;
+}
+
+static void ask(struct capstan_session *session, struct cli_want *want)
+{
+    want->ask_ns = UINT64_MAX;
+    cli_call_start(session, &want->call, cli_deadline(session));
+}
+
+void cli_want_start(struct capstan_session *session, struct cli_want *want,
+                    uint64_t ino, bool waits)
+{
+    want->is_active = true;
+    want->began_ns = clock_now(session->clock);
+    want->unserved_ns = UINT64_MAX;
+    want->call = cli_want_call(session, ino);
+    want->call.req.want.waits = waits;
+    want->call.take = take_repository;
+    want->call.take_ctx = want;
+    ask(session, want);
+}
+
+static bool end(struct cli_want *want, int rc, const char *text)
+{
+    want->is_active = false;
+    want->rc = rc;
+    if (text != NULL)
+        snprintf(want->text, sizeof(want->text), "%s", text);
+    return true;
+}
+
+/* A release raises the turn before any column hears of it. So a column that
+ * lacks the file between two answers with the same turn has lost it. */
+static bool end_present(struct cli_want *want, const struct inode *inode)
+{
+    if (inode->state != INODE_SEALED ||
+        (want->was_present && inode->turn == want->inode.turn))
+        return end(want, -EIO,
+                   "a target has lost its part of the sealed file: run "
+                   "`capstan fsck --repair`");
+    want->was_present = true;
+    want->inode = *inode;
+    return end(want, 0, "");
+}
+
+static bool see_answer(struct capstan_session *session, struct cli_want *want)
+{
+    const struct cli_call *call = &want->call;
+    const struct proto_rep_want *rep = &call->rep.want;
+    uint64_t now = clock_now(session->clock);
+    uint64_t pause_ns = (now - want->began_ns) / 8 + PAUSE_MIN_NS;
+    char target[CLI_TARGET_TEXT_MAX];
+
+    if (call->rc != 0 && (call->rc != -EAGAIN || !call->req.want.waits))
+        return end(want, call->rc,
+                   call->rpc.text[0] != '\0'
+                       ? call->rpc.text
+                       : cli_target_text(session, call->target, target));
+    if (call->rc == 0 && rep->inode.state != INODE_ABSENT)
+        return end_present(want, &rep->inode);
+    if (!call->req.want.waits) {
+        want->inode = rep->inode;
+        return end(want, 0, "");
+    }
+    if (call->rc != 0 || rep->has_mover)
+        want->unserved_ns = UINT64_MAX;
+    else if (want->unserved_ns == UINT64_MAX || call->rpc.tries > 1)
+        want->unserved_ns = now; /* also if the home may have been away */
+    else if (now - want->unserved_ns >= GRACE_NS)
+        return end(want, -EIO, NULL);
+    want->ask_ns = now + (pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS);
+    return false;
+}
+
+bool cli_want_step(struct capstan_session *session, struct cli_want *want)
+{
+    uint64_t now = clock_now(session->clock);
+
+    if (want->ask_ns == UINT64_MAX)
+        return want->call.is_done && see_answer(session, want);
+    if (now >= want->ask_ns) {
+        want->call.req.want.waited_ns = now - want->began_ns;
+        ask(session, want);
+    }
+    return false;
+}
+
+void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait)
+{
+    session->is_nowait = is_nowait;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Waiting for an absent file: WANT is sent to its home again and again, after
+ * an eighth of the time waited so far.
+ *
+ * Units    nanoseconds.
+ * Threads  the session's owner.
+ * Failure  -EIO with a text: no mover for some seconds, a fetch that failed, a
+ *          file that its home has and a column has not. Or the code of a call.
+ */
+#ifndef CAPSTAN_CLIENT_ABSENT_H
+#define CAPSTAN_CLIENT_ABSENT_H
+
+#include "client/session/call.h"
+
+/* Zero it once for each read. Must not move; cli_call_stop() ends it early. */
+struct cli_want {
+    /* results */
+    int rc;
+    struct inode inode; /* absent only if it did not wait */
+    char text[PROTO_TEXT_MAX];
+    /* inside */
+    bool is_active;
+    bool was_present;     /* the last wait ended so, in inode.turn */
+    uint64_t ask_ns;      /* UINT64_MAX: the call is under way */
+    uint64_t began_ns;
+    uint64_t unserved_ns; /* since when there is no mover; UINT64_MAX: there is */
+    struct cli_call call;
+};
+
+/** A WANT that does not wait. */
+struct cli_call cli_want_call(const struct capstan_session *session,
+                              uint64_t ino);
+
+void cli_want_start(struct capstan_session *session, struct cli_want *want,
+                    uint64_t ino, bool waits);
+
+/** Go on; again by ask_ns. @return true when it has ended: results are set. */
+bool cli_want_step(struct capstan_session *session, struct cli_want *want);
+
+#endif

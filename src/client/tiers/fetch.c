@@ -1,0 +1,435 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A mover's side of a fetch (the home's: src/server/tiers/op_fetch.c).
+ *
+ * The happy path: all targets are asked for work, and hold the question if none
+ * has any. The one with the most urgent file is claimed from. The columns are
+ * marked absent in the claim's turn, written, synced and sealed; then the home
+ * makes the file present.
+ *
+ * While the session is turned, the lease is renewed and the other targets hear
+ * that this mover lives: their readers wait for it too.
+ *
+ * Possible failure modes are: a column lost power between a write and the sync,
+ * which its epoch tells (the file is queued again); the turn is over (-ESTALE,
+ * and nothing more is done); anything else (the readers are told, and the bytes
+ * written so far are freed).
+ */
+#include "client/tiers/tiers.h"
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "client/files/file.h"
+#include "client/io/unsynced.h"
+#include "client/paths/lookup.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#define RENEW_NS (2 * NS_PER_SEC)
+#define LAGGARD_NS (100 * NS_PER_MS) /* a target is waited for, once one answers */
+
+static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
+                  CAPSTAN_FAILURE_MAX == PROTO_TEXT_MAX,
+              "as the wire has them");
+
+struct capstan_fetch {
+    struct capstan_session *session;
+    struct capstan_fetch *prev, *next; /* of the session, once it is claimed */
+    struct capstan_file *file;
+    struct inode inode;
+    struct capstan_fetch_info info;
+    uint64_t repository;
+    uint64_t written;
+    uint32_t crc;
+    uint64_t renew_ns; /* when it is due */
+    struct cli_call renewal;
+    unsigned ntargets;
+    struct cli_call asks[]; /* FETCH_WAIT, one a target */
+};
+
+static void stop_asks(struct capstan_fetch *fetch)
+{
+    for (unsigned i = 0; i < fetch->ntargets; i++)
+        cli_call_stop(fetch->session, &fetch->asks[i]);
+}
+
+static void start_asks(struct capstan_fetch *fetch, uint64_t ahead_bytes,
+                       uint64_t hold_ns)
+{
+    struct capstan_session *session = fetch->session;
+
+    stop_asks(fetch);
+    for (unsigned i = 0; i < fetch->ntargets; i++) {
+        fetch->asks[i].req.fetch_wait = (struct proto_req_fetch_wait){
+            fetch->repository, ahead_bytes, (uint32_t)hold_ns};
+        cli_call_start(session, &fetch->asks[i], cli_deadline(session));
+    }
+}
+
+static struct cli_call step_call(const struct capstan_fetch *fetch,
+                                 enum proto_fetch what, const char *text)
+{
+    return (struct cli_call){
+        .target = cli_home(fetch->session, fetch->inode.ino),
+        .opcode = PROTO_OP_fetch_step,
+        .req.fetch_step = {fetch->inode.ino, fetch->inode.turn, (uint8_t)what,
+                           fetch->crc,
+                           {(const uint8_t *)text,
+                            (uint32_t)strnlen(text, PROTO_TEXT_MAX - 1)}},
+        .is_done = true};
+}
+
+/*
+ * The lease.
+ */
+
+static bool is_over(const struct capstan_fetch *fetch)
+{
+    return fetch->renewal.is_done && fetch->renewal.rc == -ESTALE;
+}
+
+int cli_fetches_pump(struct capstan_session *session)
+{
+    struct capstan_fetch *fetch;
+
+    DL_FOREACH(session->fetches, fetch)
+    {
+        if (clock_now(session->clock) < fetch->renew_ns)
+            continue;
+        fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
+        start_asks(fetch, 0, 0);
+        if (fetch->renewal.is_done && !is_over(fetch))
+            cli_call_start(session, &fetch->renewal, cli_deadline(session));
+    }
+    return 0;
+}
+
+uint64_t cli_fetches_next_timer(const struct capstan_session *session)
+{
+    const struct capstan_fetch *fetch;
+    uint64_t next = UINT64_MAX;
+
+    DL_FOREACH(session->fetches, fetch)
+        if (fetch->renew_ns < next)
+            next = fetch->renew_ns;
+    return next;
+}
+
+void cli_fetches_abandon(struct capstan_session *session)
+{
+    struct capstan_fetch *fetch, *next;
+
+    DL_FOREACH_SAFE(session->fetches, fetch, next)
+        free(fetch);
+    session->fetches = NULL;
+}
+
+int capstan_fetch_renew(struct capstan_fetch *fetch)
+{
+    struct capstan_session *session = fetch->session;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    cli_progress(session);
+    if (cli_calls_wait(session, &fetch->renewal, 1, cli_deadline(session),
+                       NULL) == 0)
+        return 0;
+    return cli_call_fail(session, &fetch->renewal, "lease of a fetch");
+}
+
+/*
+ * The end.
+ */
+
+static int step(struct capstan_fetch *fetch, enum proto_fetch what,
+                const char *text)
+{
+    struct capstan_session *session = fetch->session;
+    struct cli_call call = step_call(fetch, what, text);
+
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "end of a fetch");
+    return 0;
+}
+
+static void stop_lease(struct capstan_fetch *fetch)
+{
+    stop_asks(fetch);
+    cli_call_stop(fetch->session, &fetch->renewal);
+    fetch->renew_ns = UINT64_MAX;
+}
+
+/* Columns that are sealed in this turn refuse the cut. */
+static int give_up(struct capstan_fetch *fetch, const char *text)
+{
+    int rc;
+
+    stop_lease(fetch);
+    rc = step(fetch, text[0] != '\0' ? PROTO_FETCH_FAIL : PROTO_FETCH_PUT_BACK,
+              text);
+    if (rc == 0 && fetch->written > 0)
+        cli_mark(fetch->session, &fetch->inode, PROTO_MARK_RELEASE,
+                 CLI_ALL_COLUMNS, NULL);
+    return rc;
+}
+
+/* Tell the readers the session's text, which stays. @return rc. */
+static int fail(struct capstan_fetch *fetch, int rc, bool is_passing)
+{
+    char text[CAPSTAN_ERROR_TEXT_MAX];
+
+    memcpy(text, fetch->session->error, sizeof(text));
+    if (rc != -ESTALE)
+        give_up(fetch, is_passing ? "" : text);
+    memcpy(fetch->session->error, text, sizeof(text));
+    return rc;
+}
+
+static int check_bytes(const struct capstan_fetch *fetch)
+{
+    const struct capstan_origin *origin = &fetch->info.origin;
+
+    if (fetch->written == fetch->inode.size &&
+        (!origin->has_crc || origin->crc == fetch->crc))
+        return 0;
+    return cli_fail(fetch->session, -EIO,
+                    "the repository's file has another size or checksum than "
+                    "the sealed one: %s",
+                    origin->key);
+}
+
+/* No column is sealed before all are known to have lost nothing. */
+static int complete(struct capstan_fetch *fetch)
+{
+    unsigned ncolumns = layout_columns(&fetch->inode.layout);
+    int rc = check_bytes(fetch);
+
+    if (rc == 0)
+        rc = capstan_file_sync(fetch->file);
+    if (rc == 0)
+        rc = cli_mark(fetch->session, &fetch->inode, PROTO_MARK_END_FETCH,
+                      CLI_ALL_COLUMNS, NULL);
+    if (rc != 0)
+        return fail(fetch, rc,
+                    cli_unsynced_lost(fetch->file->unsynced, ncolumns) <
+                        ncolumns);
+    stop_lease(fetch);
+    return step(fetch, PROTO_FETCH_DONE, "");
+}
+
+static void destroy(struct capstan_fetch *fetch)
+{
+    stop_lease(fetch);
+    capstan_file_close(&fetch->file);
+    if (fetch->prev != NULL)
+        DL_DELETE(fetch->session->fetches, fetch);
+    free(fetch);
+}
+
+int capstan_fetch_end(struct capstan_fetch **fetch_p, const char *failure)
+{
+    struct capstan_fetch *fetch = *fetch_p;
+    int rc = fetch == NULL ? 0 : cli_enter(fetch->session);
+
+    *fetch_p = NULL;
+    if (fetch == NULL || rc != 0)
+        return rc;
+    rc = failure == NULL ? complete(fetch) : give_up(fetch, failure);
+    destroy(fetch);
+    return rc;
+}
+
+int capstan_fetch_write(struct capstan_fetch *fetch, const void *memory,
+                        size_t length)
+{
+    size_t done;
+    int rc;
+
+    if (is_over(fetch))
+        return cli_call_fail(fetch->session, &fetch->renewal, "fetch");
+    if (length > fetch->inode.size - fetch->written)
+        return cli_fail(fetch->session, -EFBIG,
+                        "the repository's file is longer than the sealed one");
+    rc = capstan_file_write(fetch->file, fetch->written, memory, length, &done);
+    if (rc != 0)
+        return rc;
+    fetch->crc = crc32c(fetch->crc, memory, length);
+    fetch->written += length;
+    return 0;
+}
+
+/*
+ * The claim.
+ */
+
+static bool is_more_urgent(const struct proto_rep_fetch_wait *a,
+                           const struct proto_rep_fetch_wait *b)
+{
+    return a->work != b->work ? a->work > b->work : a->age_ns > b->age_ns;
+}
+
+/* What the targets have answered so far. */
+struct answers {
+    unsigned ndone;
+    const struct cli_call *best; /* NULL: none has succeeded */
+    bool has_work;
+};
+
+static struct answers answers_of(const struct capstan_fetch *fetch)
+{
+    struct answers all = {0};
+
+    for (unsigned i = 0; i < fetch->ntargets; i++) {
+        const struct cli_call *ask = &fetch->asks[i];
+
+        all.ndone += ask->is_done;
+        if (ask->is_done && ask->rc == 0 &&
+            (all.best == NULL ||
+             is_more_urgent(&ask->rep.fetch_wait, &all.best->rep.fetch_wait)))
+            all.best = ask;
+    }
+    all.has_work =
+        all.best != NULL && all.best->rep.fetch_wait.work != PROTO_WORK_NONE;
+    return all;
+}
+
+/* A target that is down does not hold up the files of the others for long. */
+static struct answers ask_all(struct capstan_fetch *fetch, uint64_t ahead_bytes)
+{
+    struct capstan_session *session = fetch->session;
+    uint64_t until_ns = UINT64_MAX;
+    struct answers all;
+
+    start_asks(fetch, ahead_bytes, 0);
+    for (;;) {
+        all = answers_of(fetch);
+        if (all.best != NULL && until_ns == UINT64_MAX)
+            until_ns = clock_now(session->clock) + LAGGARD_NS;
+        if (all.ndone == fetch->ntargets ||
+            clock_now(session->clock) >= until_ns)
+            return all;
+        cli_turn(session, all.best != NULL ? until_ns : cli_deadline(session));
+    }
+}
+
+static struct answers await_work(struct capstan_fetch *fetch,
+                                 uint64_t ahead_bytes, uint64_t until_ns)
+{
+    struct capstan_session *session = fetch->session;
+    uint64_t now = clock_now(session->clock);
+
+    if (until_ns > now + PROTO_HOLD_MAX_NS)
+        until_ns = now + PROTO_HOLD_MAX_NS;
+    start_asks(fetch, ahead_bytes, until_ns > now ? until_ns - now : 0);
+    while (!answers_of(fetch).has_work && clock_now(session->clock) < until_ns)
+        cli_turn(session, until_ns);
+    return answers_of(fetch);
+}
+
+static int take_claim(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_rep_fetch_claim *claim = &rep->fetch_claim;
+    struct capstan_fetch *fetch = ctx;
+
+    fetch->inode = claim->inode;
+    fetch->info.ino = claim->inode.ino;
+    fetch->info.size = claim->inode.size;
+    fetch->info.is_awaited = claim->is_awaited != 0;
+    return cli_origin_take(&claim->origin, NULL, &fetch->info.origin);
+}
+
+/* A new question ends the one that a target still holds. */
+static int claim_at(struct capstan_fetch *fetch, uint16_t target,
+                    uint64_t ahead_bytes)
+{
+    struct capstan_session *session = fetch->session;
+    struct cli_call call = {
+        .target = target,
+        .opcode = PROTO_OP_fetch_claim,
+        .req.fetch_claim = {fetch->repository, ahead_bytes,
+                            ++session->next_lock},
+        .take = take_claim,
+        .take_ctx = fetch};
+
+    start_asks(fetch, 0, 0);
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "claim");
+    return 0;
+}
+
+static int find_work(struct capstan_fetch *fetch,
+                     const struct capstan_claim *claim)
+{
+    struct capstan_session *session = fetch->session;
+    uint64_t until_ns = clock_now(session->clock) + claim->wait_ms * NS_PER_MS;
+    struct answers all;
+    int rc;
+
+    do {
+        all = ask_all(fetch, claim->ahead_bytes);
+        if (all.best == NULL)
+            return cli_call_fail(session, &fetch->asks[0], "claim");
+        if (!all.has_work && clock_now(session->clock) < until_ns)
+            all = await_work(fetch, claim->ahead_bytes, until_ns);
+        rc = all.has_work ? claim_at(fetch, all.best->target, claim->ahead_bytes)
+                          : -EAGAIN;
+    } while (rc == -EAGAIN &&
+             (all.has_work || clock_now(session->clock) < until_ns));
+    return rc == -EAGAIN ? cli_fail(session, rc, "no file is wanted") : rc;
+}
+
+static int begin(struct capstan_fetch *fetch)
+{
+    struct capstan_session *session = fetch->session;
+    int rc = cli_open_fetched(session, &fetch->inode, &fetch->file);
+
+    fetch->renewal = step_call(fetch, PROTO_FETCH_RENEW, "");
+    fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
+    DL_APPEND(session->fetches, fetch);
+    if (rc == 0)
+        rc = cli_mark(session, &fetch->inode, PROTO_MARK_BEGIN_FETCH,
+                      CLI_ALL_COLUMNS, NULL);
+    if (rc == 0)
+        return 0;
+    return rc == -ESTALE ? -EAGAIN : fail(fetch, rc, false);
+}
+
+int capstan_fetch_claim(struct capstan_session *session,
+                        const struct capstan_claim *claim,
+                        struct capstan_fetch **fetch_out,
+                        struct capstan_fetch_info *info_out)
+{
+    unsigned n = session->cluster->ntargets;
+    struct capstan_fetch *fetch;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    fetch = mem_calloc(1, sizeof(*fetch) + n * sizeof(*fetch->asks));
+    if (fetch == NULL)
+        return cli_fail(session, -ENOMEM, "claim");
+    fetch->session = session;
+    fetch->repository = cli_repository(claim->repository);
+    fetch->renewal.is_done = true;
+    fetch->ntargets = n;
+    for (unsigned i = 0; i < n; i++)
+        fetch->asks[i] =
+            (struct cli_call){.target = session->cluster->target_ids[i],
+                              .opcode = PROTO_OP_fetch_wait,
+                              .is_done = true};
+    rc = find_work(fetch, claim);
+    if (rc == 0)
+        rc = begin(fetch);
+    if (rc != 0) {
+        destroy(fetch);
+        return rc;
+    }
+    *fetch_out = fetch;
+    *info_out = fetch->info;
+    return 0;
+}

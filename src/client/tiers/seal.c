@@ -1,0 +1,487 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Seal, import, release and their like.
+ *
+ * The happy path of a seal: the home marks the inode as sealing, which fixes its
+ * layout; each column becomes durable and refuses writes, and tells its size and
+ * time; the home stores them. Of a release: the home marks the file absent in a
+ * new turn; then each column does, and frees its bytes.
+ *
+ * Possible failure modes are: any step fails, and the caller repeats the whole;
+ * somebody else has gone on meanwhile, so that a column has a later turn (that
+ * is no failure).
+ */
+#include "client/tiers/tiers.h"
+
+#include "base/mem.h"
+#include "client/files/names.h"
+#include "client/io/absent.h"
+#include "client/io/open_file.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define IN_USE_NS NS_PER_SEC
+#define USED_STEP_NS (3600 * NS_PER_SEC) /* of the time of use in the record */
+
+static_assert((int)CAPSTAN_SEALING == INODE_SEALING &&
+                  (int)CAPSTAN_SEALED == INODE_SEALED &&
+                  (int)CAPSTAN_ABSENT == INODE_ABSENT,
+              "one set of states");
+static_assert(CAPSTAN_REPOSITORY_MAX == ORIGIN_REPOSITORY_MAX &&
+                  CAPSTAN_KEY_MAX == ORIGIN_KEY_MAX &&
+                  CAPSTAN_VERSION_MAX == ORIGIN_VERSION_MAX,
+              "texts are copied whole");
+
+enum capstan_state capstan_file_state(const struct capstan_file *file)
+{
+    return (enum capstan_state)file->inode.state;
+}
+
+/*
+ * Origins.
+ */
+
+int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
+                    struct capstan_origin *public_out)
+{
+    struct origin own, *origin = origin_out != NULL ? origin_out : &own;
+
+    if (origin_decode(bytes->data, bytes->len, origin) != 0)
+        return -ERR_PROTOCOL;
+    memcpy(public_out->repository, origin->repository,
+           strlen(origin->repository) + 1);
+    memcpy(public_out->key, origin->key, strlen(origin->key) + 1);
+    memcpy(public_out->version, origin->version, strlen(origin->version) + 1);
+    public_out->crc = origin->crc;
+    public_out->has_crc = (origin->flags & ORIGIN_HAS_CRC) != 0;
+    public_out->is_archive = (origin->flags & ORIGIN_IS_ARCHIVE) != 0;
+    return 0;
+}
+
+static int encode_origin(struct capstan_session *session,
+                         const struct capstan_origin *given,
+                         uint8_t at[ORIGIN_MAX], struct proto_bytes *bytes_out)
+{
+    struct origin origin = {.flags = (given->has_crc ? ORIGIN_HAS_CRC : 0) |
+                                     (given->is_archive ? ORIGIN_IS_ARCHIVE : 0),
+                            .crc = given->crc};
+
+    if (given->repository[0] == '\0' ||
+        !memccpy(origin.repository, given->repository, 0,
+                 ORIGIN_REPOSITORY_MAX) ||
+        !memccpy(origin.key, given->key, 0, ORIGIN_KEY_MAX) ||
+        !memccpy(origin.version, given->version, 0, ORIGIN_VERSION_MAX))
+        return cli_fail(session, -EINVAL,
+                        "origin: no repository, or a text without its end");
+    *bytes_out = (struct proto_bytes){at, origin_encode(&origin, at)};
+    return 0;
+}
+
+/*
+ * Columns and home.
+ */
+
+static void see_column(const struct layout *layout, unsigned column,
+                       const struct proto_rep_obj_state *rep,
+                       struct cli_columns *all)
+{
+    uint64_t end = layout_file_end(layout->stripe_size, layout_columns(layout),
+                                   column, rep->size);
+
+    if (end > all->size)
+        all->size = end;
+    if (rep->mtime_ns > all->mtime_ns)
+        all->mtime_ns = rep->mtime_ns;
+    if (rep->read_age_ns < all->read_age_ns)
+        all->read_age_ns = rep->read_age_ns;
+    all->read_bytes += rep->read_bytes;
+    all->unsealed |= (uint64_t)!rep->is_sealed << column;
+}
+
+/* A column that has a later turn does not hide the failure of another one. */
+static const struct cli_call *worst(const struct cli_call *calls, unsigned n)
+{
+    const struct cli_call *failed = NULL;
+
+    for (unsigned i = 0; i < n; i++)
+        if (calls[i].rc != 0 && (failed == NULL || failed->rc == -ESTALE))
+            failed = &calls[i];
+    return failed;
+}
+
+int cli_mark(struct capstan_session *session, const struct inode *inode,
+             enum proto_mark mark, uint64_t mask,
+             struct cli_columns *columns_out)
+{
+    const struct layout *layout = &inode->layout;
+    struct cli_columns all = {.read_age_ns = UINT64_MAX};
+    uint64_t deadline = cli_deadline(session);
+    unsigned n = layout_columns(layout);
+    struct cli_call *calls = mem_calloc(n, sizeof(*calls));
+    int rc = calls == NULL ? -ENOMEM : cli_layout_known(session, layout);
+
+    if (rc != 0) {
+        free(calls);
+        return cli_fail(session, rc, "state of a file");
+    }
+    for (unsigned i = 0; i < n; i++) {
+        calls[i].target = layout->targets[i];
+        calls[i].opcode = PROTO_OP_obj_state;
+        calls[i].req.obj_state = (struct proto_req_obj_state){
+            inode->ino, (uint8_t)mark, inode->turn,
+            layout_object_size(layout->stripe_size, n, i, inode->size)};
+        calls[i].is_done = !(mask >> i & 1);
+        if (!calls[i].is_done)
+            cli_call_start(session, &calls[i], deadline);
+    }
+    if (cli_calls_wait(session, calls, n, deadline, NULL) != 0)
+        rc = cli_call_fail(session, worst(calls, n), "state of a file");
+    for (unsigned i = 0; rc == 0 && i < n; i++)
+        see_column(layout, i, &calls[i].rep.obj_state, &all);
+    free(calls);
+    if (rc == 0 && columns_out != NULL)
+        *columns_out = all;
+    return rc;
+}
+
+static int call_home(struct capstan_session *session, uint64_t ino,
+                     struct cli_call *call, const char *what)
+{
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    call->target = cli_home(session, ino);
+    if (cluster_target(session->cluster, call->target) == NULL)
+        return cli_fail(session, -ESTALE, "%s", what);
+    if (cli_call(session, call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, call, what);
+    return 0;
+}
+
+/* @param inode_out  may be NULL. */
+static int tier_set(struct capstan_session *session,
+                    const struct proto_req_tier_set *req, const char *what,
+                    struct inode *inode_out)
+{
+    struct cli_call call = {.opcode = PROTO_OP_tier_set, .req.tier_set = *req};
+    int rc = call_home(session, req->ino, &call, what);
+
+    if (rc == 0 && inode_out != NULL)
+        *inode_out = call.rep.tier_set.inode;
+    return rc;
+}
+
+/* A file as its home has it, and then as its columns do. */
+struct look {
+    struct inode inode;
+    struct origin origin;
+    struct capstan_tier_stat stat;
+    struct cli_columns columns;
+    bool is_own;
+};
+
+static int take_look(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_rep_tier_get *got = &rep->tier_get;
+    struct look *look = ctx;
+
+    look->inode = got->inode;
+    look->stat.is_queued = got->is_queued && got->inode.state == INODE_ABSENT;
+    look->stat.has_origin = got->origin.len > 0;
+    return look->stat.has_origin
+               ? cli_origin_take(&got->origin, &look->origin, &look->stat.origin)
+               : 0;
+}
+
+static int look_at_home(struct capstan_session *session, uint64_t ino,
+                        struct look *look)
+{
+    struct cli_call call = {.opcode = PROTO_OP_tier_get,
+                            .req.tier_get = {ino, true, cli_cred(session)},
+                            .take = take_look,
+                            .take_ctx = look};
+    int rc;
+
+    memset(look, 0, sizeof(*look));
+    look->columns.read_age_ns = UINT64_MAX;
+    rc = call_home(session, ino, &call, "state");
+    look->is_own = rc == 0;
+    call.req.tier_get.as_owner = false;
+    if (rc == -EPERM)
+        rc = call_home(session, ino, &call, "state");
+    if (rc == 0 && look->inode.type != INODE_FILE)
+        return cli_fail(session, -EINVAL, "not a regular file");
+    return rc;
+}
+
+static int look_at_columns(struct capstan_session *session, struct look *look)
+{
+    return cli_mark(session, &look->inode, PROTO_MARK_NOTHING, CLI_ALL_COLUMNS,
+                    &look->columns);
+}
+
+/* Add what the columns know of reads, and have the record keep it. */
+static int take_reads(struct capstan_session *session, struct look *look)
+{
+    struct capstan_tier_stat *stat = &look->stat;
+    uint64_t read_ns = clock_wall(session->clock) - look->columns.read_age_ns;
+    const struct proto_req_tier_set req = {.ino = look->inode.ino,
+                                           .what = PROTO_TIER_READ,
+                                           .turn = look->inode.turn,
+                                           .time_ns = read_ns};
+    bool is_news = (int64_t)(read_ns - USED_STEP_NS) > stat->used_ns;
+
+    if (look->columns.read_age_ns == UINT64_MAX)
+        return 0;
+    if ((int64_t)read_ns > stat->used_ns)
+        stat->used_ns = (int64_t)read_ns;
+    stat->read_bytes = look->columns.read_bytes;
+    if (stat->is_unread)
+        is_news = stat->read_bytes > 0;
+    stat->is_unread &= !is_news;
+    return is_news && look->is_own && stat->has_origin
+               ? tier_set(session, &req, "state", NULL)
+               : 0;
+}
+
+static int look_at_all(struct capstan_session *session, uint64_t ino,
+                       struct look *look)
+{
+    struct capstan_tier_stat *stat = &look->stat;
+    int rc = look_at_home(session, ino, look);
+
+    if (rc != 0)
+        return rc;
+    stat->state = (enum capstan_state)look->inode.state;
+    stat->size = look->inode.size;
+    stat->fetched_ns = look->origin.fetched_ns;
+    stat->used_ns = stat->has_origin ? look->origin.used_ns : look->inode.ctime_ns;
+    stat->is_pinned = (look->origin.flags & ORIGIN_IS_PINNED) != 0;
+    if (stat->state != CAPSTAN_SEALED)
+        return 0;
+    stat->is_unread = (look->origin.flags & ORIGIN_IS_UNREAD) != 0;
+    rc = look_at_columns(session, look);
+    return rc != 0 ? rc : take_reads(session, look);
+}
+
+int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
+                      struct capstan_tier_stat *stat_out)
+{
+    struct look look;
+    int rc = look_at_all(session, ino, &look);
+
+    if (rc == 0)
+        *stat_out = look.stat;
+    return rc;
+}
+
+/*
+ * Seal.
+ */
+
+/* @return 0 if the file is sealed by now; else rc, whose text stays. */
+static int unless_sealed(struct capstan_session *session, uint64_t ino, int rc)
+{
+    struct cli_call call = {.target = cli_home(session, ino),
+                            .opcode = PROTO_OP_getattr,
+                            .req.getattr.ino = ino};
+
+    return cli_call(session, &call, cli_deadline(session)) == 0 &&
+                   inode_is_sealed(&call.rep.getattr.inode)
+               ? 0
+               : rc;
+}
+
+int capstan_seal(struct capstan_session *session, uint64_t ino)
+{
+    struct proto_req_tier_set req = {.ino = ino, .what = PROTO_TIER_BEGIN_SEAL};
+    struct cli_columns columns;
+    struct inode inode;
+    int rc = tier_set(session, &req, "seal", &inode);
+
+    if (rc == -EPERM && cli_is_ours(session))
+        return unless_sealed(session, ino, rc);
+    if (rc != 0 || inode_is_sealed(&inode))
+        return rc;
+    rc = cli_mark(session, &inode, PROTO_MARK_SEAL, CLI_ALL_COLUMNS, &columns);
+    if (rc != 0)
+        return rc == -ESTALE ? unless_sealed(session, ino, rc) : rc;
+    req.what = PROTO_TIER_END_SEAL;
+    req.size = columns.size;
+    req.time_ns = columns.mtime_ns;
+    return tier_set(session, &req, "seal", NULL);
+}
+
+/*
+ * Import, origin, pin.
+ */
+
+struct import {
+    const char *what;
+    struct proto_req_import req;
+    struct capstan_stat *stat_out;
+};
+
+static int import_name(struct capstan_session *session,
+                       const struct cli_name *name, uint64_t deadline_ns,
+                       void *ctx)
+{
+    const struct import *import = ctx;
+    struct cli_call call = {.target = cli_name_owner(session, name),
+                            .opcode = PROTO_OP_import,
+                            .req.import = import->req};
+    struct inode dir, inode = {.type = INODE_FILE, .gid = session->cred.gid};
+    int rc = cli_may_insert(session, name, deadline_ns, import->what, &dir);
+
+    if (rc != 0)
+        return rc;
+    cred_inherit(&dir, &inode);
+    call.req.import.parent = name->parent;
+    call.req.import.text = cli_text(name);
+    call.req.import.gid = inode.gid;
+    cli_dirs_forget(session->dirs, name->parent, name->text, name->len);
+    if (cli_call(session, &call, deadline_ns) != 0)
+        return cli_call_fail(session, &call, import->what);
+    cli_stat_set(import->stat_out, &call.rep.import.inode, 0);
+    return 0;
+}
+
+int capstan_import_at(struct capstan_session *session, uint64_t dir,
+                      const char *name, const struct capstan_import *import,
+                      struct capstan_stat *stat_out)
+{
+    struct import args = {name,
+                          {.mode = cli_mode(import->mode, CLI_MODE_FILE),
+                           .uid = session->cred.uid,
+                           .size = import->size,
+                           .mtime_ns = (uint64_t)import->mtime_ns},
+                          stat_out};
+    uint8_t bytes[ORIGIN_MAX];
+    int rc = cli_enter(session);
+
+    if (rc == 0 && import->size > INT64_MAX)
+        rc = cli_fail(session, -EFBIG, "import %s", name);
+    if (rc == 0)
+        rc = encode_origin(session, import->origin, bytes, &args.req.origin);
+    return rc != 0 ? rc
+                   : cli_name_act(session, "import", dir, name, import_name,
+                                  &args);
+}
+
+int capstan_origin_set(struct capstan_session *session, uint64_t ino,
+                       const struct capstan_origin *origin)
+{
+    struct proto_req_tier_set req = {.ino = ino, .what = PROTO_TIER_ORIGIN};
+    uint8_t bytes[ORIGIN_MAX];
+    int rc = encode_origin(session, origin, bytes, &req.origin);
+
+    return rc != 0 ? rc : tier_set(session, &req, "origin", NULL);
+}
+
+int capstan_pin(struct capstan_session *session, uint64_t ino, bool is_pinned)
+{
+    const struct proto_req_tier_set req = {
+        .ino = ino, .what = is_pinned ? PROTO_TIER_PIN : PROTO_TIER_UNPIN};
+
+    return tier_set(session, &req, is_pinned ? "pin" : "unpin", NULL);
+}
+
+/*
+ * Release, want.
+ */
+
+int capstan_release(struct capstan_session *session, uint64_t ino,
+                    unsigned flags)
+{
+    bool is_forced = (flags & CAPSTAN_RELEASE_FORCE) != 0;
+    const struct proto_req_tier_set req = {
+        .ino = ino,
+        .what = is_forced ? PROTO_TIER_FORCE_RELEASE : PROTO_TIER_RELEASE};
+    struct look look;
+    int rc = is_forced ? 0 : look_at_all(session, ino, &look);
+
+    if (rc == 0 && !is_forced && look.is_own && look.stat.has_origin &&
+        look.columns.read_age_ns < IN_USE_NS)
+        return cli_fail_said(session, -EBUSY, "the file is being read",
+                             "release");
+    if (rc == 0)
+        rc = tier_set(session, &req, "release", &look.inode);
+    if (rc != 0 || look.inode.state != INODE_ABSENT || look.inode.turn == 0)
+        return rc;
+    rc = cli_mark(session, &look.inode, PROTO_MARK_RELEASE, CLI_ALL_COLUMNS,
+                  NULL);
+    return rc == -ESTALE ? 0 : rc;
+}
+
+int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
+{
+    struct cli_want want = {0};
+    struct look look;
+    int rc = look_at_home(session, ino, &look); /* rights, and their pass */
+
+    if (rc != 0 || !inode_is_sealed(&look.inode))
+        return rc;
+    cli_want_start(session, &want, ino, (flags & CAPSTAN_WANT_WAIT) != 0);
+    while (!cli_want_step(session, &want))
+        cli_turn(session, want.ask_ns != UINT64_MAX ? want.ask_ns
+                                                    : cli_deadline(session));
+    return want.rc == 0 ? 0 : cli_fail_said(session, want.rc, want.text, "fetch");
+}
+
+/*
+ * fsck.
+ */
+
+static int judge(struct capstan_session *session, uint64_t ino,
+                 struct look *look, struct cli_verdict *verdict)
+{
+    int rc = look_at_home(session, ino, look);
+    bool is_absent = look->inode.state == INODE_ABSENT;
+
+    *verdict = (struct cli_verdict){true, CAPSTAN_PROBLEM_ORIGIN,
+                                    look->inode.turn};
+    if (rc != 0 || (is_absent && !look->stat.has_origin))
+        return rc;
+    if (look->inode.state == INODE_SEALING) {
+        verdict->kind = CAPSTAN_PROBLEM_SEALING;
+        return 0;
+    }
+    if (is_absent ? look->inode.turn > 0 && !look->stat.is_queued
+                  : look->inode.size > 0)
+        rc = look_at_columns(session, look);
+    verdict->kind =
+        is_absent ? CAPSTAN_PROBLEM_LEFTOVER : CAPSTAN_PROBLEM_UNSEALED;
+    verdict->is_wrong =
+        is_absent ? look->columns.size > 0 : look->columns.unsealed != 0;
+    return rc;
+}
+
+/* What cannot be read is told with the records and the objects. */
+int cli_tier_judge(struct capstan_session *session, uint64_t ino,
+                   struct cli_verdict *verdict_out)
+{
+    struct look look;
+    int rc = judge(session, ino, &look, verdict_out);
+
+    if (rc == -EIO && look.inode.ino != 0)
+        verdict_out->is_wrong = false;
+    return rc == -EIO ? 0 : rc;
+}
+
+int cli_tier_repair(struct capstan_session *session, uint64_t ino)
+{
+    struct cli_verdict verdict;
+    struct look look;
+    int rc = judge(session, ino, &look, &verdict);
+
+    if (rc != 0 || !verdict.is_wrong)
+        return rc;
+    if (verdict.kind == CAPSTAN_PROBLEM_UNSEALED &&
+        cli_mark(session, &look.inode, PROTO_MARK_RESEAL, look.columns.unsealed,
+                 NULL) == 0)
+        return 0;
+    return capstan_release(session, ino, CAPSTAN_RELEASE_FORCE);
+}

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan/tier.h from inside: seal.c (what an owner does with a file), fetch.c
+ * (a mover) and lists.c (questions to all targets).
+ *
+ * Threads  the session's owner.
+ * Failure  as public; the text is set.
+ */
+#ifndef CAPSTAN_CLIENT_TIERS_H
+#define CAPSTAN_CLIENT_TIERS_H
+
+#include "client/session/call.h"
+
+/* The answers of all columns together. */
+struct cli_columns {
+    uint64_t size;     /* of the file */
+    uint64_t mtime_ns; /* the latest */
+    uint64_t read_bytes;
+    uint64_t read_age_ns; /* the least */
+    uint64_t unsealed;    /* a bit for each column */
+};
+
+/** Send OBJ_STATE with the inode's turn to the columns of a mask.
+ *  @param columns_out  may be NULL. */
+int cli_mark(struct capstan_session *session, const struct inode *inode,
+             enum proto_mark mark, uint64_t mask,
+             struct cli_columns *columns_out);
+#define CLI_ALL_COLUMNS UINT64_MAX
+
+/** @param origin_out  may be NULL. @return 0 or -ERR_PROTOCOL. */
+int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
+                    struct capstan_origin *public_out);
+
+/* For fsck. */
+struct cli_verdict {
+    bool is_wrong;
+    enum capstan_problem_kind kind;
+    uint32_t turn;
+};
+
+int cli_tier_judge(struct capstan_session *session, uint64_t ino,
+                   struct cli_verdict *verdict_out);
+/** Of UNSEALED and LEFTOVER. */
+int cli_tier_repair(struct capstan_session *session, uint64_t ino);
+
+/** Renew leases that are due, as struct cli_part. */
+int cli_fetches_pump(struct capstan_session *session);
+uint64_t cli_fetches_next_timer(const struct capstan_session *session);
+/** Free them without a word to servers: the session ends. */
+void cli_fetches_abandon(struct capstan_session *session);
+
+static inline uint64_t cli_repository(const char *repository)
+{
+    return repository != NULL ? origin_repository(repository) : 0;
+}
+
+#endif

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Reads of sealed objects, for the policy that releases them. Kept in memory,
+ * for some tens of thousands of objects: those read longest ago are forgotten.
+ *
+ * Units    bytes, nanoseconds of the monotonic clock.
+ * Threads  the target's reactor.
+ * Failure  without memory nothing is noted.
+ */
+#ifndef CAPSTAN_SERVER_USES_H
+#define CAPSTAN_SERVER_USES_H
+
+#include <stdint.h>
+
+struct use {
+    uint64_t ino; /* 0: free */
+    uint64_t bytes;
+    uint64_t at_ns; /* of the last read */
+};
+
+/* Zero it. */
+struct uses {
+    struct use *table; /* made at the first read */
+};
+
+void uses_fini(struct uses *uses);
+void uses_note(struct uses *uses, uint64_t ino, uint64_t bytes, uint64_t now);
+
+/** @return NULL: no read is known. */
+struct use *uses_find(const struct uses *uses, uint64_t ino);
+
+#endif

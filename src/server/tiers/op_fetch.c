@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Fetches, at the file's home: WANT, FETCH_WAIT, FETCH_CLAIM, FETCH_STEP and
+ * TIER_SUMMARY.
+ *
+ * The happy path:
+ *
+ * 1. A reader's WANT queues the file (wants.h). It is answered at once, and the
+ *    reader asks again: a held request would close its window to this target.
+ *
+ * 2. A mover's FETCH_WAIT is held until there is work. Its FETCH_CLAIM leases a
+ *    file and raises the inode's turn, durably.
+ *
+ * 3. The mover marks the columns with that turn, writes and seals them, and
+ *    renews its lease meanwhile. Its last step makes the file present.
+ *
+ * Possible failure modes are: a mover stalls, and another one claims (all that
+ * the first does later is of an older turn: -ESTALE); the queue is lost in a
+ * restart (a renewal puts its file back in); the file is removed or present by
+ * now (whoever sees that takes it out of the queue).
+ */
+#include "server/data/data.h"
+#include "server/names/task.h"
+#include "server/tiers/wants.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+/* What the names thread has read, for the reactor; in the task's data. */
+struct file {
+    struct inode inode;
+    struct origin origin;
+    uint8_t bytes[ORIGIN_MAX];
+};
+
+static_assert(sizeof(struct file) <= PROTO_INLINE_MAX, "it fits a task");
+
+static struct file *file_of(struct names_task *task)
+{
+    return (struct file *)(void *)task->data;
+}
+
+/* The origin only of one that is absent. */
+static int get_file(struct names_task *task, struct names *names, uint64_t ino)
+{
+    struct file *file = file_of(task);
+    int rc = names_inode_get(names, ino, &file->inode);
+
+    if (rc != 0 || file->inode.state != INODE_ABSENT)
+        return rc;
+    rc = names_origin_get(names, ino, &file->origin);
+    if (rc != -ENOENT)
+        return rc;
+    task->text = "the file is absent and has no origin";
+    return -EIO;
+}
+
+/*
+ * WANT
+ */
+
+static void run_want(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+
+    op->rc = get_file(task, names, task->request->body.want.ino);
+}
+
+static int queue(struct names_task *task, const struct file *file)
+{
+    const struct proto_req_want *req = &task->request->body.want;
+    struct proto_rep_want *rep = &task->rep.want;
+    struct wants *wants = task->target->wants;
+    struct want *want = wants_find(wants, req->ino);
+
+    if (want != NULL && want->failure != NULL &&
+        clock_now(task->target->clock) - want->failed_ns < req->waited_ns) {
+        task->text = want->failure;
+        return -EIO;
+    }
+    want = wants_add(wants, &file->inode, &file->origin, req->waits != 0);
+    if (want == NULL)
+        return -EAGAIN;
+    rep->has_mover = wants_has_mover(wants, want);
+    if (!rep->has_mover)
+        rep->repository =
+            (struct proto_bytes){(const uint8_t *)file->origin.repository,
+                                 (uint32_t)strlen(file->origin.repository)};
+    return 0;
+}
+
+/* A file that is wanted and there is in use, though no byte is read yet. */
+static void want_done(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    struct srv_target *target = task->target;
+    const struct file *file = file_of(task);
+
+    if (op->rc == 0)
+        task->rep.want.inode = file->inode;
+    if (op->rc == 0 && file->inode.state == INODE_ABSENT)
+        op->rc = queue(task, file);
+    else if (op->rc == 0 && file->inode.state == INODE_SEALED)
+        uses_note(&target->data->uses, file->inode.ino, 0,
+                  clock_now(target->clock));
+    names_task_finish(op);
+}
+
+void op_want(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {
+        .run = run_want, .done = want_done, .is_short = true};
+
+    names_task_submit_home(target, request, request->body.want.ino, &plan);
+}
+
+/*
+ * FETCH_WAIT, FETCH_CLAIM
+ */
+
+void op_fetch_wait(struct srv_target *target, struct rpc_request *request)
+{
+    const struct proto_req_fetch_wait *req = &request->body.fetch_wait;
+    const struct taker taker = {request->client, user_of(request),
+                                req->repository, req->ahead_bytes};
+
+    wants_hold(target->wants, &taker, request,
+               req->hold_ns < PROTO_HOLD_MAX_NS ? req->hold_ns
+                                                : PROTO_HOLD_MAX_NS);
+}
+
+/* -ESTALE: it is not this mover's to fetch. */
+static void run_claim(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    struct proto_rep_fetch_claim *rep = &task->rep.fetch_claim;
+    struct file *file = file_of(task);
+    struct inode *inode = &file->inode;
+    uint32_t issued = rep->inode.turn; /* to an earlier try */
+
+    op->rc = get_file(task, names, rep->inode.ino);
+    if (op->rc == 0 &&
+        (inode->state != INODE_ABSENT || inode->uid != user_of(task->request)))
+        op->rc = -ESTALE;
+    if (op->rc != 0)
+        return;
+    inode->turn += issued == 0 || issued != inode->turn;
+    rep->origin = (struct proto_bytes){
+        file->bytes, origin_encode(&file->origin, file->bytes)};
+    op->rc = names_inode_put(names, inode);
+}
+
+static void claim_done(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    struct proto_rep_fetch_claim *rep = &task->rep.fetch_claim;
+    struct wants *wants = task->target->wants;
+    struct want *want = wants_find(wants, rep->inode.ino);
+
+    if (op->rc == 0) {
+        rep->inode = file_of(task)->inode;
+        rep->is_awaited = want != NULL && want_is_awaited(wants, want);
+        wants_renew(wants, want, rep->inode.turn);
+    } else if (op->rc == -ESTALE) {
+        wants_remove(wants, want, false);
+        op->rc = -EAGAIN;
+    } else {
+        wants_fail(wants, want, err_text(op->rc));
+    }
+    names_task_finish(op);
+}
+
+void op_fetch_claim(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_claim,
+                                           .done = claim_done,
+                                           .is_write = true,
+                                           .wants_sync = true};
+    const struct proto_req_fetch_claim *req = &request->body.fetch_claim;
+    const struct taker taker = {request->client, user_of(request),
+                                req->repository, req->ahead_bytes};
+    const struct want *want = wants_claim(target->wants, &taker, req->id);
+    struct names_task *task;
+
+    if (want == NULL) {
+        rpc_reply(request, -EAGAIN, NULL, NULL);
+        return;
+    }
+    task = names_task_take(target, request, &plan);
+    task->rep.fetch_claim.inode.ino = want->ino;
+    task->rep.fetch_claim.inode.turn = want->turn;
+    names_exec_submit(target->exec, &task->op);
+}
+
+/*
+ * FETCH_STEP
+ */
+
+static int make_present(struct names_task *task, struct names *names)
+{
+    struct file *file = file_of(task);
+    struct origin *origin = &file->origin;
+    int rc;
+
+    origin->crc = task->request->body.fetch_step.crc;
+    origin->flags |= ORIGIN_HAS_CRC | ORIGIN_IS_UNREAD;
+    origin->fetched_ns = (int64_t)clock_wall(task->target->clock);
+    origin->used_ns = origin->fetched_ns;
+    file->inode.state = INODE_SEALED;
+    rc = names_origin_put(names, file->inode.ino, origin);
+    return rc != 0 ? rc : names_inode_put(names, &file->inode);
+}
+
+/* A file that is present in this turn is what a repeat of the last step finds. */
+static void run_step(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_fetch_step *req = &task->request->body.fetch_step;
+    const struct inode *inode = &file_of(task)->inode;
+
+    op->rc = get_file(task, names, req->ino);
+    if (op->rc != 0)
+        return;
+    if (inode->uid != user_of(task->request))
+        op->rc = -EPERM;
+    else if (inode->turn != req->turn || req->turn == 0)
+        op->rc = -ESTALE;
+    else if (inode->state != INODE_ABSENT)
+        op->rc = req->what == PROTO_FETCH_DONE ? 0 : -ESTALE;
+    else if (req->what == PROTO_FETCH_DONE)
+        op->rc = make_present(task, names);
+}
+
+static void take_step(struct names_task *task, struct want *want)
+{
+    const struct proto_req_fetch_step *req = &task->request->body.fetch_step;
+    const struct file *file = file_of(task);
+    struct wants *wants = task->target->wants;
+    char text[PROTO_TEXT_MAX];
+
+    if (req->what == PROTO_FETCH_DONE) {
+        wants_remove(wants, want, true);
+        return;
+    }
+    if (want == NULL)
+        want = wants_add(wants, &file->inode, &file->origin, false);
+    if (req->what == PROTO_FETCH_RENEW) {
+        wants_renew(wants, want, req->turn);
+    } else if (req->what == PROTO_FETCH_FAIL) {
+        snprintf(text, sizeof(text), "%.*s", (int)req->text.len,
+                 (const char *)req->text.data);
+        wants_fail(wants, want, text);
+    } else {
+        wants_put_back(wants, want);
+    }
+}
+
+/* A claim whose turn is not issued yet comes after this step. */
+static void step_done(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_fetch_step *req = &task->request->body.fetch_step;
+    struct wants *wants = task->target->wants;
+    struct want *want = wants_find(wants, req->ino);
+    bool is_claimed = want != NULL && want->state == WANT_CLAIMED;
+
+    if (op->rc == 0 && (!is_claimed || want->turn == req->turn))
+        take_step(task, want);
+    else if (op->rc == -ESTALE && is_claimed && want->turn == req->turn &&
+             want->uid == user_of(task->request))
+        wants_remove(wants, want, false);
+    names_task_finish(op);
+}
+
+void op_fetch_step(struct srv_target *target, struct rpc_request *request)
+{
+    bool is_done = request->body.fetch_step.what == PROTO_FETCH_DONE;
+    const struct names_plan plan = {.run = run_step,
+                                    .done = step_done,
+                                    .is_write = is_done,
+                                    .wants_sync = is_done,
+                                    .is_short = !is_done};
+
+    names_task_submit_home(target, request, request->body.fetch_step.ino, &plan);
+}
+
+void op_tier_summary(struct srv_target *target, struct rpc_request *request)
+{
+    union proto_rep rep;
+
+    wants_summary(target->wants, user_of(request), &rep.tier_summary);
+    rpc_reply(request, 0, &rep, NULL);
+}

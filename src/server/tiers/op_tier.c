@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * TIER_GET, TIER_SET and TIER_LIST: state and origin of files, at their home.
+ *
+ * The owner's client leads a seal and a release. Each begins with a TIER_SET
+ * that is durable before it is answered; only then are the columns told. So no
+ * column is ever ahead of the record.
+ *
+ * Possible failure modes are: another user's file (-EPERM); a file in another
+ * state (-EINVAL) or one that must stay (-EBUSY), each with a text.
+ */
+#include "proto/wire.h"
+#include "server/names/task.h"
+#include "server/tiers/wants.h"
+
+#include <assert.h>
+
+#define LIST_LOOKS_MAX 4096u /* origins, for one page */
+
+static_assert(ORIGIN_MAX <= PROTO_INLINE_MAX, "an origin fits a task");
+
+static int refuse(struct names_task *task, int rc, const char *text)
+{
+    task->text = text;
+    return rc;
+}
+
+static int get_own(struct names_task *task, struct names *names, uint64_t ino,
+                   struct inode *inode_out)
+{
+    uint32_t user = user_of(task->request);
+    int rc = names_inode_get(names, ino, inode_out);
+
+    if (rc == 0 && user != 0 && user != inode_out->uid)
+        return refuse(task, -EPERM, "only the file's owner may do that");
+    return rc;
+}
+
+static int get_readable(struct names *names,
+                        const struct proto_req_tier_get *req,
+                        struct inode *inode_out)
+{
+    struct cred cred;
+    int rc = proto_cred_decode(&req->cred, &cred);
+
+    if (rc == 0)
+        rc = names_inode_get(names, req->ino, inode_out);
+    return rc != 0 ? rc : cred_may(&cred, inode_out, CRED_READ);
+}
+
+static void run_get(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_tier_get *req = &task->request->body.tier_get;
+    struct proto_rep_tier_get *rep = &task->rep.tier_get;
+    struct origin origin;
+
+    op->rc = req->as_owner ? get_own(task, names, req->ino, &rep->inode)
+                           : get_readable(names, req, &rep->inode);
+    if (op->rc != 0 || !inode_is_sealed(&rep->inode))
+        return;
+    op->rc = names_origin_get(names, req->ino, &origin);
+    if (op->rc == 0)
+        rep->origin =
+            (struct proto_bytes){task->data, origin_encode(&origin, task->data)};
+    else if (op->rc == -ENOENT)
+        op->rc = 0;
+}
+
+static void get_done(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct want *want =
+        wants_find(task->target->wants, task->request->body.tier_get.ino);
+
+    task->rep.tier_get.is_queued = want != NULL && want->state != WANT_FAILED;
+    names_task_finish(op);
+}
+
+void op_tier_get(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {
+        .run = run_get, .done = get_done, .is_short = true};
+
+    names_task_submit_home(target, request, request->body.tier_get.ino, &plan);
+}
+
+/*
+ * TIER_SET. Each step may be repeated, so no answer is kept in the names.
+ */
+
+static int seal(struct names *names, const struct proto_req_tier_set *req,
+                struct inode *inode)
+{
+    bool is_end = req->what == PROTO_TIER_END_SEAL;
+
+    if (inode_is_sealed(inode))
+        return 0;
+    if (is_end && inode->state != INODE_SEALING)
+        return -EINVAL;
+    if (is_end) {
+        inode_take_time(inode, req->time_ns);
+        inode->size = req->size;
+    }
+    inode->state = is_end ? INODE_SEALED : INODE_SEALING;
+    return names_inode_put(names, inode);
+}
+
+/* A pin, and what is known of its use, stay with the file. */
+static int set_origin(struct names_task *task, struct names *names,
+                      const struct inode *inode)
+{
+    const struct proto_bytes *bytes = &task->request->body.tier_set.origin;
+    const uint32_t kept = ORIGIN_IS_PINNED | ORIGIN_IS_UNREAD;
+    struct origin old = {.used_ns = (int64_t)clock_wall(task->target->clock)};
+    struct origin origin;
+    int rc = origin_decode(bytes->data, bytes->len, &origin);
+
+    if (rc == 0 && inode->state != INODE_SEALED)
+        rc = refuse(task, -EINVAL, "the file is not sealed, or is absent");
+    if (rc == 0)
+        rc = names_origin_get(names, inode->ino, &old);
+    if (rc != 0 && rc != -ENOENT)
+        return rc;
+    origin.flags = (origin.flags & ~kept) | (old.flags & kept);
+    origin.fetched_ns = old.fetched_ns;
+    origin.used_ns = old.used_ns;
+    return names_origin_put(names, inode->ino, &origin);
+}
+
+/* An absent file gets a new turn too: a failed fetch may have left bytes. */
+static int release(struct names_task *task, struct names *names,
+                   struct inode *inode, const struct origin *origin)
+{
+    bool is_forced =
+        task->request->body.tier_set.what == PROTO_TIER_FORCE_RELEASE;
+
+    if (inode->state == INODE_SEALED && (origin->flags & ORIGIN_IS_PINNED))
+        return refuse(task, -EBUSY, "the file is pinned");
+    if (inode->state == INODE_SEALED && (origin->flags & ORIGIN_IS_UNREAD) &&
+        !is_forced)
+        return refuse(task, -EBUSY, "the file was fetched and not read yet");
+    if (inode->size == 0 || (inode->state == INODE_ABSENT && inode->turn == 0))
+        return 0;
+    inode->state = INODE_ABSENT;
+    inode->turn++;
+    return names_inode_put(names, inode);
+}
+
+static int use_origin(struct names_task *task, struct names *names,
+                      struct inode *inode)
+{
+    const struct proto_req_tier_set *req = &task->request->body.tier_set;
+    struct origin origin;
+    int rc = names_origin_get(names, inode->ino, &origin);
+
+    if (rc == -ENOENT)
+        return refuse(task, -EINVAL, "the file is in no repository");
+    if (rc != 0)
+        return rc;
+    if (req->what >= PROTO_TIER_RELEASE)
+        return release(task, names, inode, &origin);
+    if (req->what == PROTO_TIER_PIN) {
+        origin.flags |= ORIGIN_IS_PINNED;
+    } else if (req->what == PROTO_TIER_UNPIN) {
+        origin.flags &= ~(uint32_t)ORIGIN_IS_PINNED;
+    } else if (req->turn == inode->turn) {
+        origin.flags &= ~(uint32_t)ORIGIN_IS_UNREAD;
+        origin.used_ns = (int64_t)req->time_ns;
+    }
+    return names_origin_put(names, inode->ino, &origin);
+}
+
+static void run_set(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_tier_set *req = &task->request->body.tier_set;
+    struct inode *inode = &task->rep.tier_set.inode;
+
+    task->text = NULL;
+    op->rc = get_own(task, names, req->ino, inode);
+    if (op->rc != 0)
+        return;
+    if (inode->type != INODE_FILE || req->what > PROTO_TIER_FORCE_RELEASE)
+        op->rc = refuse(task, -EINVAL, "not a regular file");
+    else if (req->what <= PROTO_TIER_END_SEAL)
+        op->rc = seal(names, req, inode);
+    else if (req->what == PROTO_TIER_ORIGIN)
+        op->rc = set_origin(task, names, inode);
+    else
+        op->rc = use_origin(task, names, inode);
+}
+
+void op_tier_set(struct srv_target *target, struct rpc_request *request)
+{
+    const struct proto_req_tier_set *req = &request->body.tier_set;
+    const struct want *want = wants_find(target->wants, req->ino);
+    const struct names_plan plan = {.run = run_set,
+                                    .done = names_task_finish,
+                                    .is_write = true,
+                                    .wants_sync = req->what != PROTO_TIER_READ};
+
+    if (req->what >= PROTO_TIER_RELEASE && want != NULL &&
+        want->state == WANT_CLAIMED)
+        rpc_reply(request, -EBUSY, NULL, "the file is being fetched");
+    else
+        names_task_submit_home(target, request, req->ino, &plan);
+}
+
+/*
+ * TIER_LIST
+ */
+
+struct page {
+    struct names_task *task;
+    struct names *names;
+    struct wire_out out;
+    unsigned nlooks;
+};
+
+static bool add_entry(void *ctx, uint64_t ino, const struct origin *origin)
+{
+    struct page *page = ctx;
+    const struct rpc_request *request = page->task->request;
+    uint64_t repository = request->body.tier_list.repository;
+    struct wire_out *out = &page->out;
+    struct inode inode;
+
+    if ((repository == 0 ||
+         repository == origin_repository(origin->repository)) &&
+        names_inode_get(page->names, ino, &inode) == 0 && inode.nlink > 0 &&
+        inode.uid == user_of(request)) {
+        wire_put_u64(out, ino);
+        wire_put_u64(out, inode.size);
+        wire_put_u64(out, (uint64_t)origin->fetched_ns);
+        wire_put_u64(out, (uint64_t)origin->used_ns);
+        wire_put_u8(out, (uint8_t)origin->flags);
+        wire_put_u8(out, inode.state == INODE_ABSENT);
+    }
+    if (++page->nlooks < LIST_LOOKS_MAX &&
+        (size_t)(out->end - out->at) >= PROTO_TIER_ENTRY_SIZE)
+        return true;
+    page->task->rep.tier_list.after = ino;
+    return false;
+}
+
+static void run_list(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    struct page page = {
+        task, names, {task->data, task->data + sizeof(task->data)}, 0};
+
+    op->rc = names_origins(names, task->request->body.tier_list.after,
+                           add_entry, &page);
+    task->rep.tier_list.entries =
+        (struct proto_bytes){task->data, (uint32_t)(page.out.at - task->data)};
+}
+
+void op_tier_list(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_list,
+                                           .done = names_task_finish};
+
+    names_task_submit(target, request, &plan);
+}

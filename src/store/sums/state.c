@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Sealed and absent objects. Writes bypass a file's home, so each object must
+ * refuse by itself; its state and turn are in the header of its sums.
+ *
+ * The happy path of a mark, which runs alone and as the object's task: to become
+ * sealed, the bytes are made durable first. Then the header is written and made
+ * durable. To become absent, the object is cut to nothing last.
+ *
+ * A repeat does all steps again: the first try may have ended anywhere.
+ *
+ * Possible failure modes are the device's. If the header fails, the new state
+ * holds in memory all the same: it is true, only not durable.
+ */
+#include "store/sums/priv.h"
+
+#include "base/err.h"
+
+static bool is_to_absent(const struct obj_io *io)
+{
+    return io->mark == OBJ_RELEASE || io->mark == OBJ_BEGIN_FETCH;
+}
+
+static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
+{
+    if (is_to_absent(io))
+        return io->turn > seal->turn ||
+               (io->turn == seal->turn && seal->state == OBJ_ABSENT);
+    if (io->mark == OBJ_END_FETCH)
+        return io->turn == seal->turn && seal->state != OBJ_OPEN;
+    if (io->mark == OBJ_SEAL && io->turn != 0)
+        return false;
+    return seal->state == OBJ_OPEN ||
+           (seal->state == OBJ_SEALED && io->turn == seal->turn);
+}
+
+int state_refusal(const struct sum_object *object, const struct obj_io *io)
+{
+    const struct sums_seal *seal = &object->seal;
+
+    if (io->verb == OBJ_MARK)
+        return may_mark(seal, io) ? 0 : -ESTALE;
+    if (io->verb == OBJ_READ)
+        return seal->state == OBJ_ABSENT ? -ERR_ABSENT : 0;
+    if ((io->verb != OBJ_WRITE && io->verb != OBJ_TRUNCATE) || io->is_repair)
+        return 0;
+    if (io->turn != 0)
+        return seal->state == OBJ_ABSENT && io->turn == seal->turn ? 0 : -ESTALE;
+    return seal->state == OBJ_OPEN ? 0 : -ERR_SEALED;
+}
+
+enum obj_state state_of(const struct sum_object *object)
+{
+    const struct sums_seal *seal = &object->seal;
+
+    return seal->state == OBJ_SEALED && seal->size != object->size
+               ? OBJ_OPEN
+               : (enum obj_state)seal->state;
+}
+
+static void mark_end(struct sum_op *op)
+{
+    op->object->task = NULL;
+    op_end(op, 0);
+}
+
+/* op->end is 0 unless the object is to be cut. */
+static void header_synced(struct sum_op *op)
+{
+    op->object->is_current = op->rc == 0;
+    if (op->rc != 0 || op->end == 0) {
+        mark_end(op);
+        return;
+    }
+    op->object->task = NULL;
+    truncate_start(op);
+}
+
+/* A durable write would leave out the name of a new file. */
+static void header_written(struct sum_op *op)
+{
+    op->step = header_synced;
+    if (op->rc != 0)
+        header_synced(op);
+    else
+        store_submit(op->store, op_transfer(op, OBJ_SYNC, 1));
+}
+
+static void write_seal(struct sum_op *op, const struct sums_seal *seal)
+{
+    struct sum_object *object = op->object;
+    struct obj_io *io = op_transfer(op, OBJ_WRITE, 1);
+
+    object->seal = *seal;
+    object->has_header = true;
+    object->is_foreign = false;
+    object_header(object, op->store->config.boot, op->bounce);
+    op->step = header_written;
+    io->length = SUMS_HEADER_SIZE;
+    io->memory = op->bounce;
+    store_submit(op->store, io);
+}
+
+/* The header is also the intent of the cut. */
+static void make_absent(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+    const struct obj_io *user = op->user;
+
+    if (user->mark == OBJ_RELEASE || user->turn > object->seal.turn)
+        op->end = object->size > 0 ? object->size : object->is_lost;
+    sums_regions_add(&object->dirty, 0, op->end);
+    write_seal(op, &(struct sums_seal){OBJ_ABSENT, user->turn, 0});
+}
+
+static void bytes_synced(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+
+    if (op->rc != 0) {
+        object_set_lost(op->store, object, true);
+        mark_end(op);
+        return;
+    }
+    object->synced = object->writes + 1;
+    write_seal(op,
+               &(struct sums_seal){OBJ_SEALED, op->user->turn, object->size});
+}
+
+/* A second seal must not bless an object that has lost its end since. */
+static bool has_its_size(const struct sum_op *op)
+{
+    const struct sum_object *object = op->object;
+
+    if (op->user->mark != OBJ_SEAL)
+        return object->size == op->user->length;
+    return object->seal.state == OBJ_OPEN || object->size == object->seal.size;
+}
+
+static void time_known(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+
+    op->user->size_out = object->size;
+    op->user->mtime_ns_out = op->transfers[0].io.mtime_ns_out;
+    if (op->rc == 0 && (object->is_lost || op->store->is_lost))
+        op->rc = -EIO;
+    if (op->rc == 0 && !has_its_size(op))
+        op->rc = -ENODATA;
+    op->step = bytes_synced;
+    if (op->rc != 0)
+        mark_end(op);
+    else if (object->synced == object->writes + 1)
+        bytes_synced(op);
+    else
+        store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
+}
+
+void mark_start(struct sum_op *op)
+{
+    op->object->task = op;
+    op->end = 0;
+    if (is_to_absent(op->user)) {
+        make_absent(op);
+        return;
+    }
+    op->step = time_known;
+    store_submit(op->store, op_transfer(op, OBJ_STAT, 0));
+}
