@@ -68,17 +68,18 @@ static int usage(const struct tool_command *command)
 
 static int read_size(const struct option_row *row, const char *text)
 {
-    static const char units[] = "kMG";
+    static const uint64_t sizes[] = {1 << 10, 1 << 10, 1 << 20, 1 << 30};
+    static const uint64_t ages[] = {1, 60, 3600, 86400};
+    const char *units = row->kind == OPTION_AGE ? "smhd" : "kKMG";
     char *end;
     const char *unit;
-    uint64_t value;
-    unsigned shift = 0;
+    uint64_t value, factor = 1;
 
     errno = 0;
     value = strtoull(text, &end, 10);
-    unit = *end != '\0' ? strchr(units, *end == 'K' ? 'k' : *end) : NULL;
+    unit = *end != '\0' ? strchr(units, *end) : NULL;
     if (unit != NULL) {
-        shift = 10 * (unsigned)(unit - units + 1);
+        factor = (row->kind == OPTION_AGE ? ages : sizes)[unit - units];
         end++;
     }
     if (*text < '0' || *text > '9' || *end != '\0') {
@@ -86,14 +87,14 @@ static int read_size(const struct option_row *row, const char *text)
                 text);
         return TOOL_USAGE;
     }
-    if (errno != 0 || value > UINT64_MAX >> shift ||
-        value << shift < row->min || value << shift > row->max) {
+    if (errno != 0 || value > UINT64_MAX / factor ||
+        value * factor < row->min || value * factor > row->max) {
         fprintf(stderr, "capstan: --%s: %s is out of range (%llu to %llu)\n",
                 row->name, text, (unsigned long long)row->min,
                 (unsigned long long)row->max);
         return TOOL_USAGE;
     }
-    *(uint64_t *)row->value = value << shift;
+    *(uint64_t *)row->value = value * factor;
     return OPTIONS_RUN;
 }
 
@@ -110,6 +111,7 @@ static int apply(const struct option_row *row, const char *text)
         *(const char **)row->value = text;
         return OPTIONS_RUN;
     case OPTION_SIZE:
+    case OPTION_AGE:
         return read_size(row, text);
     }
     return TOOL_USAGE;

@@ -4,7 +4,7 @@
  * (getopt_long) and the text of --help.
  *
  * Units    OPTION_SIZE takes a number with an optional k, M or G (powers of
- *          1024).
+ *          1024). OPTION_AGE takes seconds, or a number with s, m, h or d.
  * Threads  one (getopt_long is).
  * Failure  a wrong command line is explained on stderr.
  */
@@ -19,8 +19,11 @@ enum option_kind {
     OPTION_FLAG, /* value: bool * */
     OPTION_COUNT, /* value: unsigned *, how often it was given */
     OPTION_TEXT, /* value: const char ** */
-    OPTION_SIZE  /* value: uint64_t *, within min .. max */
+    OPTION_SIZE, /* value: uint64_t *, within min .. max */
+    OPTION_AGE   /* the same */
 };
+
+#define OPTION_AGE_MAX (36500 * (uint64_t)86400)
 
 struct option_row {
     char letter;          /* 0: only the long form */
