@@ -17,6 +17,7 @@
 #include "tools/local/etcd.h"
 #include "tools/options.h"
 #include "tools/sync/exports.h"
+#include "tools/tier/background.h"
 
 static int purge(const char *root, const struct local_shape *shape)
 {
@@ -115,7 +116,14 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
     lock_fd = local_lock(root, wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
-    rc = exports_finish(root) == 0 ? run(root, is_purge, wait_sec) : TOOL_FAILED;
+    rc = TOOL_FAILED;
+    /* An export may read absent files. */
+    if (exports_finish(root) == 0) {
+        bool is_left = background_down(root) != 0;
+
+        rc = run(root, is_purge, wait_sec);
+        rc = is_left ? TOOL_FAILED : rc;
+    }
     close(lock_fd);
     return rc;
 }

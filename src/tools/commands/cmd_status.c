@@ -19,6 +19,7 @@
 #include "tools/local/local.h"
 #include "tools/options.h"
 #include "tools/status/copies.h"
+#include "tools/status/fetches.h"
 #include "tools/status/look.h"
 #include "tools/status/overview.h"
 
@@ -36,7 +37,18 @@ struct status {
     struct redundancy redundancy;
     struct health_target *targets;
     struct troubles troubles;
+    struct capstan_tier_summary fetches;
 };
+
+/* Not where a target is silent: that would take a second timeout. */
+static void ask_for_fetches(struct status *status)
+{
+    for (size_t i = 0; i < status->count; i++)
+        if (status->answers[i].rc != 0)
+            return;
+    if (capstan_tier_summary(status->session, &status->fetches) == 0)
+        fetches_check(&status->fetches, &status->troubles);
+}
 
 static int status_open(struct status *status)
 {
@@ -67,6 +79,7 @@ static int status_open(struct status *status)
                       &status->troubles);
     redundancy_judge(status->answers, status->copies, count, root,
                      &status->redundancy);
+    ask_for_fetches(status);
     return 0;
 }
 
@@ -307,6 +320,7 @@ static void print_json(const struct status *status)
         add_target(&json, &status->targets[i]);
     json_close(&json, ']');
     add_redundancy(&json, &status->redundancy);
+    fetches_add(&json, &status->fetches);
     json_bool(&json, "is_well", troubles->faults == 0);
     json_open(&json, "troubles", '[');
     for (size_t i = 0; i < troubles->count; i++) {
@@ -353,6 +367,7 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
             tool_error(status.file, "%s", status.troubles.list[0].text);
     } else {
         print_overview(&status, since_ns);
+        fetches_print(&status.fetches);
         print_network(&status);
         print_auth(&status);
         for (size_t i = 0; wants_all && i < status.count; i++)

@@ -37,6 +37,7 @@
 #include "tools/local/missing.h"
 #include "tools/local/up.h"
 #include "tools/options.h"
+#include "tools/tier/background.h"
 
 static bool has_rdma(const struct up *up)
 {
@@ -102,6 +103,7 @@ static int run(struct up *up, const struct wish *wish)
     print_up(up, n == up->shape.servers);
     warn_of_single_etcd(up);
     local_default_set(up->root);
+    background_up(up->root);
     if (up->missing == 0)
         return TOOL_OK;
     missing_say(&up->hosts, up->answers);

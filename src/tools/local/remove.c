@@ -116,6 +116,20 @@ int local_remove_server(const char *root, unsigned server, unsigned targets)
     return 0;
 }
 
+/* A mover that still runs ends when its pid file is gone. */
+static void remove_movers(const char *root)
+{
+    const struct dirent *entry;
+    DIR *dir = opendir(root);
+
+    while (dir != NULL && (entry = readdir(dir)) != NULL)
+        if (strncmp(entry->d_name, "mover-", 6) == 0 &&
+            strspn(entry->d_name + 6, "0123456789abcdef") == 8)
+            unlinkat(dirfd(dir), entry->d_name, 0);
+    if (dir != NULL)
+        closedir(dir);
+}
+
 void local_remove_rest(const char *root)
 {
     /* The cluster file is the last one: while it stands, a purge can be
@@ -125,6 +139,7 @@ void local_remove_rest(const char *root)
         "secret",           "hosts",     "cluster.yaml", "lock"};
     char path[PATH_MAX];
 
+    remove_movers(root);
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         tool_path(path, "%s/%s", root, files[i]);
         unlink(path);

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan tier and capstan mover: their command lines, and the summary. The
+ * work is in tools/tier.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "tools/tier/actions.h"
+#include "tools/tier/background.h"
+#include "tools/tier/mover.h"
+#include "tools/trees/workers.h"
+
+static const struct {
+    const char *name, *done;
+} actions[] = {[TIER_ARCHIVE] = {"archive", "archived"},
+               [TIER_RELEASE] = {"release", "released"},
+               [TIER_FETCH] = {"fetch", "fetched"},
+               [TIER_PIN] = {"pin", "pinned"},
+               [TIER_UNPIN] = {"unpin", "unpinned"},
+               [TIER_STATUS] = {"status", "count"}};
+
+static int usage(const char *object, const char *cause)
+{
+    tool_error(object, "%s", cause);
+    return TOOL_USAGE;
+}
+
+static void print_summary(const struct tier_task *task, struct json *json,
+                          bool is_complete)
+{
+    const char *done = actions[task->action].done;
+    char size[16], absent[16];
+
+    progress_size(size, (double)task->bytes);
+    progress_size(absent, (double)task->absent_bytes);
+    if (json != NULL) {
+        json_number(json, done, task->done);
+        json_number(json, "bytes", task->bytes);
+        if (task->action == TIER_STATUS)
+            json_number(json, "absent_bytes", task->absent_bytes);
+        json_number(json, "unchanged", task->unchanged);
+        json_number(json, "skipped", task->skipped);
+        json_number(json, "failed", task->failed);
+        json_bool(json, "complete", is_complete);
+        json_close(json, '}');
+        json_end(json);
+    } else if (task->action == TIER_STATUS) {
+        printf("%" PRIu64 " file%s: %s in the cluster, %s absent\n", task->done,
+               task->done == 1 ? "" : "s", size, absent);
+    } else {
+        printf("%s%" PRIu64 " %s (%s), %" PRIu64 " unchanged, %" PRIu64
+               " skipped, %" PRIu64 " failed%s\n",
+               task->is_dry ? "dry run: " : "", task->done, done, size,
+               task->unchanged, task->skipped, task->failed,
+               is_complete ? "" : "; not complete");
+    }
+}
+
+static int run_task(struct tier_task *task, bool is_json, char **paths,
+                    int count)
+{
+    bool has_list = is_json && (task->is_dry || task->action == TIER_STATUS);
+    struct json json;
+    int rc;
+
+    json_init(&json, stdout);
+    if (is_json)
+        json_open(task->json = &json, NULL, '{');
+    if (has_list)
+        json_open(&json, "files", '[');
+    rc = tier_task_run(task, (const char *const *)paths, (size_t)count);
+    if (has_list)
+        json_close(&json, ']');
+    print_summary(task, task->json, rc == 0);
+    task->json = NULL;
+    fflush(stdout);
+    return rc;
+}
+
+int cmd_tier(const struct tool_command *command, int argc, char **argv)
+{
+    char repository[CAPSTAN_REPOSITORY_MAX];
+    struct tier_task task = {.jobs = 8, .repository = repository};
+    bool is_json = false, has_no_mover = false;
+    const char *to = NULL;
+    const struct option_row rows[] = {
+        {0, "to", "REPOSITORY", "archive: a directory or s3://BUCKET/PREFIX",
+         OPTION_TEXT, &to, 0, 0},
+        {0, "no-mover", NULL, "archive: start no mover", OPTION_FLAG,
+         &has_no_mover, 0, 0},
+        {0, "older", "AGE", "only files that were not used for so long",
+         OPTION_AGE, &task.older, 1, OPTION_AGE_MAX},
+        {0, "force", NULL, "release: do not ask whether the repository has it",
+         OPTION_FLAG, &task.is_forced, 0, 0},
+        {0, "anonymous", NULL, "release: use no credentials to ask",
+         OPTION_FLAG, &task.is_anonymous, 0, 0},
+        {'n', "dry-run", NULL, "list the files, and change nothing",
+         OPTION_FLAG, &task.is_dry, 0, 0},
+        {'j', "jobs", "N", "files at once (8)", OPTION_SIZE, &task.jobs, 1,
+         CREW_JOBS_MAX},
+        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
+        TOOL_PLACE_OPTIONS(&task.place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    while (strcmp(actions[task.action].name, argv[first]) != 0)
+        if (task.action++ == TIER_STATUS)
+            return usage(
+                argv[first],
+                "not one of archive, release, fetch, pin, unpin and status");
+    if ((to != NULL) != (task.action == TIER_ARCHIVE))
+        return usage("--to", "archive needs it, and only archive");
+    if (to != NULL && origin_repository(to, repository) != 0)
+        return TOOL_FAILED;
+    if (task.action != TIER_FETCH) /* which waits in the library */
+        tool_catch_interrupts();
+    rc = run_task(&task, is_json, argv + first + 1, argc - first - 1);
+    tool_end_if_interrupted();
+    if (to != NULL && !has_no_mover && !task.is_dry &&
+        task.done + task.unchanged > 0)
+        rc |= background_start(&task.place, repository,
+                               &(struct option_row)OPTIONS_END);
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+}
+
+#define OWN_OPTIONS(o)                                                         \
+    {'j', "jobs", "N", "files to fetch at once (32)",                          \
+     OPTION_SIZE, &(o)->jobs, 1, 1024},                                        \
+    {0, "archive", "DIR", "seal and archive files below it that have aged",    \
+     OPTION_TEXT, &(o)->archive, 0, 0},                                        \
+    {0, "archive-after", "AGE", "that age",                                    \
+     OPTION_AGE, &(o)->archive_after, 1, OPTION_AGE_MAX},                      \
+    MOVER_OPTIONS(o)
+
+int cmd_mover(const struct tool_command *command, int argc, char **argv)
+{
+    struct mover_options options = {.jobs = 0};
+    bool is_background = false, is_stop = false;
+    const struct option_row passed_on[] = {OWN_OPTIONS(&options), OPTIONS_END};
+    const struct option_row rows[] = {
+        {0, "background", NULL, "run in the background, from now on",
+         OPTION_FLAG, &is_background, 0, 0},
+        {0, "stop", NULL, "end the one in the background", OPTION_FLAG,
+         &is_stop, 0, 0},
+        OWN_OPTIONS(&options),
+        {0, "pid-file", "FILE",
+         "end when it names another process; --background passes it",
+         OPTION_TEXT, &options.pid_file, 0, 0},
+        TOOL_PLACE_OPTIONS(&options.place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN ||
+        (rc = mover_options_check(&options)) != OPTIONS_RUN)
+        return rc;
+    if (origin_repository(argv[first], options.repository) != 0)
+        return TOOL_FAILED;
+    if (is_stop) {
+        rc = background_stop(&options.place, options.repository);
+    } else if (is_background) {
+        rc = background_start(&options.place, options.repository, passed_on);
+    } else {
+        tool_catch_interrupts();
+        rc = mover_run(&options);
+    }
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+}

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What `capstan status` says of absent files that are wanted.
+ *
+ * Threads  one.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_TOOLS_FETCHES_H
+#define CAPSTAN_TOOLS_FETCHES_H
+
+#include <capstan/tier.h>
+
+#include "tools/json.h"
+#include "tools/status/health.h"
+
+/** Add at most two warnings: one user's mover is no fault of the cluster. */
+void fetches_check(const struct capstan_tier_summary *fetches,
+                   struct troubles *troubles);
+
+/** A line, if anything was ever wanted. */
+void fetches_print(const struct capstan_tier_summary *fetches);
+
+void fetches_add(struct json *json, const struct capstan_tier_summary *fetches);
+
+#endif

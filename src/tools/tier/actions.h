@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What `capstan tier` does to files, and to all files below directories.
+ *
+ * Units    bytes, seconds.
+ * Threads  the caller's, and workers.
+ * Failure  said on stderr and counted; the other files go on, unless an archive
+ *          takes no more.
+ */
+#ifndef CAPSTAN_TOOLS_ACTIONS_H
+#define CAPSTAN_TOOLS_ACTIONS_H
+
+#include <stdatomic.h>
+
+#include "tools/json.h"
+#include "tools/progress.h"
+#include "tools/tier/origin.h"
+#include "tools/tool.h"
+
+enum tier_action {
+    TIER_ARCHIVE,
+    TIER_RELEASE,
+    TIER_FETCH,
+    TIER_PIN,
+    TIER_UNPIN,
+    TIER_STATUS
+};
+
+struct tier_task {
+    struct tool_place place;
+    enum tier_action action;
+    const char *repository; /* ARCHIVE: as origin_repository() names it */
+    uint64_t older;         /* only files that were not used for so long */
+    uint64_t jobs;
+    bool is_dry, is_forced, is_anonymous;
+    bool is_policy; /* ARCHIVE: only files without an origin */
+    struct json
+        *json; /* where STATUS and a dry run list files; NULL: as text */
+
+    /* Results. STATUS: all files are done, and `bytes` are present. */
+    _Atomic uint64_t done, bytes, unchanged, skipped, failed, absent_bytes;
+    atomic_bool is_stopped;
+    struct progress progress;
+};
+
+/** @return 0, or -1 if anything failed. */
+int tier_task_run(struct tier_task *task, const char *const *paths,
+                  size_t count);
+
+/** Seal a file, upload it, read it back, and only then give it its origin.
+ *  @param progress  counts the uploaded bytes.
+ *  @return 0; else said: -1 if it was the file's fault, -2 the repository's. */
+int archive_file(struct capstan_session *session, const char *path,
+                 uint64_t ino, struct repo *repo, struct progress *progress);
+
+#endif

@@ -1,0 +1,397 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Fetching. A thread that has claimed a file starts another if none is idle, so
+ * large files hold up no others until --jobs are at work. Only one thread at a
+ * time asks for prefetches, so that their room is not given twice, and they
+ * leave three quarters of the threads to readers that wait.
+ */
+#include "tools/tier/mover.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "tools/tier/actions.h"
+#include "tools/tier/background.h"
+#include "tools/tier/room.h"
+
+#define JOBS 32
+#define IDLE_MAX 2 /* threads */
+#define CLAIM_WAIT_MS 200
+#define TICK_US 20000
+#define REFUSALS_MAX                                                           \
+    20 /* ENOSPC in a row, where the measure says that it fits */
+#define ARCHIVE_EVERY_SEC 3600
+
+struct mover {
+    struct mover_options options;
+    struct room room;
+    pthread_mutex_t lock; /* over the rest */
+    unsigned threads, idle, prefetching;
+    bool is_asking_ahead;
+};
+
+struct worker {
+    struct mover *mover;
+    struct capstan_session *session;
+    struct repo *repo; /* opened anew after a failure: keys may have changed */
+    struct capstan_fetch *fetch;
+    struct capstan_fetch_info info;
+    uint64_t incoming, written; /* its part of the room's */
+    void *buffer;
+    size_t buffer_size;
+    char failure[CAPSTAN_FAILURE_MAX]; /* "": the file is queued again */
+};
+
+/* The repository's callback has no argument. */
+static _Thread_local struct worker *this_worker;
+
+void mover_log(const char *format, ...)
+{
+    char stamp[32], text[REPO_ERROR_MAX];
+    time_t now = time(NULL);
+    va_list args;
+    struct tm tm;
+
+    strftime(stamp, sizeof(stamp), "%FT%TZ", gmtime_r(&now, &tm));
+    va_start(args, format);
+    vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    fprintf(stderr, "%s %s\n", stamp, text);
+}
+
+/* Called during every wait, it also keeps the lease. */
+static bool is_stopped(void)
+{
+    return tool_interrupted() ||
+           (this_worker->fetch != NULL &&
+            capstan_fetch_renew(this_worker->fetch) == -ESTALE);
+}
+
+/* The remedy always fits; a long cause loses its beginning. @return -1. */
+static int fail(struct worker *worker, const char *cause, const char *remedy)
+{
+    size_t room = sizeof(worker->failure) - strlen(remedy) - 1,
+           len = strlen(cause);
+
+    if (len > room)
+        cause += len - room;
+    memcpy(mempcpy(worker->failure, cause, strlen(cause)), remedy,
+           strlen(remedy) + 1);
+    return -1;
+}
+
+static int fail_in_repository(struct worker *worker)
+{
+    struct repo *repo = worker->repo;
+    const char *remedy = "";
+
+    if (repo->code == -ESTALE && !worker->info.origin.is_archive)
+        remedy = "; `capstan import` again gives the name what is there now";
+    else if (repo->code == -EACCES && repo->ops->is_flat)
+        remedy = "; `capstan mover --background REPOSITORY` takes new keys";
+    if (repo->code != -ECANCELED)
+        fail(worker, repo->error, remedy);
+    repo_close(repo);
+    worker->repo = NULL;
+    return -1;
+}
+
+/* Have the rest of the file let in, again if a target has refused it. */
+static int enter(struct worker *worker, bool is_refused)
+{
+    uint64_t rest = worker->info.size - worker->written;
+    struct room *room = &worker->mover->room;
+    int rc;
+
+    room_count(room, &room->incoming, worker->written - worker->incoming);
+    rc =
+        room_enter(room, rest, worker->info.is_awaited, is_refused, is_stopped);
+    worker->incoming = worker->written + (rc == 0 ? rest : 0);
+    if (rc == -ENOSPC && worker->info.is_awaited)
+        fail(worker, "no space to fetch it, and nothing can be released",
+             "; `capstan tier status` shows pinned and unread files, which "
+             "`capstan tier unpin` and `capstan tier release` free");
+    return rc == 0 ? 0 : -1;
+}
+
+static int write_chunk(struct worker *worker, size_t length)
+{
+    struct room *room = &worker->mover->room;
+    unsigned refusals = 0;
+    int rc;
+
+    while ((rc = capstan_fetch_write(worker->fetch, worker->buffer, length)) ==
+               -ENOSPC &&
+           ++refusals < REFUSALS_MAX)
+        if (enter(worker, true) != 0)
+            return -1;
+    if (rc != 0)
+        return rc == -ESTALE
+                   ? -1
+                   : fail(worker, capstan_session_error(worker->session), "");
+    worker->written += length;
+    room_count(room, &room->written, length);
+    return 0;
+}
+
+static int copy_in(struct worker *worker)
+{
+    const struct repo_options how = {worker->mover->options.is_anonymous,
+                                     is_stopped};
+    uint64_t size = worker->info.size;
+    size_t chunk = repo_chunk_size(size);
+    char error[REPO_ERROR_MAX];
+    struct repo_entry entry;
+
+    if (worker->repo == NULL &&
+        (worker->repo =
+             repo_open(worker->mover->options.repository, &how, error)) == NULL)
+        return fail(worker, error, "");
+    if (origin_find(worker->repo, &worker->info.origin, size, false, &entry) !=
+        0)
+        return fail_in_repository(worker);
+    if (mem_reserve(&worker->buffer, &worker->buffer_size,
+                    size < chunk ? size : chunk, 1) != 0)
+        return fail(worker, "the mover has no memory", "");
+    if (enter(worker, false) != 0)
+        return -1;
+    while (worker->written < size) {
+        size_t length =
+            size - worker->written < chunk ? size - worker->written : chunk;
+
+        if (worker->repo->ops->read(worker->repo, &entry, worker->written,
+                                    worker->buffer, length) != 0)
+            return fail_in_repository(worker);
+        if (tool_interrupted() || write_chunk(worker, length) != 0)
+            return -1;
+    }
+    return 0;
+}
+
+static void fetch(struct worker *worker)
+{
+    struct room *room = &worker->mover->room;
+    const char *key = worker->info.origin.key;
+    bool is_whole;
+    int rc;
+
+    worker->incoming = worker->written = 0;
+    worker->failure[0] = '\0';
+    is_whole = copy_in(worker) == 0;
+    room_leave(room, worker->incoming, worker->written, is_whole);
+    rc = capstan_fetch_end(&worker->fetch, is_whole ? NULL : worker->failure);
+    if (is_whole)
+        room_count(room, &room->ending, 0 - worker->written);
+    if (is_whole && rc == 0)
+        mover_log("fetched %" PRIu64 " %s", worker->written, key);
+    else if (is_whole || worker->failure[0] != '\0')
+        mover_log("failed %s: %s", key,
+                  is_whole ? capstan_session_error(worker->session)
+                           : worker->failure);
+}
+
+static void *work(void *arg);
+
+/* With the lock. */
+static void start_thread(struct mover *mover)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, work, mover) != 0)
+        return;
+    pthread_detach(thread);
+    mover->threads++;
+    mover->idle++;
+}
+
+/* @param is_prefetch_out  it counts among `prefetching`. */
+static int claim(struct worker *worker, bool *is_prefetch_out)
+{
+    struct mover *mover = worker->mover;
+    struct capstan_claim wanted = {.repository = mover->options.repository,
+                                   .wait_ms = CLAIM_WAIT_MS};
+    bool is_asking_ahead;
+    int rc;
+
+    pthread_mutex_lock(&mover->lock);
+    is_asking_ahead =
+        !mover->is_asking_ahead && 4 * mover->prefetching < mover->options.jobs;
+    mover->is_asking_ahead |= is_asking_ahead;
+    pthread_mutex_unlock(&mover->lock);
+    wanted.ahead_bytes = is_asking_ahead ? room_for_prefetch(&mover->room) : 0;
+    rc = capstan_fetch_claim(worker->session, &wanted, &worker->fetch,
+                             &worker->info);
+    *is_prefetch_out = rc == 0 && !worker->info.is_awaited;
+    pthread_mutex_lock(&mover->lock);
+    mover->is_asking_ahead &= !is_asking_ahead;
+    mover->prefetching += *is_prefetch_out;
+    mover->idle -= rc == 0;
+    if (mover->idle == 0 && mover->threads < mover->options.jobs)
+        start_thread(mover);
+    pthread_mutex_unlock(&mover->lock);
+    return rc;
+}
+
+static void *work(void *arg)
+{
+    struct worker worker = {.mover = arg};
+    struct mover *mover = arg;
+    bool is_needed =
+        tool_session_open(&mover->options.place, &worker.session) == TOOL_OK;
+    int rc = 0;
+
+    this_worker = &worker;
+    pthread_mutex_lock(&mover->lock);
+    while (is_needed && !tool_interrupted()) {
+        bool is_prefetch;
+        int last = rc;
+
+        pthread_mutex_unlock(&mover->lock);
+        rc = claim(&worker, &is_prefetch);
+        if (rc == 0)
+            fetch(&worker);
+        else if (rc != -EAGAIN && rc != last)
+            mover_log("cannot claim: %s",
+                      capstan_session_error(worker.session));
+        if (rc != 0 && rc != -EAGAIN)
+            usleep(CLAIM_WAIT_MS * 1000);
+        pthread_mutex_lock(&mover->lock);
+        mover->idle += rc == 0;
+        mover->prefetching -= is_prefetch;
+        is_needed = rc == 0 || mover->idle <= IDLE_MAX;
+    }
+    mover->idle--;
+    pthread_mutex_unlock(&mover->lock);
+    repo_close(worker.repo);
+    free(worker.buffer);
+    capstan_session_close(&worker.session);
+    this_worker = NULL;
+    pthread_mutex_lock(&mover->lock);
+    mover->threads--;
+    pthread_mutex_unlock(&mover->lock);
+    return NULL;
+}
+
+static void *archive_by_age(void *arg)
+{
+    const struct mover_options *options = arg;
+    uint64_t age = options->archive_after;
+
+    while (!tool_interrupted()) {
+        struct tier_task task = {.place = options->place,
+                                 .action = TIER_ARCHIVE,
+                                 .repository = options->repository,
+                                 .older = age,
+                                 .jobs = 2,
+                                 .is_policy = true};
+        uint64_t due_ns;
+
+        tier_task_run(&task, &options->archive, 1);
+        if (task.done > 0)
+            mover_log("archived %" PRIu64 " files below %s", task.done,
+                      options->archive);
+        due_ns =
+            tool_now_ns() +
+            (age < ARCHIVE_EVERY_SEC ? age : ARCHIVE_EVERY_SEC) * NS_PER_SEC;
+        while (!tool_interrupted() && tool_now_ns() < due_ns)
+            usleep(CLAIM_WAIT_MS * 1000);
+    }
+    return NULL;
+}
+
+/* Its starter writes the file just after the start. */
+static bool is_replaced(const char *pid_file, uint64_t start_ns)
+{
+    FILE *file = fopen(pid_file, "re");
+    bool is_gone = file == NULL && errno == ENOENT;
+    int pid = getpid();
+
+    if (file != NULL && fscanf(file, "%d", &pid) != 1)
+        pid = getpid();
+    if (file != NULL)
+        fclose(file);
+    return (is_gone || pid != getpid()) &&
+           tool_now_ns() - start_ns > 10 * NS_PER_SEC;
+}
+
+static void tend(struct mover *mover, struct capstan_session *session)
+{
+    const char *pid_file = mover->options.pid_file;
+    uint64_t start_ns = tool_now_ns(), logged_ns = 0;
+
+    pthread_mutex_lock(&mover->lock);
+    start_thread(mover);
+    pthread_mutex_unlock(&mover->lock);
+    for (unsigned tick = 1; !tool_interrupted(); tick++, usleep(TICK_US)) {
+        if (room_tend(&mover->room, session) != 0 && !tool_interrupted() &&
+            (logged_ns == 0 || tool_now_ns() - logged_ns > 600 * NS_PER_SEC)) {
+            mover_log("cannot release: %s", capstan_session_error(session));
+            logged_ns = tool_now_ns();
+        }
+        if (tick % 50 != 0)
+            continue;
+        pthread_mutex_lock(&mover->lock);
+        if (mover->threads == 0)
+            start_thread(mover);
+        pthread_mutex_unlock(&mover->lock);
+        if (pid_file != NULL && is_replaced(pid_file, start_ns))
+            raise(SIGTERM);
+    }
+}
+
+int mover_options_check(const struct mover_options *options)
+{
+    if (options->low > (options->high != 0 ? options->high : 90))
+        tool_error("--low", "must not be above --high");
+    else if ((options->archive != NULL) != (options->archive_after != 0))
+        tool_error("--archive", "only together with --archive-after");
+    else
+        return OPTIONS_RUN;
+    return TOOL_USAGE;
+}
+
+int mover_run(const struct mover_options *given)
+{
+    struct mover mover = {
+        .options = *given,
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .room = {.options = &mover.options, .lock = PTHREAD_MUTEX_INITIALIZER}};
+    struct mover_options *options = &mover.options;
+    struct repo *repo = origin_open(
+        given->repository, &(struct repo_options){given->is_anonymous, NULL});
+    struct capstan_session *session;
+    pthread_t archiver;
+    bool is_archiving;
+
+    repo_close(repo);
+    if (repo == NULL || tool_session_open(&given->place, &session) != TOOL_OK)
+        return -1;
+    options->jobs = given->jobs != 0 ? given->jobs : JOBS;
+    options->high = given->high != 0 ? given->high : 90;
+    options->low = given->low != 0 ? given->low : options->high * 8 / 9;
+    options->keep_unread = given->keep_unread != 0 ? given->keep_unread : 86400;
+    mover.room.moved_ns = tool_now_ns();
+    mover_log(BACKGROUND_READY "%s", options->repository);
+    is_archiving =
+        options->archive != NULL &&
+        pthread_create(&archiver, NULL, archive_by_age, options) == 0;
+    tend(&mover, session);
+    room_end(&mover.room, session);
+    for (unsigned threads = 1; threads > 0; usleep(TICK_US)) {
+        pthread_mutex_lock(&mover.lock);
+        threads = mover.threads;
+        pthread_mutex_unlock(&mover.lock);
+    }
+    if (is_archiving)
+        pthread_join(archiver, NULL);
+    capstan_session_close(&session);
+    return 0;
+}

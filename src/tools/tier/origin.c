@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "tools/tier/origin.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/tool.h"
+
+int origin_repository(const char *typed, char *name)
+{
+    char real[PATH_MAX];
+    const char *path = typed;
+    size_t len;
+
+    if (strncmp(typed, "capstan:", 8) == 0) {
+        tool_error(typed, "a repository is a directory or s3://BUCKET/PREFIX");
+        return -1;
+    }
+    /* One that is not mounted yet keeps the name that it was given. */
+    if (strstr(typed, "://") == NULL && realpath(typed, real) != NULL) {
+        path = real;
+    } else if (strstr(typed, "://") == NULL && *typed != '/') {
+        tool_error(typed, "%m");
+        return -1;
+    }
+    for (len = strlen(path); len > 1 && path[len - 1] == '/';)
+        len--;
+    if (len >= CAPSTAN_REPOSITORY_MAX) {
+        tool_error(typed, "%s", strerror(ENAMETOOLONG));
+        return -1;
+    }
+    snprintf(name, CAPSTAN_REPOSITORY_MAX, "%.*s", (int)len, path);
+    return 0;
+}
+
+struct repo *origin_open(const char *name, const struct repo_options *options)
+{
+    char error[REPO_ERROR_MAX];
+    struct repo *repo = repo_open(name, options, error);
+
+    if (repo == NULL)
+        fprintf(stderr, "capstan: %s\n", error);
+    return repo;
+}
+
+static void version_of(const struct repo *repo, const struct repo_entry *entry,
+                       char *version)
+{
+    if (repo->ops->is_flat)
+        snprintf(version, CAPSTAN_VERSION_MAX, "%s", entry->text);
+    else
+        snprintf(version, CAPSTAN_VERSION_MAX, "%" PRId64, entry->mtime_ns);
+}
+
+int origin_of(struct repo *repo, const struct repo_entry *entry,
+              struct capstan_origin *origin)
+{
+    *origin = (struct capstan_origin){.crc = 0};
+    version_of(repo, entry, origin->version);
+    if (snprintf(origin->repository, CAPSTAN_REPOSITORY_MAX, "%s",
+                 *repo->top != '\0' ? repo->top : "/") <
+            CAPSTAN_REPOSITORY_MAX &&
+        snprintf(origin->key, CAPSTAN_KEY_MAX, "%s", entry->key) <
+            CAPSTAN_KEY_MAX)
+        return 0;
+    return repo_fail(repo, -ENAMETOOLONG, entry->key, "%s",
+                     strerror(ENAMETOOLONG));
+}
+
+int origin_find(struct repo *repo, const struct capstan_origin *origin,
+                uint64_t size, bool is_asking, struct repo_entry *entry)
+{
+    char version[CAPSTAN_VERSION_MAX];
+    int rc;
+
+    *entry = (struct repo_entry){.key = origin->key,
+                                 .text = origin->version,
+                                 .type = REPO_FILE,
+                                 .size = size};
+    if (!repo_key_is_valid(origin->key))
+        return repo_fail(repo, -EINVAL, origin->key, "leaves the repository");
+    if (repo->ops->is_flat && !origin->is_archive && !is_asking)
+        return 0;
+    rc = repo->ops->stat(repo, entry);
+    if (rc == -ENOENT || rc == -ENOTDIR)
+        return repo_fail(repo, -ESTALE, origin->key, "is gone");
+    if (rc != 0)
+        return rc;
+    version_of(repo, entry, version);
+    if (entry->type != REPO_FILE || entry->size != size ||
+        (!origin->is_archive && strcmp(version, origin->version) != 0))
+        return repo_fail(repo, -ESTALE, origin->key, "has changed");
+    return 0;
+}
+
+int origin_check(struct origin_checker *checker,
+                 const struct capstan_tier_stat *file)
+{
+    struct repo_entry entry;
+    int rc;
+
+    if (strcmp(checker->name, file->origin.repository) != 0) {
+        origin_checker_reset(checker);
+        memcpy(checker->name, file->origin.repository, sizeof(checker->name));
+        checker->repo =
+            repo_open(checker->name, &checker->options, checker->error);
+        checker->failure = checker->repo == NULL ? -EIO : 0;
+    }
+    if (checker->failure != 0)
+        return checker->failure;
+    rc = origin_find(checker->repo, &file->origin, file->size, true, &entry);
+    if (rc != 0)
+        memcpy(checker->error, checker->repo->error, sizeof(checker->error));
+    if (rc == -EIO)
+        checker->failure = rc;
+    return rc;
+}
+
+void origin_checker_reset(struct origin_checker *checker)
+{
+    repo_close(checker->repo);
+    checker->repo = NULL;
+    checker->name[0] = '\0';
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Between a file's origin and a repository's entry. An imported file is known
+ * by its ETag, or by size and time. An archived one is known by size and
+ * checksum alone, so an archive may be restored from a backup.
+ *
+ * Units    bytes.
+ * Threads  as the repository.
+ * Failure  the cause is in the repository's `error`, unless it is "said".
+ */
+#ifndef CAPSTAN_TOOLS_ORIGIN_H
+#define CAPSTAN_TOOLS_ORIGIN_H
+
+#include <capstan/tier.h>
+
+#include "repository/repository.h"
+
+/** The name by which origins and movers know a repository: a URL without a
+ *  slash at its end, or a directory's real path.
+ *  @param name  CAPSTAN_REPOSITORY_MAX bytes. @return 0 or -1 (said). */
+int origin_repository(const char *typed, char *name);
+
+/** @return NULL on failure (said). */
+struct repo *origin_open(const char *name, const struct repo_options *options);
+
+/** @return 0 or -ENAMETOOLONG. */
+int origin_of(struct repo *repo, const struct repo_entry *entry,
+              struct capstan_origin *origin_out);
+
+/** The entry with which to read a file; it borrows from `origin` and `repo`.
+ *  @param is_asking  ask also where read() would notice a change by itself.
+ *  @return 0, -ESTALE (it has changed or is gone), or as stat(). */
+int origin_find(struct repo *repo, const struct capstan_origin *origin,
+                uint64_t size, bool is_asking, struct repo_entry *entry_out);
+
+/* Asks whether origins still have their files, before these are released. */
+struct origin_checker {
+    struct repo_options options;
+    struct repo *repo; /* that of the last origin */
+    int failure;       /* not 0: it could not be asked, and is not again */
+    char name[CAPSTAN_REPOSITORY_MAX];
+    char error[REPO_ERROR_MAX];
+};
+
+/** @return as origin_find(), with the cause in the checker's `error`. */
+int origin_check(struct origin_checker *checker,
+                 const struct capstan_tier_stat *file);
+
+/** Close the repository and forget its failure; the checker stays usable. */
+void origin_checker_reset(struct origin_checker *checker);
+
+#endif

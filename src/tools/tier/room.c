@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A survey lists the present files and asks each for its last read. It runs
+ * when something may have to go, and once a minute. A file that arrives during
+ * one may be counted twice: so `arrived` holds fetches back, but never makes a
+ * file go.
+ *
+ * Servers count reads in memory, until the owner asks. So every survey asks for
+ * the unread files: after a restart they would be kept as if nobody had come.
+ */
+#include "tools/tier/room.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "tools/status/look.h"
+
+/* What a target refuses to use (server/data/space.h), or a third of it. */
+#define RESERVE ((uint64_t)64 << 20)
+#define END_MS 3000
+#define IDLE_SEC 600
+#define SURVEY_EVERY_NS (60 * NS_PER_SEC)
+#define PATIENCE_NS (15 * NS_PER_SEC) /* of a fetch, while nothing moves */
+
+struct file {
+    uint64_t ino, size;
+    int64_t used_ns;
+    bool is_pinned, is_unread, is_kept, is_finished, is_old;
+};
+
+struct survey {
+    struct file *files; /* the least recently read first */
+    size_t count, room;
+};
+
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t mark(const struct room *room, uint64_t percent)
+{
+    return room->space / 100 * percent + room->space % 100 * percent / 100;
+}
+
+/* Files are spread evenly, so each target takes what the fullest one takes. */
+static int measure_free(struct capstan_session *session, uint64_t *free_out)
+{
+    size_t count = capstan_target_count(session);
+    struct capstan_answer *answers = look_create(session, count);
+    int rc = answers != NULL ? capstan_cluster_counters(session, answers, count)
+                             : -1;
+
+    *free_out = UINT64_MAX / 4;
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        uint64_t total = look_value(&answers[i], "space_total"), sharing = 1;
+        uint64_t device = look_value(&answers[i], "file_system");
+        uint64_t left = less(look_value(&answers[i], "space_free"),
+                             total / 3 < RESERVE ? total / 3 : RESERVE);
+
+        for (size_t j = 0; j < count && device != 0; j++)
+            sharing +=
+                j != i && look_value(&answers[j], "file_system") == device;
+        if (look_value(&answers[i], "is_full") != 0)
+            left = 0;
+        if (total > 0 && left / sharing * count < *free_out)
+            *free_out = left / sharing * count;
+    }
+    free(answers);
+    return rc;
+}
+
+static int measure(struct room *room, struct capstan_session *session)
+{
+    uint64_t free_bytes, limit = room->options->space;
+
+    if (measure_free(session, &free_bytes) != 0)
+        return -1;
+    pthread_mutex_lock(&room->lock);
+    room->space = room->present + room->arrived + room->written + free_bytes;
+    if (limit != 0 && room->space > limit)
+        room->space = limit;
+    room->rounds++;
+    pthread_mutex_unlock(&room->lock);
+    return 0;
+}
+
+static int add_file(void *ctx, const struct capstan_tier_entry *entry)
+{
+    struct survey *survey = ctx;
+
+    if (entry->is_absent || entry->size == 0)
+        return 0;
+    if (mem_reserve(&survey->files, &survey->room, survey->count + 1,
+                    sizeof(*survey->files)) != 0)
+        return -ENOMEM;
+    survey->files[survey->count++] =
+        (struct file){.ino = entry->ino,
+                      .size = entry->size,
+                      .is_pinned = entry->is_pinned,
+                      .is_unread = entry->is_unread,
+                      .is_kept = true};
+    return 0;
+}
+
+static bool is_older(int64_t stamp_ns, uint64_t age_sec)
+{
+    return (int64_t)clock_wall(clock_real()) - stamp_ns >=
+           (int64_t)(age_sec * NS_PER_SEC);
+}
+
+static void judge(const struct mover_options *options,
+                  const struct capstan_tier_stat *st, struct file *file)
+{
+    file->used_ns = st->used_ns;
+    file->is_kept =
+        st->is_unread && !is_older(st->fetched_ns, options->keep_unread);
+    file->is_finished = st->is_unread || st->read_bytes >= st->size ||
+                        st->fetched_ns == 0 || is_older(st->used_ns, IDLE_SEC);
+    file->is_old = options->release_after != 0 &&
+                   is_older(st->used_ns, options->release_after) &&
+                   strcmp(st->origin.repository, options->repository) == 0;
+}
+
+static int by_last_read(const void *a_p, const void *b_p)
+{
+    const struct file *a = a_p, *b = b_p;
+
+    return (a->used_ns > b->used_ns) - (a->used_ns < b->used_ns);
+}
+
+static int survey_read(struct room *room, struct capstan_session *session,
+                       bool is_deep, uint64_t until_ns, struct survey *survey)
+{
+    uint64_t present = 0, finished = 0, pinned = 0, newer = 0, seen;
+    struct capstan_tier_stat st;
+
+    pthread_mutex_lock(&room->lock);
+    seen = room->arrived - room->ending;
+    pthread_mutex_unlock(&room->lock);
+    if (capstan_tier_list(session, NULL, add_file, survey) != 0)
+        return -1;
+    for (size_t i = 0; i < survey->count && tool_now_ns() < until_ns; i++)
+        if ((survey->files[i].is_unread ||
+             (is_deep && !survey->files[i].is_pinned && !tool_interrupted())) &&
+            capstan_tier_stat(session, survey->files[i].ino, &st) == 0)
+            judge(room->options, &st, &survey->files[i]);
+    if (survey->count > 0)
+        qsort(survey->files, survey->count, sizeof(struct file), by_last_read);
+    for (size_t i = survey->count; i-- > 0;) {
+        struct file *file = &survey->files[i];
+
+        file->is_finished =
+            !file->is_kept && (file->is_finished || newer > room->space / 2);
+        newer += file->is_kept ? 0 : file->size;
+        present += file->size;
+        finished += file->is_finished ? file->size : 0;
+        pinned += file->is_pinned ? file->size : 0;
+    }
+    pthread_mutex_lock(&room->lock);
+    room->arrived -= seen;
+    room->present = present;
+    room->finished = finished;
+    room->pinned = pinned;
+    pthread_mutex_unlock(&room->lock);
+    return 0;
+}
+
+/* @return 0, -EBUSY (it is being read), or why it has to stay. */
+static int release(struct room *room, struct capstan_session *session,
+                   struct origin_checker *checker, const struct file *file)
+{
+    struct capstan_tier_stat st;
+    int rc = capstan_tier_stat(session, file->ino, &st);
+
+    if (rc != 0 || st.is_pinned || st.state != CAPSTAN_SEALED)
+        return -ENOENT;
+    if (st.used_ns > file->used_ns)
+        return -EBUSY;
+    rc = origin_check(checker, &st);
+    if (rc == 0)
+        rc = capstan_release(session, file->ino,
+                             st.is_unread ? CAPSTAN_RELEASE_FORCE : 0);
+    if (rc == 0)
+        mover_log("released %" PRIu64 " %s", file->size, st.origin.key);
+    pthread_mutex_lock(&room->lock);
+    if (rc != -EBUSY && file->is_finished)
+        room->finished -= file->size;
+    if (rc == 0) {
+        room->present -= file->size;
+        room->moved_ns = tool_now_ns();
+    }
+    pthread_mutex_unlock(&room->lock);
+    return rc;
+}
+
+/* @param is_draining  the high mark was passed; kept up to date. */
+static bool must_go(struct room *room, const struct file *file,
+                    bool *is_draining)
+{
+    uint64_t needed;
+    bool is_urgent;
+
+    pthread_mutex_lock(&room->lock);
+    needed = room->present + room->incoming + room->awaited;
+    is_urgent = room->awaited > 0 && needed > room->space;
+    *is_draining =
+        needed + room->waiting >
+        mark(room, *is_draining ? room->options->low : room->options->high);
+    pthread_mutex_unlock(&room->lock);
+    return !file->is_kept &&
+           (file->is_old || is_urgent || (*is_draining && file->is_finished));
+}
+
+static void release_due(struct room *room, struct capstan_session *session,
+                        const struct survey *survey)
+{
+    struct origin_checker checker = {
+        .options = {room->options->is_anonymous, tool_interrupted}};
+    bool is_draining = false;
+
+    for (size_t i = 0; i < survey->count && !tool_interrupted(); i++)
+        if (must_go(room, &survey->files[i], &is_draining))
+            release(room, session, &checker, &survey->files[i]);
+    origin_checker_reset(&checker);
+}
+
+/* Might something have to go, or a queued prefetch get room? */
+static bool is_tight(struct room *room, struct capstan_session *session)
+{
+    struct capstan_tier_summary queue;
+    bool is_high;
+
+    pthread_mutex_lock(&room->lock);
+    is_high = room->present + room->arrived + room->incoming >
+              mark(room, room->options->high);
+    pthread_mutex_unlock(&room->lock);
+    return is_high || (capstan_tier_summary(session, &queue) == 0 &&
+                       queue.queued > queue.fetching + queue.unserved &&
+                       room_for_prefetch(room) < queue.queued_bytes);
+}
+
+static int make_room(struct room *room, struct capstan_session *session,
+                     bool is_deep)
+{
+    uint64_t start_ns = tool_now_ns();
+    struct survey survey = {.count = 0};
+    int rc = survey_read(room, session, is_deep, UINT64_MAX, &survey);
+
+    room->survey_took_ns = tool_now_ns() - start_ns;
+    if (rc == 0 && (rc = measure(room, session)) == 0)
+        release_due(room, session, &survey);
+    room->surveyed_ns = tool_now_ns();
+    free(survey.files);
+    return rc;
+}
+
+/* Unless a fetch waits, surveys take a fifth of the time at most, and become
+ * rarer the longer nothing has moved. */
+int room_tend(struct room *room, struct capstan_session *session)
+{
+    uint64_t age_ns = room->options->release_after * NS_PER_SEC / 2;
+    uint64_t now_ns = tool_now_ns(), since_ns = now_ns - room->surveyed_ns;
+    uint64_t pause_ns;
+    bool is_waited_for;
+
+    pthread_mutex_lock(&room->lock);
+    is_waited_for = room->waiting + room->awaited > 0;
+    pause_ns = less(now_ns, room->moved_ns) / 10;
+    pthread_mutex_unlock(&room->lock);
+    if (!is_waited_for &&
+        now_ns - room->measured_ns <
+            (pause_ns < NS_PER_SEC ? NS_PER_SEC / 5 : NS_PER_SEC))
+        return 0;
+    room->measured_ns = now_ns;
+    if (measure(room, session) != 0)
+        return -1;
+    if (is_waited_for)
+        return make_room(room, session, true);
+    if (since_ns < 4 * room->survey_took_ns)
+        return 0;
+    if (age_ns != 0 && since_ns >= age_ns)
+        return make_room(room, session, true);
+    if (since_ns >= SURVEY_EVERY_NS || room->surveyed_ns == 0)
+        return make_room(room, session, age_ns != 0 || is_tight(room, session));
+    return since_ns >= pause_ns && is_tight(room, session)
+               ? make_room(room, session, true)
+               : 0;
+}
+
+void room_end(struct room *room, struct capstan_session *session)
+{
+    struct survey survey = {.count = 0};
+
+    capstan_session_set_timeout(session, END_MS);
+    survey_read(room, session, false, tool_now_ns() + END_MS * NS_PER_MS,
+                &survey);
+    free(survey.files);
+}
+
+uint64_t room_for_prefetch(struct room *room)
+{
+    uint64_t bytes;
+
+    pthread_mutex_lock(&room->lock);
+    bytes = less(mark(room, room->options->high) + room->finished,
+                 room->present + room->arrived + room->incoming +
+                     room->waiting + room->awaited);
+    pthread_mutex_unlock(&room->lock);
+    return bytes;
+}
+
+int room_enter(struct room *room, uint64_t bytes, bool is_awaited,
+               bool is_refused, bool (*is_stopped)(void))
+{
+    uint64_t *queue = is_awaited ? &room->awaited : &room->waiting;
+    uint64_t patience_ns = is_awaited ? PATIENCE_NS : PATIENCE_NS / 10;
+    uint64_t start_ns = tool_now_ns(), first;
+    int rc = -EAGAIN;
+
+    pthread_mutex_lock(&room->lock);
+    first = room->rounds;
+    *queue += bytes;
+    while (rc == -EAGAIN) {
+        uint64_t used = room->present + room->arrived + room->incoming;
+        uint64_t now_ns = tool_now_ns(), rounds = room->rounds - first;
+
+        if (used + bytes + (is_awaited ? 0 : room->awaited) <= room->space &&
+            (!is_refused || rounds >= 2)) {
+            room->incoming += bytes;
+            rc = 0;
+        } else if (rounds >= 4 && (room->pinned + bytes > room->space ||
+                                   (now_ns - start_ns > patience_ns &&
+                                    now_ns - room->moved_ns > patience_ns))) {
+            rc = -ENOSPC;
+        } else {
+            pthread_mutex_unlock(&room->lock);
+            usleep(10000);
+            rc = is_stopped() ? -ECANCELED : -EAGAIN;
+            pthread_mutex_lock(&room->lock);
+        }
+    }
+    *queue -= bytes;
+    pthread_mutex_unlock(&room->lock);
+    return rc;
+}
+
+void room_count(struct room *room, uint64_t *number, uint64_t amount)
+{
+    pthread_mutex_lock(&room->lock);
+    *number += amount;
+    if (number == &room->written)
+        room->moved_ns = tool_now_ns();
+    pthread_mutex_unlock(&room->lock);
+}
+
+void room_leave(struct room *room, uint64_t incoming, uint64_t written,
+                bool is_whole)
+{
+    pthread_mutex_lock(&room->lock);
+    room->incoming -= incoming;
+    room->written -= written;
+    room->arrived += is_whole ? written : 0;
+    room->ending += is_whole ? written : 0;
+    pthread_mutex_unlock(&room->lock);
+}

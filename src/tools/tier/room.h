@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The mover's policy: which files are released, and when a fetch may begin.
+ *
+ * The *space* of the user's files that have an origin is what they take now,
+ * plus what can be written until the fullest target is full; at most --space.
+ * So the marks mean the same on a device that other data fill. Files go in the
+ * order of their last read:
+ *
+ *  - above the high mark, or for a prefetch, those that are *finished*: read
+ *    whole, idle for ten minutes, or followed by reads of half the space;
+ *  - for a reader that waits, any that has been read.
+ *
+ * Pinned files stay, unread ones for --keep-unread, and so do those that their
+ * repository no longer has.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  room_tend() on one, the rest on any.
+ * Failure  logged; the next round tries again.
+ */
+#ifndef CAPSTAN_TOOLS_ROOM_H
+#define CAPSTAN_TOOLS_ROOM_H
+
+#include <pthread.h>
+
+#include "tools/tier/mover.h"
+
+struct room {
+    const struct mover_options *options;
+    uint64_t measured_ns, surveyed_ns, survey_took_ns; /* room_tend()'s own */
+    pthread_mutex_t lock; /* over the rest */
+    uint64_t space;
+    uint64_t present;  /* at the last survey, less what was released since */
+    uint64_t finished; /* of those */
+    uint64_t pinned;
+    uint64_t arrived;  /* since that survey began, which may have seen some */
+    uint64_t ending;   /* in capstan_fetch_end() */
+    uint64_t incoming; /* sizes of the fetches that were let in */
+    uint64_t written;  /* of those */
+    uint64_t waiting, awaited; /* not let in yet: prefetches, and others */
+    uint64_t rounds;           /* of room_tend() that have measured the space */
+    uint64_t moved_ns;         /* the last write or release */
+};
+
+/** Measure, and release what is due. Call it often. @return 0 or -1. */
+int room_tend(struct room *room, struct capstan_session *session);
+
+/** A last survey, before the servers may stop. */
+void room_end(struct room *room, struct capstan_session *session);
+
+/** The largest file that may be prefetched now. */
+uint64_t room_for_prefetch(struct room *room);
+
+/** Wait until so many more bytes fit, and count them as incoming.
+ *  @param is_refused  a target has said ENOSPC: measure first.
+ *  @param is_stopped  asked often meanwhile.
+ *  @return 0, -ENOSPC (nothing can be released), -ECANCELED. */
+int room_enter(struct room *room, uint64_t bytes, bool is_awaited,
+               bool is_refused, bool (*is_stopped)(void));
+
+/** Add to one of the room's numbers; a negative amount wraps. */
+void room_count(struct room *room, uint64_t *number, uint64_t amount);
+
+/** A fetch writes no more. If it is whole it counts as ending; the caller takes
+ *  it off that number. */
+void room_leave(struct room *room, uint64_t incoming, uint64_t written,
+                bool is_whole);
+
+#endif
