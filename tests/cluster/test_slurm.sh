@@ -157,6 +157,20 @@ as_user scancel "$job"
 nothing_is_left
 echo "ok: a job that is cancelled"
 
+# The job of doc/tiers.md, with a directory for the bucket
+as_user mkdir -p "$home/tiers/lab/images"
+cp "$home/data" "$home/tiers/lab/images"
+(cd "$home/tiers" && sh "$top_srcdir/tests/tools/tier_job.sh" "$top_srcdir" \
+    "$top_builddir" data $bytes)
+sed -i "s,s3://lab,$home/tiers/lab," "$home/tiers/job"
+job=$(as_user env PATH="${capstan%/*}:$PATH" OMPI_MCA_btl=tcp,self sbatch --parsable \
+    --chdir="$home/tiers" -N 3 --ntasks-per-node=1 -o "$home/tiers.out" \
+    "$home/tiers/job") || fail "sbatch: $job"
+until_true 300 job_has_ended || fail "the job of doc/tiers.md hangs"
+grep -qx trained "$home/tiers/lab/run7/checkpoint" || fail "no checkpoint was exported"
+nothing_is_left
+echo "ok: the job of doc/tiers.md"
+
 # Options of the job, which srun finds in the environment, are not for the servers' steps.
 cat >"$home/short" <<END
 #!/bin/sh

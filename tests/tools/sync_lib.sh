@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# shellcheck shell=sh disable=SC2154
+# shellcheck shell=sh disable=SC2034,SC2154
 # What the tests of `capstan sync` share. To be sourced after tests/cluster/lib.sh.
 #
 #   cap ARG...                    capstan succeeds
@@ -8,6 +8,9 @@
 #   soon WHAT COMMAND...          wait until it succeeds
 #   watch ARG...                  start sync --watch; sets $watcher
 #   same DIR DIR                  names, bytes and files' times are equal
+#   with NAME=VALUE COMMAND...    run it with this variable
+#   s3_up                         start s3_server.py in $s3; sets AWS's variables
+#   faults LINE...                its next faults; those before must have struck
 #   s3_round_trip URL             what any S3 server must do with a tree
 
 # No request may go anywhere but to the test's own server.
@@ -74,6 +77,35 @@ same() {
     diff -r --no-dereference "$1" "$2" || fail "$2 differs from $1"
     picture "$1" >"$work/picture"
     picture "$2" | diff "$work/picture" - || fail "$2 has other times than $1"
+}
+
+with() {
+    before=$(printenv "${1%%=*}") || before=
+    variable=${1%%=*}
+    export "${1?}"
+    shift
+    "$@"
+    export "$variable=$before"
+}
+
+faults() {
+    [ ! -s "$s3/faults" ] || fail "faults that did not strike: $(cat "$s3/faults")"
+    [ $# = 0 ] || printf '%s\n' "$@" >"$s3/faults"
+}
+
+s3_up() {
+    command -v openssl >/dev/null || skip "no openssl, to make a certificate"
+    s3=$work/s3
+    mkdir "$s3"
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=test \
+        -addext subjectAltName=IP:127.0.0.1 -keyout "$s3/key.pem" -out "$s3/ca.pem"
+    cat "$s3/key.pem" "$s3/ca.pem" >"$s3/cert.pem"
+    python3 "$top_srcdir/tests/tools/s3_server.py" "$s3" &
+    background=$!
+    soon 'the server' test -s "$s3/ports"
+    read -r port secure_port <"$s3/ports"
+    export AWS_ENDPOINT_URL="http://127.0.0.1:$port"
+    export AWS_ACCESS_KEY_ID=user AWS_SECRET_ACCESS_KEY=the-secret
 }
 
 # Leaves 11 files in $work/tree, capstan:/tree and the URL; `big` has two parts.

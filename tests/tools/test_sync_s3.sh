@@ -6,34 +6,9 @@ set -eu
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/tools/sync_lib.sh"
 
-command -v openssl >/dev/null || skip "no openssl, to make a certificate"
-s3=$work/s3
-mkdir "$s3" "$work/.aws"
-openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=test \
-    -addext subjectAltName=IP:127.0.0.1 -keyout "$s3/key.pem" -out "$s3/ca.pem"
-cat "$s3/key.pem" "$s3/ca.pem" >"$s3/cert.pem"
-python3 "$top_srcdir/tests/tools/s3_server.py" "$s3" &
-background=$!
-soon 'the server' test -s "$s3/ports"
-read -r port secure_port <"$s3/ports"
-export AWS_ENDPOINT_URL="http://127.0.0.1:$port"
-export AWS_ACCESS_KEY_ID=user AWS_SECRET_ACCESS_KEY=the-secret
+mkdir "$work/.aws"
+s3_up
 cluster_up
-
-# with NAME=VALUE COMMAND...
-with() {
-    before=$(printenv "${1%%=*}") || before=
-    variable=${1%%=*}
-    export "${1?}"
-    shift
-    "$@"
-    export "$variable=$before"
-}
-
-faults() {
-    [ ! -s "$s3/faults" ] || fail "faults that did not strike: $(cat "$s3/faults")"
-    [ $# = 0 ] || printf '%s\n' "$@" >"$s3/faults"
-}
 
 url='s3://bucket/pre fix'
 s3_round_trip "$url"

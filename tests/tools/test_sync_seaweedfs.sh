@@ -1,7 +1,7 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# capstan sync against a real S3 server, in a network namespace that has only
-# loopback: so its usual ports are free.
+# capstan sync, import and tier against a real S3 server, in a network namespace that
+# has only loopback: so its usual ports are free.
 set -eu
 . "$top_srcdir/tests/lib/conda.sh"
 conda_env seaweedfs || {
@@ -10,7 +10,7 @@ conda_env seaweedfs || {
 }
 loopback_only "$@"
 . "$top_srcdir/tests/cluster/lib.sh"
-. "$top_srcdir/tests/tools/sync_lib.sh"
+. "$top_srcdir/tests/tools/tier_lib.sh"
 
 weed=$conda_prefix/bin/weed
 mkdir "$work/weed"
@@ -53,3 +53,18 @@ cap down --root "$root"
 watcher=
 cluster_up
 syncs '0 12 0' --verify 's3://bucket/pre fix' capstan:/tree
+
+s3_tiers s3://bucket/tiers
+
+# The job of doc/tiers.md, as it stands
+echo 's3.bucket.create -name lab' | timeout 300 "$weed" shell -master=127.0.0.1:9333
+syncs '4 0 0' capstan:/source s3://lab/images
+cap down --root "$root" --purge
+mkdir "$work/job"
+cd "$work/job"
+sh "$top_srcdir/tests/tools/tier_job.sh" "$top_srcdir" "$top_builddir" big "$big"
+env -u CAPSTAN_CLUSTER -u SLURM_JOB_ID CAPSTAN_ROOT="$root" PATH="${capstan%/*}:$PATH" \
+    timeout 300 sh -e job </dev/null || fail "the job of doc/tiers.md"
+cluster_up
+syncs '1 0 0' s3://lab/run7 capstan:/exported
+[ "$(cap get /exported/checkpoint -)" = trained ] || fail "the checkpoint was not exported"

@@ -1,0 +1,125 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# capstan import, tier and mover against a directory.
+set -eu
+. "$top_srcdir/tests/posix/lib.sh"
+. "$top_srcdir/tests/tools/tier_lib.sh"
+trap 'for mounted in $mounts; do "$capstan" umount "$mounted" || :; done; sync_end' EXIT
+
+repo=$work/repo
+make_source "$repo"
+cluster_up --servers 2
+
+refuses 1 'No such file' import "$work/typo" /data
+refuses 1 'a repository is' import capstan:/data "$repo"
+refuses 2 'not be above' import --high 50 --low 60 "$repo" /data
+refuses 2 'not one of' tier melt /data
+refuses 2 'archive needs it' tier archive /data
+refuses 0 'import big' import --dry-run "$repo" /data
+refuses 1 'No such file' ls /data
+
+# --- names at once, bytes once ----------------------------------------------------
+imports '4 0 0' "$repo" capstan:/data
+mover=$(mover_pid)
+imports '0 4 0' "$repo/" /data
+[ "$(mover_pid)" = "$mover" ] || fail "a repeated import has replaced the mover"
+must_be absent /data/big
+syncs '0 4 0' "$repo" capstan:/data
+[ "$(counter bytes_fetched)" = 0 ] || fail "names alone have fetched bytes"
+
+readers=
+if [ -r /dev/fuse ] && [ -w /dev/fuse ]; then
+    mount_up "$work/mnt"
+    for _ in 1 2 3; do
+        cmp "$work/mnt/data/big" "$repo/big" &
+        readers="$readers $!"
+    done
+fi
+mpi 4 "$top_builddir/tests/cluster/read_shared" capstan:/data/big $big 1 ||
+    fail "ranks cannot read an imported file"
+for reader in $readers; do wait "$reader" || fail "the mount has other bytes"; done
+[ "$(counter bytes_fetched)" = $big ] || fail "not fetched once"
+must_be absent /data/small
+
+cap down --root "$root"
+has_ended "$mover" || fail "down has left the mover"
+cluster_up
+reads /data/small "$repo/small"
+
+# --- a source that changes --------------------------------------------------------
+echo SMALL >"$repo/small"
+touch -d 2001-02-03 "$repo/small"
+refuses 1 'may be its only copy' tier release /data/small
+[ "$(cap get /data/small -)" = small ] || fail "the fetched version is lost"
+cap tier release --force /data/small
+refuses 1 'small: has changed; `capstan import` again' get /data/small -
+refuses 0 'small: has changed' status
+cap rm /data/empty
+echo mine | cap put - /data/empty
+imports '1 2 1' "$repo" /data
+reads /data/small "$repo/small"
+[ "$(cap get /data/empty -)" = mine ] || fail "import has replaced a file of the cluster"
+
+# The same file behind a symbolic link, outside the repository
+mv "$repo/a b" "$work/outside"
+ln -s ../outside "$repo/a b"
+refuses 1 'a symbolic link' get '/data/a b/é+1' -
+rm "$repo/a b"
+refuses 1 'is gone' get '/data/a b/é+1' -
+mv "$work/outside" "$repo/a b"
+reads '/data/a b/é+1' "$repo/a b/é+1"
+
+# --- pins, and a fetch for which there is no room -----------------------------------
+cap tier pin /data/big
+refuses 1 'capstan tier unpin' tier release /data/big
+refuses 0 '2 released' tier release /data
+cap mover --background --space $big "$repo"
+refuses 1 'nothing can be released' get /data/small -
+refuses 0 '"is_pinned": true' tier status --json /data
+cap tier unpin /data
+reads /data/small "$repo/small"
+must_be absent /data/big
+
+# --- by age: an unread file stays while a later one goes --------------------------
+cap mover --background --release-after 1 "$repo"
+refuses 0 '1 fetched' tier fetch /data/big
+reads '/data/a b/é+1' "$repo/a b/é+1"
+soon 'a release by age' is absent '/data/a b/é+1'
+must_be unread /data/big
+reads /data/big "$repo/big"
+soon 'a release after the read' is absent /data/big
+cap mover --stop "$repo"
+refuses 1 'has no mover' mover --stop "$repo"
+
+# --- archives ---------------------------------------------------------------------
+syncs '4 0 0' "$repo" capstan:/run
+refuses 1 'capstan tier archive' tier release /run/big
+refuses 1 'Not a directory' tier archive --to "$repo/small" /run
+must_be writable /run/big
+mkdir "$work/archive"
+refuses 0 '0 archived' tier archive --older 1d --to "$work/archive" /run/big
+refuses 0 'dry run: 4 archived' tier archive -n --to "$work/archive" /run
+refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
+refuses 0 '1 unchanged' tier archive --to "$work/archive" /run/big
+stored=$(echo "$work"/archive/*/run/big.*)
+cmp "$stored" "$repo/big" || fail "the archive has other bytes"
+
+rm "$stored"
+refuses 1 'capstan tier archive' tier release /run/big
+refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
+cap tier release /run/big
+cap mv /run/big /run/renamed
+flip "$stored" 9000000
+refuses 1 checksum get /run/renamed -
+flip "$stored" 9000000
+reads /run/renamed "$repo/big"
+
+cap mover --background --archive /run --archive-after 1 --release-after 1 "$work/archive"
+soon 'an archive by age' is absent /run/small
+reads /run/small "$repo/small"
+
+cap fsck
+cap scrub --quiet
+mover=$(mover_pid)
+cap down --root "$root" --purge
+has_ended "$mover" && [ ! -e "$root" ] || fail "purge has left $(ls "$root")"

@@ -1,0 +1,44 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# capstan import, tier and mover against s3_server.py, with faults in the middle of a file.
+set -eu
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/tools/tier_lib.sh"
+
+s3_up
+cluster_up
+url=s3://bucket/tiers
+s3_tiers $url
+
+# A fetch that stands still holds up no other. Its mover is then replaced.
+faults 'big:bytes=8 hold'
+reads /cold/big "$work/source/big" &
+reader=$!
+soon 'the second range' test -e "$s3/held"
+reads '/cold/a b/é+1' "$work/source/a b/é+1"
+soon 'a reader in the status' sh -c "'$capstan' status | grep -q 'under way, readers wait'"
+with AWS_MAX_ATTEMPTS=2 cap mover --background $url
+rm "$s3/held"
+wait $reader || fail "a reader has not outlasted its mover"
+
+cap tier release /cold
+faults 'big:bytes=8 replace'
+refuses 1 'capstan import' get /cold/big "$work/mixed"
+faults 'big:bytes=8 503' 'big:bytes=8 503'
+refuses 1 '503 SlowDown' get /cold/big "$work/mixed"
+must_be absent /cold/big
+faults 'big:bytes=8 cut'
+reads /cold/big "$work/source/big"
+
+# An upload that fails, or reads back wrong, gives no origin.
+cap put "$work/source/big" /new
+faults 'partNumber=2 403'
+refuses 1 'not archived' tier archive --to $url-old /new
+faults 'GET.*/new.*bytes=8 replace'
+refuses 1 'not archived' tier archive --to $url-old /new
+faults
+refuses 1 'is in no repository' tier release --force /new
+reads /new "$work/source/big"
+
+refuses 1 'p/../out: a key with' import --anonymous s3://public/p /odd
+[ "$(cap get /odd/good -)" = odd ] || fail "a public bucket cannot be read"
