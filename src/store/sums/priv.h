@@ -155,6 +155,7 @@ struct sum_op {
     struct obj_line riders;     /* reads answered from this one's block */
     bool takes_riders; /* its block is on its way to the bounce buffer */
     bool is_active;
+    bool cuts; /* MARK: the object, once the header is durable */
     int rc;
     uint64_t bad_offset;
     uint64_t at; /* the span now: [at, span_end) */

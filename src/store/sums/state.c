@@ -7,6 +7,10 @@
  * sealed, the bytes are made durable first. Then the header is written and made
  * durable. To become absent, the object is cut to nothing last.
  *
+ * An empty object is cut in either case. That gives it a file if a copy of the
+ * target is away: else bytes of a write that only that copy has got would count
+ * as lost here, and come back with a header that has no seal.
+ *
  * A repeat does all steps again: the first try may have ended anywhere.
  *
  * Possible failure modes are the device's. If the header fails, the new state
@@ -64,11 +68,10 @@ static void mark_end(struct sum_op *op)
     op_end(op, 0);
 }
 
-/* op->end is 0 unless the object is to be cut. */
 static void header_synced(struct sum_op *op)
 {
     op->object->is_current = op->rc == 0;
-    if (op->rc != 0 || op->end == 0) {
+    if (op->rc != 0 || !op->cuts) {
         mark_end(op);
         return;
     }
@@ -107,9 +110,9 @@ static void make_absent(struct sum_op *op)
     struct sum_object *object = op->object;
     const struct obj_io *user = op->user;
 
-    if (user->mark == OBJ_RELEASE || user->turn > object->seal.turn)
-        op->end = object->size > 0 ? object->size : object->is_lost;
-    sums_regions_add(&object->dirty, 0, op->end);
+    op->cuts = user->mark == OBJ_RELEASE || user->turn > object->seal.turn;
+    if (op->cuts)
+        sums_regions_add(&object->dirty, 0, object->size);
     write_seal(op, &(struct sums_seal){OBJ_ABSENT, user->turn, 0});
 }
 
@@ -137,29 +140,43 @@ static bool has_its_size(const struct sum_op *op)
     return object->seal.state == OBJ_OPEN || object->size == object->seal.size;
 }
 
-static void time_known(struct sum_op *op)
+static void sync_bytes(struct sum_op *op)
 {
-    struct sum_object *object = op->object;
-
-    op->user->size_out = object->size;
-    op->user->mtime_ns_out = op->transfers[0].io.mtime_ns_out;
-    if (op->rc == 0 && (object->is_lost || op->store->is_lost))
-        op->rc = -EIO;
-    if (op->rc == 0 && !has_its_size(op))
-        op->rc = -ENODATA;
     op->step = bytes_synced;
     if (op->rc != 0)
         mark_end(op);
-    else if (object->synced == object->writes + 1)
+    else if (op->object->synced == op->object->writes + 1)
         bytes_synced(op);
     else
         store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
 }
 
+/* The time of an empty object that is sealed may be that of the first try. */
+static void time_known(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+    uint64_t mtime_ns = op->transfers[0].io.mtime_ns_out;
+
+    op->user->size_out = object->size;
+    op->user->mtime_ns_out =
+        object->size > 0 || object->seal.state == OBJ_OPEN ? mtime_ns : 0;
+    if (op->rc == 0 && (object->is_lost || op->store->is_lost))
+        op->rc = -EIO;
+    if (op->rc == 0 && !has_its_size(op))
+        op->rc = -ENODATA;
+    if (op->rc != 0 || object->size > 0 || mtime_ns != 0) {
+        sync_bytes(op);
+        return;
+    }
+    object->writes++;
+    op->step = sync_bytes;
+    store_submit(op->store, op_transfer(op, OBJ_TRUNCATE, 0));
+}
+
 void mark_start(struct sum_op *op)
 {
     op->object->task = op;
-    op->end = 0;
+    op->cuts = false;
     if (is_to_absent(op->user)) {
         make_absent(op);
         return;
