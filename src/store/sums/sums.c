@@ -222,22 +222,17 @@ static bool is_passive(enum obj_verb verb)
            verb == OBJ_ADVISE || verb == OBJ_INSPECT;
 }
 
-static bool runs_alone(enum obj_verb verb)
-{
-    return verb == OBJ_TRUNCATE || verb == OBJ_DESTROY || verb == OBJ_MARK;
-}
-
 /* Must `later` wait until `earlier` has ended? */
 static bool is_in_the_way(const struct obj_io *earlier,
                           const struct obj_io *later)
 {
-    if (runs_alone(earlier->verb) || runs_alone(later->verb) ||
-        later->verb == OBJ_SYNC)
-        return true;
-    if (is_passive(earlier->verb) || is_passive(later->verb))
-        return false;
-    return (earlier->verb == OBJ_WRITE || later->verb == OBJ_WRITE) &&
-           shares_block(earlier, later);
+    const unsigned alone = 1u << OBJ_TRUNCATE | 1u << OBJ_DESTROY | 1u << OBJ_MARK;
+    const unsigned moves = 1u << OBJ_READ | 1u << OBJ_WRITE;
+    unsigned both = 1u << earlier->verb | 1u << later->verb;
+
+    if ((both & ~moves) != 0)
+        return (both & alone) != 0 || later->verb == OBJ_SYNC;
+    return (both & 1u << OBJ_WRITE) != 0 && shares_block(earlier, later);
 }
 
 static bool changes(const struct sum_op *op)
