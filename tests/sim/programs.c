@@ -65,6 +65,11 @@ bool program_stall(unsigned client, uint64_t for_ns)
     return programs[client].run != NULL;
 }
 
+uint64_t program_stalled_until(unsigned client)
+{
+    return programs[client].stalled_ns;
+}
+
 static uint64_t due_ns(const struct program *program)
 {
     uint64_t due = has_news(program) && !program->has_left_news

@@ -25,4 +25,7 @@ void program_join(unsigned client);
 /** It stands still for so long, as after SIGSTOP. @return false: none runs. */
 bool program_stall(unsigned client, uint64_t for_ns);
 
+/** When its last stall has ended or will end; 0: it had none. */
+uint64_t program_stalled_until(unsigned client);
+
 #endif

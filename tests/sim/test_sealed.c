@@ -355,6 +355,20 @@ static void test_readers_wait_for_a_slow_mover_and_hold_up_nobody(void)
     stop();
 }
 
+static void test_an_idle_mover_finds_restarted_servers(void)
+{
+    start();
+    import("f", LEN);
+    program_start(&sim, MOVER, move);
+    sim_run(&sim, SECONDS(3));
+    for (unsigned i = 0; i < 4; i++) {
+        sim_kill(&sim, i);
+        sim_run(&sim, SECONDS(1));
+    }
+    CU_ASSERT_EQUAL(read_path("/f", LEN), 0);
+    stop();
+}
+
 static void test_a_mover_that_stands_still_is_replaced(void)
 {
     const struct capstan_claim all = {.ahead_bytes = UINT64_MAX};
@@ -582,6 +596,7 @@ int main(void)
         UNIT_TEST(test_holes_of_a_sealed_file_are_zeros),
         UNIT_TEST(test_without_a_mover_a_read_names_the_command),
         UNIT_TEST(test_readers_wait_for_a_slow_mover_and_hold_up_nobody),
+        UNIT_TEST(test_an_idle_mover_finds_restarted_servers),
         UNIT_TEST(test_a_mover_that_stands_still_is_replaced),
         UNIT_TEST(test_a_failed_fetch_reaches_the_readers),
         UNIT_TEST(test_readers_that_wait_go_first),

@@ -33,6 +33,7 @@
 #define USER 10
 #define CHANGED "the source has changed"
 #define WRONG_BYTES 3 /* exit status */
+#define AWAY_NS (10 * NS_PER_SEC) /* until a mover must be known again */
 #define PATIENCE_NS (3600 * NS_PER_SEC)
 
 enum { ROOT, OWNER, WRITER = OWNER + 2, READER, MOVER = READER + 2 };
@@ -195,9 +196,9 @@ static void learn(struct capstan_session *session, struct file *file)
             fail(WRONG_BYTES, "%s has %zu bytes, not %zu", file->name, size,
                  file->size);
         for (size_t i = 0; i < size; i++)
-            if (found[i] != file->bytes[i] &&
-                (i < file->pending_from || i >= file->pending_to ||
-                 found[i] != file->pending[i]))
+            if ((i < file->pending_from || i >= file->pending_to ||
+                 found[i] != file->pending[i]) &&
+                found[i] != file->bytes[i])
                 fail(WRONG_BYTES, "%s was sealed with a wrong byte at %zu",
                      file->name, i);
         memcpy(file->bytes, found, size);
@@ -282,8 +283,8 @@ static void owner(struct capstan_session *session)
  * Movers.
  */
 
-static int bring(struct capstan_fetch *fetch, const struct file *file,
-                 bool is_wrong)
+static int bring(unsigned client, struct capstan_fetch *fetch,
+                 const struct file *file, bool is_wrong)
 {
     uint8_t *wrong = malloc(LEN_MAX);
     size_t len;
@@ -294,7 +295,8 @@ static int bring(struct capstan_fetch *fetch, const struct file *file,
         len = 1 + draw(LEN_MAX / 2);
         len = len < file->size - at ? len : file->size - at;
         if (draw(is_wrong ? 4 : 60) == 0 && !is_ending)
-            sim_run(&sim, (14000 + draw(10000)) * NS_PER_MS);
+            program_stall(client, (14000 + draw(10000)) * NS_PER_MS);
+        rest(1);
         rc = capstan_fetch_write(fetch, is_wrong ? wrong : file->bytes + at, len);
     }
     free(wrong);
@@ -315,7 +317,8 @@ static void mover(struct capstan_session *session)
         if (rc == -EAGAIN)
             continue;
         must(session, rc, "claim");
-        rc = bring(fetch, &files[info.origin.key[0] - 'a'], is_wrong);
+        rc = bring(MOVER + (session != sim.clients[MOVER]), fetch,
+                   &files[info.origin.key[0] - 'a'], is_wrong);
         must(session, rc == -ESTALE ? 0 : rc, "write of a fetch");
         if (rc != 0 || (!is_ending && draw(20) == 0))
             failure = "";
@@ -338,7 +341,16 @@ struct reading {
     uint8_t found[LEN_MAX];
 };
 
-/* Both movers may stand still for longer than readers wait for one. */
+/* May readers have missed the movers, as both stood still or were cut off? */
+static bool were_movers_away(void)
+{
+    for (unsigned i = MOVER; i < MOVER + 2; i++)
+        if (sim.clock.now_ns > program_stalled_until(i) + AWAY_NS &&
+            sim.clock.now_ns > tier_faults_cut_until() + AWAY_NS)
+            return false;
+    return true;
+}
+
 static bool has_read(const struct reading *reading, int rc)
 {
     const char *text = capstan_session_error(reading->session);
@@ -346,7 +358,7 @@ static bool has_read(const struct reading *reading, int rc)
     nreads++;
     if (rc == -EIO && !may_movers_end &&
         (strstr(text, CHANGED) || strstr(text, "another size or checksum") ||
-         strstr(text, "capstan mover sim"))) {
+         (strstr(text, "capstan mover sim") && were_movers_away()))) {
         nfailed++;
         return false;
     }

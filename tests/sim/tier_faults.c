@@ -57,6 +57,8 @@ static const char *const fault_names[FAULTS] = {"kill",     "power", "blackout",
 
 static unsigned long struck[STEPS][FAULTS];
 
+static uint64_t cut_until_ns;
+
 static struct {
     struct sim_cluster *sim; /* NULL: none strike */
     bool is_verbose;
@@ -152,8 +154,10 @@ static bool strike(struct sim_cluster *sim, enum fault fault, unsigned machine)
         return program_stall(faults.client, draw(40000) * NS_PER_MS);
     if (fault == CUT && sim->parted_ns != 0)
         return false;
-    if (fault == CUT)
+    if (fault == CUT) {
         sim_part_somehow(sim, machine, draw(8000) * NS_PER_MS);
+        cut_until_ns = sim->parted_ns;
+    }
     if (fault == KILL || fault == FAILOVER)
         sim_kill(sim, machine);
     if (fault == FAILOVER)
@@ -193,8 +197,14 @@ void tier_faults_start(struct sim_cluster *sim, bool is_verbose)
     faults = (__typeof__(faults)){.sim = sim, .is_verbose = is_verbose};
     if (sim == NULL)
         return;
+    cut_until_ns = 0;
     sim->watch = watch;
     sim->watch_ctx = sim;
+}
+
+uint64_t tier_faults_cut_until(void)
+{
+    return cut_until_ns;
 }
 
 void tier_faults_report(void)

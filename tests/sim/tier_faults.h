@@ -26,6 +26,9 @@ extern enum planted planted;
 /** From now on faults strike; with NULL no more. */
 void tier_faults_start(struct sim_cluster *sim, bool is_verbose);
 
+/** When the last cut of the network has ended or will end. */
+uint64_t tier_faults_cut_until(void);
+
 /** How often each has struck at each step. */
 void tier_faults_report(void);
 

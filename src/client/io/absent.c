@@ -60,8 +60,12 @@ static bool end(struct cli_want *want, int rc, const char *text)
  * lacks the file between two answers with the same turn has lost it. */
 static bool end_present(struct cli_want *want, const struct inode *inode)
 {
-    if (inode->state != INODE_SEALED ||
-        (want->was_present && inode->turn == want->inode.turn))
+    bool is_lost = inode->state != INODE_SEALED ||
+                   (want->was_present && inode->turn == want->inode.turn);
+
+    if (is_lost && inode->nlink == 0)
+        return end(want, -ESTALE, "");
+    if (is_lost)
         return end(want, -EIO,
                    "a target has lost its part of the sealed file: run "
                    "`capstan fsck --repair`");

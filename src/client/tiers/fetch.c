@@ -335,12 +335,13 @@ static int take_claim(void *ctx, const union proto_rep *rep)
 {
     const struct proto_rep_fetch_claim *claim = &rep->fetch_claim;
     struct capstan_fetch *fetch = ctx;
+    struct origin origin;
 
     fetch->inode = claim->inode;
     fetch->info.ino = claim->inode.ino;
     fetch->info.size = claim->inode.size;
     fetch->info.is_awaited = claim->is_awaited != 0;
-    return cli_origin_take(&claim->origin, NULL, &fetch->info.origin);
+    return cli_origin_take(&claim->origin, &origin, &fetch->info.origin);
 }
 
 /* A new question ends the one that a target still holds. */

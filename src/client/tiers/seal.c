@@ -46,7 +46,7 @@ enum capstan_state capstan_file_state(const struct capstan_file *file)
 int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
                     struct capstan_origin *public_out)
 {
-    struct origin own, *origin = origin_out != NULL ? origin_out : &own;
+    struct origin *origin = origin_out;
 
     if (origin_decode(bytes->data, bytes->len, origin) != 0)
         return -ERR_PROTOCOL;

@@ -27,7 +27,7 @@ int cli_mark(struct capstan_session *session, const struct inode *inode,
              struct cli_columns *columns_out);
 #define CLI_ALL_COLUMNS UINT64_MAX
 
-/** @param origin_out  may be NULL. @return 0 or -ERR_PROTOCOL. */
+/** Decode an origin, in both forms. @return 0 or -ERR_PROTOCOL. */
 int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
                     struct capstan_origin *public_out);
 

@@ -106,15 +106,17 @@ static bool would_take(const struct wants *wants, const struct taker *taker,
                        const struct want *want)
 {
     return serves(taker, want) &&
-           (want->size <= taker->ahead_bytes || want_is_awaited(wants, want));
+           (want->size <= taker->ahead_bytes ||
+            (want->state == WANT_AWAITED && want_is_awaited(wants, want)));
 }
 
 static struct want *next_for(const struct wants *wants,
                              const struct taker *taker)
 {
+    unsigned last = taker->ahead_bytes > 0 ? WANT_AHEAD : WANT_AWAITED;
     struct want *want;
 
-    for (unsigned state = WANT_AWAITED; state <= WANT_AHEAD; state++)
+    for (unsigned state = WANT_AWAITED; state <= last; state++)
         for (want = wants->lists[state]; want != NULL; want = want->next)
             if (would_take(wants, taker, want))
                 return want;
