@@ -106,6 +106,7 @@ struct capstan_session {
     struct capstan_lock *locks;       /* held or asked for */
     struct cli_hold *holds;           /* removed files that are open */
     struct capstan_fetch *fetches;    /* of a mover */
+    struct cli_call *asks;            /* its FETCH_WAIT, one a target; or NULL */
     bool is_nowait;                   /* reads do not wait for absent files */
     uint64_t next_lock;               /* and of claims */
     uint64_t started;                 /* calls so far */

@@ -289,7 +289,6 @@ void capstan_session_close(struct capstan_session **session_p)
     cli_gathers_abandon(session);
     cli_requests_abandon(session);
     cli_locks_abandon(session, NULL);
-    cli_fetches_abandon(session);
     cli_files_abandon(session);
     cli_readahead_free(session);
     cli_holds_abandon(session, cli_is_ours(session));
@@ -297,6 +296,7 @@ void capstan_session_close(struct capstan_session **session_p)
         rpc_destroy(&session->rpc);
         net_close(session->net);
     }
+    cli_fetches_abandon(session);
     io_bounces_free(session);
     if (cli_is_ours(session)) /* a child goes on with its parent's passes */
         passes_put(&session->passes);

@@ -55,10 +55,11 @@ static void move(struct capstan_session *session)
     }
 }
 
-static void start(void)
+static void start_with(unsigned ncopies)
 {
     const struct sim_config config = {.seed = 5,
                                       .ntargets = 4,
+                                      .ncopies = ncopies,
                                       .nclients = CLIENTS,
                                       .stripe_size = 4096,
                                       .knows_users = true};
@@ -71,6 +72,11 @@ static void start(void)
     owner = sim.clients[OWNER];
     reader = sim.clients[READER];
     memset(&mover, 0, sizeof(mover));
+}
+
+static void start(void)
+{
+    start_with(1);
 }
 
 static void note(void *kinds, const struct capstan_problem *problem)
@@ -355,17 +361,18 @@ static void test_readers_wait_for_a_slow_mover_and_hold_up_nobody(void)
     stop();
 }
 
-static void test_an_idle_mover_finds_restarted_servers(void)
+/* The servers that it has asked so far stay silent. */
+static void test_an_idle_mover_follows_a_takeover(void)
 {
-    start();
-    import("f", LEN);
+    uint64_t ino;
+
+    start_with(2);
+    ino = import("f", LEN);
     program_start(&sim, MOVER, move);
     sim_run(&sim, SECONDS(3));
-    for (unsigned i = 0; i < 4; i++) {
-        sim_kill(&sim, i);
-        sim_run(&sim, SECONDS(1));
-    }
+    sim_freeze(&sim, ino_target(ino) - 1u, SECONDS(60));
     CU_ASSERT_EQUAL(read_path("/f", LEN), 0);
+    sim_run(&sim, SECONDS(60));
     stop();
 }
 
@@ -596,7 +603,7 @@ int main(void)
         UNIT_TEST(test_holes_of_a_sealed_file_are_zeros),
         UNIT_TEST(test_without_a_mover_a_read_names_the_command),
         UNIT_TEST(test_readers_wait_for_a_slow_mover_and_hold_up_nobody),
-        UNIT_TEST(test_an_idle_mover_finds_restarted_servers),
+        UNIT_TEST(test_an_idle_mover_follows_a_takeover),
         UNIT_TEST(test_a_mover_that_stands_still_is_replaced),
         UNIT_TEST(test_a_failed_fetch_reaches_the_readers),
         UNIT_TEST(test_readers_that_wait_go_first),

@@ -208,19 +208,21 @@ static void learn(struct capstan_session *session, struct file *file)
     free(found);
 }
 
-/* As any new name, it is durable after a sync. */
+/* As any new name, it is durable if it is still there after a sync. */
 static bool is_durable(struct capstan_session *session, const char *path,
                        uint64_t *ino_out)
 {
     struct capstan_file *open;
     int rc = capstan_file_open(session, path, CAPSTAN_OPEN_READ, NULL, &open);
+    uint64_t still;
 
     if (rc != 0)
         return false;
     rc = capstan_file_sync(open);
     *ino_out = capstan_file_ino(open);
     capstan_file_close(&open);
-    return rc == 0;
+    return rc == 0 && capstan_resolve(session, path, 0, &still) == 0 &&
+           still == *ino_out;
 }
 
 static void import(struct capstan_session *session, struct file *file)

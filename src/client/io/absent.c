@@ -39,7 +39,7 @@ void cli_want_start(struct capstan_session *session, struct cli_want *want,
 {
     want->is_active = true;
     want->began_ns = clock_now(session->clock);
-    want->unserved_ns = UINT64_MAX;
+    want->unserved_ns = 0;
     want->call = cli_want_call(session, ino);
     want->call.req.want.waits = waits;
     want->call.take = take_repository;
@@ -93,13 +93,14 @@ static bool see_answer(struct capstan_session *session, struct cli_want *want)
         want->inode = rep->inode;
         return end(want, 0, "");
     }
-    if (call->rc != 0 || rep->has_mover)
-        want->unserved_ns = UINT64_MAX;
-    else if (want->unserved_ns == UINT64_MAX || call->rpc.tries > 1)
-        want->unserved_ns = now; /* also if the home may have been away */
-    else if (now - want->unserved_ns >= GRACE_NS)
+    if (call->rc != 0 || rep->has_mover || call->rpc.tries > 1)
+        want->unserved_ns = 0; /* the last: the home may have been away */
+    else if (want->unserved_ns >= GRACE_NS)
         return end(want, -EIO, NULL);
-    want->ask_ns = now + (pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS);
+    if (pause_ns > PAUSE_MAX_NS)
+        pause_ns = PAUSE_MAX_NS;
+    want->unserved_ns += pause_ns; /* not the time: we may have stood still */
+    want->ask_ns = now + pause_ns;
     return false;
 }
 

@@ -24,7 +24,7 @@ struct cli_want {
     bool was_present;     /* the last wait ended so, in inode.turn */
     uint64_t ask_ns;      /* UINT64_MAX: the call is under way */
     uint64_t began_ns;
-    uint64_t unserved_ns; /* since when there is no mover; UINT64_MAX: there is */
+    uint64_t unserved_ns; /* pauses since a mover was last heard of */
     struct cli_call call;
 };
 

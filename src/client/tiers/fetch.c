@@ -38,7 +38,7 @@ static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
 
 struct capstan_fetch {
     struct capstan_session *session;
-    struct capstan_fetch *prev, *next; /* of the session, once it is claimed */
+    struct capstan_fetch *prev, *next; /* of the session */
     struct capstan_file *file;
     struct inode inode;
     struct capstan_fetch_info info;
@@ -46,28 +46,30 @@ struct capstan_fetch {
     uint64_t written;
     uint32_t crc;
     uint64_t renew_ns; /* when it is due */
+    bool is_leased;
     struct cli_call renewal;
-    unsigned ntargets;
-    struct cli_call asks[]; /* FETCH_WAIT, one a target */
 };
 
-static void stop_asks(struct capstan_fetch *fetch)
+/* A question that a silent target has not answered is left to wait, from one
+ * claim to the next: only so does its link look for another copy. */
+static void start_ask(struct capstan_fetch *fetch, struct cli_call *ask,
+                      uint64_t ahead_bytes, uint64_t hold_ns)
 {
-    for (unsigned i = 0; i < fetch->ntargets; i++)
-        cli_call_stop(fetch->session, &fetch->asks[i]);
+    struct capstan_session *session = fetch->session;
+
+    if (!ask->is_done && ask->req.fetch_wait.hold_ns == 0)
+        return;
+    cli_call_stop(session, ask);
+    ask->req.fetch_wait = (struct proto_req_fetch_wait){
+        fetch->repository, ahead_bytes, (uint32_t)hold_ns};
+    cli_call_start(session, ask, cli_deadline(session));
 }
 
 static void start_asks(struct capstan_fetch *fetch, uint64_t ahead_bytes,
                        uint64_t hold_ns)
 {
-    struct capstan_session *session = fetch->session;
-
-    stop_asks(fetch);
-    for (unsigned i = 0; i < fetch->ntargets; i++) {
-        fetch->asks[i].req.fetch_wait = (struct proto_req_fetch_wait){
-            fetch->repository, ahead_bytes, (uint32_t)hold_ns};
-        cli_call_start(session, &fetch->asks[i], cli_deadline(session));
-    }
+    for (unsigned i = 0; i < fetch->session->cluster->ntargets; i++)
+        start_ask(fetch, &fetch->session->asks[i], ahead_bytes, hold_ns);
 }
 
 static struct cli_call step_call(const struct capstan_fetch *fetch,
@@ -102,7 +104,7 @@ int cli_fetches_pump(struct capstan_session *session)
             continue;
         fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
         start_asks(fetch, 0, 0);
-        if (fetch->renewal.is_done && !is_over(fetch))
+        if (fetch->is_leased && fetch->renewal.is_done && !is_over(fetch))
             cli_call_start(session, &fetch->renewal, cli_deadline(session));
     }
     return 0;
@@ -125,7 +127,7 @@ void cli_fetches_abandon(struct capstan_session *session)
 
     DL_FOREACH_SAFE(session->fetches, fetch, next)
         free(fetch);
-    session->fetches = NULL;
+    free(session->asks);
 }
 
 int capstan_fetch_renew(struct capstan_fetch *fetch)
@@ -159,9 +161,8 @@ static int step(struct capstan_fetch *fetch, enum proto_fetch what,
 
 static void stop_lease(struct capstan_fetch *fetch)
 {
-    stop_asks(fetch);
     cli_call_stop(fetch->session, &fetch->renewal);
-    fetch->renew_ns = UINT64_MAX;
+    fetch->is_leased = false;
 }
 
 /* Columns that are sealed in this turn refuse the cut. */
@@ -226,8 +227,7 @@ static void destroy(struct capstan_fetch *fetch)
 {
     stop_lease(fetch);
     capstan_file_close(&fetch->file);
-    if (fetch->prev != NULL)
-        DL_DELETE(fetch->session->fetches, fetch);
+    DL_DELETE(fetch->session->fetches, fetch);
     free(fetch);
 }
 
@@ -280,13 +280,18 @@ struct answers {
     bool has_work;
 };
 
-static struct answers answers_of(const struct capstan_fetch *fetch)
+/* An answer to an older question does not count. */
+static struct answers answers_of(struct capstan_fetch *fetch,
+                                 uint64_t ahead_bytes)
 {
     struct answers all = {0};
 
-    for (unsigned i = 0; i < fetch->ntargets; i++) {
-        const struct cli_call *ask = &fetch->asks[i];
+    for (unsigned i = 0; i < fetch->session->cluster->ntargets; i++) {
+        struct cli_call *ask = &fetch->session->asks[i];
 
+        if (ask->req.fetch_wait.ahead_bytes != ahead_bytes ||
+            ask->req.fetch_wait.repository != fetch->repository)
+            start_ask(fetch, ask, ahead_bytes, 0);
         all.ndone += ask->is_done;
         if (ask->is_done && ask->rc == 0 &&
             (all.best == NULL ||
@@ -307,10 +312,10 @@ static struct answers ask_all(struct capstan_fetch *fetch, uint64_t ahead_bytes)
 
     start_asks(fetch, ahead_bytes, 0);
     for (;;) {
-        all = answers_of(fetch);
+        all = answers_of(fetch, ahead_bytes);
         if (all.best != NULL && until_ns == UINT64_MAX)
             until_ns = clock_now(session->clock) + LAGGARD_NS;
-        if (all.ndone == fetch->ntargets ||
+        if (all.ndone == session->cluster->ntargets ||
             clock_now(session->clock) >= until_ns)
             return all;
         cli_turn(session, all.best != NULL ? until_ns : cli_deadline(session));
@@ -326,9 +331,10 @@ static struct answers await_work(struct capstan_fetch *fetch,
     if (until_ns > now + PROTO_HOLD_MAX_NS)
         until_ns = now + PROTO_HOLD_MAX_NS;
     start_asks(fetch, ahead_bytes, until_ns > now ? until_ns - now : 0);
-    while (!answers_of(fetch).has_work && clock_now(session->clock) < until_ns)
+    while (!answers_of(fetch, ahead_bytes).has_work &&
+           clock_now(session->clock) < until_ns)
         cli_turn(session, until_ns);
-    return answers_of(fetch);
+    return answers_of(fetch, ahead_bytes);
 }
 
 static int take_claim(void *ctx, const union proto_rep *rep)
@@ -344,7 +350,7 @@ static int take_claim(void *ctx, const union proto_rep *rep)
     return cli_origin_take(&claim->origin, &origin, &fetch->info.origin);
 }
 
-/* A new question ends the one that a target still holds. */
+/* The first sign of life also ends the questions that targets still hold. */
 static int claim_at(struct capstan_fetch *fetch, uint16_t target,
                     uint64_t ahead_bytes)
 {
@@ -357,10 +363,11 @@ static int claim_at(struct capstan_fetch *fetch, uint16_t target,
         .take = take_claim,
         .take_ctx = fetch};
 
-    start_asks(fetch, 0, 0);
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "claim");
-    return 0;
+    fetch->renew_ns = 0;
+    if (cli_call(session, &call, cli_deadline(session)) == 0)
+        return 0;
+    fetch->renew_ns = UINT64_MAX;
+    return cli_call_fail(session, &call, "claim");
 }
 
 static int find_work(struct capstan_fetch *fetch,
@@ -374,7 +381,7 @@ static int find_work(struct capstan_fetch *fetch,
     do {
         all = ask_all(fetch, claim->ahead_bytes);
         if (all.best == NULL)
-            return cli_call_fail(session, &fetch->asks[0], "claim");
+            return cli_call_fail(session, session->asks, "claim");
         if (!all.has_work && clock_now(session->clock) < until_ns)
             all = await_work(fetch, claim->ahead_bytes, until_ns);
         rc = all.has_work ? claim_at(fetch, all.best->target, claim->ahead_bytes)
@@ -390,8 +397,7 @@ static int begin(struct capstan_fetch *fetch)
     int rc = cli_open_fetched(session, &fetch->inode, &fetch->file);
 
     fetch->renewal = step_call(fetch, PROTO_FETCH_RENEW, "");
-    fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
-    DL_APPEND(session->fetches, fetch);
+    fetch->is_leased = true;
     if (rc == 0)
         rc = cli_mark(session, &fetch->inode, PROTO_MARK_BEGIN_FETCH,
                       CLI_ALL_COLUMNS, NULL);
@@ -400,29 +406,37 @@ static int begin(struct capstan_fetch *fetch)
     return rc == -ESTALE ? -EAGAIN : fail(fetch, rc, false);
 }
 
+static bool make_asks(struct capstan_session *session)
+{
+    const struct cluster *cluster = session->cluster;
+
+    session->asks = mem_calloc(cluster->ntargets, sizeof(*session->asks));
+    for (unsigned i = 0; session->asks != NULL && i < cluster->ntargets; i++)
+        session->asks[i] = (struct cli_call){.target = cluster->target_ids[i],
+                                             .opcode = PROTO_OP_fetch_wait,
+                                             .is_done = true};
+    return session->asks != NULL;
+}
+
 int capstan_fetch_claim(struct capstan_session *session,
                         const struct capstan_claim *claim,
                         struct capstan_fetch **fetch_out,
                         struct capstan_fetch_info *info_out)
 {
-    unsigned n = session->cluster->ntargets;
-    struct capstan_fetch *fetch;
+    struct capstan_fetch *fetch = NULL;
     int rc = cli_enter(session);
 
     if (rc != 0)
         return rc;
-    fetch = mem_calloc(1, sizeof(*fetch) + n * sizeof(*fetch->asks));
+    if (session->asks != NULL || make_asks(session))
+        fetch = mem_calloc(1, sizeof(*fetch));
     if (fetch == NULL)
         return cli_fail(session, -ENOMEM, "claim");
     fetch->session = session;
     fetch->repository = cli_repository(claim->repository);
     fetch->renewal.is_done = true;
-    fetch->ntargets = n;
-    for (unsigned i = 0; i < n; i++)
-        fetch->asks[i] =
-            (struct cli_call){.target = session->cluster->target_ids[i],
-                              .opcode = PROTO_OP_fetch_wait,
-                              .is_done = true};
+    fetch->renew_ns = UINT64_MAX;
+    DL_APPEND(session->fetches, fetch);
     rc = find_work(fetch, claim);
     if (rc == 0)
         rc = begin(fetch);

@@ -46,7 +46,7 @@ int cli_tier_repair(struct capstan_session *session, uint64_t ino);
 /** Renew leases that are due, as struct cli_part. */
 int cli_fetches_pump(struct capstan_session *session);
 uint64_t cli_fetches_next_timer(const struct capstan_session *session);
-/** Free them without a word to servers: the session ends. */
+/** Free them without a word to servers: the session's calls have ended. */
 void cli_fetches_abandon(struct capstan_session *session);
 
 static inline uint64_t cli_repository(const char *repository)
