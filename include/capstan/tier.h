@@ -114,6 +114,12 @@ int capstan_tier_list(struct capstan_session *session, const char *repository,
  *  later ones fail. A file that is sealed already gives anybody 0. */
 int capstan_seal(struct capstan_session *session, uint64_t ino);
 
+/** Replace a sealed file, under this name only, by a copy that can be written.
+ *  Follows symbolic links, and waits for the bytes of an absent file. Needs the
+ *  rights to read the file and to write its directory.
+ *  @return 0 (also: it was not sealed), or as open, read, write and rename. */
+int capstan_unseal(struct capstan_session *session, const char *path);
+
 struct capstan_import {
     uint32_t mode; /* as capstan_layout's */
     uint64_t size;

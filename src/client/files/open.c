@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "client/files/names.h"
+#include "client/files/unseal.h"
 #include "client/io/unsynced.h"
 #include "client/session/passes.h"
 
@@ -283,9 +284,9 @@ static void mind_set_id(const struct capstan_session *session,
                             !session->cred.is_checked && session->cred.uid != 0;
 }
 
-int capstan_file_open(struct capstan_session *session, const char *path,
-                      unsigned flags, const struct capstan_layout *layout,
-                      struct capstan_file **file_out)
+static int open_path(struct capstan_session *session, const char *path,
+                     unsigned flags, const struct capstan_layout *layout,
+                     struct capstan_file **file_out)
 {
     struct open_args args = {.layout = layout};
     int rc = prepare(session, path, flags, &args);
@@ -296,6 +297,19 @@ int capstan_file_open(struct capstan_session *session, const char *path,
     if (rc == 0)
         mind_set_id(session, &args);
     return finish(session, &args, rc, file_out);
+}
+
+int capstan_file_open(struct capstan_session *session, const char *path,
+                      unsigned flags, const struct capstan_layout *layout,
+                      struct capstan_file **file_out)
+{
+    int rc = open_path(session, path, flags, layout, file_out);
+
+    if (rc != -EPERM || !(flags & CAPSTAN_OPEN_UNSEAL) ||
+        !(flags & CAPSTAN_OPEN_WRITE))
+        return rc;
+    rc = cli_unseal(session, path, (flags & CAPSTAN_OPEN_TRUNCATE) != 0);
+    return rc != 0 ? rc : open_path(session, path, flags, layout, file_out);
 }
 
 int capstan_create_at(struct capstan_session *session, uint64_t dir,
