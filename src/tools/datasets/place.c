@@ -200,9 +200,13 @@ int place_write_open(const struct place *place, const char *name,
 
     if (begin(place, name, &file) != 0)
         return -1;
-    rc = open_file(
-        &file, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE | CAPSTAN_OPEN_TRUNCATE,
-        O_WRONLY | O_CREAT | O_TRUNC);
+    rc = open_file(&file,
+                   CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
+                       CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_UNSEAL,
+                   O_WRONLY | O_CREAT | O_TRUNC);
+    /* A sealed file on a mount. */
+    if (rc == -EPERM && place->session == NULL && unlink(file.path) == 0)
+        rc = open_file(&file, 0, O_WRONLY | O_CREAT | O_TRUNC);
     if (rc == 0) {
         file.buffer = malloc(BUFFER_SIZE);
         if (file.buffer != NULL) {

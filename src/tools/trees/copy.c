@@ -319,7 +319,7 @@ static int create_there(struct ring *ring, uint32_t mode)
 
     if (capstan_file_open(copy->session, ring->to.path,
                           CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
-                              CAPSTAN_OPEN_TRUNCATE,
+                              CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_UNSEAL,
                           &layout, &ring->to.file) == 0)
         return 0;
     return say(ring, &ring->to);

@@ -5,8 +5,11 @@
 #include "tools/trees/copy_jobs.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include <capstan/tier.h>
 
 #include "tools/trees/copy.h"
 #include "tools/trees/workers.h"
@@ -62,6 +65,16 @@ static bool is_onto_itself(const struct tree_wish *wish, const struct side *to,
            there.ino == job->stat.ino;
 }
 
+/* Two versions share the file, so there is nothing to copy. */
+static bool is_shared(struct capstan_session *session, const struct job *job)
+{
+    struct capstan_tier_stat tier;
+
+    return job->stat.nlink > 1 &&
+           capstan_tier_stat(session, job->stat.ino, &tier) == 0 &&
+           tier.state >= CAPSTAN_SEALED;
+}
+
 static int copy_one(const struct tree_wish *wish,
                     struct capstan_session *session, struct copy *copy,
                     const struct job *job)
@@ -71,6 +84,8 @@ static int copy_one(const struct tree_wish *wish,
     struct copy_end to_end = {job->to, wish->is_to_remote};
 
     if (is_onto_itself(wish, &to, job)) {
+        if (is_shared(session, job))
+            return 0;
         tool_error(job->to, "is the file that was to be copied");
         return -1;
     }
@@ -78,6 +93,32 @@ static int copy_one(const struct tree_wish *wish,
         return -1;
     if (wish->is_kept && side_set(&to, job->to, &job->stat) != 0)
         return side_error(&to, job->to);
+    return 0;
+}
+
+/* By number, so that the file that is linked is the one that was sealed. */
+static int link_one(struct capstan_session *session, struct progress *progress,
+                    const struct job *job)
+{
+    const struct side side = {session};
+    char name[NAME_MAX + 1];
+    uint64_t ino, dir;
+    int rc = capstan_resolve(session, job->from, 0, &ino);
+
+    if (rc == 0)
+        rc = capstan_seal(session, ino);
+    if (rc == -EPERM) {
+        tool_error(job->from,
+                   "only its owner, user %u, can seal it, by `capstan clone`",
+                   (unsigned)job->stat.uid);
+        return -1;
+    }
+    if (rc != 0)
+        return side_error(&side, job->from);
+    if (capstan_resolve_parent(session, job->to, &dir, name) != 0 ||
+        capstan_link_at(session, ino, dir, name, NULL) != 0)
+        return side_error(&side, job->from);
+    progress_add(progress, 1);
     return 0;
 }
 
@@ -95,7 +136,8 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
                 void *job)
 {
     const struct copy_jobs *jobs = ctx;
-    int rc = copy_one(jobs->wish, session, kit, job);
+    int rc = jobs->wish->is_linked ? link_one(session, jobs->progress, job)
+                                   : copy_one(jobs->wish, session, kit, job);
 
     drop(ctx, job);
     return rc;

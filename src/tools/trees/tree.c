@@ -56,7 +56,10 @@ int tree_open(const struct tree_wish *wish, struct tree **tree_out)
         goto err_tree;
     tree->from.session = wish->is_from_remote ? tree->session : NULL;
     tree->to.session = wish->is_to_remote ? tree->session : NULL;
-    progress_start(&tree->progress, 0);
+    if (wish->is_linked)
+        progress_start_count(&tree->progress, "linked");
+    else
+        progress_start(&tree->progress, 0);
     if (copy_jobs_start(wish, tree->session, &tree->progress, &tree->jobs) != 0)
         goto err_session;
     *tree_out = tree;
@@ -116,10 +119,13 @@ static void settle(struct tree *tree)
 {
     while (tree->count > 0) {
         struct unsettled *last = &tree->unsettled[--tree->count];
-        int rc = tree->wish->is_kept
-                     ? side_set(&tree->to, last->path, &last->stat)
-                     : side_chmod(&tree->to, last->path, last->stat.mode);
+        int rc;
 
+        if (tree->wish->is_read_only)
+            last->stat.mode &= ~0222u;
+        rc = tree->wish->is_kept
+                 ? side_set(&tree->to, last->path, &last->stat)
+                 : side_chmod(&tree->to, last->path, last->stat.mode);
         if (rc != 0) {
             side_error(&tree->to, last->path);
             tree->is_failed = true;
@@ -196,10 +202,13 @@ static int copy_entry(struct tree *tree, const char *from, const char *to,
     bool is_followed = tree->wish->is_followed;
 
     if (stat_buf.ino == tree->made && is_within(tree)) {
+        if (tree->wish->is_linked)
+            return 0;
         tool_error(from, "is what this copy makes");
         return -1;
     }
-    if ((stat_buf.is_partial && stat_buf.type == CAPSTAN_FILE) ||
+    if ((stat_buf.is_partial && stat_buf.type == CAPSTAN_FILE &&
+         !tree->wish->is_linked) ||
         (is_followed && stat_buf.type == CAPSTAN_SYMLINK))
         if (side_stat(&tree->from, from, is_followed, &stat_buf) != 0)
             return side_error(&tree->from, from);
@@ -248,8 +257,8 @@ static int copy_any(struct tree *tree, const char *from, const char *to,
     if (stat_buf->type == CAPSTAN_SYMLINK ||
         (stat_buf->type != CAPSTAN_FILE && tree->wish->is_recursive))
         return make_anew(tree, from, to, stat_buf);
-    progress_more(&tree->progress,
-                  stat_buf->type == CAPSTAN_FILE ? stat_buf->size : 0);
+    if (stat_buf->type == CAPSTAN_FILE && !tree->wish->is_linked)
+        progress_more(&tree->progress, stat_buf->size);
     copy_jobs_add(tree->jobs, from, to, stat_buf);
     return 0;
 }

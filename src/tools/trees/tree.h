@@ -26,6 +26,8 @@ struct tree_wish {
     bool is_followed; /* symbolic links on the way too, not only operands */
     bool is_kept;     /* mode, times and owner as they are */
     bool is_careful;  /* what is there already is left alone */
+    bool is_linked;   /* files are sealed and linked instead: a clone */
+    bool is_read_only; /* with is_kept: directories lose write permission */
     uint64_t stripe_size;
     uint64_t width;
     uint64_t jobs; /* files at once; 0: 4, or 1 if not recursive */

@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan clone and unseal. A clone is a copy of a tree (trees/tree.h) whose
+ * files are sealed and linked. It is built beside DEST and then renamed.
+ *
+ * Temporary names for one DEST have one prefix, by which the next clone finds
+ * those of a killed one. It renames them before it removes them: so a clone that
+ * still runs fails, and never publishes a tree with gaps.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <capstan/tier.h>
+
+#include "base/clock.h"
+#include "base/crc32c.h"
+#include "tools/options.h"
+#include "tools/trees/removal.h"
+#include "tools/trees/tree.h"
+#include "tools/trees/walk.h"
+#include "tools/trees/workers.h"
+
+#define JOBS 8
+
+struct clone {
+    struct tree_wish wish;
+    struct capstan_session *session;
+    char destination[PATH_MAX];
+    char parent[PATH_MAX]; /* with a slash at its end */
+    char prefix[32];
+};
+
+static void name_temporary(const struct clone *clone, char *path)
+{
+    tool_path(path, "%s%s%x-%" PRIx64, clone->parent, clone->prefix,
+              (unsigned)getpid(), clock_wall(clock_real()));
+}
+
+static int open_directory(void *ctx, const struct walk_entry *entry)
+{
+    const struct side side = {ctx};
+
+    if (entry->stat->type == CAPSTAN_DIRECTORY)
+        side_chmod(&side, entry->path, 0700);
+    return 0;
+}
+
+static void discard(const struct clone *clone, const char *path)
+{
+    const struct removal_wish wish = {
+        .place = clone->wish.place, .is_recursive = true, .is_forced = true};
+    const struct walk walk = {.session = clone->session,
+                              .depth_max = UINT_MAX,
+                              .may_miss = true,
+                              .found = open_directory,
+                              .ctx = clone->session};
+    struct removal *removal;
+    char taken[PATH_MAX];
+
+    name_temporary(clone, taken);
+    if (capstan_rename(clone->session, path, taken, 0) != 0 ||
+        removal_start(&wish, &removal) != TOOL_OK)
+        return;
+    walk_tree(&walk, taken);
+    removal_add(removal, taken);
+    removal_end(&removal);
+}
+
+static void discard_leftovers(const struct clone *clone)
+{
+    struct capstan_dirent entry;
+    struct capstan_dir *dir;
+    char path[PATH_MAX];
+
+    if (capstan_dir_open(clone->session, clone->parent, &dir) != 0)
+        return;
+    while (capstan_dir_read(dir, &entry) == 0)
+        if (strncmp(entry.name, clone->prefix, strlen(clone->prefix)) == 0) {
+            tool_path(path, "%s%s", clone->parent, entry.name);
+            discard(clone, path);
+        }
+    capstan_dir_close(&dir);
+}
+
+static void set_names(struct clone *clone, const char *destination)
+{
+    char *path = clone->destination, *name;
+    size_t len;
+
+    tool_path(path, "%s%s", *destination == '/' ? "" : "/", destination);
+    for (len = strlen(path); len > 1 && path[len - 1] == '/'; len--)
+        path[len - 1] = '\0';
+    name = strrchr(path, '/') + 1;
+    tool_path(clone->parent, "%.*s", (int)(name - path), path);
+    snprintf(clone->prefix, sizeof(clone->prefix), ".capstan-clone-%08x-",
+             (unsigned)crc32c(0, name, strlen(name)));
+}
+
+/* Before anything is sealed. */
+static int check(const struct clone *clone, const char *source,
+                 struct capstan_stat *source_out)
+{
+    const struct side side = {clone->session};
+    struct capstan_stat there;
+    int rc = capstan_lstat(clone->session, clone->destination, &there);
+
+    if (rc == 0) {
+        tool_error(clone->destination, "%s", strerror(EEXIST));
+        return -1;
+    }
+    if (rc != -ENOENT)
+        return side_error(&side, clone->destination);
+    if (capstan_access(clone->session, clone->parent, W_OK | X_OK) != 0)
+        return side_error(&side, clone->parent);
+    if (capstan_stat(clone->session, source, source_out) != 0)
+        return side_error(&side, source);
+    return 0;
+}
+
+static int build(struct clone *clone, const char *source, const char *temporary)
+{
+    const struct side side = {clone->session};
+    struct capstan_stat stat;
+    char from[PATH_MAX];
+    struct tree *tree;
+
+    if (check(clone, source, &stat) != 0)
+        return -1;
+    /* Either way, a symbolic link is followed if it is the operand. */
+    clone->wish.is_recursive = stat.type == CAPSTAN_DIRECTORY;
+    tool_path(from, "%s%s", source, clone->wish.is_recursive ? "/" : "");
+    if (tree_open(&clone->wish, &tree) != TOOL_OK)
+        return -1;
+    tree_copy(tree, from, temporary);
+    if (tree_close(&tree) != 0) {
+        tool_error(clone->destination, "was not made%s",
+                   tool_interrupted() ? "; repeating the command removes what "
+                                        "was begun"
+                                      : "");
+        return -1;
+    }
+    if (capstan_rename(clone->session, temporary, clone->destination,
+                       CAPSTAN_RENAME_NOREPLACE) != 0)
+        return side_error(&side, clone->destination);
+    printf("%s shares its files with %s. They are sealed in both; `capstan "
+           "unseal` makes one writable\n",
+           clone->destination, source);
+    return 0;
+}
+
+int cmd_clone(const struct tool_command *command, int argc, char **argv)
+{
+    struct clone clone = {.wish = {.is_from_remote = true,
+                                   .is_to_remote = true,
+                                   .is_kept = true,
+                                   .is_linked = true,
+                                   .jobs = JOBS}};
+    const struct option_row rows[] = {
+        {0, "read-only", NULL, "take write permission from DEST's directories",
+         OPTION_FLAG, &clone.wish.is_read_only, 0, 0},
+        {'j', "jobs", "N", "files to seal and link at once (8)", OPTION_SIZE,
+         &clone.wish.jobs, 1, CREW_JOBS_MAX},
+        TOOL_PLACE_OPTIONS(&clone.wish.place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+    char temporary[PATH_MAX];
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    rc = tool_session_open(&clone.wish.place, &clone.session);
+    if (rc != TOOL_OK)
+        return rc;
+    tool_catch_interrupts();
+    set_names(&clone, tool_remote(argv[first + 1]));
+    discard_leftovers(&clone);
+    name_temporary(&clone, temporary);
+    if (build(&clone, tool_remote(argv[first]), temporary) != 0) {
+        discard(&clone, temporary);
+        rc = TOOL_FAILED;
+    }
+    capstan_session_close(&clone.session);
+    tool_end_if_interrupted();
+    return rc;
+}
+
+struct unsealing {
+    struct capstan_session *session;
+    bool is_recursive;
+    bool has_failed;
+};
+
+static int unseal_entry(void *ctx, const struct walk_entry *entry)
+{
+    struct unsealing *all = ctx;
+    bool is_directory = entry->stat->type == CAPSTAN_DIRECTORY;
+
+    if (is_directory ? all->is_recursive
+                     : entry->depth > 0 && entry->stat->type != CAPSTAN_FILE)
+        return 0;
+    if (is_directory)
+        tool_error(entry->path, "is a directory; -r unseals the files in it");
+    else if (capstan_unseal(all->session, entry->path) != 0)
+        tool_session_error(all->session, entry->path);
+    else
+        return 0;
+    all->has_failed = true;
+    return -1;
+}
+
+int cmd_unseal(const struct tool_command *command, int argc, char **argv)
+{
+    struct unsealing all = {.session = NULL};
+    struct walk walk = {
+        .depth_max = UINT_MAX, .found = unseal_entry, .ctx = &all};
+    struct tool_place place = {0};
+    const struct option_row rows[] = {
+        {'r', "recursive", NULL, "unseal all files below directories",
+         OPTION_FLAG, &all.is_recursive, 0, 0},
+        TOOL_PLACE_OPTIONS(&place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    rc = tool_session_open(&place, &all.session);
+    if (rc != TOOL_OK)
+        return rc;
+    walk.session = all.session;
+    for (int i = first; i < argc; i++)
+        if (walk_tree(&walk, tool_remote(argv[i])) != 0)
+            all.has_failed = true;
+    capstan_session_close(&all.session);
+    return all.has_failed ? TOOL_FAILED : TOOL_OK;
+}
