@@ -18,6 +18,7 @@
 #include <capstan/cluster.h>
 #include <capstan/namespace.h>
 #include <capstan/place.h>
+#include <capstan/tier.h>
 #include <capstan/unsynced.h>
 
 #include <assert.h>
@@ -93,6 +94,7 @@ static unsigned open_flags(unsigned flags)
         {ADIO_WRITE, CAPSTAN_OPEN_WRITE},
         {ADIO_CREATE, CAPSTAN_OPEN_CREATE},
         {ADIO_EXCL, CAPSTAN_OPEN_EXCL},
+        {ADIO_UNSEAL, CAPSTAN_OPEN_UNSEAL},
     };
     unsigned out = CAPSTAN_OPEN_NOSYNC; /* ad_flush() comes before ad_close() */
     size_t i;
@@ -228,6 +230,33 @@ static int ad_delete_mounted(const char *path, struct adio_error *error)
                : delete_at(capstan_place_find_name, path, error);
 }
 
+/* Advice: a read reports what fails. */
+static void prefetch_at(find_fn *find, const char *path)
+{
+    struct adio_error ignored = {0};
+    struct capstan_session *session;
+    struct capstan_place place;
+    uint64_t ino;
+
+    if (place_of(find, path, &place, &ignored) != 0)
+        return;
+    adc_enter();
+    if (adc_session_need(path, place.cluster_file, &session, &ignored) == 0 &&
+        capstan_resolve(session, place.path, 0, &ino) == 0)
+        capstan_want(session, ino, 0);
+    adc_leave();
+}
+
+static void ad_prefetch(const char *path)
+{
+    prefetch_at(NULL, path);
+}
+
+static void ad_prefetch_mounted(const char *path)
+{
+    prefetch_at(capstan_place_find, path);
+}
+
 static int ad_get_size(struct adio_file *file, uint64_t *size_out,
                        struct adio_error *error)
 {
@@ -308,7 +337,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
     layout_out->large_piece = LARGE_PIECE;
 }
 
-#define DRIVER(name_, open_, delete_, prepare_, open_many_)                    \
+#define DRIVER(name_, open_, delete_, prepare_, open_many_, prefetch_)         \
     {                                                                          \
         .name = name_,                                                         \
         .features = ADIO_FEATURE_LIST_IO | ADIO_FEATURE_LOCKS |                \
@@ -324,12 +353,14 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \
         .open_many = open_many_, .igather = adc_igather,                       \
         .test_gather = adc_test_gather, .progress = adc_progress,              \
+        .prefetch = prefetch_,                                                 \
     }
 
 const struct adio_driver *ad_capstan(void)
 {
     static struct adio_driver driver =
-        DRIVER("capstan", ad_open, ad_delete, ad_prepare, adc_open_many);
+        DRIVER("capstan", ad_open, ad_delete, ad_prepare, adc_open_many,
+               ad_prefetch);
 
     if (driver.readlist == NULL)
         adio_driver_complete(&driver);
@@ -342,7 +373,7 @@ const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
 {
     static struct adio_driver driver =
         DRIVER("capstan", ad_open_mounted, ad_delete_mounted, ad_prepare_mounted,
-               NULL);
+               NULL, ad_prefetch_mounted);
     struct capstan_place place;
 
     if ((is_name ? capstan_place_find_name : capstan_place_find)(path,

@@ -46,6 +46,7 @@ enum adio_open_flags {
     ADIO_WRITE = 2,
     ADIO_CREATE = 4,
     ADIO_EXCL = 8,
+    ADIO_UNSEAL = 16, /* replace a sealed file by a copy first */
 };
 
 enum adio_feature {
@@ -219,6 +220,8 @@ struct adio_driver {
     void (*test_gather)(struct adio_gather **gather_p, struct adio_error *error);
     /** Move all gathers on, unless another thread is at it. */
     void (*progress)(void);
+    /** Have a file fetched if it is absent; does not wait for that. */
+    void (*prefetch)(const char *path);
 };
 
 /** Fill a driver's empty slots with the generic ones. */
@@ -259,6 +262,7 @@ struct adio_hints {
     enum adio_strategy strategy; /* capstan_strategy */
     bool is_reporting; /* capstan_report: print a summary at close */
     bool is_planning;  /* capstan_access_plan: a view says what is read next */
+    bool is_unsealing; /* capstan_unseal */
     enum adio_toggle map_reads; /* capstan_map_reads */
     bool is_traced;             /* CAPSTAN_TRACE */
 };

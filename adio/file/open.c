@@ -222,17 +222,19 @@ static void open_here(struct adio_file *file, unsigned flags,
         adio_error_set(error, rc, "%s: open", file->display);
 }
 
-/* Rank 0 opens first what may have to be created, is opened in turn, or whose
- * size all have to know. */
+/* Rank 0 opens first what may have to be created or unsealed, is opened in turn,
+ * or whose size all have to know. */
 static void open_first(struct adio_file *file, unsigned flags,
                        struct opening *opening)
 {
+    bool is_unsealing = file->hints.is_unsealing && (flags & ADIO_WRITE) != 0;
     bool is_first =
-        (flags & ADIO_CREATE) != 0 ||
+        is_unsealing || (flags & ADIO_CREATE) != 0 ||
         (file->amode & (MPI_MODE_SEQUENTIAL | MPI_MODE_APPEND)) != 0;
 
     if (is_first)
-        open_here(file, flags, &opening->error);
+        open_here(file, flags | (is_unsealing ? ADIO_UNSEAL : 0),
+                  &opening->error);
     if (opening->error.code == 0)
         pointer_choose(file, &opening->pointer, &opening->error);
     opening->hints = file->hints;

@@ -67,6 +67,11 @@ int capstan_samples_step(struct capstan_samples *samples, uint64_t epoch,
                          uint64_t step, struct capstan_sample *list,
                          size_t *count_out);
 
+/** After capstan_samples_step(), until it returns -1: the next file that this
+ *  rank should have fetched (capstan_want() of capstan/tier.h), for later steps.
+ *  Follows the options epoch, epochs and depth too. */
+int64_t capstan_samples_prefetch(struct capstan_samples *samples, uint64_t step);
+
 /** Set the lengths of samples whose numbers are set.
  *  @return 0, -EINVAL (there is no such sample). */
 int capstan_samples_lengths(const struct capstan_samples *samples,

@@ -21,8 +21,8 @@
 #include <stdint.h>
 
 #define MULTIFILE_LIBRARY "mca_io_capstan.so"
-#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_2" /* a pointer */
-#define MULTIFILE_FINDER "capstan_mpi_multifile_1" /* multifile_finder_fn */
+#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_3" /* a pointer */
+#define MULTIFILE_FINDER "capstan_mpi_multifile_2" /* multifile_finder_fn */
 #define MULTIFILE_TEXT_MAX 512
 #define MULTIFILE_OPEN_MAX 128u /* paths in one call */
 
@@ -54,6 +54,8 @@ struct multifile_ops {
                  struct multifile_read **read_out, char *text);
     /** Move on. When *done_out is true the read is freed, and *read_p NULL. */
     int (*test)(struct multifile_read **read_p, bool *done_out, char *text);
+    /** Have a file fetched if it is absent; does not wait for that. */
+    void (*prefetch)(const char *path);
 };
 
 /** @return NULL: libcapstan_mpi does not serve this process's MPI. */

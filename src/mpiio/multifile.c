@@ -79,6 +79,14 @@ static int test(struct multifile_read **read_p, bool *done_out, char *text)
     return with_text(rc, &error, text);
 }
 
+static void prefetch(const char *path)
+{
+    const struct adio_driver *driver = face_driver(path, &path);
+
+    if (driver != NULL && driver->prefetch != NULL)
+        driver->prefetch(path);
+}
+
 const struct multifile_ops face_multifile = {
     .open = open_files,
     .close = multifile_close,
@@ -86,4 +94,5 @@ const struct multifile_ops face_multifile = {
     .size = multifile_size,
     .start = start,
     .test = test,
+    .prefetch = prefetch,
 };

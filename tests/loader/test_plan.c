@@ -5,6 +5,7 @@
  */
 #include "loader/plan/perm.c"
 #include "loader/plan/plan.c"
+#include "loader/plan/prefetch.c"
 
 #include "tests/base/unit.h"
 
@@ -336,6 +337,66 @@ static void test_single_is_said_of_shares_of_at_most_one_sample(void)
     plan_fini(&plan);
 }
 
+/* Three ranks, two epochs from a step in the middle. A file has 5 steps' samples
+ * and a window 2 files, but the last. */
+static void check_prefetch(enum capstan_shuffle shuffle, uint64_t first_step)
+{
+    enum { FILES = 11, STEPS = 55, LAG = 2, RANKS = 3, EPOCH = 7 };
+    static const uint32_t weights[RANKS] = {1, 1, 1};
+    struct index_file files[FILES] = {{0}};
+    struct index index = {.files = files, .nfiles = FILES, .nrows = 4 * STEPS};
+    struct plan_shape shape = {.batch = 4, .seed = 9, .shuffle = shuffle,
+                               .window = 2, .ranks = RANKS, .group = 1,
+                               .weights = weights};
+    struct prefetch prefetch[RANKS];
+    uint64_t asked_at[2 * FILES], asked = 0, skipped = first_step / 10 * 2;
+    uint32_t file;
+    struct plan plan;
+
+    for (uint32_t i = 0; i < FILES; i++)
+        files[i].first = 20 * i;
+    for (uint32_t rank = 0; rank < RANKS; rank++)
+        prefetch[rank] = (struct prefetch){
+            .rank = rank, .lag = LAG, .first_epoch = EPOCH, .epochs = 2};
+    CU_ASSERT_EQUAL_FATAL(plan_init(&plan, &index, &shape), 0);
+    for (uint64_t n = first_step; n < 2 * STEPS; n++) {
+        plan_set_epoch(&plan, EPOCH + n / STEPS);
+        for (uint32_t rank = 0; rank < RANKS; rank++)
+            while (prefetch_next(&prefetch[rank], &plan, n % STEPS, &file)) {
+                uint64_t at = n / STEPS * FILES + prefetch[rank].next - 1;
+
+                CU_ASSERT_FATAL(at >= skipped && at < 2 * FILES);
+                CU_ASSERT_EQUAL(file, plan_file_at(&plan, EPOCH + at / FILES,
+                                                   (uint32_t)(at % FILES)));
+                asked_at[at] = n;
+                asked++;
+            }
+    }
+    if (shuffle == CAPSTAN_SHUFFLE_FULL)
+        skipped = 2 * FILES;
+    CU_ASSERT_EQUAL_FATAL(asked, 2 * FILES - skipped);
+    for (uint64_t at = skipped; at < 2 * FILES; at++) {
+        uint64_t begin = at / FILES * STEPS + at % FILES / 2 * 10;
+        uint64_t before = begin - (begin == STEPS ? 5 : 10);
+
+        CU_ASSERT_EQUAL(asked_at[at],
+                        at < skipped + 4 ? first_step : before + LAG);
+        plan_set_epoch(&plan, EPOCH + at / FILES);
+        file = index_file_of(&index, plan_sample(&plan, begin % STEPS * 4));
+        CU_ASSERT(file == plan_file_at(&plan, plan.epoch, at % FILES / 2 * 2) ||
+                  file == plan_file_at(&plan, plan.epoch, at % FILES | 1));
+    }
+    plan_fini(&plan);
+}
+
+static void test_files_are_prefetched_once_and_one_window_early(void)
+{
+    check_prefetch(CAPSTAN_SHUFFLE_WINDOW, 0);
+    check_prefetch(CAPSTAN_SHUFFLE_WINDOW, 21);
+    check_prefetch(CAPSTAN_SHUFFLE_NONE, 0);
+    check_prefetch(CAPSTAN_SHUFFLE_FULL, 0);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -347,6 +408,7 @@ int main(void)
         UNIT_TEST(test_the_order_is_of_seed_and_epoch_alone),
         UNIT_TEST(test_a_window_touches_its_files_only),
         UNIT_TEST(test_each_rank_has_a_sample_of_the_last_step),
+        UNIT_TEST(test_files_are_prefetched_once_and_one_window_early),
         UNIT_TEST(test_refuses_shapes),
     };
 

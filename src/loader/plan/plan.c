@@ -17,9 +17,9 @@
 
 #define NO_WINDOW UINT64_MAX
 
-static uint64_t key_of(const struct plan *plan, uint64_t what)
+static uint64_t key_of(const struct plan *plan, uint64_t epoch, uint64_t what)
 {
-    return rng_mix(plan->shape.seed ^ rng_mix(plan->epoch + 1)) ^
+    return rng_mix(plan->shape.seed ^ rng_mix(epoch + 1)) ^
            rng_mix(what + 0x5bd1e995);
 }
 
@@ -91,7 +91,7 @@ static void shuffle_files(struct plan *plan)
     struct perm perm;
     uint64_t places = 0;
 
-    perm_init(&perm, nfiles, key_of(plan, UINT32_MAX));
+    perm_init(&perm, nfiles, key_of(plan, plan->epoch, UINT32_MAX));
     for (uint32_t i = 0; i < nfiles; i++) {
         plan->file_order[i] = (uint32_t)perm_at(&perm, i);
         places += index_file_count(plan->index, plan->file_order[i]);
@@ -195,8 +195,18 @@ bool plan_is_single(const struct plan *plan)
     return plan_share_max(plan) <= 1;
 }
 
-/* Which window a place lies in: the first that ends behind it. */
-static uint64_t window_of(const struct plan *plan, uint64_t place)
+uint32_t plan_file_at(const struct plan *plan, uint64_t epoch, uint32_t position)
+{
+    struct perm perm;
+
+    if (plan->shape.shuffle != CAPSTAN_SHUFFLE_WINDOW)
+        return position;
+    perm_init(&perm, plan->index->nfiles, key_of(plan, epoch, UINT32_MAX));
+    return (uint32_t)perm_at(&perm, position);
+}
+
+/* The first that ends behind the place. */
+uint64_t plan_window_of(const struct plan *plan, uint64_t place)
 {
     uint64_t low = 0, high = plan->nwindows - 1;
 
@@ -232,11 +242,11 @@ uint64_t plan_sample(struct plan *plan, uint64_t place)
     place %= plan->index->nrows;
     if (plan->shape.shuffle == CAPSTAN_SHUFFLE_NONE)
         return place;
-    window = window_of(plan, place);
+    window = plan_window_of(plan, place);
     begin = window == 0 ? 0 : plan->window_end[window - 1];
     if (plan->cached != window) {
         perm_init(&plan->perm, plan->window_end[window] - begin,
-                  key_of(plan, window));
+                  key_of(plan, plan->epoch, window));
         plan->cached = window;
     }
     place = perm_at(&plan->perm, place - begin);

@@ -95,6 +95,13 @@ uint32_t plan_shares_rank(struct plan_shares *shares, uint64_t place);
 /** How many samples of a step a rank gets at most. */
 uint64_t plan_share_max(const struct plan *plan);
 
+/** The window that a place of the current epoch lies in. */
+uint64_t plan_window_of(const struct plan *plan, uint64_t place);
+
+/** The file at a position of any epoch's order of files. */
+uint32_t plan_file_at(const struct plan *plan, uint64_t epoch,
+                      uint32_t position);
+
 /** The sample at a place of the current epoch; beyond the end it begins anew.
  */
 uint64_t plan_sample(struct plan *plan, uint64_t place);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The plan and the index for processes that read by themselves. */
-#include "loader/plan/plan.h"
+#include "loader/plan/prefetch.h"
 
 #include "loader/format/span.h"
 
@@ -12,10 +12,12 @@
 
 #define BATCH_A_RANK 32u
 #define WINDOW_DEFAULT 8u
+#define DEPTH_DEFAULT 2u
 
 struct capstan_samples {
     struct index index;
     struct plan plan;
+    struct prefetch prefetch;
     uint32_t *weights;
     uint32_t rank;
     struct capstan_extent *extents;
@@ -35,7 +37,12 @@ static int make_plan(struct capstan_samples *samples,
     };
     int rc;
 
+    samples->prefetch.rank = samples->rank;
     if (options != NULL) {
+        samples->prefetch.lag =
+            options->depth > 0 ? options->depth : DEPTH_DEFAULT;
+        samples->prefetch.first_epoch = options->epoch;
+        samples->prefetch.epochs = options->epochs;
         shape.seed = options->seed;
         shape.shuffle = options->shuffle;
         shape.tail = options->tail;
@@ -139,6 +146,16 @@ int capstan_samples_step(struct capstan_samples *samples, uint64_t epoch,
     }
     *count_out = own.count;
     return 0;
+}
+
+int64_t capstan_samples_prefetch(struct capstan_samples *samples, uint64_t step)
+{
+    uint32_t file;
+
+    if (step < plan_steps(&samples->plan) &&
+        prefetch_next(&samples->prefetch, &samples->plan, step, &file))
+        return file;
+    return -1;
 }
 
 int capstan_samples_lengths(const struct capstan_samples *samples,

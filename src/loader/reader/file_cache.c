@@ -74,8 +74,14 @@ void file_cache_init(struct capstan_loader *loader, const char *index_path)
     uint32_t nslots = loader->options.depth + 1, most;
     struct rlimit limit = {.rlim_cur = 1024};
 
-    if (loader->source == NULL)
-        cache->ops = find_ops(loader, index_path);
+    cache->ops = find_ops(loader, index_path);
+    cache->prefetch = cache->ops != NULL ? cache->ops->prefetch : NULL;
+    if (loader->source != NULL)
+        cache->ops = NULL;
+    loader->prefetch = (struct prefetch){.rank = (uint32_t)loader->rank,
+                                         .lag = loader->options.depth,
+                                         .first_epoch = loader->options.epoch,
+                                         .epochs = loader->options.epochs};
     most = cache->ops != NULL ? FILES_MAX : MPI_FILES_MAX;
     cache->count_max =
         loader->has_files_max ? (uint64_t)loader->options.files_max * nslots
@@ -250,6 +256,21 @@ int file_cache_get(struct capstan_loader *loader, const uint32_t *files,
     for (uint32_t i = 0; i < count && note->code != 0; i++)
         file_cache_put(&loader->cache, files[i]);
     return note->code;
+}
+
+void file_cache_prefetch(struct capstan_loader *loader, uint64_t step)
+{
+    uint32_t file;
+
+    while (loader->cache.prefetch != NULL &&
+           prefetch_next(&loader->prefetch, &loader->plan, step, &file)) {
+        char *path =
+            files_path(loader->dataset, index_name(&loader->index, file));
+
+        if (path != NULL)
+            loader->cache.prefetch(path);
+        free(path);
+    }
 }
 
 void file_cache_put(struct file_cache *cache, uint32_t file)

@@ -22,6 +22,7 @@ struct open_file;
 
 struct file_cache {
     const struct multifile_ops *ops; /* NULL: MPI_File */
+    void (*prefetch)(const char *path); /* NULL: nobody does */
     struct cached_file *table;
     struct cached_file *idle; /* those that no batch holds, oldest first */
     uint64_t count, count_max;
@@ -44,6 +45,9 @@ void file_cache_fini(struct capstan_loader *loader);
 int file_cache_get(struct capstan_loader *loader, const uint32_t *files,
                    uint32_t count, uint32_t *descriptors_inout,
                    struct note *note);
+
+/** Have this rank's share of the coming files fetched (plan/prefetch.h). */
+void file_cache_prefetch(struct capstan_loader *loader, uint64_t step);
 
 void file_cache_put(struct file_cache *cache, uint32_t file);
 

@@ -35,7 +35,7 @@
 
 #include "loader/reader/file_cache.h"
 #include "loader/format/index.h"
-#include "loader/plan/plan.h"
+#include "loader/plan/prefetch.h"
 #include "loader/reader/source.h"
 #include "loader/format/span.h"
 
@@ -223,6 +223,7 @@ struct capstan_loader {
                               known yet */
     uint64_t kept; /* batches before it were released when the last was gated */
     struct tell tell;
+    struct prefetch prefetch;
     struct file_cache cache;
     struct broadcast broadcast;
     uint64_t reads, opens; /* atomic: the caller asks for them */

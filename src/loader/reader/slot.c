@@ -260,6 +260,7 @@ void slot_start(struct capstan_loader *loader, struct slot *slot)
                    loader->started + 1, &slot->note) == 0)
         reads_start(loader, slot, loader->files, nfiles);
     tell_ahead(loader);
+    file_cache_prefetch(loader, batch->step);
 }
 
 static void say_wrong(const struct capstan_loader *loader, struct slot *slot,

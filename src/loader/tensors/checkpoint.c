@@ -361,6 +361,23 @@ static void run(struct save *save, size_t nparts, const char *meta)
         commit(save);
 }
 
+/* A sealed file is replaced by a copy, so it holds its checkpoint throughout. */
+static int open_to_save(struct save *save, MPI_Info given)
+{
+    MPI_Info info;
+    int rc;
+
+    if (given == MPI_INFO_NULL)
+        MPI_Info_create(&info);
+    else
+        MPI_Info_dup(given, &info);
+    MPI_Info_set(info, "capstan_unseal", "true");
+    rc = MPI_File_open(save->comm, save->path, MPI_MODE_RDWR | MPI_MODE_CREATE,
+                       info, &save->file);
+    MPI_Info_free(&info);
+    return rc;
+}
+
 int capstan_checkpoint_save(MPI_Comm comm, const char *path, MPI_Info info,
                             const struct capstan_part *parts, size_t nparts,
                             const char *meta, char *text)
@@ -380,8 +397,7 @@ int capstan_checkpoint_save(MPI_Comm comm, const char *path, MPI_Info info,
         MPI_Comm_free(&save.comm);
         return rc;
     }
-    rc = MPI_File_open(save.comm, path, MPI_MODE_RDWR | MPI_MODE_CREATE, info,
-                       &save.file);
+    rc = open_to_save(&save, info);
     note_opened(&save.note, rc, path);
     if (note_agree(&save.note, save.comm) == 0)
         run(&save, nparts, meta);

@@ -117,10 +117,10 @@ static const struct backend *loaded(void)
     return backend;
 }
 
-EXPORT multifile_finder_fn capstan_mpi_multifile_1;
+EXPORT multifile_finder_fn capstan_mpi_multifile_2;
 
 /* We serve only where our names are found before the MPI's. */
-const struct multifile_ops *capstan_mpi_multifile_1(void)
+const struct multifile_ops *capstan_mpi_multifile_2(void)
 {
     void *first = dlsym(dlopen(NULL, RTLD_LAZY), "PMPI_File_open");
 

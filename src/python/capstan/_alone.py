@@ -276,6 +276,9 @@ class Samples:
         rc = _lib.library.capstan_samples_step(self._handle, epoch, step, rows, count)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: step {step} of {self.steps}")
+        while (file := _lib.library.capstan_samples_prefetch(self._handle, step)) >= 0:
+            if self._is_remote(file):
+                _client.prefetch(self._path_of(file))
         return self._fill(rows, count.value)
 
 

@@ -8,11 +8,14 @@ What fails is an OSError with the file's name, as for files of this machine.
 from __future__ import annotations
 
 import collections
+import contextlib
 import ctypes
+import errno
 import io
 import os
 import sys
 import threading
+import time
 from typing import Any, Callable, Iterator
 
 import numpy
@@ -20,7 +23,7 @@ import numpy
 from capstan import _find
 
 PREFIX = "capstan:"
-READ, WRITE, CREATE, EXCL, TRUNCATE = 1, 2, 4, 8, 16
+READ, WRITE, CREATE, EXCL, TRUNCATE, UNSEAL = 1, 2, 4, 8, 16, 256
 TYPES = {1: "file", 2: "directory", 3: "link"}
 # struct capstan_piece: bytes of a file, and where they go in memory
 PIECE = numpy.dtype([("file", "u8"), ("offset", "u8"), ("length", "u8"),
@@ -76,6 +79,9 @@ def _load() -> ctypes.CDLL:
             ("errno", ctypes.c_int, [ctypes.c_int]),
             ("file_open", ctypes.c_int,
              [_pointer, text, ctypes.c_uint, _pointer, out(_pointer)]),
+            ("session_set_nowait", None, [_pointer, ctypes.c_bool]),
+            ("file_readv_start", ctypes.c_int, [_pointer, _pointer, size, out(_pointer)]),
+            ("request_test", ctypes.c_int, [out(_pointer), out(ctypes.c_bool), out(u64)]),
             ("file_close", ctypes.c_int, [out(_pointer)]),
             ("file_read", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
             ("file_open_many", ctypes.c_int,
@@ -90,6 +96,8 @@ def _load() -> ctypes.CDLL:
             ("file_sync", ctypes.c_int, [_pointer]),
             ("stat", ctypes.c_int, [_pointer, text, out(Stat)]),
             ("lstat", ctypes.c_int, [_pointer, text, out(Stat)]),
+            ("resolve", ctypes.c_int, [_pointer, text, ctypes.c_uint, out(u64)]),
+            ("want", ctypes.c_int, [_pointer, u64, ctypes.c_uint]),
             ("mkdir", ctypes.c_int, [_pointer, text, ctypes.c_uint32]),
             ("rmdir", ctypes.c_int, [_pointer, text]),
             ("unlink", ctypes.c_int, [_pointer, text]),
@@ -109,7 +117,7 @@ class Session:
     def __init__(self) -> None:
         self.library = _load()
         self.lock = threading.RLock()
-        self.handle = _pointer()
+        self.handle, self._byte = _pointer(), ctypes.c_char()
         # mpirun hands only the second on to other hosts.
         cluster = None if os.environ.get("CAPSTAN_CLUSTER") else \
             os.environb.get(b"OMPI_MCA_io_capstan_cluster") or None
@@ -129,6 +137,18 @@ class Session:
         with self.lock:
             self.check(getattr(self.library, "capstan_" + name)(
                 self.handle, os.fsencode(path), *arguments), path)
+
+    def await_fetch(self, path: str, handle: ctypes.c_void_p) -> None:
+        """Wait for an absent file, while other threads may use the session."""
+        run = (ctypes.c_uint64 * 6)(0, 1, 0, 1, ctypes.addressof(self._byte), 0)
+        request, is_done = _pointer(), ctypes.c_bool()
+        with self.lock:
+            self.check(self.library.capstan_file_readv_start(handle, run, 1, request), path)
+        while not is_done:
+            time.sleep(0.001)
+            with self.lock:
+                self.check(self.library.capstan_request_test(request, is_done,
+                                                             ctypes.c_uint64()), path)
 
     def stat(self, path: str, follow: bool = True) -> Stat:
         found = Stat()
@@ -199,10 +219,19 @@ def strip(path: str | os.PathLike) -> str:
     return "/" + text.strip("/")
 
 
+def prefetch(path: str) -> None:
+    """Have a file fetched if it is absent. Only advice: a read reports what fails."""
+    ino = ctypes.c_uint64()
+    with contextlib.suppress(OSError), session().lock:
+        session().call("resolve", strip(path), 0, ino)
+        session().library.capstan_want(session().handle, ino, 0)
+
+
 class File(io.RawIOBase):
     """An open file of a cluster, without buffers: io.BufferedReader and
     io.BufferedWriter give it some. `mode` as for open(); "c+" is "r+" of a file that is
-    made if it is missing. What a parent has opened for reading, a child opens again."""
+    made if it is missing, and unsealed if it is sealed. What a parent has opened for
+    reading, a child opens again."""
 
     def __init__(self, path: str | os.PathLike, mode: str = "rb") -> None:
         super().__init__()
@@ -210,7 +239,7 @@ class File(io.RawIOBase):
         flags = {"r": READ, "r+": READ | WRITE, "w": WRITE | CREATE | TRUNCATE,
                  "w+": READ | WRITE | CREATE | TRUNCATE, "x": WRITE | CREATE | EXCL,
                  "x+": READ | WRITE | CREATE | EXCL, "a": WRITE | CREATE,
-                 "a+": READ | WRITE | CREATE, "c+": READ | WRITE | CREATE}.get(kind)
+                 "a+": READ | WRITE | CREATE, "c+": READ | WRITE | CREATE | UNSEAL}.get(kind)
         if flags is None:
             raise ValueError(f"invalid mode: {mode!r}")
         self._handle = _pointer()
@@ -231,9 +260,19 @@ class File(io.RawIOBase):
         if self._session is not _session and self._flags == READ:
             self._handle = _pointer()
             self._open()
-        with self._session.lock:
-            self._session.check(getattr(self._session.library, "capstan_file_" + name)(
-                self._handle, *arguments), self.name)
+        own, library = self._session, self._session.library
+        while True:
+            with own.lock:
+                library.capstan_session_set_nowait(own.handle, True)
+                try:
+                    rc = getattr(library, "capstan_file_" + name)(self._handle, *arguments)
+                finally:
+                    library.capstan_session_set_nowait(own.handle, False)
+                if rc != -errno.ENODATA:
+                    return own.check(rc, self.name)
+            own.await_fetch(self.name, self._handle)
+            if self.closed:
+                raise ValueError("I/O operation on closed file")
 
     def readable(self) -> bool:
         return bool(self._flags & READ)

@@ -9,6 +9,8 @@ import errno
 import os
 import posixpath
 import re
+import shutil
+import tempfile
 from typing import Any, Iterator
 
 import numpy
@@ -63,8 +65,29 @@ def make_parents(path: str) -> None:
                 _client.session().call("mkdir", parent, 0)
 
 
+def _open_to_write(path: str, flags: int) -> int:
+    """A sealed file on a mount is first replaced by a copy."""
+    try:
+        return os.open(path, flags | os.O_CREAT, 0o666)
+    except PermissionError as error:
+        if error.errno != errno.EPERM or not os.path.isfile(path):
+            raise
+    path = os.path.realpath(path)
+    fd, copy = tempfile.mkstemp(prefix=".capstan-unseal-", dir=os.path.dirname(path))
+    try:
+        shutil.copy(path, copy)
+        os.fsync(fd)
+        os.replace(copy, path)
+    except BaseException:
+        os.close(fd)
+        os.unlink(copy)
+        raise
+    return fd
+
+
 class Handle:
-    """An open file. One that is opened for writing is made if it is missing."""
+    """An open file. One that is opened for writing is made if it is missing, and unsealed
+    if it is sealed."""
 
     def __init__(self, path: str, is_writable: bool = False):
         self.path, self._is_remote = path, _client.is_remote(path)
@@ -74,8 +97,7 @@ class Handle:
                 self._file = _client.File(path, "c+" if is_writable else "r")
             else:
                 self._file = open(_local(path), "r+b" if is_writable else "rb", 0,
-                                  opener=lambda name, flags: os.open(
-                                      name, flags | os.O_CREAT * is_writable, 0o666))
+                                  opener=_open_to_write if is_writable else None)
 
     def size(self) -> int:
         with _trying("ask the size of", self.path):

@@ -138,6 +138,7 @@ def _load() -> ctypes.CDLL:
             ("steps", u64, [pointer]),
             ("share", ctypes.c_size_t, [pointer]),
             ("step", ctypes.c_int, [pointer, u64, u64, samples_p, size_p]),
+            ("prefetch", ctypes.c_int64, [pointer, u64]),
             ("lengths", ctypes.c_int, [pointer, samples_p, ctypes.c_size_t]),
             ("extents", ctypes.c_int, [pointer, samples_p, ctypes.c_size_t,
                                        ctypes.POINTER(pointer), size_p]),

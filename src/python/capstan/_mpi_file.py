@@ -89,7 +89,7 @@ def _move_step(file, runs, is_write, what):
 
 def _open(comm, path, mode, info):
     try:
-        return MPI.File.Open(comm, path, mode, MPI.INFO_NULL if info is None else info)
+        return MPI.File.Open(comm, path, mode, info)
     except MPI.Exception as error:
         code = errno.ENOENT if error.Get_error_class() == MPI.ERR_NO_SUCH_FILE else \
             errno.EISDIR if str(error).endswith(os.strerror(errno.EISDIR)) else errno.EIO
@@ -106,7 +106,13 @@ class MpiFile:
     def __init__(self, group: Group, path: str, is_writable: bool, info: Any):
         self.group, self.path = group, path
         mode = MPI.MODE_RDWR | MPI.MODE_CREATE if is_writable else MPI.MODE_RDONLY
-        self._file = group.attempt(_open, group.comm, path, mode, info)
+        hints = info.Dup() if info else MPI.Info.Create()
+        try:
+            if is_writable:
+                hints.Set("capstan_unseal", "true")
+            self._file = group.attempt(_open, group.comm, path, mode, hints)
+        finally:
+            hints.Free()
 
     def size(self) -> int:
         return self.group.attempt(self._file.Get_size)
