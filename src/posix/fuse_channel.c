@@ -3,9 +3,9 @@
 
 #include "posix/fuse_direct_mmap.h"
 
-#define MAX_BACKGROUND                                                         \
-    12u /* of the crew's threads; the others stay free for                     \
-           what a program waits for */
+/* Read-ahead of absent files counts while it waits, though it takes no thread.
+ * At this limit the kernel holds back that of all other files. */
+#define MAX_BACKGROUND 512u
 
 int channel_mount(struct fuse_session *fuse, const char *point)
 {

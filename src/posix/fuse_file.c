@@ -8,8 +8,12 @@
  *
  * Possible failure modes are the library's; a read beyond the end is short.
  */
-#include "posix/fuse_fs.h"
+#include "posix/fuse_cold.h"
 #include "posix/fuse_open.h"
+
+#include "base/log.h"
+
+#include <capstan/tier.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -114,6 +118,9 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         rc = open_ino(req, session, ino, flags, &file, &stat);
     if (rc == 0)
         rc = keep(req, file, &stat, info);
+    if (rc == -EPERM)
+        log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
+                 (unsigned long long)ino);
     if (rc != 0)
         fs_reply(req, rc);
     else if (fuse_reply_open(req, info) != 0) /* the program was interrupted */
@@ -172,10 +179,13 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 
     if (size > CREW_IO_MAX)
         size = CREW_IO_MAX;
+    capstan_session_set_nowait(self->session, true);
     if (rc == 0)
         rc = capstan_file_read(file, (uint64_t)offset, self->buffer, size,
                                &done);
-    if (rc != 0)
+    if (rc == -ENODATA)
+        cold_read(req, file, (uint64_t)offset, size);
+    else if (rc != 0)
         fs_reply(req, rc);
     else
         fuse_reply_buf(req, self->buffer, done);

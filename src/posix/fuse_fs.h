@@ -31,6 +31,7 @@
 #include "posix/fuse_known.h"
 #include "posix/fuse_recent.h"
 
+struct cold;
 struct opens;
 
 struct fuse_fs {
@@ -41,6 +42,7 @@ struct fuse_fs {
     bool is_mmap_direct; /* the kernel can map files that are read past it */
     bool is_started;     /* INIT was answered */
     struct opens *opens;
+    struct cold *cold;
     struct recent recent;
     struct keep keep;
     struct known known;

@@ -14,6 +14,7 @@
  * fail).
  */
 #include "posix/fuse_channel.h"
+#include "posix/fuse_cold.h"
 #include "posix/fuse_open.h"
 #include "posix/fuse_point.h"
 
@@ -182,6 +183,11 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
         fail("mount", "no thread for signals");
         goto end_mount;
     }
+    fs->cold = cold_create(&options);
+    if (fs->cold == NULL) {
+        fail("mount", strerror(ENOMEM));
+        goto end_mount;
+    }
     if (crew_start(fuse, &options, &crew) != 0) {
         fail("mount", capstan_open_error());
         goto end_mount;
@@ -190,6 +196,7 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
     crew_wait(&crew);
     rc = EXIT_SUCCESS;
 end_mount:
+    cold_destroy(&fs->cold);
     fuse_session_unmount(fuse);
 end_session:
     fuse_session_destroy(fuse);

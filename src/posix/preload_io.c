@@ -13,8 +13,11 @@
 #include "posix/preload.h"
 
 #include "base/env.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "posix/preload_real.h"
+
+#include <capstan/tier.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,6 +27,7 @@
 #include <unistd.h>
 
 #define COPY_BUFFER (1u << 20)
+#define FETCH_POLL_US 1000
 
 static unsigned access_of(int flags)
 {
@@ -249,8 +253,8 @@ static long check_pieces(const struct iovec *iov, int count)
 }
 
 /* What reads and writes at an offset, or at the descriptor's (fd >= 0). */
-static long transfer(int fd, struct px_open *open, const struct iovec *iov,
-                     int count, off_t at, bool is_write)
+static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
+                          int count, off_t at, bool is_write)
 {
     bool is_append = is_write && (open->flags & O_APPEND) != 0;
     int wanted = is_write ? O_RDONLY : O_WRONLY;
@@ -270,13 +274,57 @@ static long transfer(int fd, struct px_open *open, const struct iovec *iov,
     rc = px_file(session, open, &file);
     if (rc == 0 && fd >= 0 && !is_append)
         at = px_real()->lseek(fd, 0, SEEK_CUR);
+    capstan_session_set_nowait(session, true);
     if (rc == 0)
         rc = is_write
                  ? write_pieces(file, iov, count, is_append ? -1 : at, &end)
                  : read_pieces(file, iov, count, (uint64_t)at);
+    capstan_session_set_nowait(session, false);
     if (rc > 0 && fd >= 0)
         px_real()->lseek(fd, is_append ? (off_t)end : at + rc, SEEK_SET);
     px_leave();
+    return rc;
+}
+
+/* Wait for an absent file, while other threads may use the session. */
+static int await_fetch(struct px_open *open)
+{
+    static char byte;
+    const struct capstan_run run = {.length = 1, .count = 1, .memory = &byte};
+    struct capstan_session *session;
+    struct capstan_request *request;
+    struct capstan_file *file;
+    bool is_done = false;
+    uint64_t bytes;
+    int rc = px_enter(&session);
+
+    if (rc != 0)
+        return rc;
+    rc = px_file(session, open, &file);
+    if (rc == 0)
+        rc = capstan_file_readv_start(file, &run, 1, &request);
+    while (rc == 0 && !is_done) {
+        px_leave();
+        usleep(FETCH_POLL_US);
+        rc = px_enter(&session);
+        if (rc != 0)
+            return rc;
+        rc = capstan_request_test(&request, &is_done, &bytes);
+    }
+    if (rc != 0)
+        log_error("%s", capstan_session_error(session));
+    px_leave();
+    return rc;
+}
+
+static long transfer(int fd, struct px_open *open, const struct iovec *iov,
+                     int count, off_t at, bool is_write)
+{
+    long rc;
+
+    do
+        rc = transfer_once(fd, open, iov, count, at, is_write);
+    while (rc == -ENODATA && (rc = await_fetch(open)) == 0);
     return rc;
 }
 

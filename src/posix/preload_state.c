@@ -30,6 +30,7 @@ static struct {
     uid_t uid; /* whose rights it has */
     gid_t gid;
     bool has_failed;    /* and said why */
+    bool has_told_sealed;
     struct px_way *way; /* what the session is used for; or NULL */
     mode_t mask;
 } state = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -150,8 +151,23 @@ static void tell_refusal(long rc)
     pthread_mutex_unlock(&state.lock);
 }
 
+/* Nor does EPERM say that a file is sealed, and what to do. Said once. */
+static void tell_sealed(void)
+{
+    if (pthread_mutex_trylock(&state.lock) != 0)
+        return;
+    if (!state.has_told_sealed && state.session != NULL &&
+        strstr(capstan_session_error(state.session), "capstan unseal")) {
+        log_error("%s", capstan_session_error(state.session));
+        state.has_told_sealed = true;
+    }
+    pthread_mutex_unlock(&state.lock);
+}
+
 long px_result(long rc, int saved_errno)
 {
+    if (rc == -EPERM)
+        tell_sealed();
     if (rc == -ERR_CLUSTER || rc == -ERR_VERSION || rc == -EACCES)
         tell_refusal(rc);
     errno = rc < 0 ? capstan_errno((int)rc) : saved_errno;
