@@ -8,7 +8,8 @@
 #
 #   deb        for `make deb`
 #   training   for the benchmarks of the loader
-#   tests      for tests/run; with the two above
+#   tiers      for benchmarks/tiers
+#   tests      for tests/run; with deb and training
 #   full       for tests/run --full; with all above
 #
 # Scripts source this file and call `deps_install [GROUP...]`. It says what it does, and
@@ -29,6 +30,8 @@ DEPS_BUILD=(
 DEPS_DEB=(build-essential debhelper dh-python libmpich-dev libhdf5-mpich-dev)
 
 DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 procps)
+
+DEPS_TIERS=(rclone time python3-numpy)
 
 DEPS_TESTS=(
     # the second build, with sanitizers
@@ -68,9 +71,10 @@ deps_list() {
         case $group in
         deb) packages+=("${DEPS_DEB[@]}") ;;
         training) packages+=("${DEPS_TRAINING[@]}") ;;
-        full) packages+=("${DEPS_FULL[@]}") ;&
+        tiers) packages+=("${DEPS_TIERS[@]}") ;;
+        full) packages+=("${DEPS_TIERS[@]}" "${DEPS_FULL[@]}") ;&
         tests) packages+=("${DEPS_DEB[@]}" "${DEPS_TRAINING[@]}" "${DEPS_TESTS[@]}") ;;
-        *) echo "deps: '$group' is not one of deb, training, tests, full" >&2
+        *) echo "deps: '$group' is not one of deb, training, tiers, tests, full" >&2
             return 2 ;;
         esac
     done
