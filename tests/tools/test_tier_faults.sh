@@ -35,10 +35,11 @@ cap mover --background $url
 reads /cold/small "$work/source/small"
 
 # --- killed, with and without another one -----------------------------------------
-read_held
+read_held 2>"$work/said"
 kill -9 "$(mover_pid)"
 rm "$s3/held"
 if wait $reader; then fail "half a file was read"; fi
+said 'no mover runs'
 must_be '\(absent\|queued\)' /cold/big
 cluster_up
 reads /cold/big "$work/source/big"

@@ -29,10 +29,11 @@ split -b 2M -a 3 -d "$work/records" "$repo/shard"
 imports '160 0 0' "$repo" /data
 cap index --record-size 64k capstan:/data
 
+# shuffle=1 is `window`.
 for epoch in 0 1; do
     before=$(counter bytes_fetched)
-    load 4 capstan:/data flat="$work/records" shuffle=window batch=32 \
-        epoch=$epoch epochs=$((epoch + 1))
+    load 4 capstan:/data flat="$work/records" shuffle=1 batch=32 \
+        epoch=$epoch epochs=1
     fetched=$((($(counter bytes_fetched) - before) >> 20))
     echo "epoch $epoch: $fetched of 320 MiB fetched"
     [ $fetched -le 320 ] || fail "bytes were fetched twice"
