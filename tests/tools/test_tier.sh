@@ -91,6 +91,15 @@ soon 'a release after the read' is absent /data/big
 cap mover --stop "$repo"
 refuses 1 'has no mover' mover --stop "$repo"
 
+# A cluster that is not one of this user's `up`
+cp "$root/cluster.yaml" "$root/secret" "$work"
+imports '4 0 0' --cluster "$work/cluster.yaml" "$repo" /site
+watcher=$(cat "$work"/.capstan/movers/*/mover-*.pid)
+reads /site/small "$repo/small"
+cap mover --cluster "$work/cluster.yaml" --stop "$repo"
+has_ended "$watcher" || fail "--stop has left the mover"
+watcher=
+
 # --- archives ---------------------------------------------------------------------
 syncs '4 0 0' "$repo" capstan:/run
 refuses 1 'capstan tier archive' tier release /run/big
