@@ -15,6 +15,7 @@ static const struct option_row rows[] = {
     {'f', "flag", NULL, "a flag", OPTION_FLAG, &flag, 0, 0},
     {0, "text", "WORD", "a word", OPTION_TEXT, &text, 0, 0},
     {'s', "size", "SIZE", "a size", OPTION_SIZE, &size, 4096, 1u << 30},
+    {0, "age", "AGE", "an age", OPTION_AGE, &size, 1, OPTION_AGE_MAX},
     OPTIONS_END};
 
 /* Parse "thing" and what follows, up to NULL. */
@@ -74,6 +75,18 @@ static void test_sizes_are_read_whole_and_held_to_their_range(void)
     CU_ASSERT_EQUAL(size, 2u << 20);
 }
 
+static void test_ages_have_units_of_their_own(void)
+{
+    int first;
+
+    CU_ASSERT_EQUAL(parse(&first, "--age", "30d", "p", NULL), OPTIONS_RUN);
+    CU_ASSERT_EQUAL(size, 30 * 86400);
+    CU_ASSERT_EQUAL(parse(&first, "--age", "2m", "p", NULL), OPTIONS_RUN);
+    CU_ASSERT_EQUAL(size, 120);
+    CU_ASSERT_EQUAL(parse(&first, "--age", "2M", "p", NULL), TOOL_USAGE);
+    CU_ASSERT_EQUAL(parse(&first, "--size", "9d", "p", NULL), TOOL_USAGE);
+}
+
 static void test_wrong_lines_are_usage_errors(void)
 {
     int first;
@@ -109,6 +122,7 @@ int main(void)
     static const struct unit_test tests[] = {
         UNIT_TEST(test_long_and_short_forms_set_values),
         UNIT_TEST(test_sizes_are_read_whole_and_held_to_their_range),
+        UNIT_TEST(test_ages_have_units_of_their_own),
         UNIT_TEST(test_wrong_lines_are_usage_errors),
         UNIT_TEST(test_help_comes_first_and_is_no_error),
         UNIT_TEST(test_operands_may_look_like_options_after_two_dashes),

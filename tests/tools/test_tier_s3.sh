@@ -30,6 +30,17 @@ must_be absent /cold/big
 faults 'big:bytes=8 cut'
 reads /cold/big "$work/source/big"
 
+# A directory's mover makes room with its own files, and leaves those of S3 alone.
+cap mover --stop $url
+cap tier release /aged
+requests=$(wc -l <"$s3/log")
+imports '4 0 0' --space $((2 * big)) "$work/source" /local
+reads /local/big "$work/source/big"
+reads /local/small "$work/source/small"
+must_be absent /local/big
+must_be present /cold/big
+[ "$(wc -l <"$s3/log")" = "$requests" ] || fail "a directory's mover has asked S3"
+
 # An upload that fails, or reads back wrong, gives no origin.
 cap put "$work/source/big" /new
 faults 'partNumber=2 403'

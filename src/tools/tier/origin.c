@@ -114,7 +114,7 @@ int origin_check(struct origin_checker *checker,
     rc = origin_find(checker->repo, &file->origin, file->size, true, &entry);
     if (rc != 0)
         memcpy(checker->error, checker->repo->error, sizeof(checker->error));
-    if (rc == -EIO)
+    if (rc == -EIO || (rc == -EACCES && checker->repo->ops->is_flat))
         checker->failure = rc;
     return rc;
 }

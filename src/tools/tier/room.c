@@ -114,12 +114,19 @@ static bool is_older(int64_t stamp_ns, uint64_t age_sec)
            (int64_t)(age_sec * NS_PER_SEC);
 }
 
+/* The mover of a directory knows no endpoint: it would ask AWS. */
+static bool can_ask(const struct mover_options *options, const char *repository)
+{
+    return repository[0] == '/' || options->repository[0] != '/';
+}
+
 static void judge(const struct mover_options *options,
                   const struct capstan_tier_stat *st, struct file *file)
 {
     file->used_ns = st->used_ns;
     file->is_kept =
-        st->is_unread && !is_older(st->fetched_ns, options->keep_unread);
+        (st->is_unread && !is_older(st->fetched_ns, options->keep_unread)) ||
+        !can_ask(options, st->origin.repository);
     file->is_finished = st->is_unread || st->read_bytes >= st->size ||
                         st->fetched_ns == 0 || is_older(st->used_ns, IDLE_SEC);
     file->is_old = options->release_after != 0 &&
