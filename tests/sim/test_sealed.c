@@ -305,7 +305,7 @@ static void test_without_a_mover_a_read_names_the_command(void)
     capstan_session_set_nowait(reader, false);
     began = sim.clock.now_ns;
     CU_ASSERT_EQUAL(read_path("/f", LEN), -EIO);
-    CU_ASSERT(says(reader, "capstan mover s3://bucket"));
+    CU_ASSERT(says(reader, "capstan mover --background s3://bucket"));
     CU_ASSERT(sim.clock.now_ns - began < SECONDS(6));
     CU_ASSERT_EQUAL(summary().unserved, 1);
     CU_ASSERT_STRING_EQUAL(summary().unserved_repository, "s3://bucket");
@@ -421,6 +421,31 @@ static void test_a_failed_fetch_reaches_the_readers(void)
     CU_ASSERT_EQUAL(read_path("/f", LEN), -EIO);
     CU_ASSERT(says(reader, "checksum"));
     CU_ASSERT_EQUAL(mover.claims, 3);
+    stop();
+}
+
+static void test_a_file_is_removed_during_its_fetch(void)
+{
+    const struct capstan_claim all = {.ahead_bytes = UINT64_MAX};
+    struct capstan_fetch_info info;
+    struct capstan_fetch *fetch;
+    struct capstan_file *file;
+
+    start();
+    CU_ASSERT_EQUAL(capstan_want(owner, import("f", LEN), 0), 0);
+    CU_ASSERT_EQUAL(capstan_want(owner, import("g", LEN), 0), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(owner, "/g"), 0);
+    file = open_as(reader, "/f", CAPSTAN_OPEN_READ);
+    CU_ASSERT_EQUAL_FATAL(capstan_fetch_claim(owner, &all, &fetch, &info), 0);
+    CU_ASSERT_EQUAL(capstan_fetch_write(fetch, bytes, 9000), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[ROOT], "/f"), 0);
+    sim_run(&sim, SECONDS(3));
+    CU_ASSERT_EQUAL(capstan_fetch_write(fetch, bytes, 9000), -ESTALE);
+    CU_ASSERT_EQUAL(capstan_fetch_end(&fetch, ""), -ESTALE);
+    CU_ASSERT_EQUAL(read_open(file, LEN), -ESTALE);
+    CU_ASSERT_EQUAL(capstan_fetch_claim(owner, &all, &fetch, &info), -EAGAIN);
+    CU_ASSERT_EQUAL(summary().queued, 0);
+    capstan_file_close(&file);
     stop();
 }
 
@@ -606,6 +631,7 @@ int main(void)
         UNIT_TEST(test_an_idle_mover_follows_a_takeover),
         UNIT_TEST(test_a_mover_that_stands_still_is_replaced),
         UNIT_TEST(test_a_failed_fetch_reaches_the_readers),
+        UNIT_TEST(test_a_file_is_removed_during_its_fetch),
         UNIT_TEST(test_readers_that_wait_go_first),
         UNIT_TEST(test_what_was_fetched_stays_until_it_is_read),
         UNIT_TEST(test_a_list_has_each_file_once),

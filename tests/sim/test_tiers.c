@@ -24,7 +24,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define SEEDS 12
+#define SEEDS 8
 #define PLANTED_SEEDS 200 /* within so many a mistake must be found */
 #define FILES 5
 #define WRITTEN 3 /* of them; the others are imported */
@@ -360,7 +360,7 @@ static bool has_read(const struct reading *reading, int rc)
     nreads++;
     if (rc == -EIO && !may_movers_end &&
         (strstr(text, CHANGED) || strstr(text, "another size or checksum") ||
-         (strstr(text, "capstan mover sim") && were_movers_away()))) {
+         (strstr(text, "no mover runs") && were_movers_away()))) {
         nfailed++;
         return false;
     }

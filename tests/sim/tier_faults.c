@@ -180,7 +180,7 @@ static void watch(void *ctx, struct sim_server *server)
          (server != faults.server || faults.turns-- > 0)))
         return;
     do {
-        fault = (enum fault)draw(FAULTS);
+        fault = planted == PLANTED_NO_EPOCHS ? POWER : (enum fault)draw(FAULTS);
         machine = draw(4) > 0 ? faults.server->machine
                               : (unsigned)draw(sim->config.ntargets);
     } while (!strike(sim, fault, machine));

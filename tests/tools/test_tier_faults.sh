@@ -29,7 +29,7 @@ is_well() {
 
 # --- no mover ---------------------------------------------------------------------
 imports '4 0 0' --no-mover $url /cold
-refuses 1 "capstan mover $url" get /cold/small -
+refuses 1 "capstan mover --background $url" get /cold/small -
 refuses 0 "capstan mover --background '$url'" status
 cap mover --background $url
 reads /cold/small "$work/source/small"

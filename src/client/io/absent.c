@@ -23,7 +23,8 @@ static int take_repository(void *ctx, const union proto_rep *rep)
     struct cli_want *want = ctx;
 
     snprintf(want->text, sizeof(want->text),
-             "no mover runs: the file's owner must start `capstan mover %.*s`",
+             "no mover runs: the file's owner must start `capstan mover "
+             "--background %.*s`",
              (int)repository->len, (const char *)repository->data);
     return 0;
 }
