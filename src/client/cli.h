@@ -26,6 +26,7 @@
 #include <capstan/session.h>
 #include <capstan/tier.h>
 #include <capstan/unsynced.h>
+#include <capstan/upkeep.h>
 #pragma GCC visibility pop
 
 #include "base/clock.h"

@@ -32,6 +32,8 @@ enum names_kind {
     NAMES_REPLY = 'r',
     NAMES_SHARED = 'c',
     NAMES_MEMBERS = 't',
+    NAMES_OVER_QUOTA = 'q', /* these two: names_upkeep.h */
+    NAMES_UPKEEP = 'w',
     NAMES_POSITION = 'b', /* names_position.h */
 };
 

@@ -80,7 +80,11 @@
     X(96, want, 0)                                                             \
     X(97, fetch_wait, 0)                                                       \
     X(98, fetch_claim, 0)                                                      \
-    X(99, fetch_step, PROTO_ONCE)
+    X(99, fetch_step, PROTO_ONCE)                                              \
+    X(100, record_get, 0)                                                      \
+    X(101, record_put, PROTO_ONCE)                                             \
+    X(102, over_quota, PROTO_ONCE)                                             \
+    X(103, usage, 0)
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -285,6 +289,17 @@
 #define PROTO_REQ_repair(U8, U16, U32, U64, INODE, BYTES)                      \
     U8(what) U64(a) U64(b) U32(n) BYTES(text, 255)
 
+/* Quotas and upkeep: proto/records.h. Records whose numbers are in a range. */
+#define PROTO_REQ_record_get(U8, U16, U32, U64, INODE, BYTES) U64(first) U64(last)
+#define PROTO_REQ_record_put(U8, U16, U32, U64, INODE, BYTES)                  \
+    BYTES(records, PROTO_INLINE_MAX)
+/* All users who have reached a limit, instead of those told before. */
+#define PROTO_REQ_over_quota(U8, U16, U32, U64, INODE, BYTES)                  \
+    BYTES(users, PROTO_ENTRIES_MAX)
+/* Owners of inodes, or allocated bytes of objects, behind a place. */
+#define PROTO_REQ_usage(U8, U16, U32, U64, INODE, BYTES)                       \
+    U8(of_objects) U32(shard) U64(after)
+
 /* Read objects from a place on and compare; the answer says where it stopped. */
 #define PROTO_REQ_scrub(U8, U16, U32, U64, INODE, BYTES)                       \
     U32(shard)                                                                 \
@@ -474,6 +489,15 @@
 #define PROTO_REP_check(U8, U16, U32, U64, INODE, BYTES)                       \
     U8(is_end) U32(count) BYTES(records, PROTO_ENTRIES_MAX)
 #define PROTO_REP_repair(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_record_get(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(is_end) BYTES(records, PROTO_INLINE_MAX)
+#define PROTO_REP_record_put(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_over_quota(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_usage(U8, U16, U32, U64, INODE, BYTES)                       \
+    U8(is_end)                                                                 \
+    U32(shard) /* these two: where to go on */                                 \
+    U64(after)                                                                 \
+    BYTES(pairs, PROTO_INLINE_MAX) /* u64 ino, u64 uid or bytes */
 
 #define PROTO_REP_scrub(U8, U16, U32, U64, INODE, BYTES)                       \
     U8(is_end)                                                                 \

@@ -19,6 +19,7 @@
 #include "config.h"
 #include "server/device/priority.h"
 #include "server/notify.h"
+#include "server/process/keeper.h"
 #include "server/process/map.h"
 #include "server/process/stations.h"
 #include "server/reach.h"
@@ -221,6 +222,8 @@ static void attend(struct follower *follower, const sigset_t *signals)
     const struct host *host = follower->host;
     const struct cluster_server *server =
         cluster_server(host->cluster, host->name);
+    const struct timespec second = {1, 0};
+    struct keeper keeper = {.file = follower->map.file, .server = host->name};
     int number;
 
     printf("capstan-server %s ready: %u targets\n", host->name,
@@ -228,7 +231,9 @@ static void attend(struct follower *follower, const sigset_t *signals)
     fflush(stdout);
     start_following(follower);
     notify_ready();
-    sigwait(signals, &number);
+    while ((number = sigtimedwait(signals, NULL, &second)) < 0)
+        keeper_tend(&keeper, atomic_load(&host->upkeep));
+    keeper_tend(&keeper, 0);
     log_info("stopping: %s", strsignal(number));
     stop_following(follower);
 }
@@ -248,8 +253,8 @@ static int serve(struct follower *follower, const sigset_t *signals)
  * The process.
  */
 
-/* Signals come through sigwait() only; threads inherit the mask. A write beyond
- * RLIMIT_FSIZE is an error of that write. */
+/* Signals come through sigtimedwait() only; threads inherit the mask. A write
+ * beyond RLIMIT_FSIZE is an error of that write. */
 static void block_signals(sigset_t *signals_out)
 {
     sigemptyset(signals_out);

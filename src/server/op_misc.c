@@ -63,6 +63,10 @@ static op_fn *const handlers[] = {
     [PROTO_OP_entry_lock] = op_part,
     [PROTO_OP_entry_settle] = op_part,
     [PROTO_OP_inode_settle] = op_part,
+    [PROTO_OP_record_get] = op_record_get,
+    [PROTO_OP_record_put] = op_record_put,
+    [PROTO_OP_over_quota] = op_over_quota,
+    [PROTO_OP_usage] = op_usage,
     [PROTO_OP_plan] = op_plan,
     [PROTO_OP_obj_allocate] = op_obj_allocate,
     [PROTO_OP_obj_state] = op_obj_state,
@@ -92,6 +96,8 @@ void op_dispatch(void *ctx, struct rpc_request *request)
                  ? access_admit(target->access, request, text)
                  : 0;
 
+    if (rc == 0 && target->quota.len > 0)
+        rc = quota_admit(&target->quota, request, user_of(request), text);
     if (rc != 0)
         rpc_reply(request, rc, NULL, text);
     else if (target->adopt != NULL && request->opcode != PROTO_OP_origin)

@@ -28,6 +28,7 @@
 #include "server/names/reply_cache.h"
 #include "server/target_config.h"
 #include "server/unreached.h"
+#include "server/upkeep/quota.h"
 #include "store/obj.h"
 
 #include <stdatomic.h>
@@ -103,6 +104,8 @@ struct srv_target {
     struct locks *locks;
     struct wants *wants;
     struct unreached unreached;
+    struct quota quota;
+    unsigned upkeep_sign; /* what it has added to *config.upkeep */
 
     struct names_op sync_op; /* once a second while there is something new */
     bool is_syncing;
@@ -129,6 +132,8 @@ op_fn op_unlink, op_rmdir, op_link, op_rename;               /* op_change.c */
 op_fn op_part;                                               /* change_part.c */
 op_fn op_xattr_get, op_xattr_set;                            /* op_xattr.c */
 op_fn op_check, op_repair;                                   /* op_check.c */
+op_fn op_record_get, op_record_put, op_over_quota;           /* op_records.c */
+op_fn op_usage;                                              /* op_usage.c */
 op_fn op_plan;                                               /* op_plan.c */
 op_fn op_hold;                                               /* op_hold.c */
 op_fn op_readdir;                                            /* op_readdir.c */
@@ -202,6 +207,9 @@ static inline int target_open_view(const struct srv_target *target,
                            &target->config.registry_config,
                            target->config.target, ctx);
 }
+
+/** Tell the process what this copy means for upkeep. @param sign  UPKEEP_*. */
+void target_sign_upkeep(struct srv_target *target, unsigned sign);
 
 /** Make names durable: is_syncing until that has ended. */
 void target_sync(struct srv_target *target);

@@ -190,6 +190,8 @@ static unsigned take_skipped_opens(struct srv_target *target)
 static int open_names(struct srv_target *target,
                       const struct cluster_target *self)
 {
+    struct names_upkeep upkeep = {target->quota.users,
+                                  sizeof(target->quota.users), 0, false};
     struct names_exec_config config = {
         .kv = target->config.names,
         .kv_config = {.disk = target->config.kv_disk,
@@ -197,6 +199,7 @@ static int open_names(struct srv_target *target,
         .target = self->id,
         .members = &target->cluster->members,
         .log = target->copies != NULL ? target->copies->log : NULL,
+        .upkeep = &upkeep,
         .skipped_opens = take_skipped_opens(target),
     };
     struct inode root = {.mode = ROOT_MODE};
@@ -218,9 +221,13 @@ static int open_names(struct srv_target *target,
     rc = reply_cache_create(&target->replies);
     if (rc != 0)
         return rc;
-    return names_exec_create(target->config.is_simulated ? &names_inline
-                                                         : &names_threaded,
-                             &config, &target->exec);
+    rc = names_exec_create(target->config.is_simulated ? &names_inline
+                                                       : &names_threaded,
+                           &config, &target->exec);
+    target->quota.len = upkeep.len;
+    if (rc == 0)
+        target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
+    return rc;
 }
 
 static int make_tasks(struct srv_target *target)
@@ -449,6 +456,7 @@ static void close_fd(int fd)
 static void close_parts(struct srv_target *target)
 {
     target->is_closing = true;
+    target_sign_upkeep(target, 0);
     if (target->copies != NULL && target->rpc != NULL)
         copies_stop(target->copies);
     if (target->backup != NULL)

@@ -31,6 +31,9 @@ struct srv_limits {
     unsigned sums_objects;  /* sums.h: objects_max */
 };
 
+/* What the copy that serves the first target adds to a sum of its process. */
+enum { UPKEEP_HERE = 1, UPKEEP_BEGUN = 1 << 8 };
+
 struct srv_target_config {
     const struct cluster *cluster; /* borrowed */
     uint16_t target;               /* its id, in that cluster */
@@ -40,6 +43,7 @@ struct srv_target_config {
     struct registry_config registry_config; /* clock, wake: ours to set */
     /* Of the cluster map in the registry, by which the copy goes. */
     const atomic_ullong *map_version;
+    atomic_uint *upkeep; /* that sum, or NULL: process/keeper.h */
     const struct clock *clock;     /* borrowed */
     const struct net_driver *net;
     const struct obj_driver *objects;

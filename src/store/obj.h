@@ -108,6 +108,7 @@ struct obj_io {
     uint64_t bad_offset;   /* sums.h, -ERR_CORRUPT: of the block */
     uint64_t size_out;     /* STAT */
     uint64_t mtime_ns_out; /* STAT */
+    uint64_t allocated_out; /* STAT, unless is_size_only: bytes of the device */
     struct obj_io *next;   /* the store's */
     void *driver[6];       /* the store's */
 };

@@ -68,9 +68,10 @@ static int usage(const struct tool_command *command)
 
 static int read_size(const struct option_row *row, const char *text)
 {
-    static const uint64_t sizes[] = {1 << 10, 1 << 10, 1 << 20, 1 << 30};
+    static const uint64_t sizes[] = {1 << 10, 1 << 10,    1 << 20,
+                                     1 << 30, 1ull << 40, 1ull << 50};
     static const uint64_t ages[] = {1, 60, 3600, 86400};
-    const char *units = row->kind == OPTION_AGE ? "smhd" : "kKMG";
+    const char *units = row->kind == OPTION_AGE ? "smhd" : "kKMGTP";
     char *end;
     const char *unit;
     uint64_t value, factor = 1;

@@ -3,8 +3,8 @@
  * Options of a subcommand as a table, from which come both the parser
  * (getopt_long) and the text of --help.
  *
- * Units    OPTION_SIZE takes a number with an optional k, M or G (powers of
- *          1024). OPTION_AGE takes seconds, or a number with s, m, h or d.
+ * Units    OPTION_SIZE takes a number with an optional k, M, G, T or P (powers
+ *          of 1024). OPTION_AGE takes seconds, or a number with s, m, h or d.
  * Threads  one (getopt_long is).
  * Failure  a wrong command line is explained on stderr.
  */

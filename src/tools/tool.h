@@ -38,6 +38,8 @@ int cmd_check(const struct tool_command *command, int argc, char **argv);
 int cmd_down(const struct tool_command *command, int argc, char **argv);
 int cmd_part(const struct tool_command *command, int argc, char **argv);
 int cmd_safe(const struct tool_command *command, int argc, char **argv);
+int cmd_quota(const struct tool_command *command, int argc, char **argv);
+int cmd_upkeep(const struct tool_command *command, int argc, char **argv);
 int cmd_scrub(const struct tool_command *command, int argc, char **argv);
 int cmd_secret(const struct tool_command *command, int argc, char **argv);
 int cmd_status(const struct tool_command *command, int argc, char **argv);

@@ -740,6 +740,10 @@ static union proto_req request(uint16_t opcode)
     case PROTO_OP_hold:
         req.hold.inos = one;
         break;
+    case PROTO_OP_record_get:
+        req.record_get.first = (uint64_t)CAPSTAN_TABLE_USAGE << 32 | OWNER;
+        req.record_get.last = req.record_get.first;
+        break;
     default:
         req.read.ino = ino.file; /* likewise */
     }
@@ -1210,6 +1214,63 @@ static void test_only_its_owner_moves_a_file(void)
     stop();
 }
 
+/*
+ * Quotas and upkeep: not even owners may.
+ */
+
+static int quota_set(struct capstan_session *s)
+{
+    return capstan_quota_set(s, OWNER, 1 << 20, 0);
+}
+
+static int records_put(struct capstan_session *s)
+{
+    const struct capstan_record usage = {CAPSTAN_TABLE_USAGE, OWNER, {1}};
+
+    return capstan_records_put(s, &usage, 1);
+}
+
+/* @return how many records this user gets, or the code. */
+static int records_seen(unsigned client, uint32_t table, uint32_t index)
+{
+    struct capstan_record *records = NULL;
+    size_t count = 0;
+    int rc = capstan_records_get(sim.clients[client], table, index, &records, &count);
+
+    free(records);
+    return rc != 0 ? rc : (int)count;
+}
+
+static void test_quotas_are_for_administrators(void)
+{
+    static const struct row theirs[] = {
+        {"quota_set", quota_set, "act for others"},
+        {"quota_scan", capstan_quota_scan, "act for others"},
+        {"quota_apply", capstan_quota_apply, "act for others"},
+        {"records_put", records_put, "act for others"},
+    };
+    const struct capstan_cred false_name = {.uid = 0};
+
+    start();
+    capstan_session_set_cred(sim.clients[2], &false_name);
+    for (size_t i = 0; i < sizeof(theirs) / sizeof(theirs[0]); i++) {
+        CU_ASSERT_EQUAL(theirs[i].attempt(sim.clients[1]), -EPERM);
+        CU_ASSERT_EQUAL(theirs[i].attempt(sim.clients[2]), -EPERM);
+        CU_ASSERT_EQUAL(theirs[i].attempt(root()), 0);
+    }
+    CU_ASSERT_EQUAL(records_seen(2, CAPSTAN_TABLE_USAGE, 0), -EPERM);
+    sim_client_be(&sim, 2, OTHER, OTHER);
+    CU_ASSERT(records_seen(0, CAPSTAN_TABLE_USAGE, CAPSTAN_RECORD_ALL) >= 2);
+    for (uint32_t table = CAPSTAN_TABLE_LIMITS; table <= CAPSTAN_TABLE_USAGE; table++) {
+        CU_ASSERT_EQUAL(records_seen(1, table, OWNER), 1);
+        CU_ASSERT_EQUAL(records_seen(1, table, CAPSTAN_RECORD_ALL), 1);
+        CU_ASSERT_EQUAL(records_seen(2, table, OWNER), -EPERM);
+        CU_ASSERT_EQUAL(records_seen(2, table, CAPSTAN_RECORD_ALL), 0);
+    }
+    CU_ASSERT_EQUAL(records_seen(2, CAPSTAN_TABLE_STATE, CAPSTAN_STATE_SCAN), 1);
+    stop();
+}
+
 int main(void)
 {
     const struct unit_test tests[] = {
@@ -1231,6 +1292,7 @@ int main(void)
         UNIT_TEST(test_admins_act_for_others_and_root_may_be_squashed),
         UNIT_TEST(test_paths_go_up_by_number),
         UNIT_TEST(test_only_its_owner_moves_a_file),
+        UNIT_TEST(test_quotas_are_for_administrators),
     };
 
     return UNIT_MAIN("who may do what", tests);

@@ -175,6 +175,7 @@ static void answer(struct relay *change)
     user->result = change->io.result;
     user->size_out = change->io.size_out;
     user->mtime_ns_out = change->io.mtime_ns_out;
+    user->allocated_out = change->io.allocated_out;
     obj_line_add(&change->store->ended, user);
 }
 

@@ -84,6 +84,8 @@ static int open_names(struct names_batch *batch,
         rc = names_skip_numbers(batch->names, config->skipped_opens);
     if (rc == 0 && config->root != NULL)
         rc = names_root(batch->names, config->root);
+    if (rc == 0 && config->upkeep != NULL)
+        rc = names_upkeep_load(batch->names, config->upkeep);
     if (rc != 0)
         names_destroy(&batch->names);
     return rc;

@@ -22,6 +22,7 @@
 
 #include "meta/kv.h"
 #include "meta/names.h"
+#include "meta/names_upkeep.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -60,6 +61,7 @@ struct names_exec_config {
     const struct inode *root; /* the target keeps the root directory, which is
                                  made like this; else NULL */
     struct names_log *log; /* of copies, which results wait for; NULL: none */
+    struct names_upkeep *upkeep; /* to be read at the start; or NULL */
     unsigned skipped_opens; /* for names_skip_numbers() */
     bool is_raw; /* a store and no names: of the above only kv and kv_config
                     count, and run() gets NULL and works on names_exec.kv */

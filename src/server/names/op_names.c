@@ -99,6 +99,9 @@ struct names_task *names_task_take(struct srv_target *target,
     task->rep = (union proto_rep){0};
     task->text = NULL;
     task->is_fresh = false;
+    task->is_over_quota =
+        target->quota.len > 0 &&
+        quota_is_over(&target->quota, user_of(request), PROTO_OVER_FILES);
     task->op.run = plan->run;
     task->op.done = plan->done;
     task->op.is_write = plan->is_write;
@@ -482,16 +485,18 @@ static void stamp(const struct srv_target *target, struct inode *inode)
         clock_wall(target->clock);
 }
 
-/* Little space is left: only what is there already may be opened. */
+/* Little space is left, or the user has all files of their quota: only what is
+ * there already may be opened. */
 static bool is_refused(struct names_task *task, struct names *names,
                        const struct name *name)
 {
+    bool is_low = space_is_low(&task->target->space);
     struct inode inode;
 
-    if (!space_is_low(&task->target->space) ||
+    if ((!is_low && !task->is_over_quota) ||
         names_lookup(names, name, &inode) != -ENOENT)
         return false;
-    task->op.rc = space_code(&task->target->space);
+    task->op.rc = is_low ? space_code(&task->target->space) : -EDQUOT;
     return true;
 }
 

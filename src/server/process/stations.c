@@ -136,6 +136,7 @@ static int open_target(struct station *station)
         .registry = &registry_etcd,
         .registry_config = host_registry(host, station->map),
         .map_version = &host->map_version,
+        .upkeep = &station->host->upkeep,
         .boot = random_number(),
         .machine = machine_of(station),
         .client = random_number(),

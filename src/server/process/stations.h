@@ -33,6 +33,7 @@ struct host {
     bool needs_ports;                  /* all must be free at the start */
     atomic_ullong map_version; /* in etcd, of the map that the stations know */
     struct station *stations;
+    atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */
     bool is_settled; /* all are as the map says */
     sem_t reports;   /* a target was opened, or was not */
     struct metrics *metrics;

@@ -245,7 +245,7 @@ static void start_stat(struct files_store *store, struct obj_io *io)
     struct file *file = op_of(io)->file;
     struct stat st;
 
-    io->size_out = io->mtime_ns_out = 0;
+    io->size_out = io->mtime_ns_out = io->allocated_out = 0;
     if (file->fd < 0) {
         end_op(store, io, 0);
         return;
@@ -255,6 +255,7 @@ static void start_stat(struct files_store *store, struct obj_io *io)
         return;
     }
     io->size_out = (uint64_t)st.st_size;
+    io->allocated_out = (uint64_t)st.st_blocks * 512;
     io->mtime_ns_out = (uint64_t)st.st_mtim.tv_sec * 1000000000u +
                        (uint64_t)st.st_mtim.tv_nsec;
     end_op(store, io, 0);

@@ -162,6 +162,7 @@ static int64_t do_stat(struct obj_mem_disk *disk, struct obj_io *io)
 
     io->size_out = object == NULL ? 0 : object->size;
     io->mtime_ns_out = object == NULL ? 0 : object->mtime_ns;
+    io->allocated_out = object == NULL ? 0 : object->npages * IMAGE_PAGE;
     return 0;
 }
 

@@ -271,6 +271,7 @@ static void pass_done(struct sum_op *op)
 
     op->user->size_out = io->size_out;
     op->user->mtime_ns_out = io->mtime_ns_out;
+    op->user->allocated_out = io->allocated_out;
     op_end(op, io->result);
 }
 

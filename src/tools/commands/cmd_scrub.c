@@ -13,6 +13,7 @@
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"
+#include "tools/upkeep/upkeep.h"
 
 #define BUDGET ((uint64_t)8 << 20)
 #define BAD_MAX 256 /* told of one step */
@@ -164,6 +165,18 @@ static void scrub_all(struct capstan_session *session,
     putchar('\n');
 }
 
+/* For `capstan status`; and the next scrub by itself is due from now. */
+static void note_end(struct capstan_session *session, const struct totals *totals)
+{
+    const struct capstan_record end = {CAPSTAN_TABLE_STATE,
+                                       UPKEEP_SCRUB_ENDED,
+                                       {(uint64_t)time(NULL), totals->objects,
+                                        totals->bytes, totals->bad, totals->mended}};
+
+    if (capstan_records_put(session, &end, 1) != 0)
+        tool_session_error(session, "scrub");
+}
+
 int cmd_scrub(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.timeout_sec = TIMEOUT_SEC_DEFAULT};
@@ -188,6 +201,8 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
         return rc;
     tool_catch_interrupts();
     scrub_all(session, &options, &totals);
+    if (totals.failed == 0)
+        note_end(session, &totals);
     capstan_session_close(&session);
     return totals.bad == 0 && totals.failed == 0 ? TOOL_OK : TOOL_FAILED;
 }

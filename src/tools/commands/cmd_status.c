@@ -22,6 +22,7 @@
 #include "tools/status/fetches.h"
 #include "tools/status/look.h"
 #include "tools/status/overview.h"
+#include "tools/upkeep/upkeep.h"
 
 #define TIMEOUT_SEC_DEFAULT 5
 #define LOOK_NS 999999999u /* throughput is that of so long */
@@ -38,6 +39,8 @@ struct status {
     struct health_target *targets;
     struct troubles troubles;
     struct capstan_tier_summary fetches;
+    bool has_upkeep; /* the first target has told it */
+    struct upkeep_state upkeep;
 };
 
 /* Not where a target is silent: that would take a second timeout. */
@@ -80,6 +83,8 @@ static int status_open(struct status *status)
     redundancy_judge(status->answers, status->copies, count, root,
                      &status->redundancy);
     ask_for_fetches(status);
+    status->has_upkeep = status->answers[0].rc == 0 &&
+                         upkeep_read(status->session, &status->upkeep) == 0;
     return 0;
 }
 
@@ -321,6 +326,8 @@ static void print_json(const struct status *status)
     json_close(&json, ']');
     add_redundancy(&json, &status->redundancy);
     fetches_add(&json, &status->fetches);
+    if (status->has_upkeep)
+        upkeep_add_json(&json, &status->upkeep);
     json_bool(&json, "is_well", troubles->faults == 0);
     json_open(&json, "troubles", '[');
     for (size_t i = 0; i < troubles->count; i++) {
@@ -368,6 +375,11 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
     } else {
         print_overview(&status, since_ns);
         fetches_print(&status.fetches);
+        if (status.has_upkeep) {
+            putchar('\n');
+            upkeep_print(&status.upkeep,
+                         status.redundancy.state != REDUNDANCY_NONE);
+        }
         print_network(&status);
         print_auth(&status);
         for (size_t i = 0; wants_all && i < status.count; i++)

@@ -354,7 +354,7 @@ static void begin_replacement(struct moves *moves, struct move *move,
         end_filled(move, scene, old, progress);
     else if (!is_same && scene_on(scene, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
-    else if (!scene_is_synced(old) ||
+    else if ((!scene_is_synced(old) && (is_full || !moves->keeps_lost)) ||
              ((is_same || is_full) && moves->is_forced))
         let_go(moves, move, scene, old, to, progress);
     else if (is_same || is_full)

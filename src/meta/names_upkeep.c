@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "meta/names_upkeep.h"
+
+#include "meta/names_private.h"
+
+#include <errno.h>
+
+static bool note_first(void *ctx, const void *key, size_t key_len,
+                       const void *value, size_t value_len)
+{
+    *(bool *)ctx = key_len == 9 && names_key_number_at(key, 1) == 0;
+    return false;
+}
+
+int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
+{
+    struct names_key key = names_key_kind(NAMES_OVER_QUOTA);
+    int rc = kv_begin(names->kv);
+
+    if (rc != 0)
+        return rc;
+    rc = names_get(names, &key, upkeep->users, upkeep->room, &upkeep->len);
+    if (rc == 0 || rc == -ENOENT)
+        rc = names_upkeep_each(names, 0, note_first, &upkeep->has_begun);
+    kv_rollback(names->kv);
+    return rc;
+}
+
+static int replace(struct names *names, struct names_key key, const void *value,
+                   size_t len)
+{
+    return len > 0 ? names_put(names, &key, value, len)
+                   : names_del(names, &key);
+}
+
+int names_over_quota_put(struct names *names, const void *users, size_t len)
+{
+    return replace(names, names_key_kind(NAMES_OVER_QUOTA), users, len);
+}
+
+int names_upkeep_put(struct names *names, uint64_t number, const void *value,
+                     size_t len)
+{
+    return replace(names, names_key_number(NAMES_UPKEEP, number), value, len);
+}
+
+int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
+                      void *ctx)
+{
+    struct names_key prefix = names_key_kind(NAMES_UPKEEP);
+    struct names_key from = names_key_number(NAMES_UPKEEP, first);
+
+    return kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
+                   each, ctx);
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What a target keeps for quotas and upkeep: the list of users over quota, and
+ * numbered records. The store does not look into either.
+ *
+ * Units, threads and failure as names.h.
+ */
+#ifndef CAPSTAN_META_NAMES_UPKEEP_H
+#define CAPSTAN_META_NAMES_UPKEEP_H
+
+#include "meta/names.h"
+
+struct names_upkeep {
+    void *users; /* over quota */
+    size_t room;
+    size_t len;
+    bool has_begun; /* record 0 is there */
+};
+
+/** Set users, len and has_begun, in a transaction of its own. */
+int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
+
+/** Replace the list of users over quota, or a record; len 0 removes it. */
+int names_over_quota_put(struct names *names, const void *users, size_t len);
+int names_upkeep_put(struct names *names, uint64_t number, const void *value,
+                     size_t len);
+
+/** Visit the records from a number on; names_key_number_at(key, 1) tells it. */
+int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
+                      void *ctx);
+
+#endif

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The byte fields of RECORD_GET, RECORD_PUT and OVER_QUOTA.
+ *
+ * A record is a u64 number (table << 32 | index) and eight u64 values, whose
+ * meaning is the clients' (capstan/upkeep.h). A user over quota is a u32 uid
+ * and a u8 of PROTO_OVER_* bits; a list of them ascends by uid.
+ *
+ * Units    bytes.
+ */
+#ifndef CAPSTAN_PROTO_RECORDS_H
+#define CAPSTAN_PROTO_RECORDS_H
+
+#include "proto/proto.h"
+
+#define PROTO_RECORD_SIZE 72u
+#define PROTO_USER_TABLES 2u /* from this table on, the index is a uid */
+
+#define PROTO_OVER_SIZE 5u
+#define PROTO_OVER_MAX (PROTO_ENTRIES_MAX / PROTO_OVER_SIZE)
+enum { PROTO_OVER_BYTES = 1, PROTO_OVER_FILES = 2 };
+
+#endif

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The keeper, `capstan upkeep run`: a child of the server that serves the
+ * cluster's first target (tools/upkeep/upkeep.h). It is an ordinary client, and
+ * writes to the server's log.
+ *
+ * A cluster that never had a keeper, a limit or a setting gets its first one
+ * after a quarter of an hour: those of short jobs never do.
+ *
+ * Threads  the process's first; the child ends with that thread.
+ * Failure  logged; a keeper that cannot start, or ends, is started again later.
+ */
+#ifndef CAPSTAN_SERVER_KEEPER_H
+#define CAPSTAN_SERVER_KEEPER_H
+
+#include <stdint.h>
+#include <sys/types.h>
+
+/* Zero it, and set the first two. */
+struct keeper {
+    const char *file; /* of the cluster */
+    const char *server;
+    pid_t pid;       /* 0: there is none */
+    uint64_t here_s; /* since the first target is served here */
+    uint64_t wait_s; /* until the next try */
+    uint64_t failures;
+};
+
+/** Start or end it; to be called once a second, and with 0 at the end.
+ *  @param sign  the sum of the targets' UPKEEP_*. */
+void keeper_tend(struct keeper *keeper, unsigned sign);
+
+#endif

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * RECORD_GET and RECORD_PUT: settings, limits and progress of quotas and
+ * upkeep. Clients keep them at the first target. A record of zeros is removed.
+ * OVER_QUOTA: the list of quota.h.
+ *
+ * Of the users' tables an ordinary user gets their own records alone, and
+ * -EPERM for asking after another's.
+ */
+#include "meta/names_key.h"
+#include "proto/wire.h"
+#include "server/names/task.h"
+
+#include <string.h>
+
+#define VALUES_SIZE (PROTO_RECORD_SIZE - sizeof(uint64_t))
+
+void target_sign_upkeep(struct srv_target *target, unsigned sign)
+{
+    if (target->config.upkeep == NULL ||
+        target->config.target != target->config.cluster->target_ids[0])
+        return;
+    atomic_fetch_add(target->config.upkeep, sign - target->upkeep_sign);
+    target->upkeep_sign = sign;
+}
+
+static bool may_see(const struct rpc_request *request, uint64_t number)
+{
+    return request->caller == NULL || number >> 32 < PROTO_USER_TABLES ||
+           (uint32_t)number == request->caller->cred.uid;
+}
+
+static bool add_record(void *ctx, const void *key, size_t key_len,
+                       const void *value, size_t value_len)
+{
+    struct names_task *task = ctx;
+    struct proto_rep_record_get *rep = &task->rep.record_get;
+    struct wire_out out = {task->data + rep->records.len,
+                           task->data + sizeof(task->data)};
+    uint64_t number;
+
+    if (key_len != 1 + sizeof(number) || value_len != VALUES_SIZE)
+        return true;
+    number = names_key_number_at(key, 1);
+    if (number > task->request->body.record_get.last)
+        return false;
+    if (!may_see(task->request, number))
+        return true;
+    rep->is_end =
+        wire_put_u64(&out, number) && wire_put_bytes(&out, value, value_len);
+    rep->records.len += rep->is_end ? PROTO_RECORD_SIZE : 0;
+    return rep->is_end;
+}
+
+static void run_get(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+
+    task->rep.record_get = (struct proto_rep_record_get){1, {task->data, 0}};
+    op->rc = names_upkeep_each(names, task->request->body.record_get.first,
+                               add_record, task);
+}
+
+void op_record_get(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_get,
+                                           .done = names_task_finish};
+    const struct proto_req_record_get *req = &request->body.record_get;
+
+    if (req->first == req->last && !may_see(request, req->first))
+        rpc_reply(request, -EPERM, NULL,
+                  "only administrators see the quota of another user");
+    else
+        names_task_submit(target, request, &plan);
+}
+
+/* is_fresh: record 0 was put. */
+static void run_put(struct names_op *op, struct names *names)
+{
+    static const uint8_t zeros[VALUES_SIZE];
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_bytes *records = &task->request->body.record_put.records;
+    struct wire_in in = {records->data, records->data + records->len};
+    uint64_t number;
+
+    op->rc = 0;
+    for (; op->rc == 0 && wire_get_u64(&in, &number); in.at += VALUES_SIZE) {
+        size_t len = memcmp(in.at, zeros, VALUES_SIZE) != 0 ? VALUES_SIZE : 0;
+
+        op->rc = names_upkeep_put(names, number, in.at, len);
+        task->is_fresh |= number == 0 && len > 0;
+    }
+    op->is_broken = op->rc != 0;
+}
+
+static void stored(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+
+    if (op->rc == 0 && task->is_fresh && !task->target->is_closing)
+        target_sign_upkeep(task->target, UPKEEP_BEGUN);
+    names_task_finish(op);
+}
+
+void op_record_put(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {
+        .run = run_put, .done = stored, .is_write = true, .wants_sync = true};
+    uint32_t len = request->body.record_put.records.len;
+
+    if (len == 0 || len % PROTO_RECORD_SIZE != 0)
+        rpc_reply(request, -EINVAL, NULL, NULL);
+    else
+        names_task_submit(target, request, &plan);
+}
+
+static void run_over_quota(struct names_op *op, struct names *names)
+{
+    const struct names_task *task = (struct names_task *)op;
+    const struct proto_bytes *users = &task->request->body.over_quota.users;
+
+    op->rc = names_over_quota_put(names, users->data, users->len);
+}
+
+static void users_stored(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_bytes *users = &task->request->body.over_quota.users;
+    struct quota *quota = &task->target->quota;
+
+    if (op->rc == 0 && !task->target->is_closing) {
+        quota->len = users->len;
+        if (users->len > 0)
+            memcpy(quota->users, users->data, users->len);
+    }
+    names_task_finish(op);
+}
+
+void op_over_quota(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_over_quota,
+                                           .done = users_stored,
+                                           .is_write = true,
+                                           .wants_sync = true};
+
+    if (request->body.over_quota.users.len % PROTO_OVER_SIZE != 0)
+        rpc_reply(request, -EINVAL, NULL, NULL);
+    else
+        names_task_submit(target, request, &plan);
+}

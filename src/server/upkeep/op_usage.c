@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * USAGE: a page of pairs for a quota scan. Either inodes that have a name, with
+ * their owners; or objects, with the bytes that they take on the device. These
+ * are listed first and then looked at one after the other; unlike CHECK this
+ * reads no header.
+ *
+ * Possible failure modes are: a shard that cannot be listed (the answer says
+ * so); a damaged inode, or an object that cannot be looked at (it counts
+ * nothing, and fsck reports it).
+ */
+#include "meta/names_key.h"
+#include "meta/names_record.h"
+#include "proto/wire.h"
+#include "server/names/task.h"
+
+#include <stddef.h>
+
+#define PAIR_SIZE 16u
+#define PAIRS_MAX (PROTO_INLINE_MAX / PAIR_SIZE)
+
+static void put_pair(struct names_task *task, unsigned index, uint64_t ino,
+                     uint64_t value)
+{
+    struct wire_out out = {task->data + index * PAIR_SIZE,
+                           task->data + sizeof(task->data)};
+
+    wire_put_u64(&out, ino);
+    wire_put_u64(&out, value);
+}
+
+static bool add_inode(void *ctx, const void *key, size_t key_len,
+                      const void *value, size_t value_len)
+{
+    struct names_task *task = ctx;
+    struct proto_rep_usage *rep = &task->rep.usage;
+    struct inode inode;
+
+    if (key_len != 1 + sizeof(rep->after) ||
+        names_record_decode(value, value_len, &inode) != 0 || inode.nlink == 0)
+        return true;
+    rep->after = names_key_number_at(key, 1);
+    put_pair(task, rep->pairs.len / PAIR_SIZE, rep->after, inode.uid);
+    rep->pairs.len += PAIR_SIZE;
+    return rep->pairs.len < PAIRS_MAX * PAIR_SIZE;
+}
+
+static void run_usage(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_usage *req = &task->request->body.usage;
+    struct names_key after = names_key_number(NAMES_INODE, req->after);
+    bool is_end = false;
+
+    task->rep.usage = (struct proto_rep_usage){
+        .shard = req->shard, .after = req->after, .pairs = {task->data, 0}};
+    op->rc = req->of_objects ? 0
+                             : names_walk(names, NAMES_INODE, after.bytes,
+                                          after.len, add_inode, task, &is_end);
+    task->rep.usage.is_end = is_end;
+}
+
+static void look_at(struct names_task *task, unsigned index);
+
+/* The index of its pair is in `offset`, which a STAT does not use. */
+static void looked(struct obj_io *io)
+{
+    struct names_task *task =
+        (struct names_task *)((char *)io - offsetof(struct names_task, stat));
+
+    put_pair(task, (unsigned)io->offset, io->ino,
+             io->result < 0 ? 0 : io->allocated_out);
+    look_at(task, (unsigned)io->offset + 1);
+}
+
+static void look_at(struct names_task *task, unsigned index)
+{
+    struct wire_in in = {task->data + index * PAIR_SIZE,
+                         task->data + task->rep.usage.pairs.len};
+
+    task->stat =
+        (struct obj_io){.verb = OBJ_STAT, .offset = index, .done = looked};
+    if (task->target->is_closing || !wire_get_u64(&in, &task->stat.ino))
+        names_task_finish(&task->op);
+    else
+        obj_submit(task->target->objects, &task->stat);
+}
+
+static void list_objects(struct names_op *op)
+{
+    struct names_task *task = (struct names_task *)op;
+    struct proto_rep_usage *rep = &task->rep.usage;
+    unsigned n = 0, count = 0;
+    uint64_t inos[PAIRS_MAX];
+
+    while (op->rc == 0 && !task->target->is_closing && n < PAIRS_MAX &&
+           rep->shard < OBJ_SHARDS) {
+        op->rc = obj_list(task->target->objects, rep->shard, false, rep->after,
+                          inos, PAIRS_MAX - n, &count);
+        for (unsigned i = 0; op->rc == 0 && i < count; i++)
+            put_pair(task, n++, rep->after = inos[i], 0);
+        if (n < PAIRS_MAX) {
+            rep->shard++;
+            rep->after = 0;
+        }
+    }
+    rep->is_end = rep->shard >= OBJ_SHARDS;
+    rep->pairs.len = op->rc == 0 ? n * PAIR_SIZE : 0;
+    look_at(task, 0);
+}
+
+void op_usage(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan inodes = {.run = run_usage,
+                                             .done = names_task_finish};
+    static const struct names_plan objects = {.run = run_usage,
+                                              .done = list_objects};
+
+    names_task_submit(target, request,
+                      request->body.usage.of_objects ? &objects : &inodes);
+}

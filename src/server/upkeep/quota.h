@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The users whom the last scan found at a limit (capstan/upkeep.h). A target
+ * keeps the list in its names, and here to judge requests by. It goes by the
+ * user who asks, for no column knows a file's owner.
+ *
+ * Threads  the target's reactor.
+ * Failure  a list that could not be stored does not count.
+ */
+#ifndef CAPSTAN_SERVER_QUOTA_H
+#define CAPSTAN_SERVER_QUOTA_H
+
+#include "proto/records.h"
+#include "rpc/rpc.h"
+
+struct quota {
+    size_t len;
+    uint8_t users[PROTO_ENTRIES_MAX]; /* as they travel */
+};
+
+/** @param what  PROTO_OVER_BYTES or PROTO_OVER_FILES. */
+bool quota_is_over(const struct quota *quota, uint32_t uid, unsigned what);
+
+/** Refuse requests that take space. Creations are judged in op_names.c, for an
+ *  existing file may still be opened.
+ *  @param text  PROTO_TEXT_MAX bytes. @return 0 or -EDQUOT. */
+int quota_admit(const struct quota *quota, const struct rpc_request *request,
+                uint32_t uid, char *text);
+
+#endif

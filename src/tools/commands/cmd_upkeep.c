@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan upkeep: show and set what a cluster does by itself, pause it and
+ * resume it. `run SERVER PID` is for servers: tools/upkeep/upkeep.h.
+ */
+#include "tools/options.h"
+#include "tools/progress.h"
+#include "tools/upkeep/upkeep.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <time.h>
+#include <unistd.h>
+
+#define NOT_GIVEN UINT64_MAX
+#define SCRUB_RATE_MIN (256u << 10) /* a step reads so much at least, */
+#define SCRUB_RATE_MAX (64u << 20)  /* and at most */
+
+struct changes {
+    struct capstan_record records[UPKEEP_RECORDS];
+    size_t count;
+};
+
+static void add(struct changes *changes, uint32_t index, uint64_t value)
+{
+    changes->records[changes->count++] =
+        (struct capstan_record){CAPSTAN_TABLE_STATE, index, {value}};
+}
+
+/* @param given  the options' values, by record. */
+static int gather(struct changes *changes, const char *order,
+                  const uint64_t *given)
+{
+    for (uint32_t i = 0; i < UPKEEP_RECORDS; i++)
+        if (given[i] != NOT_GIVEN)
+            add(changes, i, given[i] != 0 ? given[i] : UPKEEP_NEVER);
+    if (order == NULL)
+        return TOOL_OK;
+    if (strcmp(order, "pause") != 0 && strcmp(order, "resume") != 0) {
+        tool_error(order, "neither pause nor resume");
+        return TOOL_USAGE;
+    }
+    add(changes, UPKEEP_PAUSED, order[0] == 'p' ? (uint64_t)time(NULL) : 0);
+    return TOOL_OK;
+}
+
+static void show(const struct upkeep_state *state, bool is_json)
+{
+    char repair[32], scrub[32], quota[32], rate[16];
+    struct json json;
+
+    if (is_json) {
+        json_init(&json, stdout);
+        json_open(&json, NULL, '{');
+        upkeep_add_json(&json, state);
+        json_close(&json, '}');
+        json_end(&json);
+        return;
+    }
+    progress_size(rate, (double)state->values[UPKEEP_SCRUB_RATE][0]);
+    printf(
+        "repair after %s; scrub every %s, %s a second; quota scan every %s\n",
+        upkeep_duration(state->values[UPKEEP_REPAIR_AFTER][0], repair),
+        upkeep_duration(state->values[UPKEEP_SCRUB_EVERY][0], scrub), rate,
+        upkeep_duration(state->values[UPKEEP_QUOTA_EVERY][0], quota));
+    upkeep_print(state, state->values[UPKEEP_REPAIR_HELD][0] != REPAIR_FREE);
+}
+
+/* It ends with the server however that ends, and lacks its priority. */
+static int run(const struct tool_place *place, const char *server,
+               const char *pid)
+{
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != atoi(pid)) {
+        tool_error("run", "only a server starts this");
+        return TOOL_USAGE;
+    }
+    if (getpriority(PRIO_PROCESS, 0) < 0)
+        setpriority(PRIO_PROCESS, 0, 0);
+    return keeper_run(place, server);
+}
+
+int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
+{
+    struct tool_place place = {.cluster = NULL};
+    uint64_t given[UPKEEP_RECORDS];
+    bool is_json = false;
+    const struct option_row rows[] = {
+        {0, "repair-after", "AGE",
+         "make copies anew that are away so long; 0: never", OPTION_AGE,
+         &given[UPKEEP_REPAIR_AFTER], 0, OPTION_AGE_MAX},
+        {0, "scrub-every", "AGE", "from the end of a scrub to the next",
+         OPTION_AGE, &given[UPKEEP_SCRUB_EVERY], 0, OPTION_AGE_MAX},
+        {0, "scrub-rate", "SIZE", "bytes a second of each target", OPTION_SIZE,
+         &given[UPKEEP_SCRUB_RATE], SCRUB_RATE_MIN, SCRUB_RATE_MAX},
+        {0, "quota-every", "AGE", "between scans, while a limit is set",
+         OPTION_AGE, &given[UPKEEP_QUOTA_EVERY], 0, OPTION_AGE_MAX},
+        {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
+        TOOL_PLACE_OPTIONS(&place),
+        OPTIONS_END};
+    struct changes changes = {.count = 0};
+    struct capstan_session *session;
+    struct upkeep_state state;
+    int first, rc;
+
+    for (size_t i = 0; i < UPKEEP_RECORDS; i++)
+        given[i] = NOT_GIVEN;
+    rc = options_parse(command, rows, argc, argv, &first);
+    if (rc != OPTIONS_RUN)
+        return rc;
+    if (argc - first == 3 && strcmp(argv[first], "run") == 0)
+        return run(&place, argv[first + 1], argv[first + 2]);
+    if (argc - first > 1) {
+        tool_error(argv[first + 1], "one operand too many");
+        return TOOL_USAGE;
+    }
+    rc = gather(&changes, argv[first], given);
+    if (rc == TOOL_OK)
+        rc = tool_session_open(&place, &session);
+    if (rc != TOOL_OK)
+        return rc;
+    if (changes.count > 0)
+        add(&changes, CAPSTAN_STATE_BEGUN, 1);
+    rc = capstan_records_put(session, changes.records, changes.count);
+    if (rc == 0)
+        rc = upkeep_read(session, &state);
+    if (rc == 0)
+        show(&state, is_json);
+    else
+        tool_session_error(session, "upkeep");
+    capstan_session_close(&session);
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+}

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The keeper: once a second it reads the state and does what is due.
+ *
+ * Scrub takes one step on each target a turn, of one second's bytes, and stores
+ * where it is. So it keeps its rate, and goes on after a restart.
+ *
+ * Possible failure modes are those of the cluster. A job that fails is tried
+ * again later; the server's log has each new cause once.
+ */
+#include "tools/upkeep/upkeep.h"
+
+#include <capstan/cluster.h>
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define TIMEOUT_MS 10000
+#define LOOK_SEC 10       /* between looks at copies; after a failure */
+#define RESCAN_SEC 30     /* while somebody is at a limit */
+#define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
+#define SESSION_TURNS 600 /* a session keeps every map that it has seen */
+#define BAD_MAX 256
+
+struct keeper {
+    struct capstan_session *session;
+    struct upkeep_state state;
+    struct absences absences;
+    uint64_t looked, quota_tried, scrub_failed; /* when */
+    bool is_clear; /* there is no limit, and all targets were told */
+    char said[CAPSTAN_ERROR_TEXT_MAX];
+};
+
+/* Also if the clock was set back. */
+static bool has_passed(uint64_t since, uint64_t seconds)
+{
+    uint64_t now = (uint64_t)time(NULL);
+
+    return seconds != UPKEEP_NEVER &&
+           (now >= since + seconds || now + 60 < since);
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static void complain(struct keeper *keeper)
+{
+    const char *text = capstan_session_error(keeper->session);
+
+    if (strcmp(text, keeper->said) != 0)
+        tool_error("upkeep", "%s", text);
+    snprintf(keeper->said, sizeof(keeper->said), "%s", text);
+}
+
+static int keep_quotas(struct keeper *keeper)
+{
+    const uint64_t *last = keeper->state.values[CAPSTAN_STATE_SCAN];
+    uint64_t every = keeper->state.values[UPKEEP_QUOTA_EVERY][0];
+    uint64_t sooner = larger(RESCAN_SEC, SCAN_SHARE * last[1] / 1000);
+    struct capstan_record *limits;
+    size_t count;
+    int rc;
+
+    if (last[2] > 0 && every != UPKEEP_NEVER && sooner < every)
+        every = sooner;
+    if (!has_passed(larger(last[0], keeper->quota_tried), every))
+        return 0;
+    keeper->quota_tried = (uint64_t)time(NULL);
+    rc = capstan_records_get(keeper->session, CAPSTAN_TABLE_LIMITS,
+                             CAPSTAN_RECORD_ALL, &limits, &count);
+    if (rc != 0)
+        return rc;
+    free(limits);
+    if (count > 0)
+        rc = capstan_quota_scan(keeper->session);
+    else if (!keeper->is_clear) /* a target may have missed the last removal */
+        rc = capstan_quota_apply(keeper->session);
+    keeper->is_clear = count == 0 && rc == 0;
+    return rc;
+}
+
+static int scrub_step(struct keeper *keeper, struct capstan_record *record)
+{
+    uint64_t *at = record->values;
+    struct capstan_scrub scrub = {.shard = (uint32_t)at[SCRUB_SHARD],
+                                  .ino = at[SCRUB_INO],
+                                  .offset = at[SCRUB_OFFSET]};
+    struct capstan_scrub_bad bad[BAD_MAX];
+    size_t n;
+    int rc = capstan_target_scrub(keeper->session, (uint16_t)record->index,
+                                  keeper->state.values[UPKEEP_SCRUB_RATE][0],
+                                  &scrub, bad, BAD_MAX, &n);
+
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < n; i++)
+        if (i == 0 || bad[i].ino != bad[i - 1].ino)
+            tool_error("upkeep", "target %u: inode %016" PRIx64 " is damaged",
+                       record->index, bad[i].ino);
+    at[SCRUB_OBJECTS] += scrub.objects;
+    at[SCRUB_BYTES] += scrub.bytes;
+    at[SCRUB_DAMAGED] += scrub.bad;
+    at[SCRUB_MENDED] += capstan_scrub_mended(keeper->session);
+    at[SCRUB_SHARD] = scrub.is_done ? UINT64_MAX : scrub.shard;
+    at[SCRUB_INO] = scrub.ino;
+    at[SCRUB_OFFSET] = scrub.offset;
+    return capstan_records_put(keeper->session, record, 1);
+}
+
+/* A record of an earlier scrub counts as none. */
+static int scrub_targets(struct keeper *keeper,
+                         const struct capstan_record *old, size_t nold,
+                         uint64_t began)
+{
+    struct capstan_record end[] = {
+        {CAPSTAN_TABLE_STATE, UPKEEP_SCRUB_ENDED, {0}},
+        {CAPSTAN_TABLE_STATE, UPKEEP_SCRUB_BEGAN, {began, false}}};
+    struct capstan_target target;
+    bool is_done = true;
+
+    for (size_t i = 0; i < capstan_target_count(keeper->session); i++) {
+        struct capstan_record now = {CAPSTAN_TABLE_SCRUBBED, 0, {began}};
+
+        capstan_target_info(keeper->session, i, &target);
+        now.index = target.id;
+        for (size_t j = 0; j < nold; j++)
+            if (old[j].index == target.id && old[j].values[SCRUB_TIME] == began)
+                now = old[j];
+        if (now.values[SCRUB_SHARD] != UINT64_MAX &&
+            scrub_step(keeper, &now) != 0) {
+            complain(keeper);
+            keeper->scrub_failed = (uint64_t)time(NULL);
+        }
+        is_done &= now.values[SCRUB_SHARD] == UINT64_MAX;
+        for (size_t j = SCRUB_OBJECTS; j <= SCRUB_MENDED; j++)
+            end[0].values[j] += now.values[j];
+    }
+    end[0].values[SCRUB_TIME] = (uint64_t)time(NULL);
+    return is_done ? capstan_records_put(keeper->session, end, 2) : 0;
+}
+
+/* The first scrub is due a whole period after the first keeper has begun. */
+static int keep_scrubbing(struct keeper *keeper)
+{
+    const uint64_t *began = keeper->state.values[UPKEEP_SCRUB_BEGAN];
+    uint64_t ended = keeper->state.values[UPKEEP_SCRUB_ENDED][SCRUB_TIME];
+    uint64_t every = keeper->state.values[UPKEEP_SCRUB_EVERY][0];
+    struct capstan_record *old, begin = {CAPSTAN_TABLE_STATE,
+                                         UPKEEP_SCRUB_BEGAN,
+                                         {(uint64_t)time(NULL), began[0] != 0}};
+    size_t nold;
+    int rc;
+
+    if (began[1] == 0)
+        return began[0] == 0 || has_passed(larger(began[0], ended), every)
+                   ? capstan_records_put(keeper->session, &begin, 1)
+                   : 0;
+    if (every == UPKEEP_NEVER || !has_passed(keeper->scrub_failed, LOOK_SEC))
+        return 0;
+    rc = capstan_records_get(keeper->session, CAPSTAN_TABLE_SCRUBBED,
+                             CAPSTAN_RECORD_ALL, &old, &nold);
+    if (rc != 0)
+        return rc;
+    rc = scrub_targets(keeper, old, nold, began[0]);
+    free(old);
+    return rc;
+}
+
+static int keep_copies(struct keeper *keeper)
+{
+    uint64_t after = keeper->state.values[UPKEEP_REPAIR_AFTER][0];
+    int hold = REPAIR_FREE;
+
+    if (!has_passed(keeper->looked, after < LOOK_SEC ? after : LOOK_SEC))
+        return 0;
+    keeper->looked = (uint64_t)time(NULL);
+    if (keeper->state.values[UPKEEP_PAUSED][0] != 0 || after == UPKEEP_NEVER ||
+        capstan_session_etcd(keeper->session, 0) == NULL)
+        repair_forget(&keeper->absences);
+    else
+        hold = repair_look(keeper->session, &keeper->absences, after);
+    if (hold < 0 ||
+        (uint64_t)hold == keeper->state.values[UPKEEP_REPAIR_HELD][0])
+        return 0;
+    return upkeep_put(keeper->session, UPKEEP_REPAIR_HELD, (uint64_t)hold);
+}
+
+/* A server that was cut off may not know yet that another one has taken over.
+ */
+static bool is_in_charge(struct keeper *keeper, const char *server)
+{
+    struct capstan_target first;
+
+    capstan_session_set_timeout(keeper->session, TIMEOUT_MS);
+    if (upkeep_read(keeper->session, &keeper->state) != 0) {
+        complain(keeper);
+        return false;
+    }
+    capstan_target_primary(keeper->session, 0, &first);
+    return strcmp(first.server, server) == 0;
+}
+
+static void turn(struct keeper *keeper)
+{
+    if (keeper->state.values[CAPSTAN_STATE_BEGUN][0] == 0 &&
+        upkeep_put(keeper->session, CAPSTAN_STATE_BEGUN, 1) != 0)
+        complain(keeper);
+    if (keep_copies(keeper) != 0)
+        complain(keeper);
+    capstan_session_set_timeout(keeper->session,
+                                TIMEOUT_MS); /* moves set theirs */
+    if (keep_quotas(keeper) != 0)
+        complain(keeper);
+    if (keeper->state.values[UPKEEP_PAUSED][0] == 0 &&
+        keep_scrubbing(keeper) != 0)
+        complain(keeper);
+}
+
+int keeper_run(const struct tool_place *place, const char *server)
+{
+    struct keeper keeper = {0};
+
+    while (tool_session_open(place, &keeper.session) == TOOL_OK) {
+        for (unsigned i = 0; i < SESSION_TURNS; i++) {
+            if (is_in_charge(&keeper, server))
+                turn(&keeper);
+            else
+                repair_forget(&keeper.absences);
+            sleep(1);
+        }
+        capstan_session_close(&keeper.session);
+    }
+    repair_forget(&keeper.absences);
+    return TOOL_FAILED;
+}

@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Lost copies are made anew.
+ *
+ * A copy is away if it does not answer here and the copy that serves its target
+ * does not have it in sync. The happy path: all looks for the set time find it
+ * so; the map gets a copy that replaces it; a later look finds that in sync,
+ * and the lost one leaves the map. Until then it stays, for if its host returns
+ * it may be all there is.
+ *
+ * Nothing happens to a target that nobody serves or that has one copy; nor
+ * without etcd; nor while several hosts are away, more than one in ten. That is
+ * a network's failure rather than theirs, and may be on our side.
+ */
+#include "tools/upkeep/upkeep.h"
+
+#include "tools/copies/move.h"
+
+#include <capstan/cluster.h>
+
+#include <stdlib.h>
+#include <string.h>
+
+#define HOSTS_SHARE 10
+#define START_SEC 60 /* a replacement has so long at least to answer */
+
+struct absence {
+    uint16_t target;
+    unsigned copy;
+    uint64_t since_ns;
+};
+
+struct look {
+    struct capstan_session *session;
+    struct capstan_copies *targets;
+    size_t count;
+    const struct absences *before;
+    struct absences now;
+    const char **away; /* hosts */
+    size_t naway;
+    struct move *moves; /* one a target at most */
+    unsigned nmoves;
+};
+
+void repair_forget(struct absences *absences)
+{
+    free(absences->list);
+    *absences = (struct absences){0};
+}
+
+static void add_name(const char **names, size_t *count, const char *name)
+{
+    size_t i = 0;
+
+    while (i < *count && strcmp(names[i], name) != 0)
+        i++;
+    if (i == *count)
+        names[(*count)++] = name;
+}
+
+/* Hosts that have copies. Uses `away` as room. */
+static size_t count_hosts(struct look *look)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < look->count; i++)
+        for (size_t j = 0; j < look->targets[i].count; j++)
+            add_name(look->away, &n, look->targets[i].copies[j].node);
+    return n;
+}
+
+/* @return for how many seconds it has been away. */
+static uint64_t note_absence(struct look *look, uint16_t target, unsigned copy)
+{
+    struct absence *absence = &look->now.list[look->now.count++];
+
+    *absence = (struct absence){target, copy, tool_now_ns()};
+    for (size_t i = 0; i < look->before->count; i++)
+        if (look->before->list[i].target == target &&
+            look->before->list[i].copy == copy)
+            *absence = look->before->list[i];
+    return (tool_now_ns() - absence->since_ns) / 1000000000u;
+}
+
+/* On one machine each server counts as a host. */
+static void judge_target(struct look *look, const struct capstan_copies *all,
+                         uint64_t after, bool has_hosts)
+{
+    struct scene scene = {.target = all->target, .count = all->count};
+    struct move move = {.target = all->target, .from = CAPSTAN_COPY_NONE};
+    bool is_served = false;
+
+    memcpy(scene.copies, all->copies, sizeof(scene.copies));
+    for (size_t i = 0; i < all->count; i++)
+        capstan_copy_place(look->session, all->target, i, &scene.places[i]);
+    for (size_t i = 0; i < all->count; i++) {
+        const struct capstan_copy *copy = &scene.copies[i];
+        const struct capstan_copy *next = scene_replacement(&scene, copy->copy);
+        bool is_new = scene.places[i].replaces != CAPSTAN_COPY_NONE &&
+                      scene_copy(&scene, scene.places[i].replaces) != NULL;
+        uint64_t seconds;
+
+        is_served |= copy->rc == 0 && copy->leads;
+        if (next != NULL && scene_is_synced(next))
+            move = (struct move){.target = all->target, .from = copy->copy};
+        if (copy->rc == 0 || scene_is_synced(copy))
+            continue;
+        seconds = note_absence(look, all->target, copy->copy);
+        if (is_new && seconds < START_SEC)
+            continue;
+        add_name(look->away, &look->naway,
+                 has_hosts ? copy->node : copy->server);
+        if (seconds >= after && next == NULL)
+            move = (struct move){.target = all->target,
+                                 .from = copy->copy,
+                                 .is_removal = is_new,
+                                 .is_free = true};
+    }
+    if (is_served && move.from != CAPSTAN_COPY_NONE)
+        look->moves[look->nmoves++] = move;
+}
+
+static int judge(struct look *look, struct shared_map *map, uint64_t after)
+{
+    struct moves moves = {
+        .map = map, .list = look->moves, .is_left = true, .keeps_lost = true};
+    size_t hosts = count_hosts(look);
+
+    for (size_t i = 0; i < look->count; i++)
+        if (look->targets[i].count > 1)
+            judge_target(look, &look->targets[i], after, hosts > 1);
+    if (look->nmoves == 0)
+        return REPAIR_FREE;
+    if (look->naway > 1 && look->naway > hosts / HOSTS_SHARE)
+        return REPAIR_MANY_AWAY;
+    moves.count = look->nmoves;
+    moves_run(&moves);
+    fflush(stdout);
+    for (unsigned i = 0; i < moves.count; i++)
+        if (moves.list[i].is_free && moves.list[i].state == MOVE_FAILED)
+            return REPAIR_NO_ROOM;
+    return REPAIR_FREE;
+}
+
+static int look_at_all(struct look *look, struct shared_map *map,
+                       uint64_t after)
+{
+    size_t room = look->count * CAPSTAN_COPIES_MAX;
+    struct capstan_target target;
+
+    look->targets = calloc(look->count, sizeof(*look->targets));
+    look->moves = calloc(look->count, sizeof(*look->moves));
+    look->now.list = calloc(room, sizeof(*look->now.list));
+    look->away = calloc(room, sizeof(*look->away));
+    if (look->targets == NULL || look->moves == NULL ||
+        look->now.list == NULL || look->away == NULL)
+        return -1;
+    for (size_t i = 0; i < look->count; i++) {
+        capstan_target_info(look->session, i, &target);
+        look->targets[i].target = target.id;
+    }
+    if (capstan_cluster_copies(look->session, look->targets, look->count) != 0)
+        return -1;
+    return judge(look, map, after);
+}
+
+/* After a look that fails all absences begin anew. */
+int repair_look(struct capstan_session *session, struct absences *absences,
+                uint64_t after)
+{
+    struct look look = {.session = session,
+                        .count = capstan_target_count(session),
+                        .before = absences};
+    struct shared_map map;
+    int hold = shared_map_open(&map, session);
+
+    map.is_quiet = true; /* the servers say that etcd is silent */
+    if (hold == 0)
+        hold = shared_map_read(&map);
+    if (hold == 0)
+        hold = look_at_all(&look, &map, after);
+    shared_map_close(&map);
+    free(look.targets);
+    free(look.moves);
+    free(look.away);
+    repair_forget(absences);
+    *absences = look.now;
+    return hold;
+}

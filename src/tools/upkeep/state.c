@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The state of upkeep: read, and said for people and programs.
+ */
+#include "tools/upkeep/upkeep.h"
+
+#include "tools/progress.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+static const uint64_t defaults[UPKEEP_RECORDS] = {
+    [UPKEEP_REPAIR_AFTER] = 30 * 60,
+    [UPKEEP_SCRUB_EVERY] = 30 * 86400,
+    [UPKEEP_SCRUB_RATE] = 10 << 20,
+    [UPKEEP_QUOTA_EVERY] = 5 * 60,
+};
+
+int upkeep_read(struct capstan_session *session, struct upkeep_state *state_out)
+{
+    struct capstan_record *records;
+    size_t count;
+    int rc = capstan_records_get(session, CAPSTAN_TABLE_STATE,
+                                 CAPSTAN_RECORD_ALL, &records, &count);
+
+    if (rc != 0)
+        return rc;
+    memset(state_out, 0, sizeof(*state_out));
+    for (size_t i = 0; i < UPKEEP_RECORDS; i++)
+        state_out->values[i][0] = defaults[i];
+    for (size_t i = 0; i < count && records[i].index < UPKEEP_RECORDS; i++)
+        memcpy(state_out->values[records[i].index], records[i].values,
+               sizeof(records[i].values));
+    free(records);
+    return 0;
+}
+
+int upkeep_put(struct capstan_session *session, uint32_t index, uint64_t value)
+{
+    const struct capstan_record record = {CAPSTAN_TABLE_STATE, index, {value}};
+
+    return capstan_records_put(session, &record, 1);
+}
+
+const char *upkeep_date(uint64_t time, char *text)
+{
+    time_t seconds = (time_t)time;
+    struct tm parts = {0};
+
+    gmtime_r(&seconds, &parts);
+    return strftime(text, 32, "%F %T UTC", &parts) > 0 ? text : "?";
+}
+
+const char *upkeep_duration(uint64_t seconds, char *text)
+{
+    static const unsigned unit_seconds[] = {86400, 3600, 60, 1};
+    size_t i = 0;
+
+    while (seconds % unit_seconds[i] != 0)
+        i++;
+    snprintf(text, 32, "%" PRIu64 "%c", seconds / unit_seconds[i], "dhms"[i]);
+    return seconds == UPKEEP_NEVER ? "never" : text;
+}
+
+static const char *hold_text(const struct upkeep_state *state)
+{
+    switch (state->values[UPKEEP_REPAIR_HELD][0]) {
+    case REPAIR_MANY_AWAY:
+        return "too many hosts are away; start them, or capstan target drain "
+               "SERVER";
+    case REPAIR_NO_ROOM:
+        return "no other server has room; capstan server add";
+    default:
+        return NULL;
+    }
+}
+
+static void print_scrub(const struct upkeep_state *state)
+{
+    const uint64_t *ended = state->values[UPKEEP_SCRUB_ENDED];
+    const uint64_t *began = state->values[UPKEEP_SCRUB_BEGAN];
+    char text[32], size[16];
+
+    progress_size(size, (double)ended[SCRUB_BYTES]);
+    if (ended[SCRUB_TIME] == 0)
+        printf("scrub: none has ended yet");
+    else
+        printf("scrub: ended %s: %s, %" PRIu64 " blocks mended, %" PRIu64
+               " damaged%s",
+               upkeep_date(ended[SCRUB_TIME], text), size, ended[SCRUB_MENDED],
+               ended[SCRUB_DAMAGED],
+               ended[SCRUB_DAMAGED] > 0 ? " (capstan scrub names them)" : "");
+    if (began[1] != 0)
+        printf("; under way since %s", upkeep_date(began[0], text));
+    putchar('\n');
+}
+
+void upkeep_print(const struct upkeep_state *state, bool has_copies)
+{
+    uint64_t after = state->values[UPKEEP_REPAIR_AFTER][0];
+    char text[32];
+
+    print_scrub(state);
+    if (state->values[UPKEEP_PAUSED][0] != 0)
+        printf("upkeep: PAUSED since %s: no scrub, and lost copies stay lost; "
+               "capstan upkeep resume\n",
+               upkeep_date(state->values[UPKEEP_PAUSED][0], text));
+    else if (has_copies && after == UPKEEP_NEVER)
+        puts("lost copies: are not made anew (--repair-after 0)");
+    else if (has_copies && hold_text(state) != NULL)
+        printf("lost copies: WAIT: %s\n", hold_text(state));
+    else if (has_copies)
+        printf("lost copies: made anew after %s\n",
+               upkeep_duration(after, text));
+}
+
+static void add_number(struct json *json, const char *key, uint64_t value)
+{
+    if (value == 0 || value == UPKEEP_NEVER)
+        json_null(json, key);
+    else
+        json_number(json, key, value);
+}
+
+void upkeep_add_json(struct json *json, const struct upkeep_state *state)
+{
+    const uint64_t(*values)[CAPSTAN_RECORD_VALUES] = state->values;
+    const uint64_t *ended = values[UPKEEP_SCRUB_ENDED];
+
+    json_open(json, "upkeep", '{');
+    add_number(json, "paused_since", values[UPKEEP_PAUSED][0]);
+    add_number(json, "repair_after_seconds", values[UPKEEP_REPAIR_AFTER][0]);
+    if (hold_text(state) != NULL)
+        json_text(json, "repair_waits", hold_text(state));
+    add_number(json, "quota_every_seconds", values[UPKEEP_QUOTA_EVERY][0]);
+    add_number(json, "scrub_every_seconds", values[UPKEEP_SCRUB_EVERY][0]);
+    json_number(json, "scrub_rate", values[UPKEEP_SCRUB_RATE][0]);
+    json_bool(json, "is_scrubbing", values[UPKEEP_SCRUB_BEGAN][1] != 0);
+    add_number(json, "scrub_ended", ended[SCRUB_TIME]);
+    json_number(json, "scrub_objects", ended[SCRUB_OBJECTS]);
+    json_number(json, "scrub_bytes", ended[SCRUB_BYTES]);
+    json_number(json, "scrub_damaged", ended[SCRUB_DAMAGED]);
+    json_number(json, "scrub_mended", ended[SCRUB_MENDED]);
+    json_close(json, '}');
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Upkeep: what a cluster does by itself. It makes lost copies anew (repair.c),
+ * scrubs, and scans for quotas.
+ *
+ * One process does all three, `capstan upkeep run` (keeper.c). The server that
+ * serves the first target starts it (server/process/keeper.h), so it moves with
+ * that target. Settings and progress are records there (capstan/upkeep.h).
+ * Every step is safe if a second keeper does it too, as after a failover.
+ *
+ * Units    seconds, bytes; times count from 1970.
+ * Threads  one.
+ * Failure  codes of the library, with the session's text.
+ */
+#ifndef CAPSTAN_TOOLS_UPKEEP_H
+#define CAPSTAN_TOOLS_UPKEEP_H
+
+#include <capstan/upkeep.h>
+
+#include "tools/json.h"
+#include "tools/tool.h"
+
+#define UPKEEP_NEVER UINT32_MAX /* a time that is set to 0 */
+
+/* The state table goes on. A setting that is 0 has its default. */
+enum upkeep_record {
+    UPKEEP_PAUSED = CAPSTAN_STATE_OTHERS, /* since */
+    UPKEEP_REPAIR_AFTER,
+    UPKEEP_SCRUB_EVERY,
+    UPKEEP_SCRUB_RATE,
+    UPKEEP_QUOTA_EVERY,
+    UPKEEP_SCRUB_BEGAN, /* when, is it under way? */
+    UPKEEP_SCRUB_ENDED, /* by enum scrub_value */
+    UPKEEP_REPAIR_HELD, /* enum repair_hold */
+    UPKEEP_RECORDS
+};
+
+/* Also of CAPSTAN_TABLE_SCRUBBED, where the time is that of the beginning. */
+enum scrub_value {
+    SCRUB_TIME,
+    SCRUB_OBJECTS,
+    SCRUB_BYTES,
+    SCRUB_DAMAGED,
+    SCRUB_MENDED,
+    SCRUB_SHARD, /* UINT64_MAX: the target is done */
+    SCRUB_INO,
+    SCRUB_OFFSET,
+};
+
+/* Why lost copies whose time has come are not made anew. */
+enum repair_hold { REPAIR_FREE, REPAIR_MANY_AWAY, REPAIR_NO_ROOM };
+
+struct upkeep_state {
+    uint64_t values[UPKEEP_RECORDS][CAPSTAN_RECORD_VALUES];
+};
+
+int upkeep_read(struct capstan_session *session,
+                struct upkeep_state *state_out);
+
+/** Store a record of the state table that has one value. */
+int upkeep_put(struct capstan_session *session, uint32_t index, uint64_t value);
+
+/** Say the state: on stdout, or as the member "upkeep" of an open object. */
+void upkeep_print(const struct upkeep_state *state, bool has_copies);
+void upkeep_add_json(struct json *json, const struct upkeep_state *state);
+
+/** "2026-03-01 12:00:00 UTC", and "30m" or "never". @return text, 32 bytes. */
+const char *upkeep_date(uint64_t time, char *text);
+const char *upkeep_duration(uint64_t seconds, char *text);
+
+/* Copies that are away, as the looks so far have found them. */
+struct absences {
+    struct absence *list;
+    size_t count;
+};
+
+/** Look at all copies once, and take the next step for those that are lost.
+ *  @return an enum repair_hold, or -1 (said). */
+int repair_look(struct capstan_session *session, struct absences *absences,
+                uint64_t after);
+void repair_forget(struct absences *absences);
+
+/** Do the jobs while `server` serves the first target, until a signal comes. */
+int keeper_run(const struct tool_place *place, const char *server);
+
+#endif
