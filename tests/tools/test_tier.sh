@@ -45,6 +45,7 @@ cap down --root "$root"
 has_ended "$mover" || fail "down has left the mover"
 cluster_up
 reads /data/small "$repo/small"
+reads /data/big "$repo/big"
 
 # --- a source that changes --------------------------------------------------------
 echo SMALL >"$repo/small"
@@ -59,6 +60,13 @@ echo mine | cap put - /data/empty
 imports '1 2 1' "$repo" /data
 reads /data/small "$repo/small"
 [ "$(cap get /data/empty -)" = mine ] || fail "import has replaced a file of the cluster"
+ln -s small "$repo/link"
+cap put "$repo/big" /data/link
+refuses 1 '--delete replaces it' import "$repo" /data
+imports '1 3 1' --delete "$repo" /data
+reads /data/link "$repo/small"
+rm "$repo/link"
+imports '0 3 1' --delete "$repo" /data
 
 # The same file behind a symbolic link, outside the repository
 mv "$repo/a b" "$work/outside"

@@ -167,6 +167,10 @@ static int make(struct sync *sync, struct item *item)
                     item->there->entry.type == entry->type &&
                     strcmp(item->there->entry.text, entry->text) == 0;
 
+    if (is_link && sync->import != NULL && item->there != NULL &&
+        item->there->entry.type == REPO_FILE && !sync->options.is_deleting)
+        return refuse(sync, sync->to, item,
+                      "is a symbolic link in the repository; --delete replaces it");
     if (entry->type == REPO_SPECIAL || (is_link && is_flat)) {
         repo_fail(sync->from, 0, entry->key, "skipped: %s",
                   is_link ? "S3 has no symbolic links" : "not a regular file");
