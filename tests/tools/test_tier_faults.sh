@@ -34,6 +34,12 @@ refuses 0 "capstan mover --background '$url'" status
 cap mover --background $url
 reads /cold/small "$work/source/small"
 
+# Servers count reads in memory, and a restart must not make the file unread.
+cap down --root "$root"
+cluster_up
+soon 'copies in sync' is_well
+must_be present /cold/small
+
 # --- killed, with and without another one -----------------------------------------
 read_held 2>"$work/said"
 kill -9 "$(mover_pid)"

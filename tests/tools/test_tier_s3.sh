@@ -23,9 +23,9 @@ wait $reader || fail "a reader has not outlasted its mover"
 
 cap tier release /cold
 faults 'big:bytes=8 replace'
-refuses 1 'capstan import' get /cold/big "$work/mixed"
+refuses 1 'capstan import' tier fetch /cold/big
 faults 'big:bytes=8 503' 'big:bytes=8 503'
-refuses 1 '503 SlowDown' get /cold/big "$work/mixed"
+refuses 1 '503 SlowDown' tier fetch /cold/big
 must_be absent /cold/big
 faults 'big:bytes=8 cut'
 reads /cold/big "$work/source/big"
