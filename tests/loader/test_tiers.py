@@ -17,6 +17,7 @@ import capstan
 from capstan import _client
 
 SHARDS, RECORDS, RECORD = 12, 100, 1000
+OPENING = threading.Lock()  # collectives on one communicator take turns
 SEALED = 2  # enum capstan_state
 COLD = 20  # more than a mount has threads
 
@@ -73,6 +74,15 @@ def read(how: str, path: str) -> bytes:
     if how == "python":
         with _client.open_file(path) as file:
             return bytes(file.read())
+    if how == "mpi":
+        with OPENING:
+            from mpi4py import MPI
+
+            handle, got = MPI.File.Open(MPI.COMM_SELF, path), bytearray(RECORDS * RECORD)
+        handle.Read_at(0, got)
+        with OPENING:
+            handle.Close()
+        return bytes(got)
     if how == "mapped":  # a page fault would keep Python's lock
         return subprocess.check_output([sys.executable, "-S", "-c", f"""if True:
             import mmap, os, sys
@@ -88,6 +98,7 @@ def beside(how: str, top: str, report: str) -> None:
         with open(report) as file:
             return int(file.read())
 
+    assert read(how, f"{top}/warm") == content(0)
     got: dict[int, bytes] = {}
     threads = [threading.Thread(target=lambda n: got.update({n: read(how, f"{top}/cold/{n:02}")}),
                                 args=(number,), daemon=True) for number in range(COLD)]

@@ -10,6 +10,7 @@ tiers_up
 mpi 2 "$python" "$script" mpi_absent || fail "a read without a mover"
 [ "$(counter bytes_received)" = "$received" ] || fail "something was fetched"
 read_beside python capstan:
+read_beside mpi capstan: "$MPIRUN" --oversubscribe -n 1
 
 # --- each byte comes once, however many ranks ask ---------------------------------
 cap tier release --force /cold >/dev/null

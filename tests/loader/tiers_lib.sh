@@ -73,7 +73,7 @@ read_beside() {
     hold_up
     : >"$work/beside"
     timeout 400 env "$@" "$python" "$script" beside "$how" "$top" "$work/held" \
-        >"$work/beside" &
+        >"$work/beside" </dev/null &
     background=$!
     soon is_warm
     hold_end
