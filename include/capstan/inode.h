@@ -73,6 +73,11 @@ int capstan_rename_at(struct capstan_session *session, uint64_t from_dir,
                       const char *from, uint64_t to_dir, const char *to,
                       unsigned flags);
 
+/** The target that keeps a name, or would. A rename is several times cheaper if
+ *  one target keeps both names. Asks no server. */
+uint16_t capstan_name_target(const struct capstan_session *session, uint64_t dir,
+                             const char *name);
+
 /**
  * Open a file by number. The identity's permission is checked once, here.
  *

@@ -269,6 +269,14 @@ int capstan_rmdir_at(struct capstan_session *session, uint64_t dir,
                                   &remove);
 }
 
+uint16_t capstan_name_target(const struct capstan_session *session, uint64_t dir,
+                             const char *name)
+{
+    return cli_name_owner(
+        session,
+        &(struct cli_name){.parent = dir, .text = name, .len = strlen(name)});
+}
+
 int capstan_rename_at(struct capstan_session *session, uint64_t from_dir,
                       const char *from, uint64_t to_dir, const char *to,
                       unsigned flags)

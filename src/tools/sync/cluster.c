@@ -7,12 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <capstan/file.h>
+#include <capstan/inode.h>
 
 #include "base/err.h"
 #include "base/mem.h"
 #include "tools/sync/sync.h"
 #include "tools/trees/walk.h"
+
+#define NAME_TRIES 500
 
 struct cluster {
     struct repo repo; /* first */
@@ -154,6 +156,29 @@ static int cluster_read(struct repo *repo, struct repo_entry *entry,
     return 0;
 }
 
+/* One that the final name's target keeps: the rename then concerns no other. */
+static int name_temporary(struct cluster *cluster, const char *key)
+{
+    struct capstan_session *session = cluster->session;
+    char path[PATH_MAX], name[NAME_MAX + 1];
+    unsigned tries = 0;
+    uint64_t dir;
+    int rc = repo_path(&cluster->repo, key, path);
+
+    if (rc == 0)
+        rc = check(cluster, capstan_resolve_parent(session, path, &dir, name),
+                   key);
+    while (rc == 0) {
+        rc = repo_temporary_path(&cluster->repo, key, cluster->temporary);
+        if (rc != 0 || ++tries == NAME_TRIES ||
+            capstan_name_target(session, dir,
+                                strrchr(cluster->temporary, '/') + 1) ==
+                capstan_name_target(session, dir, name))
+            break;
+    }
+    return rc;
+}
+
 static int publish(struct cluster *cluster, const char *key)
 {
     char path[PATH_MAX];
@@ -180,8 +205,8 @@ static int cluster_write(struct repo *repo, const struct repo_entry *entry,
     int rc = 0;
 
     if (offset == 0) {
-        if (repo_temporary_path(repo, entry->key, cluster->temporary) != 0)
-            return -ENAMETOOLONG;
+        if ((rc = name_temporary(cluster, entry->key)) != 0)
+            return rc;
         rc = capstan_file_open(cluster->session, cluster->temporary,
                                CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
                                    CAPSTAN_OPEN_EXCL,
@@ -191,9 +216,10 @@ static int cluster_write(struct repo *repo, const struct repo_entry *entry,
         rc = capstan_file_write(cluster->writing, offset, bytes, length, &done);
     if (rc != 0 || offset + length < entry->size)
         return check(cluster, rc, entry->key);
-    rc = capstan_file_close(&cluster->writing); /* which syncs */
+    rc = capstan_inode_setattr(cluster->session,
+                               capstan_file_ino(cluster->writing), &change, NULL);
     if (rc == 0)
-        rc = capstan_setattr(cluster->session, cluster->temporary, 0, &change);
+        rc = capstan_file_close(&cluster->writing); /* which syncs */
     return rc == 0 ? publish(cluster, entry->key)
                    : check(cluster, rc, entry->key);
 }
@@ -224,8 +250,8 @@ static int cluster_make(struct repo *repo, const struct repo_entry *entry)
 
     if (entry->type != REPO_SYMLINK)
         return repo_make_directory(repo, entry, make_directory);
-    if (repo_temporary_path(repo, entry->key, cluster->temporary) != 0)
-        return -ENAMETOOLONG;
+    if ((rc = name_temporary(cluster, entry->key)) != 0)
+        return rc;
     rc = capstan_symlink(cluster->session, entry->text, cluster->temporary);
     rc = rc == 0 ? publish(cluster, entry->key) : check(cluster, rc, entry->key);
     cluster_abort(repo);
