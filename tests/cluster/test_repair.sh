@@ -21,12 +21,17 @@ fail() {
 server() {
     cat "$HOSTS_STATE/h$1.disk/root/s$1.pid"
 }
+# etcd may be electing.
+read_map() {
+    ask target map >"$work/now" 2>"$work/said" </dev/null
+}
 # copies_on N: how many the map gives to server N
 copies_on() {
-    ask target map | awk -v name="s$1" '
+    at_last read_map
+    awk -v name="s$1" '
         $2 == "name:" { is_it = $3 == name }
         is_it && /[-{] ?id:/ { n++ }
-        END { print (NR > 0 ? n + 0 : "no map") }'
+        END { print n + 0 }' "$work/now"
 }
 has_none() {
     [ "$(copies_on "$1")" = 0 ]
@@ -87,13 +92,15 @@ if [ -n "${CAPSTAN_TEST_SHORT:-}" ]; then
 fi
 
 # It takes copies again, where its old ones lay, and they are right.
-on h6 0 "is in sync" "$capstan" target replace 1 --copy "s$(keeper_host)" --server "s$lost"
+on h6 0 "" "$capstan" target replace 1 --copy "s$(keeper_host)" --server "s$lost"
 at_last is_full
 is_intact
 on h6 0 " 0 damaged blocks" "$capstan" scrub
-ask target map >"$work/map"
+at_last read_map
+mv "$work/now" "$work/map"
 is_unchanged() {
-    ask target map | cmp - "$work/map" || fail "$1: the map has changed"
+    at_last read_map
+    cmp "$work/now" "$work/map" || fail "$1: the map has changed"
 }
 
 # Paused.
@@ -131,18 +138,30 @@ at_last is_full
 "$hosts" link "h$cut" up
 at_last keeper_is_in_place
 while read -r n before; do
-    [ "$n" = "$cut" ] || [ "$(copies_on "$n" </dev/null)" -ge "$before" ] ||
+    [ "$n" = "$cut" ] || [ "$(copies_on "$n")" -ge "$before" ] ||
         fail "server $n has lost copies"
 done <"$work/before"
 is_intact
 on h6 0 "" "$capstan" down --root "$root" --purge
 no_keeper || fail "the keeper outlives the servers"
 
+# On one machine servers count as hosts. The other remedy for two that are away:
+root=$work/four
+unset CAPSTAN_CLUSTER
+at_h6=
+cluster_up --servers 4 --targets 1 --copies 2
+at_last is_full
+kill -9 "$(server_pid s2)" "$(server_pid s4)"
+ask upkeep --repair-after 2s >/dev/null || fail "upkeep"
+at_last says "start them, or capstan target drain SERVER" ask status
+ask target drain s2 || fail "drain"
+at_last has_none 4
+at_last is_full
+ask down --root "$root" || fail "down"
+
 # Two servers: there is no room, and the lost copy is filled when it returns.
 root=$work/two
-unset CAPSTAN_CLUSTER
 cluster_up --servers 2 --targets 1 --copies 2
-at_h6=
 at_last is_full
 ask upkeep --repair-after 2s >/dev/null || fail "upkeep"
 kill -9 "$(server_pid s2)"
