@@ -20,6 +20,7 @@
 
 #define TIMEOUT_MS 10000
 #define LOOK_SEC 10       /* between looks at copies; after a failure */
+#define FULL_SEC 60       /* between looks while no server has room */
 #define RESCAN_SEC 30     /* while somebody is at a limit */
 #define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
 #define SESSION_TURNS 600 /* a session keeps every map that it has seen */
@@ -160,7 +161,9 @@ static int keep_scrubbing(struct keeper *keeper)
         return began[0] == 0 || has_passed(larger(began[0], ended), every)
                    ? capstan_records_put(keeper->session, &begin, 1)
                    : 0;
-    if (every == UPKEEP_NEVER || !has_passed(keeper->scrub_failed, LOOK_SEC))
+    if (every == UPKEEP_NEVER) /* the one under way is given up */
+        return upkeep_put(keeper->session, UPKEEP_SCRUB_BEGAN, began[0]);
+    if (!has_passed(keeper->scrub_failed, LOOK_SEC))
         return 0;
     rc = capstan_records_get(keeper->session, CAPSTAN_TABLE_SCRUBBED,
                              CAPSTAN_RECORD_ALL, &old, &nold);
@@ -174,9 +177,11 @@ static int keep_scrubbing(struct keeper *keeper)
 static int keep_copies(struct keeper *keeper)
 {
     uint64_t after = keeper->state.values[UPKEEP_REPAIR_AFTER][0];
+    uint64_t held = keeper->state.values[UPKEEP_REPAIR_HELD][0];
+    uint64_t every = held == REPAIR_NO_ROOM ? FULL_SEC : LOOK_SEC;
     int hold = REPAIR_FREE;
 
-    if (!has_passed(keeper->looked, after < LOOK_SEC ? after : LOOK_SEC))
+    if (!has_passed(keeper->looked, after < every ? after : every))
         return 0;
     keeper->looked = (uint64_t)time(NULL);
     if (keeper->state.values[UPKEEP_PAUSED][0] != 0 || after == UPKEEP_NEVER ||
@@ -184,8 +189,7 @@ static int keep_copies(struct keeper *keeper)
         repair_forget(&keeper->absences);
     else
         hold = repair_look(keeper->session, &keeper->absences, after);
-    if (hold < 0 ||
-        (uint64_t)hold == keeper->state.values[UPKEEP_REPAIR_HELD][0])
+    if (hold < 0 || (uint64_t)hold == held)
         return 0;
     return upkeep_put(keeper->session, UPKEEP_REPAIR_HELD, (uint64_t)hold);
 }

@@ -114,7 +114,7 @@ static void judge_target(struct look *look, const struct capstan_copies *all,
             move = (struct move){.target = all->target,
                                  .from = copy->copy,
                                  .is_removal = is_new,
-                                 .is_free = true};
+                                 .is_free = !is_new};
     }
     if (is_served && move.from != CAPSTAN_COPY_NONE)
         look->moves[look->nmoves++] = move;
