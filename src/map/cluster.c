@@ -171,6 +171,12 @@ static void server_fini(struct cluster_server *server)
 {
     targets_fini(server->targets, server->targets_count);
     targets_fini(server->copies, server->copies_count);
+    for (unsigned i = 0; i < server->disks_count; i++)
+        free(server->disks[i]);
+    free(server->disks);
+    for (unsigned i = 0; i < server->discards_count; i++)
+        free(server->discards[i]);
+    free(server->discards);
     free(server->name);
     free(server->node);
     free(server->rdma);

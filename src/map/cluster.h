@@ -25,10 +25,13 @@
  *         rdma: 192.0.2.101          # optional: its card; all have one or none
  *         metrics: 9470              # optional: [ADDRESS:]PORT
  *         directory: /nvme0          # optional: where edits put new copies
+ *         disks: [/nvme1]            # optional: more such, a device each
+ *         discards: [/nvme0/old]     # optional: copies that it is to delete
  *         targets:
  *           - id: 1
  *             copy: 0              # optional: its number among the copies
  *             replaces: 1          # optional: the copy that is to go then
+ *             fill_mib_s: 50       # optional: a limit until that one is gone
  *             service: "40001"     # port or name, one an endpoint
  *             directory: /nvme0/capstan
  *             device: /dev/nvme0n1 # optional: mounted there by the server
@@ -38,8 +41,8 @@
  *             service: "40002"
  *             directory: /nvme1/capstan
  *
- * Which copies lie where may differ between two maps of a running cluster. Its
- * targets change only while it is stopped, and only by additions.
+ * Servers, and which copies lie where, may differ between two maps of a running
+ * cluster. Its targets change only while it is stopped, and only by additions.
  *
  * Threads  a map is read-only once loaded.
  * Failure  a file that cannot be used is refused whole; the text names file,
@@ -65,6 +68,7 @@ struct cluster_target {
     uint16_t id;
     uint8_t copy;     /* its number, which it keeps */
     uint8_t replaces; /* the copy that goes when this one is in sync, or NONE */
+    uint32_t fill_mib_s; /* how fast this copy is filled; 0: as any other */
     const struct cluster_target *next; /* copy of the same target, or NULL */
     char *service;
     char *directory;
@@ -83,6 +87,11 @@ struct cluster_server {
     unsigned targets_count;
     struct cluster_target *copies; /* of other servers' targets */
     unsigned copies_count;
+    char **disks; /* directories for new copies: `directory`, then `disks` */
+    unsigned disks_count;
+    bool is_disk_implied; /* disks[0] is not named: it holds the first entry */
+    char **discards;      /* directories of copies that were moved away */
+    unsigned discards_count;
 };
 
 #define CLUSTER_NOBODY UINT32_MAX
@@ -199,15 +208,30 @@ bool cluster_is_same_place(const struct cluster_target *a,
 bool cluster_may_follow(const struct cluster *before,
                         const struct cluster *next, char *text);
 
-/* A change of where copies lie. */
+enum cluster_edit_kind {
+    CLUSTER_EDIT_COPY,
+    CLUSTER_EDIT_RATE,      /* fill_mib_s of a target's copy */
+    CLUSTER_EDIT_SERVER,    /* server, node, rdma, directory; or its removal */
+    CLUSTER_EDIT_DISK,      /* server gets another directory for copies */
+    CLUSTER_EDIT_DISCARDED, /* server has deleted its discards */
+    CLUSTER_EDIT_ETCD,      /* one more member, at `node`: HOST:PORT */
+};
+
+/* A change of the servers, or of where copies lie. */
 struct cluster_edit {
+    enum cluster_edit_kind kind;
     uint16_t target;
     bool is_removal;
     unsigned copy;         /* removal: which */
+    bool discards;         /* removal: its server deletes the directory */
     const char *server;    /* else where it is to lie */
     const char *directory; /* NULL: beside the server's others */
     const char *service;   /* NULL: a port after all others */
     unsigned replaces;     /* COPY_NONE: no other copy is to go */
+    const char *disk;      /* without `directory`: below this one; or NULL */
+    unsigned skips;        /* without `service`: ports to leave out */
+    uint32_t fill_mib_s;   /* while it replaces another; 0: no limit */
+    const char *node, *rdma;
 };
 
 /**
@@ -216,8 +240,8 @@ struct cluster_edit {
  * @param edits     in order.
  * @param text      CLUSTER_TEXT_MAX bytes: why it failed.
  * @param next_out  set on success; the caller frees it.
- * @return 0, -EINVAL (no such copy or server, the last copy, a result that
- *         breaks a rule of the file) or -ENOMEM.
+ * @return 0, -EINVAL (no such copy or server, the last copy, a server that has
+ *         copies, a result that breaks a rule of the file) or -ENOMEM.
  */
 int cluster_edit(const struct cluster *cluster,
                  const struct cluster_edit *edits, unsigned count,

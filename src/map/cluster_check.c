@@ -152,6 +152,11 @@ static int check_target(const struct cluster_source *source,
     if (rc == 0)
         rc = check_number(source, place, "replaces", raw->replaces,
                           &target->replaces);
+    if (rc == 0 && raw->fill_mib_s != NULL) {
+        target_path(path, place, "fill_mib_s");
+        rc = cluster_number(source, path, raw->fill_mib_s, 0, UINT32_MAX, &id);
+        target->fill_mib_s = (uint32_t)id;
+    }
     if (rc != 0)
         return rc;
     target_path(path, place, "service");
@@ -298,7 +303,7 @@ static int check_server(const struct cluster_source *source, unsigned index,
     if (rc == 0)
         rc = check_list(source, &place, raw->copies, raw->copies_count, server,
                         &server->copies, &server->copies_count);
-    return rc;
+    return rc == 0 ? cluster_check_disks(source, index, raw, server) : rc;
 }
 
 static int check_servers(const struct cluster_source *source,

@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Copies in a cluster file: each is of a target that there is, no two of one
- * target lie on the same server, and each has a number of its own. Those
- * without one get the lowest that are free, the target's own entry first.
+ * target lie on the same server unless one replaces the other, and each has a
+ * number of its own. Those without one get the lowest that are free, the
+ * target's own entry first. And the directories in which copies come and go.
  */
 #include "map/cluster_raw.h"
 
 #include "map/cluster.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
 
 /* The entry in the list of targets, which others see as constant. */
 static struct cluster_target *entry_of(const struct cluster *cluster,
@@ -25,6 +30,12 @@ static struct cluster_target *next_of(const struct cluster_target *copy)
     return (struct cluster_target *)copy->next;
 }
 
+static bool replaces(const struct cluster_target *a,
+                     const struct cluster_target *b)
+{
+    return a->replaces != COPY_NONE && a->replaces == b->copy;
+}
+
 static int check_copy(const struct cluster_source *source,
                       const struct cluster *cluster, unsigned server,
                       unsigned index)
@@ -38,7 +49,8 @@ static int check_copy(const struct cluster_source *source,
     if (last == NULL)
         return cluster_refuse(source, path, "there is no target %u", copy->id);
     for (;; last = next_of(last)) {
-        if (last->server == copy->server)
+        if (last->server == copy->server && !replaces(copy, last) &&
+            !replaces(last, copy))
             return cluster_refuse(source, path,
                                   "server %.64s has target %u already",
                                   copy->server->name, copy->id);
@@ -77,6 +89,38 @@ static void number_copies(struct cluster_target *first)
     }
 }
 
+/* The copy that lies in this directory of a node, or NULL. */
+static const struct cluster_target *
+find_copy_in(const struct cluster *cluster, const char *node, const char *path)
+{
+    for (unsigned i = 0; i < cluster->ntargets; i++)
+        for (const struct cluster_target *copy = cluster->targets[i];
+             copy != NULL; copy = copy->next)
+            if (strcmp(copy->directory, path) == 0 &&
+                strcmp(copy->server->node, node) == 0)
+                return copy;
+    return NULL;
+}
+
+static int check_discards(const struct cluster_source *source,
+                          const struct cluster *cluster, unsigned index)
+{
+    const struct cluster_server *server = &cluster->servers[index];
+    char path[CLUSTER_PATH_MAX];
+
+    for (unsigned i = 0; i < server->discards_count; i++) {
+        const struct cluster_target *user =
+            find_copy_in(cluster, server->node, server->discards[i]);
+
+        snprintf(path, sizeof(path), "servers[%u].discards[%u]", index, i);
+        if (user != NULL)
+            return cluster_refuse(source, path,
+                                  "is to be deleted, and cannot hold target %u",
+                                  user->id);
+    }
+    return 0;
+}
+
 int cluster_check_copies(const struct cluster_source *source,
                          struct cluster *cluster)
 {
@@ -88,5 +132,63 @@ int cluster_check_copies(const struct cluster_source *source,
             rc = check_copy(source, cluster, i, j);
     for (unsigned i = 0; rc == 0 && i < cluster->ntargets; i++)
         number_copies(entry_of(cluster, cluster->target_ids[i]));
+    for (unsigned i = 0; rc == 0 && i < cluster->servers_count; i++)
+        rc = check_discards(source, cluster, i);
+    return rc;
+}
+
+int cluster_list_add(char ***list, unsigned *count, const char *text)
+{
+    char **grown = mem_grow(*list, *count + 1, sizeof(**list));
+
+    if (grown == NULL)
+        return -ENOMEM;
+    *list = grown;
+    grown[*count] = mem_strdup(text);
+    if (grown[*count] == NULL)
+        return -ENOMEM;
+    (*count)++;
+    return 0;
+}
+
+/* Without `directory` new copies lie beside the first entry, unless that is a
+ * device's. */
+static int take_first_disk(const struct raw_server *raw,
+                           struct cluster_server *server)
+{
+    const struct cluster_target *first =
+        server->targets_count > 0 ? server->targets : server->copies;
+    char *slash;
+    int rc;
+
+    if (raw->directory == NULL && (first == NULL || first->device != NULL))
+        return 0;
+    server->is_disk_implied = raw->directory == NULL;
+    rc = cluster_list_add(&server->disks, &server->disks_count,
+                          raw->directory != NULL ? raw->directory
+                                                 : first->directory);
+    slash = rc == 0 ? strrchr(server->disks[0], '/') : NULL;
+    if (slash != NULL && server->is_disk_implied)
+        *slash = '\0';
+    return rc;
+}
+
+int cluster_check_disks(const struct cluster_source *source, unsigned index,
+                        const struct raw_server *raw,
+                        struct cluster_server *server)
+{
+    char path[CLUSTER_PATH_MAX];
+    int rc = take_first_disk(raw, server);
+
+    for (unsigned i = 0; rc == 0 && i < raw->disks_count; i++) {
+        snprintf(path, sizeof(path), "servers[%u].disks[%u]", index, i);
+        rc = raw->disks[i][0] != '/'
+                 ? cluster_refuse(source, path, "does not begin with /")
+                 : cluster_list_add(&server->disks, &server->disks_count,
+                                    raw->disks[i]);
+    }
+    for (unsigned i = 0; rc == 0 && i < raw->discards_count; i++)
+        rc = cluster_list_add(&server->discards, &server->discards_count,
+                              raw->discards[i]);
     return rc;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Put a copy of a target elsewhere, in the text of the cluster map.
+ * Put a copy of a target elsewhere, or change the servers, in the text of the
+ * cluster map.
  *
  * The text is read as any cluster file, its strings are changed, and it is
  * written anew: what it does not say stays unsaid, comments at its head stay,
@@ -149,6 +150,7 @@ static void free_entry(struct raw_target *entry)
     free(entry->id);
     free(entry->copy);
     free(entry->replaces);
+    free(entry->fill_mib_s);
     free(entry->service);
     free(entry->directory);
     free(entry->device);
@@ -199,7 +201,8 @@ static void forget_replaced(const struct editor *editor,
             strtoul(entry->replaces, NULL, 10) != edit->copy)
             continue;
         free(entry->replaces);
-        entry->replaces = NULL;
+        free(entry->fill_mib_s);
+        entry->replaces = entry->fill_mib_s = NULL;
     }
 }
 
@@ -207,6 +210,7 @@ static int remove_copy(struct editor *editor, const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots), at = 0;
+    struct raw_server *server;
     struct raw_target entry;
     int rc;
 
@@ -230,13 +234,19 @@ static int remove_copy(struct editor *editor, const struct cluster_edit *edit)
             return rc;
         cut(&spots[at + 1]);
     }
-    if (spots[at].server->directory == NULL)
-        spots[at].server->directory = find_parent(spots[at].server);
+    server = spots[at].server;
+    if (server->directory == NULL &&
+        server->targets_count + server->copies_count == 1)
+        server->directory = find_parent(server);
     entry = cut(&spots[at]);
+    rc = edit->discards ? cluster_list_add(&server->discards,
+                                           &server->discards_count,
+                                           entry.directory)
+                        : 0;
     free_entry(&entry);
     forget_replaced(editor, edit);
     editor->removed |= 1u << edit->copy;
-    return 0;
+    return rc;
 }
 
 /* After the highest one: a number is used again as late as can be. */
@@ -261,17 +271,19 @@ static unsigned choose_number(const struct editor *editor,
 
 /* With a name that is never used again. */
 static int choose_directory(struct editor *editor,
-                            const struct raw_server *server, uint16_t target,
+                            const struct raw_server *server,
+                            const struct cluster_edit *edit,
                             char path[ENTRY_TEXT_MAX])
 {
-    char *parent = find_parent(server);
+    char *parent =
+        edit->disk != NULL ? mem_strdup(edit->disk) : find_parent(server);
 
     if (parent == NULL)
         return refuse(editor, "server %.64s: in which directory is the copy to "
                               "be?",
                       server->name);
-    snprintf(path, ENTRY_TEXT_MAX, "%.4000s/copy-%u.%" PRIu64, parent, target,
-             editor->version);
+    snprintf(path, ENTRY_TEXT_MAX, "%.4000s/copy-%u.%" PRIu64, parent,
+             edit->target, editor->version);
     free(parent);
     return 0;
 }
@@ -319,8 +331,8 @@ static unsigned highest_port(const struct raw_target *list, unsigned count,
 }
 
 static void choose_service(const struct editor *editor,
-                           const struct raw_server *server, uint16_t target,
-                           char service[64])
+                           const struct raw_server *server,
+                           const struct cluster_edit *edit, char service[64])
 {
     const struct raw_cluster *raw = editor->raw;
     unsigned port = 0;
@@ -332,20 +344,31 @@ static void choose_service(const struct editor *editor,
         port = highest_port(each->copies, each->copies_count, port);
     }
     if (port == 0) { /* they are names */
-        snprintf(service, 64, "capstan-%.16s-%u.%" PRIu64, raw->cluster, target,
-                 editor->version);
+        snprintf(service, 64, "capstan-%.16s-%u.%" PRIu64, raw->cluster,
+                 edit->target, editor->version);
         return;
     }
+    port += edit->skips;
     do
         port = port < PORT_MAX ? port + 1 : PORT_MIN;
     while (is_taken(raw, server->node, port));
     snprintf(service, 64, "%u", port);
 }
 
+/* @return NULL: refused. */
+static struct raw_server *find_server(struct editor *editor, const char *name)
+{
+    for (unsigned i = 0; i < editor->raw->servers_count; i++)
+        if (strcmp(editor->raw->servers[i].name, name) == 0)
+            return &editor->raw->servers[i];
+    refuse(editor, "there is no server %.64s", name);
+    return NULL;
+}
+
 static int add_copy(struct editor *editor, const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
-    unsigned n = find_all(editor, edit->target, spots), i = 0;
+    unsigned n = find_all(editor, edit->target, spots);
     char directory[ENTRY_TEXT_MAX], service[64];
     struct raw_target entry = {0};
     struct raw_server *server;
@@ -356,22 +379,24 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
     if (n >= COPIES_MAX)
         return refuse(editor, "target %u has %u copies, and cannot have more",
                       edit->target, n);
-    while (i < editor->raw->servers_count &&
-           strcmp(editor->raw->servers[i].name, edit->server) != 0)
-        i++;
-    if (i == editor->raw->servers_count)
-        return refuse(editor, "there is no server %.64s", edit->server);
-    server = &editor->raw->servers[i];
+    server = find_server(editor, edit->server);
+    if (server == NULL)
+        return -EINVAL;
     if (edit->directory == NULL)
-        rc = choose_directory(editor, server, edit->target, directory);
+        rc = choose_directory(editor, server, edit, directory);
     if (rc != 0)
         return rc;
-    choose_service(editor, server, edit->target, service);
-    rc = set_number(&entry.id, edit->target);
+    choose_service(editor, server, edit, service);
+    if (edit->replaces != COPY_NONE && entry_at(&spots[0])->copy == NULL)
+        rc = set_number(&entry_at(&spots[0])->copy, 0);
+    if (rc == 0)
+        rc = set_number(&entry.id, edit->target);
     if (rc == 0)
         rc = set_number(&entry.copy, choose_number(editor, spots, n));
     if (rc == 0 && edit->replaces != COPY_NONE)
         rc = set_number(&entry.replaces, edit->replaces);
+    if (rc == 0 && edit->replaces != COPY_NONE && edit->fill_mib_s != 0)
+        rc = set_number(&entry.fill_mib_s, edit->fill_mib_s);
     if (rc == 0)
         rc = set_text(&entry.service,
                       edit->service != NULL ? edit->service : service);
@@ -383,6 +408,99 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
     if (rc != 0)
         free_entry(&entry);
     return rc;
+}
+
+static int set_rate(struct editor *editor, const struct cluster_edit *edit)
+{
+    struct spot spots[COPIES_MAX + 1];
+    unsigned n = find_all(editor, edit->target, spots);
+
+    for (unsigned i = 0; i < n; i++) {
+        struct raw_target *entry = entry_at(&spots[i]);
+
+        if (entry->copy != NULL && strtoul(entry->copy, NULL, 10) == edit->copy)
+            return set_number(&entry->fill_mib_s, edit->fill_mib_s);
+    }
+    return refuse(editor, "target %u has no copy %u", edit->target, edit->copy);
+}
+
+/*
+ * Servers.
+ */
+
+static void clear_list(char ***list, unsigned *count)
+{
+    while (*count > 0)
+        free((*list)[--*count]);
+    free(*list);
+    *list = NULL;
+}
+
+static int add_server(struct editor *editor, const struct cluster_edit *edit)
+{
+    struct raw_cluster *raw = editor->raw;
+    struct raw_server *server =
+        mem_grow(raw->servers, raw->servers_count + 1, sizeof(*server));
+    int rc;
+
+    if (server == NULL)
+        return -ENOMEM;
+    raw->servers = server;
+    server += raw->servers_count++;
+    *server = (struct raw_server){0};
+    rc = set_text(&server->name, edit->server);
+    if (rc == 0)
+        rc = set_text(&server->node, edit->node);
+    if (rc == 0 && edit->rdma != NULL)
+        rc = set_text(&server->rdma, edit->rdma);
+    return rc == 0 ? set_text(&server->directory, edit->directory) : rc;
+}
+
+static int remove_server(struct editor *editor, struct raw_server *server)
+{
+    struct raw_cluster *raw = editor->raw;
+    size_t after = (size_t)(raw->servers + raw->servers_count - server) - 1;
+
+    if (server->targets_count + server->copies_count > 0)
+        return refuse(editor, "server %.64s has copies", server->name);
+    clear_list(&server->disks, &server->disks_count);
+    clear_list(&server->discards, &server->discards_count);
+    free(server->name);
+    free(server->node);
+    free(server->rdma);
+    free(server->metrics);
+    free(server->directory);
+    free(server->targets);
+    free(server->copies);
+    memmove(server, server + 1, after * sizeof(*server));
+    raw->servers_count--;
+    return 0;
+}
+
+static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
+{
+    struct raw_cluster *raw = editor->raw;
+    struct raw_server *server;
+
+    if (edit->kind == CLUSTER_EDIT_COPY)
+        return edit->is_removal ? remove_copy(editor, edit)
+                                : add_copy(editor, edit);
+    if (edit->kind == CLUSTER_EDIT_RATE)
+        return set_rate(editor, edit);
+    if (edit->kind == CLUSTER_EDIT_ETCD)
+        return cluster_list_add(&raw->etcd, &raw->etcd_count, edit->node);
+    if (edit->kind == CLUSTER_EDIT_SERVER && !edit->is_removal)
+        return add_server(editor, edit);
+    server = find_server(editor, edit->server);
+    if (server == NULL)
+        return -EINVAL;
+    if (edit->kind == CLUSTER_EDIT_SERVER)
+        return remove_server(editor, server);
+    if (edit->kind == CLUSTER_EDIT_DISK)
+        return cluster_list_add(&server->disks, &server->disks_count,
+                                edit->directory);
+    clear_list(&server->discards, &server->discards_count);
+    return 0;
 }
 
 static int write_next(const struct editor *editor,
@@ -418,8 +536,7 @@ int cluster_edit(const struct cluster *cluster,
     if (rc == 0)
         rc = write_numbers(&editor, cluster);
     for (unsigned i = 0; rc == 0 && i < count; i++)
-        rc = edits[i].is_removal ? remove_copy(&editor, &edits[i])
-                                 : add_copy(&editor, &edits[i]);
+        rc = apply_edit(&editor, &edits[i]);
     if (rc == 0)
         rc = write_next(&editor, cluster, next_out);
     cluster_raw_destroy(&editor.raw);

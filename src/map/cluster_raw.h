@@ -19,11 +19,13 @@
 
 struct cluster;
 struct cluster_auth;
+struct cluster_server;
 
 struct raw_target {
     char *id;
     char *copy;     /* NULL: not given */
     char *replaces; /* the same */
+    char *fill_mib_s; /* the same */
     char *service;
     char *directory;
     char *device;   /* NULL: not given */
@@ -36,7 +38,11 @@ struct raw_server {
     char *node;
     char *rdma;    /* NULL: not given */
     char *metrics; /* the same */
-    char *directory; /* the same; edits alone read it */
+    char *directory; /* the same */
+    char **disks;
+    unsigned disks_count;
+    char **discards;
+    unsigned discards_count;
     struct raw_target *targets;
     unsigned targets_count;
     struct raw_target *copies;
@@ -109,6 +115,15 @@ int cluster_check_copies(const struct cluster_source *source,
 int cluster_check_generations(const struct cluster_source *source,
                               const struct raw_cluster *raw,
                               struct cluster *cluster);
+
+/** Take a server's `directory`, `disks` and `discards`. Its entries are known.
+ *  @return 0, -EINVAL or -ENOMEM. */
+int cluster_check_disks(const struct cluster_source *source, unsigned index,
+                        const struct raw_server *raw,
+                        struct cluster_server *server);
+
+/** Append a copy of a text. @return 0 or -ENOMEM. */
+int cluster_list_add(char ***list, unsigned *count, const char *text);
 
 /** Write a file that reads the same. Lines of `old` that begin with # come
  *  first. @return 0; -EINVAL: some text has a control character; -ENOMEM. */

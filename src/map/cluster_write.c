@@ -44,7 +44,7 @@ static void put_list(struct writer *writer, const char *head, char *const *list,
         return;
     fprintf(writer->out, "%s:\n", head);
     for (unsigned i = 0; i < count; i++) {
-        fputs("  - ", writer->out);
+        fprintf(writer->out, "%*s  - ", (int)strspn(head, " "), "");
         put_text(writer, list[i]);
         putc('\n', writer->out);
     }
@@ -58,6 +58,7 @@ static void put_targets(struct writer *writer, const char *name,
         put_field(writer, "      - id", list[i].id);
         put_field(writer, "        copy", list[i].copy);
         put_field(writer, "        replaces", list[i].replaces);
+        put_field(writer, "        fill_mib_s", list[i].fill_mib_s);
         put_field(writer, "        service", list[i].service);
         put_field(writer, "        directory", list[i].directory);
         put_field(writer, "        device", list[i].device);
@@ -73,6 +74,8 @@ static void put_server(struct writer *writer, const struct raw_server *server)
     put_field(writer, "    rdma", server->rdma);
     put_field(writer, "    metrics", server->metrics);
     put_field(writer, "    directory", server->directory);
+    put_list(writer, "    disks", server->disks, server->disks_count);
+    put_list(writer, "    discards", server->discards, server->discards_count);
     put_targets(writer, "targets", server->targets, server->targets_count);
     if (server->copies_count > 0)
         put_targets(writer, "copies", server->copies, server->copies_count);

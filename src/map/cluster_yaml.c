@@ -33,6 +33,8 @@ static const cyaml_schema_field_t target_fields[] = {
     TEXT_FIELD("id", 0, struct raw_target, id),
     TEXT_FIELD("copy", CYAML_FLAG_OPTIONAL, struct raw_target, copy),
     TEXT_FIELD("replaces", CYAML_FLAG_OPTIONAL, struct raw_target, replaces),
+    TEXT_FIELD("fill_mib_s", CYAML_FLAG_OPTIONAL, struct raw_target,
+               fill_mib_s),
     TEXT_FIELD("service", 0, struct raw_target, service),
     TEXT_FIELD("directory", 0, struct raw_target, directory),
     TEXT_FIELD("device", CYAML_FLAG_OPTIONAL, struct raw_target, device),
@@ -44,12 +46,22 @@ static const cyaml_schema_field_t target_fields[] = {
 static const cyaml_schema_value_t target_schema = {
     CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct raw_target, target_fields)};
 
+/* Of a list: admins, members of etcd, directories. */
+static const cyaml_schema_value_t word_schema = {
+    CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 0, CYAML_UNLIMITED)};
+
 static const cyaml_schema_field_t server_fields[] = {
     TEXT_FIELD("name", 0, struct raw_server, name),
     TEXT_FIELD("node", 0, struct raw_server, node),
     TEXT_FIELD("rdma", CYAML_FLAG_OPTIONAL, struct raw_server, rdma),
     TEXT_FIELD("metrics", CYAML_FLAG_OPTIONAL, struct raw_server, metrics),
     TEXT_FIELD("directory", CYAML_FLAG_OPTIONAL, struct raw_server, directory),
+    CYAML_FIELD_SEQUENCE("disks", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
+                         struct raw_server, disks, &word_schema, 0,
+                         CYAML_UNLIMITED),
+    CYAML_FIELD_SEQUENCE("discards", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
+                         struct raw_server, discards, &word_schema, 0,
+                         CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("targets", CYAML_FLAG_POINTER, struct raw_server,
                          targets, &target_schema, 0, CYAML_UNLIMITED),
     CYAML_FIELD_SEQUENCE("copies", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
@@ -68,10 +80,6 @@ static const cyaml_schema_field_t defaults_fields[] = {
     TEXT_FIELD("fill_mib_s", CYAML_FLAG_OPTIONAL, struct raw_defaults,
                fill_mib_s),
     CYAML_FIELD_END};
-
-/* Of a list: admins, members of etcd. */
-static const cyaml_schema_value_t word_schema = {
-    CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 0, CYAML_UNLIMITED)};
 
 static const cyaml_schema_field_t cluster_fields[] = {
     TEXT_FIELD("cluster", 0, struct raw_cluster, cluster),

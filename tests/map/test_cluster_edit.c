@@ -224,6 +224,51 @@ static void test_of_two_maps_of_one_version_that_in_etcd_counts(void)
     cluster_destroy(&other);
 }
 
+static void test_a_copy_moves_within_its_server_and_is_discarded(void)
+{
+    struct cluster *cluster = parse(file);
+    const struct cluster_edit begin[] = {
+        {.kind = CLUSTER_EDIT_DISK, .server = "s3", .directory = "/e"},
+        {.target = 3, .server = "s3", .disk = "/e", .fill_mib_s = 7}};
+    const struct cluster_edit end = {
+        .target = 3, .is_removal = true, .discards = true};
+    const struct cluster_edit again = {
+        .target = 1, .server = "s3", .directory = "/d/t3"};
+    char error[CLUSTER_TEXT_MAX], *text;
+
+    apply(&cluster, begin, 2);
+    expect_copy(cluster, 3, 1, "s3", "/e/copy-3.1");
+    CU_ASSERT_EQUAL(cluster_copy(cluster, 3, 1)->fill_mib_s, 7);
+    apply(&cluster, &end, 1);
+    CU_ASSERT_EQUAL(cluster_copy(cluster, 3, 1)->fill_mib_s, 0);
+    CU_ASSERT_EQUAL_FATAL(cluster->servers[2].discards_count, 1);
+    CU_ASSERT_STRING_EQUAL(cluster->servers[2].discards[0], "/d/t3");
+    CU_ASSERT_EQUAL(cluster_edit(cluster, &again, 1, &text, error), -EINVAL);
+    CU_ASSERT_PTR_NOT_NULL(strstr(error, "is to be deleted"));
+    apply(&cluster,
+          &(struct cluster_edit){.kind = CLUSTER_EDIT_DISCARDED, .server = "s3"}, 1);
+    apply(&cluster, &again, 1);
+    cluster_destroy(&cluster);
+}
+
+static void test_servers_come_and_go_only_empty(void)
+{
+    struct cluster *cluster = parse(file);
+    struct cluster_edit edit = {.kind = CLUSTER_EDIT_SERVER,
+                                .server = "s4",
+                                .node = "d",
+                                .directory = "/e"};
+
+    apply(&cluster, &edit, 1);
+    CU_ASSERT_STRING_EQUAL(cluster_server(cluster, "s4")->disks[0], "/e");
+    edit.is_removal = true;
+    apply(&cluster, &edit, 1);
+    CU_ASSERT_EQUAL(cluster->servers_count, 3);
+    edit.server = "s2";
+    expect_refusal(&edit, "server s2 has copies");
+    cluster_destroy(&cluster);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -233,6 +278,8 @@ int main(void)
         UNIT_TEST(test_server_can_be_emptied_and_used_again),
         UNIT_TEST(test_numbers_are_used_again_late),
         UNIT_TEST(test_edits_that_break_a_rule_are_refused),
+        UNIT_TEST(test_a_copy_moves_within_its_server_and_is_discarded),
+        UNIT_TEST(test_servers_come_and_go_only_empty),
         UNIT_TEST(test_of_two_maps_of_one_version_that_in_etcd_counts),
     };
 
