@@ -65,11 +65,11 @@ void map_told(struct rpc_link *link, uint64_t version)
     rpc->map.next_ns = 0;
 }
 
+/* Also where our map names no etcd: the cluster may have got one. */
 void map_doubt(struct rpc *rpc)
 {
-    if (rpc->config.follow == NULL || rpc->config.cluster->etcd_count == 0)
-        return;
-    rpc->map.is_doubted = true;
+    if (rpc->config.follow != NULL)
+        rpc->map.is_doubted = true;
 }
 
 static void forget_text(struct rpc_map *map)
@@ -122,6 +122,13 @@ static bool add_page(struct rpc_map *map, const struct proto_rep_map *page)
     return true;
 }
 
+/* Where a cluster has grown, most places of an old map may be gone. Each is tried
+ * once without a pause, and one that refuses us is not waited for. */
+static bool is_searching(const struct rpc *rpc)
+{
+    return !rpc->map.is_wanted && rpc->map.turn < rpc->nlinks * COPIES_MAX;
+}
+
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct rpc *rpc = call->ctx;
@@ -129,6 +136,10 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     uint64_t now = clock_now(rpc->config.clock);
 
     map->is_asking = false;
+    if (rc == -ETIMEDOUT && is_searching(rpc)) {
+        rpc_timer_at(rpc, now);
+        return;
+    }
     if (rc != 0 || rep->map.version <= rpc->config.cluster->version) {
         map->is_wanted = map->is_doubted = false; /* till one asks again */
         map->next_ns = now + DOUBT_NS;
@@ -184,6 +195,11 @@ int map_poll(struct rpc *rpc)
     struct rpc_map *map = &rpc->map;
     uint64_t now = clock_now(rpc->config.clock);
 
+    if (map->is_asking && is_searching(rpc) && map->call.link != NULL &&
+        map->call.link->state != LINK_READY && map->call.link->unreached != 0) {
+        map->call.deadline_ns = now;
+        rpc_timer_at(rpc, now);
+    }
     if (map->is_asking)
         return 0;
     if (now < map->next_ns) {
