@@ -4,9 +4,10 @@
  *
  * The happy path: options, cluster file, the newer map that etcd may have
  * (process/map.h), one thread a target (process/stations.h); when they are
- * open, a line on stdout says so. One more thread looks at the map every 2 s.
+ * open, a line on stdout says so. One more thread follows the map, and answers
+ * for the disks (process/disks.h).
  * SIGTERM or SIGINT stops the threads, which drain, devices are unmounted, and
- * the program ends with 0.
+ * the program ends with 0. So it does when the map has the server no more.
  *
  * Possible failure modes are: wrong options (2); an address in use (3); any
  * other target that cannot be opened, or a cluster file that cannot be used
@@ -19,6 +20,7 @@
 #include "config.h"
 #include "server/device/priority.h"
 #include "server/notify.h"
+#include "server/process/disks.h"
 #include "server/process/keeper.h"
 #include "server/process/map.h"
 #include "server/process/stations.h"
@@ -37,6 +39,7 @@
 
 #define TEND_NS (500 * NS_PER_MS)
 #define LOOKS 4 /* turns between looks at the map */
+#define EAGER_TURNS 40 /* each has a look, after a change: more will follow */
 
 enum exit_code {
     EXIT_DONE = 0,
@@ -56,6 +59,7 @@ struct options {
 struct follower {
     struct host *host;
     struct map map;
+    struct disks disks;
     pthread_t thread;
     bool is_started;
     sem_t over;
@@ -177,30 +181,48 @@ static bool nap(struct follower *follower)
     return sem_timedwait(&follower->over, &until) != 0;
 }
 
+/* The roll call is heard first: its answer is of a map that is no older.
+ * @return is there news? */
+static bool look(struct follower *follower)
+{
+    struct map *map = &follower->map;
+    struct cluster *next;
+    bool is_called = map->registry != NULL && !map->is_silent &&
+                     disks_are_called(&follower->disks, map->registry);
+
+    map_look(map, follower->host->cluster, &next);
+    if (next != NULL)
+        stations_follow(follower->host, next);
+    return is_called || next != NULL;
+}
+
 static void *follow(void *arg)
 {
     struct follower *follower = arg;
-    struct cluster *next;
+    struct host *host = follower->host;
+    unsigned eager = 0;
 
     for (unsigned turn = 1; nap(follower); turn++) {
-        next = NULL;
-        if (turn % LOOKS == 0)
-            map_look(&follower->map, follower->host->cluster, &next);
-        if (next != NULL)
-            stations_follow(follower->host, next);
-        stations_tend(follower->host);
-        atomic_store(&follower->host->map_version, follower->map.seen);
+        eager -= eager > 0;
+        if ((eager > 0 || turn % LOOKS == 0) && look(follower))
+            eager = EAGER_TURNS;
+        stations_tend(host);
+        atomic_store(&host->map_version, follower->map.seen);
+        disks_tend(&follower->disks, host, follower->map.registry);
+        if (host->stations == NULL &&
+            cluster_server(host->cluster, host->name) == NULL) {
+            log_warn("server %s was removed from the cluster", host->name);
+            kill(getpid(), SIGTERM);
+            break;
+        }
     }
     return NULL;
 }
 
-/* Where there is no etcd the map stays as it is. */
 static void start_following(struct follower *follower)
 {
     int rc;
 
-    if (follower->map.registry == NULL)
-        return;
     sem_init(&follower->over, 0, 0);
     rc = pthread_create(&follower->thread, NULL, follow, follower);
     follower->is_started = rc == 0;

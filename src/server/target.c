@@ -538,8 +538,13 @@ void target_open_again(struct srv_target *target, bool leads)
 bool target_follow(struct srv_target *target)
 {
     const struct cluster *next = atomic_exchange(&target->next_map, NULL);
+    struct registry_config *registry = &target->config.registry_config;
 
     target->config.cluster = next;
+    if (registry->places_count == 0) { /* the cluster may have got an etcd */
+        registry->places = (const char *const *)next->etcd;
+        registry->places_count = next->etcd_count;
+    }
     rpc_follow(target->rpc, next);
     if (target->backup != NULL) {
         target->cluster = next;

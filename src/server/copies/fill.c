@@ -234,7 +234,11 @@ static bool may_begin(struct fill *fill, uint64_t now)
 static void keep_to_limit(struct fill *fill, uint64_t bytes, uint64_t now)
 {
     uint64_t limit = (uint64_t)fill->target->cluster->fill_mib_s << 20;
+    uint64_t own =
+        fill->peer != NULL ? (uint64_t)fill->peer->self->fill_mib_s << 20 : 0;
 
+    if (own != 0 && (limit == 0 || own < limit))
+        limit = own;
     if (limit == 0 || bytes == 0)
         return;
     if (fill->rest_ns < now)

@@ -11,11 +11,12 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 int map_open(struct map *map, const struct registry_config *config,
              const char *file, const struct auth_secret *secret)
 {
-    *map = (struct map){.file = file, .secret = secret};
+    *map = (struct map){.config = *config, .file = file, .secret = secret};
     return config->places_count > 0
                ? registry_open(&registry_etcd, config, &map->registry)
                : 0;
@@ -135,6 +136,44 @@ static int take(struct map *map, const struct cluster *cluster,
     return rc;
 }
 
+static bool answers(struct map *map, const struct cluster *cluster)
+{
+    struct registry_op op = {.verb = REGISTRY_LOOK, .key = REGISTRY_MAP};
+
+    map->config.places = (const char *const *)cluster->etcd;
+    map->config.places_count = cluster->etcd_count;
+    if (registry_open(&registry_etcd, &map->config, &map->registry) != 0)
+        return false;
+    if (registry_do(map->registry, &op, NULL) != 0)
+        map_close(map);
+    return map->registry != NULL;
+}
+
+static void look_at_file(struct map *map, const struct cluster *cluster,
+                         struct cluster **next_out)
+{
+    char text[CLUSTER_TEXT_MAX];
+    struct cluster *next = NULL;
+    struct stat file;
+    uint64_t file_ns;
+
+    if (stat(map->file, &file) != 0 || !S_ISREG(file.st_mode))
+        return;
+    file_ns = (uint64_t)file.st_mtim.tv_sec * NS_PER_SEC +
+              (uint64_t)file.st_mtim.tv_nsec;
+    if (file_ns == map->file_ns)
+        return;
+    if (cluster_load(map->file, &next, text) != 0 || next->etcd_count == 0 ||
+        next->version <= cluster->version ||
+        !cluster_may_follow(cluster, next, text)) {
+        map->file_ns = file_ns;
+    } else if (answers(map, next)) {
+        *next_out = next;
+        return;
+    }
+    cluster_destroy(&next);
+}
+
 int map_look(struct map *map, const struct cluster *cluster,
              struct cluster **next_out)
 {
@@ -143,8 +182,10 @@ int map_look(struct map *map, const struct cluster *cluster,
     int rc;
 
     *next_out = NULL;
-    if (map->registry == NULL)
+    if (map->registry == NULL) {
+        look_at_file(map, cluster, next_out);
         return 0;
+    }
     rc = ask(map, &op, NULL);
     if (rc == 0 && op.found.version == 0) {
         map->seen = 0;

@@ -14,6 +14,9 @@
  * running targets have confirmed the list (members_probe.h). It then also
  * replaces a map with another list, whatever its version.
  *
+ * A server that began without etcd watches its cluster file instead: a higher
+ * version that names an etcd counts as soon as that etcd answers.
+ *
  * Threads  one at a time; a call blocks for some seconds at most.
  * Failure  said at each call.
  */
@@ -21,14 +24,16 @@
 #define CAPSTAN_SERVER_MAP_H
 
 #include "auth/auth.h"
-#include "registry/registry.h"
 #include "map/cluster.h"
+#include "registry/registry.h"
 
 #include <stdbool.h>
 
 struct map {
     struct registry *registry; /* NULL: the cluster has none */
+    struct registry_config config;
     const char *file;          /* what the cluster file is called */
+    uint64_t file_ns;          /* its time, when it last named no etcd */
     const struct auth_secret *secret; /* for other servers; or NULL */
     uint64_t seen;             /* the key's version in the registry */
     bool is_known;             /* it answered once */

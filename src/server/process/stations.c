@@ -93,14 +93,15 @@ struct registry_config host_registry(const struct host *host,
  * A station's thread.
  */
 
-/* That of a copy may be made: it is filled. Its parent must be there, lest it
- * lie where a disk is to be mounted. */
+/* That of a copy may be made, if another can fill it. Its parent must be there,
+ * lest it lie where a disk is to be mounted. */
 static int make_directory(const struct cluster_target *self,
                           const struct cluster *cluster)
 {
     int rc;
 
-    if (cluster_target(cluster, self->id) == self && self->copy == 0)
+    if (cluster_target(cluster, self->id) == self &&
+        (self->copy == 0 || self->next == NULL))
         return 0;
     rc = mkdir(self->directory, 0700) == 0 ? 0 : -errno;
     if (rc == 0)
@@ -428,6 +429,16 @@ void stations_tend(struct host *host)
     if (is_settled && !host->is_settled)
         tell_metrics(host);
     host->is_settled = is_settled;
+}
+
+bool stations_use(const struct host *host, const char *directory)
+{
+    const struct station *station;
+
+    LL_FOREACH(host->stations, station)
+    if (strcmp(station->self->directory, directory) == 0)
+        return true;
+    return false;
 }
 
 void stations_stop(struct host *host)

@@ -54,6 +54,9 @@ void stations_follow(struct host *host, struct cluster *next);
 /** Begin and end what is due; to be called a few times a second. */
 void stations_tend(struct host *host);
 
+/** Does one lie in this directory, though it may be gone from the map? */
+bool stations_use(const struct host *host, const char *directory);
+
 /** Let them end what is under way, and close them. */
 void stations_stop(struct host *host);
 

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "server/process/disks.h"
+
+#include "base/log.h"
+#include "map/report.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#define DELETE_NS (200 * NS_PER_MS)
+#define SAMPLE_FILES 8192 /* of a copy are measured */
+#define DEPTH_MAX 4
+
+/* @return NULL: it is no directory, or a symlink. */
+static DIR *open_below(int parent_fd, const char *name)
+{
+    int fd = openat(parent_fd, name,
+                    O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+
+    if (dir == NULL && fd >= 0)
+        close(fd);
+    return dir;
+}
+
+static const char *next_name(DIR *dir)
+{
+    const struct dirent *entry = readdir(dir);
+
+    while (entry != NULL && (strcmp(entry->d_name, ".") == 0 ||
+                             strcmp(entry->d_name, "..") == 0))
+        entry = readdir(dir);
+    return entry != NULL ? entry->d_name : NULL;
+}
+
+/*
+ * Discards.
+ */
+
+/* @return false: time is up. */
+static bool delete_tree(int parent_fd, const char *name, unsigned depth,
+                        uint64_t until_ns)
+{
+    DIR *dir = depth < DEPTH_MAX ? open_below(parent_fd, name) : NULL;
+    int flags = dir != NULL ? AT_REMOVEDIR : 0;
+    bool has_time = true;
+    const char *below;
+
+    while (dir != NULL && has_time && (below = next_name(dir)) != NULL)
+        has_time = delete_tree(dirfd(dir), below, depth + 1, until_ns);
+    if (dir != NULL)
+        closedir(dir);
+    if (has_time && unlinkat(parent_fd, name, flags) != 0 && errno != ENOENT &&
+        depth == 0)
+        log_error("cannot delete %s: %m", name);
+    return has_time && clock_now(clock_real()) < until_ns;
+}
+
+/* The identity goes last: with it, what is left cannot pass for anything else.
+ * @return as delete_tree(). */
+static bool delete_copy(const char *directory, uint64_t until_ns)
+{
+    static const char *const parts[] = {"/objects", "/names", "/names.mark",
+                                        "/copies",  "/target", ".mount"};
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+        snprintf(path, sizeof(path), "%s%s", directory, parts[i]);
+        if (!delete_tree(AT_FDCWD, path, 0, until_ns))
+            return false;
+    }
+    if (rmdir(directory) == 0)
+        log_info("deleted %s, whose copy was moved", directory);
+    return true;
+}
+
+/* @return are all gone? */
+static bool delete_discards(const struct host *host,
+                            const struct cluster_server *server)
+{
+    uint64_t until_ns = clock_now(clock_real()) + DELETE_NS;
+    bool is_tidy = true;
+
+    for (unsigned i = 0; i < server->discards_count; i++)
+        if (stations_use(host, server->discards[i]))
+            is_tidy = false;
+        else if (!delete_copy(server->discards[i], until_ns))
+            return false;
+    return is_tidy;
+}
+
+/*
+ * The report.
+ */
+
+/* Objects are spread over their directories by a hash. So when the budget is
+ * spent, entries are only counted, and taken to be as those before. */
+static uint64_t measure(int parent_fd, const char *name, unsigned depth,
+                        long *budget)
+{
+    uint64_t sum = 0, count = 0, measured = 0;
+    struct stat file;
+    const char *below;
+    DIR *dir;
+
+    if (fstatat(parent_fd, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
+        return 0;
+    if (!S_ISDIR(file.st_mode)) {
+        --*budget; /* the log of the names is allocated far ahead */
+        return (uint64_t)(file.st_blocks * 512 < file.st_size ? file.st_blocks * 512
+                                                              : file.st_size);
+    }
+    dir = depth < DEPTH_MAX ? open_below(parent_fd, name) : NULL;
+    for (; dir != NULL && (below = next_name(dir)) != NULL; count++)
+        if (count == 0 || *budget > 0) {
+            sum += measure(dirfd(dir), below, depth + 1, budget);
+            measured++;
+        }
+    if (dir != NULL)
+        closedir(dir);
+    return measured > 0 ? sum + sum / measured * (count - measured) : 0;
+}
+
+static uint64_t measure_part(const char *directory, const char *part)
+{
+    long budget = SAMPLE_FILES;
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof(path), "%s/%s", directory, part);
+    return measure(AT_FDCWD, path, 0, &budget);
+}
+
+static void print_place(FILE *out, const char *directory, unsigned target,
+                        unsigned copy)
+{
+    struct statvfs fs;
+    struct stat at;
+
+    if (stat(directory, &at) != 0 || statvfs(directory, &fs) != 0 ||
+        !S_ISDIR(at.st_mode) || (target == 0 && access(directory, W_OK) != 0))
+        return;
+    report_print_place(
+        out, &(struct report_place){
+                 .target = target,
+                 .copy = copy,
+                 .device = at.st_dev,
+                 .total = (uint64_t)fs.f_blocks * fs.f_frsize,
+                 .free = (uint64_t)fs.f_bavail * fs.f_frsize,
+                 .bytes = target != 0 ? measure_part(directory, "objects") +
+                                            measure_part(directory, "names")
+                                      : 0});
+}
+
+static void print_places(FILE *out, const struct cluster_server *server)
+{
+    for (unsigned i = 0; i < server->targets_count; i++)
+        print_place(out, server->targets[i].directory, server->targets[i].id,
+                    server->targets[i].copy);
+    for (unsigned i = 0; i < server->copies_count; i++)
+        print_place(out, server->copies[i].directory, server->copies[i].id,
+                    server->copies[i].copy);
+    for (unsigned i = 0; i < server->disks_count; i++)
+        print_place(out, server->disks[i], 0, i);
+}
+
+/* One try: the command calls again if it must. */
+static void answer(struct disks *disks, const struct cluster *cluster,
+                   const struct cluster_server *server,
+                   struct registry *registry)
+{
+    const struct report report = {.call = disks->called,
+                                  .version = cluster->version,
+                                  .is_tidy = disks->tidy == cluster};
+    char key[REPORT_KEY_MAX], *text = NULL;
+    struct registry_op op = {.verb = REGISTRY_LOOK, .key = key};
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+
+    disks->answered = disks->called;
+    if (out == NULL)
+        return;
+    report_key(server->name, key);
+    report_print(out, &report);
+    print_places(out, server);
+    if (fclose(out) == 0 && registry_do(registry, &op, NULL) == 0) {
+        op = (struct registry_op){.verb = REGISTRY_PUT,
+                                  .key = key,
+                                  .value = text,
+                                  .len = len,
+                                  .version = op.found.version};
+        registry_do(registry, &op, NULL);
+    }
+    free(text);
+}
+
+bool disks_are_called(struct disks *disks, struct registry *registry)
+{
+    struct registry_op op = {.verb = REGISTRY_LOOK, .key = REPORT_CALL};
+
+    if (registry_do(registry, &op, NULL) == 0)
+        disks->called = op.found.version;
+    return disks->called != disks->answered;
+}
+
+void disks_tend(struct disks *disks, const struct host *host,
+                struct registry *registry)
+{
+    const struct cluster *cluster = host->cluster;
+    const struct cluster_server *server = cluster_server(cluster, host->name);
+
+    if (server == NULL)
+        return;
+    if (disks->tidy != cluster && delete_discards(host, server))
+        disks->tidy = cluster;
+    if (disks->called != disks->answered)
+        answer(disks, cluster, server, registry);
+}
