@@ -106,7 +106,7 @@ class Filling:
         args = self.bench.args
         cluster = ClusterHosts(args.build, self.bench.hosts, self.bench.servers,
                                self.root, self.is_in_memory)
-        cluster.up("--provider", args.provider, "--auth", "none")
+        cluster.up("--provider", args.provider, "--auth", "none", "--targets", 1)
         way = (dict(cluster.env(), ROMIO_HINTS=str(self.hints)), "capstan:/data")
         self.bench.ranks(way[0], [args.build / "benchmarks/peers_io", way[1], "fill",
                                   mib // args.ranks, 1])

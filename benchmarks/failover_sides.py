@@ -44,7 +44,7 @@ class Capstan:
         return self.cluster.env(), "capstan:/shared"
 
     def up(self) -> None:
-        self.cluster.up("--copies", COPIES)
+        self.cluster.up("--copies", COPIES, "--targets", 1)
 
     def daemons(self, host: Host) -> list[str]:
         """@return the pids of the server and of the member of etcd."""

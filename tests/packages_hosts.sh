@@ -74,7 +74,7 @@ echo "mpi_yield_when_idle = 1" >>/etc/openmpi/openmpi-mca-params.conf
 say "one edited file"
 sed '/nvme02/,$s:/srv/capstan/:&h2-:; s/nvme01/h1/; s/nvme02/h2/' \
     /usr/share/doc/capstan/examples/cluster.yaml >/etc/capstan/cluster.yaml
-install -d -o capstan /srv/capstan/1 /srv/capstan/2 /srv/capstan/h2-1 /srv/capstan/h2-2
+install -d -o capstan /srv/capstan/{,h2-}{1..6}
 on h1 capstan check
 start h1
 start h2

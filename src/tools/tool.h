@@ -42,6 +42,8 @@ int cmd_quota(const struct tool_command *command, int argc, char **argv);
 int cmd_upkeep(const struct tool_command *command, int argc, char **argv);
 int cmd_scrub(const struct tool_command *command, int argc, char **argv);
 int cmd_secret(const struct tool_command *command, int argc, char **argv);
+int cmd_server(const struct tool_command *command, int argc, char **argv);
+int cmd_balance(const struct tool_command *command, int argc, char **argv);
 int cmd_status(const struct tool_command *command, int argc, char **argv);
 int cmd_target(const struct tool_command *command, int argc, char **argv);
 int cmd_top(const struct tool_command *command, int argc, char **argv);

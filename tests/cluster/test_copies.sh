@@ -260,7 +260,7 @@ chmod +x "$work/agent"
 hosts_up 6
 trap end_loads EXIT
 on h5 0 "" "$capstan" up --root "$root" --agent "$work/agent" \
-    --hosts "$(seq -s , -f h%g $count)" --servers-each 1
+    --hosts "$(seq -s , -f h%g $count)" --servers-each 1 --targets 1
 head -c 3000000 /dev/urandom >"$work/data"
 on h5 0 "" "$capstan" put --root "$root" "$work/data" /before
 on h5 0 "" "$capstan" up --root "$root" --copies 2

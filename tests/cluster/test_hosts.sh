@@ -74,12 +74,12 @@ on h1 0 "" mkdir -p "$root/s1/lost+found"
 on h2 0 "" mkdir -p "$root/s2/t1"
 on h2 0 "" mount -t tmpfs disk "$root/s2/t1"
 if command -v etcd >/dev/null; then
-    up 0 "warning: etcd has one member, on h2" --hosts h2,h1 --copies 2
+    up 0 "warning: etcd has one member, on h2" --hosts h2,h1 --copies 2 --targets 1
     on h1 0 "" sh -c '"$0" status --root "$1"; :' "$capstan" "$root"
     grep "etcd has one member, 10.213.8.2:" "$work/said" || fail "$(cat "$work/said")"
     on h1 0 "2 servers stopped" "$capstan" down --root "$root" --purge
 fi
-up 0 "up on 2 hosts" --hosts h1,h2
+up 0 "2 servers, 12 targets, up on 2 hosts" --hosts h1,h2
 on h1 0 "2 servers stopped" "$capstan" down --root "$root" --purge
 on h1 0 "" rmdir "$root/s1/lost+found" "$root/s1" "$root"
 on h2 0 "" umount "$root/s2/t1"
@@ -88,7 +88,7 @@ nothing_is_left
 echo "ok: two hosts"
 
 # --- up, and all hosts use it -------------------------------------------------
-up 0 "6 servers, 6 targets, up on 3 hosts" --hosts h1,h2,h3 --servers-each 2
+up 0 "6 servers, 6 targets, up on 3 hosts" --hosts h1,h2,h3 --servers-each 2 --targets 1
 for host in h1 h2 h3; do
     on "$host" 0 600 stat -c %a "$root/secret"
     on "$host" 0 "" grep -c . "$root/secret"

@@ -7,7 +7,8 @@
     skip "not configured --with-mpi=mpicc.mpich (Debian: mpich libmpich-dev)"
 hosts_up 2
 root=$HOSTS_STATE/disk/root
-on h1 0 "up on 2 hosts" "$capstan" up --root "$root" --agent "$hosts agent" --hosts h1,h2
+on h1 0 "up on 2 hosts" "$capstan" up --root "$root" --agent "$hosts agent" --hosts h1,h2 \
+    --targets 1
 . "$top_srcdir/tests/mpi/library.sh"
 # shellcheck disable=SC2034
 wrapper=mpicc.mpich

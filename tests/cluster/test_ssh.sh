@@ -63,7 +63,7 @@ as_user 0 "" ssh -o BatchMode=yes h2 test -x "$capstan"
 root="$HOSTS_STATE/disk/a 'b' \"c\" \$d"
 as_user 1 "h3: Host key verification failed" "$capstan" up --hosts h1,h2,h3 --root "$root"
 grep -qF "h3: not reached: \`ssh " "$work/said" || fail "no remedy: $(cat "$work/said")"
-as_user 0 "2 servers, 2 targets, up on 2 hosts" "$capstan" up --hosts h1,h2 --root "$root"
+as_user 0 "2 servers, 12 targets, up on 2 hosts" "$capstan" up --hosts h1,h2 --root "$root"
 as_user 0 "" "$capstan" mkdir /made
 as_user 0 "made" ssh -o BatchMode=yes h2 "$capstan" ls
 as_user 0 "2 servers stopped" "$capstan" down --root "$root" --purge

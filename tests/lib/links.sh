@@ -15,6 +15,7 @@
 
 links_hosts=$top/tests/lib/hosts
 links_clients=()
+links_shape=(--targets 1) # as many as links: the figures are of these
 
 links_write_mpirun() {
     local list
@@ -48,7 +49,7 @@ links_up() {
     }
     links_write_mpirun "$ranks"
     cluster_up "$jobs_tmp/cluster" --hosts "$(seq -s, -f h%g "$servers")" \
-        --agent "$links_hosts agent" "$@"
+        --agent "$links_hosts agent" "${links_shape[@]}" "$@"
 }
 
 links_limit() {

@@ -36,7 +36,7 @@ as_root() {
 }
 
 up() {
-    capstan up --hosts nvme01,nvme02 --stripe-size 256k --wait $patience_s
+    capstan up --hosts nvme01,nvme02 --targets 1 --stripe-size 256k --wait $patience_s
 }
 
 down() {

@@ -3,6 +3,7 @@
 #include "tools/local/copies.c"
 #include "tools/local/etcd.c"
 #include "tools/local/local.c"
+#include "tools/local/ports.c"
 #include "tools/local/processes.c"
 
 #include "map/cluster.h"
@@ -176,7 +177,7 @@ static void expect_etcd(const struct local_shape *copied,
 static void test_members_of_etcd_keep_the_port_between_them(void)
 {
     struct hosts_host list[] = {
-        {"a", "10.0.0.1", ""}, {"b", "fd00::2", ""}, {"c", "10.0.0.3", ""}};
+        {"a", "10.0.0.1", "", 0}, {"b", "fd00::2", "", 0}, {"c", "10.0.0.3", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct local_shape copied = shape;
     struct local_etcd etcd, again;
@@ -226,7 +227,7 @@ static void edit_file(void)
 static void test_members_that_move_get_a_port_in_an_edited_file_too(void)
 {
     struct hosts_host list[] = {
-        {"a", "10.0.0.1", ""}, {"b", "10.0.0.2", ""}, {"c", "10.0.0.3", ""}};
+        {"a", "10.0.0.1", "", 0}, {"b", "10.0.0.2", "", 0}, {"c", "10.0.0.3", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
     struct local_shape copied = shape;
     struct local_etcd etcd, again;
@@ -290,7 +291,7 @@ static void test_free_ports_differ(void)
 {
     unsigned ports[64], first, count;
 
-    CU_ASSERT_EQUAL_FATAL(find_ports(ports, 64), 0);
+    CU_ASSERT_EQUAL_FATAL(ports_find(ports, 64), 0);
     CU_ASSERT_TRUE_FATAL(quiet_range(&first, &count));
     for (unsigned i = 0; i < 64; i++) {
         CU_ASSERT_TRUE(ports[i] >= first && ports[i] < first + count);

@@ -21,7 +21,7 @@
 
 static int purge(const char *root, const struct local_shape *shape)
 {
-    for (unsigned server = 1; server <= shape->servers; server++)
+    for (unsigned server = 1; server <= LOCAL_HERE_MAX; server++) /* removed too */
         if (local_remove_server(root, server, shape->targets) != 0)
             return TOOL_FAILED;
     if (local_etcd_remove(root, 1) != 0)

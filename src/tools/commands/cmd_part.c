@@ -60,6 +60,7 @@ struct part {
     bool wants_cards;
     bool has_started_etcd;
     bool is_staying;
+    struct local_shape shape; /* start: of the file that has come */
     pid_t pids[LOCAL_SERVERS_MAX]; /* started by this run, by number - 1 */
 };
 
@@ -224,7 +225,8 @@ static int start_missing(struct part *part, const char *program,
     int rc = 0, worst = 0;
 
     for (unsigned server = first; server < end; server++) {
-        if (local_pid(part->root, server) != 0)
+        if (!local_has(&part->shape, server) ||
+            local_pid(part->root, server) != 0)
             continue;
         part->pids[server - 1] = local_start(part->root, server, program);
         if (part->pids[server - 1] < 0) {
@@ -253,43 +255,33 @@ static unsigned member_of(const struct part *part)
 static int start_etcd(struct part *part)
 {
     unsigned member = member_of(part);
-    struct local_shape shape;
+    enum auth_kind auth = part->shape.auth;
     struct local_etcd etcd;
     int rc = 0;
 
     local_etcd_read(part->root, &etcd);
     if (etcd.members == 0)
         return 0;
-    if (local_shape_read(part->root, &shape) != 0)
-        return -1;
-    if (member > etcd.members)
+    if (local_etcd_index(&etcd, member) == etcd.members)
         member = 0;
     else if (!part->is_new_etcd && local_etcd_is_lost(part->root, member))
-        rc = local_etcd_rejoin(part->root, member, shape.auth,
-                               part->deadline_ns);
+        rc = local_etcd_rejoin(part->root, member, auth, part->deadline_ns);
     else
         rc = local_etcd_start(part->root, member);
     if (rc < 0)
         return -1;
     part->has_started_etcd = member != 0 && rc == 0;
-    return local_etcd_wait(part->root, member, shape.auth, part->deadline_ns);
+    return local_etcd_wait(part->root, member, auth, part->deadline_ns);
 }
 
 /* The host may have lost its disk. Where the map in etcd has other ports, `up`
  * chooses new ones. @return as wait_ready(). */
 static int replace_targets(const struct part *part)
 {
-    struct local_shape shape;
-    struct local_etcd etcd;
-
-    local_etcd_read(part->root, &etcd);
-    if (etcd.members > 0 && copies_etcd_has_moved(part->root))
+    if (part->shape.etcd_count > 0 && copies_etcd_has_moved(part->root))
         return 1;
-    return local_shape_read(part->root, &shape) == 0
-               ? local_targets_replace(part->root, &shape,
-                                       (unsigned)part->first,
-                                       (unsigned)part->servers)
-               : -1;
+    return local_targets_replace(part->root, &part->shape, (unsigned)part->first,
+                                 (unsigned)part->servers);
 }
 
 /* It goes with the host's last server. */
@@ -366,14 +358,13 @@ static int start_part(struct part *part)
     uint64_t started = 0;
     int rc;
 
-    if (take_files(part) != 0 ||
+    if (take_files(part) != 0 || local_shape_read(part->root, &part->shape) != 0 ||
         (part->is_new &&
          local_directories_make(part->root, (unsigned)part->first,
                                 (unsigned)part->servers,
                                 (unsigned)part->targets) != 0) ||
-        local_copies_make(part->root, (unsigned)part->first,
-                          (unsigned)part->servers,
-                          (unsigned)part->copies) != 0 ||
+        local_copies_make(part->root, &part->shape, (unsigned)part->first,
+                          (unsigned)part->servers) != 0 ||
         local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
                            program) != 0)
         return TOOL_FAILED;

@@ -14,6 +14,8 @@
  *     etcd for the map, stop all, choose new ports, start all; at most ATTEMPTS
  *     times.
  *  5. Wait until every target has answered.
+ *  6. If --hosts names more than it has, put their servers into the map, and do
+ *     steps 2 to 5 again (tools/local/up_grow.c).
  *
  * On several hosts, `capstan part` does steps 2 and 3 there, on all at once
  * (tools/local/hosts.h).
@@ -46,11 +48,11 @@ static bool has_rdma(const struct up *up)
 
 static void print_up(const struct up *up, bool was_up)
 {
-    unsigned targets = up->shape.servers * up->shape.targets;
+    unsigned servers = local_count(&up->shape), targets = up->shape.all_targets;
 
     printf("cluster %" PRIx64 ": %u server%s, %u target%s, %s",
-           up->shape.cluster_id, up->shape.servers,
-           up->shape.servers == 1 ? "" : "s", targets, targets == 1 ? "" : "s",
+           up->shape.cluster_id, servers, servers == 1 ? "" : "s", targets,
+           targets == 1 ? "" : "s",
            was_up ? "already running" : "up");
     if (up->missing > 0)
         printf(" on %u of %u hosts", up->hosts.count - up->missing,
@@ -72,25 +74,28 @@ static void print_up(const struct up *up, bool was_up)
 /* Two members would be worse: either one's loss would end their majority. */
 static void warn_of_single_etcd(const struct up *up)
 {
-    if (up->hosts.count < 2 || local_etcd_members(&up->shape) != 1)
+    if (up->hosts.count < 2 || up->shape.copies < 2 ||
+        local_etcd_members(&up->shape) != 1)
         return;
     fflush(stdout);
     tool_error("warning",
                "etcd has one member, on %s: while that host is down no copy "
                "takes over, and all targets wait. Copies survive the loss of "
-               "any host only with three hosts or more",
-               up->hosts.list[0].name);
+               "any host only with members on three hosts%s",
+               up->hosts.list[0].name,
+               up->hosts.count > 2 ? ": see --etcd-hosts" : "");
 }
 
 static int run(struct up *up, const struct wish *wish)
 {
     bool alive[LOCAL_SERVERS_MAX];
     unsigned n;
+    int added;
 
     if (up_prepare(up, wish) != 0 || up_make_copies(up) != 0)
         return TOOL_FAILED;
     n = up_count_alive(up, alive);
-    if (n < up->shape.servers &&
+    if (n < local_count(&up->shape) &&
         local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
                            up->program) != 0)
         return TOOL_FAILED;
@@ -98,9 +103,14 @@ static int run(struct up *up, const struct wish *wish)
         return TOOL_FAILED;
     for (unsigned i = 0; i < up->hosts.count; i++)
         n -= up->answers[i].started != 0;
-    if (up->raise != 0 && copies_raise(up->root, up->raise) != 0)
+    added = up_grow(up, wish);
+    if (added < 0 || up_move_etcd(up, wish) != 0 ||
+        (up->raise != 0 && copies_raise(up->root, up->raise) != 0) ||
+        up_read_shape(up) != 0)
         return TOOL_FAILED;
-    print_up(up, n == up->shape.servers);
+    print_up(up, n == local_count(&up->shape));
+    if (added > 0)
+        puts("`capstan balance` moves targets to the new servers");
     warn_of_single_etcd(up);
     local_default_set(up->root);
     background_up(up->root);
@@ -110,12 +120,34 @@ static int run(struct up *up, const struct wish *wish)
     return TOOL_PARTLY;
 }
 
+int up_command(const struct wish *wish)
+{
+    static struct up up;
+    int rc = wish_check(wish), lock_fd;
+
+    if (rc != TOOL_OK)
+        return rc;
+    memset(&up, 0, sizeof(up));
+    tool_catch_interrupts();
+    up.wait_ns = wish->wait_sec * 1000000000u;
+    up.deadline_ns = tool_now_ns() + up.wait_ns;
+    if (local_root(wish->root, up.root) != 0 || local_root_make(up.root) != 0)
+        return TOOL_FAILED;
+    lock_fd = local_lock(up.root, wish->wait_sec);
+    if (lock_fd < 0)
+        return TOOL_FAILED;
+    rc = run(&up, wish);
+    close(lock_fd);
+    hosts_destroy(&up.hosts);
+    return rc;
+}
+
 int cmd_up(const struct tool_command *command, int argc, char **argv)
 {
     struct wish wish = {.wait_sec = 30};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
-         "start servers on these hosts (in a Slurm job of several: its own)",
+         "start servers on these hosts, also more than before (in a Slurm job of several: its own)",
          OPTION_TEXT, &wish.hosts, 0, 0},
         {0, "servers-each", "N", "server processes of each host (1)",
          OPTION_SIZE, &wish.servers_each, 1, LOCAL_HERE_MAX},
@@ -125,12 +157,18 @@ int cmd_up(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &wish.agent, 0, 0},
         {0, "servers", "N", "server processes, on this machine alone (1)",
          OPTION_SIZE, &wish.servers, 1, LOCAL_HERE_MAX},
-        {0, "targets", "N", "targets of each server (1)", OPTION_SIZE,
+        {0, "targets", "N",
+         "targets of each server (1; with --hosts 4, and 12 in all at least)",
+         OPTION_SIZE,
          &wish.targets, 1, LOCAL_TARGETS_MAX},
         {0, "copies", "N",
          "of each target, on as many hosts, or servers of this machine (as it "
          "was; a new cluster: 1)",
          OPTION_SIZE, &wish.copies, 1, LOCAL_COPIES_MAX},
+        {0, "etcd-hosts", "A,B,C",
+         "which have a member of etcd; a change restarts all (as it was; with "
+         "copies the first three)",
+         OPTION_TEXT, &wish.etcd_hosts, 0, 0},
         {0, "root", "DIR",
          "where it lives ($CAPSTAN_ROOT, else ~/.capstan/local)", OPTION_TEXT,
          &wish.root, 0, 0},
@@ -149,25 +187,7 @@ int cmd_up(const struct tool_command *command, int argc, char **argv)
         {0, "wait", "SECONDS", "how long the targets may take to answer (30)",
          OPTION_SIZE, &wish.wait_sec, 1, 3600},
         OPTIONS_END};
-    static struct up up;
-    int first, rc, lock_fd;
+    int first, rc = options_parse(command, rows, argc, argv, &first);
 
-    rc = options_parse(command, rows, argc, argv, &first);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    rc = wish_check(&wish);
-    if (rc != TOOL_OK)
-        return rc;
-    tool_catch_interrupts();
-    up.wait_ns = wish.wait_sec * 1000000000u;
-    up.deadline_ns = tool_now_ns() + up.wait_ns;
-    if (local_root(wish.root, up.root) != 0 || local_root_make(up.root) != 0)
-        return TOOL_FAILED;
-    lock_fd = local_lock(up.root, wish.wait_sec);
-    if (lock_fd < 0)
-        return TOOL_FAILED;
-    rc = run(&up, &wish);
-    close(lock_fd);
-    hosts_destroy(&up.hosts);
-    return rc;
+    return rc == OPTIONS_RUN ? up_command(&wish) : rc;
 }

@@ -44,7 +44,9 @@ int shared_map_open(struct shared_map *map, struct capstan_session *session)
             return -1;
     }
     if (map->nplaces == 0) {
-        tool_error("etcd", "the cluster file names none; copies need it");
+        tool_error("etcd", "the cluster file names none; copies and moves need "
+                           "it: `capstan server add` starts one for a cluster "
+                           "of `capstan up`, else see doc/deploy.md");
         return -1;
     }
     if (read_password(map) != 0)
@@ -67,16 +69,37 @@ void shared_map_close(struct shared_map *map)
         registry_close(map->registry);
     for (unsigned i = 0; i < map->nplaces; i++)
         free(map->places[i]);
+    cluster_destroy(&map->cluster);
     *map = (struct shared_map){0};
 }
 
-static int ask(struct shared_map *map, struct registry_op *op, char **value_out)
+int shared_map_ask(struct shared_map *map, struct registry_op *op,
+                   char **value_out)
 {
     int rc = registry_do(map->registry, op, value_out);
 
     if (rc != 0 && rc != -ESTALE && !map->is_quiet)
         tool_error("etcd", "%s", op->text[0] != '\0' ? op->text : err_text(rc));
     return rc;
+}
+
+/* The session's map is the one that counts. */
+static int follow_session(struct shared_map *map)
+{
+    char error[CLUSTER_TEXT_MAX];
+    struct cluster *next;
+    uint64_t version;
+    const char *text = capstan_session_map(map->session, &version);
+
+    if (map->cluster != NULL && strcmp(map->cluster->text, text) == 0)
+        return 0;
+    if (cluster_parse(text, strlen(text), "the cluster map", &next, error) != 0) {
+        tool_error("map", "%s", error);
+        return -1;
+    }
+    next->before = map->cluster;
+    map->cluster = next;
+    return 0;
 }
 
 static int take(struct shared_map *map, const char *value)
@@ -101,7 +124,7 @@ int shared_map_read(struct shared_map *map)
 {
     struct registry_op op = {.verb = REGISTRY_GET, .key = REGISTRY_MAP};
     char *value = NULL;
-    int rc = ask(map, &op, &value);
+    int rc = shared_map_ask(map, &op, &value);
 
     if (rc != 0)
         return -1;
@@ -109,13 +132,13 @@ int shared_map_read(struct shared_map *map)
     if (value != NULL)
         rc = take(map, value);
     free(value);
-    return rc;
+    return rc == 0 ? follow_session(map) : rc;
 }
 
 /* A copy that serves its target, or begins to meanwhile, must stay.
  * @return 0, 1 (it serves) or -1. */
 static int guard_removal(struct shared_map *map,
-                         const struct capstan_map_edit *edit, char *key,
+                         const struct cluster_edit *edit, char *key,
                          struct registry_op *change)
 {
     struct registry_op op = {.verb = REGISTRY_GET, .key = key};
@@ -123,7 +146,7 @@ static int guard_removal(struct shared_map *map,
     char *value = NULL;
 
     snprintf(key, REGISTRY_KEY_MAX, "targets/%u", edit->target);
-    if (ask(map, &op, &value) != 0)
+    if (shared_map_ask(map, &op, &value) != 0)
         return -1;
     if (value != NULL)
         sscanf(value, "term %*u leader %u", &leader);
@@ -134,17 +157,19 @@ static int guard_removal(struct shared_map *map,
 }
 
 int shared_map_change(struct shared_map *map,
-                      const struct capstan_map_edit *edits, size_t count)
+                      const struct cluster_edit *edits, size_t count)
 {
     struct registry_op op = {
         .verb = REGISTRY_PUT, .key = REGISTRY_MAP, .version = map->seen};
-    char *text, key[REGISTRY_KEY_MAX];
-    int rc = edits[0].is_removal ? guard_removal(map, &edits[0], key, &op) : 0;
+    char *text, key[REGISTRY_KEY_MAX], error[CLUSTER_TEXT_MAX];
+    int rc = edits[0].kind == CLUSTER_EDIT_COPY && edits[0].is_removal
+                 ? guard_removal(map, &edits[0], key, &op)
+                 : 0;
 
     if (rc != 0)
         return rc;
-    if (capstan_map_edit(map->session, edits, count, &text) != 0) {
-        tool_session_error(map->session, "target");
+    if (cluster_edit(map->cluster, edits, (unsigned)count, &text, error) != 0) {
+        tool_error("map", "%s", error);
         return -1;
     }
     op.value = text;
@@ -154,7 +179,7 @@ int shared_map_change(struct shared_map *map,
         free(text);
         return -1;
     }
-    rc = ask(map, &op, NULL);
+    rc = shared_map_ask(map, &op, NULL);
     if (rc == 0)
         map->seen = op.found.version;
     if (rc == 0 && capstan_session_set_map(map->session, text) != 0) {
@@ -162,5 +187,5 @@ int shared_map_change(struct shared_map *map,
         rc = -EINVAL;
     }
     free(text);
-    return rc == 0 ? 0 : rc == -ESTALE ? 1 : -1;
+    return rc == 0 ? follow_session(map) : rc == -ESTALE ? 1 : -1;
 }

@@ -14,6 +14,7 @@
 #include <stdbool.h>
 
 #include "auth/auth.h"
+#include "map/cluster.h"
 #include "registry/registry.h"
 
 #define SHARED_PLACES_MAX 16
@@ -21,6 +22,7 @@
 struct shared_map {
     struct capstan_session *session;
     struct registry *registry;
+    struct cluster *cluster; /* as read or changed last; those before live on */
     uint64_t seen; /* the key's version; 0: there is no such key */
     char password[AUTH_PASSWORD_SIZE];
     char *places[SHARED_PLACES_MAX];
@@ -40,6 +42,10 @@ int shared_map_read(struct shared_map *map);
  *  @return 0; 1: another command was faster, read again, or a copy
  *  that is to go serves its target; -1. */
 int shared_map_change(struct shared_map *map,
-                      const struct capstan_map_edit *edits, size_t count);
+                      const struct cluster_edit *edits, size_t count);
+
+/** registry_do(), which says why it fails, but for -ESTALE. */
+int shared_map_ask(struct shared_map *map, struct registry_op *op,
+                   char **value_out);
 
 #endif

@@ -14,6 +14,7 @@
 
 #include <capstan/cluster.h>
 
+#include "tools/copies/survey.h"
 #include "tools/progress.h"
 #include "tools/tool.h"
 
@@ -25,12 +26,16 @@
     60000000000u /* then a move is given up: it can be repeated                \
                   */
 #define PARTS 1000u
+#define PORT_SKIPS 16u /* after a copy that did not start: its port may be taken */
 
-static void __attribute__((format(printf, 3, 4)))
-say(struct progress *progress, const struct move *move, const char *format, ...)
+static void __attribute__((format(printf, 4, 5)))
+say(const struct moves *moves, struct progress *progress,
+    const struct move *move, const char *format, ...)
 {
     va_list args;
 
+    if (moves->is_quiet)
+        return;
     progress_clear(progress);
     printf("target %u: ", move->target);
     va_start(args, format);
@@ -77,7 +82,7 @@ wait_for(struct move *move, bool is_silent, const char *format, ...)
 
 /* @return true if it took effect; else another turn decides anew. */
 static bool edit(struct moves *moves, struct move *move,
-                 const struct capstan_map_edit *edits, size_t count)
+                 const struct cluster_edit *edits, size_t count)
 {
     int rc = shared_map_change(moves->map, edits, count);
 
@@ -92,119 +97,72 @@ static bool edit(struct moves *moves, struct move *move,
  * Where to.
  */
 
-/* How many copies a server has, and whether it answers, by the first of them.
- */
-struct candidate {
-    const char *name, *node;
-    unsigned load;
-    uint16_t target;
-};
-
-static void look_at(struct capstan_session *session,
-                    struct candidate *candidate)
+static void exclude(struct plan *plan, const char *name, bool is_leaving)
 {
-    struct capstan_copy_place place;
-    struct capstan_target target;
+    const struct cluster_server *server =
+        name != NULL ? cluster_server(plan->cluster, name) : NULL;
 
-    for (size_t i = 0; i < capstan_target_count(session); i++) {
-        capstan_target_info(session, i, &target);
-        for (size_t j = 0;
-             capstan_copy_place(session, target.id, j, &place) == 0; j++) {
-            if (strcmp(place.server, candidate->name) != 0)
-                continue;
-            if (candidate->load++ == 0)
-                candidate->target = target.id;
-            candidate->node = place.node;
-        }
-    }
+    if (server != NULL)
+        plan->servers[server - plan->cluster->servers].is_leaving = is_leaving;
 }
 
-static bool answers(struct capstan_session *session,
-                    const struct candidate *candidate)
+static const struct plan_disk *choose_disk(struct moves *moves,
+                                           const struct move *move)
 {
-    const struct capstan_copy *copy;
-    struct scene scene;
+    const struct plan_disk *disk;
 
-    if (candidate->load == 0)
-        return true; /* there is nobody to ask */
-    if (scene_look(session, candidate->target, &scene) != 0)
-        return false;
-    copy = scene_on(&scene, candidate->name);
-    return copy != NULL && copy->rc == 0;
-}
-
-/* Does another copy, that stays, lie on the same node? */
-static bool shares_node(const struct scene *scene, unsigned from,
-                        const struct candidate *candidate)
-{
-    for (size_t i = 0; i < scene->count; i++)
-        if (scene->places[i].copy != from && candidate->node != NULL &&
-            strcmp(scene->places[i].node, candidate->node) == 0)
-            return true;
-    return false;
-}
-
-static bool may_take(const struct moves *moves, const struct move *move,
-                     const struct scene *scene, const char *server)
-{
+    exclude(&moves->plan, moves->leaves, true);
     for (unsigned i = 0; i < move->navoids; i++)
-        if (strcmp(server, move->avoids[i]) == 0)
-            return false;
-    return scene_on(scene, server) == NULL &&
-           (moves->leaves == NULL || strcmp(server, moves->leaves) != 0);
+        exclude(&moves->plan, move->avoids[i], true);
+    disk = plan_place(&moves->plan, move->target, move->from);
+    for (unsigned i = 0; i < move->navoids; i++)
+        exclude(&moves->plan, move->avoids[i], false);
+    return disk;
 }
 
-/* On a host that has no copy, if there is one; then where the fewest lie.
- * @param is_empty  among servers that have none, so that nobody tells whether
- *                  they run. */
-static const char *choose_among(const struct moves *moves,
-                                const struct move *move,
-                                const struct scene *scene, bool is_empty)
+/* A server that could take the copy if it answered, or NULL. */
+static const char *find_silent(const struct moves *moves,
+                               const struct scene *scene)
 {
-    unsigned from = move->from;
-    struct capstan_session *session = moves->map->session;
-    struct candidate best = {.name = NULL}, at;
-    bool is_apart = false, is_better;
+    const struct plan *plan = &moves->plan;
 
-    for (size_t i = 0; capstan_session_server(session, i) != NULL; i++) {
-        at = (struct candidate){.name = capstan_session_server(session, i)};
-        if (!may_take(moves, move, scene, at.name))
-            continue;
-        look_at(session, &at);
-        if ((at.load == 0) != is_empty)
-            continue;
-        is_better =
-            best.name == NULL ||
-            (is_apart ? !shares_node(scene, from, &at) && at.load < best.load
-                      : !shares_node(scene, from, &at) || at.load < best.load);
-        if (!is_better || !answers(session, &at))
-            continue;
-        best = at;
-        is_apart = !shares_node(scene, from, &at);
-    }
-    return best.name;
-}
-
-/* @return NULL: the move waits until one answers, or has failed. */
-static const char *choose_server(const struct moves *moves, struct move *move,
-                                 const struct scene *scene)
-{
-    struct capstan_session *session = moves->map->session;
-    const char *name = choose_among(moves, move, scene, false);
-
-    if (name == NULL)
-        name = choose_among(moves, move, scene, true);
-    if (name != NULL)
-        return name;
-    for (size_t i = 0; (name = capstan_session_server(session, i)) != NULL; i++)
-        if (may_take(moves, move, scene, name)) {
-            wait_for(move, true,
-                     "server %s, which could take a copy, does not answer",
-                     name);
-            return NULL;
-        }
-    fail(move, "there is no other server that could take a copy");
+    for (unsigned i = 0; i < plan->cluster->servers_count; i++)
+        if (!plan->servers[i].has_answered && !plan->servers[i].is_leaving &&
+            scene_on(scene, plan->cluster->servers[i].name) == NULL)
+            return plan->cluster->servers[i].name;
     return NULL;
+}
+
+/* Set `to`. @return false: the move waits until one answers, or has failed. */
+static bool choose_server(struct moves *moves, struct move *move,
+                          const struct scene *scene)
+{
+    const struct plan_disk *disk = NULL;
+    const char *silent;
+
+    if (moves->plan.cluster != NULL)
+        disk = choose_disk(moves, move);
+    if (disk == NULL || scene_on(scene, disk->server->name) != NULL) {
+        if (survey_take(moves->map, NULL, SURVEY_NS, &moves->plan) != 0) {
+            plan_fini(&moves->plan);
+            move->state = MOVE_FAILED;
+            return false;
+        }
+        disk = choose_disk(moves, move);
+    }
+    if (disk != NULL) {
+        move->to = disk->server->name;
+        move->disk = disk->directory;
+        return true;
+    }
+    silent = find_silent(moves, scene);
+    if (silent != NULL)
+        wait_for(move, true,
+                 "server %s, which could take a copy, does not answer", silent);
+    else
+        fail(move, "there is no other server that could take a copy, and has "
+                   "room for it");
+    return false;
 }
 
 /*
@@ -255,7 +213,7 @@ static bool hand_over(const struct moves *moves, struct move *move,
         wait_for(move, true, "it is to be handed over to server %s: %.200s",
                  heir->server, capstan_session_error(session));
     else
-        say(progress, move, "the copy on server %s serves it now",
+        say(moves, progress, move, "the copy on server %s serves it now",
             heir->server);
     return rc == 0;
 }
@@ -266,21 +224,27 @@ static void let_go(struct moves *moves, struct move *move,
                    const struct scene *scene, const struct capstan_copy *old,
                    const char *to, struct progress *progress)
 {
-    const struct capstan_map_edit edits[] = {
-        {.target = move->target, .is_removal = 1, .copy = old->copy},
+    const struct cluster_edit edits[] = {
+        {.target = move->target,
+         .is_removal = true,
+         .copy = old->copy,
+         .discards = move->discards && to == NULL},
         {.target = move->target,
          .server = to,
          .directory = move->directory,
          .service = move->service,
+         .disk = move->disk,
          .replaces = CAPSTAN_COPY_NONE}};
 
     if (old == scene->leader && !hand_over(moves, move, scene, progress))
         return;
     if (!edit(moves, move, edits, to != NULL ? 2 : 1))
         return;
-    say(progress, move,
-        "server %s has no copy any more; %s there can be deleted", old->server,
-        old->directory);
+    say(moves, progress, move,
+        edits[0].discards
+            ? "server %s deletes %s"
+            : "server %s has no copy any more; %s there can be deleted",
+        old->server, old->directory);
     if (to == NULL)
         move->state = MOVE_ENDED;
     else
@@ -290,15 +254,18 @@ static void let_go(struct moves *moves, struct move *move,
 static void add(struct moves *moves, struct move *move, const char *to,
                 struct progress *progress)
 {
-    const struct capstan_map_edit one = {.target = move->target,
-                                         .server = to,
-                                         .directory = move->directory,
-                                         .service = move->service,
-                                         .replaces = move->from};
+    const struct cluster_edit one = {.target = move->target,
+                                     .server = to,
+                                     .directory = move->directory,
+                                     .service = move->service,
+                                     .disk = move->disk,
+                                     .skips = move->navoids * PORT_SKIPS,
+                                     .fill_mib_s = moves->fill_mib_s,
+                                     .replaces = move->from};
 
     if (!edit(moves, move, &one, 1))
         return;
-    say(progress, move, "server %s gets a copy", to);
+    say(moves, progress, move, "server %s gets a copy", to);
     wait_for(move, false, "the copy on server %s begins", to);
 }
 
@@ -321,14 +288,15 @@ static void step_removal(struct moves *moves, struct move *move,
 }
 
 /* The command is given again: that copy is the new one. */
-static void end_filled(struct move *move, const struct scene *scene,
+static void end_filled(const struct moves *moves, struct move *move,
+                       const struct scene *scene,
                        const struct capstan_copy *copy,
                        struct progress *progress)
 {
     if (!is_filled(move, scene, copy))
         return;
     move->state = MOVE_ENDED;
-    say(progress, move, "the copy on server %s is in sync", copy->server);
+    say(moves, progress, move, "the copy on server %s is in sync", copy->server);
 }
 
 /* There is no new copy yet. */
@@ -338,31 +306,32 @@ static void begin_replacement(struct moves *moves, struct move *move,
                               struct progress *progress)
 {
     bool is_same, is_full = scene->count == CAPSTAN_COPIES_MAX;
-    const char *to =
-        move->is_free ? choose_server(moves, move, scene) : move->to;
+    const struct capstan_copy *there =
+        move->to != NULL ? scene_on(scene, move->to) : NULL;
+    const char *to;
 
-    if (to == NULL)
+    if (move->is_free && (move->to == NULL || (there != NULL && there != old)) &&
+        !choose_server(moves, move, scene))
         return;
-    move->to = to;
+    to = move->to;
     is_same = strcmp(to, old->server) == 0;
-    if (is_same && move->directory == NULL)
+    if (is_same && move->directory == NULL && move->disk == NULL)
         fail(move,
              "server %s has that copy already; --directory puts it on "
              "another of its disks",
              to);
-    else if (is_same && strcmp(move->directory, old->directory) == 0)
-        end_filled(move, scene, old, progress);
+    else if (is_same && move->directory != NULL &&
+             strcmp(move->directory, old->directory) == 0)
+        end_filled(moves, move, scene, old, progress);
     else if (!is_same && scene_on(scene, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
-    else if ((!scene_is_synced(old) && (is_full || !moves->keeps_lost)) ||
-             ((is_same || is_full) && moves->is_forced))
+    else if (scene_is_synced(old)
+                 ? is_full && moves->is_forced
+                 : is_full || !(move->discards || moves->keeps_lost))
         let_go(moves, move, scene, old, to, progress);
-    else if (is_same || is_full)
-        fail(move,
-             "%s, so a copy in sync would go before the new one is "
-             "filled; --force does it all the same",
-             is_same ? "a server has one copy of a target"
-                     : "it cannot have more copies");
+    else if (is_full)
+        fail(move, "it cannot have more copies, so a copy in sync would go "
+                   "before the new one is filled; --force does it all the same");
     else
         add(moves, move, to, progress);
 }
@@ -372,16 +341,37 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
                            const struct capstan_copy *next,
                            struct progress *progress)
 {
-    const struct capstan_map_edit undo = {
-        .target = move->target, .is_removal = 1, .copy = next->copy};
+    const struct cluster_edit undo = {
+        .target = move->target, .is_removal = true, .copy = next->copy};
 
     if (!edit(moves, move, &undo, 1))
         return;
-    say(progress, move, "server %s does not answer, and gets no copy",
+    say(moves, progress, move, "server %s does not answer, and gets no copy",
         next->server);
     move->avoids[move->navoids++] = next->server;
     move->to = NULL;
     wait_for(move, false, "another server is chosen");
+}
+
+/* The command that began it may have had another limit.
+ * @return false: nothing was to be changed. */
+static bool change_rate(struct moves *moves, struct move *move,
+                        const struct capstan_copy *next)
+{
+    const struct cluster_target *entry =
+        cluster_copy(moves->map->cluster, move->target, next->copy);
+    const struct cluster_edit rate = {.kind = CLUSTER_EDIT_RATE,
+                                      .target = move->target,
+                                      .copy = next->copy,
+                                      .fill_mib_s = moves->fill_mib_s};
+
+    if (move->has_rate || entry == NULL || scene_is_synced(next) ||
+        entry->fill_mib_s == moves->fill_mib_s)
+        return false;
+    move->has_rate = edit(moves, move, &rate, 1);
+    if (move->has_rate)
+        wait_for(move, false, "the copy on server %s is being filled", next->server);
+    return true;
 }
 
 static void step_replacement(struct moves *moves, struct move *move,
@@ -395,11 +385,11 @@ static void step_replacement(struct moves *moves, struct move *move,
         wait_for(move, true, "no copy serves it");
     else if (next == NULL)
         begin_replacement(moves, move, scene, old, progress);
-    else if (next->rc != 0 && move->is_free &&
+    else if (next->rc != 0 && !scene_is_synced(next) && move->is_free &&
              move->navoids < MOVE_AVOIDS_MAX && move->since_ns != 0 &&
              tool_now_ns() - move->since_ns > AWAY_NS)
         turn_elsewhere(moves, move, next, progress);
-    else if (is_filled(move, scene, next))
+    else if (!change_rate(moves, move, next) && is_filled(move, scene, next))
         let_go(moves, move, scene, old, NULL, progress);
 }
 
@@ -408,9 +398,8 @@ static void step_addition(struct moves *moves, struct move *move,
 {
     const struct capstan_copy *copy;
 
-    if (move->to == NULL && move->from == CAPSTAN_COPY_NONE)
-        move->to = choose_server(moves, move, scene);
-    if (move->to == NULL && move->from == CAPSTAN_COPY_NONE)
+    if (move->to == NULL && move->from == CAPSTAN_COPY_NONE &&
+        !choose_server(moves, move, scene))
         return;
     copy = move->to != NULL ? scene_on(scene, move->to) : NULL;
     if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->to != NULL)
@@ -420,7 +409,7 @@ static void step_addition(struct moves *moves, struct move *move,
     else if (copy == NULL)
         move->state = MOVE_ENDED;
     else
-        end_filled(move, scene, copy, progress);
+        end_filled(moves, move, scene, copy, progress);
 }
 
 static void step(struct moves *moves, struct move *move,
@@ -440,7 +429,7 @@ static void step(struct moves *moves, struct move *move,
         step_replacement(moves, move, &scene, old, progress);
     else if (move->is_removal) {
         move->state = MOVE_ENDED;
-        say(progress, move, "that copy is gone");
+        say(moves, progress, move, "that copy is gone");
     } else
         step_addition(moves, move, &scene, progress);
 }
@@ -463,7 +452,7 @@ static void show_progress(const struct moves *moves, struct progress *progress)
     uint64_t done = 0;
 
     for (unsigned i = 0; i < moves->count; i++)
-        done += moves->list[i].state == MOVE_WAITS
+        done += moves->list[i].state <= MOVE_WAITS
                     ? PARTS - moves->list[i].lacking
                     : PARTS;
     progress_add(progress, done > progress->done ? done - progress->done : 0);
@@ -474,9 +463,21 @@ static void say_waits(const struct moves *moves, struct progress *progress,
 {
     for (unsigned i = 0; i < moves->count; i++)
         if (moves->list[i].state == MOVE_WAITS)
-            say(progress, &moves->list[i], "%s", moves->list[i].waits_for);
+            say(moves, progress, &moves->list[i], "%s", moves->list[i].waits_for);
     progress_clear(progress);
-    puts(why);
+    if (!moves->is_quiet)
+        puts(why);
+}
+
+static bool is_due(const struct moves *moves, const struct move *move)
+{
+    if (move->state != MOVE_BEGINS || moves->at_once == 0)
+        return move->state <= MOVE_WAITS;
+    for (unsigned i = 0; i < moves->count; i++)
+        if (moves->list[i].state == MOVE_WAITS &&
+            moves->list[i].target == move->target)
+            return false;
+    return count_in(moves, MOVE_WAITS) < moves->at_once;
 }
 
 /* A copy that has just been added answers after a moment. */
@@ -492,7 +493,7 @@ static bool is_over(const struct moves *moves, struct progress *progress)
     return false;
 }
 
-int moves_run(struct moves *moves)
+static int run(struct moves *moves)
 {
     const struct timespec pause = {0, TURN_NS};
     struct progress progress;
@@ -508,7 +509,7 @@ int moves_run(struct moves *moves)
             return TOOL_FAILED;
         for (unsigned i = 0; i < moves->count && !tool_interrupted(); i++) {
             move = &moves->list[i];
-            if (move->state == MOVE_BEGINS || move->state == MOVE_WAITS)
+            if (is_due(moves, move))
                 step(moves, move, &progress);
         }
         show_progress(moves, &progress);
@@ -522,4 +523,12 @@ int moves_run(struct moves *moves)
     }
     progress_stop(&progress);
     return count_in(moves, MOVE_ENDED) == moves->count ? TOOL_OK : TOOL_FAILED;
+}
+
+int moves_run(struct moves *moves)
+{
+    int rc = run(moves);
+
+    plan_fini(&moves->plan);
+    return rc;
 }

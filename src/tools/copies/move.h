@@ -16,6 +16,7 @@
 #define CAPSTAN_TOOLS_COPIES_MOVE_H
 
 #include "tools/copies/map.h"
+#include "tools/copies/plan.h"
 #include "tools/copies/scene.h"
 
 #define MOVE_AVOIDS_MAX 8u
@@ -34,12 +35,16 @@ struct move {
     bool is_removal;       /* there is no new one */
     const char *directory; /* of the new one; or NULL */
     const char *service;   /* the same */
+    const char *disk;      /* without `directory`: it lies below; or NULL */
+    bool discards; /* the old copy stays until the new one is in sync, whatever
+                      it lacks; then its server deletes it */
 
     bool is_free; /* `to` was not given: another will do, but for those that */
     const char *avoids[MOVE_AVOIDS_MAX]; /* did not answer */
     unsigned navoids;
 
     enum move_state state;
+    bool has_rate; /* it was set once: two commands do not take turns */
     char waits_for[CAPSTAN_ERROR_TEXT_MAX];
     uint64_t since_ns; /* it has waited for something that does not answer */
     unsigned lacking;  /* of 1000 parts of the new copy */
@@ -53,6 +58,11 @@ struct moves {
     bool is_forced;     /* though fewer copies are in sync then */
     bool keeps_lost;    /* a lost copy stays until the new one is in sync */
     bool is_left;       /* do not wait until copies are in sync */
+    bool is_quiet;      /* print failures alone */
+    unsigned at_once;   /* moves under way, one of a target; 0: all */
+    uint32_t fill_mib_s; /* of each replacement; 0: no limit */
+
+    struct plan plan; /* for choices of servers; moves_run() makes and ends it */
 };
 
 /** Carry all out. @return TOOL_OK, or TOOL_FAILED: some are not over. */

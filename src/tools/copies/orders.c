@@ -4,13 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <capstan/cluster.h>
 
 #include "base/mem.h"
 #include "tools/copies/move.h"
-#include "tools/local/local.h"
+#include "tools/copies/raise.h"
 #include "tools/tool.h"
 
 typedef int order_fn(struct moves *moves, const char *operand,
@@ -161,25 +160,6 @@ bool order_is_known(const char *name)
     return find(name) < ORDERS;
 }
 
-/* What `capstan up` wrote is to say the same. */
-static void keep_file(struct capstan_session *session, const char *file)
-{
-    uint64_t version;
-    const char *text = capstan_session_map(session, &version);
-    char root[PATH_MAX], *slash;
-
-    if (version == 0 || !local_is_cluster_file(file) ||
-        realpath(file, root) == NULL)
-        return;
-    slash = strrchr(root, '/');
-    if (strcmp(slash, "/cluster.yaml") != 0) /* a copy of it */
-        return;
-    *slash = '\0';
-    /* An `up` that is at work looks at the map itself. */
-    if (access(root, W_OK) == 0 && !local_is_locked(root))
-        local_map_keep(root, version, text);
-}
-
 static int carry_out(struct moves *moves, order_fn *prepare,
                      const char *operand, const struct order *order)
 {
@@ -224,7 +204,7 @@ int order_run(struct capstan_session *session, char **operands, int count,
     tool_catch_interrupts();
     if (shared_map_open(&map, session) == 0 && shared_map_read(&map) == 0) {
         rc = carry_out(&moves, prepare, operands[1], order);
-        keep_file(session, order->file);
+        copies_keep_file(session, order->file);
     }
     shared_map_close(&map);
     return rc;

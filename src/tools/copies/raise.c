@@ -3,11 +3,12 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <capstan/cluster.h>
 
 #include "base/mem.h"
-#include "tools/copies/move.h"
+#include "tools/copies/balance.h"
 #include "tools/local/local.h"
 #include "tools/tool.h"
 
@@ -60,11 +61,48 @@ int copies_pull_map(const char *root)
     return look(root, NULL);
 }
 
+void copies_keep_file(struct capstan_session *session, const char *file)
+{
+    uint64_t version;
+    const char *text = capstan_session_map(session, &version);
+    char root[PATH_MAX], *slash;
+
+    if (version == 0 || !local_is_cluster_file(file) ||
+        realpath(file, root) == NULL)
+        return;
+    slash = strrchr(root, '/');
+    if (strcmp(slash, "/cluster.yaml") != 0) /* a copy of it */
+        return;
+    *slash = '\0';
+    /* An `up` that is at work looks at the map itself. */
+    if (access(root, W_OK) == 0 && !local_is_locked(root))
+        local_map_keep(root, version, text);
+}
+
 bool copies_etcd_has_moved(const char *root)
 {
     bool has_moved = false;
 
     return look(root, &has_moved) == 0 && has_moved;
+}
+
+int copies_add_server(const char *root, const struct cluster_edit *server)
+{
+    const struct tool_place place = {.root = root};
+    struct capstan_session *session;
+    struct shared_map map;
+    int rc;
+
+    if (tool_session_open(&place, &session) != TOOL_OK)
+        return -1;
+    rc = shared_map_open(&map, session);
+    if (rc == 0)
+        rc = balance_add(&map, server) == TOOL_OK ? 0 : -1;
+    if (keep(root, session) != 0)
+        rc = -1;
+    shared_map_close(&map);
+    capstan_session_close(&session);
+    return rc;
 }
 
 /* The copies that a target lacks come one after the other. */

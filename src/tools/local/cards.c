@@ -179,15 +179,15 @@ void cards_read(const char *root, struct local_shape *shape,
     tool_path(path, "%s/cluster.yaml", root);
     file = fopen(path, "re");
     while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
+        local_is_server_line(line, &server);
         if (sscanf(line, " %7[a-z]: '%63[^']'", word, address) != 2 ||
             strcmp(word, key) != 0)
             continue;
         if (hosts->count == 0)
             memcpy(shape->rdma, address, sizeof(address));
-        else if (server / hosts->each < hosts->count)
-            memcpy(hosts->list[server / hosts->each].rdma, address,
+        else if (hosts_of_server(hosts, server) != HOSTS_NONE)
+            memcpy(hosts->list[hosts_of_server(hosts, server)].rdma, address,
                    sizeof(address));
-        server++;
     }
     if (file != NULL)
         fclose(file);

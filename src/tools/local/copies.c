@@ -10,7 +10,7 @@
 /* What may fail together: a host, or a server of this machine. */
 static unsigned groups(const struct local_shape *shape)
 {
-    return shape->hosts != NULL ? shape->hosts->count : shape->servers;
+    return shape->hosts != NULL ? shape->hosts->count : local_count(shape);
 }
 
 unsigned local_copies_each(const struct local_shape *shape)
@@ -28,6 +28,14 @@ int local_copies_check(const struct local_shape *shape)
     return -1;
 }
 
+unsigned local_target_id(const struct local_shape *shape, unsigned server,
+                         unsigned n)
+{
+    return shape->is_round_robin
+               ? (n - 1) * (shape->servers - shape->added) + server
+               : (server - 1) * shape->targets + n;
+}
+
 /* Copy k of the i-th target of a group lies 1 + (i + k - 1) groups further,
  * which differs for each k. */
 unsigned local_copy_target(const struct local_shape *shape, unsigned server,
@@ -39,20 +47,28 @@ unsigned local_copy_target(const struct local_shape *shape, unsigned server,
     unsigned further = 1 + (i + k) % (ngroups - 1);
     unsigned group = ((server - 1) / each + ngroups - further) % ngroups;
 
-    return (group * each + (server - 1) % each) * shape->targets + i + 1;
+    return local_target_id(shape, group * each + (server - 1) % each + 1, i + 1);
 }
 
-int local_copies_make(const char *root, unsigned first, unsigned servers,
-                      unsigned copies_each)
+int local_copies_make(const char *root, const struct local_shape *shape,
+                      unsigned first, unsigned servers)
 {
     char path[PATH_MAX];
 
-    for (unsigned server = first; server < first + servers; server++)
-        for (unsigned n = 1; n <= copies_each; n++) {
+    for (unsigned server = first; server < first + servers; server++) {
+        bool is_later = server > shape->servers - shape->added;
+
+        if (!local_has(shape, server))
+            continue;
+        tool_path(path, "%s/s%u", root, server);
+        if (is_later && local_directory_make(path) != 0)
+            return -1;
+        for (unsigned n = 1; !is_later && n <= local_copies_each(shape); n++) {
             tool_path(path, "%s/s%u/c%u", root, server, n);
             if (local_directory_make(path) != 0)
                 return -1;
         }
+    }
     return 0;
 }
 
@@ -69,9 +85,10 @@ int local_targets_replace(const char *root, const struct local_shape *shape,
         unsigned n = i % shape->targets + 1;
 
         tool_path(path, "%s/s%u/t%u", root, server, n);
-        if (access(path, F_OK) == 0)
+        if (!local_has(shape, server) || server > shape->servers - shape->added ||
+            access(path, F_OK) == 0)
             continue;
-        if (local_etcd_knows(root, shape, (server - 1) * shape->targets + n,
+        if (local_etcd_knows(root, shape, local_target_id(shape, server, n),
                              &has_copies) != 0 ||
             (has_copies && local_directory_make(path) != 0))
             return -1;

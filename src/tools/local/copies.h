@@ -25,9 +25,14 @@ int local_copies_check(const struct local_shape *shape);
 unsigned local_copy_target(const struct local_shape *shape, unsigned server,
                            unsigned n);
 
-/** Make the copies' directories of these servers. @return 0 or -1. */
-int local_copies_make(const char *root, unsigned first, unsigned servers,
-                      unsigned copies_each);
+/** The id of the target that a server has in directory `n` on the first day. */
+unsigned local_target_id(const struct local_shape *shape, unsigned server,
+                         unsigned n);
+
+/** Make the copies' directories of these servers; of those that came later, the
+ *  one in which they get copies. @return 0 or -1. */
+int local_copies_make(const char *root, const struct local_shape *shape,
+                      unsigned first, unsigned servers);
 
 /**
  * Make the directories of these servers' own targets that are missing. Only of

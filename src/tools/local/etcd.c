@@ -15,6 +15,7 @@
 
 #define PACKAGE "etcd-server"
 #define PORT_WORDS "# members of etcd reach each other at port "
+#define HOSTS_WORDS "# members of etcd run on hosts "
 #define LIST_WORD "etcd:"
 #define NEW_NAME "etcd.new"
 /* Of its log. */
@@ -38,11 +39,29 @@ static void name_member(char name[LOCAL_NAME_MAX], unsigned member)
 
 unsigned local_etcd_members(const struct local_shape *shape)
 {
-    if (shape->copies < 2)
-        return 0;
+    if (shape->etcd_count > 0 || shape->copies < 2)
+        return shape->etcd_count;
     return shape->hosts != NULL && shape->hosts->count >= ETCD_MEMBERS_MAX
                ? ETCD_MEMBERS_MAX
                : 1;
+}
+
+unsigned local_etcd_host(const struct local_shape *shape, unsigned n)
+{
+    unsigned index = shape->etcd_count > 0
+                         ? hosts_index(shape->hosts, shape->etcd_hosts[n])
+                         : HOSTS_NONE;
+
+    return index != HOSTS_NONE ? index : n % shape->hosts->count;
+}
+
+unsigned local_etcd_index(const struct local_etcd *etcd, unsigned member)
+{
+    unsigned i = 0;
+
+    while (i < etcd->members && etcd->hosts[i] != member)
+        i++;
+    return i;
 }
 
 /* The length of HOST in HOST:PORT. */
@@ -114,10 +133,13 @@ void local_etcd_choose(const char *root, const struct local_shape *shape,
 
     *etcd = (struct local_etcd){.members = local_etcd_members(shape)};
     for (unsigned i = 0; i < etcd->members; i++) {
+        const struct hosts *hosts = shape->hosts;
+        unsigned host = hosts != NULL ? local_etcd_host(shape, i) : 0;
         const char *address =
-            shape->hosts != NULL ? shape->hosts->list[i].address : "127.0.0.1";
+            hosts != NULL ? hosts->list[host].address : "127.0.0.1";
         bool is_ipv6 = strchr(address, ':') != NULL;
 
+        etcd->hosts[i] = hosts != NULL ? hosts_number(hosts, host) : 1;
         snprintf(etcd->places[i], ETCD_PLACE_MAX, "%s%s%s:%u",
                  is_ipv6 ? "[" : "", address, is_ipv6 ? "]" : "", ports[0]);
     }
@@ -134,27 +156,20 @@ void local_etcd_choose(const char *root, const struct local_shape *shape,
 
 void local_etcd_print(FILE *file, const struct local_etcd *etcd)
 {
-    if (etcd->members > 0 && etcd->port != 0)
-        fprintf(file, PORT_WORDS "%u\n", etcd->port);
-    local_etcd_print_list(file, etcd);
-}
-
-bool local_etcd_renumber(FILE *file, const struct local_etcd *etcd,
-                         const char *line)
-{
-    if (strncmp(line, PORT_WORDS, strlen(PORT_WORDS)) != 0)
-        return false;
-    fprintf(file, PORT_WORDS "%u\n", etcd->port);
-    return true;
-}
-
-void local_etcd_print_list(FILE *file, const struct local_etcd *etcd)
-{
     if (etcd->members == 0)
         return;
+    if (etcd->port != 0)
+        fprintf(file, PORT_WORDS "%u\n" HOSTS_WORDS "%u %u %u\n", etcd->port,
+                etcd->hosts[0], etcd->hosts[1], etcd->hosts[2]);
     fputs(LIST_WORD "\n", file);
     for (unsigned i = 0; i < etcd->members; i++)
         fprintf(file, "  - '%s'\n", etcd->places[i]);
+}
+
+bool local_etcd_is_comment(const char *line)
+{
+    return strncmp(line, PORT_WORDS, strlen(PORT_WORDS)) == 0 ||
+           strncmp(line, HOSTS_WORDS, strlen(HOSTS_WORDS)) == 0;
 }
 
 void local_etcd_read(const char *root, struct local_etcd *etcd)
@@ -163,7 +178,7 @@ void local_etcd_read(const char *root, struct local_etcd *etcd)
     bool is_list = false;
     FILE *file;
 
-    *etcd = (struct local_etcd){.members = 0};
+    *etcd = (struct local_etcd){.hosts = {1, 2, 3}};
     tool_path(path, "%s/cluster.yaml", root);
     file = fopen(path, "re");
     while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
@@ -174,6 +189,8 @@ void local_etcd_read(const char *root, struct local_etcd *etcd)
         }
         is_list = strcmp(line, LIST_WORD "\n") == 0;
         sscanf(line, PORT_WORDS "%u", &etcd->port);
+        sscanf(line, HOSTS_WORDS "%u %u %u", &etcd->hosts[0], &etcd->hosts[1],
+               &etcd->hosts[2]);
     }
     if (file != NULL)
         fclose(file);
@@ -187,7 +204,7 @@ int local_etcd_find(char *path)
 {
     if (local_search_path("etcd", path))
         return 0;
-    tool_error("etcd", "not found in PATH: servers agree on copies by it; on "
+    tool_error("etcd", "not found in PATH: servers agree on copies and moves by it; on "
                        "Debian: apt install " PACKAGE);
     return -1;
 }
@@ -203,7 +220,7 @@ bool local_etcd_runs(const char *root, unsigned member)
 static void print_peer(char url[URL_MAX], const struct local_etcd *etcd,
                        unsigned member)
 {
-    const char *place = etcd->places[member - 1];
+    const char *place = etcd->places[local_etcd_index(etcd, member)];
 
     if (etcd->port == 0) /* a socket in its directory */
         snprintf(url, URL_MAX, "unix://members:0");
@@ -216,12 +233,12 @@ static void print_all(char list[LIST_MAX], const struct local_etcd *etcd)
 {
     size_t len = 0;
 
-    for (unsigned i = 1; i <= etcd->members; i++) {
+    for (unsigned i = 0; i < etcd->members; i++) {
         char url[URL_MAX];
 
-        print_peer(url, etcd, i);
+        print_peer(url, etcd, etcd->hosts[i]);
         len += (size_t)snprintf(list + len, LIST_MAX - len, "%setcd%u=%s",
-                                i > 1 ? "," : "", i, url);
+                                i > 0 ? "," : "", etcd->hosts[i], url);
     }
 }
 
@@ -265,7 +282,8 @@ static pid_t start(const char *root, const char *name, const char *program,
 
     tool_path(directory, "%s/%s", root, name);
     tool_path(data, "%s/%u", directory, etcd->port);
-    snprintf(client, sizeof(client), "http://%s", etcd->places[member - 1]);
+    snprintf(client, sizeof(client), "http://%s",
+             etcd->places[local_etcd_index(etcd, member)]);
     print_peer(peer, etcd, member);
     print_all(all, etcd);
     if (mkdir(directory, 0700) != 0 && errno != EEXIST) {
@@ -287,7 +305,7 @@ int local_etcd_start(const char *root, unsigned member)
     if (local_process(root, name) != 0)
         return 1;
     local_etcd_read(root, &etcd);
-    if (member > etcd.members) {
+    if (local_etcd_index(&etcd, member) == etcd.members) {
         tool_error(root, "cluster.yaml names no etcd for this host");
         return -1;
     }
@@ -378,11 +396,11 @@ static int replace_member(const char *root, const char *name, unsigned member,
     if (auth != AUTH_NONE && read_password(root, "secret", password, text) != 0)
         return -1;
     print_peer(peer, etcd, member);
-    for (unsigned i = 1; i <= etcd->members && rc != 0; i++) {
-        if (i == member)
+    for (unsigned i = 0; i < etcd->members && rc != 0; i++) {
+        if (etcd->hosts[i] == member)
             continue;
-        print_peer(other, etcd, i);
-        rc = etcd_replace(etcd->places[i - 1], other, peer,
+        print_peer(other, etcd, etcd->hosts[i]);
+        rc = etcd_replace(etcd->places[i], other, peer,
                           auth != AUTH_NONE ? password : NULL, ASK_MS, text);
     }
     return rc == 0 && local_etcd_remove(root, member) == 0 &&
@@ -477,7 +495,8 @@ int local_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
     local_etcd_read(root, &etcd);
     for (unsigned i = 0;; i++) {
         const char *place =
-            etcd.places[member != 0 ? member - 1 : i % etcd.members];
+            etcd.places[member != 0 ? local_etcd_index(&etcd, member)
+                                    : i % etcd.members];
 
         rc = set_auth(root, place, auth, old, text);
         if (rc == 0)

@@ -2,7 +2,8 @@
 /*
  * The etcd in which the servers of a cluster with copies agree, as `up` makes
  * it: one member on this machine or the first of two hosts, or three on the
- * first three hosts.
+ * first three hosts. A cluster without copies gets one member when it grows.
+ * They stay where they are until --etcd-hosts names others.
  *
  *     ROOT/etcdN/PORT/     what member N keeps; PORT is that between members
  *     ROOT/etcdN/secret    the one that it was locked with
@@ -17,7 +18,7 @@
  * A member has promised the others to keep what it has. One that has lost it
  * must not come back under its old identity: it leaves, and joins as a new one.
  *
- * Units    members count from 1.
+ * Units    a member has the number of its host; 1 on this machine alone.
  * Threads  one.
  * Failure  said on stderr.
  */
@@ -28,7 +29,6 @@
 
 #include <stdio.h>
 
-#define ETCD_MEMBERS_MAX 3
 #define ETCD_PORTS 2 /* for clients, and between members */
 #define ETCD_PLACE_MAX (HOSTS_ADDRESS_MAX + 8)
 
@@ -36,24 +36,28 @@ struct local_etcd {
     unsigned members; /* 0: the cluster has none */
     unsigned port;    /* between them; 0: there is one */
     char places[ETCD_MEMBERS_MAX][ETCD_PLACE_MAX]; /* HOST:PORT for clients */
+    unsigned hosts[ETCD_MEMBERS_MAX];              /* the members' numbers */
 };
 
-/** Which host has members: the first `count` have one each; 1: this machine. */
+/** How many members the cluster has, or is to have. */
 unsigned local_etcd_members(const struct local_shape *shape);
+
+/** Where the host of the n-th of them, from 0, is in shape->hosts. */
+unsigned local_etcd_host(const struct local_shape *shape, unsigned n);
+
+/** Which of them this member is, from 0; etcd->members: none. */
+unsigned local_etcd_index(const struct local_etcd *etcd, unsigned member);
 
 /** Say where members will be. The cluster file that is there may have some. */
 void local_etcd_choose(const char *root, const struct local_shape *shape,
                        const unsigned ports[ETCD_PORTS],
                        struct local_etcd *etcd_out);
 
-/** The lines of the cluster file; and those without the port between members,
- *  which stand elsewhere once a command has changed the file. */
+/** Print the lines of the cluster file. */
 void local_etcd_print(FILE *file, const struct local_etcd *etcd);
-void local_etcd_print_list(FILE *file, const struct local_etcd *etcd);
 
-/** If the line has the port between members, print it with theirs. */
-bool local_etcd_renumber(FILE *file, const struct local_etcd *etcd,
-                         const char *line);
+/** Is it one of their comments? Commands put those at the head of the file. */
+bool local_etcd_is_comment(const char *line);
 void local_etcd_read(const char *root, struct local_etcd *etcd_out);
 
 /** Find the program. @return 0, or -1: it says which package has it. */

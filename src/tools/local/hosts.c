@@ -6,6 +6,7 @@
  *     root /scratch/capstan
  *     agent ssh -i key
  *     host node1
+ *     left                 a host had the next number
  *
  * Hosts are named in the cluster file by address. Debian's /etc/hosts leads a
  * host's own name to 127.0.1.1: a server that took its address from there
@@ -41,6 +42,23 @@ static bool is_name(const char *name, size_t len)
            strspn(name, letters) >= len;
 }
 
+unsigned hosts_find(const struct hosts *hosts, const char *name)
+{
+    for (unsigned i = 0; i < hosts->count; i++)
+        if (strcmp(hosts->list[i].name, name) == 0)
+            return i;
+    return HOSTS_NONE;
+}
+
+bool hosts_has_servers(const struct hosts *hosts, unsigned index,
+                       const struct local_shape *shape)
+{
+    for (unsigned i = 0; i < hosts->each; i++)
+        if (local_has(shape, hosts_first(hosts, index) + i))
+            return true;
+    return false;
+}
+
 static int add_host(struct hosts *hosts, const char *name, size_t len)
 {
     struct hosts_host *list;
@@ -51,11 +69,10 @@ static int add_host(struct hosts *hosts, const char *name, size_t len)
         tool_error("--hosts", "'%s' is not the name of a host", text);
         return -1;
     }
-    for (unsigned i = 0; i < hosts->count; i++)
-        if (strcmp(hosts->list[i].name, text) == 0) {
-            tool_error("--hosts", "%s is named twice", text);
-            return -1;
-        }
+    if (hosts_find(hosts, text) != HOSTS_NONE) {
+        tool_error("--hosts", "%s is named twice", text);
+        return -1;
+    }
     list = hosts->count < HOSTS_MAX
                ? realloc(hosts->list, (hosts->count + 1) * sizeof(*list))
                : NULL;
@@ -64,7 +81,7 @@ static int add_host(struct hosts *hosts, const char *name, size_t len)
         return -1;
     }
     hosts->list = list;
-    list[hosts->count] = (struct hosts_host){.address = ""};
+    list[hosts->count] = (struct hosts_host){.skipped = hosts->skipped};
     snprintf(list[hosts->count++].name, HOSTS_NAME_MAX, "%s", text);
     return 0;
 }
@@ -109,6 +126,8 @@ static bool read_line(struct hosts *hosts, const char *line)
 {
     if (strncmp(line, "each ", 5) == 0)
         hosts->each = (unsigned)atoi(line + 5);
+    else if (strcmp(line, "left") == 0)
+        hosts->skipped++;
     else if (strncmp(line, "root ", 5) == 0)
         tool_path(hosts->root, "%s", line + 5);
     else if (strncmp(line, "agent ", 6) == 0)
@@ -165,8 +184,11 @@ int hosts_write(const char *root, const struct hosts *hosts)
     fprintf(file, "each %u\nroot %s\n", hosts->each, hosts->root);
     if (hosts->agent[0] != '\0')
         fprintf(file, "agent %s\n", hosts->agent);
-    for (unsigned i = 0; i < hosts->count; i++)
-        fprintf(file, "host %s\n", hosts->list[i].name);
+    for (unsigned n = 1; n <= hosts->count + hosts->skipped; n++)
+        if (hosts_index(hosts, n) == HOSTS_NONE)
+            fputs("left\n", file);
+        else
+            fprintf(file, "host %s\n", hosts->list[hosts_index(hosts, n)].name);
     bad = ferror(file);
     if (fclose(file) == 0 && !bad && rename(next, path) == 0)
         return 0;
@@ -295,8 +317,10 @@ int hosts_find_addresses(struct hosts *hosts)
     struct hosts_host *own = NULL;
 
     for (unsigned i = 0; i < hosts->count; i++) {
-        int rc = look_up(&hosts->list[i]);
+        int rc;
 
+        hosts->list[i].address[0] = '\0';
+        rc = look_up(&hosts->list[i]);
         if (rc < 0)
             return -1;
         if (rc > 0 && own != NULL) {
@@ -325,10 +349,11 @@ bool hosts_have_moved(const char *root, const struct hosts *hosts)
     tool_path(path, "%s/cluster.yaml", root);
     file = fopen(path, "re");
     while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
+        local_is_server_line(line, &server);
         if (sscanf(line, "    node: '%63[^']'", address) != 1 ||
-            server / hosts->each >= hosts->count)
+            hosts_of_server(hosts, server) == HOSTS_NONE)
             continue;
-        host = &hosts->list[server++ / hosts->each];
+        host = &hosts->list[hosts_of_server(hosts, server)];
         has_moved |= strcmp(host->address, address) != 0 &&
                      strcmp(host->rdma, address) != 0;
     }

@@ -3,7 +3,7 @@
  * A cluster on several hosts, as `up --hosts` makes it.
  *
  * Each host has the same root with its own servers: s1 .. sEACH are the first
- * host's, and so on. One machine controls: there `up` and `down` run. It has an
+ * host's, and so on; the numbers of a host that has left stay unused. One machine controls: there `up` and `down` run. It has an
  * agent (ssh, srun) start a shell on each host, and the shell reads a script
  * that runs `capstan part`, which starts or stops the servers of that host. All
  * that users have typed, and the secret, travel in the script: no other shell
@@ -34,6 +34,7 @@ struct hosts_host {
     char name[HOSTS_NAME_MAX];       /* for the agent, with its user@ */
     char address[HOSTS_ADDRESS_MAX]; /* for servers and clients, as digits */
     char rdma[RDMA_ADDRESS_MAX];     /* of its card, or "": local/cards.h */
+    unsigned skipped;                /* hosts before it that have left */
 };
 
 struct hosts {
@@ -42,7 +43,44 @@ struct hosts {
     char root[PATH_MAX];         /* as typed: symlinks differ between hosts */
     char agent[HOSTS_AGENT_MAX]; /* a shell's words; "": srun or ssh */
     struct hosts_host *list;
+    unsigned skipped; /* all that have left */
 };
+
+#define HOSTS_NONE HOSTS_MAX
+
+/** The number of a host of the list, from 1. It keeps it. */
+static inline unsigned hosts_number(const struct hosts *hosts, unsigned index)
+{
+    return index + 1 + hosts->list[index].skipped;
+}
+
+/** Where the host of this number is in the list, or HOSTS_NONE. */
+static inline unsigned hosts_index(const struct hosts *hosts, unsigned number)
+{
+    for (unsigned i = 0; i < hosts->count; i++)
+        if (hosts_number(hosts, i) == number)
+            return i;
+    return HOSTS_NONE;
+}
+
+/** The same for the host of a server. */
+static inline unsigned hosts_of_server(const struct hosts *hosts, unsigned server)
+{
+    return hosts_index(hosts, (server - 1) / hosts->each + 1);
+}
+
+/** The number of a host's first server. */
+static inline unsigned hosts_first(const struct hosts *hosts, unsigned index)
+{
+    return (hosts_number(hosts, index) - 1) * hosts->each + 1;
+}
+
+/** Where the host of this name is in the list, or HOSTS_NONE. */
+unsigned hosts_find(const struct hosts *hosts, const char *name);
+
+/** Has a host any server in the cluster? */
+bool hosts_has_servers(const struct hosts *hosts, unsigned index,
+                       const struct local_shape *shape);
 
 /** Take a list of names, with a comma, a space or a line's end between them.
  *  @return 0; -1: none, a name twice, or one that is none. */
@@ -102,7 +140,7 @@ struct hosts_task {
 int hosts_start(const struct hosts_task *task);
 
 /** Is the program there that members of etcd need? @return 0 or -1. */
-int hosts_find_etcd(const struct hosts *hosts, uint64_t wait_sec);
+int hosts_find_etcd(const struct local_shape *shape, uint64_t wait_sec);
 
 /** Only fill task->cards. @return 0 or -1. */
 int hosts_find_cards(const struct hosts_task *task);

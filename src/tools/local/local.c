@@ -5,30 +5,20 @@
  *
  *     # capstan up: cluster ID servers N targets N stripe_size N provider P
  *
- * so shape and ports are replaced together, by one rename. Who may join is read
+ * so shape and ports are replaced together, by one rename. That line stays as it
+ * is when the cluster grows: the servers below it count. Who may join is read
  * from where servers read it, the line `auth:`; without it, as `up` of version
  * 0.1 wrote the file, everybody may.
- *
- * Ports are chosen at random outside the range from which the kernel takes
- * those of outgoing connections: one of them could hold the port of a server
- * that is being restarted, and a client that calls a port of that range while
- * nobody listens may reach itself. All are held until all are known, so that
- * they differ; then they are let go, and another process may take one before
- * our server does. The server then says so (its exit status) and `up` writes
- * the file anew.
  */
 #include "tools/local/local.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/random.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -40,17 +30,13 @@
 #include "tools/local/copies.h"
 #include "tools/local/etcd.h"
 #include "tools/local/hosts.h"
+#include "tools/local/ports.h"
 #include "tools/tool.h"
-
-#define PORT_FIRST 10000u
-#define PORT_LAST 65535u
-#define PORTS_ENOUGH 2000u
-#define PORT_TRIES 20
-#define PORTS_MAX (LOCAL_HERE_MAX * LOCAL_TARGETS_MAX + ETCD_PORTS)
 
 #define ROOT_LEN_MAX (PATH_MAX - 64) /* what is below it still fits */
 #define SHAPE_WORDS "# capstan up: cluster "
 #define COPIES_WORDS "# copies of each target: "
+#define ROUND_WORDS "# ids of targets go round the servers\n"
 #define SHAPE_FORMAT                                                           \
     SHAPE_WORDS "%" SCNx64 " servers %u targets %u stripe_size %" SCNu32       \
                 " provider %63s"
@@ -240,30 +226,59 @@ static unsigned servers_max(const char *root)
     return access(path, F_OK) == 0 ? LOCAL_SERVERS_MAX : LOCAL_HERE_MAX;
 }
 
-/* The rest of the shape. @return false if the word for auth is not known. */
-static bool read_more(FILE *file, enum auth_kind *auth_out,
-                      unsigned *copies_out)
+/* A server that was put into the map by hand is not for `up` to start. */
+static bool is_own_directory(const char *line, unsigned server)
 {
-    char line[2 * PATH_MAX], *word;
+    char end[LOCAL_NAME_MAX + 4];
 
-    *auth_out = AUTH_NONE;
-    *copies_out = 1;
+    snprintf(end, sizeof(end), "/s%u'\n", server);
+    return server > 0 && strncmp(line, "    directory: ", 15) == 0 &&
+           strstr(line, end) != NULL;
+}
+
+/* The rest of the shape. Copies that were added while it ran are in no comment.
+ * @return false if the word for auth is not known. */
+static bool read_more(FILE *file, struct local_shape *shape)
+{
+    unsigned first_servers = shape->servers, server = 0, entries = 0, id;
+    char line[2 * PATH_MAX], *word;
+    bool is_known = true;
+
+    shape->auth = AUTH_NONE;
+    shape->copies = 1;
+    memset(shape->is_removed, true, sizeof(shape->is_removed));
     while (fgets(line, sizeof(line), file) != NULL) {
-        if (sscanf(line, COPIES_WORDS "%u", copies_out) == 1)
-            continue;
-        if (strncmp(line, "auth:", 5) != 0)
-            continue;
-        word = line + 5 + strspn(line + 5, " '\"");
-        word[strcspn(word, " '\"#\r\n")] = '\0';
-        return auth_kind_find(word, auth_out);
+        sscanf(line, COPIES_WORDS "%u", &shape->copies);
+        shape->is_round_robin |= strcmp(line, ROUND_WORDS) == 0;
+        if (local_is_server_line(line, &server) ? server <= first_servers
+                                                : is_own_directory(line, server)) {
+            shape->is_removed[server - 1] = false;
+            shape->servers = server > shape->servers ? server : shape->servers;
+        } else if (sscanf(line, " - id:%*[ ']%u", &id) == 1) {
+            shape->all_targets = id > shape->all_targets ? id : shape->all_targets;
+            entries++;
+        } else if (strncmp(line, "        replaces:", 17) == 0) {
+            entries--;
+        } else if (strncmp(line, "auth:", 5) == 0) {
+            word = line + 5 + strspn(line + 5, " '\"");
+            word[strcspn(word, " '\"#\r\n")] = '\0';
+            is_known = auth_kind_find(word, &shape->auth);
+        }
     }
-    return true;
+    if (server == 0)
+        memset(shape->is_removed, false, sizeof(shape->is_removed));
+    if (shape->copies == 1 && entries > 0 && entries >= 2 * shape->all_targets &&
+        entries <= LOCAL_COPIES_MAX * shape->all_targets)
+        shape->copies = entries / shape->all_targets;
+    shape->added = shape->servers - first_servers;
+    return is_known;
 }
 
 int local_shape_read(const char *root, struct local_shape *shape_out)
 {
     char path[PATH_MAX], line[256] = "";
     struct local_shape shape = {0};
+    struct local_etcd etcd;
     bool is_known;
     FILE *file;
     int n = 0;
@@ -279,9 +294,9 @@ int local_shape_read(const char *root, struct local_shape *shape_out)
     if (fgets(line, sizeof(line), file) != NULL)
         n = sscanf(line, SHAPE_FORMAT, &shape.cluster_id, &shape.servers,
                    &shape.targets, &shape.stripe_size, shape.provider);
-    is_known = read_more(file, &shape.auth, &shape.copies);
+    is_known = read_more(file, &shape);
     fclose(file);
-    if (n != 5 || shape.cluster_id == 0 || shape.servers < 1 ||
+    if (n != 5 || shape.cluster_id == 0 || shape.servers == shape.added ||
         shape.servers > servers_max(root) || shape.targets < 1 ||
         shape.targets > LOCAL_TARGETS_MAX || shape.copies < 1 ||
         shape.copies > LOCAL_COPIES_MAX) {
@@ -292,84 +307,20 @@ int local_shape_read(const char *root, struct local_shape *shape_out)
         tool_error(path, "auth: neither none, secret nor munge");
         return -1;
     }
+    local_etcd_read(root, &etcd);
+    shape.etcd_count = etcd.members;
+    memcpy(shape.etcd_hosts, etcd.hosts, sizeof(etcd.hosts));
     *shape_out = shape;
     return 0;
 }
 
-/* Ports that no outgoing connection gets: most of those between 10000 and the
- * kernel's range, or what is above it. @return false if there are too few. */
-static bool quiet_range(unsigned *first_out, unsigned *count_out)
+unsigned local_count(const struct local_shape *shape)
 {
-    FILE *file = fopen("/proc/sys/net/ipv4/ip_local_port_range", "re");
-    unsigned low = 0, high = 0;
-    int n = file != NULL ? fscanf(file, "%u %u", &low, &high) : 0;
+    unsigned n = 0;
 
-    if (file != NULL)
-        fclose(file);
-    if (n != 2 || high > PORT_LAST)
-        return false;
-    if (low >= PORT_FIRST + PORTS_ENOUGH) {
-        *first_out = PORT_FIRST;
-        *count_out = low - PORT_FIRST;
-        return true;
-    }
-    *first_out = high + 1;
-    *count_out = PORT_LAST - high;
-    return *count_out >= PORTS_ENOUGH;
-}
-
-/* @param port  0: any. @return a socket that holds it, or -1. */
-static int bind_port(unsigned port, unsigned *port_out)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET,
-                                  .sin_port = htons((uint16_t)port),
-                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof(address);
-    int fd;
-
-    fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return -1;
-    if (bind(fd, (struct sockaddr *)&address, len) != 0 ||
-        getsockname(fd, (struct sockaddr *)&address, &len) != 0) {
-        close(fd);
-        return -1;
-    }
-    *port_out = ntohs(address.sin_port);
-    return fd;
-}
-
-/* Hold a free loopback port. @return a socket, or -1. */
-static int hold_port(unsigned *port_out)
-{
-    unsigned first, count;
-    uint32_t random;
-    int fd = -1;
-
-    for (int i = 0; i < PORT_TRIES && fd < 0; i++) {
-        if (!quiet_range(&first, &count) ||
-            getrandom(&random, sizeof(random), 0) != (ssize_t)sizeof(random))
-            break;
-        fd = bind_port(first + random % count, port_out);
-    }
-    return fd >= 0 ? fd : bind_port(0, port_out);
-}
-
-static int find_ports(unsigned *ports, unsigned count)
-{
-    int fds[PORTS_MAX];
-    unsigned n;
-
-    for (n = 0; n < count; n++) {
-        fds[n] = hold_port(&ports[n]);
-        if (fds[n] < 0) {
-            tool_error("127.0.0.1", "no free port: %m");
-            break;
-        }
-    }
-    for (unsigned i = 0; i < n; i++)
-        close(fds[i]);
-    return n == count ? 0 : -1;
+    for (unsigned server = 1; server <= shape->servers; server++)
+        n += local_has(shape, server);
+    return n;
 }
 
 /* A YAML string in single quotes: a quote within is doubled. */
@@ -422,6 +373,13 @@ static unsigned servers_of_host(const struct local_shape *shape)
     return shape->hosts != NULL ? shape->hosts->each : shape->servers;
 }
 
+/* From 0; the number of its host, less one. */
+static unsigned machine_of(const struct local_shape *shape, unsigned server)
+{
+    return shape->hosts != NULL && server > 0 ? (server - 1) / shape->hosts->each
+                                              : 0;
+}
+
 static unsigned ports_of_server(const struct local_shape *shape)
 {
     return shape->targets + local_copies_each(shape);
@@ -457,7 +415,7 @@ static void print_server(FILE *file, const char *root,
 
     fputs("    targets:\n", file);
     for (unsigned n = 1; n <= shape->targets; n++)
-        print_entry(file, root, shape, (server - 1) * shape->targets + n,
+        print_entry(file, root, shape, local_target_id(shape, server, n),
                     server, 't', n, *ports++);
     if (copies > 0)
         fputs("    copies:\n", file);
@@ -486,6 +444,8 @@ static void print_cluster(FILE *file, const char *root,
             shape->stripe_size, shape->provider);
     if (shape->copies > 1)
         fprintf(file, COPIES_WORDS "%u\n", shape->copies);
+    if (shape->is_round_robin)
+        fputs(ROUND_WORDS, file);
     fprintf(file, "cluster: \"%" PRIx64 "\"\n", shape->cluster_id);
     print_auth(file, root, shape->auth);
     fputs("provider: ", file);
@@ -589,30 +549,35 @@ struct renumbering {
     const struct local_shape *shape;
     const struct local_etcd *etcd;
     const unsigned *ports;
-    unsigned server, port; /* the next ones; ports begin anew with each host */
+    unsigned server;
+    unsigned used[LOCAL_SERVERS_MAX]; /* ports of each host */
     bool is_in_etcd, is_next;
 };
 
 static void renumber_line(struct renumbering *at, FILE *next, const char *line)
 {
-    unsigned each = servers_of_host(at->shape);
+    unsigned host = 0;
     uint64_t number;
 
     if (at->is_in_etcd && strncmp(line, "  - ", 4) == 0)
         return;
     at->is_in_etcd = strcmp(line, "etcd:\n") == 0;
-    if (strncmp(line, "  - name:", 9) == 0 && at->server++ % each == 0)
-        at->port = 0;
-    if (local_etcd_renumber(next, at->etcd, line))
+    local_is_server_line(line, &at->server);
+    if (at->shape->hosts != NULL && at->server > 0)
+        host = hosts_of_server(at->shape->hosts, at->server);
+    if (local_etcd_is_comment(line))
         return;
     if (at->is_in_etcd) {
-        local_etcd_print_list(next, at->etcd);
+        local_etcd_print(next, at->etcd);
     } else if (sscanf(line, "version: '%" SCNu64, &number) == 1) {
         fprintf(next, "version: '%" PRIu64 "'\n", number + at->is_next);
+    } else if (host == HOSTS_NONE) {
+        fputs(line, next);
     } else if (strncmp(line, "    node:", 9) == 0) {
-        print_addresses(next, at->shape, (at->server - 1) / each);
+        print_addresses(next, at->shape, host);
     } else if (sscanf(line, "        service: '%" SCNu64, &number) == 1) {
-        fprintf(next, "        service: '%u'\n", at->ports[at->port++]);
+        fprintf(next, "        service: '%u'\n",
+                at->ports[at->used[machine_of(at->shape, at->server)]++]);
     } else if (strncmp(line, "    rdma:", 9) != 0 &&
                strncmp(line, "rdma_provider:", 14) != 0) {
         fputs(line, next);
@@ -622,15 +587,14 @@ static void renumber_line(struct renumbering *at, FILE *next, const char *line)
 /* Those of one host, at most. */
 static unsigned count_services(FILE *file, const struct local_shape *shape)
 {
-    unsigned server = 0, n = 0, most = 0;
+    unsigned server = 0, most = 0, counts[LOCAL_SERVERS_MAX] = {0}, *n;
     char line[2 * PATH_MAX];
 
     while (fgets(line, sizeof(line), file) != NULL) {
-        if (strncmp(line, "  - name:", 9) == 0 &&
-            server++ % servers_of_host(shape) == 0)
-            n = 0;
-        n += strncmp(line, "        service:", 16) == 0;
-        most = n > most ? n : most;
+        local_is_server_line(line, &server);
+        n = &counts[machine_of(shape, server)];
+        *n += strncmp(line, "        service:", 16) == 0;
+        most = *n > most ? *n : most;
     }
     rewind(file);
     return most;
@@ -655,7 +619,7 @@ int local_map_renumber(const char *root, const struct local_shape *shape,
         return -1;
     }
     count = count_services(old, shape) + ETCD_PORTS;
-    if (count <= PORTS_MAX && find_ports(ports, count) == 0)
+    if (count <= PORTS_MAX && ports_find(ports, count) == 0)
         next = open_next(root);
     if (next != NULL) {
         local_etcd_choose(root, shape, ports, &etcd);
@@ -677,7 +641,7 @@ int local_shape_write(const char *root, const struct local_shape *shape)
                    LOCAL_HERE_MAX * LOCAL_TARGETS_MAX);
         return -1;
     }
-    if (find_ports(ports, count + ETCD_PORTS) != 0)
+    if (ports_find(ports, count + ETCD_PORTS) != 0)
         return -1;
     file = open_next(root);
     if (file == NULL)

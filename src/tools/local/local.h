@@ -10,7 +10,7 @@
  *     ROOT/sN/cM/          the same of a copy: local/copies.h
  *     ROOT/sN.pid          the process, which may be long dead
  *     ROOT/sN.log          what it says; sN.log.old: what the one before said
- *     ROOT/etcdN...        with copies: local/etcd.h
+ *     ROOT/etcdN...        with copies, or once it has grown: local/etcd.h
  *     ROOT/mover-N...      tier/background.h
  *
  * A pid file is believed only if /proc says that the process is that server of
@@ -29,6 +29,8 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/types.h>
 
 #define LOCAL_HERE_MAX 64      /* servers of one machine */
@@ -37,20 +39,50 @@
 #define LOCAL_COPIES_MAX 4 /* of a target, itself included */
 #define LOCAL_PROVIDER_MAX 64
 #define LOCAL_NAME_MAX 16
+#define ETCD_MEMBERS_MAX 3
 
 struct hosts;
 
 struct local_shape {
     uint64_t cluster_id;
-    unsigned servers;
-    unsigned targets; /* of each server */
+    unsigned servers; /* the highest number that one has, or had at first */
+    unsigned added;   /* the last of them: they came later, without targets */
+    bool is_removed[LOCAL_SERVERS_MAX]; /* by number - 1 */
+    unsigned targets; /* of each of the first servers, on the first day */
+    unsigned all_targets; /* now; 0: the file is still to be written */
+    bool is_round_robin;  /* ids go round the servers, else one has the first */
     unsigned copies;  /* of each target; 1: no other */
     uint32_t stripe_size;
     char provider[LOCAL_PROVIDER_MAX];
     char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */
     enum auth_kind auth;
     const struct hosts *hosts; /* NULL: this machine alone */
+    unsigned etcd_count;       /* members; 0: as many as the copies need */
+    unsigned etcd_hosts[ETCD_MEMBERS_MAX]; /* their hosts' numbers */
 };
+
+/** Does the cluster have the server of this number? */
+static inline bool local_has(const struct local_shape *shape, unsigned server)
+{
+    return server <= shape->servers && !shape->is_removed[server - 1];
+}
+
+/** If this line of a cluster file begins a server, set *server to its number.
+ *  @param server  0 at the start of the file. */
+static inline bool local_is_server_line(const char *line, unsigned *server)
+{
+    unsigned n = 0;
+
+    if (strncmp(line, "  - name: ", 10) != 0)
+        return false;
+    sscanf(line + 10 + (line[10] == '\''), "s%u", &n);
+    *server = n >= 1 && n <= LOCAL_SERVERS_MAX ? n
+                                               : *server % LOCAL_SERVERS_MAX + 1;
+    return true;
+}
+
+/** How many servers it has. */
+unsigned local_count(const struct local_shape *shape);
 
 /**
  * Find the root: the option, else $CAPSTAN_ROOT, else ~/.capstan/local;

@@ -34,8 +34,8 @@ static bool is_missing(const char *server, const struct hosts *hosts,
     unsigned n;
 
     return hosts->count > 0 && sscanf(server, "s%u", &n) == 1 && n > 0 &&
-           (n - 1) / hosts->each < hosts->count &&
-           !answers[(n - 1) / hosts->each].is_up;
+           hosts_of_server(hosts, n) != HOSTS_NONE &&
+           !answers[hosts_of_server(hosts, n)].is_up;
 }
 
 /* One that answers will not come if it is empty, though the other is not. */

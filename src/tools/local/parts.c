@@ -79,7 +79,7 @@ static void write_options(FILE *script, const struct hosts_task *task,
     fprintf(script,
             " --cluster-id %" PRIx64 " --first %u --servers %u --targets %u"
             " --copies %u",
-            task->shape->cluster_id, host * task->hosts->each + 1,
+            task->shape->cluster_id, hosts_first(task->hosts, host),
             task->hosts->each, task->shape->targets,
             local_copies_each(task->shape));
 }
@@ -259,16 +259,19 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
     return rc;
 }
 
-int hosts_find_etcd(const struct hosts *hosts, uint64_t wait_sec)
+int hosts_find_etcd(const struct local_shape *shape, uint64_t wait_sec)
 {
+    const struct hosts *hosts = shape->hosts;
     uint64_t deadline_ns =
         tool_now_ns() + (wait_sec + ANSWER_SEC) * 1000000000u;
-    unsigned members = hosts->count < ETCD_MEMBERS_MAX ? 1 : ETCD_MEMBERS_MAX;
+    unsigned members = local_etcd_members(shape);
     struct agent agents[ETCD_MEMBERS_MAX];
     unsigned n = 0;
     int rc = -1;
 
-    while (n < members && agent_init(&agents[n], hosts->list[n].name) == 0) {
+    while (n < members &&
+           agent_init(&agents[n], hosts->list[local_etcd_host(shape, n)].name) ==
+               0) {
         write_program(agents[n].script);
         fputs(" --find-etcd </dev/null\n", agents[n++].script);
     }

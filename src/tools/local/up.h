@@ -38,7 +38,34 @@ enum up_outcome {
     UP_FAILED
 };
 
+/** All of `capstan up`, in commands/cmd_up.c. @return its exit status. */
+int up_command(const struct wish *wish);
+
+/* --- up_grow.c --- */
+
+/** Name an etcd in the cluster file, if there is none and the wish needs one.
+ *  Servers that run take it up by themselves. */
+int up_add_etcd(struct up *up, const struct wish *wish);
+
+/** Add the hosts and servers that the wish names to a cluster that runs, and
+ *  start them. @return how many servers it has got, or -1. */
+int up_grow(struct up *up, const struct wish *wish);
+
+/** Follow --etcd-hosts in an old cluster. If that changes it, all servers stop.
+ */
+int up_move_etcd(struct up *up, const struct wish *wish);
+
+/** After servers have left the map: purge and forget the hosts that have neither
+ *  a server nor a member of etcd. */
+int up_shrink(struct up *up);
+
 /* --- up_prepare.c --- */
+
+/** Read the cluster file again. */
+int up_read_shape(struct up *up);
+
+/** Is etcd installed where the shape would have members? */
+int up_find_etcd(struct up *up, const struct local_shape *shape);
 
 /** Adopt the cluster that is there, or make the files of a new one. A directory
  * that is missing from an old one held data: it is made anew only for a target
@@ -80,6 +107,9 @@ int up_pull_map(struct up *up);
 /** New ports for all, and the hosts' addresses: nobody may stay on old ones.
  * Copies that a command has moved stay where they are. */
 int up_renumber(struct up *up);
+
+/** Write the cluster file with new ports. @param is_next  a new version. */
+int up_write_ports(const struct up *up, bool is_next);
 
 /** For all hosts, with the time that is left. */
 struct hosts_task up_task(struct up *up);

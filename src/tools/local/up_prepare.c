@@ -16,19 +16,35 @@
 #include "tools/local/etcd.h"
 #include "tools/tool.h"
 
-/* Is what the copies need installed? Asked before anything is changed. */
-static int find_etcd(struct up *up, unsigned copies)
+int up_read_shape(struct up *up)
 {
-    struct local_etcd etcd;
+    int rc = local_shape_read(up->root, &up->shape);
+
+    up->shape.hosts = up->hosts.count > 0 ? &up->hosts : NULL;
+    cards_read(up->root, &up->shape, &up->hosts);
+    return rc == 0 ? 0 : -1;
+}
+
+/* Asked before anything is changed. */
+int up_find_etcd(struct up *up, const struct local_shape *shape)
+{
     char path[PATH_MAX];
 
-    if (copies < 2)
+    if (local_etcd_members(shape) == 0)
         return 0;
     if (up->hosts.count == 0)
         return local_etcd_runs(up->root, 1) ? 0 : local_etcd_find(path);
-    local_etcd_read(up->root, &etcd);
-    return etcd.members > 0 ? 0
-                            : hosts_find_etcd(&up->hosts, up_task(up).wait_sec);
+    return hosts_find_etcd(shape, up_task(up).wait_sec);
+}
+
+/* Hosts that have members tell when they start them. */
+static int find_etcd(struct up *up, unsigned copies)
+{
+    struct local_shape shape = up->shape;
+
+    shape.copies = copies;
+    return up->hosts.count > 0 && shape.etcd_count > 0 ? 0
+                                                       : up_find_etcd(up, &shape);
 }
 
 /* Servers and clients read it when they start, so no server may stay. */
@@ -95,9 +111,9 @@ static int make_cluster(struct up *up, const struct wish *wish)
     char record[PATH_MAX];
     int rc;
 
-    if (wish_hosts(wish, up->root, false, &up->hosts) != 0 ||
+    if (wish_hosts(wish, up->root, NULL, &up->hosts) != 0 ||
         wish_shape(wish, &up->hosts, &up->shape) != 0 ||
-        find_etcd(up, up->shape.copies) != 0 ||
+        up_find_etcd(up, &up->shape) != 0 ||
         (up->hosts.count > 0 && hosts_find_addresses(&up->hosts) != 0) ||
         up_choose_network(up, wish) != 0 ||
         (up->shape.auth != AUTH_NONE && local_secret_make(up->root) != 0))
@@ -142,7 +158,7 @@ static int check_copies(struct up *up, const struct wish *wish)
     up->shape.copies = (unsigned)wish->copies;
     if (local_copies_check(&up->shape) != 0)
         return -1;
-    if (copies > 1) {
+    if (copies > 1 || up->shape.etcd_count > 0) {
         up->raise = up->shape.copies;
         up->shape.copies = copies;
         return check_etcd(up);
@@ -158,8 +174,7 @@ int up_make_copies(const struct up *up)
 {
     return up->hosts.count > 0
                ? 0 /* each host makes its own */
-               : local_copies_make(up->root, 1, up->shape.servers,
-                                   local_copies_each(&up->shape));
+               : local_copies_make(up->root, &up->shape, 1, up->shape.servers);
 }
 
 static int adopt_cluster(struct up *up, const struct wish *wish)
@@ -168,20 +183,23 @@ static int adopt_cluster(struct up *up, const struct wish *wish)
         wish->copies != 0 ? (unsigned)wish->copies : up->shape.copies;
 
     if (wish_compare(wish, up->root, &up->shape) != 0 ||
-        wish_hosts(wish, up->root, true, &up->hosts) != 0 ||
-        find_etcd(up, copies) != 0)
+        wish_hosts(wish, up->root, &up->shape, &up->hosts) != 0 ||
+        up_read_shape(up) != 0 || find_etcd(up, copies) != 0 ||
+        (wish->has_shrunk && up_shrink(up) != 0))
         return -1;
-    cards_read(up->root, &up->shape, &up->hosts);
     if (up->hosts.count == 0)
-        return check_auth(up, wish) == 0 && up_change_network(up, wish) == 0
-                   ? check_copies(up, wish)
+        return wish_etcd(wish, &up->shape) == 0 && check_auth(up, wish) == 0 &&
+                       up_change_network(up, wish) == 0 &&
+                       check_copies(up, wish) == 0
+                   ? up_add_etcd(up, wish)
                    : -1;
-    up->shape.hosts = &up->hosts;
     if ((wish->agent != NULL && hosts_write(up->root, &up->hosts) != 0) ||
         hosts_find_addresses(&up->hosts) != 0 || check_auth(up, wish) != 0 ||
         up_change_network(up, wish) != 0 || check_copies(up, wish) != 0)
         return -1;
-    return hosts_have_moved(up->root, &up->hosts) ? up_renumber(up) : 0;
+    if (hosts_have_moved(up->root, &up->hosts) && up_renumber(up) != 0)
+        return -1;
+    return up_add_etcd(up, wish);
 }
 
 int up_prepare(struct up *up, const struct wish *wish)

@@ -20,6 +20,11 @@
 #define STOP_WAIT_SEC 10 /* before SIGKILL */
 #define TAKE_OVER_NS 10000000000u /* for copies to replace those of a host */
 
+static bool has_etcd(const struct up *up)
+{
+    return local_etcd_members(&up->shape) > 0;
+}
+
 struct hosts_task up_task(struct up *up)
 {
     uint64_t now_ns = tool_now_ns(), left_ns = 0;
@@ -126,9 +131,9 @@ static enum up_outcome start_etcd(struct up *up)
 
     if (up->hosts.count > 0)
         return start_parts(up, true);
-    if (up->shape.copies > 1)
+    if (has_etcd(up))
         rc = local_etcd_start(up->root, 1);
-    if (up->shape.copies > 1 && rc >= 0)
+    if (has_etcd(up) && rc >= 0)
         rc = local_etcd_wait(up->root, 1, up->shape.auth, up->deadline_ns);
     return rc == 0 ? UP_ANSWERS : rc > 0 ? UP_IN_USE : UP_FAILED;
 }
@@ -142,12 +147,12 @@ static enum up_outcome start_missing(struct up *up)
     outcome = start_etcd(up);
     if (outcome != UP_ANSWERS)
         return outcome;
-    if (up->shape.copies > 1 && copies_etcd_has_moved(up->root))
+    if (has_etcd(up) && copies_etcd_has_moved(up->root))
         return UP_IN_USE;
     if (local_targets_replace(up->root, &up->shape, 1, up->shape.servers) != 0)
         return UP_FAILED;
     for (unsigned i = 0; i < up->shape.servers; i++) {
-        if (local_pid(up->root, i + 1) != 0)
+        if (!local_has(&up->shape, i + 1) || local_pid(up->root, i + 1) != 0)
             continue;
         up->pids[i] = local_start(up->root, i + 1, up->program);
         if (up->pids[i] < 0) {
@@ -172,7 +177,7 @@ int up_stop_all(struct up *up)
                                : stop_here(up, all);
 }
 
-static int write_ports(const struct up *up, bool is_next)
+int up_write_ports(const struct up *up, bool is_next)
 {
     char file[PATH_MAX];
 
@@ -191,7 +196,7 @@ int up_pull_map(struct up *up)
     if (etcd.members == 0 || up->is_made || copies_pull_map(up->root) == 0)
         return 0;
     for (unsigned i = 0; i < ATTEMPTS && outcome == UP_IN_USE; i++)
-        outcome = up_stop_all(up) == 0 && write_ports(up, false) == 0
+        outcome = up_stop_all(up) == 0 && up_write_ports(up, false) == 0
                       ? start_etcd(up)
                       : UP_FAILED;
     if (outcome == UP_ANSWERS && copies_pull_map(up->root) == 0)
@@ -205,7 +210,7 @@ int up_renumber(struct up *up)
 {
     if (up_pull_map(up) != 0 || up_stop_all(up) != 0)
         return -1;
-    return write_ports(up, true);
+    return up_write_ports(up, true);
 }
 
 /* After a failure: do some servers run, which copies may make do with? */
@@ -226,8 +231,8 @@ int up_start(struct up *up)
         outcome = start_missing(up);
         if (outcome == UP_FAILED && up->may_drop_rdma && !tool_interrupted())
             outcome = up_drop_rdma(up);
-        if (outcome == UP_ANSWERS && up->shape.copies > 1)
-            copies_pull_map(up->root); /* for programs that start by the file */
+        if (outcome != UP_IN_USE && has_etcd(up))
+            copies_pull_map(up->root); /* for programs, and the next `up` */
         if (outcome == UP_ANSWERS)
             return 0;
         if (outcome == UP_FAILED && is_of_use(up))

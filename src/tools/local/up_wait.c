@@ -27,7 +27,7 @@ unsigned up_count_alive(const struct up *up, bool *alive)
     unsigned n = 0;
 
     if (up->hosts.count > 0)
-        return up->shape.servers;
+        return local_count(&up->shape);
     for (unsigned i = 0; i < up->shape.servers; i++) {
         alive[i] = local_pid(up->root, i + 1) != 0;
         n += alive[i];
@@ -56,7 +56,8 @@ static enum up_outcome check_servers(struct up *up)
             local_show_log(up->root, i + 1);
             return UP_FAILED;
         }
-        if (up->pids[i] == 0 && local_pid(up->root, i + 1) == 0) {
+        if (up->pids[i] == 0 && local_has(&up->shape, i + 1) &&
+            local_pid(up->root, i + 1) == 0) {
             tool_error(name, "the server has ended");
             local_show_log(up->root, i + 1);
             return UP_FAILED;
@@ -81,8 +82,8 @@ static void show_log(const struct up *up, const char *name)
     sscanf(name, "s%u", &server);
     if (up->hosts.count == 0)
         local_show_log(up->root, server);
-    else
-        tool_error(up->hosts.list[(server - 1) / up->hosts.each].name,
+    else if (hosts_of_server(&up->hosts, server) != HOSTS_NONE)
+        tool_error(up->hosts.list[hosts_of_server(&up->hosts, server)].name,
                    "runs there, but does not answer here; its log is "
                    "%s/s%u.log",
                    up->hosts.root, server);

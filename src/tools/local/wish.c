@@ -10,6 +10,8 @@
 #include "tools/tool.h"
 
 #define STRIPE_SIZE_DEFAULT (1u << 20)
+#define TARGETS_EACH 4   /* at least, where a cluster may grow */
+#define TARGETS_LEAST 12 /* of all: even on 2, 3, 4 and 6 servers */
 
 static int refuse(const char *option, const char *cause)
 {
@@ -66,26 +68,33 @@ int wish_check(const struct wish *wish)
  * Hosts.
  */
 
-static bool are_equal(const struct hosts *a, const struct hosts *b)
+/* @return one with servers that is not named, or NULL. */
+static const char *find_omitted(const struct hosts *asked,
+                                const struct hosts *has,
+                                const struct local_shape *there)
 {
-    unsigned same = 0;
-
-    for (unsigned i = 0; i < a->count; i++)
-        for (unsigned j = 0; j < b->count; j++)
-            same += strcmp(a->list[i].name, b->list[j].name) == 0;
-    return a->count == b->count && same == a->count;
+    for (unsigned i = 0; i < has->count; i++)
+        if (hosts_find(asked, has->list[i].name) == HOSTS_NONE &&
+            hosts_has_servers(has, i, there))
+            return has->list[i].name;
+    return NULL;
 }
 
 static int compare_hosts(const struct wish *wish, const char *root,
+                         const struct local_shape *there,
                          const struct hosts *asked, const struct hosts *has)
 {
-    if (asked->count > 0 && !are_equal(asked, has)) {
+    const char *omitted = find_omitted(asked, has, there);
+
+    if (asked->count > 0 && (has->count == 0 || omitted != NULL)) {
         tool_error(root,
-                   "the cluster here is on %s%s; choose another --root, or "
+                   "the cluster here is on %s%s%s; choose another --root, or "
                    "`capstan down --purge` to start anew",
                    has->count > 0 ? "other hosts, among them "
                                   : "this machine alone",
-                   has->count > 0 ? has->list[0].name : "");
+                   has->count > 0 ? omitted : "",
+                   has->count > 0 ? ", which `capstan server remove` takes away"
+                                  : "");
         return -1;
     }
     if (wish->servers_each != 0 && has->count > 0 &&
@@ -119,16 +128,17 @@ static int describe(const struct wish *wish, struct hosts *hosts)
     return -1;
 }
 
-int wish_hosts(const struct wish *wish, const char *root, bool is_there,
-               struct hosts *hosts_out)
+int wish_hosts(const struct wish *wish, const char *root,
+               const struct local_shape *there, struct hosts *hosts_out)
 {
+    bool is_there = there != NULL;
     struct hosts asked = {0}, has = {0};
     int rc = is_there && hosts_read(root, &has) < 0 ? -1 : 0;
 
     if (rc == 0)
         rc = ask_hosts(wish, is_there, &asked);
     if (rc == 0)
-        rc = is_there          ? compare_hosts(wish, root, &asked, &has)
+        rc = is_there          ? compare_hosts(wish, root, there, &asked, &has)
              : asked.count > 0 ? describe(wish, &asked)
                                : 0;
     if (rc == 0 && is_there) {
@@ -151,6 +161,37 @@ int wish_hosts(const struct wish *wish, const char *root, bool is_there,
  * The shape.
  */
 
+int wish_etcd(const struct wish *wish, struct local_shape *shape)
+{
+    struct hosts asked = {0};
+    unsigned n = 0;
+
+    if (wish->etcd_hosts == NULL)
+        return 0;
+    if (shape->hosts != NULL && hosts_parse(wish->etcd_hosts, &asked) == 0)
+        for (unsigned i = 0; i < shape->hosts->count && n < ETCD_MEMBERS_MAX; i++)
+            if (hosts_find(&asked, shape->hosts->list[i].name) != HOSTS_NONE)
+                shape->etcd_hosts[n++] = hosts_number(shape->hosts, i);
+    shape->etcd_count = n == asked.count ? n : 0;
+    hosts_destroy(&asked);
+    if (shape->etcd_count == ETCD_MEMBERS_MAX)
+        return 0;
+    tool_error("--etcd-hosts", "must name three of the cluster's hosts");
+    return -1;
+}
+
+/* Targets are what moves to new servers, and each costs every stat and sync of a
+ * large file a request. One machine and a job of Slurm get no more servers. */
+static void choose_targets(const struct wish *wish, struct local_shape *shape)
+{
+    shape->is_round_robin = wish->targets == 0 && wish->hosts != NULL;
+    shape->targets = wish->targets != 0 ? (unsigned)wish->targets : 1;
+    while (shape->is_round_robin &&
+           (shape->targets < TARGETS_EACH ||
+            shape->targets * shape->servers < TARGETS_LEAST))
+        shape->targets++;
+}
+
 int wish_shape(const struct wish *wish, const struct hosts *hosts,
                struct local_shape *shape)
 {
@@ -159,12 +200,12 @@ int wish_shape(const struct wish *wish, const struct hosts *hosts,
         .servers = hosts->count > 0    ? hosts->count * hosts->each
                    : wish->servers > 0 ? (unsigned)wish->servers
                                        : 1,
-        .targets = wish->targets ? (unsigned)wish->targets : 1,
         .copies = wish->copies ? (unsigned)wish->copies : 1,
         .stripe_size = wish->stripe_size ? (uint32_t)wish->stripe_size
                                          : STRIPE_SIZE_DEFAULT,
         .hosts = hosts->count > 0 ? hosts : NULL,
     };
+    choose_targets(wish, shape);
     if (wish->auth != NULL)
         auth_kind_find(wish->auth, &shape->auth);
     snprintf(shape->provider, sizeof(shape->provider), "%s",
@@ -173,7 +214,7 @@ int wish_shape(const struct wish *wish, const struct hosts *hosts,
         tool_error("--provider", "shm does not leave a machine");
         return -1;
     }
-    if (local_copies_check(shape) != 0)
+    if (local_copies_check(shape) != 0 || wish_etcd(wish, shape) != 0)
         return -1;
     while (shape->cluster_id == 0)
         if (getrandom(&shape->cluster_id, sizeof(shape->cluster_id), 0) !=
@@ -197,8 +238,8 @@ static int other_shape(const char *root, const char *option,
 int wish_compare(const struct wish *wish, const char *root,
                  const struct local_shape *shape)
 {
-    if (wish->servers != 0 && wish->servers != shape->servers)
-        return other_shape(root, "servers", shape->servers, wish->servers);
+    if (wish->servers != 0 && wish->servers != local_count(shape))
+        return other_shape(root, "servers", local_count(shape), wish->servers);
     if (wish->targets != 0 && wish->targets != shape->targets)
         return other_shape(root, "targets", shape->targets, wish->targets);
     if (wish->stripe_size != 0 && wish->stripe_size != shape->stripe_size)

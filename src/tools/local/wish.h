@@ -20,6 +20,10 @@ struct wish {
     const char *auth;
     const char *hosts;
     const char *agent;
+    const char *etcd_hosts;
+    const char *added; /* `server add`: a host, or on this machine a server */
+    bool needs_etcd;   /* `server`: copies are about to move */
+    bool has_shrunk;   /* `server remove`: hosts may be idle now */
     uint64_t servers; /* of this machine */
     uint64_t servers_each;
     uint64_t targets;
@@ -33,14 +37,17 @@ int wish_check(const struct wish *wish);
 
 /**
  * Find out on which hosts the cluster is, or will be: those that it has, that
- * --hosts names, or of the Slurm job.
+ * --hosts names, or of the Slurm job. An old cluster gets more in up_grow().
  *
- * @param is_there   there is a cluster below the root.
+ * @param there      the cluster below the root; NULL: there is none.
  * @param hosts_out  all zero, and stays so for a cluster of this machine.
  * @return 0 or -1.
  */
-int wish_hosts(const struct wish *wish, const char *root, bool is_there,
-               struct hosts *hosts_out);
+int wish_hosts(const struct wish *wish, const char *root,
+               const struct local_shape *there, struct hosts *hosts_out);
+
+/** Put --etcd-hosts into the shape, if it is given. @return 0 or -1. */
+int wish_etcd(const struct wish *wish, struct local_shape *shape);
 
 /** Choose the shape of a new cluster. @return 0 or -1. */
 int wish_shape(const struct wish *wish, const struct hosts *hosts,

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan server add | remove, while programs run (tools/copies/balance.h).
+ *
+ * In a cluster of `capstan up` that command starts etcd and new servers, and
+ * forgets hosts (tools/local/up_grow.c). In others the administrator starts a new
+ * server; a removed one ends by itself.
+ */
+#include <stdlib.h>
+
+#include <capstan/cluster.h>
+
+#include "tools/copies/balance.h"
+#include "tools/copies/raise.h"
+#include "tools/local/up.h"
+#include "tools/options.h"
+
+struct request {
+    struct tool_place place;
+    struct cluster_edit server;
+    struct wish wish; /* with a root: `capstan up` has made the cluster */
+    char file[PATH_MAX], root[PATH_MAX];
+    uint64_t rate;
+    bool is_removal;
+};
+
+/* Not a copy of its file. */
+static void find_root(struct request *request)
+{
+    char *slash;
+
+    tool_cluster_file(&request->place, request->file);
+    if (!local_is_cluster_file(request->file) ||
+        realpath(request->file, request->root) == NULL)
+        return;
+    slash = strrchr(request->root, '/');
+    if (strcmp(slash, "/cluster.yaml") != 0)
+        return;
+    *slash = '\0';
+    request->wish.root = request->root;
+}
+
+/* The servers that a name stands for: one, or those of a host of `up`.
+ * @return false (said): there is none, and no host is left of one. */
+static bool find_leaving(const struct request *request,
+                         const struct cluster *cluster, const char **leaves)
+{
+    const struct cluster_server *server =
+        cluster_server(cluster, request->server.server);
+    unsigned host = HOSTS_NONE, n = 0;
+    char name[LOCAL_NAME_MAX];
+    struct hosts hosts = {0};
+
+    if (server != NULL)
+        leaves[n++] = server->name;
+    else if (request->wish.root != NULL && hosts_read(request->root, &hosts) == 0)
+        host = hosts_find(&hosts, request->server.server);
+    for (unsigned i = 0; host != HOSTS_NONE && i < hosts.each; i++) {
+        snprintf(name, sizeof(name), "s%u", hosts_first(&hosts, host) + i);
+        server = cluster_server(cluster, name);
+        if (server != NULL)
+            leaves[n++] = server->name;
+    }
+    hosts_destroy(&hosts);
+    if (n == 0 && host == HOSTS_NONE)
+        tool_error(request->server.server, "the cluster has no such server");
+    return n > 0 || host != HOSTS_NONE;
+}
+
+static int remove_servers(const struct request *request, struct shared_map *map)
+{
+    const char *leaves[LOCAL_HERE_MAX + 1] = {NULL};
+    struct balance balance = {.map = map,
+                              .leaves = leaves,
+                              .at_once = BALANCE_AT_ONCE,
+                              .mib_s = (uint32_t)(request->rate >> 20)};
+    int rc = TOOL_OK;
+
+    if (!find_leaving(request, map->cluster, leaves))
+        return TOOL_FAILED;
+    if (leaves[0] != NULL)
+        rc = balance_remove(&balance);
+    plan_fini(&balance.plan);
+    for (unsigned i = 0; rc == TOOL_OK && leaves[i] != NULL; i++)
+        printf("server %s is removed, and ends by itself\n", leaves[i]);
+    return rc;
+}
+
+static int add_server(const struct request *request, struct shared_map *map)
+{
+    const struct cluster_edit *server = &request->server;
+    bool is_new = cluster_server(map->cluster, server->server) == NULL;
+
+    if (is_new && request->wish.root != NULL) {
+        tool_error(server->server, "the cluster has no such server; a new host "
+                                   "is added without --directory");
+        return TOOL_FAILED;
+    }
+    if (balance_add(map, server) != TOOL_OK)
+        return TOOL_FAILED;
+    if (is_new)
+        printf("server %s is in the map: start it with the cluster file that "
+               "`capstan target map` prints\n",
+               server->server);
+    printf("`capstan balance` moves targets to %s on %s\n", server->directory,
+           server->server);
+    return TOOL_OK;
+}
+
+static int edit_map(const struct request *request)
+{
+    struct capstan_session *session;
+    struct shared_map map;
+    int rc = tool_session_open(&request->place, &session);
+
+    if (rc != TOOL_OK)
+        return rc;
+    rc = shared_map_open(&map, session) != 0 || shared_map_read(&map) != 0
+             ? TOOL_FAILED
+         : request->is_removal ? remove_servers(request, &map)
+                               : add_server(request, &map);
+    copies_keep_file(session, request->file);
+    shared_map_close(&map);
+    capstan_session_close(&session);
+    return rc;
+}
+
+static int run_with_up(struct request *request)
+{
+    static struct local_shape shape;
+    struct wish *wish = &request->wish;
+    int rc = local_shape_read(request->root, &shape) == 0 ? TOOL_OK : TOOL_FAILED;
+
+    wish->needs_etcd = true;
+    if (!request->is_removal && request->server.directory == NULL) {
+        wish->added = request->server.server;
+        return up_command(wish);
+    }
+    if (rc == TOOL_OK && shape.etcd_count == 0)
+        rc = up_command(wish);
+    if (rc == TOOL_OK)
+        rc = edit_map(request);
+    wish->has_shrunk = true;
+    return rc == TOOL_OK && request->is_removal ? up_command(wish) : rc;
+}
+
+static int refuse(const char *object, const char *cause)
+{
+    tool_error(object, "%s", cause);
+    return TOOL_USAGE;
+}
+
+static int check(const struct request *request, const char *verb)
+{
+    const struct cluster_edit *server = &request->server;
+    bool has_address = server->node != NULL || server->rdma != NULL;
+
+    if (!request->is_removal && strcmp(verb, "add") != 0)
+        return refuse(verb, "neither add nor remove");
+    if (request->is_removal && (has_address || server->directory != NULL))
+        return refuse(verb, "takes a whole server, by its name alone");
+    if (request->wish.root != NULL && has_address)
+        return refuse(verb, "`capstan up` finds the addresses of its hosts");
+    if (server->directory != NULL ? server->directory[0] != '/'
+                                  : !request->is_removal && request->wish.root == NULL)
+        return refuse("--directory", "must say where copies are to lie, from /");
+    return TOOL_OK;
+}
+
+int cmd_server(const struct tool_command *command, int argc, char **argv)
+{
+    struct request request = {.wish = {.wait_sec = 30}};
+    const struct option_row rows[] = {
+        {0, "directory", "DIR",
+         "add: where its copies are to lie; of an old server, on a new disk",
+         OPTION_TEXT, &request.server.directory, 0, 0},
+        {0, "node", "ADDRESS", "add: where clients reach it (its name)",
+         OPTION_TEXT, &request.server.node, 0, 0},
+        {0, "rdma", "ADDRESS", "add: of its card, where the others have one",
+         OPTION_TEXT, &request.server.rdma, 0, 0},
+        {0, "rate", "SIZE", "remove: bytes a second of all moves (no limit)",
+         OPTION_SIZE, &request.rate, 1u << 20, UINT64_C(1) << 50},
+        {0, "wait", "SECONDS", "as of `capstan up`, if that made the cluster (30)",
+         OPTION_SIZE, &request.wish.wait_sec, 1, 3600},
+        TOOL_PLACE_OPTIONS(&request.place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    request.is_removal = strcmp(argv[first], "remove") == 0;
+    request.server.server = argv[first + 1];
+    find_root(&request);
+    rc = check(&request, argv[first]);
+    if (rc != TOOL_OK)
+        return rc;
+    tool_catch_interrupts();
+    rc = request.wish.root != NULL ? run_with_up(&request) : edit_map(&request);
+    tool_end_if_interrupted();
+    return rc;
+}

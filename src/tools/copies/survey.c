@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "tools/copies/survey.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "tools/tool.h"
+
+#define PAUSE_NS 100000000
+
+/* Another command's call will do, if it has come after our look. */
+static int call(struct shared_map *map, uint64_t *call_out)
+{
+    struct registry_op op = {.verb = REGISTRY_LOOK, .key = REPORT_CALL};
+    int rc = shared_map_ask(map, &op, NULL);
+
+    op = (struct registry_op){.verb = REGISTRY_PUT,
+                              .key = REPORT_CALL,
+                              .value = "?",
+                              .len = 1,
+                              .version = op.found.version};
+    if (rc == 0)
+        rc = shared_map_ask(map, &op, NULL);
+    *call_out = op.found.version;
+    return rc == 0 || rc == -ESTALE ? 0 : -1;
+}
+
+static int listen_to(struct shared_map *map, struct plan *plan, unsigned server,
+                     uint64_t called)
+{
+    char key[REPORT_KEY_MAX], *value = NULL;
+    struct registry_op op = {.verb = REGISTRY_GET, .key = key};
+    struct report_place place;
+    struct report report;
+    const char *rest;
+
+    report_key(plan->cluster->servers[server].name, key);
+    if (shared_map_ask(map, &op, &value) != 0)
+        return -1;
+    rest = value != NULL ? report_parse(value, &report) : NULL;
+    if (rest != NULL && report.call >= called &&
+        report.version >= plan->cluster->version) {
+        plan->servers[server].has_answered = true;
+        plan->servers[server].is_tidy = report.is_tidy;
+        while ((rest = report_parse_place(rest, &place)) != NULL)
+            plan_take(plan, server, &place);
+    }
+    free(value);
+    return 0;
+}
+
+/* @return 0; 1: a server is to be waited for; -1. */
+static int listen_to_all(struct shared_map *map, struct plan *plan,
+                         uint64_t called, bool with_leaving)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; i < plan->cluster->servers_count; i++) {
+        const struct plan_server *server = &plan->servers[i];
+
+        if (!server->has_answered && listen_to(map, plan, i, called) != 0)
+            return -1;
+        rc |= !server->has_answered && (with_leaving || !server->is_leaving);
+    }
+    return rc;
+}
+
+int survey_take(struct shared_map *map, const char *const *leaves,
+                uint64_t wait_ns, struct plan *plan)
+{
+    const struct cluster *cluster = map->cluster;
+    uint64_t start_ns = tool_now_ns(), called, past_ns = 0;
+    int rc = 1;
+
+    plan_fini(plan);
+    if (plan_init(plan, cluster) != 0) {
+        tool_error("plan", "out of memory");
+        return -1;
+    }
+    for (; leaves != NULL && *leaves != NULL; leaves++) {
+        const struct cluster_server *server = cluster_server(cluster, *leaves);
+
+        if (server != NULL)
+            plan->servers[server - cluster->servers].is_leaving = true;
+    }
+    if (call(map, &called) != 0)
+        return -1;
+    while (rc > 0 && past_ns < wait_ns && !tool_interrupted()) {
+        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        past_ns = tool_now_ns() - start_ns;
+        rc = listen_to_all(map, plan, called, past_ns < SURVEY_NS);
+    }
+    plan_settle(plan);
+    return rc < 0 || tool_interrupted() ? -1 : 0;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Call the roll of the servers (map/report.h), and make a plan of their reports.
+ *
+ * Units    nanoseconds.
+ * Threads  one.
+ * Failure  said on stderr. A server that is silent is one of the answers.
+ */
+#ifndef CAPSTAN_TOOLS_COPIES_SURVEY_H
+#define CAPSTAN_TOOLS_COPIES_SURVEY_H
+
+#include "tools/copies/map.h"
+#include "tools/copies/plan.h"
+
+#define SURVEY_NS (5 * NS_PER_SEC) /* a server that runs answers within 2 s */
+
+/**
+ * Survey the servers of the map that was read last.
+ *
+ * @param leaves   servers that are leaving, and a NULL; or NULL. They have
+ *                 SURVEY_NS to answer, and the others wait_ns.
+ * @param plan     zeroed, or an earlier one; the caller ends it by plan_fini().
+ * @return 0 or -1.
+ */
+int survey_take(struct shared_map *map, const char *const *leaves,
+                uint64_t wait_ns, struct plan *plan);
+
+#endif
