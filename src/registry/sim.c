@@ -189,7 +189,8 @@ static struct entry *make_entry(struct registry_world *world, const char *key)
     return entry;
 }
 
-static uint64_t version_of(const struct registry_world *world, const char *key)
+uint64_t registry_world_version(const struct registry_world *world,
+                                const char *key)
 {
     const struct entry *entry = find(world, key);
 
@@ -219,9 +220,9 @@ uint64_t registry_world_put(struct registry_world *world, const char *key,
 static void take_effect(struct registry_world *world, struct letter *letter)
 {
     struct entry *entry = find(world, letter->key);
-    bool is_so = letter->version == version_of(world, letter->key) &&
+    bool is_so = letter->version == registry_world_version(world, letter->key) &&
                  (letter->guard[0] == '\0' ||
-                  letter->guard_version == version_of(world, letter->guard));
+                  letter->guard_version == registry_world_version(world, letter->guard));
 
     if (letter->expected != NULL)
         is_so &= entry != NULL && strcmp(entry->value, letter->expected) == 0;

@@ -50,6 +50,10 @@ bool registry_world_is_quiet(const struct registry_world *world);
 uint64_t registry_world_put(struct registry_world *world, const char *key,
                             const char *value);
 
+/** The version of a key now; 0: there is none. */
+uint64_t registry_world_version(const struct registry_world *world,
+                                const char *key);
+
 /** What a key has now, without asking; NULL: there is none. */
 const char *registry_world_look(const struct registry_world *world,
                                 const char *key);

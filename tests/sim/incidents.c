@@ -23,6 +23,8 @@ static bool is_in_sync(const struct sim_server *server)
     const struct srv_target *target = server->target;
     struct view view, told;
 
+    if (target != NULL && target->record.file == NULL) /* it never had another */
+        return true;
     if (target == NULL || !record_is_sound(&target->record) ||
         target->record.marks->own < server->restored_from)
         return false;

@@ -44,6 +44,8 @@ static bool is_spare(const struct sim_server *victim)
         const struct sim_server *other = &sim->servers[i];
 
         if (other != victim && other->id == victim->id &&
+            !other->is_replaced && other->target != NULL &&
+            other->target->record.file != NULL &&
             is_up_to_date(other) && record_is_sound(&other->target->record) &&
             view.synced[other->copy] == other->target->record.state.id)
             return registry_world_is_quiet(sim->registry);
@@ -221,6 +223,8 @@ static enum nemesis_phase phase_of(const struct srv_target *target)
 {
     const struct copies *copies = target->copies;
 
+    if (copies == NULL && target->backup == NULL) /* it never had another */
+        return NEMESIS_OPERATION;
     if (copies == NULL)
         return backup_is_taking_over(target->backup) ? NEMESIS_TAKEOVER
                                                      : NEMESIS_OPERATION;

@@ -52,11 +52,16 @@ void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns)
     sim->clocks[index].ahead_ns += by_ns;
 }
 
+static bool has_registry(const struct sim_cluster *sim)
+{
+    return sim->config.ncopies > 1 || sim->config.nmachines != 0;
+}
+
 static void start_server(struct sim_server *server)
 {
     struct sim_cluster *sim = server->sim;
     struct srv_target_config config = {
-        .cluster = sim->cluster,
+        .cluster = server->map != NULL ? server->map : sim->cluster,
         .target = server->id,
         .copy = server->copy,
         .record = server->record,
@@ -67,14 +72,15 @@ static void start_server(struct sim_server *server)
         .fabric = sim->fabric,
         .registry = &registry_sim,
         .registry_config = {.world = sim->registry, .member = server->machine},
-        .map_version = &sim->map_version,
+        .map_version = server->map_version != NULL ? server->map_version
+                                                   : &sim->map_version,
         .disk = server->disk,
         .kv_disk = server->names,
         .is_simulated = true,
         .limits = {.requests_max = 24,
                    .sessions_max = 256,
                    .buffers = 16,
-                   .buffer_size = sim->config.ncopies > 1 ? 65536 : 0,
+                   .buffer_size = has_registry(sim) ? 65536 : 0,
                    .queue_depth = 16,
                    .listings_max = 2,
                    .sums_units = 24,
@@ -169,8 +175,9 @@ static int server_turn(void *ctx)
         }
         start_server(server);
     }
-    if (atomic_load(&server->target->next_map) != NULL)
-        target_follow(server->target);
+    if (atomic_load(&server->target->next_map) != NULL &&
+        target_follow(server->target))
+        target_open_again(server->target, false);
     if (server->is_failing)
         obj_mem_disk_fault(server->disk, can_yield(server->target) ? 0 : -1,
                            EIO);
@@ -455,6 +462,42 @@ void sim_add_copy(struct sim_cluster *sim, unsigned index)
     must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
 }
 
+struct sim_server *sim_open_copy(struct sim_cluster *sim,
+                                 const struct cluster_target *entry,
+                                 unsigned machine)
+{
+    struct sim_server *server = &sim->servers[sim->nservers];
+
+    must(sim->nservers++ < SIM_PLACES_MAX ? 0 : -ENOSPC, "another copy");
+    *server = (struct sim_server){.sim = sim,
+                                  .machine = machine,
+                                  .id = entry->id,
+                                  .copy = entry->copy,
+                                  .place = entry,
+                                  .map = sim->cluster,
+                                  .boots = sim->boots};
+    make_device(server);
+    must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
+    return server;
+}
+
+void sim_drop_copy(struct sim_cluster *sim, unsigned index)
+{
+    struct sim_server *server = &sim->servers[index];
+    struct sim_server *last = &sim->servers[sim->nservers - 1];
+
+    kill_server(server, 0);
+    free_device(server);
+    sim->boots = server->boots > sim->boots ? server->boots : sim->boots;
+    sim->nservers--;
+    net_sim_actor_remove(sim->fabric, last);
+    if (server == last)
+        return;
+    net_sim_actor_remove(sim->fabric, server);
+    *server = *last;
+    must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
+}
+
 /* Kills at random times; an actor of its own, so never inside a server. */
 static int killer_turn(void *ctx)
 {
@@ -478,24 +521,28 @@ static void make_map(struct sim_cluster *sim)
     char yaml[16384], text[CLUSTER_TEXT_MAX];
     int used;
     unsigned i, k, n = sim->config.ntargets;
+    unsigned m = sim->config.nmachines != 0 ? sim->config.nmachines : n;
 
     used = snprintf(yaml, sizeof(yaml),
                     "cluster: 5eed\n%sdefaults:\n  stripe_size: %u\nservers:\n",
-                    sim->config.ncopies > 1 ? "etcd: ['sim:2379']\n" : "",
+                    has_registry(sim) ? "etcd: ['sim:2379']\n" : "",
                     sim->config.stripe_size);
-    for (i = 0; i < n; i++) {
+    for (i = 0; i < m; i++) {
         used += snprintf(yaml + used, sizeof(yaml) - used,
-                         "  - name: s%u\n    node: sim\n    targets:\n"
-                         "      - id: %u\n        service: t%u\n"
-                         "        directory: /simulated/%u\n%s",
-                         i + 1, i + 1, i + 1, i + 1,
-                         sim->config.ncopies > 1 ? "    copies:\n" : "");
-        for (k = 1; k < sim->config.ncopies; k++)
+                         "  - name: s%u\n    node: sim\n    targets:\n", i + 1);
+        for (unsigned id = i + 1; id <= n; id += m)
             used += snprintf(yaml + used, sizeof(yaml) - used,
-                             "      - id: %u\n        service: t%u-%u\n"
-                             "        directory: /simulated/%u-%u\n",
-                             (i + n - k) % n + 1, (i + n - k) % n + 1, k,
-                             (i + n - k) % n + 1, k);
+                             "      - id: %u\n        service: t%u\n"
+                             "        directory: /simulated/%u\n",
+                             id, id, id);
+        if (sim->config.ncopies > 1)
+            used += snprintf(yaml + used, sizeof(yaml) - used, "    copies:\n");
+        for (k = 1; k < sim->config.ncopies; k++)
+            for (unsigned id = (i + m - k) % m + 1; id <= n; id += m)
+                used += snprintf(yaml + used, sizeof(yaml) - used,
+                                 "      - id: %u\n        service: t%u-%u\n"
+                                 "        directory: /simulated/%u-%u\n",
+                                 id, id, k, id, k);
     }
     if (cluster_parse(yaml, (size_t)used, "sim", &sim->cluster, text) != 0) {
         fprintf(stderr, "%s\n", text);

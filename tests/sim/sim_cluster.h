@@ -53,12 +53,16 @@ struct sim_server {
     bool is_failing;     /* its device: see sim_device_fault() */
     uint64_t leave_ns;   /* it is gone from the map, and ends then; 0: no */
     const struct cluster_target *place; /* that it had */
+    const struct cluster *map;  /* that it starts with; NULL: the newest */
+    atomic_ullong *map_version; /* of that one; NULL: the newest's */
+    bool is_replaced;           /* a command may remove it at any moment */
 };
 
 struct sim_config {
     uint64_t seed;
     unsigned ntargets;
     unsigned ncopies; /* of each target, on the machines after its own; 0: 1 */
+    unsigned nmachines; /* with a server at first; 0: one for each target */
     unsigned nclients;
     uint32_t stripe_size;
     unsigned drop_percent, duplicate_percent, reorder_percent, break_percent;
@@ -87,6 +91,7 @@ struct sim_cluster {
     struct rng rng;
     uint64_t next_kill_ns;
     unsigned kills;
+    uint64_t boots;   /* the most that a dropped server had */
     unsigned changes; /* of clients' users */
 
     /* Some machines and clients cannot reach the others, nor the registry. */
@@ -131,6 +136,13 @@ void sim_device_fault(struct sim_cluster *sim, unsigned index, bool is_failing);
 void sim_remove_copy(struct sim_cluster *sim, unsigned index);
 /** It comes back, with the directory that it had. */
 void sim_add_copy(struct sim_cluster *sim, unsigned index);
+
+/** A machine opens an entry of sim->cluster, in an empty directory. */
+struct sim_server *sim_open_copy(struct sim_cluster *sim,
+                                 const struct cluster_target *entry,
+                                 unsigned machine);
+/** One ends, and its directory is deleted. The last server takes its index. */
+void sim_drop_copy(struct sim_cluster *sim, unsigned index);
 
 /** The server is killed, and its device loses what obj_mem_disk_lose() says.
  *  @return false: it has no such bytes. */

@@ -9,8 +9,11 @@
  *     test_copies [FIRST_SEED [COUNT [OPERATIONS [PER_MILLE [v]]]]]
  *
  * PER_MILLE of the operations begin a disturbance, of one to three faults.
+ * One seed in eight also plays a cluster that grows and shrinks (growth.h); with 0
+ * OPERATIONS each does, and nothing else.
  * COPIES_FAULT=N plants a fault (planted.h), which some of 1,000 seeds find.
  */
+#include "sim/growth.h"
 #include "sim/incidents.h"
 #include "sim/nemesis.h"
 #include "sim/planted.h"
@@ -328,6 +331,10 @@ static void play_seed(struct player *p, uint64_t seed, unsigned operations,
                       unsigned per_mille)
 {
     printf("seed %llu\n", (unsigned long long)seed);
+    if (operations == 0 || seed % 8 == 4)
+        growth_play(p, &nemesis, seed);
+    if (operations == 0)
+        return;
     make_cluster(p, seed);
     play(p, operations, per_mille);
     incidents_forget(&incidents);
@@ -355,6 +362,7 @@ int main(int argc, char **argv)
         play_seed(p, 26137, 1000, 8);
     nemesis_report(&nemesis);
     incidents_report(&incidents);
+    growth_report();
     puts("all as the model says");
     free(p);
     return 0;
