@@ -5,6 +5,7 @@
 #
 #   is_whole WHEN           names, bytes, fsck and scrub
 #   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
+#   grows SERVER            a new one gets targets and s1 is removed; all stays whole
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 need_fuse
@@ -19,6 +20,19 @@ is_whole() {
     tr -s ' ' <"$sample/names" | sort | diff - "$work/names" || fail "other names $1"
     "$capstan" umount "$work/mnt" || fail "umount"
     "$capstan" scrub || fail "scrub $1"
+}
+
+grows() {
+    "$capstan" server add "$1" --root "$root" --wait 100 || fail "server add"
+    "$capstan" balance || fail "balance"
+    ls "$root/$1"/*/target || fail "$1 has got no target"
+    if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
+        "$capstan" server remove s1 --root "$root" --wait 100 || fail "server remove"
+        ! ls "$root"/s1/*/target 2>/dev/null || fail "s1 keeps a target"
+        "$capstan" down --root "$root" || fail "down"
+        cluster_up
+    fi
+    is_whole "after it has grown"
 }
 
 loads() {

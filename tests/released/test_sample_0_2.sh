@@ -46,3 +46,5 @@ for id in 1 2 3; do
 done
 all_in_sync
 is_whole "on the other copies"
+
+grows s4

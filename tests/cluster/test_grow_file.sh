@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The commands of "Growing" in doc/deploy.md, as they stand there, on test hosts that have
+# the example's cluster file and an etcd. Small scripts stand in for sudo, ssh and systemctl.
+. "$top_srcdir/tests/cluster/hosts.sh"
+command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
+
+disk=$HOSTS_STATE/disk
+export CAPSTAN_CLUSTER="$disk/etc/capstan/cluster.yaml" CAPSTAN_TIMEOUT_MS=120000
+mkdir "$work/bin"
+PATH=$work/bin:$PATH
+
+fail() {
+    echo "FAIL: $*" >&2
+    tail -n 12 "$HOSTS_STATE"/h*.disk/log >&2
+    exit 1
+}
+
+# script NAME: its text comes on standard input
+script() {
+    { echo '#!/bin/sh'; cat; } >"$work/bin/$1"
+    chmod +x "$work/bin/$1"
+}
+echo 'exec "$@"' | script sudo
+echo "exec '$capstan' \"\$@\"" | script capstan
+echo "exec '$hosts' run \"\$@\"" | script ssh
+script systemctl <<END
+[ "\$1" = enable ] || exit 0
+'$top_builddir/src/server/capstan-server' --name "\$(hostname)" >'$disk/log' 2>&1 </dev/null &
+until grep -q ready: '$disk/log'; do kill -0 \$! && sleep 0.1 || exit 1; done
+END
+
+# The hosts have other names, no user capstan, and their own directories below $disk.
+translate() {
+    sed "s/nvme0/h/g; s, /\(etc\|srv\|mnt\)/, $disk/\1/,g; s/-o capstan //"
+}
+
+# follow HEADING: each command below it runs on the host that its comment names, else on h1
+follow() {
+    sed -n "/^### $1\$/,/^#/s/^    //p" "$top_srcdir/doc/deploy.md" | translate >"$work/steps"
+    [ -s "$work/steps" ] || fail "no steps under '$1'"
+    while read -r step; do
+        host=$(echo "$step" | sed -n 's/.*# on \(h[0-9]\).*/\1/p')
+        echo "${host:=h1}\$ $step"
+        on "$host" 0 "" sh -ec "$step"
+        cat "$work/said"
+    done <"$work/steps"
+}
+
+# has HOST DIRECTORY N: so many targets lie there
+has() {
+    [ "$(find "$HOSTS_STATE/$1.disk/$2" -name target | wc -l)" = "$3" ] ||
+        fail "$1 has not $3 targets in $2: $(ls "$HOSTS_STATE/$1.disk/$2")"
+}
+
+hosts_up 3
+cd "$work" || exit 1
+translate <"$top_srcdir/src/build/install/cluster.yaml" >"$work/first.yaml"
+on h1 0 "" capstan secret "$work/secret"
+printf 'auth: secret\nsecret: %s\netcd: ["10.213.8.1:2379"]\n' "$disk/etc/capstan/secret" \
+    >>"$work/first.yaml"
+for host in h1 h2 h3; do
+    mkdir -p "$HOSTS_STATE/$host.disk/etc/capstan" "$HOSTS_STATE/$host.disk/mnt/nvme1"
+done
+on h1 0 "" mount -t tmpfs -o size="$(df -k --output=avail "$work" | tail -n 1 | tr -d ' ')k" \
+    disk "$disk/mnt/nvme1"
+for host in h1 h2; do
+    on $host 0 "" cp "$work/first.yaml" "$CAPSTAN_CLUSTER"
+    on $host 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
+done
+"$hosts" run h1 env ETCD_UNSUPPORTED_ARCH=arm64 etcd --data-dir "$disk/etcd" \
+    --listen-client-urls http://10.213.8.1:2379 --advertise-client-urls http://10.213.8.1:2379 \
+    >"$work/etcd.log" 2>&1 </dev/null &
+on h1 0 "" sh -c 'until capstan secret --etcd 10.213.8.1:2379 "$0"; do sleep 0.5; done' "$work/secret"
+for host in h1 h2; do
+    on $host 0 "" sh -c "$(grep '^    sudo install -d.*capstan/' "$top_srcdir/doc/deploy.md" |
+        head -n 1 | translate | sed 's/^/exec bash -c "/; s/$/"/')"
+    on $host 0 "" systemctl enable --now capstan
+done
+head -c $((24 << 20)) /dev/urandom >"$work/data"
+on h1 0 "" capstan put "$work/data" /data
+
+follow "A new server"
+has h1 srv 4
+has h3 srv 4
+follow "A new disk"
+on h1 0 "" sh -c "[ \$(find '$disk/mnt/nvme1' -name target | wc -l) = 3 ]"
+follow "A server less"
+has h2 srv 0
+until [ -z "$("$hosts" pids h2)" ]; do
+    sleep 0.2
+done
+on h3 0 " 0 problems" capstan fsck
+on h3 0 "" capstan get /data "$work/got"
+cmp "$work/data" "$work/got" || fail "bytes are lost"

@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# A full cluster takes new data after it has got a server, and again after a new disk. A
+# balance that is interrupted or killed goes on. Nothing leaves a server without a place.
+# Moved copies take ports that nobody has tried, so the test has its own network.
+if [ -z "$IS_UNSHARED" ]; then
+    [ "$(id -u)" = 0 ] || as_root=--map-root-user
+    unshare $as_root --mount --net true ||
+        { echo "skipped: no mount and network namespaces here"; exit 77; }
+    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
+fi
+. "$top_srcdir/tests/cluster/lib.sh"
+PATH=$PATH:/usr/sbin:/sbin
+command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
+ip link set lo up || skip "no loopback interface"
+
+end_all() {
+    [ -z "$background" ] || kill "$background" 2>/dev/null
+    "$capstan" down --root "$root" >/dev/null 2>&1
+    umount -l "$root/s1" "$root/s2" "$work/disk"
+    end
+}
+trap end_all EXIT
+for dir in "$root/s1" "$root/s2" "$work/disk"; do
+    mkdir -p "$dir"
+    mount -t tmpfs -o size=256m capstan-test "$dir" || skip "no file system can be mounted here"
+done
+
+# run STATUS WORDS ARG...
+run() {
+    status=$1 words=$2
+    shift 2
+    timeout 300 "$capstan" "$@" >"$work/said" 2>&1
+    rc=$?
+    cat "$work/said"
+    [ $rc -eq "$status" ] || fail "$*: status $rc"
+    [ -z "$words" ] || grep -qF -- "$words" "$work/said" || fail "$* does not say '$words'"
+}
+
+# fill FILES: at least so many more find room, and then none
+n=0
+fill() {
+    least=$((n + $1))
+    while "$capstan" put "$work/data" /f$n 2>"$work/said"; do
+        n=$((n + 1))
+        [ $n -lt 100 ] || fail "the disks do not fill"
+    done
+    grep "No space left" "$work/said" || fail "$(cat "$work/said")"
+    [ $n -ge $least ] || fail "$n files have found room, not $least"
+}
+
+# slow_balance SIGNAL
+slow_balance() {
+    "$capstan" balance --rate 1M >"$work/slow" 2>&1 &
+    background=$!
+    until "$capstan" target map | grep "fill_mib_s: '1'"; do
+        kill -0 $background || fail "balance has ended: $(cat "$work/slow")"
+        sleep 0.2
+    done
+    kill "-$1" $background
+    wait $background && fail "balance was not stopped"
+    background=
+}
+
+head -c $((8 << 20)) /dev/urandom >"$work/data"
+cluster_up --targets 6 --stripe-size 64k
+fill 10
+run 1 "\`capstan server add\` starts one" balance
+run 2 "neither add nor remove" server take s2
+run 1 "servers are called s1 to s64" server add node7
+run 1 "no other server has room" server remove s1
+run 1 "no such server" server remove s9
+run 0 "2 servers, 6 targets" server add s2
+run 0 "3 moves" balance --dry-run
+[ -z "$(ls "$root/s2")" ] || fail "a dry run has moved something"
+slow_balance KILL
+run 0 "would move" balance --dry-run
+run 0 "3 moves" balance
+fill 10
+run 1 "no other server has room" server remove s2
+
+run 0 "" server add s1 --directory "$work/none"
+run 0 "$work/none gets nothing" balance
+run 0 "" server add s1 --directory "$work/disk"
+slow_balance TERM
+grep "the same command goes on" "$work/slow" || fail "$(cat "$work/slow")"
+run 0 "2 moves" balance
+[ "$(find "$work/disk" -name target | wc -l)" = 2 ] || fail "the new disk has no two targets"
+fill 10
+
+kill -9 "$(server_pid s2)"
+cluster_up
+for i in $(seq 0 $((n - 1))); do
+    "$capstan" get "/f$i" - | cmp - "$work/data" || fail "/f$i has other bytes"
+done
+run 0 " 0 problems" fsck
+
+# The only copy is not made anew where its disk is not mounted.
+run 0 "" down
+mount -t tmpfs none "$work/disk"
+run 1 "$work/disk/copy-" up
+umount "$work/disk"
