@@ -208,7 +208,8 @@ static void *follow(void *arg)
             eager = EAGER_TURNS;
         stations_tend(host);
         atomic_store(&host->map_version, follower->map.seen);
-        disks_tend(&follower->disks, host, follower->map.registry);
+        disks_tend(&follower->disks, host,
+                   follower->map.is_silent ? NULL : follower->map.registry);
         if (host->stations == NULL &&
             cluster_server(host->cluster, host->name) == NULL) {
             log_warn("server %s was removed from the cluster", host->name);

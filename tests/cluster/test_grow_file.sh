@@ -26,7 +26,7 @@ echo "exec '$hosts' run \"\$@\"" | script ssh
 script systemctl <<END
 [ "\$1" = enable ] || exit 0
 '$top_builddir/src/server/capstan-server' --name "\$(hostname)" >'$disk/log' 2>&1 </dev/null &
-until grep -q ready: '$disk/log'; do kill -0 \$! && sleep 0.1 || exit 1; done
+until grep -qs ready: '$disk/log'; do kill -0 \$! && sleep 0.1 || exit 1; done
 END
 
 # The hosts have other names, no user capstan, and their own directories below $disk.
@@ -67,7 +67,7 @@ for host in h1 h2; do
     on $host 0 "" cp "$work/first.yaml" "$CAPSTAN_CLUSTER"
     on $host 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
 done
-"$hosts" run h1 env ETCD_UNSUPPORTED_ARCH=arm64 etcd --data-dir "$disk/etcd" \
+"$hosts" run h1 env ETCD_UNSUPPORTED_ARCH=arm64 etcd --bcrypt-cost=4 --data-dir "$disk/etcd" \
     --listen-client-urls http://10.213.8.1:2379 --advertise-client-urls http://10.213.8.1:2379 \
     >"$work/etcd.log" 2>&1 </dev/null &
 on h1 0 "" sh -c 'until capstan secret --etcd 10.213.8.1:2379 "$0"; do sleep 0.5; done' "$work/secret"

@@ -344,6 +344,8 @@ void growth_play(struct player *p, struct nemesis *nemesis, uint64_t seed)
         config.reorder_percent = draw(20);
         config.break_percent = draw(3);
     }
+    if (draw(5) == 0)
+        config.late_percent = draw(10);
     player_init(p, &config);
     p->scale = 10;
     processes_start(&game.processes, &p->sim);

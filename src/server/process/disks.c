@@ -170,7 +170,6 @@ static void print_places(FILE *out, const struct cluster_server *server)
         print_place(out, server->disks[i], 0, i);
 }
 
-/* One try: the command calls again if it must. */
 static void answer(struct disks *disks, const struct cluster *cluster,
                    const struct cluster_server *server,
                    struct registry *registry)
@@ -183,7 +182,6 @@ static void answer(struct disks *disks, const struct cluster *cluster,
     size_t len = 0;
     FILE *out = open_memstream(&text, &len);
 
-    disks->answered = disks->called;
     if (out == NULL)
         return;
     report_key(server->name, key);
@@ -195,7 +193,8 @@ static void answer(struct disks *disks, const struct cluster *cluster,
                                   .value = text,
                                   .len = len,
                                   .version = op.found.version};
-        registry_do(registry, &op, NULL);
+        if (registry_do(registry, &op, NULL) == 0)
+            disks->answered = disks->called;
     }
     free(text);
 }
@@ -219,6 +218,6 @@ void disks_tend(struct disks *disks, const struct host *host,
         return;
     if (disks->tidy != cluster && delete_discards(host, server))
         disks->tidy = cluster;
-    if (disks->called != disks->answered)
+    if (disks->called != disks->answered && registry != NULL)
         answer(disks, cluster, server, registry);
 }

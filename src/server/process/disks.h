@@ -21,7 +21,7 @@ struct disks {
 /** Look for a roll call. @return is one to be answered? */
 bool disks_are_called(struct disks *disks, struct registry *registry);
 
-/** Go on deleting, and answer. @param registry  NULL: there is none. */
+/** Go on deleting, and answer. @param registry  NULL: none answers. */
 void disks_tend(struct disks *disks, const struct host *host,
                 struct registry *registry);
 

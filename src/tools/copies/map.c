@@ -6,12 +6,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <capstan/cluster.h>
 
 #include "base/err.h"
 #include "base/mem.h"
 #include "tools/tool.h"
+
+#define FIRST_NS (10 * NS_PER_SEC)
+#define PATIENCE_NS (60 * NS_PER_SEC) /* moves take hours: etcd may restart */
+#define PAUSE_NS 200000000
 
 static int read_password(struct shared_map *map)
 {
@@ -76,8 +81,18 @@ void shared_map_close(struct shared_map *map)
 int shared_map_ask(struct shared_map *map, struct registry_op *op,
                    char **value_out)
 {
+    uint64_t until_ns =
+        tool_now_ns() + (map->has_answered ? PATIENCE_NS : FIRST_NS);
+    const struct registry_op asked = *op;
     int rc = registry_do(map->registry, op, value_out);
 
+    while ((rc == -ETIMEDOUT || (rc == -EHOSTUNREACH && map->has_answered)) &&
+           !map->is_quiet && tool_now_ns() < until_ns && !tool_interrupted()) {
+        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        *op = asked;
+        rc = registry_do(map->registry, op, value_out);
+    }
+    map->has_answered |= rc == 0;
     if (rc != 0 && rc != -ESTALE && !map->is_quiet)
         tool_error("etcd", "%s", op->text[0] != '\0' ? op->text : err_text(rc));
     return rc;

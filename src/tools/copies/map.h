@@ -27,6 +27,7 @@ struct shared_map {
     char password[AUTH_PASSWORD_SIZE];
     char *places[SHARED_PLACES_MAX];
     unsigned nplaces;
+    bool has_answered;
     bool is_quiet; /* say nothing of an etcd that does not answer, or of a file
                       that does not count */
 };
@@ -44,7 +45,8 @@ int shared_map_read(struct shared_map *map);
 int shared_map_change(struct shared_map *map,
                       const struct cluster_edit *edits, size_t count);
 
-/** registry_do(), which says why it fails, but for -ESTALE. */
+/** registry_do(), which is repeated for a while if nobody answers, and says why it
+ *  fails. A PUT may end with -ESTALE, which is not said, by its own earlier try. */
 int shared_map_ask(struct shared_map *map, struct registry_op *op,
                    char **value_out);
 

@@ -19,6 +19,7 @@
 #include "tools/tool.h"
 
 #define STOP_WAIT_SEC 10
+#define PULLS 5
 
 static void renew_deadline(struct up *up)
 {
@@ -281,7 +282,11 @@ int up_move_etcd(struct up *up, const struct wish *wish)
 /* Only the map in etcd shows that a host has nothing. */
 int up_shrink(struct up *up)
 {
-    if (copies_pull_map(up->root) != 0 || up_read_shape(up) != 0) {
+    int rc = -1;
+
+    for (unsigned i = 0; i < PULLS && rc != 0; i++)
+        rc = copies_pull_map(up->root);
+    if (rc != 0 || up_read_shape(up) != 0) {
         tool_error("etcd", "does not tell the map; give the command again");
         return -1;
     }
