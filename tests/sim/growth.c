@@ -350,7 +350,7 @@ void growth_play(struct player *p, struct nemesis *nemesis, uint64_t seed)
     p->scale = 10;
     processes_start(&game.processes, &p->sim);
     nemesis_start(nemesis, p);
-    for (unsigned n = 20 + draw(30); n > 0; n--)
+    for (unsigned n = 100 + draw(300); n > 0; n--)
         player_step(p);
     add("s3", "/simulated");
     add("s4", "/simulated");

@@ -166,6 +166,7 @@ static int turn(void *ctx)
     uint64_t now = sim->clock.now_ns;
 
     net_sim_rest(sim->fabric, NULL, now + TURN_NS);
+    registry_poll(self->registry);
     for (unsigned i = sim->nservers; i-- > 0;)
         if (sim->servers[i].leave_ns != 0 && now >= sim->servers[i].leave_ns)
             sim_drop_copy(sim, i);
@@ -180,6 +181,9 @@ static int turn(void *ctx)
 
 void processes_start(struct processes *self, struct sim_cluster *sim)
 {
+    const struct registry_config config = {.clock = &sim->clock.clock,
+                                           .world = sim->registry};
+
     memset(self, 0, sizeof(*self));
     self->sim = sim;
     for (unsigned i = 0; i < SIM_TARGETS_MAX; i++)
@@ -193,13 +197,15 @@ void processes_start(struct processes *self, struct sim_cluster *sim)
     }
     for (unsigned i = 0; i < sim->config.ntargets; i++)
         sim_kill(sim, i); /* they start again, with those */
-    if (net_sim_actor_add(sim->fabric, turn, self) != 0)
+    if (registry_open(&registry_sim, &config, &self->registry) != 0 ||
+        net_sim_actor_add(sim->fabric, turn, self) != 0)
         abort();
 }
 
 void processes_stop(struct processes *self)
 {
     net_sim_actor_remove(self->sim->fabric, self);
+    registry_close(self->registry);
 }
 
 bool processes_are_settled(const struct processes *self)

@@ -21,6 +21,7 @@ struct process {
 
 struct processes {
     struct sim_cluster *sim;
+    struct registry *registry; /* late requests arrive only if one is polled */
     struct process list[SIM_TARGETS_MAX];
 };
 
