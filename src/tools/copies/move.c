@@ -341,8 +341,10 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
                            const struct capstan_copy *next,
                            struct progress *progress)
 {
-    const struct cluster_edit undo = {
-        .target = move->target, .is_removal = true, .copy = next->copy};
+    const struct cluster_edit undo = {.target = move->target,
+                                      .is_removal = true,
+                                      .copy = next->copy,
+                                      .discards = move->discards};
 
     if (!edit(moves, move, &undo, 1))
         return;
