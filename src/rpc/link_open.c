@@ -250,11 +250,13 @@ static int resolve(struct rpc_link *link)
 void link_connect(struct rpc_link *link)
 {
     struct rpc *rpc = link->rpc;
+    /* A cluster whose map names no etcd may have got one, but seldom has. */
+    unsigned tries = rpc->config.cluster->etcd_count > 0 ? 1 : RPC_HELLO_TRIES;
     const struct cluster_target *target;
     int rc = 0;
 
     note_try(link);
-    if (link->hello_tries > 0 || link->unreached != 0 || link->nmoves > 1)
+    if (link->unreached != 0 || link->nmoves > 1 || link->hello_tries >= tries)
         map_doubt(rpc);
     if (link->state == LINK_BACKOFF ||
         link->hello_tries >=

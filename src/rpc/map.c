@@ -65,7 +65,6 @@ void map_told(struct rpc_link *link, uint64_t version)
     rpc->map.next_ns = 0;
 }
 
-/* Also where our map names no etcd: the cluster may have got one. */
 void map_doubt(struct rpc *rpc)
 {
     if (rpc->config.follow != NULL)
