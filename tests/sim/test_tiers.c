@@ -340,15 +340,24 @@ struct reading {
     struct capstan_session *session;
     const struct file *file;
     struct capstan_file *open;
+    unsigned client;
+    uint64_t began_ns;
+    bool is_gather;
     uint8_t found[LEN_MAX];
 };
 
-/* May readers have missed the movers, as both stood still or were cut off? */
-static bool were_movers_away(void)
+/* May the reader have missed the movers, as both stood still or were cut off?
+ * It may have stood still itself since it was told, and a gather waits for its
+ * other pieces after one has failed. */
+static bool were_movers_away(const struct reading *reading)
 {
+    bool is_late = reading->is_gather || program_stalled_until(reading->client) +
+                                                 NS_PER_SEC > sim.clock.now_ns;
+    uint64_t told_ns = is_late ? reading->began_ns : sim.clock.now_ns;
+
     for (unsigned i = MOVER; i < MOVER + 2; i++)
-        if (sim.clock.now_ns > program_stalled_until(i) + AWAY_NS &&
-            sim.clock.now_ns > tier_faults_cut_until() + AWAY_NS)
+        if (told_ns > program_stalled_until(i) + AWAY_NS &&
+            told_ns > tier_faults_cut_until() + AWAY_NS)
             return false;
     return true;
 }
@@ -360,7 +369,7 @@ static bool has_read(const struct reading *reading, int rc)
     nreads++;
     if (rc == -EIO && !may_movers_end &&
         (strstr(text, CHANGED) || strstr(text, "another size or checksum") ||
-         (strstr(text, "no mover runs") && were_movers_away()))) {
+         (strstr(text, "no mover runs") && were_movers_away(reading)))) {
         nfailed++;
         return false;
     }
@@ -436,6 +445,7 @@ static void read_gathered(struct reading *reading)
 {
     struct capstan_piece pieces[3];
 
+    reading->is_gather = true;
     for (size_t i = 0; i < 3; i++) {
         size_t span = reading->file->size / 3 + draw(2) * 10 + 1;
         size_t offset = i * span % (LEN_MAX - span);
@@ -466,6 +476,8 @@ static void read_somehow(struct reading *reading)
         read_whole,  read_whole,    read_steadily, read_vector,
         read_vector, read_gathered, read_gathered, read_size};
 
+    reading->began_ns = sim.clock.now_ns;
+    reading->is_gather = false;
     memset(reading->found, 0xee, LEN_MAX);
     ways[draw(sizeof(ways) / sizeof(ways[0]))](reading);
 }
@@ -490,6 +502,7 @@ static void reader(struct capstan_session *session)
     struct capstan_opened *first[FILES] = {NULL};
 
     reading->session = session;
+    reading->client = READER + (session != sim.clients[READER]);
     while (!is_ending) {
         unsigned i = (unsigned)draw(FILES);
         struct capstan_file *other = NULL;
