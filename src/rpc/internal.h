@@ -39,6 +39,8 @@
 #define RPC_NEW_NS (10 * NS_PER_SEC)
 #define RPC_HELLO_TRIES_COPY 1 /* or another copy is asked */
 #define RPC_UNREACHED_NS (4 * NS_PER_SEC) /* longer than a takeover needs */
+#define RPC_SCOUTS 32u     /* more places that are asked for a map at once */
+#define RPC_SCOUTS_FROM 4u /* targets: so few are asked one after the other */
 #define RPC_BUSY_NS (10 * NS_PER_MS)
 #define RPC_BUSY_MAX_NS (500 * NS_PER_MS)
 #define RPC_IDLE_NS (600 * NS_PER_SEC) /* an idle session may be forgotten */
@@ -158,6 +160,9 @@ struct rpc_session {
 
 /* A newer cluster map, which servers are asked for. */
 struct rpc_map {
+    struct rpc_call scouts[RPC_SCOUTS]; /* with done(): under way */
+    bool is_search;  /* `call` goes to one who may have nothing, or be gone */
+    bool has_missed; /* the last one was not answered */
     struct rpc_call call;
     struct proto_req_map req;
     bool is_asking;

@@ -251,7 +251,7 @@ void link_connect(struct rpc_link *link)
 {
     struct rpc *rpc = link->rpc;
     /* A cluster whose map names no etcd may have got one, but seldom has. */
-    unsigned tries = rpc->config.cluster->etcd_count > 0 ? 1 : RPC_HELLO_TRIES;
+    unsigned tries = rpc->config.cluster->etcd_count > 0 ? 1 : 2;
     const struct cluster_target *target;
     int rc = 0;
 

@@ -7,7 +7,8 @@
  * to the places that it names, and the caller gets it.
  *
  * A target whose copies have all moved since our map was made answers nothing.
- * Then the servers of others are asked, and the copies that do not serve.
+ * Then the servers of others are asked, and the copies that do not serve. Where a
+ * cluster has grown most places may be gone, so scouts ask several at once.
  *
  * Possible failure modes are: the map changes meanwhile (the text is asked for
  * from its start); a text that is not a map, or one of other targets (said in
@@ -53,16 +54,19 @@ void map_serve(struct rpc *rpc, struct rpc_request *request)
  * The caller.
  */
 
-void map_told(struct rpc_link *link, uint64_t version)
+static void want(struct rpc *rpc, uint16_t from, uint64_t version)
 {
-    struct rpc *rpc = link->rpc;
-
     if (rpc->config.follow == NULL || version <= rpc->config.cluster->version ||
         rpc->map.is_wanted)
         return;
     rpc->map.is_wanted = true;
-    rpc->map.from = link->target->id;
+    rpc->map.from = from;
     rpc->map.next_ns = 0;
+}
+
+void map_told(struct rpc_link *link, uint64_t version)
+{
+    want(link->rpc, link->target->id, version);
 }
 
 void map_doubt(struct rpc *rpc)
@@ -121,11 +125,9 @@ static bool add_page(struct rpc_map *map, const struct proto_rep_map *page)
     return true;
 }
 
-/* Where a cluster has grown, most places of an old map may be gone. Each is tried
- * once without a pause, and one that refuses us is not waited for. */
-static bool is_searching(const struct rpc *rpc)
+static bool is_first_round(const struct rpc *rpc)
 {
-    return !rpc->map.is_wanted && rpc->map.turn < rpc->nlinks * COPIES_MAX;
+    return rpc->map.turn < rpc->nlinks * COPIES_MAX;
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -135,7 +137,9 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     uint64_t now = clock_now(rpc->config.clock);
 
     map->is_asking = false;
-    if (rc == -ETIMEDOUT && is_searching(rpc)) {
+    map->has_missed = rc != 0;
+    if (rc == -ETIMEDOUT && map->is_search &&
+        (map->is_wanted || is_first_round(rpc))) {
         rpc_timer_at(rpc, now);
         return;
     }
@@ -161,7 +165,7 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 }
 
 /* Those who are connected come first; then each copy of each target in turn. */
-static void choose(struct rpc *rpc)
+static void choose(struct rpc *rpc, struct rpc_call *call)
 {
     struct rpc_map *map = &rpc->map;
     const struct cluster *cluster = rpc->config.cluster;
@@ -173,20 +177,47 @@ static void choose(struct rpc *rpc)
 
         if (rpc->links[at].state == LINK_READY) {
             map->turn = at + 1;
-            map->from = cluster->target_ids[at];
-            map->call.place = 0;
+            call->target = cluster->target_ids[at];
             return;
         }
     }
-    map->call.deadline_ns -=
-        map->turn < rpc->nlinks * COPIES_MAX ? ASK_NS - TRY_NS : 0;
+    if (call == &map->call && is_first_round(rpc))
+        call->deadline_ns -= ASK_NS - TRY_NS;
     copy = cluster->targets[map->turn % rpc->nlinks];
     skip = map->turn++ / rpc->nlinks % cluster_copies(copy);
     while (skip-- > 0)
         copy = copy->next;
-    map->from = copy->id;
-    map->call.place =
-        rpc_reach_copies(rpc, copy->id) == 0 ? copy->copy + 1u : 0;
+    call->target = copy->id;
+    call->place = rpc_reach_copies(rpc, copy->id) == 0 ? copy->copy + 1u : 0;
+}
+
+static void scout_returns(struct rpc_call *call, int rc,
+                          const union proto_rep *rep)
+{
+    struct rpc *rpc = call->ctx;
+
+    call->done = NULL;
+    if (rc == 0)
+        want(rpc, call->target, rep->map.version);
+}
+
+static void send_scouts(struct rpc *rpc, uint64_t now)
+{
+    static const union proto_req req = {.map = {.version = 0}};
+
+    for (unsigned i = 0; i < RPC_SCOUTS && i + RPC_SCOUTS_FROM < rpc->nlinks; i++) {
+        struct rpc_call *call = &rpc->map.scouts[i];
+
+        if (call->done != NULL)
+            continue;
+        *call = (struct rpc_call){.opcode = PROTO_OP_map,
+                                  .req = &req,
+                                  .deadline_ns = now + ASK_NS,
+                                  .done = scout_returns,
+                                  .ctx = rpc};
+        choose(rpc, call);
+        rpc_call_start(rpc, call);
+    }
 }
 
 int map_poll(struct rpc *rpc)
@@ -194,11 +225,6 @@ int map_poll(struct rpc *rpc)
     struct rpc_map *map = &rpc->map;
     uint64_t now = clock_now(rpc->config.clock);
 
-    if (map->is_asking && is_searching(rpc) && map->call.link != NULL &&
-        map->call.link->state != LINK_READY && map->call.link->unreached != 0) {
-        map->call.deadline_ns = now;
-        rpc_timer_at(rpc, now);
-    }
     if (map->is_asking)
         return 0;
     if (now < map->next_ns) {
@@ -206,15 +232,18 @@ int map_poll(struct rpc *rpc)
         return 0;
     }
     map->call = (struct rpc_call){.opcode = PROTO_OP_map,
+                                  .target = map->from,
                                   .req = (const union proto_req *)&map->req,
                                   .deadline_ns = now + ASK_NS,
                                   .done = answered,
                                   .ctx = rpc};
-    if (!map->is_wanted)
-        choose(rpc);
-    map->call.target = map->from;
+    map->is_search = !map->is_wanted;
+    if (map->is_search)
+        choose(rpc, &map->call);
     map->req.offset = map->len;
     map->is_asking = true;
     rpc_call_start(rpc, &map->call);
+    if (map->is_search && (map->has_missed || map->call.place != 0))
+        send_scouts(rpc, now);
     return 1;
 }

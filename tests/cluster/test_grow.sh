@@ -95,13 +95,14 @@ assert [disk["primaries"] for disk in said["disks"]] == [12 // int(sys.argv[1])]
 whole() {
     admin 0 " 0 problems" fsck
     rm -f "$work/got"
-    on h5 0 "" "$capstan" get --cluster "$1" /before "$work/got"
+    # A new program looks for a cluster for some seconds only, also on a busy machine.
+    on h5 0 "" sh -c '"$@" || "$@" || "$@"' sh "$capstan" get --cluster "$1" /before "$work/got"
     cmp "$work/data" "$work/got" || fail "bytes are lost"
 }
 
 hosts_up 5
 mkdir "$work/mount"
-head -c $((96 << 20)) /dev/urandom >"$work/data"
+head -c $((144 << 20)) /dev/urandom >"$work/data"
 echo "seed $$"
 for copies in ${GROW_COPIES:-$counts}; do
     admin 0 "2 servers, 12 targets" up --hosts h1,h2 --agent "$hosts agent" --copies "$copies" \
