@@ -215,6 +215,8 @@ enum cluster_edit_kind {
     CLUSTER_EDIT_DISK,      /* server gets another directory for copies */
     CLUSTER_EDIT_DISCARDED, /* server has deleted its discards */
     CLUSTER_EDIT_ETCD,      /* one more member, at `node`: HOST:PORT */
+    CLUSTER_EDIT_TARGET,    /* as a copy, but the first of a new target */
+    CLUSTER_EDIT_GENERATION, /* range; follows new targets */
 };
 
 /* A change of the servers, or of where copies lie. */
@@ -232,6 +234,7 @@ struct cluster_edit {
     unsigned skips;        /* without `service`: ports to leave out */
     uint32_t fill_mib_s;   /* while it replaces another; 0: no limit */
     const char *node, *rdma;
+    struct members_range range;
 };
 
 /**
@@ -246,6 +249,16 @@ struct cluster_edit {
 int cluster_edit(const struct cluster *cluster,
                  const struct cluster_edit *edits, unsigned count,
                  char **next_out, char *text);
+
+struct cluster_growth {
+    unsigned total; /* targets that there are to be */
+    bool closes;    /* the old ones; else all are open afterwards */
+};
+
+/** Add targets, as cluster_edit() does. New targets of a cluster that closes its
+ *  old ones get disks of their own. *next_out is NULL if nothing is to do. */
+int cluster_grow(const struct cluster *cluster,
+                 const struct cluster_growth *growth, char **next_out, char *text);
 
 /**
  * Does the map in etcd count, not the one that we have? The one with the higher

@@ -31,6 +31,7 @@ struct editor {
     uint64_t version; /* the next one */
     unsigned removed; /* numbers of copies that these edits remove: bits */
     char *text;       /* CLUSTER_TEXT_MAX bytes */
+    struct members_range first_range;
 };
 
 /* Where an entry stands. */
@@ -374,7 +375,7 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
     struct raw_server *server;
     int rc = 0;
 
-    if (n == 0)
+    if (n == 0 && edit->kind != CLUSTER_EDIT_TARGET)
         return refuse(editor, "there is no target %u", edit->target);
     if (n >= COPIES_MAX)
         return refuse(editor, "target %u has %u copies, and cannot have more",
@@ -392,7 +393,7 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
     if (rc == 0)
         rc = set_number(&entry.id, edit->target);
     if (rc == 0)
-        rc = set_number(&entry.copy, choose_number(editor, spots, n));
+        rc = set_number(&entry.copy, n > 0 ? choose_number(editor, spots, n) : 0);
     if (rc == 0 && edit->replaces != COPY_NONE)
         rc = set_number(&entry.replaces, edit->replaces);
     if (rc == 0 && edit->replaces != COPY_NONE && edit->fill_mib_s != 0)
@@ -404,7 +405,8 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
         rc = set_text(&entry.directory,
                       edit->directory != NULL ? edit->directory : directory);
     if (rc == 0)
-        rc = append(&server->copies, &server->copies_count, &entry);
+        rc = n > 0 ? append(&server->copies, &server->copies_count, &entry)
+                   : append(&server->targets, &server->targets_count, &entry);
     if (rc != 0)
         free_entry(&entry);
     return rc;
@@ -477,6 +479,24 @@ static int remove_server(struct editor *editor, struct raw_server *server)
     return 0;
 }
 
+static int add_range(struct raw_cluster *raw, struct members_range range)
+{
+    char text[16];
+
+    snprintf(text, sizeof(text), "%u-%u", range.first, range.last);
+    return cluster_list_add(&raw->generations, &raw->generations_count, text);
+}
+
+/* A file names its first generation only when there is a second one. */
+static int add_generation(struct editor *editor, const struct cluster_edit *edit)
+{
+    int rc = editor->raw->generations_count == 0
+                 ? add_range(editor->raw, editor->first_range)
+                 : 0;
+
+    return rc != 0 ? rc : add_range(editor->raw, edit->range);
+}
+
 static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
@@ -485,6 +505,10 @@ static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
     if (edit->kind == CLUSTER_EDIT_COPY)
         return edit->is_removal ? remove_copy(editor, edit)
                                 : add_copy(editor, edit);
+    if (edit->kind == CLUSTER_EDIT_TARGET)
+        return add_copy(editor, edit);
+    if (edit->kind == CLUSTER_EDIT_GENERATION)
+        return add_generation(editor, edit);
     if (edit->kind == CLUSTER_EDIT_RATE)
         return set_rate(editor, edit);
     if (edit->kind == CLUSTER_EDIT_ETCD)
@@ -530,7 +554,9 @@ int cluster_edit(const struct cluster *cluster,
 {
     struct cluster_source source = {"the map", cluster->text,
                                     strlen(cluster->text), text};
-    struct editor editor = {.version = cluster->version + 1, .text = text};
+    struct editor editor = {.version = cluster->version + 1,
+                            .text = text,
+                            .first_range = cluster->members.ranges[0]};
     int rc = cluster_raw_load(&source, &editor.raw);
 
     if (rc == 0)

@@ -23,7 +23,7 @@ static const struct tool_command commands[] = {
     {"part", "", "do one host's part of `up` or `down`", 0, 0, cmd_part},
     {"target",
      "show|handover|promote|replace|add-copy|remove-copy ID [SERVER], drain "
-     "SERVER, map",
+     "SERVER, map, add --total N",
      "look at copies of targets, move them, say which one serves", 1, 3,
      cmd_target},
     {"server", "add|remove NAME", "add a server or a disk, or remove a server", 2,

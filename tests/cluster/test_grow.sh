@@ -137,6 +137,8 @@ for copies in ${GROW_COPIES:-$counts}; do
         admin 0 "host h1 has left" up --etcd-hosts h2,h3,h4 --wait 100
         admin 0 "" balance
         even h2 h3 h4
+        admin 0 "3 servers stopped" down
+        admin 0 "3 servers, 15 targets" target add --total 15 --wait 100
         whole "$root/cluster.yaml"
     fi
     admin 0 "3 servers stopped" down --purge

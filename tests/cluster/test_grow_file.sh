@@ -24,8 +24,15 @@ echo 'exec "$@"' | script sudo
 echo "exec '$capstan' \"\$@\"" | script capstan
 echo "exec '$hosts' run \"\$@\"" | script ssh
 script systemctl <<END
-[ "\$1" = enable ] || exit 0
+if [ "\$1" = stop ]; then
+    pid=\$(cat '$disk/pid')
+    kill "\$pid"
+    while grep -qs '^State:[^Z]*\$' "/proc/\$pid/status"; do sleep 0.1; done
+fi
+[ "\$1" = enable ] || [ "\$1" = start ] || exit 0
 '$top_builddir/src/server/capstan-server' --name "\$(hostname)" >'$disk/log' 2>&1 </dev/null &
+echo \$! >'$disk/pid'
+[ "\$1" = enable ] || exit 0
 until grep -qs ready: '$disk/log'; do kill -0 \$! && sleep 0.1 || exit 1; done
 END
 
@@ -39,10 +46,12 @@ follow() {
     sed -n "/^### $1\$/,/^#/s/^    //p" "$top_srcdir/doc/deploy.md" | translate >"$work/steps"
     [ -s "$work/steps" ] || fail "no steps under '$1'"
     while read -r step; do
-        host=$(echo "$step" | sed -n 's/.*# on \(h[0-9]\).*/\1/p')
-        echo "${host:=h1}\$ $step"
-        on "$host" 0 "" sh -ec "$step"
-        cat "$work/said"
+        where=$(echo "$step" | sed -n 's/.*# on \(h[0-9]\).*/\1/p; s/.*# on all .*/h1 h3/p')
+        for host in ${where:-h1}; do
+            echo "$host\$ $step"
+            on "$host" 0 "" sh -ec "$step"
+            cat "$work/said"
+        done
     done <"$work/steps"
 }
 
@@ -89,6 +98,10 @@ has h2 srv 0
 until [ -z "$("$hosts" pids h2)" ]; do
     sleep 0.2
 done
+follow "More targets"
+on h3 0 "" capstan put "$work/data" /wide
+on h3 0 '"width": 16' capstan stat --json /wide
+on h1 0 "" sh -c 'until capstan target map | grep "1-16"; do sleep 0.2; done'
 on h3 0 " 0 problems" capstan fsck
 on h3 0 "" capstan get /data "$work/got"
 cmp "$work/data" "$work/got" || fail "bytes are lost"

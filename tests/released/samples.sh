@@ -6,6 +6,7 @@
 #   is_whole WHEN           names, bytes, fsck and scrub
 #   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
 #   grows SERVER            a new one gets targets and s1 is removed; all stays whole
+#   gets_targets TOTAL      all stays whole, also beside new files on all of them
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 need_fuse
@@ -33,6 +34,17 @@ grows() {
         cluster_up
     fi
     is_whole "after it has grown"
+}
+
+gets_targets() {
+    "$capstan" down --root "$root" || fail "down"
+    "$capstan" target add --total "$1" --root "$root" --wait 100 --timeout 1 || fail "target add"
+    head -c $((20 << 20)) /dev/urandom >"$work/new"
+    "$capstan" mkdir /added && "$capstan" put "$work/new" /added/file || fail "a new file"
+    "$capstan" stat --json /added/file | grep "\"width\": $1" || fail "it is not on all targets"
+    "$capstan" get /added/file - | cmp - "$work/new" || fail "it has other bytes"
+    "$capstan" rm -r /added || fail "rm"
+    is_whole "with more targets"
 }
 
 loads() {

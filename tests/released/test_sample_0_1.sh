@@ -13,6 +13,8 @@ is_whole "after the first start"
 loads capstan:/packed 43 capstan:/ckpt \
     'list(state["b"]) == list(range(7)) and list(state["w"].flat) == list(range(8000))'
 
+gets_targets 6
+
 # It has no etcd yet. Moves try other ports if theirs are taken, which may take a while.
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ] && command -v etcd >/dev/null; then
     grows s3

@@ -48,3 +48,4 @@ all_in_sync
 is_whole "on the other copies"
 
 grows s4
+[ "${CAPSTAN_TEST_SHORT:-0}" = 1 ] || gets_targets 8

@@ -24,22 +24,6 @@ struct request {
     bool is_removal;
 };
 
-/* Not a copy of its file. */
-static void find_root(struct request *request)
-{
-    char *slash;
-
-    tool_cluster_file(&request->place, request->file);
-    if (!local_is_cluster_file(request->file) ||
-        realpath(request->file, request->root) == NULL)
-        return;
-    slash = strrchr(request->root, '/');
-    if (strcmp(slash, "/cluster.yaml") != 0)
-        return;
-    *slash = '\0';
-    request->wish.root = request->root;
-}
-
 /* The servers that a name stands for: one, or those of a host of `up`.
  * @return false (said): there is none, and no host is left of one. */
 static bool find_leaving(const struct request *request,
@@ -190,7 +174,9 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
         return rc;
     request.is_removal = strcmp(argv[first], "remove") == 0;
     request.server.server = argv[first + 1];
-    find_root(&request);
+    tool_cluster_file(&request.place, request.file);
+    if (local_root_of_file(request.file, request.root))
+        request.wish.root = request.root;
     rc = check(&request, argv[first]);
     if (rc != TOOL_OK)
         return rc;

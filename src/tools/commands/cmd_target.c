@@ -7,6 +7,7 @@
  *     handover ID [SERVER]  another copy serves it from now on; nothing is lost
  *     promote ID [SERVER]   the same when the one that served it is lost
  *     replace, add-copy, remove-copy, drain, map: tools/copies/orders.h
+ *     add                   cmd_target_add.c
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -246,7 +247,7 @@ static int run(struct capstan_session *session, char **operands, int count,
     if (strcmp(operands[0], "promote") == 0)
         return change(session, (uint16_t)id, server, true, options);
     tool_error(operands[0], "none of show, handover, promote, replace, "
-                            "add-copy, remove-copy, drain and map");
+                            "add-copy, remove-copy, drain, map and add");
     return TOOL_USAGE;
 }
 
@@ -279,6 +280,8 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
     struct capstan_session *session;
     int first, rc;
 
+    if (argc > 1 && strcmp(argv[1], "add") == 0)
+        return cmd_target_add(argc - 1, argv + 1);
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;

@@ -92,7 +92,8 @@ static int run(struct up *up, const struct wish *wish)
     unsigned n;
     int added;
 
-    if (up_prepare(up, wish) != 0 || up_make_copies(up) != 0)
+    if (up_prepare(up, wish) != 0 || up_add_targets(up, wish) != 0 ||
+        up_make_copies(up) != 0)
         return TOOL_FAILED;
     n = up_count_alive(up, alive);
     if (n < local_count(&up->shape) &&

@@ -65,15 +65,10 @@ void copies_keep_file(struct capstan_session *session, const char *file)
 {
     uint64_t version;
     const char *text = capstan_session_map(session, &version);
-    char root[PATH_MAX], *slash;
+    char root[PATH_MAX];
 
-    if (version == 0 || !local_is_cluster_file(file) ||
-        realpath(file, root) == NULL)
+    if (version == 0 || !local_root_of_file(file, root))
         return;
-    slash = strrchr(root, '/');
-    if (strcmp(slash, "/cluster.yaml") != 0) /* a copy of it */
-        return;
-    *slash = '\0';
     /* An `up` that is at work looks at the map itself. */
     if (access(root, W_OK) == 0 && !local_is_locked(root))
         local_map_keep(root, version, text);

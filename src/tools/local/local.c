@@ -503,6 +503,17 @@ static int replace(const char *root, FILE *file)
     return 0;
 }
 
+bool local_root_of_file(const char *file, char *root)
+{
+    char *slash;
+
+    if (!local_is_cluster_file(file) || realpath(file, root) == NULL)
+        return false;
+    slash = strrchr(root, '/');
+    *slash = '\0';
+    return strcmp(slash + 1, "cluster.yaml") == 0;
+}
+
 uint64_t local_map_version(const char *file)
 {
     char line[2 * PATH_MAX];

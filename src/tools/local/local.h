@@ -127,6 +127,9 @@ int local_shape_read(const char *root, struct local_shape *shape_out);
 /** Has `up` written this file? */
 bool local_is_cluster_file(const char *path);
 
+/** Is it the file of a root, and not a copy? @param root  PATH_MAX bytes. */
+bool local_root_of_file(const char *file, char *root);
+
 /** The version that a cluster file of `up` says; 0: none. */
 uint64_t local_map_version(const char *file);
 

@@ -114,6 +114,17 @@ int up_write_ports(const struct up *up, bool is_next);
 /** For all hosts, with the time that is left. */
 struct hosts_task up_task(struct up *up);
 
+/* --- up_targets.c --- */
+
+/** Follow `capstan target add`, if that is the wish. All servers stop. */
+int up_add_targets(struct up *up, const struct wish *wish);
+
+/** Say which targets a map gets. @param next_out  set to the grown map, if it
+ *  has not grown already. */
+int up_plan_targets(const struct cluster *cluster,
+                    const struct cluster_growth *growth,
+                    struct cluster **next_out);
+
 /* --- up_wait.c --- */
 
 /** Until every target has answered, or one cannot. */

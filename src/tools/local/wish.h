@@ -10,6 +10,7 @@
 #ifndef CAPSTAN_TOOLS_WISH_H
 #define CAPSTAN_TOOLS_WISH_H
 
+#include "map/cluster.h"
 #include "tools/local/hosts.h"
 
 /* 0 and NULL: as it is, or the default. */
@@ -24,6 +25,7 @@ struct wish {
     const char *added; /* `server add`: a host, or on this machine a server */
     bool needs_etcd;   /* `server`: copies are about to move */
     bool has_shrunk;   /* `server remove`: hosts may be idle now */
+    struct cluster_growth growth; /* `target add`; total 0: none */
     uint64_t servers; /* of this machine */
     uint64_t servers_each;
     uint64_t targets;
