@@ -44,6 +44,7 @@ struct capstan_fetch {
     struct capstan_fetch_info info;
     uint64_t repository;
     uint64_t written;
+    bool has_bytes; /* a write that fails may leave some, too */
     uint32_t crc;
     uint64_t renew_ns; /* when it is due */
     bool is_leased;
@@ -173,7 +174,7 @@ static int give_up(struct capstan_fetch *fetch, const char *text)
     stop_lease(fetch);
     rc = step(fetch, text[0] != '\0' ? PROTO_FETCH_FAIL : PROTO_FETCH_PUT_BACK,
               text);
-    if (rc == 0 && fetch->written > 0)
+    if (rc == 0 && fetch->has_bytes)
         cli_mark(fetch->session, &fetch->inode, PROTO_MARK_RELEASE,
                  CLI_ALL_COLUMNS, NULL);
     return rc;
@@ -255,6 +256,7 @@ int capstan_fetch_write(struct capstan_fetch *fetch, const void *memory,
     if (length > fetch->inode.size - fetch->written)
         return cli_fail(fetch->session, -EFBIG,
                         "the repository's file is longer than the sealed one");
+    fetch->has_bytes = true;
     rc = capstan_file_write(fetch->file, fetch->written, memory, length, &done);
     if (rc != 0)
         return rc;
