@@ -38,6 +38,7 @@ for epoch in 0 1; do
     echo "epoch $epoch: $fetched of 320 MiB fetched"
     [ $fetched -le 320 ] || fail "bytes were fetched twice"
 done
+! grep 'are refused' "$root"/s?.log || fail "fetches have left no room for writers"
 
 # Files that were fetched and not read stay, and the rest fails.
 cap tier release /data

@@ -28,7 +28,7 @@ struct mover_options {
 #define MOVER_OPTIONS(o)                                                       \
     {0, "anonymous", NULL, "use no credentials, for a public bucket",          \
      OPTION_FLAG, &(o)->is_anonymous, 0, 0},                                   \
-    {0, "space", "SIZE", "for files that can be released (all that is free)",  \
+    {0, "space", "SIZE", "for files that can be released (90 % of the free)",  \
      OPTION_SIZE, &(o)->space, 1, UINT64_MAX / 4},                             \
     {0, "high", "PERCENT", "release when so much of that space is used (90)",  \
      OPTION_SIZE, &(o)->high, 1, 100},                                         \

@@ -75,14 +75,18 @@ static int measure_free(struct capstan_session *session, uint64_t *free_out)
     return rc;
 }
 
+/* Bytes that are written meanwhile must not count as ours and as free. */
 static int measure(struct room *room, struct capstan_session *session)
 {
-    uint64_t free_bytes, limit = room->options->space;
+    uint64_t ours, free_bytes, limit = room->options->space;
 
+    pthread_mutex_lock(&room->lock);
+    ours = room->present + room->arrived + room->written;
+    pthread_mutex_unlock(&room->lock);
     if (measure_free(session, &free_bytes) != 0)
         return -1;
     pthread_mutex_lock(&room->lock);
-    room->space = room->present + room->arrived + room->written + free_bytes;
+    room->space = (ours + free_bytes) / 10 * 9;
     if (limit != 0 && room->space > limit)
         room->space = limit;
     room->rounds++;

@@ -2,10 +2,11 @@
 /*
  * The mover's policy: which files are released, and when a fetch may begin.
  *
- * The *space* of the user's files that have an origin is what they take now,
- * plus what can be written until the fullest target is full; at most --space.
- * So the marks mean the same on a device that other data fill. Files go in the
- * order of their last read:
+ * The user's files that have an origin could have what they take now, plus what
+ * can be written until the fullest target is full. Their *space* is nine tenths
+ * of that, so that writers always find some, and at most --space. The marks then
+ * mean the same on a device that other data fill. Files go in the order of their
+ * last read:
  *
  *  - above the high mark, or for a prefetch, those that are *finished*: read
  *    whole, idle for ten minutes, or followed by reads of half the space;
