@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The calls that ask every column of a file, for benchmarks/targets.
+ * Calls whose cost may rise with the columns of a file, for benchmarks/targets.
  *
  *     targets_calls
  *
