@@ -29,9 +29,9 @@ read_map() {
 copies_on() {
     at_last read_map
     awk -v name="s$1" '
-        $2 == "name:" { is_it = $3 == name }
-        is_it && /[-{] ?id:/ { n++ }
-        END { print n + 0 }' "$work/now"
+        $2 == "name:" { gsub(/[^a-z0-9]/, "", $3); is_it = $3 == name; is_there += is_it }
+        is_it && $2 == "id:" { n++ }
+        END { print (is_there ? n + 0 : "no such server") }' "$work/now"
 }
 has_none() {
     [ "$(copies_on "$1")" = 0 ]
@@ -70,6 +70,7 @@ at_last keeper_is_in_place
 
 # The keeper's host is lost. Another keeper makes its copies anew, and limits are kept.
 lost=$(keeper_host)
+[ "$(copies_on "$lost")" = 2 ] || fail "the map: $(cat "$work/now")"
 "$hosts" crash "h$lost"
 at_last has_none "$lost"
 at_last is_full
@@ -78,10 +79,14 @@ holds "it['users'][0]['bytes_limit'] == 1 << 30" ask quota show 51001 || fail "n
 head -c 3000000 /dev/urandom >"$work/data"
 on h6 0 "" "$capstan" put "$work/data" /data
 
-# It returns with old data, which nobody reads.
+# It returns with old data, which nobody reads, and deletes them.
 boot "$lost"
 at_last is_full
 has_none "$lost" || fail "the host has copies again"
+has_deleted() {
+    [ -z "$(find "$HOSTS_STATE/h$lost.disk/root/s$lost" -name names 2>/dev/null)" ]
+}
+at_last has_deleted
 is_intact
 at_last keeper_is_in_place
 at_last says "0 blocks mended, 0 damaged" ask status
@@ -91,7 +96,7 @@ if [ -n "${CAPSTAN_TEST_SHORT:-}" ]; then
     exit 0
 fi
 
-# It takes copies again, where its old ones lay, and they are right.
+# It takes copies again, and they are right.
 on h6 0 "" "$capstan" target replace 1 --copy "s$(keeper_host)" --server "s$lost"
 at_last is_full
 is_intact
@@ -141,6 +146,9 @@ while read -r n before; do
     [ "$n" = "$cut" ] || [ "$(copies_on "$n")" -ge "$before" ] ||
         fail "server $n has lost copies"
 done <"$work/before"
+at_last is_full
+on h6 0 "" "$capstan" balance
+! has_none "$cut" || fail "balance gives the host that has returned nothing"
 is_intact
 on h6 0 "" "$capstan" down --root "$root" --purge
 no_keeper || fail "the keeper outlives the servers"
@@ -159,14 +167,15 @@ at_last has_none 4
 at_last is_full
 ask down --root "$root" || fail "down"
 
-# Two servers: there is no room, and the lost copy is filled when it returns.
+# Two servers: there is no room until a third one comes.
 root=$work/two
 cluster_up --servers 2 --targets 1 --copies 2
 at_last is_full
 ask upkeep --repair-after 2s >/dev/null || fail "upkeep"
 kill -9 "$(server_pid s2)"
-at_last says "WAIT: no other server has room" ask status
+at_last says "WAIT: no other server has room; capstan server add" ask status
 [ "$(copies_on 2)" = 2 ] || fail "copies are gone, and there are no new ones"
-cluster_up
+ask server add s3 || fail "server add"
+at_last has_none 2
 at_last says "lost copies: made anew after 2s" ask status
 at_last is_full

@@ -325,9 +325,8 @@ static void begin_replacement(struct moves *moves, struct move *move,
         end_filled(moves, move, scene, old, progress);
     else if (!is_same && scene_on(scene, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
-    else if (scene_is_synced(old)
-                 ? is_full && moves->is_forced
-                 : is_full || !(move->discards || moves->keeps_lost))
+    else if (scene_is_synced(old) ? is_full && moves->is_forced
+                                  : is_full || !move->discards)
         let_go(moves, move, scene, old, to, progress);
     else if (is_full)
         fail(move, "it cannot have more copies, so a copy in sync would go "

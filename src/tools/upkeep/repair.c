@@ -115,7 +115,8 @@ static void judge_target(struct look *look, const struct capstan_copies *all,
             move = (struct move){.target = all->target,
                                  .from = copy->copy,
                                  .is_removal = is_new,
-                                 .is_free = !is_new};
+                                 .is_free = !is_new,
+                                 .discards = true};
     }
     if (is_served && move.from != CAPSTAN_COPY_NONE)
         look->moves[look->nmoves++] = move;
@@ -123,8 +124,7 @@ static void judge_target(struct look *look, const struct capstan_copies *all,
 
 static int judge(struct look *look, struct shared_map *map, uint64_t after)
 {
-    struct moves moves = {
-        .map = map, .list = look->moves, .is_left = true, .keeps_lost = true};
+    struct moves moves = {.map = map, .list = look->moves, .is_left = true};
     size_t hosts = count_hosts(look);
 
     for (size_t i = 0; i < look->count; i++)
