@@ -223,6 +223,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     atomic_fetch_add(&fs_of(req)->changes, 1);
     if (rc == 0) {
         drop_set_id(req, open_file);
+        fs_enter_writer(req);
         open_file->is_dirty = true;
         if ((info->flags & O_APPEND) && !info->writepage)
             rc = capstan_file_append(file, data, size, NULL);
@@ -248,6 +249,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     atomic_fetch_add(&fs_of(req)->changes, 1);
     if (rc == 0) {
         drop_set_id(req, open_file);
+        fs_enter_writer(req);
         open_file->is_dirty = true;
         rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
                                    flags);

@@ -9,6 +9,8 @@
 
 #include "posix/attr.h"
 
+#include <unistd.h>
+
 static void set_cred(fuse_req_t req, struct capstan_session *session,
                      bool is_checked)
 {
@@ -62,6 +64,19 @@ struct capstan_session *fs_enter_checked(fuse_req_t req)
     crew_busy();
     set_cred(req, session, true);
     return session;
+}
+
+/* The kernel writes mapped pages as user 0, for whom a user's mount may not
+ * act. */
+void fs_enter_writer(fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    const struct capstan_cred cred = {
+        .uid = ctx->uid != 0 ? ctx->uid : geteuid(),
+        .gid = ctx->uid != 0 ? ctx->gid : getegid(),
+        .is_checked = true};
+
+    capstan_session_set_cred(crew_self()->session, &cred);
 }
 
 void fs_directory_changed(fuse_req_t req)

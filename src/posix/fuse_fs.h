@@ -67,6 +67,9 @@ struct capstan_session *fs_enter_short(fuse_req_t req);
  *  were checked before. */
 struct capstan_session *fs_enter_checked(fuse_req_t req);
 
+/** Name the caller of a write or allocation to the servers, for quotas. */
+void fs_enter_writer(fuse_req_t req);
+
 /** As fs_enter(), for an operation that changes something. */
 struct capstan_session *fs_enter_change(fuse_req_t req);
 

@@ -59,6 +59,20 @@ refused "Disk quota exceeded" as_user $one cp "$work/data" "$work/mnt/$one/d"
 refused "Disk quota exceeded" as_user $one fallocate -l 1M "$work/mnt/$one/d"
 as_user $one cmp "$work/data" "$work/mnt/$one/a" || fail "reading"
 as_user $two cp "$work/data" "$work/mnt/$two/d" || fail "another user, on the mount"
+# A write goes by its own user, not by that of the mount's request before.
+python3 - "$work/mnt" $one $two <<'END' || fail "users who take turns on the mount"
+import errno, os, sys
+
+files = {int(user): os.open(f"{sys.argv[1]}/{user}/d", os.O_WRONLY) for user in sys.argv[2:]}
+for user in list(files) * 20:
+    os.seteuid(user)
+    try:
+        code = os.write(files[user], b"x") - 1
+    except OSError as error:
+        code = error.errno
+    os.seteuid(0)
+    assert code == (errno.EDQUOT if user == int(sys.argv[2]) else 0), (user, code)
+END
 
 cat >"$work/job.py" <<'END'
 from mpi4py import MPI

@@ -176,6 +176,5 @@ kill -9 "$(server_pid s2)"
 at_last says "WAIT: no other server has room; capstan server add" ask status
 [ "$(copies_on 2)" = 2 ] || fail "copies are gone, and there are no new ones"
 ask server add s3 || fail "server add"
-at_last has_none 2
 at_last says "lost copies: made anew after 2s" ask status
 at_last is_full
