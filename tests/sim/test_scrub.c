@@ -287,6 +287,31 @@ static void test_a_block_that_cannot_be_read_is_reported(void)
     sim_fini(&sim);
 }
 
+static void test_an_object_that_outlives_its_file_is_no_damage(void)
+{
+    struct capstan_scrub scrub;
+    struct obj_mem_disk *before;
+    uint64_t inos[3];
+
+    start();
+    for (unsigned i = 0; i < 3; i++)
+        inos[i] = write_small("f", i);
+    wait_for_sums();
+    damage(inos, 3, 1);
+    CU_ASSERT_EQUAL_FATAL(obj_mem_disk_create(0, &before), 0);
+    CU_ASSERT_EQUAL(obj_mem_disk_copy(sim.servers[0].disk, before), 0);
+    remove_file("f", 1);
+    sim_run(&sim, 60 * NS_PER_SEC);
+    sim_kill(&sim, 0);
+    CU_ASSERT_EQUAL(obj_mem_disk_copy(before, sim.servers[0].disk), 0);
+    scrub_all(&scrub, 1u << 20);
+    CU_ASSERT_EQUAL(scrub.objects, 3);
+    CU_ASSERT_EQUAL(nfound, 2);
+    CU_ASSERT_EQUAL(times_found(inos[1], 0), 0);
+    obj_mem_disk_destroy(&before);
+    sim_fini(&sim);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -294,6 +319,7 @@ int main(void)
         UNIT_TEST(test_more_damage_than_an_answer_holds_is_reported_whole),
         UNIT_TEST(test_files_that_come_and_go_do_not_end_a_scrub),
         UNIT_TEST(test_a_block_that_cannot_be_read_is_reported),
+        UNIT_TEST(test_an_object_that_outlives_its_file_is_no_damage),
     };
 
     return UNIT_MAIN("sim/scrub", tests);

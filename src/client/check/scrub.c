@@ -3,6 +3,9 @@
  * Scrubbing a target, a step at a time: the place travels with each question,
  * so that the server keeps nothing between two.
  *
+ * A removal is not synced, so a loss of power may bring back an object of a file
+ * that is gone, with bytes and checksums of different ages. That is no damage.
+ *
  * Possible failure modes are: the target does not answer, or another scrub is
  * at it until the deadline; the place is unchanged then.
  */
@@ -11,11 +14,13 @@
 #include <endian.h>
 #include <string.h>
 
+#define BAD_MAX (PROTO_SCRUB_BAD_MAX / 16)
+
 struct step {
     struct capstan_session *session;
     struct capstan_scrub *scrub;
-    struct capstan_scrub_bad *bad;
-    size_t room, n;
+    struct capstan_scrub_bad bad[BAD_MAX];
+    size_t n;
 };
 
 static uint64_t number_at(const struct proto_bytes *bytes, size_t index)
@@ -38,13 +43,52 @@ static int take(void *ctx, const union proto_rep *rep)
     step->scrub->offset = rep->scrub.offset;
     step->scrub->objects += rep->scrub.objects;
     step->scrub->bytes += rep->scrub.bytes;
-    step->scrub->bad += bad->len / 16;
     step->session->scrub_mended = rep->scrub.mended;
-    for (i = 0; i < bad->len / 16 && i < step->room; i++)
+    for (i = 0; i < bad->len / 16 && i < BAD_MAX; i++)
         step->bad[i] = (struct capstan_scrub_bad){number_at(bad, 2 * i),
                                                   number_at(bad, 2 * i + 1)};
     step->n = i;
     return 0;
+}
+
+static int take_is_linked(void *ctx, const union proto_rep *rep)
+{
+    *(bool *)ctx = rep->is_linked.is_linked != 0;
+    return 0;
+}
+
+/* @return false if the file's home cannot tell. */
+static bool ask_home(struct capstan_session *session, uint64_t ino,
+                     bool *is_linked_out)
+{
+    struct cli_call call = {
+        .target = ino_home(ino, session->cluster->target_ids),
+        .opcode = PROTO_OP_is_linked,
+        .req.is_linked.ino = ino,
+        .take = take_is_linked,
+        .take_ctx = is_linked_out,
+    };
+
+    return cluster_target(session->cluster, call.target) != NULL &&
+           cli_call(session, &call, cli_deadline(session)) == 0;
+}
+
+/* After one home has failed none is asked: each might take a timeout. */
+static void drop_removed(struct step *step)
+{
+    bool may_ask = true, is_linked = true;
+    uint64_t asked = 0;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < step->n; i++) {
+        if (may_ask && step->bad[i].ino != asked) {
+            asked = step->bad[i].ino;
+            may_ask = ask_home(step->session, asked, &is_linked);
+        }
+        if (is_linked || !may_ask)
+            step->bad[kept++] = step->bad[i];
+    }
+    step->n = kept;
 }
 
 int capstan_target_scrub(struct capstan_session *session, uint16_t id,
@@ -52,8 +96,7 @@ int capstan_target_scrub(struct capstan_session *session, uint16_t id,
                          struct capstan_scrub_bad *bad, size_t room,
                          size_t *nbad_out)
 {
-    struct step step = {
-        .session = session, .scrub = scrub, .bad = bad, .room = room};
+    struct step step = {.session = session, .scrub = scrub};
     struct cli_call call = {
         .target = id,
         .opcode = PROTO_OP_scrub,
@@ -74,7 +117,11 @@ int capstan_target_scrub(struct capstan_session *session, uint16_t id,
     rc = cli_call(session, &call, cli_deadline(session));
     if (rc != 0)
         return cli_call_fail(session, &call, "scrub");
-    *nbad_out = step.n;
+    drop_removed(&step);
+    scrub->bad += step.n;
+    *nbad_out = step.n < room ? step.n : room;
+    for (size_t i = 0; i < *nbad_out; i++)
+        bad[i] = step.bad[i];
     return 0;
 }
 
