@@ -4,6 +4,7 @@
 #
 #   cluster_up ARG...     capstan up with a root of our own; sets the environment
 #   counter NAME          from capstan status --json, summed over the targets
+#   gives STATUS WORDS ARG...   the capstan command ends so; its output is in $work/said
 #   server_pid NAME       of a server that runs
 #   up_refused WORDS      the cluster does not start, for this reason
 #   new_ports FILE        free ones, for all targets of a cluster file
@@ -41,6 +42,16 @@ cluster_up() {
         fail "capstan up"
     exports=$("$capstan" env --root "$root") || fail "capstan env"
     eval "$exports"
+}
+
+gives() {
+    status=$1 words=$2
+    shift 2
+    timeout 300 "$capstan" "$@" >"$work/said" 2>&1
+    rc=$?
+    cat "$work/said"
+    [ $rc -eq "$status" ] || fail "$*: status $rc"
+    [ -z "$words" ] || grep -qF -- "$words" "$work/said" || fail "$* does not say '$words'"
 }
 
 # up_refused WORDS: the cluster does not start, and says why. Where a port is taken, up

@@ -25,22 +25,11 @@ for dir in "$root/s1" "$root/s2"; do
     mount -t tmpfs -o size=256m capstan-test "$dir" || skip "no file system can be mounted here"
 done
 
-# run STATUS WORDS ARG...
-run() {
-    status=$1 words=$2
-    shift 2
-    timeout 300 "$capstan" "$@" >"$work/said" 2>&1
-    rc=$?
-    cat "$work/said"
-    [ $rc -eq "$status" ] || fail "$*: status $rc"
-    [ -z "$words" ] || grep -qF -- "$words" "$work/said" || fail "$* does not say '$words'"
-}
-
 # add STATUS WORDS ARG...
 add() {
     status=$1 words=$2
     shift 2
-    run "$status" "$words" target add --wait 100 --timeout 1 "$@"
+    gives "$status" "$words" target add --wait 100 --timeout 1 "$@"
 }
 
 same() {
@@ -55,32 +44,32 @@ kib_of_first() {
 
 head -c $((8 << 20)) /dev/urandom >"$work/data"
 cluster_up --stripe-size 64k
-run 0 "" mkdir /old
-run 0 "" put "$work/data" /old/f0
-run 0 "" put "$work/data" /old/f1
+gives 0 "" mkdir /old
+gives 0 "" put "$work/data" /old/f0
+gives 0 "" put "$work/data" /old/f1
 # Three quarters of the reserve are left.
 fallocate -l $(($(df -k --output=avail "$root/s1" | tail -n 1) - 49152))KiB "$root/s1/filler" ||
     fail "fallocate"
-run 1 "No space left" put "$work/data" /old/more
-run 1 "No space left" mkdir /new
-run 1 "give \`capstan down\`" target add --total 4 --timeout 100
-run 0 "" down
+gives 1 "No space left" put "$work/data" /old/more
+gives 1 "No space left" mkdir /new
+gives 1 "give \`capstan down\`" target add --total 4 --timeout 100
+gives 0 "" down
 add 2 "--total"
 add 1 "can be closed only when others are added" --total 1 --close
 add 1 "\`capstan server add\` adds them" --total 4 --close
-run 0 "2 servers, 1 target" server add s2 --wait 100
-run 0 "" down
+gives 0 "2 servers, 1 target" server add s2 --wait 100
+gives 0 "" down
 cp "$root/cluster.yaml" "$work/old.yaml"
 add 0 "2 servers, 4 targets" --total 4 --close
 
 before=$(kib_of_first)
-run 0 "" mkdir /new
+gives 0 "" mkdir /new
 for i in 1 2 3 4 5 6 7 8 9 10; do
-    run 0 "" put "$work/data" /new/f$i
+    gives 0 "" put "$work/data" /new/f$i
 done
 [ "$(kib_of_first)" -le $((before + 1024)) ] || fail "the closed target has got data"
 same /new/f1 /new/f10 /old/f0
-run 1 "No space left" put "$work/data" /old/more
+gives 1 "No space left" put "$work/data" /old/more
 
 rm "$root/s1/filler"
 n=0
@@ -88,26 +77,26 @@ until "$capstan" put "$work/data" /old/more; do
     [ $((n += 1)) -lt 600 ] || fail "no room comes back"
     sleep 0.1
 done
-run 0 "" mv /old/f0 /new/moved
-run 0 "" mv /new/f1 /old/moved
+gives 0 "" mv /old/f0 /new/moved
+gives 0 "" mv /new/f1 /old/moved
 mount_up "$work/mount"
 mkdir "$work/oracle"
 "$top_builddir/tests/posix/model" "$work/mount" "$work/oracle" $$ 1 300 || fail "model, seed $$"
-run 0 "" umount "$work/mount"
+gives 0 "" umount "$work/mount"
 
-run 0 "" down
+gives 0 "" down
 add 1 "targets cannot be removed" --total 3
 add 0 "has 4 targets already" --total 4 --close
-run 0 "" down
+gives 0 "" down
 add 0 "2 servers, 4 targets" --total 4
 grep -c "^  - '[12]-[14]'" "$root/cluster.yaml" | grep -x 3 || fail "not three generations"
-run 0 "" put "$work/data" /new/wide
-run 0 '"width": 4' stat --json /new/wide
+gives 0 "" put "$work/data" /new/wide
+gives 0 '"width": 4' stat --json /new/wide
 same /old/moved /new/moved /new/wide /old/f1 /old/more
-run 0 " 0 problems" fsck
+gives 0 " 0 problems" fsck
 
 # A server that has missed the new file does not start, and says why.
-run 0 "" down
+gives 0 "" down
 CAPSTAN_CLUSTER=$work/old.yaml timeout 100 "$top_builddir/src/server/capstan-server" --name s1 \
     >"$work/said" 2>&1 && fail "a server starts with the old targets"
 grep "only one side has target 2" "$work/said" || fail "$(cat "$work/said")"

@@ -25,17 +25,6 @@ for dir in "$root/s1" "$root/s2" "$work/disk"; do
     mount -t tmpfs -o size=256m capstan-test "$dir" || skip "no file system can be mounted here"
 done
 
-# run STATUS WORDS ARG...
-run() {
-    status=$1 words=$2
-    shift 2
-    timeout 300 "$capstan" "$@" >"$work/said" 2>&1
-    rc=$?
-    cat "$work/said"
-    [ $rc -eq "$status" ] || fail "$*: status $rc"
-    [ -z "$words" ] || grep -qF -- "$words" "$work/said" || fail "$* does not say '$words'"
-}
-
 # fill FILES: at least so many more find room, and then none
 n=0
 fill() {
@@ -64,26 +53,26 @@ slow_balance() {
 head -c $((8 << 20)) /dev/urandom >"$work/data"
 cluster_up --targets 6 --stripe-size 64k
 fill 10
-run 1 "\`capstan server add\` starts one" balance
-run 2 "neither add nor remove" server take s2
-run 1 "servers are called s1 to s64" server add node7
-run 1 "no other server has room" server remove s1
-run 1 "no such server" server remove s9
-run 0 "2 servers, 6 targets" server add s2
-run 0 "3 moves" balance --dry-run
+gives 1 "\`capstan server add\` starts one" balance
+gives 2 "neither add nor remove" server take s2
+gives 1 "servers are called s1 to s64" server add node7
+gives 1 "no other server has room" server remove s1
+gives 1 "no such server" server remove s9
+gives 0 "2 servers, 6 targets" server add s2
+gives 0 "3 moves" balance --dry-run
 [ -z "$(ls "$root/s2")" ] || fail "a dry run has moved something"
 slow_balance KILL
-run 0 "would move" balance --dry-run
-run 0 "3 moves" balance
+gives 0 "would move" balance --dry-run
+gives 0 "3 moves" balance
 fill 10
-run 1 "no other server has room" server remove s2
+gives 1 "no other server has room" server remove s2
 
-run 0 "" server add s1 --directory "$work/none"
-run 0 "$work/none gets nothing" balance
-run 0 "" server add s1 --directory "$work/disk"
+gives 0 "" server add s1 --directory "$work/none"
+gives 0 "$work/none gets nothing" balance
+gives 0 "" server add s1 --directory "$work/disk"
 slow_balance TERM
 grep "the same command goes on" "$work/slow" || fail "$(cat "$work/slow")"
-run 0 "2 moves" balance
+gives 0 "2 moves" balance
 [ "$(find "$work/disk" -name target | wc -l)" = 2 ] || fail "the new disk has no two targets"
 fill 10
 
@@ -92,10 +81,10 @@ cluster_up
 for i in $(seq 0 $((n - 1))); do
     "$capstan" get "/f$i" - | cmp - "$work/data" || fail "/f$i has other bytes"
 done
-run 0 " 0 problems" fsck
+gives 0 " 0 problems" fsck
 
 # The only copy is not made anew where its disk is not mounted.
-run 0 "" down
+gives 0 "" down
 mount -t tmpfs none "$work/disk"
-run 1 "$work/disk/copy-" up
+gives 1 "$work/disk/copy-" up
 umount "$work/disk"
