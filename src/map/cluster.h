@@ -184,6 +184,16 @@ static inline unsigned cluster_copies(const struct cluster_target *target)
     return n;
 }
 
+/** The same when all moves have ended: a replacement is not one more. */
+static inline unsigned cluster_lasting_copies(const struct cluster_target *target)
+{
+    unsigned n = 0;
+
+    for (; target != NULL; target = target->next)
+        n += target->replaces == COPY_NONE;
+    return n > 0 ? n : 1;
+}
+
 /** Copy number `copy` of a target, or NULL. */
 static inline const struct cluster_target *
 cluster_copy(const struct cluster *cluster, uint16_t id, unsigned copy)
@@ -212,7 +222,7 @@ enum cluster_edit_kind {
     CLUSTER_EDIT_COPY,
     CLUSTER_EDIT_RATE,      /* fill_mib_s of a target's copy */
     CLUSTER_EDIT_SERVER,    /* server, node, rdma, directory; or its removal */
-    CLUSTER_EDIT_DISK,      /* server gets another directory for copies */
+    CLUSTER_EDIT_DISK,      /* another directory for copies, or its removal */
     CLUSTER_EDIT_DISCARDED, /* server has deleted its discards */
     CLUSTER_EDIT_ETCD,      /* one more member, at `node`: HOST:PORT */
     CLUSTER_EDIT_TARGET,    /* as a copy, but the first of a new target */

@@ -479,6 +479,20 @@ static int remove_server(struct editor *editor, struct raw_server *server)
     return 0;
 }
 
+static int remove_disk(struct editor *editor, struct raw_server *server,
+                       const char *directory)
+{
+    for (unsigned i = 0; i < server->disks_count; i++) {
+        if (strcmp(server->disks[i], directory) != 0)
+            continue;
+        free(server->disks[i]);
+        server->disks[i] = server->disks[--server->disks_count];
+        return 0;
+    }
+    return refuse(editor, "server %.64s was given no disk %.300s", server->name,
+                  directory);
+}
+
 static int add_range(struct raw_cluster *raw, struct members_range range)
 {
     char text[16];
@@ -520,6 +534,8 @@ static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
         return -EINVAL;
     if (edit->kind == CLUSTER_EDIT_SERVER)
         return remove_server(editor, server);
+    if (edit->kind == CLUSTER_EDIT_DISK && edit->is_removal)
+        return remove_disk(editor, server, edit->directory);
     if (edit->kind == CLUSTER_EDIT_DISK)
         return cluster_list_add(&server->disks, &server->disks_count,
                                 edit->directory);

@@ -61,20 +61,14 @@ static void list_disks(struct grower *grower, bool only_empty)
     }
 }
 
-/* A copy that replaces another is not one more. */
 static unsigned fewest_copies(const struct cluster *cluster)
 {
     unsigned fewest = COPIES_MAX;
 
-    for (unsigned i = 0; i < cluster->ntargets; i++) {
-        unsigned n = 0;
-
-        for (const struct cluster_target *copy = cluster->targets[i];
-             copy != NULL; copy = copy->next)
-            n += copy->replaces == COPY_NONE;
-        fewest = n < fewest ? n : fewest;
-    }
-    return fewest > 0 ? fewest : 1;
+    for (unsigned i = 0; i < cluster->ntargets; i++)
+        if (cluster_lasting_copies(cluster->targets[i]) < fewest)
+            fewest = cluster_lasting_copies(cluster->targets[i]);
+    return fewest;
 }
 
 static bool is_better(const struct disk *a, const struct disk *b, bool is_first)

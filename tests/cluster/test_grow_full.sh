@@ -67,8 +67,14 @@ gives 0 "3 moves" balance
 fill 10
 gives 1 "no other server has room" server remove s2
 
+gives 1 "cannot write to $work/none" server add s1 --directory "$work/none"
+gives 1 "was given no disk" server remove s1 --directory "$work/none"
+mkdir "$work/none"
 gives 0 "" server add s1 --directory "$work/none"
+rmdir "$work/none"
 gives 0 "$work/none gets nothing" balance
+gives 0 "" server remove s1 --directory "$work/none"
+! "$capstan" target map | grep "$work/none" || fail "the disk stays in the map"
 gives 0 "" server add s1 --directory "$work/disk"
 slow_balance TERM
 grep "the same command goes on" "$work/slow" || fail "$(cat "$work/slow")"

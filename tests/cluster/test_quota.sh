@@ -51,6 +51,8 @@ put $one b || fail "refused below the limit"
 at_last refuses writes
 refused "Disk quota exceeded" put $one c
 grep -q "capstan quota.*remove files" "$work/said" || fail "no remedy: $(cat "$work/said")"
+refused "Disk quota exceeded" put $one b
+as_user $one "$capstan" get /$one/b - | cmp - "$work/data" || fail "a refused put takes the old file"
 says "writes" as_user $one "$capstan" quota || fail "not shown: $(cat "$work/said")"
 put $two b || fail "another user is refused"
 

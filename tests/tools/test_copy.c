@@ -133,6 +133,13 @@ int capstan_stat(struct capstan_session *session, const char *path,
     return 0;
 }
 
+int capstan_records_get(struct capstan_session *session, uint32_t table,
+                        uint32_t index, struct capstan_record **records_out,
+                        size_t *count_out)
+{
+    return -ETIMEDOUT;
+}
+
 int capstan_unlink(struct capstan_session *session, const char *path)
 {
     exists = false;

@@ -90,7 +90,8 @@ static void print_server(struct output *out, const struct plan *plan,
     for (unsigned i = server->is_disk_implied; i < server->disks_count; i++)
         if (i < 64 && !(plan->servers[index].disks >> i & 1))
             tool_error(server->name,
-                       "%s gets nothing: make it, for the server's user",
+                       "%s gets nothing: make it, for the server's user, or "
+                       "`capstan server remove` it with --directory",
                        server->disks[i]);
 }
 

@@ -22,7 +22,7 @@ static int fail(struct sync *sync, struct capstan_session *session,
 static int make_name(struct capstan_session *session, const char *path,
                      const struct capstan_import *import, bool is_pinned)
 {
-    struct capstan_stat st;
+    struct capstan_stat st = {0};
     char name[256];
     uint64_t dir;
     int rc = capstan_resolve_parent(session, path, &dir, name);

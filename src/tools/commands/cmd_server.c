@@ -12,6 +12,7 @@
 
 #include "tools/copies/balance.h"
 #include "tools/copies/raise.h"
+#include "tools/copies/survey.h"
 #include "tools/local/up.h"
 #include "tools/options.h"
 
@@ -70,10 +71,43 @@ static int remove_servers(const struct request *request, struct shared_map *map)
     return rc;
 }
 
+static int remove_disk(const struct cluster_edit *disk, struct shared_map *map)
+{
+    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_DISK,
+                                      .is_removal = true,
+                                      .server = disk->server,
+                                      .directory = disk->directory};
+    int rc = 1;
+
+    while (rc > 0)
+        rc = shared_map_read(map) == 0 ? shared_map_change(map, &edit, 1) : -1;
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+}
+
+/* Only the server can tell. One that is silent is given the benefit. */
+static bool refuses_last_disk(struct shared_map *map, const char *name)
+{
+    const struct cluster_server *server = cluster_server(map->cluster, name);
+    unsigned last = server->disks_count - 1;
+    struct plan plan = {0};
+    bool refuses = last < 64 && survey_take(map, NULL, SURVEY_NS, &plan) == 0;
+
+    if (refuses) {
+        const struct plan_server *said =
+            &plan.servers[server - plan.cluster->servers];
+
+        refuses = said->has_answered && !(said->disks >> last & 1);
+    }
+    plan_fini(&plan);
+    return refuses;
+}
+
 static int add_server(const struct request *request, struct shared_map *map)
 {
     const struct cluster_edit *server = &request->server;
-    bool is_new = cluster_server(map->cluster, server->server) == NULL;
+    const struct cluster_server *old =
+        cluster_server(map->cluster, server->server);
+    bool is_new = old == NULL;
 
     if (is_new && request->wish.root != NULL) {
         tool_error(server->server, "the cluster has no such server; a new host "
@@ -82,6 +116,16 @@ static int add_server(const struct request *request, struct shared_map *map)
     }
     if (balance_add(map, server) != TOOL_OK)
         return TOOL_FAILED;
+    if (!is_new &&
+        cluster_server(map->cluster, server->server)->disks_count >
+            old->disks_count &&
+        refuses_last_disk(map, server->server)) {
+        tool_error(server->server,
+                   "cannot write to %s: make it, for the server's user",
+                   server->directory);
+        remove_disk(server, map);
+        return TOOL_FAILED;
+    }
     if (is_new)
         printf("server %s is in the map: start it with the cluster file that "
                "`capstan target map` prints\n",
@@ -101,8 +145,9 @@ static int edit_map(const struct request *request)
         return rc;
     rc = shared_map_open(&map, session) != 0 || shared_map_read(&map) != 0
              ? TOOL_FAILED
-         : request->is_removal ? remove_servers(request, &map)
-                               : add_server(request, &map);
+         : !request->is_removal              ? add_server(request, &map)
+         : request->server.directory != NULL ? remove_disk(&request->server, &map)
+                                             : remove_servers(request, &map);
     copies_keep_file(session, request->file);
     shared_map_close(&map);
     capstan_session_close(&session);
@@ -141,8 +186,8 @@ static int check(const struct request *request, const char *verb)
 
     if (!request->is_removal && strcmp(verb, "add") != 0)
         return refuse(verb, "neither add nor remove");
-    if (request->is_removal && (has_address || server->directory != NULL))
-        return refuse(verb, "takes a whole server, by its name alone");
+    if (request->is_removal && has_address)
+        return refuse(verb, "takes a server by its name alone");
     if (request->wish.root != NULL && has_address)
         return refuse(verb, "`capstan up` finds the addresses of its hosts");
     if (server->directory != NULL ? server->directory[0] != '/'
@@ -156,7 +201,8 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
     struct request request = {.wish = {.wait_sec = 30}};
     const struct option_row rows[] = {
         {0, "directory", "DIR",
-         "add: where its copies are to lie; of an old server, on a new disk",
+         "add: where its copies are to lie; of an old server, on a new disk. "
+         "remove: only that this disk takes new ones",
          OPTION_TEXT, &request.server.directory, 0, 0},
         {0, "node", "ADDRESS", "add: where clients reach it (its name)",
          OPTION_TEXT, &request.server.node, 0, 0},

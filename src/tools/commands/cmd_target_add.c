@@ -51,7 +51,7 @@ static int check_stopped(struct capstan_session *session, bool is_of_up)
 /* With the old one's owner and mode. */
 static int replace_file(const char *file, const char *text)
 {
-    char real[PATH_MAX], next[PATH_MAX];
+    char real[PATH_MAX], next[PATH_MAX] = "";
     struct stat old;
     FILE *out = NULL;
     bool is_done;

@@ -114,7 +114,7 @@ static int add_one_each(struct shared_map *map, unsigned copies,
         return -1;
     for (size_t i = 0; i < n; i++) {
         capstan_target_info(session, i, &target);
-        if (capstan_copy_count(session, target.id) < copies)
+        if (cluster_lasting_copies(cluster_target(map->cluster, target.id)) < copies)
             moves.list[moves.count++] =
                 (struct move){.target = target.id, .from = CAPSTAN_COPY_NONE};
     }

@@ -8,7 +8,9 @@
  */
 #include "tools/local/up.h"
 
+#include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "tools/local/agents.h"
 #include "tools/tool.h"
@@ -47,7 +49,6 @@ static unsigned host_of(const struct up *up, const struct cluster_target *target
                            (unsigned)strtoul(target->server->name + 1, NULL, 10));
 }
 
-/* Only the last name of each: a disk may have to be mounted above it. */
 static void write_script(const struct up *up, const struct cluster *next,
                          unsigned first, unsigned host, FILE *script)
 {
@@ -84,14 +85,17 @@ static int make_on_hosts(struct up *up, const struct cluster *next,
     return rc;
 }
 
+/* Only the last name of each: a disk may have to be mounted above it. */
 static int make_directories(struct up *up, const struct cluster *next,
                             unsigned first)
 {
     if (up->hosts.count > 0)
         return make_on_hosts(up, next, first);
     for (unsigned i = first; i < next->ntargets; i++)
-        if (local_directory_make(next->targets[i]->directory) != 0)
+        if (mkdir(next->targets[i]->directory, 0777) != 0 && errno != EEXIST) {
+            tool_error(next->targets[i]->directory, "cannot make directory: %m");
             return -1;
+        }
     return 0;
 }
 

@@ -30,7 +30,9 @@ static const struct {
     [HEALTH_DOWN] = {"down", NULL, NULL, true},
     [HEALTH_REFUSED] = {"refused", NULL, "", true},
     [HEALTH_FULL] = {"full", "full: data and new files are refused",
-                     "remove files; capstan du -h shows the largest", true},
+                     "remove files; capstan du -h shows the largest. Or grow: "
+                     "capstan server add, capstan balance",
+                     true},
     [HEALTH_DAMAGED] = {"damaged", "blocks did not fit their checksums",
                         "capstan scrub names the files: restore them from a "
                         "copy, and look at the device's health (smartctl)",

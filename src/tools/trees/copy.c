@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include <capstan/namespace.h>
+#include <capstan/upkeep.h>
 
 #include "tools/tool.h"
 
@@ -309,6 +310,38 @@ static int create_here(struct ring *ring, uint32_t mode)
     return to->fd >= 0 ? 0 : say(ring, to);
 }
 
+/* @return the caller's bytes in a table of quotas; 0: none, or not known. */
+static uint64_t own_bytes(struct capstan_session *session, uint32_t table)
+{
+    struct capstan_record *records = NULL;
+    uint64_t bytes = 0;
+    size_t count = 0;
+
+    if (capstan_records_get(session, table, geteuid(), &records, &count) == 0 &&
+        count > 0)
+        bytes = records[0].values[0];
+    free(records);
+    return bytes;
+}
+
+/* Servers let a user at the limit truncate the old file, and then refuse the new
+ * bytes. Asked at first, and after each failure. */
+static int check_quota(struct ring *ring)
+{
+    struct copy *copy = ring->copy;
+    uint64_t limit =
+        copy->has_quota_left ? 0 : own_bytes(copy->session, CAPSTAN_TABLE_LIMITS);
+
+    copy->has_quota_left =
+        limit == 0 || own_bytes(copy->session, CAPSTAN_TABLE_USAGE) < limit;
+    if (copy->has_quota_left)
+        return 0;
+    tool_error(ring->to.path,
+               "%s: `capstan quota` shows the limit of bytes: remove files",
+               strerror(EDQUOT));
+    return -1;
+}
+
 static int create_there(struct ring *ring, uint32_t mode)
 {
     struct copy *copy = ring->copy;
@@ -317,6 +350,8 @@ static int create_there(struct ring *ring, uint32_t mode)
         .width = copy->width,
         .mode = mode != 0 ? mode : CAPSTAN_MODE_EXACT}; /* 0 is the default */
 
+    if (check_quota(ring) != 0)
+        return -1;
     if (capstan_file_open(copy->session, ring->to.path,
                           CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
                               CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_UNSEAL,
@@ -385,5 +420,6 @@ int copy_file(struct copy *copy, struct copy_end from, struct copy_end to)
     if (rc == 0)
         rc = copy_opened(&ring, mode);
     close_end(&ring.from);
+    copy->has_quota_left &= rc == 0;
     return rc;
 }

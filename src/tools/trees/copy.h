@@ -23,6 +23,7 @@ struct copy {
     uint32_t stripe_size; /* of new files; 0: the cluster's default */
     uint16_t width;       /* the same */
     char *buffers;
+    bool has_quota_left; /* when that was last asked */
 };
 
 /* Where a copy comes from or goes to. */
