@@ -43,12 +43,12 @@ static int run_hosts(const char *root, const struct local_shape *shape,
     int rc = hosts_stop(&task, &stopped);
 
     printf("%u server%s stopped\n", stopped, stopped == 1 ? "" : "s");
-    if (rc != 0) {
+    if (rc < 0)
         tool_error(root, "not all hosts are down: run it again when they can "
                          "be reached; if they never will be, delete this "
                          "directory");
+    if (rc != 0)
         return TOOL_FAILED;
-    }
     if (is_purge)
         local_remove_rest(root);
     return TOOL_OK;

@@ -3,8 +3,9 @@
  * capstan part: one host's part in `up`, `down` and `check` on several hosts, run
  * there by tools/local/parts.c.
  *
- *  1. Make the root, and lock the part. Write the files that come on standard
- *     input.
+ *  1. Make the root, and lock the part. If the record of the hosts here is newer
+ *     than the caller's, say "ahead" and do nothing. Write the files that come on
+ *     standard input.
  *  2. With copies: start this host's member of etcd, if it has one, and wait
  *     until etcd serves, which takes a majority of them. One that has lost its
  *     data joins the others as a new one.
@@ -36,7 +37,7 @@
 #include "tools/local/cards.h"
 #include "tools/local/copies.h"
 #include "tools/local/etcd.h"
-#include "tools/local/local.h"
+#include "tools/local/hosts.h"
 #include "tools/options.h"
 
 #define EXIT_IN_USE 3 /* capstan-server: an address is in use */
@@ -54,6 +55,7 @@ struct part {
     uint64_t servers;
     uint64_t targets;
     uint64_t copies;
+    uint64_t hosts_version; /* of the caller's record; 0: it does not tell */
     uint64_t wait_sec;
     uint64_t deadline_ns;
     bool is_new, is_scratch, is_etcd_only, is_new_etcd, is_stop, is_purge;
@@ -163,6 +165,20 @@ static int compare_cluster(const struct part *part)
                "end it there by `capstan down --purge`",
                shape.cluster_id);
     return -1;
+}
+
+/* The caller may be a host that has left, and knows nothing of it. */
+static bool is_ahead(const struct part *part)
+{
+    struct local_shape shape;
+    struct hosts hosts = {0};
+    bool is_newer = part->hosts_version != 0 &&
+                    local_shape_read(part->root, &shape) == 0 &&
+                    hosts_read(part->root, &hosts) == 0 &&
+                    hosts_version(&hosts) > part->hosts_version;
+
+    hosts_destroy(&hosts);
+    return is_newer;
 }
 
 /*
@@ -467,9 +483,12 @@ static int run(struct part *part)
         local_lock_part(part->root, (unsigned)part->first, part->wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
-    rc = compare_cluster(part) < 0 ? TOOL_FAILED
-         : part->is_stop           ? stop_part(part)
-                                   : start_part(part);
+    if (compare_cluster(part) < 0)
+        rc = TOOL_FAILED;
+    else if (is_ahead(part))
+        rc = say("ahead") ? TOOL_OK : TOOL_FAILED;
+    else
+        rc = part->is_stop ? stop_part(part) : start_part(part);
     close(lock_fd);
     if (part->is_staying)
         stay(part);
@@ -495,6 +514,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          &part.wait_sec, 1, 3600},
         {0, "copies", "N", "of others' targets, on each server", OPTION_SIZE,
          &part.copies, 0, LOCAL_TARGETS_MAX * LOCAL_COPIES_MAX},
+        {0, "hosts-version", "N", "of the caller's record of the hosts",
+         OPTION_SIZE, &part.hosts_version, 1, UINT32_MAX},
         {0, "new", NULL, "make the targets' directories", OPTION_FLAG,
          &part.is_new, 0, 0},
         {0, "scratch", NULL, "delete the data when the Slurm job ends",

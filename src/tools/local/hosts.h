@@ -48,6 +48,13 @@ struct hosts {
 
 #define HOSTS_NONE HOSTS_MAX
 
+/** The version of the record. It rises by one with each host that comes and each
+ *  that leaves, and by nothing else. */
+static inline unsigned hosts_version(const struct hosts *hosts)
+{
+    return hosts->count + 2 * hosts->skipped;
+}
+
 /** The number of a host of the list, from 1. It keeps it. */
 static inline unsigned hosts_number(const struct hosts *hosts, unsigned index)
 {
@@ -113,6 +120,7 @@ void hosts_write_program(FILE *script, const char *command);
 struct hosts_answer {
     bool is_reached;
     bool is_up; /* all of its servers run */
+    bool is_ahead; /* it has a newer record of the hosts, and has done nothing */
     uint64_t started; /* a bit for each of its servers; the first is 1 */
 };
 
@@ -154,7 +162,8 @@ int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
                 hosts_line_fn *tell, void *ctx);
 
 /** Stop servers. Goes on when interrupted. @param stopped_out  how many ran.
- *  @return 0, or -1 if a host was not reached or failed. */
+ *  @return 0; 1: a host has refused, for it has a newer record of the hosts;
+ *          -1: one was not reached or failed. */
 int hosts_stop(const struct hosts_task *task, unsigned *stopped_out);
 
 #endif

@@ -78,10 +78,10 @@ static void write_options(FILE *script, const struct hosts_task *task,
     agent_quote(script, task->hosts->root);
     fprintf(script,
             " --cluster-id %" PRIx64 " --first %u --servers %u --targets %u"
-            " --copies %u",
+            " --copies %u --hosts-version %u",
             task->shape->cluster_id, hosts_first(task->hosts, host),
             task->hosts->each, task->shape->targets,
-            local_copies_each(task->shape));
+            local_copies_each(task->shape), hosts_version(task->hosts));
 }
 
 static int write_file(FILE *script, const char *root, const char *name)
@@ -205,6 +205,18 @@ static void take_card(void *cards, const char *host, const char *line)
     cards_parse(cards, line);
 }
 
+static bool is_ahead(const struct agent *agent, const struct hosts *hosts)
+{
+    if (strcmp(agent->verdict, "ahead") != 0)
+        return false;
+    tool_error(agent->host,
+               "refuses: the cluster's hosts have changed, and the record here "
+               "is old. If this machine has left the cluster, delete %s here; "
+               "else give the command on %s",
+               hosts->root, agent->host);
+    return true;
+}
+
 int hosts_start(const struct hosts_task *task)
 {
     uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
@@ -220,6 +232,9 @@ int hosts_start(const struct hosts_task *task)
         struct hosts_answer *answer = &task->answers[i];
 
         *answer = (struct hosts_answer){.is_reached = agents[i].is_reached};
+        answer->is_ahead = is_ahead(&agents[i], task->hosts);
+        if (answer->is_ahead)
+            rc = -1;
         if (task->cards != NULL)
             tell_lines(&agents[i], take_card, &task->cards[i]);
         if (strncmp(agents[i].verdict, "started ", 8) == 0) {
@@ -255,6 +270,8 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
     for (unsigned i = 0; i < count; i++)
         if (strncmp(agents[i].verdict, "stopped ", 8) == 0)
             *stopped_out += (unsigned)atoi(agents[i].verdict + 8);
+        else if (is_ahead(&agents[i], task->hosts))
+            rc = 1;
     free_agents(agents, count);
     return rc;
 }

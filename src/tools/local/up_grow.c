@@ -98,23 +98,50 @@ int up_add_etcd(struct up *up, const struct wish *wish)
  * More servers.
  */
 
-/* Asking for cards also shows that the hosts answer. Old ones keep theirs. */
-static int greet(struct up *up)
+/* Asking for cards also shows that the hosts answer. */
+static int ask_cards(struct up *up, struct hosts *asked)
 {
     struct hosts_task task = up_task(up);
     bool has_rdma = cards_address(&up->shape, 0)[0] != '\0';
     char why[CARDS_WHY_MAX];
 
-    memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
+    memset(up->cards, 0, asked->count * sizeof(*up->cards));
+    task.hosts = asked;
     task.cards = up->cards;
-    if (hosts_find_addresses(&up->hosts) != 0 || hosts_find_cards(&task) != 0)
+    if (hosts_find_cards(&task) != 0)
         return -1;
-    if (has_rdma && !cards_choose(&up->shape, &up->hosts, up->cards, why)) {
+    if (has_rdma && !cards_choose(&up->shape, asked, up->cards, why)) {
         tool_error("RDMA", "%s", why);
         return -1;
     }
-    cards_read(up->root, &up->shape, &up->hosts);
     return 0;
+}
+
+/* An old host that is missing is not asked: a new one may be for its place. Those
+ * that are up show the network of the cards, and keep theirs. */
+static int greet(struct up *up, const struct hosts *new)
+{
+    struct hosts *hosts = &up->hosts, asked = *hosts;
+    int rc;
+
+    if (hosts_find_addresses(hosts) != 0)
+        return -1;
+    asked.count = 0;
+    asked.list = calloc(hosts->count, sizeof(*asked.list));
+    if (asked.list == NULL) {
+        tool_error("up", "%m");
+        return -1;
+    }
+    for (unsigned i = 0; i < hosts->count; i++)
+        if (up->answers[i].is_up ||
+            hosts_find(new, hosts->list[i].name) != HOSTS_NONE)
+            asked.list[asked.count++] = hosts->list[i];
+    rc = ask_cards(up, &asked);
+    for (unsigned i = 0; i < asked.count; i++)
+        hosts->list[hosts_find(hosts, asked.list[i].name)] = asked.list[i];
+    hosts_destroy(&asked);
+    cards_read(up->root, &up->shape, hosts);
+    return rc;
 }
 
 static int add_server(const struct up *up, unsigned server)
@@ -151,7 +178,7 @@ static int add_hosts(struct up *up, const struct hosts *new)
         tool_error("--hosts", "more than %u servers", LOCAL_SERVERS_MAX);
         return -1;
     }
-    if (rc != 0 || greet(up) != 0 || hosts_write(up->root, hosts) != 0)
+    if (rc != 0 || greet(up, new) != 0 || hosts_write(up->root, hosts) != 0)
         return -1;
     for (unsigned i = 0; rc == 0 && i < new->count * hosts->each; i++) {
         unsigned host = hosts_find(hosts, new->list[i / hosts->each].name);
@@ -215,19 +242,23 @@ static bool has_member(const struct up *up, unsigned host)
 }
 
 /* One that does not answer may be lost for good, and is forgotten all the same.
- */
-static void drop_host(struct up *up, unsigned index)
+ * @return -1: it has a newer record, which ours must not catch up with. */
+static int drop_host(struct up *up, unsigned index)
 {
     struct hosts *hosts = &up->hosts;
     struct hosts_task task = up_task(up);
     unsigned stopped;
+    int rc;
 
     memset(up->answers, 0, sizeof(up->answers));
     up->answers[index].is_reached = true;
     task.answers = up->answers;
     task.is_purge = true;
     task.wait_sec = STOP_WAIT_SEC;
-    if (hosts_stop(&task, &stopped) != 0)
+    rc = hosts_stop(&task, &stopped);
+    if (rc > 0)
+        return -1;
+    if (rc < 0)
         tool_error(hosts->list[index].name, "%s there can be deleted", hosts->root);
     printf("host %s has left the cluster\n", hosts->list[index].name);
     hosts->count--;
@@ -236,21 +267,23 @@ static void drop_host(struct up *up, unsigned index)
         hosts->list[i] = hosts->list[i + 1];
         hosts->list[i].skipped++;
     }
+    return 0;
 }
 
-static void drop_idle_hosts(struct up *up)
+static int drop_idle_hosts(struct up *up)
 {
     for (unsigned i = up->hosts.count; i-- > 0;) {
         if (hosts_has_servers(&up->hosts, i, &up->shape))
             continue;
-        if (!has_member(up, i))
-            drop_host(up, i);
-        else
+        if (has_member(up, i))
             printf("host %s has no server, but a member of etcd: keep it, or "
                    "name three others by `capstan up --etcd-hosts`\n",
                    up->hosts.list[i].name);
+        else if (drop_host(up, i) != 0)
+            return -1;
     }
     fflush(stdout);
+    return 0;
 }
 
 /* The new members begin empty, and the servers fill them. */
@@ -270,7 +303,8 @@ int up_move_etcd(struct up *up, const struct wish *wish)
     if (up_find_etcd(up, &up->shape) != 0)
         return -1;
     puts("etcd moves: all servers are started anew");
-    drop_idle_hosts(up);
+    if (drop_idle_hosts(up) != 0)
+        return -1;
     renew_deadline(up);
     if (hosts_write(up->root, &up->hosts) != 0 || up_stop_all(up) != 0 ||
         up_write_ports(up, true) != 0)
@@ -290,7 +324,8 @@ int up_shrink(struct up *up)
         tool_error("etcd", "does not tell the map; give the command again");
         return -1;
     }
-    drop_idle_hosts(up);
+    if (drop_idle_hosts(up) != 0)
+        return -1;
     renew_deadline(up);
     return up->hosts.count > 0 ? hosts_write(up->root, &up->hosts) : 0;
 }

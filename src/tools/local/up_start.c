@@ -75,6 +75,9 @@ static void stop_ours(struct up *up)
 static int lack_hosts(struct up *up)
 {
     up->missing = missing_count(&up->hosts, up->answers);
+    for (unsigned i = 0; i < up->hosts.count; i++)
+        if (up->answers[i].is_ahead) /* with an old record none is of use */
+            up->missing = up->hosts.count;
     if (up->missing == up->hosts.count || !up_may_lack(up))
         return -1;
     up->deadline_ns += TAKE_OVER_NS; /* the host's silence has taken its time */
