@@ -183,8 +183,8 @@ struct capstan_dir;
 struct capstan_dirent {
     const char *name; /* valid until the next call on the directory */
     struct capstan_stat stat;
-    bool has_size;   /* false: stat.size of this striped file was not asked for;
-                        stat.is_partial says so of all that was not */
+    bool has_size;   /* false: ask capstan_lstat(); of a striped file the size
+                        may be missing, of any entry all but ino and type */
     uint64_t cookie; /* capstan_dir_seek() to it goes on behind this entry */
 };
 

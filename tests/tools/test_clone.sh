@@ -61,6 +61,23 @@ refuses 1 'No such file' clone /missing /v2
 refuses 1 'No such file' clone /v0 /no/parent
 refuses 2 'operand' clone /v0
 
+# --- directories whose inode a rename has left on another target ------------------
+cap mkdir /moved
+for i in $(seq 12); do
+    cap mkdir /moved/new
+    cap mv /moved/new "/moved/$i"
+done
+cap chmod -R g+w /moved
+cap clone /moved /moved-1 >/dev/null
+for path in /moved /moved-1; do
+    [ "$(cap ls -l $path | grep -c ^drwxrwxr-x)" = 12 ] || fail "$(cap ls -l $path)"
+done
+[ -z "$(cap find /moved -mtime +1)" ] || fail "find sees old directories"
+cap get -r /moved "$work/got"
+cap sync capstan:/moved "$work/synced" >/dev/null
+[ -z "$(find "$work/got" "$work/synced" ! -perm -755)" ] || fail "copies lost their modes"
+refuses 2 'capstan mount' pack capstan:/moved "$work/packed"
+
 # --- replacing a file leaves the other version alone ------------------------------
 cp -a "$tree" "$work/changed"
 echo put >"$work/changed/a/b/f1"
@@ -165,7 +182,7 @@ if [ "$(id -u)" = 0 ] && setpriv --reuid 52000 "$capstan" --version >/dev/null 2
     cap clone --read-only /home/v /home/frozen >/dev/null
     refuses 1 'Permission denied' put "$tree/a/b/f4" /home/frozen/file
     refuses 1 'Permission denied' rm -r /home/frozen
-    cap chmod -R u+w /home/frozen
+    cap find /home/frozen -type d -print0 | xargs -0 "$capstan" chmod u+w
     cap rm -r /home/frozen
     capstan=$admin
 fi

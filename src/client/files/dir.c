@@ -167,7 +167,8 @@ static void set_entry(const struct capstan_dir *dir,
     entry_out->cookie = (uint64_t)dir->at << COOKIE_PLACE_BITS | dir->place;
     cli_stat_quick(stat, &found);
     stat->is_partial = stat->is_partial || entry->is_away;
-    entry_out->has_size = entry->inode.type == INODE_DIR || !stat->is_partial;
+    entry_out->has_size = !entry->is_away &&
+                          (entry->inode.type == INODE_DIR || !stat->is_partial);
 }
 
 /* @return 0, -ENOENT (the page is used up), or -ERR_PROTOCOL. */

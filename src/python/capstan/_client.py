@@ -179,7 +179,7 @@ class Session:
             finally:
                 self.library.capstan_dir_close(directory)
         for name, stat, has_size in sorted(found, key=lambda row: row[0]):
-            if not has_size and stat.type == 1:
+            if not has_size:
                 try:
                     stat = self.stat(f"{path.rstrip('/')}/{name}", follow=False)
                 except FileNotFoundError:

@@ -70,7 +70,7 @@ static int list_entry(struct list *list, const char *path,
                       struct listing_entry *entry)
 {
     if (!entry->has_size && (list->is_long || list->is_json)) {
-        int rc = capstan_stat(list->session, path, &entry->stat);
+        int rc = capstan_lstat(list->session, path, &entry->stat);
 
         if (rc == -ENOENT)
             return 0; /* removed since */

@@ -288,6 +288,11 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
+    if (tool_remote(argv[first]) != argv[first] && *argv[first] != '\0') {
+        tool_error(argv[first], "pack reads files of this machine; give the "
+                                "directory's path below a `capstan mount`");
+        return TOOL_USAGE;
+    }
     dataset.directory = argv[first + 1];
     dataset.cluster = &wish.place;
     dataset.threads = (unsigned)wish.threads;

@@ -193,8 +193,7 @@ static int make(struct tree *tree, const char *to,
 static int copy_any(struct tree *tree, const char *from, const char *to,
                     const struct capstan_stat *stat_buf);
 
-/* A listing may have old sizes and times of striped files; and what symbolic
- * links lead to is not in it. */
+/* A listing may lack attributes, and what symbolic links lead to. */
 static int copy_entry(struct tree *tree, const char *from, const char *to,
                       const struct listing_entry *entry)
 {
@@ -207,8 +206,8 @@ static int copy_entry(struct tree *tree, const char *from, const char *to,
         tool_error(from, "is what this copy makes");
         return -1;
     }
-    if ((stat_buf.is_partial && stat_buf.type == CAPSTAN_FILE &&
-         !tree->wish->is_linked) ||
+    if ((!entry->has_size &&
+         !(stat_buf.type == CAPSTAN_FILE && tree->wish->is_linked)) ||
         (is_followed && stat_buf.type == CAPSTAN_SYMLINK))
         if (side_stat(&tree->from, from, is_followed, &stat_buf) != 0)
             return side_error(&tree->from, from);

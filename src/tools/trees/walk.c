@@ -38,8 +38,7 @@ static int complete(const struct walk *walk, const char *path,
 {
     int rc;
 
-    if (!walk->is_whole_needed || !found->stat.is_partial ||
-        found->stat.type == CAPSTAN_DIRECTORY)
+    if (!walk->is_whole_needed || found->has_size)
         return 0;
     rc = capstan_lstat(walk->session, path, &found->stat);
     if (rc == 0 || rc == -ENOENT)
