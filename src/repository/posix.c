@@ -107,6 +107,10 @@ static int list_directory(struct lister *lister)
         else
             rc = repo_fail(lister->repo, -ENAMETOOLONG, lister->key, "%s",
                            strerror(ENAMETOOLONG));
+        if (rc == -EACCES && lister->repo->pass_over != NULL) {
+            lister->repo->pass_over(lister->repo->pass_over_ctx, lister->repo);
+            rc = 0;
+        }
         lister->key[len] = '\0';
     }
     if (rc == 0 && errno != 0)

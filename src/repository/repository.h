@@ -76,6 +76,9 @@ struct repo {
     char top[PATH_MAX]; /* without a slash at its end */
     char error[REPO_ERROR_MAX];
     int code; /* of that error */
+    /* If set, list() tells it of what it may not read below the top, and goes on. */
+    void (*pass_over)(void *ctx, const struct repo *repo);
+    void *pass_over_ctx;
 };
 
 struct repo_options {

@@ -62,11 +62,12 @@ reads /data/small "$repo/small"
 [ "$(cap get /data/empty -)" = mine ] || fail "import has replaced a file of the cluster"
 ln -s small "$repo/link"
 cap put "$repo/big" /data/link
-refuses 1 '--delete replaces it' import "$repo" /data
-imports '1 3 1' --delete "$repo" /data
+refuses 1 'move or remove it' import --delete "$repo" /data
+cap rm /data/link
+imports '1 3 1' "$repo" /data
 reads /data/link "$repo/small"
 rm "$repo/link"
-imports '0 3 1' --delete "$repo" /data
+cap rm /data/link
 
 # The same file behind a symbolic link, outside the repository
 mv "$repo/a b" "$work/outside"
@@ -81,6 +82,8 @@ reads '/data/a b/é+1' "$repo/a b/é+1"
 cap tier pin /data/big
 refuses 1 'capstan tier unpin' tier release /data/big
 refuses 0 '2 released' tier release /data
+cap mover --background --space 3 "$repo"
+refuses 1 '--space SIZE' get /data/small -
 cap mover --background --space $big "$repo"
 refuses 1 'nothing can be released' get /data/small -
 refuses 0 '"is_pinned": true' tier status --json /data
@@ -108,6 +111,57 @@ cap mover --cluster "$work/cluster.yaml" --stop "$repo"
 has_ended "$watcher" || fail "--stop has left the mover"
 watcher=
 
+# --- a sync back to the source ------------------------------------------------------
+rl=$work/rl
+mkdir -p "$rl/sub"
+echo zero >"$rl/ck.0"
+echo one >"$rl/ck.1"
+echo deep >"$rl/sub/deep"
+imports '3 0 0' --no-mover "$rl" /rl
+cap clone --read-only /rl /rl-1 >/dev/null
+cap rm /rl/sub/deep
+refuses 1 'deep: kept, for it is the only copy' sync --delete capstan:/rl/sub "$rl/sub"
+cap mover --background "$rl"
+cap mv /rl/ck.1 /rl/ck.2
+cap mv /rl/ck.0 /rl/ck.1
+syncs '2 0 2' -j 1 --delete capstan:/rl "$rl"
+[ "$(cat "$rl/ck.1" "$rl/ck.2"; cap get /rl-1/sub/deep -)" = "$(printf 'zero\none\ndeep')" ] ||
+    fail "a sync has destroyed an origin"
+must_be 'present  -' /rl/ck.2
+cap mover --stop "$rl"
+
+# --- what import deletes, cannot read, and cannot follow ----------------------------
+mkdir "$rl/old" "$rl/locked"
+echo old | tee "$rl/old/file" "$rl/sub/file" >"$rl/link"
+imports '5 0 0' --no-mover "$rl" /mixed
+imports '4 0 0' --no-mover "$repo" /mixed/nested
+echo mine | cap put - /mixed/sub/mine
+rm -r "$rl/old" "$rl/sub" "$rl/link"
+echo new >"$rl/new"
+chmod 0 "$rl/locked"
+limited=
+[ "$(id -u)" != 0 ] || limited='setpriv --inh-caps -all --bounding-set -all'
+if $limited true && ! $limited ls "$rl/locked" 2>/dev/null; then
+    ! $limited "$capstan" import --no-mover --delete "$rl" /mixed >"$work/said" 2>&1 ||
+        fail "an import that is not whole has succeeded"
+    said 'locked: Permission denied'
+    must_be absent /mixed/new
+    must_be absent /mixed/old/file
+fi
+chmod 700 "$rl/locked"
+ln -s new "$rl/link"
+refuses 1 '--delete replaces it' import --no-mover "$rl" /mixed
+refuses 0 '3 deleted' import --no-mover --delete "$rl" /mixed
+must_be writable /mixed/sub/mine
+must_be absent /mixed/nested/big
+ln -s ../new "$rl/locked/up"
+refuses 0 '1 symbolic links point outside' import --no-mover "$rl/locked" /snapshot
+cap put -r "$rl/locked" /followed
+reads /followed/up "$rl/new"
+cap import --no-mover "$rl" /mixed >"$work/said" 2>&1
+! grep outside "$work/said" || fail "a warning of links that stay inside"
+cap stat /mixed/locked/up >/dev/null
+
 # --- archives ---------------------------------------------------------------------
 syncs '4 0 0' "$repo" capstan:/run
 refuses 1 'capstan tier archive' tier release /run/big
@@ -120,6 +174,10 @@ refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
 refuses 0 '1 unchanged' tier archive --to "$work/archive" /run/big
 stored=$(echo "$work"/archive/*/run/big.*)
 cmp "$stored" "$repo/big" || fail "the archive has other bytes"
+
+cap put "$repo/small" "$(printf '/caf\351')"
+refuses 0 '1 archived' tier archive --to "$work/archive" "$(printf '/caf\351')"
+cmp "$work"/archive/*/caf_.* "$repo/small" || fail "a key that is not UTF-8"
 
 rm "$stored"
 refuses 1 'capstan tier archive' tier release /run/big

@@ -85,6 +85,8 @@ s3_tiers() {
     echo SMALL >"$work/source/small"
     syncs '1 3 0' "$work/source" capstan:/source
     syncs '1 3 0' capstan:/source "$1"
+    [ "$(cap get /cold/small -)" = small ] || fail "a sync has destroyed an origin"
+    cap tier release --force /cold/small
     refuses 1 'capstan import' get /cold/small -
     imports '1 3 0' "$1" /cold
     reads /cold/small "$work/source/small"

@@ -4,6 +4,7 @@
  * copies. It replaces imported files only: any other may be the only copy.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "tools/sync/sync.h"
@@ -106,7 +107,7 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {'n', "dry-run", NULL, "print what would be done, and change nothing",
          OPTION_FLAG, &options->is_dry, 0, 0},
-        {0, "delete", NULL, "delete from DIR what REPOSITORY does not have",
+        {0, "delete", NULL, "delete imported files that left REPOSITORY",
          OPTION_FLAG, &options->is_deleting, 0, 0},
         {'j', "jobs", "N", "names to make at once (16)", OPTION_SIZE,
          &options->jobs, 1, CREW_JOBS_MAX},
@@ -130,6 +131,12 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
     rc = sync_command(&sync, -1);
     tool_end_if_interrupted();
     fflush(stdout);
+    if (sync.counts.outward_links > 0)
+        tool_error(argv[first],
+                   "%" PRIu64 " symbolic links point outside it, and what they "
+                   "point to is not imported; import a directory that holds "
+                   "that too (relative links), or copy with `capstan put -r`",
+                   sync.counts.outward_links);
     if (!has_no_mover && !options->is_dry &&
         sync.counts.copied + sync.counts.unchanged > 0 &&
         background_start(&options->place, mover.repository, passed_on) != 0)

@@ -24,6 +24,7 @@ struct item {
     unsigned changes; /* --watch: looks since it was last exported */
     const struct item
         *there; /* of a source: the destination's, during a pass */
+    struct dependent *dependents; /* of a destination: see origins.c */
 };
 
 struct inventory {

@@ -10,8 +10,11 @@
  * so a symbolic link there cannot lead a file out of it.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include <capstan/tier.h>
 
 #include "base/crc32c.h"
 #include "tools/show.h"
@@ -118,12 +121,46 @@ static int end_jobs(struct pass *pass)
 
 static int remove_now(struct sync *sync, struct item *item)
 {
-    if (!sync->options.is_dry &&
-        sync->to->ops->remove(sync->to, &item->entry) != 0)
-        return sync_fail(sync, sync->to);
-    sync_count(sync, SYNC_DELETED, &item->entry);
+    if (sync_remove(sync, sync->session, sync->to, item) != 0)
+        return -1;
     item->state = ITEM_DONE;
     return 0;
+}
+
+/* An import deletes only the files that it has made, under their own names.
+ * @return 1, 0, or -1 (said). */
+static int may_delete(struct sync *sync, const struct item *there)
+{
+    struct capstan_tier_stat st;
+    int rc;
+
+    if (sync->import == NULL || there->entry.type == REPO_DIRECTORY)
+        return 1;
+    if (there->entry.type != REPO_FILE)
+        return 0;
+    rc = capstan_tier_stat(sync->session, there->entry.ino, &st);
+    if (rc == -EACCES || rc == -ENOENT || rc == -ESTALE)
+        return 0;
+    if (rc != 0) {
+        repo_fail(sync->to, rc, there->entry.key, "%s",
+                  capstan_session_error(sync->session));
+        return sync_fail(sync, sync->to);
+    }
+    return st.has_origin && !st.origin.is_archive &&
+           strcmp(st.origin.repository, sync->options.source) == 0 &&
+           strcmp(st.origin.key, there->entry.key) == 0;
+}
+
+/* Of an item that is in the way. @return 0 or -1. */
+static int check_deletable(struct sync *sync, const struct item *there)
+{
+    int may = may_delete(sync, there);
+
+    if (may == 0)
+        return refuse(sync, sync->to, there,
+                      "is in the way, and is no file of this import; "
+                      "move or remove it");
+    return may > 0 ? 0 : -1;
 }
 
 /* A directory is in the way of something else, or the reverse. */
@@ -132,6 +169,9 @@ static int make_room(struct pass *pass, struct item *there)
     struct item *item = inventory_behind(&pass->there, there);
     struct sync *sync = pass->sync;
 
+    for (const struct item *below = there; below < item; below++)
+        if (check_deletable(sync, below) != 0)
+            return -1;
     if (!sync->options.is_deleting)
         return refuse(sync, sync->to, there,
                       "is a directory on one side only; --delete replaces it");
@@ -157,6 +197,36 @@ static int add_file(struct pass *pass, struct item *item)
     return add_job(pass, item);
 }
 
+/* Does a symbolic link lead out of its tree, by its text alone? */
+static bool is_outward(const struct repo_entry *link)
+{
+    const char *name = link->text;
+    int depth = 0;
+
+    for (const char *c = link->key; *c != '\0'; c++)
+        depth += *c == '/';
+    for (size_t len; depth >= 0 && *name != '\0';
+         name += len + (name[len] == '/')) {
+        len = strcspn(name, "/");
+        if (len > 2 || strspn(name, ".") < len)
+            depth++;
+        else if (len == 2)
+            depth--;
+    }
+    return depth < 0 || *link->text == '/';
+}
+
+static int make_over(struct sync *sync, const struct item *item)
+{
+    int rc = sync_origin_hold(sync, sync->session, sync->to, item->there);
+
+    if (rc == 0) {
+        rc = sync->to->ops->make(sync->to, &item->entry);
+        sync_origin_drop(sync->session, item->there);
+    }
+    return rc;
+}
+
 /* Anything but a file. */
 static int make(struct sync *sync, struct item *item)
 {
@@ -168,19 +238,25 @@ static int make(struct sync *sync, struct item *item)
                     strcmp(item->there->entry.text, entry->text) == 0;
 
     if (is_link && sync->import != NULL && item->there != NULL &&
-        item->there->entry.type == REPO_FILE && !sync->options.is_deleting)
-        return refuse(sync, sync->to, item,
-                      "is a symbolic link in the repository; --delete replaces it");
+        item->there->entry.type == REPO_FILE) {
+        if (check_deletable(sync, item->there) != 0)
+            return -1;
+        if (!sync->options.is_deleting)
+            return refuse(sync, sync->to, item,
+                          "is a symbolic link in the repository; "
+                          "--delete replaces it");
+    }
     if (entry->type == REPO_SPECIAL || (is_link && is_flat)) {
         repo_fail(sync->from, 0, entry->key, "skipped: %s",
                   is_link ? "S3 has no symbolic links" : "not a regular file");
         print_error(sync, sync->from);
         sync_count(sync, SYNC_SKIPPED, entry);
     } else if (!is_there && !is_flat && !sync->options.is_dry &&
-               sync->to->ops->make(sync->to, entry) != 0) {
+               make_over(sync, item) != 0) {
         return sync_fail(sync, sync->to);
     } else if (is_link) {
         sync_count(sync, is_there ? SYNC_UNCHANGED : SYNC_COPIED, entry);
+        sync->counts.outward_links += is_outward(entry);
     }
     item->state = ITEM_DONE;
     return 0;
@@ -248,10 +324,31 @@ static void sweep(struct pass *pass)
     }
 }
 
+/* Mark what an import did not make, and the directories above it. */
+static int spare(struct pass *pass)
+{
+    const char *kept = ""; /* the next item that stays */
+
+    for (size_t i = pass->there.count; i-- > 0;) {
+        struct item *item = &pass->there.items[i];
+        size_t len = strlen(item->entry.key);
+        int may = item->state == ITEM_DUE ? may_delete(pass->sync, item) : 0;
+
+        if (may < 0 || tool_interrupted())
+            return -1;
+        if (may == 0 ||
+            (strncmp(kept, item->entry.key, len) == 0 && kept[len] == '/')) {
+            item->state = ITEM_DONE;
+            kept = item->entry.key;
+        }
+    }
+    return 0;
+}
+
 static int delete_rest(struct pass *pass)
 {
     struct item *items = pass->there.items;
-    int rc = 0;
+    int rc = pass->sync->import != NULL ? spare(pass) : 0;
 
     pass->trade = sync_trade(pass->sync, true);
     for (size_t i = 0; rc == 0 && i < pass->there.count; i++)
@@ -294,6 +391,8 @@ static int run(struct sync *sync, struct inventory *source, bool is_outline)
     sync->failures_in_a_row = 0;
     if (list_destination(&pass) != 0)
         return -1;
+    sync->origins = (struct sync_origins){.there = &pass.there,
+                                          .lock = PTHREAD_MUTEX_INITIALIZER};
     sweep(&pass);
     for (size_t i = 0; i < source->count && !sync_is_stopped(sync); i++) {
         struct item *item = &source->items[i];
@@ -311,12 +410,30 @@ static int run(struct sync *sync, struct inventory *source, bool is_outline)
         rc = -1;
     if (rc == 0 && is_whole && sync->options.is_deleting)
         rc = delete_rest(&pass);
+    free(sync->origins.files);
+    sync->origins = (struct sync_origins){.there = NULL};
     inventory_fini(&pass.there);
     return rc;
 }
 
+/* What is not listed must not count as deleted. */
+static void pass_over(void *ctx, const struct repo *repo)
+{
+    struct sync *sync = ctx;
+
+    print_error(sync, repo);
+    sync->counts.failed++;
+    if (sync->options.is_deleting)
+        tool_error("--delete", "nothing is deleted in this run");
+    sync->options.is_deleting = false;
+}
+
 int sync_list(struct sync *sync, struct inventory *source_out)
 {
+    if (sync->import != NULL) {
+        sync->from->pass_over = pass_over;
+        sync->from->pass_over_ctx = sync;
+    }
     return inventory_read(sync->from, source_out) == 0
                ? 0
                : sync_fail(sync, sync->from);
@@ -335,5 +452,5 @@ int sync_once(struct sync *sync, bool is_outline)
     if (rc == 0)
         rc = run(sync, &source, is_outline);
     inventory_fini(&source);
-    return rc;
+    return sync->import != NULL && sync->counts.failed > 0 ? -1 : rc;
 }

@@ -31,6 +31,17 @@ struct sync_options {
 
 struct sync_counts {
     uint64_t copied, bytes, unchanged, deleted, skipped, failed;
+    uint64_t outward_links; /* symbolic links that leave the source */
+};
+
+/* The cluster's files that may have their origin in a pass's destination. */
+struct sync_origins {
+    const struct inventory *there;
+    pthread_mutex_t lock; /* while they are looked for */
+    bool is_known;
+    int rc;
+    struct dependent *files;
+    size_t count, room;
 };
 
 struct sync;
@@ -45,6 +56,7 @@ struct sync {
     sync_import_fn *import; /* NULL: files are copied */
     struct capstan_session *session;
     struct repo *from, *to;
+    struct sync_origins origins;
     struct progress progress;
     pthread_mutex_t lock; /* over the rest */
     struct sync_counts counts;
@@ -78,6 +90,19 @@ int sync_once(struct sync *sync, bool is_outline);
 /** Can it be told from the listings that a file need not be copied? */
 bool sync_looks_same(const struct sync *sync, const struct repo_entry *from,
                      const struct repo_entry *to);
+
+/** Before an item of the destination is replaced: fetch and pin the user's
+ *  files whose origin it is. Any thread, with its own session and `to`.
+ *  @param there  may be NULL. @return 0, or as repo_fail() of `to`. */
+int sync_origin_hold(struct sync *sync, struct capstan_session *session,
+                     struct repo *to, const struct item *there);
+
+/** End the pins of a hold that succeeded. */
+void sync_origin_drop(struct capstan_session *session, const struct item *there);
+
+/** Hold, remove and count an item of the destination. @return 0 or -1. */
+int sync_remove(struct sync *sync, struct capstan_session *session,
+                struct repo *to, const struct item *there);
 
 /** Workers whose jobs are items, to be copied or else removed. */
 struct crew_trade sync_trade(struct sync *sync, bool is_removal);

@@ -151,6 +151,18 @@ static int copy(struct worker *worker, struct repo_entry entry)
     return sync_fail(worker->sync, to);
 }
 
+static int replace(struct worker *worker, struct capstan_session *session,
+                   const struct item *item)
+{
+    int rc;
+
+    if (sync_origin_hold(worker->sync, session, worker->to, item->there) != 0)
+        return sync_fail(worker->sync, worker->to);
+    rc = copy(worker, item->entry);
+    sync_origin_drop(session, item->there);
+    return rc;
+}
+
 static int work_copy(void *ctx, struct capstan_session *session, void *kit,
                      void *job)
 {
@@ -167,7 +179,7 @@ static int work_copy(void *ctx, struct capstan_session *session, void *kit,
         there->entry.size == item->entry.size)
         same = compare(kit, item->entry, there->entry);
     if (same < 0 ||
-        (!same && !sync->options.is_dry && copy(kit, item->entry) != 0))
+        (!same && !sync->options.is_dry && replace(kit, session, item) != 0))
         return -1;
     if (same) /* it was counted as to come; the sum wraps */
         progress_more(&sync->progress, 0 - item->entry.size);
@@ -179,17 +191,9 @@ static int work_copy(void *ctx, struct capstan_session *session, void *kit,
 static int work_remove(void *ctx, struct capstan_session *session, void *kit,
                        void *job)
 {
-    struct repo *to = ((struct worker *)kit)->to;
-    const struct item *item = job;
-    struct sync *sync = ctx;
-
-    (void)session;
-    if (sync_is_stopped(sync))
+    if (sync_is_stopped(ctx))
         return -1;
-    if (!sync->options.is_dry && to->ops->remove(to, &item->entry) != 0)
-        return sync_fail(sync, to);
-    sync_count(sync, SYNC_DELETED, &item->entry);
-    return 0;
+    return sync_remove(ctx, session, ((struct worker *)kit)->to, job);
 }
 
 /* Items belong to their inventory. */

@@ -11,6 +11,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "tools/tier/actions.h"
 
 #define NAME_KEPT 200 /* bytes, so that the number fits behind */
@@ -38,6 +39,16 @@ static int fail_in_repository(const struct upload *upload)
     return upload->repo->code == -ENAMETOOLONG ? -1 : -2;
 }
 
+/* S3 takes only UTF-8. The inode's number keeps keys apart. */
+static void make_utf8(char *key)
+{
+    for (size_t left = strlen(key), len; left > 0; key += len, left -= len)
+        if ((len = utf8_sequence((const unsigned char *)key, left)) == 0) {
+            *key = '_';
+            len = 1;
+        }
+}
+
 static void name_key(struct upload *upload, uint64_t ino)
 {
     struct capstan_cluster cluster;
@@ -59,6 +70,7 @@ static void name_key(struct upload *upload, uint64_t ino)
                              name);
     }
     snprintf(upload->key + used, 32, ".%" PRIx64, ino);
+    make_utf8(upload->key);
 }
 
 /* Make the key's directories; a symbolic link among them is refused. An object

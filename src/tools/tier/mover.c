@@ -109,13 +109,18 @@ static int enter(struct worker *worker, bool is_refused)
 {
     uint64_t rest = worker->info.size - worker->written;
     struct room *room = &worker->mover->room;
+    uint64_t space = room->options->space;
     int rc;
 
     room_count(room, &room->incoming, worker->written - worker->incoming);
     rc =
         room_enter(room, rest, worker->info.is_awaited, is_refused, is_stopped);
     worker->incoming = worker->written + (rc == 0 ? rest : 0);
-    if (rc == -ENOSPC && worker->info.is_awaited)
+    if (rc == -ENOSPC && worker->info.is_awaited && space != 0 &&
+        worker->info.size > space)
+        fail(worker, "it is larger than the mover's --space",
+             "; `capstan mover --background --space SIZE REPOSITORY` sets more");
+    else if (rc == -ENOSPC && worker->info.is_awaited)
         fail(worker, "no space to fetch it, and nothing can be released",
              "; `capstan tier status` shows pinned and unread files, which "
              "`capstan tier unpin` and `capstan tier release` free");
