@@ -28,8 +28,18 @@ static void on_done(struct net_op *op, int rc)
     call->rc = rc;
 }
 
+/* At a port that no outgoing connection takes while the server is dead. */
 static void start(struct kit_server *server, char service[NET_NAME_MAX])
 {
+    static uint64_t count;
+
+    for (unsigned i = 0; i < 10 && strcmp(provider, "shm") != 0; i++) {
+        uint64_t lot = rng_mix((uint64_t)getpid() << 16 | ++count);
+
+        snprintf(service, NET_NAME_MAX, "%u", 6100 + (unsigned)(lot % 1800));
+        if (kit_server_start(server, provider, service) == 0)
+            return;
+    }
     CU_ASSERT_EQUAL_FATAL(
         kit_server_start(server, provider, kit_service(provider)), 0);
     snprintf(service, NET_NAME_MAX, "%s",
