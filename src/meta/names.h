@@ -85,6 +85,9 @@ int names_root(struct names *names, const struct inode *attributes);
 /** The open transaction was undone: forget what was remembered of it. */
 void names_undone(struct names *names);
 
+/** The open transaction was committed: later searches may rely on it. */
+void names_committed(struct names *names);
+
 struct name {
     uint64_t parent;
     const char *text; /* not terminated; 1 .. NAME_LEN_MAX bytes, no '/' */

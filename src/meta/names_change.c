@@ -104,6 +104,11 @@ static int put_settled(struct names *names, uint64_t id, enum names_settle what)
     struct names_key key = names_key_number(NAMES_SETTLED, id);
     unsigned char value = (unsigned char)what;
 
+    if (id < *names_settled_from(names, id)) /* a step that has come late */
+        *names_settled_from(names, id) = 0;
+    if (id < names->settled_next &&
+        ino_target(id) == ino_target(names->settled_next))
+        names->settled_next = 0;
     return names_put(names, &key, &value, 1);
 }
 
@@ -141,8 +146,11 @@ static bool collect(void *ctx, const void *key, size_t key_len,
 /* Forget what is below the floor of a coordinator, some at a time. */
 static int trim_settled(struct names *names, uint64_t floor)
 {
-    struct names_key from =
-        names_key_number(NAMES_SETTLED, ino_make(ino_target(floor), 0));
+    uint64_t known = *names_settled_from(names, floor);
+    uint64_t first = ino_target(known) == ino_target(floor)
+                         ? known
+                         : ino_make(ino_target(floor), 0);
+    struct names_key from = names_key_number(NAMES_SETTLED, first);
     struct names_key prefix = names_key_kind(NAMES_SETTLED);
     struct trim trim = {.floor = floor};
     int rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
@@ -153,6 +161,8 @@ static int trim_settled(struct names *names, uint64_t floor)
 
         rc = names_del(names, &key);
     }
+    if (rc == 0 && floor > first)
+        names->settled_next = trim.n < TRIM_AT_ONCE ? floor : trim.ids[trim.n - 1];
     return rc;
 }
 

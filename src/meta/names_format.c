@@ -223,6 +223,16 @@ void names_undone(struct names *names)
     names->may_lock = true;
     names->nchecks = 0;
     memset(names->trimmed, 0, sizeof(names->trimmed));
+    names->intents_next = names->settled_next = 0;
+}
+
+void names_committed(struct names *names)
+{
+    if (names->intents_next != 0)
+        names->intents_from = names->intents_next;
+    if (names->settled_next != 0)
+        *names_settled_from(names, names->settled_next) = names->settled_next;
+    names->intents_next = names->settled_next = 0;
 }
 
 int names_root(struct names *names, const struct inode *attributes)

@@ -141,8 +141,13 @@ static bool note_first(void *ctx, const void *key, size_t key_len,
 int names_intent_floor(struct names *names, uint64_t *id_out)
 {
     struct names_key prefix = names_key_kind(NAMES_CHANGE);
+    struct names_key from = names_key_number(NAMES_CHANGE, names->intents_from);
+    int rc;
 
     *id_out = ino_make(names->target, names->next);
-    return kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                   prefix.len, note_first, id_out);
+    rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
+                 note_first, id_out);
+    if (rc == 0)
+        names->intents_next = *id_out;
+    return rc;
 }

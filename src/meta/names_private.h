@@ -13,6 +13,7 @@
 #include "meta/names_key.h"
 #include "meta/names_record.h"
 
+#define NAMES_COORDINATORS 256 /* by their id, modulo this */
 #define NAMES_TRIMMED 1024 /* clients, by a hash of their number */
 
 /* Below this number no answer is kept for the client. */
@@ -31,7 +32,17 @@ struct names {
     bool may_lock;      /* there may be locked names */
     unsigned nchecks;   /* of locks, since that was last looked at */
     struct names_trimmed trimmed[NAMES_TRIMMED];
+    /* A search steps over every key that was deleted since the last compaction.
+     * So those for ids of changes begin where no lower id is left. */
+    uint64_t intents_from;
+    uint64_t settled_from[NAMES_COORDINATORS]; /* of the target in its id */
+    uint64_t intents_next, settled_next; /* the same after a commit; 0: as it is */
 };
+
+static inline uint64_t *names_settled_from(struct names *names, uint64_t id)
+{
+    return &names->settled_from[ino_target(id) % NAMES_COORDINATORS];
+}
 
 /** Read a value that fits in room. @return 0, -ENOENT, -EIO. */
 int names_get(struct names *names, const struct names_key *key, void *value,

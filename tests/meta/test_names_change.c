@@ -185,6 +185,27 @@ static void test_links_are_counted_once(void)
     fixture_stop();
 }
 
+/* Searches skip what was trimmed, but not what comes late or is rolled back. */
+static void test_trimming_goes_on_where_it_has_committed(void)
+{
+    uint64_t id = ino_make(3, 100);
+
+    start_with_file();
+    CU_ASSERT_EQUAL(settle(NAMES_ADD, id, id), 0);
+    CU_ASSERT_EQUAL(settle(NAMES_ADD, id + 5, id + 5), 0);
+    names_committed(fixture.names);
+    CU_ASSERT_EQUAL(*names_settled_from(fixture.names, id), id + 5);
+    CU_ASSERT_EQUAL(settle(NAMES_ADD, id + 6, id + 6), 0);
+    names_undone(fixture.names);
+    names_committed(fixture.names);
+    CU_ASSERT_EQUAL(*names_settled_from(fixture.names, id), id + 5);
+    CU_ASSERT_EQUAL(settle(NAMES_CANCEL, id + 1, id), 0);
+    CU_ASSERT_EQUAL(settle(NAMES_ADD, id + 1, id), -ESTALE);
+    CU_ASSERT_EQUAL(settle(NAMES_ADD, id + 7, id + 7), 0);
+    CU_ASSERT_EQUAL(settle(NAMES_ADD, id + 1, id), 0); /* it was trimmed */
+    fixture_stop();
+}
+
 struct seen_orphan {
     unsigned n;
     bool is_held;
@@ -263,6 +284,7 @@ int main(void)
         UNIT_TEST(test_another_file_is_not_renamed),
         UNIT_TEST(test_intents_survive_a_restart),
         UNIT_TEST(test_links_are_counted_once),
+        UNIT_TEST(test_trimming_goes_on_where_it_has_committed),
         UNIT_TEST(test_a_held_victim_is_told_so),
         UNIT_TEST(test_a_moved_directory_knows_its_parent),
         UNIT_TEST(test_an_exchange_leaves_the_other),

@@ -206,6 +206,8 @@ static int commit(struct names_batch *batch, const struct names_queue *queue)
     rc = kv_commit(batch->kv, false);
 
     if (rc == 0) {
+        if (batch->names != NULL)
+            names_committed(batch->names);
         batch->commits++;
         batch->unsynced++;
         return 0;
