@@ -151,10 +151,10 @@ static int trim_settled(struct names *names, uint64_t floor)
                          ? known
                          : ino_make(ino_target(floor), 0);
     struct names_key from = names_key_number(NAMES_SETTLED, first);
-    struct names_key prefix = names_key_kind(NAMES_SETTLED);
+    const size_t own = 1 + sizeof(uint16_t); /* kind and coordinator */
     struct trim trim = {.floor = floor};
-    int rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                     collect, &trim);
+    int rc =
+        kv_each(names->kv, from.bytes, from.len, from.bytes, own, collect, &trim);
 
     for (unsigned i = 0; rc == 0 && i < trim.n; i++) {
         struct names_key key = names_key_number(NAMES_SETTLED, trim.ids[i]);

@@ -358,10 +358,11 @@ int capstan_import_at(struct capstan_session *session, uint64_t dir,
                            .uid = session->cred.uid,
                            .size = import->size,
                            .mtime_ns = (uint64_t)import->mtime_ns},
-                          stat_out};
+                          NULL};
     uint8_t bytes[ORIGIN_MAX];
     int rc = cli_enter(session);
 
+    args.stat_out = stat_out;
     if (rc == 0 && import->size > INT64_MAX)
         rc = cli_fail(session, -EFBIG, "import %s", name);
     if (rc == 0)

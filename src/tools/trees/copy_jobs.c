@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +29,8 @@ struct copy_jobs {
     struct progress *progress;
     struct crew *crew;
     bool is_failed; /* a job could not be added */
+    atomic_bool is_silent; /* a target: the clone has failed, and would wait for
+                              it once a file */
 };
 
 static int fit(void *ctx, struct capstan_session *session, void **kit_out)
@@ -97,14 +100,17 @@ static int copy_one(const struct tree_wish *wish,
 }
 
 /* By number, so that the file that is linked is the one that was sealed. */
-static int link_one(struct capstan_session *session, struct progress *progress,
+static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
                     const struct job *job)
 {
     const struct side side = {session};
     char name[NAME_MAX + 1];
     uint64_t ino, dir;
-    int rc = capstan_resolve(session, job->from, 0, &ino);
+    int rc;
 
+    if (atomic_load(&jobs->is_silent))
+        return -1;
+    rc = capstan_resolve(session, job->from, 0, &ino);
     if (rc == 0)
         rc = capstan_seal(session, ino);
     if (rc == -EPERM) {
@@ -113,12 +119,15 @@ static int link_one(struct capstan_session *session, struct progress *progress,
                    (unsigned)job->stat.uid);
         return -1;
     }
+    if (rc == 0)
+        rc = capstan_resolve_parent(session, job->to, &dir, name);
+    if (rc == 0)
+        rc = capstan_link_at(session, ino, dir, name, NULL);
+    if (rc == -ETIMEDOUT)
+        atomic_store(&jobs->is_silent, true);
     if (rc != 0)
         return side_error(&side, job->from);
-    if (capstan_resolve_parent(session, job->to, &dir, name) != 0 ||
-        capstan_link_at(session, ino, dir, name, NULL) != 0)
-        return side_error(&side, job->from);
-    progress_add(progress, 1);
+    progress_add(jobs->progress, 1);
     return 0;
 }
 
@@ -135,8 +144,8 @@ static void drop(void *ctx, void *job_p)
 static int work(void *ctx, struct capstan_session *session, void *kit,
                 void *job)
 {
-    const struct copy_jobs *jobs = ctx;
-    int rc = jobs->wish->is_linked ? link_one(session, jobs->progress, job)
+    struct copy_jobs *jobs = ctx;
+    int rc = jobs->wish->is_linked ? link_one(jobs, session, job)
                                    : copy_one(jobs->wish, session, kit, job);
 
     drop(ctx, job);
