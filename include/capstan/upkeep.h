@@ -2,8 +2,8 @@
 /*
  * Quotas, and the records of `capstan upkeep`.
  *
- * A scan counts what each user owns, and tells all targets who has reached a
- * limit. These then answer that user's writes and allocations (bytes) or
+ * A scan counts what each user owns, and sends all targets the list of users at
+ * a limit. Targets then answer such a user's writes and allocations (bytes) or
  * creations (files) with -EDQUOT, until a later scan finds the user below it.
  *
  * Limits, results and settings are records at the first target. Only users that

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The users whom the last scan found at a limit (capstan/upkeep.h). A target
- * keeps the list in its names, and here to judge requests by. It goes by the
- * user who asks, for no column knows a file's owner.
+ * keeps the list in its names, and here to judge requests by. It checks the
+ * request's user, because columns do not know a file's owner.
  *
  * Threads  the target's reactor.
  * Failure  a list that could not be stored does not count.
