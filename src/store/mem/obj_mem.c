@@ -398,6 +398,10 @@ void obj_mem_disk_power_loss(struct obj_mem_disk *disk, uint64_t seed)
     if (rc == 0)
         rc = image_copy(&disk->durable, &disk->now);
     assert(rc == 0); /* a test without memory has nothing more to show */
+    /* The journal keeps no times, and 0 would say that there is no file. */
+    for (size_t i = 0; i < disk->now.nobjects; i++)
+        if (disk->now.objects[i].mtime_ns == 0)
+            disk->now.objects[i].mtime_ns = 1;
 }
 
 static int make_durable(struct obj_mem_disk *disk)
