@@ -291,6 +291,7 @@ static void test_without_a_mover_a_read_names_the_command(void)
     uint64_t began;
 
     start();
+    sim_run(&sim, CAPSTAN_FETCH_LEASE_MS * NS_PER_MS);
     import("f", LEN);
     CU_ASSERT_EQUAL_FATAL(capstan_dir_open(reader, "/", &dir), 0);
     CU_ASSERT_EQUAL(capstan_dir_read(dir, &entry), 0);
@@ -373,6 +374,20 @@ static void test_an_idle_mover_follows_a_takeover(void)
     sim_freeze(&sim, ino_target(ino) - 1u, SECONDS(60));
     CU_ASSERT_EQUAL(read_path("/f", LEN), 0);
     sim_run(&sim, SECONDS(60));
+    stop();
+}
+
+static void test_a_restarted_home_waits_to_hear_of_its_mover(void)
+{
+    uint64_t ino;
+
+    start();
+    ino = import("f", LEN);
+    program_start(&sim, MOVER, move);
+    sim_run(&sim, SECONDS(3));
+    CU_ASSERT(program_stall(MOVER, SECONDS(12)));
+    sim_kill(&sim, ino_target(ino) - 1u);
+    CU_ASSERT_EQUAL(read_path("/f", LEN), 0);
     stop();
 }
 
@@ -629,6 +644,7 @@ int main(void)
         UNIT_TEST(test_without_a_mover_a_read_names_the_command),
         UNIT_TEST(test_readers_wait_for_a_slow_mover_and_hold_up_nobody),
         UNIT_TEST(test_an_idle_mover_follows_a_takeover),
+        UNIT_TEST(test_a_restarted_home_waits_to_hear_of_its_mover),
         UNIT_TEST(test_a_mover_that_stands_still_is_replaced),
         UNIT_TEST(test_a_failed_fetch_reaches_the_readers),
         UNIT_TEST(test_a_file_is_removed_during_its_fetch),

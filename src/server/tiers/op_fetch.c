@@ -81,7 +81,8 @@ static int queue(struct names_task *task, const struct file *file)
     want = wants_add(wants, &file->inode, &file->origin, req->waits != 0);
     if (want == NULL)
         return -EAGAIN;
-    rep->has_mover = wants_has_mover(wants, want);
+    rep->has_mover =
+        wants_has_mover(wants, want) || !wants_know_all_movers(wants);
     if (!rep->has_mover)
         rep->repository =
             (struct proto_bytes){(const uint8_t *)file->origin.repository,

@@ -29,7 +29,7 @@ struct wants {
     struct mover movers[MOVERS_MAX];
     unsigned nmovers;
     unsigned nheld, holds_max;
-    uint64_t timer_ns;
+    uint64_t created_ns, timer_ns;
     uint64_t fetched, fetched_bytes, failed;
     uint64_t failed_ns; /* this and below: of the last failure */
     uint32_t failed_uid;
@@ -47,6 +47,7 @@ int wants_create(const struct clock *clock, unsigned holds_max,
         return -ENOMEM;
     wants->clock = clock;
     wants->holds_max = holds_max;
+    wants->created_ns = clock_now(clock);
     wants->timer_ns = UINT64_MAX;
     *wants_out = wants;
     return 0;
@@ -95,6 +96,11 @@ bool wants_has_mover(const struct wants *wants, const struct want *want)
             is_alive(wants, &wants->movers[i]))
             return true;
     return want->state == WANT_CLAIMED;
+}
+
+bool wants_know_all_movers(const struct wants *wants)
+{
+    return clock_now(wants->clock) - wants->created_ns >= PROTO_FETCH_LEASE_NS;
 }
 
 bool want_is_awaited(const struct wants *wants, const struct want *want)

@@ -70,6 +70,10 @@ struct want *wants_add(struct wants *wants, const struct inode *inode,
 /** Has a mover been seen lately that would take it? */
 bool wants_has_mover(const struct wants *wants, const struct want *want);
 
+/** After a start or a takeover, a reader may find the target before a mover
+ *  does. That has a lease's time to be heard. */
+bool wants_know_all_movers(const struct wants *wants);
+
 bool want_is_awaited(const struct wants *wants, const struct want *want);
 
 /** Answer a FETCH_WAIT when there is work, or after hold_ns. */
