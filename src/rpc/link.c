@@ -35,6 +35,10 @@ static void link_init(struct rpc *rpc, struct rpc_link *link,
     link->client = rpc->config.client ^ place << 56; /* a session of its own */
     link->peer = NET_PEER_NONE;
     link->next_number = 1;
+    /* An answer to HELLO does not say whose it is, and one for an earlier caller
+     * at this address may still come. */
+    link->hello_number = rng_mix(link->client) >> 1;
+    link->hello_first = link->hello_number + 1;
 }
 
 int links_init(struct rpc *rpc)
