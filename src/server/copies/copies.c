@@ -478,7 +478,8 @@ bool copies_are_coming(const struct copies *copies)
     return false;
 }
 
-bool copies_are_complete(const struct copies *copies)
+/* Does every copy of the map have everything? */
+static bool are_complete(const struct copies *copies)
 {
     for (unsigned i = 0; i < COPIES_MAX; i++)
         if (is_peer(copies, i) && (copies->peers[i].standing != PEER_SYNCED ||
@@ -498,7 +499,7 @@ bool copies_are_settling(const struct copies *copies)
             now >= peer->full_ns && now < peer->heard_ns + COPY_LEASE_NS)
             return true;
     }
-    return !copies_are_complete(copies) && now < copies->settled_ns;
+    return !are_complete(copies) && now < copies->settled_ns;
 }
 
 struct view copies_in_sync(const struct copies *copies)

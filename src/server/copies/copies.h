@@ -172,9 +172,6 @@ void copies_poll_yield(struct copies *copies, uint64_t now);
  */
 bool copies_are_coming(const struct copies *copies);
 
-/** Does every copy of the map have everything? */
-bool copies_are_complete(const struct copies *copies);
-
 /** Is a copy likely to be in sync in a moment, and not yet? One that has lost an
  *  object is awaited for as long as it answers: it may have lost more. */
 bool copies_are_settling(const struct copies *copies);

@@ -461,10 +461,10 @@ static void begin_change(struct lane_hold *hold)
         *empty_slot(change->store, io->ino) = 0;
     if (change->store->copies != NULL)
         keep_sums(change);
-    /* Else the old bytes on a copy that misses this would count as lost here. */
+    /* Else old bytes would count as lost here: those of a copy that misses this,
+     * or that is put back from a backup. */
     io->makes_file = io->verb == OBJ_TRUNCATE && io->part == 0 &&
-                     change->store->copies != NULL &&
-                     !copies_are_complete(change->store->copies);
+                     change->store->copies != NULL;
     if (io->part == 0 && (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE))
         io->mtime_ns = clock_wall(change->store->target->clock);
     change->waiting = 1;

@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Objects whose file a copy has lost: they come back from another copy, and
+ * what was removed or truncated does not. Planted faults (planted.h) show that
+ * the tests can fail.
+ */
+#include "sim/copies_kit.h"
+
+#include "capstan/check.h"
+#include "capstan/file.h"
+#include "capstan/namespace.h"
+#include "server/copies/copies.h"
+#include "server/server.h"
+
+#include <stdio.h>
+
+static uint64_t ino_of(const char *path)
+{
+    struct capstan_stat stat = {0};
+
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[0], path, &stat), 0);
+    return stat.ino;
+}
+
+/* @return files that read wrong. */
+static unsigned read_lost(bool with_sums, enum copies_fault fault)
+{
+    unsigned n;
+
+    init(2, 2);
+    copies_fault = fault;
+    CU_ASSERT(sim_lose_object(copy_of(0), ino_of("/f1"), 0, with_sums));
+    n = count_wrong('a');
+    CU_ASSERT(n > 0 || are_same());
+    fini();
+    return n;
+}
+
+static void test_a_lost_object_is_read_from_the_other_copy(void)
+{
+    CU_ASSERT_EQUAL(read_lost(true, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(read_lost(false, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(read_lost(true, COPIES_NO_SIZES), 1);
+}
+
+/* The other copy has missed the last checksums, so the primary fills it. */
+static void test_a_fill_does_not_remove_what_the_primary_has_lost(void)
+{
+    uint64_t ino;
+
+    init(2, 2);
+    ino = ino_of("/f2");
+    write_files('b');
+    sim_kill(&sim, 1);
+    sim_freeze(&sim, 1, 4 * NS_PER_SEC);
+    sim_run(&sim, 3900 * NS_PER_MS);
+    CU_ASSERT(lane_has(&copy_of(0)->record->lanes.of[1].missing, lane_of(ino)));
+    CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+    await_copies();
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    CU_ASSERT(are_same());
+    fini();
+}
+
+static uint64_t ino_of_file(unsigned number)
+{
+    char path[16];
+
+    snprintf(path, sizeof(path), "/f%u", number);
+    return ino_of(path);
+}
+
+/* One copy of target 1 loses all objects, whichever target has their inodes, and
+ * the machines in `unpowered` lose power.
+ * @return files that read wrong from that copy alone. */
+static unsigned lose_all(unsigned ncopies, unsigned copy, unsigned unpowered,
+                         enum copies_fault fault)
+{
+    uint64_t inos[FILES];
+    unsigned n;
+
+    init(ncopies, ncopies);
+    copies_fault = fault;
+    for (unsigned i = 0; i < FILES; i++)
+        inos[i] = ino_of_file(i);
+    for (unsigned i = 0; i < FILES; i++)
+        CU_ASSERT(sim_lose_object(copy_of(copy), inos[i], 0, i % 2));
+    for (unsigned i = 0; i < ncopies; i++)
+        if (unpowered >> i & 1)
+            sim_power_loss(&sim, i);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    await_copies();
+    for (unsigned i = 0; i < ncopies; i++)
+        if (i != copy) {
+            sim_freeze(&sim, copy_of(i)->machine, LONG_NS);
+            sim_run(&sim, 10 * NS_PER_SEC);
+        }
+    n = count_wrong('a');
+    fini();
+    return n;
+}
+
+static void test_a_full_comparison_removes_no_lost_object(void)
+{
+    CU_ASSERT_EQUAL(lose_all(2, 0, 2, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(2, 0, 3, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(2, 1, 1, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(3, 0, 7, COPIES_SOUND), 0);
+    CU_ASSERT_EQUAL(lose_all(2, 0, 2, COPIES_NO_NAMES), FILES);
+}
+
+/* Each of the two others is once the one that has it. */
+static void test_the_only_copy_with_an_object_takes_over(void)
+{
+    for (unsigned holder = 1; holder < 3; holder++) {
+        uint64_t ino, other;
+
+        init(3, 3);
+        ino = ino_of("/f1");
+        CU_ASSERT(sim_lose_object(copy_of(3 - holder), ino, 0, true));
+        CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+        await_copies();
+        CU_ASSERT_EQUAL(count_wrong('a'), 0);
+        CU_ASSERT(are_same());
+        CU_ASSERT(
+            obj_mem_disk_is_same(copy_of(0)->disk, copy_of(2)->disk, &other));
+        CU_ASSERT_EQUAL(sim_view(&sim, 1).leader, holder);
+        fini();
+    }
+}
+
+static void test_a_full_comparison_removes_removed_files(void)
+{
+    uint64_t term;
+
+    init(2, 2);
+    sim_power_loss(&sim, 1);
+    sim_freeze(&sim, 1, 20 * NS_PER_SEC);
+    term = sim_view(&sim, 1).term;
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f0"), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f1"), 0);
+    CU_ASSERT_EQUAL(capstan_rename(sim.clients[0], "/f2", "/f3", 0), 0);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(sim_view(&sim, 1).term, term);
+    fini();
+}
+
+/* The primary loses an object while the other copy is away for 20 s. */
+static void lose_alone(uint64_t ino)
+{
+    sim_freeze(&sim, 1, 20 * NS_PER_SEC);
+    CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+}
+
+/* A small file is read with its inode, and the checksums remember it as empty. */
+static void test_a_lost_object_is_back_with_the_other_copy(void)
+{
+    struct capstan_file *file = NULL, *reader = NULL;
+    char path[] = "/a", got[8] = "";
+    size_t done;
+
+    init(2, 2);
+    do {
+        capstan_file_close(&file);
+        path[1]++;
+        CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], path,
+                                          CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE |
+                                              CAPSTAN_OPEN_CREATE,
+                                          NULL, &file) == 0);
+    } while (ino_target(ino_of(path)) != 1);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, "small", 5, &done), 0);
+    sim_run(&sim, 5 * NS_PER_SEC);
+    lose_alone(ino_of(path));
+    capstan_file_open(sim.clients[0], path,
+                      CAPSTAN_OPEN_READ | CAPSTAN_OPEN_AHEAD, NULL, &reader);
+    CU_ASSERT(capstan_file_read(reader, 0, got, 5, &done) == 0 && done == 0);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, "S", 1, &done), 0);
+    CU_ASSERT_EQUAL(capstan_file_read(file, 0, got, 5, &done), 0);
+    CU_ASSERT_STRING_EQUAL(got, "Small");
+    capstan_file_close(&reader);
+    capstan_file_close(&file);
+    fini();
+}
+
+static void empty_file(const char *path)
+{
+    struct capstan_file *file = NULL;
+
+    CU_ASSERT_EQUAL_FATAL(
+        capstan_file_open(sim.clients[0], path,
+                          CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE, NULL,
+                          &file),
+        0);
+    capstan_file_close(&file);
+}
+
+static uint64_t size_of(const char *path)
+{
+    struct capstan_stat stat = {.size = 1};
+
+    CU_ASSERT_EQUAL(capstan_stat(sim.clients[0], path, &stat), 0);
+    return stat.size;
+}
+
+static void test_a_lost_object_that_was_truncated_stays_empty(void)
+{
+    init(2, 2);
+    lose_alone(ino_of("/f1"));
+    empty_file("/f1");
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(size_of("/f1"), 0);
+    fini();
+}
+
+/* Only the backup has the object, as after a loss of power before its sync. */
+static void test_a_backup_does_not_undo_a_truncation(void)
+{
+    for (unsigned copy = 0; copy < 2; copy++) {
+        uint64_t ino;
+
+        init(2, 2);
+        ino = ino_of("/f1");
+        snapshot_take(&snapshot, copy_of(copy));
+        CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
+        CU_ASSERT(sim_lose_object(copy_of(1), ino, 0, true));
+        await_copies();
+        empty_file("/f1");
+        snapshot_restore(&snapshot, copy_of(copy), false);
+        sim_run(&sim, 20 * NS_PER_SEC);
+        CU_ASSERT(are_same());
+        CU_ASSERT_EQUAL(size_of("/f1"), 0);
+        fini();
+    }
+}
+
+/* The primary has crashed before it wrote the checksums of a new file. It sums
+ * the file again, and the other copy, which has lost it, fits the old sums. */
+static void test_a_lost_object_mends_nothing(void)
+{
+    init(2, 2);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/f3"), 0);
+    write_files('b');
+    sim_kill(&sim, 0);
+    await_copies();
+    CU_ASSERT(sim_lose_object(copy_of(1), ino_of("/f3"), 0, true));
+    await_copies();
+    CU_ASSERT_EQUAL(count_wrong('b'), 0);
+    fini();
+}
+
+static void note_missing(void *ctx, const struct capstan_problem *problem)
+{
+    (void)ctx;
+    CU_ASSERT_EQUAL(problem->kind, CAPSTAN_PROBLEM_MISSING);
+    CU_ASSERT_EQUAL(problem->target, 1);
+}
+
+static uint64_t count_problems(void)
+{
+    const struct capstan_check_options options = {.problem = note_missing};
+    struct capstan_check_counts counts = {.problems = UINT64_MAX};
+
+    CU_ASSERT_EQUAL(capstan_check(sim.clients[0], &options, &counts), 0);
+    return counts.problems;
+}
+
+/* Each copy has lost one object, and the end of another. */
+static void test_fsck_finds_and_scrub_restores_what_a_copy_has_lost(void)
+{
+    uint64_t inos[FILES], mended;
+
+    init(2, 2);
+    for (unsigned i = 0; i < FILES; i++)
+        inos[i] = ino_of_file(i);
+    for (unsigned i = 0; i < FILES; i++)
+        CU_ASSERT(
+            sim_lose_object(copy_of(i % 2), inos[i], i / 2 * BLOCK, i < 2));
+    await_copies();
+    CU_ASSERT_EQUAL(count_problems(), FILES);
+    CU_ASSERT_EQUAL(operator_scrub(&sim, &mended), 0);
+    CU_ASSERT(mended >= FILES);
+    CU_ASSERT_EQUAL(count_problems(), 0);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    fini();
+}
+
+/* The copy leaves at its first lost object, and needs etcd to come back. */
+static void test_scrub_awaits_the_copy_that_it_restores(void)
+{
+    uint64_t mended;
+
+    init(2, 2);
+    for (unsigned i = 0; i < FILES; i++)
+        CU_ASSERT(sim_lose_object(copy_of(1), ino_of_file(i), 0, true));
+    registry_world_stop(sim.registry, sim.clock.now_ns + 12 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(operator_scrub(&sim, &mended), 0);
+    await_copies();
+    CU_ASSERT(are_same());
+    fini();
+}
+
+int main(void)
+{
+    static const struct unit_test tests[] = {
+        UNIT_TEST(test_a_lost_object_is_read_from_the_other_copy),
+        UNIT_TEST(test_a_fill_does_not_remove_what_the_primary_has_lost),
+        UNIT_TEST(test_a_full_comparison_removes_no_lost_object),
+        UNIT_TEST(test_the_only_copy_with_an_object_takes_over),
+        UNIT_TEST(test_a_full_comparison_removes_removed_files),
+        UNIT_TEST(test_a_lost_object_is_back_with_the_other_copy),
+        UNIT_TEST(test_a_lost_object_that_was_truncated_stays_empty),
+        UNIT_TEST(test_a_backup_does_not_undo_a_truncation),
+        UNIT_TEST(test_a_lost_object_mends_nothing),
+        UNIT_TEST(test_fsck_finds_and_scrub_restores_what_a_copy_has_lost),
+        UNIT_TEST(test_scrub_awaits_the_copy_that_it_restores),
+    };
+
+    return UNIT_MAIN("sim/lost_objects", tests);
+}
