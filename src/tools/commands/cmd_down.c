@@ -9,12 +9,18 @@
  *
  * On several hosts all that can be reached are stopped. What is known of the
  * others stays, with --purge too, so that it can be repeated.
+ *
+ * This machine may have been removed while it was down, and other hosts may have
+ * missed that too. A majority of etcd's hosts has not, since a removal needs them.
+ * So a purge is a second round, after such a majority has answered the first and
+ * no host has refused.
  */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "tools/local/etcd.h"
+#include "tools/local/missing.h"
 #include "tools/options.h"
 #include "tools/sync/exports.h"
 #include "tools/tier/background.h"
@@ -30,18 +36,61 @@ static int purge(const char *root, const struct local_shape *shape)
     return TOOL_OK;
 }
 
+static bool refuses_purge(const struct local_shape *shape,
+                          const struct hosts *hosts)
+{
+    unsigned member = 0;
+
+    if (!hosts_is_removed_here(hosts))
+        return false;
+    while (member + 1 < hosts->count && !hosts_has_servers(hosts, member, shape))
+        member++;
+    tool_error("--purge",
+               "this host was removed, and the cluster lives on others. To "
+               "delete all its data, give the command on %s",
+               hosts->list[member].name);
+    return true;
+}
+
+/* The hosts that have stopped. @return as hosts_stop(). */
+static int purge_hosts(struct hosts_task task)
+{
+    unsigned stopped;
+
+    if (!missing_spares_etcd(task.hosts, task.shape, task.heard)) {
+        tool_error("--purge",
+                   "nothing is deleted: only etcd's hosts can tell that this "
+                   "machine is still of the cluster. Run it again when they "
+                   "can be reached; if they never will be, delete %s on each host",
+                   task.hosts->root);
+        return 1;
+    }
+    task.is_purge = true;
+    task.answers = task.heard;
+    task.heard = NULL;
+    return hosts_stop(&task, &stopped);
+}
+
 static int run_hosts(const char *root, const struct local_shape *shape,
                      const struct hosts *hosts, bool is_purge,
                      uint64_t wait_sec)
 {
+    static struct hosts_answer heard[HOSTS_MAX];
     const struct hosts_task task = {.root = root,
                                     .hosts = hosts,
                                     .shape = shape,
-                                    .is_purge = is_purge,
+                                    .heard = heard,
                                     .wait_sec = wait_sec};
     unsigned stopped;
-    int rc = hosts_stop(&task, &stopped);
+    int rc, purge_rc = 0;
 
+    if (is_purge && refuses_purge(shape, hosts))
+        return TOOL_FAILED;
+    rc = hosts_stop(&task, &stopped);
+    if (is_purge && rc <= 0)
+        purge_rc = purge_hosts(task);
+    if (purge_rc != 0)
+        rc = purge_rc;
     printf("%u server%s stopped\n", stopped, stopped == 1 ? "" : "s");
     if (rc < 0)
         tool_error(root, "not all hosts are down: run it again when they can "

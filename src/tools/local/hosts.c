@@ -7,6 +7,7 @@
  *     agent ssh -i key
  *     host node1
  *     left                 a host had the next number
+ *     removed 1 node2      changes of the list, and hosts that have lost their servers
  *
  * Hosts are named in the cluster file by address. Debian's /etc/hosts leads a
  * host's own name to 127.0.1.1: a server that took its address from there
@@ -57,6 +58,25 @@ bool hosts_has_servers(const struct hosts *hosts, unsigned index,
         if (local_has(shape, hosts_first(hosts, index) + i))
             return true;
     return false;
+}
+
+/* The oldest names fall off the end. */
+void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed)
+{
+    char word[HOSTS_NAME_MAX + 2], before[sizeof(hosts->removed)], *at;
+
+    snprintf(word, sizeof(word), " %s ", name);
+    at = strstr(hosts->removed, word);
+    if ((at != NULL) == is_removed)
+        return;
+    hosts->changes++;
+    if (at != NULL) {
+        memmove(at, at + strlen(name) + 1, strlen(at) - strlen(name));
+        return;
+    }
+    memcpy(before, hosts->removed, sizeof(before));
+    snprintf(hosts->removed, sizeof(before), "%s%.*s", word,
+             PATH_MAX - 2 * HOSTS_NAME_MAX, before + (before[0] == ' '));
 }
 
 static int add_host(struct hosts *hosts, const char *name, size_t len)
@@ -128,6 +148,8 @@ static bool read_line(struct hosts *hosts, const char *line)
         hosts->each = (unsigned)atoi(line + 5);
     else if (strcmp(line, "left") == 0)
         hosts->skipped++;
+    else if (strncmp(line, "removed ", 8) == 0)
+        sscanf(line + 8, "%u%4000[^\n]", &hosts->changes, hosts->removed);
     else if (strncmp(line, "root ", 5) == 0)
         tool_path(hosts->root, "%s", line + 5);
     else if (strncmp(line, "agent ", 6) == 0)
@@ -189,6 +211,8 @@ int hosts_write(const char *root, const struct hosts *hosts)
             fputs("left\n", file);
         else
             fprintf(file, "host %s\n", hosts->list[hosts_index(hosts, n)].name);
+    if (hosts->changes > 0)
+        fprintf(file, "removed %u%s\n", hosts->changes, hosts->removed);
     bad = ferror(file);
     if (fclose(file) == 0 && !bad && rename(next, path) == 0)
         return 0;
@@ -231,7 +255,7 @@ static bool print_address(const struct sockaddr *address, char *text)
 
 /* @return 0; 1: its name leads to this machine's loopback only; -1: nobody
  *  knows it. */
-static int look_up(struct hosts_host *host)
+static int look_up(struct hosts_host *host, bool is_quiet)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     const char *at = strrchr(host->name, '@');
@@ -239,12 +263,12 @@ static int look_up(struct hosts_host *host)
     struct addrinfo *list, *entry;
     int rc = getaddrinfo(name, NULL, &hints, &list);
 
-    if (rc != 0) {
+    if (rc != 0 && !is_quiet)
         tool_error(host->name,
                    "no address: %s; name it as all hosts can reach it",
                    gai_strerror(rc));
+    if (rc != 0)
         return -1;
-    }
     for (entry = list; entry != NULL && !is_far(entry->ai_addr);)
         entry = entry->ai_next;
     rc = entry != NULL && print_address(entry->ai_addr, host->address) ? 0 : 1;
@@ -320,7 +344,7 @@ int hosts_find_addresses(struct hosts *hosts)
         int rc;
 
         hosts->list[i].address[0] = '\0';
-        rc = look_up(&hosts->list[i]);
+        rc = look_up(&hosts->list[i], false);
         if (rc < 0)
             return -1;
         if (rc > 0 && own != NULL) {
@@ -336,6 +360,23 @@ int hosts_find_addresses(struct hosts *hosts)
         return -1;
     }
     return check_addresses(hosts);
+}
+
+bool hosts_is_removed_here(const struct hosts *hosts)
+{
+    char source[HOSTS_ADDRESS_MAX];
+    struct hosts_host host;
+    int len;
+
+    for (const char *names = hosts->removed;
+         sscanf(names, "%255s%n", host.name, &len) == 1; names += len) {
+        int rc = look_up(&host, true);
+
+        if (rc > 0 || (rc == 0 && find_source(host.address, source) &&
+                       strcmp(source, host.address) == 0))
+            return true;
+    }
+    return false;
 }
 
 bool hosts_have_moved(const char *root, const struct hosts *hosts)

@@ -44,15 +44,17 @@ struct hosts {
     char agent[HOSTS_AGENT_MAX]; /* a shell's words; "": srun or ssh */
     struct hosts_host *list;
     unsigned skipped; /* all that have left */
+    char removed[PATH_MAX]; /* hosts that have lost their servers: " A B " */
+    unsigned changes;       /* of that list */
 };
 
 #define HOSTS_NONE HOSTS_MAX
 
-/** The version of the record. It rises by one with each host that comes and each
- *  that leaves, and by nothing else. */
+/** The version of the record. It rises with each host that comes or leaves, or
+ *  is marked as removed or not, and by nothing else. */
 static inline unsigned hosts_version(const struct hosts *hosts)
 {
-    return hosts->count + 2 * hosts->skipped;
+    return hosts->count + 2 * hosts->skipped + hosts->changes;
 }
 
 /** The number of a host of the list, from 1. It keeps it. */
@@ -89,6 +91,12 @@ unsigned hosts_find(const struct hosts *hosts, const char *name);
 bool hosts_has_servers(const struct hosts *hosts, unsigned index,
                        const struct local_shape *shape);
 
+/** Record that a host has lost its servers, or gets some again. */
+void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed);
+
+/** Is this machine such a host? */
+bool hosts_is_removed_here(const struct hosts *hosts);
+
 /** Take a list of names, with a comma, a space or a line's end between them.
  *  @return 0; -1: none, a name twice, or one that is none. */
 int hosts_parse(const char *names, struct hosts *hosts);
@@ -119,7 +127,7 @@ void hosts_write_program(FILE *script, const char *command);
 /* What became of one host in hosts_start(). */
 struct hosts_answer {
     bool is_reached;
-    bool is_up; /* all of its servers run */
+    bool is_up; /* all of its servers run; in `heard`: it has done as asked */
     bool is_ahead; /* it has a newer record of the hosts, and has done nothing */
     uint64_t started; /* a bit for each of its servers; the first is 1 */
 };
@@ -137,6 +145,7 @@ struct hosts_task {
     /* One a host. Start: what became of it. Stop: end what was started there,
      * and purge hosts that were reached; NULL: all. */
     struct hosts_answer *answers;
+    struct hosts_answer *heard; /* stop, cards: one a host, all are asked; or NULL */
     struct cards *cards; /* start: one a host, zeroed; NULL: none are wanted */
     uint64_t wait_sec;
     uint64_t deadline_ns; /* stop: hosts may take until then, if that is longer */

@@ -18,6 +18,19 @@ unsigned missing_count(const struct hosts *hosts,
     return n;
 }
 
+bool missing_spares_etcd(const struct hosts *hosts, const struct local_shape *shape,
+                         const struct hosts_answer *answers)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < shape->etcd_count; i++) {
+        unsigned at = hosts_index(hosts, shape->etcd_hosts[i]);
+
+        n += at != HOSTS_NONE && answers[at].is_up;
+    }
+    return shape->etcd_count == 0 || 2 * n > shape->etcd_count;
+}
+
 void missing_say(const struct hosts *hosts, const struct hosts_answer *answers)
 {
     for (unsigned i = 0; i < hosts->count; i++)

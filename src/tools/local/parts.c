@@ -217,6 +217,17 @@ static bool is_ahead(const struct agent *agent, const struct hosts *hosts)
     return true;
 }
 
+static void take_heard(const struct hosts_task *task, const struct agent *agents,
+                       unsigned count)
+{
+    for (unsigned i = 0; task->heard != NULL && i < count; i++) {
+        bool has_verdict = agents[i].verdict[0] != '\0';
+
+        task->heard[i] =
+            (struct hosts_answer){.is_reached = has_verdict, .is_up = has_verdict};
+    }
+}
+
 int hosts_start(const struct hosts_task *task)
 {
     uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
@@ -267,6 +278,7 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
         deadline_ns = task->deadline_ns;
     rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
                     "hosts have stopped", true);
+    take_heard(task, agents, count);
     for (unsigned i = 0; i < count; i++)
         if (strncmp(agents[i].verdict, "stopped ", 8) == 0)
             *stopped_out += (unsigned)atoi(agents[i].verdict + 8);
@@ -320,6 +332,7 @@ int hosts_find_cards(const struct hosts_task *task)
     if (agents != NULL && count == hosts->count)
         rc = agents_run(hosts_agent(hosts), agents, count, deadline_ns,
                         "hosts have looked for cards", false);
+    take_heard(task, agents, count);
     for (unsigned i = 0; rc == 0 && i < count; i++)
         tell_lines(&agents[i], take_card, &task->cards[i]);
     free_agents(agents, count);

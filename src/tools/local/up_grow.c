@@ -171,9 +171,11 @@ static int add_hosts(struct up *up, const struct hosts *new)
     struct hosts *hosts = &up->hosts;
     int rc = 0;
 
-    for (unsigned i = 0; rc == 0 && i < new->count; i++)
+    for (unsigned i = 0; rc == 0 && i < new->count; i++) {
+        hosts_set_removed(hosts, new->list[i].name, false);
         if (hosts_find(hosts, new->list[i].name) == HOSTS_NONE)
             rc = hosts_parse(new->list[i].name, hosts);
+    }
     if (rc == 0 && (hosts->count + hosts->skipped) * hosts->each > LOCAL_SERVERS_MAX) {
         tool_error("--hosts", "more than %u servers", LOCAL_SERVERS_MAX);
         return -1;
@@ -275,6 +277,7 @@ static int drop_idle_hosts(struct up *up)
     for (unsigned i = up->hosts.count; i-- > 0;) {
         if (hosts_has_servers(&up->hosts, i, &up->shape))
             continue;
+        hosts_set_removed(&up->hosts, up->hosts.list[i].name, true);
         if (has_member(up, i))
             printf("host %s has no server, but a member of etcd: keep it, or "
                    "name three others by `capstan up --etcd-hosts`\n",
