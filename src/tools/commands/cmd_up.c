@@ -117,7 +117,7 @@ static int run(struct up *up, const struct wish *wish)
     background_up(up->root);
     if (up->missing == 0)
         return TOOL_OK;
-    missing_say(&up->hosts, up->answers);
+    missing_say(&up->hosts, up->answers, up->shape.copies > 1);
     return TOOL_PARTLY;
 }
 

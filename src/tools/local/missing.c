@@ -31,18 +31,19 @@ bool missing_spares_etcd(const struct hosts *hosts, const struct local_shape *sh
     return shape->etcd_count == 0 || 2 * n > shape->etcd_count;
 }
 
-void missing_say(const struct hosts *hosts, const struct hosts_answer *answers)
+void missing_say(const struct hosts *hosts, const struct hosts_answer *answers,
+                 bool has_copies)
 {
     for (unsigned i = 0; i < hosts->count; i++)
         if (!answers[i].is_up)
             tool_error(hosts->list[i].name,
-                       "is missing; copies on other hosts stand in for it. "
-                       "Start it and run `capstan up` again");
+                       "is missing%s. Start it and run `capstan up` again",
+                       has_copies ? "; copies on other hosts stand in for it"
+                                  : ", and its targets have no other copy");
 }
 
-/* @param server  sN, as `up` names them. */
-static bool is_missing(const char *server, const struct hosts *hosts,
-                       const struct hosts_answer *answers)
+bool missing_has_server(const char *server, const struct hosts *hosts,
+                        const struct hosts_answer *answers)
 {
     unsigned n;
 
@@ -57,7 +58,7 @@ static bool is_lost(const struct capstan_copy *copy,
                     const struct hosts_answer *answers)
 {
     return copy->rc == 0 ? copy->is_empty && !other->is_empty
-                         : is_missing(copy->server, hosts, answers);
+                         : missing_has_server(copy->server, hosts, answers);
 }
 
 static bool waits_for_lost(const struct capstan_copies *all,

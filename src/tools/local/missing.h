@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a cluster with copies lacks when `up` has started it: hosts that were
+ * What a cluster lacks when `up` has started it: hosts that were
  * not reached, or whose servers do not start; and targets that nobody can
  * serve, since the newest copy is on such a host, or has lost its data.
  *
@@ -22,8 +22,13 @@ unsigned missing_count(const struct hosts *hosts,
 bool missing_spares_etcd(const struct hosts *hosts, const struct local_shape *shape,
                          const struct hosts_answer *answers);
 
-/** Name each; copies stand in for all that it has. */
-void missing_say(const struct hosts *hosts, const struct hosts_answer *answers);
+/** Name each. @param has_copies  they stand in for all that it has. */
+void missing_say(const struct hosts *hosts, const struct hosts_answer *answers,
+                 bool has_copies);
+
+/** Is this server on one of them? @param server  sN, as `up` names them. */
+bool missing_has_server(const char *server, const struct hosts *hosts,
+                        const struct hosts_answer *answers);
 
 /** Do the target's copies wait for one that will not come? Says so, and what
  * can be done.

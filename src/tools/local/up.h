@@ -20,6 +20,7 @@ struct up {
     struct hosts hosts; /* none: this machine alone */
     struct hosts_answer answers[HOSTS_MAX];
     unsigned missing; /* hosts that the cluster does without */
+    bool changes_servers; /* on hosts; it does without some, also with one copy */
     bool is_made;     /* by this run */
     bool seeks_cards; /* the hosts are to tell of them when they start */
     bool may_drop_rdma;      /* we chose it, not the user */

@@ -6,15 +6,16 @@
  * runs; new hosts are asked whether they answer, and come into the record; their
  * servers come into the map in etcd; `up` starts what is missing.
  *
- * Possible failure modes are: etcd is not installed, a new host does not answer
- * or has no card (no server is added), a new server does not start (it is in the
- * map, without copies).
+ * Possible failure modes are: etcd is not installed or its hosts are missing, a
+ * new host does not answer or has no card (no server is added), a new server does
+ * not start (it is in the map, without copies).
  */
 #include "tools/local/up.h"
 
 #include <stdlib.h>
 
 #include "tools/copies/raise.h"
+#include "tools/local/missing.h"
 #include "tools/local/ports.h"
 #include "tools/tool.h"
 
@@ -71,6 +72,39 @@ static int write_etcd(const struct up *up, const char *place)
     return rc == 0 ? 0 : -1;
 }
 
+static bool has_member(const struct up *up, unsigned host)
+{
+    for (unsigned n = 0; n < local_etcd_members(&up->shape); n++)
+        if (up->shape.etcd_hosts[n] == hosts_number(&up->hosts, host))
+            return true;
+    return false;
+}
+
+/* The map changes in etcd, and all servers must look there. A host that is
+ * missing beside that learns of the change when it is back. */
+static int check_hosts(struct up *up)
+{
+    struct hosts_task task = up_task(up);
+    bool has_etcd = up->shape.etcd_count > 0;
+
+    memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
+    task.cards = up->cards;
+    task.heard = up->answers;
+    if (hosts_find_cards(&task) == 0 ||
+        (has_etcd && missing_spares_etcd(&up->hosts, &up->shape, up->answers))) {
+        renew_deadline(up);
+        return 0;
+    }
+    for (unsigned i = 0; i < up->hosts.count && !tool_interrupted(); i++)
+        if (!up->answers[i].is_up && (!has_etcd || has_member(up, i)))
+            tool_error(up->hosts.list[i].name,
+                       "servers cannot change without it: %s. Start it, and give "
+                       "the command again",
+                       has_etcd ? "it has a member of etcd, which keeps the map"
+                                : "it must learn of etcd first");
+    return -1;
+}
+
 /* Without copies the loss of any host stops programs, so one member will do. */
 int up_add_etcd(struct up *up, const struct wish *wish)
 {
@@ -78,10 +112,13 @@ int up_add_etcd(struct up *up, const struct wish *wish)
     unsigned ports[ETCD_PORTS];
     struct local_etcd etcd;
     int rc = find_new_hosts(up, wish, &new);
-    bool is_needed =
-        new.count > 0 || wish->needs_etcd || wish->etcd_hosts != NULL;
+    bool is_change = new.count > 0 || wish->needs_etcd;
+    bool is_needed = is_change || wish->etcd_hosts != NULL;
 
     hosts_destroy(&new);
+    up->changes_servers = is_change && up->hosts.count > 0;
+    if (rc == 0 && up->changes_servers && !wish->has_shrunk)
+        rc = check_hosts(up);
     if (rc != 0 || !is_needed || local_etcd_members(&up->shape) > 0)
         return rc;
     up->shape.etcd_count = up->shape.etcd_hosts[0] = 1;
@@ -234,14 +271,6 @@ int up_grow(struct up *up, const struct wish *wish)
 /*
  * Fewer.
  */
-
-static bool has_member(const struct up *up, unsigned host)
-{
-    for (unsigned n = 0; n < local_etcd_members(&up->shape); n++)
-        if (up->shape.etcd_hosts[n] == hosts_number(&up->hosts, host))
-            return true;
-    return false;
-}
 
 /* One that does not answer may be lost for good, and is forgotten all the same.
  * @return -1: it has a newer record, which ours must not catch up with. */

@@ -94,8 +94,8 @@ bool up_may_lack(const struct up *up)
     char path[PATH_MAX];
 
     tool_path(path, "%s/new", up->root);
-    return up->shape.copies > 1 && !up->is_made && access(path, F_OK) != 0 &&
-           !tool_interrupted();
+    return (up->shape.copies > 1 || up->changes_servers) && !up->is_made &&
+           access(path, F_OK) != 0 && !tool_interrupted();
 }
 
 static enum up_outcome wait_target(struct up *up,
@@ -107,6 +107,9 @@ static enum up_outcome wait_target(struct up *up,
     enum up_outcome outcome;
     size_t count;
 
+    if (up->shape.copies == 1 &&
+        missing_has_server(target->server, &up->hosts, up->answers))
+        return UP_ANSWERS; /* missing_say() tells */
     for (;;) {
         uint64_t asked_ns = tool_now_ns();
         int rc = capstan_target_counters(session, target->id, counters,
@@ -121,7 +124,7 @@ static enum up_outcome wait_target(struct up *up,
         outcome = check_servers(up);
         if (outcome != UP_ANSWERS)
             return outcome;
-        if (up_may_lack(up) &&
+        if (up->shape.copies > 1 && up_may_lack(up) &&
             missing_has_newest(session, target->id, &up->hosts, up->answers))
             return UP_LACKS;
         if (tool_interrupted()) {
