@@ -31,6 +31,7 @@
  *           - id: 1
  *             copy: 0              # optional: its number among the copies
  *             replaces: 1          # optional: the copy that is to go then
+ *             discards: true       # optional: and to be deleted
  *             fill_mib_s: 50       # optional: a limit until that one is gone
  *             service: "40001"     # port or name, one an endpoint
  *             directory: /nvme0/capstan
@@ -68,6 +69,7 @@ struct cluster_target {
     uint16_t id;
     uint8_t copy;     /* its number, which it keeps */
     uint8_t replaces; /* the copy that goes when this one is in sync, or NONE */
+    bool discards;    /* the server of that one then deletes it */
     uint32_t fill_mib_s; /* how fast this copy is filled; 0: as any other */
     const struct cluster_target *next; /* copy of the same target, or NULL */
     char *service;
@@ -235,7 +237,7 @@ struct cluster_edit {
     uint16_t target;
     bool is_removal;
     unsigned copy;         /* removal: which */
-    bool discards;         /* removal: its server deletes the directory */
+    bool discards;         /* the removed or replaced copy is to be deleted */
     const char *server;    /* else where it is to lie */
     const char *directory; /* NULL: beside the server's others */
     const char *service;   /* NULL: a port after all others */

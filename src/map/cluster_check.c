@@ -152,6 +152,10 @@ static int check_target(const struct cluster_source *source,
     if (rc == 0)
         rc = check_number(source, place, "replaces", raw->replaces,
                           &target->replaces);
+    if (rc == 0 && raw->discards != NULL) {
+        target_path(path, place, "discards");
+        rc = cluster_truth(source, path, raw->discards, &target->discards);
+    }
     if (rc == 0 && raw->fill_mib_s != NULL) {
         target_path(path, place, "fill_mib_s");
         rc = cluster_number(source, path, raw->fill_mib_s, 0, UINT32_MAX, &id);

@@ -151,6 +151,7 @@ static void free_entry(struct raw_target *entry)
     free(entry->id);
     free(entry->copy);
     free(entry->replaces);
+    free(entry->discards);
     free(entry->fill_mib_s);
     free(entry->service);
     free(entry->directory);
@@ -202,8 +203,9 @@ static void forget_replaced(const struct editor *editor,
             strtoul(entry->replaces, NULL, 10) != edit->copy)
             continue;
         free(entry->replaces);
+        free(entry->discards);
         free(entry->fill_mib_s);
-        entry->replaces = entry->fill_mib_s = NULL;
+        entry->replaces = entry->discards = entry->fill_mib_s = NULL;
     }
 }
 
@@ -396,6 +398,8 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
         rc = set_number(&entry.copy, n > 0 ? choose_number(editor, spots, n) : 0);
     if (rc == 0 && edit->replaces != COPY_NONE)
         rc = set_number(&entry.replaces, edit->replaces);
+    if (rc == 0 && edit->replaces != COPY_NONE && edit->discards)
+        rc = set_text(&entry.discards, "true");
     if (rc == 0 && edit->replaces != COPY_NONE && edit->fill_mib_s != 0)
         rc = set_number(&entry.fill_mib_s, edit->fill_mib_s);
     if (rc == 0)

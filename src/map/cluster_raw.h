@@ -25,6 +25,7 @@ struct raw_target {
     char *id;
     char *copy;     /* NULL: not given */
     char *replaces; /* the same */
+    char *discards; /* the same */
     char *fill_mib_s; /* the same */
     char *service;
     char *directory;

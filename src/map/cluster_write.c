@@ -58,6 +58,7 @@ static void put_targets(struct writer *writer, const char *name,
         put_field(writer, "      - id", list[i].id);
         put_field(writer, "        copy", list[i].copy);
         put_field(writer, "        replaces", list[i].replaces);
+        put_field(writer, "        discards", list[i].discards);
         put_field(writer, "        fill_mib_s", list[i].fill_mib_s);
         put_field(writer, "        service", list[i].service);
         put_field(writer, "        directory", list[i].directory);

@@ -33,6 +33,7 @@ static const cyaml_schema_field_t target_fields[] = {
     TEXT_FIELD("id", 0, struct raw_target, id),
     TEXT_FIELD("copy", CYAML_FLAG_OPTIONAL, struct raw_target, copy),
     TEXT_FIELD("replaces", CYAML_FLAG_OPTIONAL, struct raw_target, replaces),
+    TEXT_FIELD("discards", CYAML_FLAG_OPTIONAL, struct raw_target, discards),
     TEXT_FIELD("fill_mib_s", CYAML_FLAG_OPTIONAL, struct raw_target,
                fill_mib_s),
     TEXT_FIELD("service", 0, struct raw_target, service),

@@ -218,6 +218,18 @@ static bool hand_over(const struct moves *moves, struct move *move,
     return rc == 0;
 }
 
+/* The command that has begun a replacement decides, not the one that ends it. */
+static bool discards(const struct moves *moves, const struct move *move,
+                     const struct scene *scene)
+{
+    const struct capstan_copy *next = scene_replacement(scene, move->from);
+    const struct cluster_target *entry =
+        next != NULL ? cluster_copy(moves->map->cluster, move->target, next->copy)
+                     : NULL;
+
+    return next != NULL ? entry != NULL && entry->discards : move->discards;
+}
+
 /* The old copy goes, and a new one comes with the same edit, if there is to be
  * one. */
 static void let_go(struct moves *moves, struct move *move,
@@ -228,7 +240,7 @@ static void let_go(struct moves *moves, struct move *move,
         {.target = move->target,
          .is_removal = true,
          .copy = old->copy,
-         .discards = move->discards && to == NULL},
+         .discards = to == NULL && discards(moves, move, scene)},
         {.target = move->target,
          .server = to,
          .directory = move->directory,
@@ -261,6 +273,7 @@ static void add(struct moves *moves, struct move *move, const char *to,
                                      .disk = move->disk,
                                      .skips = move->navoids * PORT_SKIPS,
                                      .fill_mib_s = moves->fill_mib_s,
+                                     .discards = move->discards,
                                      .replaces = move->from};
 
     if (!edit(moves, move, &one, 1))

@@ -37,7 +37,8 @@ struct move {
     const char *service;   /* the same */
     const char *disk;      /* without `directory`: it lies below; or NULL */
     bool discards; /* the old copy stays until the new one is in sync, whatever
-                      it lacks; then its server deletes it */
+                      it lacks; then its server deletes it. Of a replacement that
+                      is under way the map tells that. */
 
     bool is_free; /* `to` was not given: another will do, but for those that */
     const char *avoids[MOVE_AVOIDS_MAX]; /* did not answer */

@@ -102,8 +102,7 @@ static void judge_target(struct look *look, const struct capstan_copies *all,
 
         is_served |= copy->rc == 0 && copy->leads;
         if (next != NULL && scene_is_synced(next))
-            move = (struct move){
-                .target = all->target, .from = copy->copy, .discards = true};
+            move = (struct move){.target = all->target, .from = copy->copy};
         if (copy->rc == 0 || scene_is_synced(copy))
             continue;
         seconds = note_absence(look, all->target, copy->copy);
