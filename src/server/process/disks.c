@@ -158,6 +158,30 @@ static void print_place(FILE *out, const char *directory, unsigned target,
                                       : 0});
 }
 
+/* Where targets are mounted disks, the directory above them is on the root file
+ * system, also when they have all moved away. */
+static bool is_above_disks(const char *directory)
+{
+    DIR *dir = opendir(directory);
+    bool has_mount = false, has_copy = false;
+    struct stat self, below;
+    char path[PATH_MAX];
+    const char *name;
+
+    if (dir == NULL)
+        return false;
+    while (fstat(dirfd(dir), &self) == 0 && (name = next_name(dir)) != NULL) {
+        if (fstatat(dirfd(dir), name, &below, 0) != 0 || !S_ISDIR(below.st_mode))
+            continue;
+        snprintf(path, sizeof(path), "%s/target", name);
+        has_mount |= below.st_dev != self.st_dev;
+        has_copy |= below.st_dev == self.st_dev &&
+                    faccessat(dirfd(dir), path, F_OK, 0) == 0;
+    }
+    closedir(dir);
+    return has_mount && !has_copy;
+}
+
 static void print_places(FILE *out, const struct cluster_server *server)
 {
     for (unsigned i = 0; i < server->targets_count; i++)
@@ -167,7 +191,8 @@ static void print_places(FILE *out, const struct cluster_server *server)
         print_place(out, server->copies[i].directory, server->copies[i].id,
                     server->copies[i].copy);
     for (unsigned i = 0; i < server->disks_count; i++)
-        print_place(out, server->disks[i], 0, i);
+        if (i > 0 || !is_above_disks(server->disks[0]))
+            print_place(out, server->disks[i], 0, i);
 }
 
 static void answer(struct disks *disks, const struct cluster *cluster,

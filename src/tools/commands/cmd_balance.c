@@ -87,7 +87,13 @@ static void print_server(struct output *out, const struct plan *plan,
             print_disk(out, &plan->disks[i],
                        count_primaries(plan, &plan->disks[i]));
     fflush(stdout);
-    for (unsigned i = server->is_disk_implied; i < server->disks_count; i++)
+    if (plan->servers[index].disks == 0 && server->disks_count > 0)
+        tool_error(server->name,
+                   "%s gets nothing: it is above the disks, or the server cannot "
+                   "write there. `capstan server add %s --directory DIR` names "
+                   "a place on a disk",
+                   server->disks[0], server->name);
+    for (unsigned i = 1; i < server->disks_count; i++)
         if (i < 64 && !(plan->servers[index].disks >> i & 1))
             tool_error(server->name,
                        "%s gets nothing: make it, for the server's user, or "

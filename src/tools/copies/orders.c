@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "tools/copies/move.h"
 #include "tools/copies/raise.h"
+#include "tools/copies/survey.h"
 #include "tools/tool.h"
 
 typedef int order_fn(struct moves *moves, const char *operand,
@@ -136,6 +137,42 @@ static int drain(struct moves *moves, const char *operand,
     return TOOL_OK;
 }
 
+/* A new copy lies beside the server's others, unless these are mounted disks. */
+static int choose_disk(struct moves *moves, const struct order *order)
+{
+    const struct cluster_server *server =
+        order->server != NULL && order->directory == NULL && moves->count > 0
+            ? cluster_server(moves->map->cluster, order->server)
+            : NULL;
+    struct plan_server said = {0};
+    struct plan plan = {0};
+    unsigned disk = 0;
+    int rc;
+
+    if (server == NULL || server->disks_count == 0 || moves->list[0].is_removal)
+        return TOOL_OK;
+    rc = survey_take(moves->map, NULL, SURVEY_NS, &plan);
+    if (rc == 0)
+        said = plan.servers[server - plan.cluster->servers];
+    plan_fini(&plan);
+    if (said.has_answered && said.disks == 0)
+        tool_error("warning",
+                   "%s on server %s is above its disks, or cannot be written; "
+                   "--directory names another place for the copy",
+                   server->disks[0], server->name);
+    while (said.disks != 0 && !(said.disks >> disk & 1))
+        disk++;
+    for (unsigned i = 0; disk > 0 && i < moves->count; i++) {
+        struct move *move = &moves->list[i];
+        const struct cluster_target *old =
+            cluster_copy(moves->map->cluster, move->target, move->from);
+
+        if (old == NULL || old->server != server) /* that takes --directory */
+            move->disk = server->disks[disk];
+    }
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
+}
+
 static const struct {
     const char *name;
     order_fn *prepare; /* NULL: map */
@@ -177,6 +214,8 @@ static int carry_out(struct moves *moves, order_fn *prepare,
         moves->count = 0;
         rc = prepare(moves, operand, order);
         has_moved = moves->count > 0;
+        if (rc == TOOL_OK)
+            rc = choose_disk(moves, order);
         if (rc == TOOL_OK)
             rc = moves_run(moves);
     } while (prepare == drain && rc == TOOL_OK && has_moved && !moves->is_left);

@@ -80,8 +80,6 @@ static struct plan_disk *find_disk(const struct plan *plan,
     return NULL;
 }
 
-/* The directory above targets that are mounted disks is on the root file
- * system: one that nobody has named counts only where copies lie already. */
 void plan_take(struct plan *plan, unsigned index,
                const struct report_place *place)
 {
@@ -93,8 +91,7 @@ void plan_take(struct plan *plan, unsigned index,
                    target->copies[place->copy].home == NULL;
     bool is_disk =
         place->target == 0 && place->copy < server->disks_count &&
-        place->copy < 64 && !(plan->servers[index].disks >> place->copy & 1) &&
-        (disk != NULL || place->copy > 0 || !server->is_disk_implied);
+        place->copy < 64 && !(plan->servers[index].disks >> place->copy & 1);
 
     if (!is_copy && !is_disk)
         return;
