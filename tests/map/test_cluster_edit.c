@@ -229,7 +229,7 @@ static void test_a_copy_moves_within_its_server_and_is_discarded(void)
     struct cluster *cluster = parse(file);
     const struct cluster_edit begin[] = {
         {.kind = CLUSTER_EDIT_DISK, .server = "s3", .directory = "/e"},
-        {.target = 3, .server = "s3", .disk = "/e", .fill_mib_s = 7}};
+        {.target = 3, .server = "s3", .disk = "/e", .fill_mib_s = 7, .discards = true}};
     const struct cluster_edit end = {
         .target = 3, .is_removal = true, .discards = true};
     const struct cluster_edit again = {
@@ -239,8 +239,11 @@ static void test_a_copy_moves_within_its_server_and_is_discarded(void)
     apply(&cluster, begin, 2);
     expect_copy(cluster, 3, 1, "s3", "/e/copy-3.1");
     CU_ASSERT_EQUAL(cluster_copy(cluster, 3, 1)->fill_mib_s, 7);
+    CU_ASSERT(cluster_copy(cluster, 3, 1)->discards);
+    CU_ASSERT_EQUAL(cluster->servers[2].discards_count, 0);
     apply(&cluster, &end, 1);
     CU_ASSERT_EQUAL(cluster_copy(cluster, 3, 1)->fill_mib_s, 0);
+    CU_ASSERT_FALSE(cluster_copy(cluster, 3, 1)->discards);
     CU_ASSERT_EQUAL_FATAL(cluster->servers[2].discards_count, 1);
     CU_ASSERT_STRING_EQUAL(cluster->servers[2].discards[0], "/d/t3");
     CU_ASSERT_EQUAL(cluster_edit(cluster, &again, 1, &text, error), -EINVAL);

@@ -90,8 +90,15 @@ static void test_the_record_is_read_back(void)
     CU_ASSERT_EQUAL(hosts_read(root, &read), 1);
     CU_ASSERT_EQUAL_FATAL(hosts_parse("n1,n2", &hosts), 0);
     snprintf(hosts.agent, sizeof(hosts.agent), "'my agent' -x");
+    hosts_set_removed(&hosts, "n1", true);
+    hosts_set_removed(&hosts, "n11", true);
+    hosts_set_removed(&hosts, "n2", true);
+    hosts_set_removed(&hosts, "n11", true);
+    hosts_set_removed(&hosts, "n1", false);
     CU_ASSERT_EQUAL_FATAL(hosts_write(root, &hosts), 0);
     CU_ASSERT_EQUAL_FATAL(hosts_read(root, &read), 0);
+    CU_ASSERT_STRING_EQUAL(read.removed, " n2 n11 ");
+    CU_ASSERT_EQUAL(hosts_version(&read), 2 + 4);
     CU_ASSERT_EQUAL(read.each, 3);
     CU_ASSERT_EQUAL(read.count, 2);
     CU_ASSERT_STRING_EQUAL(read.root, hosts.root);

@@ -89,17 +89,9 @@ static bool refuses_last_disk(struct shared_map *map, const char *name)
 {
     const struct cluster_server *server = cluster_server(map->cluster, name);
     unsigned last = server->disks_count - 1;
-    struct plan plan = {0};
-    bool refuses = last < 64 && survey_take(map, NULL, SURVEY_NS, &plan) == 0;
+    struct plan_server said = survey_one(map, server);
 
-    if (refuses) {
-        const struct plan_server *said =
-            &plan.servers[server - plan.cluster->servers];
-
-        refuses = said->has_answered && !(said->disks >> last & 1);
-    }
-    plan_fini(&plan);
-    return refuses;
+    return last < 64 && said.has_answered && !(said.disks >> last & 1);
 }
 
 static int add_server(const struct request *request, struct shared_map *map)

@@ -138,23 +138,18 @@ static int drain(struct moves *moves, const char *operand,
 }
 
 /* A new copy lies beside the server's others, unless these are mounted disks. */
-static int choose_disk(struct moves *moves, const struct order *order)
+static void choose_disk(struct moves *moves, const struct order *order)
 {
     const struct cluster_server *server =
         order->server != NULL && order->directory == NULL && moves->count > 0
             ? cluster_server(moves->map->cluster, order->server)
             : NULL;
-    struct plan_server said = {0};
-    struct plan plan = {0};
+    struct plan_server said;
     unsigned disk = 0;
-    int rc;
 
     if (server == NULL || server->disks_count == 0 || moves->list[0].is_removal)
-        return TOOL_OK;
-    rc = survey_take(moves->map, NULL, SURVEY_NS, &plan);
-    if (rc == 0)
-        said = plan.servers[server - plan.cluster->servers];
-    plan_fini(&plan);
+        return;
+    said = survey_one(moves->map, server);
     if (said.has_answered && said.disks == 0)
         tool_error("warning",
                    "%s on server %s is above its disks, or cannot be written; "
@@ -170,7 +165,6 @@ static int choose_disk(struct moves *moves, const struct order *order)
         if (old == NULL || old->server != server) /* that takes --directory */
             move->disk = server->disks[disk];
     }
-    return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
 static const struct {
@@ -215,7 +209,7 @@ static int carry_out(struct moves *moves, order_fn *prepare,
         rc = prepare(moves, operand, order);
         has_moved = moves->count > 0;
         if (rc == TOOL_OK)
-            rc = choose_disk(moves, order);
+            choose_disk(moves, order);
         if (rc == TOOL_OK)
             rc = moves_run(moves);
     } while (prepare == drain && rc == TOOL_OK && has_moved && !moves->is_left);

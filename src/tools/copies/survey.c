@@ -94,3 +94,22 @@ int survey_take(struct shared_map *map, const char *const *leaves,
     plan_settle(plan);
     return rc < 0 || tool_interrupted() ? -1 : 0;
 }
+
+struct plan_server survey_one(struct shared_map *map,
+                              const struct cluster_server *server)
+{
+    unsigned index = (unsigned)(server - map->cluster->servers);
+    uint64_t until_ns = tool_now_ns() + SURVEY_NS, called;
+    struct plan_server said = {0};
+    struct plan plan;
+    int rc = plan_init(&plan, map->cluster) == 0 ? call(map, &called) : -1;
+
+    while (rc == 0 && !said.has_answered && tool_now_ns() < until_ns &&
+           !tool_interrupted()) {
+        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+        rc = listen_to(map, &plan, index, called);
+        said = plan.servers[index];
+    }
+    plan_fini(&plan);
+    return said;
+}

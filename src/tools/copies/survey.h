@@ -25,4 +25,8 @@
 int survey_take(struct shared_map *map, const char *const *leaves,
                 uint64_t wait_ns, struct plan *plan);
 
+/** What one server of that map says of its disks. It has SURVEY_NS to answer. */
+struct plan_server survey_one(struct shared_map *map,
+                              const struct cluster_server *server);
+
 #endif
