@@ -15,36 +15,73 @@
 
 #include "base/clock.h"
 #include "base/crc32c.h"
+#include "base/mem.h"
 
 #define TEMPORARY ".capstan-sync-"
 #define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
 #define CHUNK_MIN (8u << 20)
 #define CHUNKS_MAX 10000
 
-struct repo *repo_open(const char *name, const struct repo_options *options,
-                       char *error)
-{
-    size_t scheme = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789");
-
-    snprintf(error, REPO_ERROR_MAX, "%s: %s", name, strerror(ENOMEM));
-    if (strncmp(name, REPO_S3, strlen(REPO_S3)) == 0)
-        return repo_s3_open(name, options, error);
-    if (*name != '\0' && strncmp(name + scheme, "://", 3) != 0)
-        return repo_posix_open(name);
-    snprintf(error, REPO_ERROR_MAX,
-             "'%s': neither a directory nor s3://BUCKET/PREFIX", name);
-    return NULL;
-}
-
 void repo_close(struct repo *repo)
 {
-    if (repo != NULL)
-        repo->ops->close(repo);
+    if (repo == NULL)
+        return;
+    free(repo->buffer);
+    repo->ops->close(repo);
 }
 
 size_t repo_chunk_size(uint64_t file_size)
 {
     return (size_t)(file_size / CHUNKS_MAX / CHUNK_MIN + 1) * CHUNK_MIN;
+}
+
+int repo_stream(struct repo *repo, struct repo_entry *entry,
+                repo_chunk_fn *take, void *ctx)
+{
+    size_t chunk = repo_chunk_size(entry->size);
+    uint64_t offset = 0;
+    int rc;
+
+    if (repo->buffer_size < chunk) {
+        free(repo->buffer);
+        repo->buffer = mem_pages(chunk);
+        repo->buffer_size = repo->buffer != NULL ? chunk : 0;
+    }
+    if (repo->buffer == NULL)
+        return repo_fail(repo, -ENOMEM, entry->key, "%s", strerror(ENOMEM));
+    do {
+        size_t length =
+            entry->size - offset < chunk ? entry->size - offset : chunk;
+
+        if (repo->is_stopped != NULL && repo->is_stopped())
+            return repo_fail(repo, -ECANCELED, entry->key, "interrupted");
+        rc = repo->ops->read(repo, entry, offset, repo->buffer, length);
+        if (rc == 0)
+            rc = take(ctx, offset, repo->buffer, length);
+        offset += length;
+    } while (rc == 0 && offset < entry->size);
+    return rc;
+}
+
+int repo_sum_chunk(void *crc_p, uint64_t offset, const void *bytes,
+                   size_t length)
+{
+    uint32_t *crc = crc_p;
+
+    *crc = crc32c(offset == 0 ? 0 : *crc, bytes, length);
+    return 0;
+}
+
+int repo_verify(struct repo *repo, struct repo_entry *entry, uint64_t size,
+                uint32_t crc)
+{
+    uint32_t sum = 0;
+    int rc = repo_stream(repo, entry, repo_sum_chunk, &sum);
+
+    if (rc == 0 && (entry->size != size || sum != crc))
+        return repo_fail(repo, -EBADMSG, entry->key,
+                         "reads back with other bytes than were written");
+    return rc;
 }
 
 bool repo_key_is_valid(const char *key)
@@ -106,13 +143,15 @@ bool repo_is_abandoned(const struct repo_entry *entry)
     return entry->mtime_ns < (int64_t)clock_wall(clock_real()) - ABANDONED_NS;
 }
 
-void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top)
+void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top,
+               repo_stopped_fn *is_stopped)
 {
     size_t len = strnlen(top, sizeof(repo->top) - 1);
 
     while (len > 0 && top[len - 1] == '/')
         len--;
     repo->ops = ops;
+    repo->is_stopped = is_stopped;
     memcpy(repo->top, top, len);
     repo->top[len] = '\0';
 }
@@ -155,22 +194,6 @@ int repo_temporary_path(struct repo *repo, const char *key, char *path)
         return 0;
     *path = '\0';
     return repo_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
-}
-
-int repo_make_directory(struct repo *repo, const struct repo_entry *entry,
-                        repo_mkdir_fn *make)
-{
-    char path[PATH_MAX];
-    int rc = repo_path(repo, entry->key, path);
-
-    if (rc == 0 && *entry->key != '\0')
-        return make(repo, path, entry->mode | 0700, entry->key);
-    for (char *end = path; rc == 0 && (end = strchr(end + 1, '/')) != NULL;
-         *end = '/') {
-        *end = '\0';
-        rc = make(repo, path, end[1] == '\0' ? entry->mode | 0700 : 0777, "");
-    }
-    return rc;
 }
 
 bool repo_is_same_version(const struct repo_entry *a,

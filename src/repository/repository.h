@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A repository: files below a directory or an S3 prefix, behind one table of
- * operations. A key is a relative path without empty names, "." or "..".
+ * operations. The driver of directories is tools/trees/directory.h.
+ *
+ * A key is a relative path without empty names, "." or "..".
  * read() follows no symbolic link below the top. The other operations follow
  * those on a key's way: callers take keys from listings, or look first.
  *
@@ -9,7 +11,7 @@
  * A handle reads one file and writes one file at a time.
  *
  * Units    bytes, nanoseconds since the epoch.
- * Threads  a handle belongs to one thread; clone() makes one for another.
+ * Threads  a handle belongs to one thread; each thread opens its own.
  * Failure  a negative code, and object and cause in `error`. A file that is not
  *          committed leaves the old one as it was.
  */
@@ -41,6 +43,9 @@ struct repo;
 /** Borrows the entry. @return 0, or a negative code that ends the listing. */
 typedef int repo_found_fn(void *ctx, const struct repo_entry *entry);
 
+/** Ends long waits and reads with -ECANCELED. */
+typedef bool repo_stopped_fn(void);
+
 struct repo_ops {
     /* An object store: it keeps no directories and links, and its listing has
      * the time of the upload where stat() and read() have the file's. */
@@ -66,8 +71,6 @@ struct repo_ops {
     int (*make)(struct repo *repo, const struct repo_entry *entry);
     /** Remove a file or an empty directory; a missing one is no error. */
     int (*remove)(struct repo *repo, const struct repo_entry *entry);
-    /** @return a handle to be closed before `repo`, or NULL without memory. */
-    struct repo *(*clone)(const struct repo *repo);
     void (*close)(struct repo *repo);
 };
 
@@ -76,26 +79,49 @@ struct repo {
     char top[PATH_MAX]; /* without a slash at its end */
     char error[REPO_ERROR_MAX];
     int code; /* of that error */
+    repo_stopped_fn *is_stopped; /* may be NULL */
+    void *buffer;                /* of repo_stream() */
+    size_t buffer_size;
     /* If set, list() tells it of what it may not read below the top, and goes on. */
     void (*pass_over)(void *ctx, const struct repo *repo);
     void *pass_over_ctx;
 };
 
 struct repo_options {
-    bool is_anonymous;        /* S3: sign nothing */
-    bool (*is_stopped)(void); /* ends long waits with -ECANCELED; may be NULL */
+    bool is_anonymous;           /* S3: sign nothing */
+    repo_stopped_fn *is_stopped; /* may be NULL */
 };
 
-/** Open s3://BUCKET/PREFIX or a directory. Neither is looked at yet.
- *  @param error  REPO_ERROR_MAX bytes. @return NULL on failure. */
-struct repo *repo_open(const char *name, const struct repo_options *options,
-                       char *error);
+/** Open s3://BUCKET/PREFIX, which is not asked yet.
+ *  @param error  REPO_ERROR_MAX bytes; left alone without memory.
+ *  @return NULL on failure. */
+struct repo *repo_s3_open(const char *url, const struct repo_options *options,
+                          char *error);
+
+/** @return a handle to be closed before `repo`, or NULL without memory. */
+struct repo *repo_s3_clone(const struct repo *repo);
 
 /** NULL is allowed. */
 void repo_close(struct repo *repo);
 
 /** 8 MiB, or more where a file would have over 10,000 chunks, S3's limit. */
 size_t repo_chunk_size(uint64_t file_size);
+
+/** Borrows the bytes. @return 0, or a positive value that ends the reading. */
+typedef int repo_chunk_fn(void *ctx, uint64_t offset, const void *bytes,
+                          size_t length);
+
+/** Read a whole file. An empty one has one empty chunk.
+ *  @return 0, the value of take(), -ECANCELED, -ENOMEM, or as read(). */
+int repo_stream(struct repo *repo, struct repo_entry *entry,
+                repo_chunk_fn *take, void *ctx);
+
+/** Makes the file's CRC32C in the uint32_t at `ctx`. */
+repo_chunk_fn repo_sum_chunk;
+
+/** Read a file back. @return 0, -EBADMSG (other bytes), or as repo_stream(). */
+int repo_verify(struct repo *repo, struct repo_entry *entry, uint64_t size,
+                uint32_t crc);
 
 bool repo_key_is_valid(const char *key);
 
@@ -108,11 +134,8 @@ bool repo_is_abandoned(const struct repo_entry *entry);
 /*
  * For drivers.
  */
-struct repo *repo_posix_open(const char *path);
-struct repo *repo_s3_open(const char *url, const struct repo_options *options,
-                          char *error);
-
-void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top);
+void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top,
+               repo_stopped_fn *is_stopped);
 
 /** Set `error` to "TOP/KEY: cause". @return code. */
 int repo_fail(struct repo *repo, int code, const char *key, const char *format,
@@ -126,14 +149,6 @@ int repo_path(struct repo *repo, const char *key, char *path);
 
 /** A new name in the directory of `key`. As repo_path(); "" on failure. */
 int repo_temporary_path(struct repo *repo, const char *key, char *path);
-
-/** Make one directory. @return 0 (also: it exists), or as repo_fail(). */
-typedef int repo_mkdir_fn(struct repo *repo, const char *path, uint32_t mode,
-                          const char *key);
-
-/** make() of a directory. */
-int repo_make_directory(struct repo *repo, const struct repo_entry *entry,
-                        repo_mkdir_fn *make);
 
 bool repo_is_same_version(const struct repo_entry *a,
                           const struct repo_entry *b);

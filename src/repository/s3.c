@@ -341,14 +341,14 @@ static int s3_remove(struct repo *repo, const struct repo_entry *entry)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static struct repo *s3_clone(const struct repo *repo)
+struct repo *repo_s3_clone(const struct repo *repo)
 {
     const struct s3 *from = (const struct s3 *)repo;
     struct s3 *s3 = mem_calloc(1, sizeof(*s3));
 
     if (s3 == NULL)
         return NULL;
-    repo_init(&s3->repo, repo->ops, repo->top);
+    repo_init(&s3->repo, repo->ops, repo->top, repo->is_stopped);
     memcpy(s3->prefix, from->prefix, sizeof(s3->prefix));
     s3->connection.config = from->connection.config;
     s3->connection.is_stopped = from->connection.is_stopped;
@@ -377,7 +377,6 @@ static const struct repo_ops ops = {.is_flat = true,
                                     .write = s3_write,
                                     .abort = s3_abort,
                                     .remove = s3_remove,
-                                    .clone = s3_clone,
                                     .close = s3_close};
 
 static int configure(struct s3 *s3, const char *name, bool is_anonymous)
@@ -408,7 +407,7 @@ struct repo *repo_s3_open(const char *url, const struct repo_options *options,
 
     if (s3 == NULL)
         return NULL;
-    repo_init(&s3->repo, &ops, url);
+    repo_init(&s3->repo, &ops, url, options->is_stopped);
     s3->connection.is_stopped = options->is_stopped;
     s3->connection.config = s3->own_config =
         mem_calloc(1, sizeof(*s3->own_config));

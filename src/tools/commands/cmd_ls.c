@@ -16,7 +16,7 @@
 #include "base/clock.h"
 #include "tools/options.h"
 #include "tools/show.h"
-#include "tools/trees/listing.h"
+#include "tools/trees/side.h"
 
 struct list {
     struct capstan_session *session;
@@ -101,7 +101,7 @@ static int list_directory(struct list *list, const char *path)
     int rc = 0;
 
     print_title(list, path);
-    if (listing_read(list->session, path, &listing) != 0)
+    if (side_list(&(struct side){list->session}, path, &listing) != 0)
         return -1;
     for (unsigned pass = 0; pass < 1u + list->is_recursive; pass++)
         for (size_t i = 0; i < listing.count; i++) {

@@ -9,6 +9,8 @@
 #include "tools/local/agents.h"
 #include "tools/options.h"
 #include "tools/sync/sync.h"
+#include "tools/tier/origin.h"
+#include "tools/trees/directory.h"
 
 #define JOBS 8
 
@@ -110,20 +112,18 @@ int sync_command(struct sync *sync, int ready_fd)
     const struct repo_options how = {options->is_anonymous, tool_interrupted};
     bool is_export = options->is_from_cluster;
     struct repo *outside, *inside = NULL;
-    char error[REPO_ERROR_MAX];
     int rc;
 
-    outside = repo_open(is_export ? options->destination : options->source,
-                        &how, error);
-    if (outside == NULL) {
-        fprintf(stderr, "capstan: %s\n", error);
+    outside = origin_open(is_export ? options->destination : options->source,
+                          &how, NULL);
+    if (outside == NULL)
         return TOOL_FAILED;
-    }
     rc = tool_session_open(&options->place, &sync->session);
     if (rc == TOOL_OK) {
-        inside = sync_cluster_open(
+        inside = directory_open(
             sync->session,
-            tool_remote(is_export ? options->source : options->destination));
+            tool_remote(is_export ? options->source : options->destination),
+            tool_interrupted);
         sync->from = is_export ? inside : outside;
         sync->to = is_export ? outside : inside;
         if (inside == NULL)

@@ -16,7 +16,7 @@
 
 #include <capstan/namespace.h>
 
-#include "tools/trees/listing.h"
+#include "tools/trees/side.h"
 
 #define BUFFER_SIZE (4u << 20)
 #define REMOTE "capstan:"
@@ -414,7 +414,7 @@ static int list_remote(const struct place *place, const char *path,
                        const char *directory, struct place_entries *entries)
 {
     struct listing listing;
-    int rc = listing_read(place->session, path, &listing);
+    int rc = side_list(&(struct side){place->session}, path, &listing);
 
     if (rc != 0)
         return rc;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan sync. Both sides are repositories, the cluster too (cluster.c). A
- * pass compares their listings (pass.c) and gives files to workers
- * (transfer.c).
+ * capstan sync. Both sides are repositories, the cluster too. A pass compares
+ * their listings (pass.c) and gives files to workers (transfer.c).
  * --watch repeats passes (watch.c); --hosts runs parts of one on other hosts
  * (spread.c). No state is kept: a file with the source's size and time is
  * whole.
@@ -106,10 +105,6 @@ int sync_remove(struct sync *sync, struct capstan_session *session,
 
 /** Workers whose jobs are items, to be copied or else removed. */
 struct crew_trade sync_trade(struct sync *sync, bool is_removal);
-
-/** @param session  borrowed. @return NULL without memory. */
-struct repo *sync_cluster_open(struct capstan_session *session,
-                               const char *path);
 
 /** Go into the background. Returns only there, or on failure (-1); the caller's
  *  process exits once sync_watch() has begun, or has failed.

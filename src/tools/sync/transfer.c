@@ -7,22 +7,24 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/crc32c.h"
 #include "base/mem.h"
 #include "tools/sync/sync.h"
+#include "tools/trees/directory.h"
 
 struct worker {
     struct sync *sync;
     struct repo *from, *to;
-    void *buffer;
-    size_t room;
+    const struct repo_entry *entry; /* that is being copied */
+    uint32_t crc;                   /* of it, with --verify */
 };
 
-static struct repo *reopen(const struct repo *repo,
+static struct repo *reopen(const struct repo *repo, bool is_cluster,
                            struct capstan_session *session)
 {
-    return repo->ops->clone != NULL ? repo->ops->clone(repo)
-                                    : sync_cluster_open(session, repo->top);
+    if (repo->ops->is_flat)
+        return repo_s3_clone(repo);
+    return directory_open(is_cluster ? session : NULL, repo->top,
+                          repo->is_stopped);
 }
 
 static int worker_create(void *ctx, struct capstan_session *session,
@@ -30,12 +32,13 @@ static int worker_create(void *ctx, struct capstan_session *session,
 {
     struct worker *worker = mem_calloc(1, sizeof(*worker));
     struct sync *sync = ctx;
+    bool is_export = sync->options.is_from_cluster;
 
     *kit_out = worker;
     if (worker != NULL) {
         *worker = (struct worker){.sync = sync,
-                                  .from = reopen(sync->from, session),
-                                  .to = reopen(sync->to, session)};
+                                  .from = reopen(sync->from, is_export, session),
+                                  .to = reopen(sync->to, !is_export, session)};
         if (worker->from != NULL && worker->to != NULL)
             return 0;
     }
@@ -51,7 +54,6 @@ static void worker_destroy(void *kit)
         return;
     repo_close(worker->from);
     repo_close(worker->to);
-    free(worker->buffer);
     free(worker);
 }
 
@@ -68,45 +70,11 @@ bool sync_looks_same(const struct sync *sync, const struct repo_entry *from,
            (a.tv_nsec == b.tv_nsec || (is_coarse && b.tv_nsec == 0));
 }
 
-/* Read a file; write it to `to` unless that is NULL. */
-static int stream(struct worker *worker, struct repo *from,
-                  struct repo_entry *entry, struct repo *to, uint32_t *sum_out)
-{
-    size_t chunk = repo_chunk_size(entry->size);
-    uint64_t offset = 0;
-
-    if (worker->room < chunk) {
-        free(worker->buffer);
-        worker->buffer = mem_pages(chunk);
-        worker->room = worker->buffer != NULL ? chunk : 0;
-    }
-    *sum_out = 0;
-    do {
-        size_t length =
-            entry->size - offset < chunk ? entry->size - offset : chunk;
-
-        if (worker->buffer == NULL)
-            repo_fail(from, -ENOMEM, entry->key, "%s", strerror(ENOMEM));
-        if (tool_interrupted() || worker->buffer == NULL ||
-            from->ops->read(from, entry, offset, worker->buffer, length) != 0)
-            return sync_fail(worker->sync, from);
-        if (worker->sync->options.is_verifying)
-            *sum_out = crc32c(*sum_out, worker->buffer, length);
-        if (to != NULL) {
-            if (to->ops->write(to, entry, offset, worker->buffer, length) != 0)
-                return sync_fail(worker->sync, to);
-            progress_add(&worker->sync->progress, length);
-        }
-        offset += length;
-    } while (offset < entry->size);
-    return 0;
-}
-
 /* Look closer at two files of one size. @return 1: same, 0: not, or -1. */
 static int compare(struct worker *worker, struct repo_entry from,
                    struct repo_entry to)
 {
-    uint32_t from_sum, to_sum;
+    uint32_t from_sum = 0, to_sum = 0;
 
     if (!sync_looks_same(worker->sync, &from, &to)) {
         struct repo *flat =
@@ -122,33 +90,46 @@ static int compare(struct worker *worker, struct repo_entry from,
     }
     if (!worker->sync->options.is_verifying)
         return 1;
-    if (stream(worker, worker->from, &from, NULL, &from_sum) != 0 ||
-        stream(worker, worker->to, &to, NULL, &to_sum) != 0)
-        return -1;
+    if (repo_stream(worker->from, &from, repo_sum_chunk, &from_sum) != 0)
+        return sync_fail(worker->sync, worker->from);
+    if (repo_stream(worker->to, &to, repo_sum_chunk, &to_sum) != 0)
+        return sync_fail(worker->sync, worker->to);
     return from_sum == to_sum;
+}
+
+static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
+                       size_t length)
+{
+    struct worker *worker = ctx;
+    struct repo *to = worker->to;
+
+    if (worker->sync->options.is_verifying)
+        repo_sum_chunk(&worker->crc, offset, bytes, length);
+    if (to->ops->write(to, worker->entry, offset, bytes, length) != 0)
+        return 1;
+    progress_add(&worker->sync->progress, length);
+    return 0;
 }
 
 static int copy(struct worker *worker, struct repo_entry entry)
 {
-    uint64_t size = entry.size;
+    struct repo_entry back = {.key = entry.key};
     struct repo *to = worker->to;
-    uint32_t sum, back;
+    int rc;
 
-    if (stream(worker, worker->from, &entry, to, &sum) != 0) {
+    worker->entry = &entry;
+    rc = repo_stream(worker->from, &entry, write_chunk, worker);
+    worker->entry = NULL;
+    if (rc != 0) {
+        sync_fail(worker->sync, rc < 0 ? worker->from : to);
         to->ops->abort(to);
         return -1;
     }
-    if (!worker->sync->options.is_verifying)
-        return 0;
-    if (to->ops->stat(to, &entry) != 0)
+    if (worker->sync->options.is_verifying &&
+        (to->ops->stat(to, &back) != 0 ||
+         repo_verify(to, &back, entry.size, worker->crc) != 0))
         return sync_fail(worker->sync, to);
-    if (stream(worker, to, &entry, NULL, &back) != 0)
-        return -1;
-    if (back == sum && entry.size == size)
-        return 0;
-    repo_fail(to, -EIO, entry.key,
-              "reads back with other bytes than were written");
-    return sync_fail(worker->sync, to);
+    return 0;
 }
 
 static int replace(struct worker *worker, struct capstan_session *session,

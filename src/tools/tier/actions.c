@@ -57,7 +57,7 @@ static int kit_create(void *ctx, struct capstan_session *session,
         (struct repo_options){task->is_anonymous, tool_interrupted};
     if (task->action != TIER_ARCHIVE)
         return 0;
-    kit->archive = origin_open(task->repository, &kit->checker.options);
+    kit->archive = origin_open(task->repository, &kit->checker.options, NULL);
     return kit->archive != NULL ? 0 : -1;
 }
 

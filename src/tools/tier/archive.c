@@ -128,30 +128,10 @@ static int send_bytes(struct upload *upload, struct progress *progress)
     return 0;
 }
 
-static int read_back(struct upload *upload)
-{
-    struct repo_entry entry = {.key = upload->key};
-    struct repo *repo = upload->repo;
-    int rc = repo->ops->stat(repo, &entry);
-    uint32_t crc = 0;
-
-    for (uint64_t offset = 0;
-         rc == 0 && entry.size == upload->entry.size && offset < entry.size;) {
-        size_t length = chunk_at(offset, entry.size);
-
-        rc = repo->ops->read(repo, &entry, offset, upload->buffer, length);
-        crc = crc32c(crc, upload->buffer, length);
-        offset += length;
-    }
-    if (rc == 0 && (entry.size != upload->entry.size || crc != upload->crc))
-        rc = repo_fail(repo, -EIO, upload->key,
-                       "reads back with other bytes than were written");
-    return rc == 0 ? 0 : fail_in_repository(upload);
-}
-
 static int upload_sealed(struct upload *upload, uint64_t ino,
                          struct progress *progress)
 {
+    struct repo_entry back = {.key = upload->key};
     struct capstan_origin origin;
     struct capstan_stat st;
     int rc;
@@ -172,9 +152,11 @@ static int upload_sealed(struct upload *upload, uint64_t ino,
         tool_error(upload->path, "%s", strerror(ENOMEM));
         return -1;
     }
-    if ((rc = send_bytes(upload, progress)) != 0 ||
-        (rc = read_back(upload)) != 0)
+    if ((rc = send_bytes(upload, progress)) != 0)
         return rc;
+    if (upload->repo->ops->stat(upload->repo, &back) != 0 ||
+        repo_verify(upload->repo, &back, st.size, upload->crc) != 0)
+        return fail_in_repository(upload);
     origin.version[0] = '\0';
     origin.crc = upload->crc;
     origin.has_crc = origin.is_archive = true;

@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/mem.h"
 #include "tools/tier/actions.h"
 #include "tools/tier/background.h"
 #include "tools/tier/room.h"
@@ -26,8 +25,7 @@
 #define IDLE_MAX 2 /* threads */
 #define CLAIM_WAIT_MS 200
 #define TICK_US 20000
-#define REFUSALS_MAX                                                           \
-    20 /* ENOSPC in a row, where the measure says that it fits */
+#define REFUSALS_MAX 20 /* ENOSPC in a row, though the file seems to fit */
 #define ARCHIVE_EVERY_SEC 3600
 
 struct mover {
@@ -45,8 +43,6 @@ struct worker {
     struct capstan_fetch *fetch;
     struct capstan_fetch_info info;
     uint64_t incoming, written; /* its part of the room's */
-    void *buffer;
-    size_t buffer_size;
     char failure[CAPSTAN_FAILURE_MAX]; /* "": the file is queued again */
 };
 
@@ -127,58 +123,46 @@ static int enter(struct worker *worker, bool is_refused)
     return rc == 0 ? 0 : -1;
 }
 
-static int write_chunk(struct worker *worker, size_t length)
+static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
+                       size_t length)
 {
+    struct worker *worker = ctx;
     struct room *room = &worker->mover->room;
     unsigned refusals = 0;
     int rc;
 
-    while ((rc = capstan_fetch_write(worker->fetch, worker->buffer, length)) ==
-               -ENOSPC &&
+    while ((rc = capstan_fetch_write(worker->fetch, bytes, length)) == -ENOSPC &&
            ++refusals < REFUSALS_MAX)
         if (enter(worker, true) != 0)
-            return -1;
+            return 1;
+    if (rc != 0 && rc != -ESTALE)
+        fail(worker, capstan_session_error(worker->session), "");
     if (rc != 0)
-        return rc == -ESTALE
-                   ? -1
-                   : fail(worker, capstan_session_error(worker->session), "");
-    worker->written += length;
+        return 1;
+    worker->written = offset + length;
     room_count(room, &room->written, length);
     return 0;
 }
 
+/* @return 0 if the file is whole. */
 static int copy_in(struct worker *worker)
 {
-    const struct repo_options how = {worker->mover->options.is_anonymous,
-                                     is_stopped};
-    uint64_t size = worker->info.size;
-    size_t chunk = repo_chunk_size(size);
+    const struct mover_options *options = &worker->mover->options;
+    const struct repo_options how = {options->is_anonymous, is_stopped};
     char error[REPO_ERROR_MAX];
     struct repo_entry entry;
+    int rc;
 
     if (worker->repo == NULL &&
-        (worker->repo =
-             repo_open(worker->mover->options.repository, &how, error)) == NULL)
+        (worker->repo = origin_open(options->repository, &how, error)) == NULL)
         return fail(worker, error, "");
-    if (origin_find(worker->repo, &worker->info.origin, size, false, &entry) !=
-        0)
+    if (origin_find(worker->repo, &worker->info.origin, worker->info.size,
+                    false, &entry) != 0)
         return fail_in_repository(worker);
-    if (mem_reserve(&worker->buffer, &worker->buffer_size,
-                    size < chunk ? size : chunk, 1) != 0)
-        return fail(worker, "the mover has no memory", "");
     if (enter(worker, false) != 0)
         return -1;
-    while (worker->written < size) {
-        size_t length =
-            size - worker->written < chunk ? size - worker->written : chunk;
-
-        if (worker->repo->ops->read(worker->repo, &entry, worker->written,
-                                    worker->buffer, length) != 0)
-            return fail_in_repository(worker);
-        if (tool_interrupted() || write_chunk(worker, length) != 0)
-            return -1;
-    }
-    return 0;
+    rc = repo_stream(worker->repo, &entry, write_chunk, worker);
+    return rc < 0 ? fail_in_repository(worker) : rc;
 }
 
 static void fetch(struct worker *worker)
@@ -276,7 +260,6 @@ static void *work(void *arg)
     mover->idle--;
     pthread_mutex_unlock(&mover->lock);
     repo_close(worker.repo);
-    free(worker.buffer);
     capstan_session_close(&worker.session);
     this_worker = NULL;
     pthread_mutex_lock(&mover->lock);
@@ -370,8 +353,8 @@ int mover_run(const struct mover_options *given)
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .room = {.options = &mover.options, .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;
-    struct repo *repo = origin_open(
-        given->repository, &(struct repo_options){given->is_anonymous, NULL});
+    const struct repo_options how = {given->is_anonymous, NULL};
+    struct repo *repo = origin_open(given->repository, &how, NULL);
     struct capstan_session *session;
     pthread_t archiver;
     bool is_archiving;

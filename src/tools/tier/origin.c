@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "tools/tool.h"
+#include "tools/trees/directory.h"
 
 int origin_repository(const char *typed, char *name)
 {
@@ -36,13 +37,23 @@ int origin_repository(const char *typed, char *name)
     return 0;
 }
 
-struct repo *origin_open(const char *name, const struct repo_options *options)
+struct repo *origin_open(const char *name, const struct repo_options *options,
+                         char *error)
 {
-    char error[REPO_ERROR_MAX];
-    struct repo *repo = repo_open(name, options, error);
+    size_t scheme = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789");
+    char own[REPO_ERROR_MAX], *text = error != NULL ? error : own;
+    struct repo *repo = NULL;
 
-    if (repo == NULL)
-        fprintf(stderr, "capstan: %s\n", error);
+    snprintf(text, REPO_ERROR_MAX, "%s: %s", name, strerror(ENOMEM));
+    if (strncmp(name, REPO_S3, strlen(REPO_S3)) == 0)
+        repo = repo_s3_open(name, options, text);
+    else if (*name != '\0' && strncmp(name + scheme, "://", 3) != 0)
+        repo = directory_open(NULL, name, options->is_stopped);
+    else
+        snprintf(text, REPO_ERROR_MAX,
+                 "'%s': neither a directory nor s3://BUCKET/PREFIX", name);
+    if (repo == NULL && error == NULL)
+        fprintf(stderr, "capstan: %s\n", text);
     return repo;
 }
 
@@ -106,7 +117,7 @@ int origin_check(struct origin_checker *checker,
         origin_checker_reset(checker);
         memcpy(checker->name, file->origin.repository, sizeof(checker->name));
         checker->repo =
-            repo_open(checker->name, &checker->options, checker->error);
+            origin_open(checker->name, &checker->options, checker->error);
         checker->failure = checker->repo == NULL ? -EIO : 0;
     }
     if (checker->failure != 0)

@@ -20,8 +20,10 @@
  *  @param name  CAPSTAN_REPOSITORY_MAX bytes. @return 0 or -1 (said). */
 int origin_repository(const char *typed, char *name);
 
-/** @return NULL on failure (said). */
-struct repo *origin_open(const char *name, const struct repo_options *options);
+/** Open s3://BUCKET/PREFIX or a directory. Neither is looked at yet.
+ *  @param error  REPO_ERROR_MAX bytes; NULL: said. @return NULL on failure. */
+struct repo *origin_open(const char *name, const struct repo_options *options,
+                         char *error);
 
 /** @return 0 or -ENAMETOOLONG. */
 int origin_of(struct repo *repo, const struct repo_entry *entry,

@@ -49,39 +49,6 @@ void listing_sort(struct listing *listing)
               by_name);
 }
 
-int listing_read(struct capstan_session *session, const char *path,
-                 struct listing *listing_out)
-{
-    struct listing listing = {NULL, 0};
-    struct capstan_dirent dirent;
-    struct capstan_dir *dir;
-    size_t room = 0;
-    bool is_ours = false;
-    int rc;
-
-    rc = capstan_dir_open(session, path, &dir);
-    if (rc != 0) {
-        tool_session_error(session, path);
-        return -1;
-    }
-    while (!is_ours && (rc = capstan_dir_read(dir, &dirent)) == 0) {
-        rc = listing_add(&listing, &room, &dirent);
-        is_ours = rc != 0;
-    }
-    if (is_ours)
-        tool_error(path, "%s", strerror(ENOMEM));
-    else if (rc != -ENOENT)
-        tool_session_error(session, path);
-    capstan_dir_close(&dir);
-    if (rc != -ENOENT) {
-        listing_fini(&listing);
-        return -1;
-    }
-    listing_sort(&listing);
-    *listing_out = listing;
-    return 0;
-}
-
 void listing_fini(struct listing *listing)
 {
     for (size_t i = 0; i < listing->count; i++)

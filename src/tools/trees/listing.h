@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A directory of the cluster, read whole and sorted by name.
+ * A directory, read whole and sorted by name: see side_list().
  *
  * Units    bytes.
  * Threads  one.
@@ -25,14 +25,9 @@ struct listing {
     size_t count;
 };
 
-/** Read a directory. @param listing_out  ended with listing_fini().
- *  @return 0 or -1. */
-int listing_read(struct capstan_session *session, const char *path,
-                 struct listing *listing_out);
-
 void listing_fini(struct listing *listing);
 
-/** For those who fill a listing themselves: append, then sort by name.
+/** Append, then sort by name.
  *  @param room  0 before the first. @return 0 or -ENOMEM, not said. */
 int listing_add(struct listing *listing, size_t *room,
                 const struct capstan_dirent *dirent);

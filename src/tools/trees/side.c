@@ -78,50 +78,91 @@ int side_stat(const struct side *side, const char *path, bool is_followed,
     return rc;
 }
 
-static int add_local(struct listing *listing, size_t *room, DIR *dir,
-                     const struct dirent *entry)
+int side_fstat(int fd, struct capstan_stat *stat_out)
 {
-    struct capstan_dirent found = {.name = entry->d_name, .has_size = true};
     struct stat stat_buf;
+    int rc = result(fstat(fd, &stat_buf));
 
-    if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
-        return 0;
-    if (fstatat(dirfd(dir), entry->d_name, &stat_buf, AT_SYMLINK_NOFOLLOW) != 0)
-        return errno == ENOENT ? 0 : -errno; /* removed since */
-    convert(&stat_buf, &found.stat);
-    return listing_add(listing, room, &found);
+    if (rc == 0)
+        convert(&stat_buf, stat_out);
+    return rc;
 }
 
-static int list_local(const char *path, struct listing *listing_out)
+/* Entries that were removed since readdir() are left out. */
+static int each_here(const char *path, side_each_fn *each, void *ctx)
 {
-    struct listing listing = {NULL, 0};
     DIR *dir = opendir(path);
-    struct dirent *entry;
-    size_t room = 0;
-    int rc = dir != NULL ? 0 : -errno;
+    const struct dirent *entry;
+    int rc = 0;
 
-    while (rc == 0 && (errno = 0, entry = readdir(dir)) != NULL)
-        rc = add_local(&listing, &room, dir, entry);
+    if (dir == NULL)
+        return -errno;
+    while (rc == 0 && (errno = 0, entry = readdir(dir)) != NULL) {
+        struct capstan_dirent found = {.name = entry->d_name, .has_size = true};
+        struct stat st;
+
+        if (strcmp(found.name, ".") == 0 || strcmp(found.name, "..") == 0)
+            continue;
+        if (fstatat(dirfd(dir), found.name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+            convert(&st, &found.stat);
+            rc = each(ctx, &found);
+        } else if (errno != ENOENT) {
+            rc = -errno;
+        }
+    }
     if (rc == 0)
         rc = -errno;
-    if (dir != NULL)
-        closedir(dir);
-    if (rc != 0) {
-        listing_fini(&listing);
-        tool_error(path, "%s", strerror(-rc));
-        return -1;
-    }
-    listing_sort(&listing);
-    *listing_out = listing;
-    return 0;
+    closedir(dir);
+    return rc;
+}
+
+int side_each(const struct side *side, const char *path, side_each_fn *each,
+              void *ctx)
+{
+    struct capstan_dirent found;
+    struct capstan_dir *dir;
+    int rc, end = 0;
+
+    if (side->session == NULL)
+        return each_here(path, each, ctx);
+    rc = capstan_dir_open(side->session, path, &dir);
+    if (rc != 0)
+        return rc;
+    while (rc == 0 && (end = capstan_dir_read(dir, &found)) == 0)
+        rc = each(ctx, &found);
+    capstan_dir_close(&dir);
+    return rc != 0 || end == -ENOENT ? rc : end;
+}
+
+struct collector {
+    struct listing listing;
+    size_t room;
+};
+
+static int collect(void *ctx, const struct capstan_dirent *found)
+{
+    struct collector *all = ctx;
+
+    return listing_add(&all->listing, &all->room, found);
 }
 
 int side_list(const struct side *side, const char *path,
               struct listing *listing_out)
 {
-    if (side->session != NULL)
-        return listing_read(side->session, path, listing_out);
-    return list_local(path, listing_out);
+    struct collector all = {.room = 0};
+    int rc = side_each(side, path, collect, &all);
+
+    if (rc == 0) {
+        listing_sort(&all.listing);
+        *listing_out = all.listing;
+        return 0;
+    }
+    if (side->session != NULL && rc != -ENOMEM)
+        tool_session_error(side->session, path);
+    else
+        tool_error(path, "%s", strerror(-rc));
+    listing_fini(&all.listing);
+    return -1;
 }
 
 int side_mkdir(const struct side *side, const char *path, uint32_t mode)
@@ -221,6 +262,13 @@ int side_unlink(const struct side *side, const char *path)
     if (side->session != NULL)
         return capstan_unlink(side->session, path);
     return result(unlink(path));
+}
+
+int side_rmdir(const struct side *side, const char *path)
+{
+    if (side->session != NULL)
+        return capstan_rmdir(side->session, path);
+    return result(rmdir(path));
 }
 
 int side_error(const struct side *side, const char *path)

@@ -25,6 +25,16 @@ struct side {
 int side_stat(const struct side *side, const char *path, bool is_followed,
               struct capstan_stat *stat_out);
 
+int side_fstat(int fd, struct capstan_stat *stat_out);
+
+/** May use the side. @return 0 to go on. */
+typedef int side_each_fn(void *ctx, const struct capstan_dirent *found);
+
+/** Pass on a directory's entries as they are read.
+ *  @return 0, a negative code (not in errno), or the value that ended it. */
+int side_each(const struct side *side, const char *path, side_each_fn *each,
+              void *ctx);
+
 /** Read a directory, sorted by name. @param listing_out  ended with
  *  listing_fini(). @return 0 or -1, said. */
 int side_list(const struct side *side, const char *path,
@@ -45,6 +55,7 @@ int side_set(const struct side *side, const char *path,
              const struct capstan_stat *stat_buf);
 int side_chmod(const struct side *side, const char *path, uint32_t mode);
 int side_unlink(const struct side *side, const char *path);
+int side_rmdir(const struct side *side, const char *path);
 
 /** Say why the last call on `path` failed. @return -1. */
 int side_error(const struct side *side, const char *path);

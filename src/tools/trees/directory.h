@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A directory of this machine or of the cluster, as a repository.
+ *
+ * Units, threads and failure as repository/repository.h.
+ */
+#ifndef CAPSTAN_TOOLS_DIRECTORY_H
+#define CAPSTAN_TOOLS_DIRECTORY_H
+
+#include <capstan/session.h>
+
+#include "repository/repository.h"
+
+/** @param session  borrowed; NULL: the path is on this machine.
+ *  @return NULL without memory. The path is not looked at yet. */
+struct repo *directory_open(struct capstan_session *session, const char *path,
+                            repo_stopped_fn *is_stopped);
+
+#endif
