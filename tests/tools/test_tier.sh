@@ -182,6 +182,26 @@ cmp "$work"/archive/*/caf_.* "$repo/small" || fail "a key that is not UTF-8"
 rm "$stored"
 refuses 1 'capstan tier archive' tier release /run/big
 refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
+
+# Damage that keeps the time, and all but the first that keeps the size too
+damage() {
+    "$@"
+    touch -r "$repo/big" "$stored"
+    refuses 1 'capstan tier archive' tier release /run/big
+    refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
+    cmp "$stored" "$repo/big" || fail "the archive was not mended after $*"
+}
+head -c $big /dev/zero >"$work/other"
+damage truncate -s 100 "$stored"
+damage flip "$stored" 9000000
+damage mv "$work/other" "$stored"
+flip "$stored" 0
+cap mover --background --release-after 1 "$work/archive"
+soon 'a mover that finds damage' grep -q 'kept: .*other bytes' "$root"/mover-*.log
+cap mover --background --jobs 32 "$work/archive"
+must_be present /run/big
+flip "$stored" 0
+
 cap tier release /run/big
 cap mv /run/big /run/renamed
 flip "$stored" 9000000

@@ -51,5 +51,16 @@ faults
 refuses 1 'is in no repository' tier release --force /new
 reads /new "$work/source/big"
 
+# An archive is read again only if its ETag has changed.
+cap put "$work/source/small" /etag
+cap tier archive --no-mover --to $url-etag /etag
+reads_before=$(grep -c '^GET:.*/etag\.' "$s3/log")
+refuses 0 '1 unchanged' tier archive --no-mover --to $url-etag /etag
+[ "$(grep -c '^GET:.*/etag\.' "$s3/log")" = "$reads_before" ] || fail "it was read again"
+faults 'HEAD.*/etag\. replace' 'GET.*/etag\. replace'
+refuses 1 'reads back with other bytes' tier release /etag
+faults
+refuses 0 '1 released' tier release /etag
+
 refuses 1 'p/../out: a key with' import --anonymous s3://public/p /odd
 [ "$(cap get /odd/good -)" = odd ] || fail "a public bucket cannot be read"

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <capstan/cluster.h>
@@ -157,7 +158,7 @@ static int upload_sealed(struct upload *upload, uint64_t ino,
     if (upload->repo->ops->stat(upload->repo, &back) != 0 ||
         repo_verify(upload->repo, &back, st.size, upload->crc) != 0)
         return fail_in_repository(upload);
-    origin.version[0] = '\0';
+    snprintf(origin.version, sizeof(origin.version), "%s", back.text);
     origin.crc = upload->crc;
     origin.has_crc = origin.is_archive = true;
     /* An imported file may have been released meanwhile. */

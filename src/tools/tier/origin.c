@@ -123,9 +123,12 @@ int origin_check(struct origin_checker *checker,
     if (checker->failure != 0)
         return checker->failure;
     rc = origin_find(checker->repo, &file->origin, file->size, true, &entry);
+    if (rc == 0 && file->origin.is_archive && file->state != CAPSTAN_ABSENT &&
+        (*entry.text == '\0' || strcmp(entry.text, file->origin.version) != 0))
+        rc = repo_verify(checker->repo, &entry, file->size, file->origin.crc);
     if (rc != 0)
         memcpy(checker->error, checker->repo->error, sizeof(checker->error));
-    if (rc == -EIO || (rc == -EACCES && checker->repo->ops->is_flat))
+    if ((rc == -EIO || rc == -EACCES) && checker->repo->ops->is_flat)
         checker->failure = rc;
     return rc;
 }

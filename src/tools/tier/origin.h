@@ -2,7 +2,7 @@
 /*
  * Between a file's origin and a repository's entry. An imported file is known
  * by its ETag, or by size and time. An archived one is known by size and
- * checksum alone, so an archive may be restored from a backup.
+ * checksum, so an archive may be restored from a backup.
  *
  * Units    bytes.
  * Threads  as the repository.
@@ -44,7 +44,9 @@ struct origin_checker {
     char error[REPO_ERROR_MAX];
 };
 
-/** @return as origin_find(), with the cause in the checker's `error`. */
+/** The archive of a present file is read back, unless S3 has the ETag that it
+ *  had when it was read back first: a directory's times prove nothing.
+ *  @return as origin_find() and repo_verify(); the cause is in `error`. */
 int origin_check(struct origin_checker *checker,
                  const struct capstan_tier_stat *file);
 

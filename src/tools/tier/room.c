@@ -186,6 +186,7 @@ static int survey_read(struct room *room, struct capstan_session *session,
 static int release(struct room *room, struct capstan_session *session,
                    struct origin_checker *checker, const struct file *file)
 {
+    uint64_t start_ns = tool_now_ns();
     struct capstan_tier_stat st;
     int rc = capstan_tier_stat(session, file->ino, &st);
 
@@ -194,6 +195,12 @@ static int release(struct room *room, struct capstan_session *session,
     if (st.used_ns > file->used_ns)
         return -EBUSY;
     rc = origin_check(checker, &st);
+    if (rc == -EBADMSG) {
+        /* The next survey reads it again, so that one has to wait. */
+        room->survey_took_ns += tool_now_ns() - start_ns;
+        mover_log("kept: %s; `capstan tier archive` makes another",
+                  checker->error);
+    }
     if (rc == 0)
         rc = capstan_release(session, file->ino,
                              st.is_unread ? CAPSTAN_RELEASE_FORCE : 0);
