@@ -121,12 +121,14 @@ static int check(const struct clone *clone, const char *source,
     return 0;
 }
 
+/* @return 0, -ETIMEDOUT, or another negative value. */
 static int build(struct clone *clone, const char *source, const char *temporary)
 {
     const struct side side = {clone->session};
     struct capstan_stat stat;
     char from[PATH_MAX];
     struct tree *tree;
+    int rc;
 
     if (check(clone, source, &stat) != 0)
         return -1;
@@ -136,16 +138,19 @@ static int build(struct clone *clone, const char *source, const char *temporary)
     if (tree_open(&clone->wish, &tree) != TOOL_OK)
         return -1;
     tree_copy(tree, from, temporary);
-    if (tree_close(&tree) != 0) {
+    if ((rc = tree_close(&tree)) != 0) {
         tool_error(clone->destination, "was not made%s",
-                   tool_interrupted() ? "; repeating the command removes what "
-                                        "was begun"
-                                      : "");
-        return -1;
+                   tool_interrupted() || rc == -ETIMEDOUT
+                       ? "; repeating the command removes what was begun"
+                       : "");
+        return rc;
     }
-    if (capstan_rename(clone->session, temporary, clone->destination,
-                       CAPSTAN_RENAME_NOREPLACE) != 0)
-        return side_error(&side, clone->destination);
+    rc = capstan_rename(clone->session, temporary, clone->destination,
+                        CAPSTAN_RENAME_NOREPLACE);
+    if (rc != 0) {
+        side_error(&side, clone->destination);
+        return rc;
+    }
     printf("%s shares its files with %s. They are sealed in both; `capstan "
            "unseal` makes one writable\n",
            clone->destination, source);
@@ -178,13 +183,12 @@ int cmd_clone(const struct tool_command *command, int argc, char **argv)
     set_names(&clone, tool_remote(argv[first + 1]));
     discard_leftovers(&clone);
     name_temporary(&clone, temporary);
-    if (build(&clone, tool_remote(argv[first]), temporary) != 0) {
+    rc = build(&clone, tool_remote(argv[first]), temporary);
+    if (rc != 0 && rc != -ETIMEDOUT) /* the removal would wait too */
         discard(&clone, temporary);
-        rc = TOOL_FAILED;
-    }
     capstan_session_close(&clone.session);
     tool_end_if_interrupted();
-    return rc;
+    return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
 struct unsealing {

@@ -417,7 +417,7 @@ static int list_remote(const struct place *place, const char *path,
     int rc = side_list(&(struct side){place->session}, path, &listing);
 
     if (rc != 0)
-        return rc;
+        return -1;
     for (size_t i = 0; rc == 0 && i < listing.count; i++) {
         const struct listing_entry *found = &listing.entries[i];
         struct place_entry entry = {

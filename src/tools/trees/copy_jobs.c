@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,8 +28,7 @@ struct copy_jobs {
     struct progress *progress;
     struct crew *crew;
     bool is_failed; /* a job could not be added */
-    atomic_bool is_silent; /* a target: the clone has failed, and would wait for
-                              it once a file */
+    atomic_bool *is_timed_out;
 };
 
 static int fit(void *ctx, struct capstan_session *session, void **kit_out)
@@ -108,7 +106,7 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
     uint64_t ino, dir;
     int rc;
 
-    if (atomic_load(&jobs->is_silent))
+    if (*jobs->is_timed_out)
         return -1;
     rc = capstan_resolve(session, job->from, 0, &ino);
     if (rc == 0)
@@ -124,7 +122,7 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
     if (rc == 0)
         rc = capstan_link_at(session, ino, dir, name, NULL);
     if (rc == -ETIMEDOUT)
-        atomic_store(&jobs->is_silent, true);
+        *jobs->is_timed_out = true;
     if (rc != 0)
         return side_error(&side, job->from);
     progress_add(jobs->progress, 1);
@@ -161,7 +159,7 @@ static unsigned count_of(const struct tree_wish *wish)
 
 int copy_jobs_start(const struct tree_wish *wish,
                     struct capstan_session *session, struct progress *progress,
-                    struct copy_jobs **jobs_out)
+                    atomic_bool *is_timed_out, struct copy_jobs **jobs_out)
 {
     struct copy_jobs *jobs = calloc(1, sizeof(*jobs));
     bool is_remote = wish->is_from_remote || wish->is_to_remote;
@@ -171,6 +169,7 @@ int copy_jobs_start(const struct tree_wish *wish,
         return -1;
     }
     jobs->wish = wish;
+    jobs->is_timed_out = is_timed_out;
     jobs->progress = progress;
     jobs->trade = (struct crew_trade){
         .place = is_remote ? &wish->place : NULL,

@@ -9,6 +9,8 @@
 #ifndef CAPSTAN_TOOLS_COPY_JOBS_H
 #define CAPSTAN_TOOLS_COPY_JOBS_H
 
+#include <stdatomic.h>
+
 #include "tools/trees/tree.h"
 
 struct copy_jobs;
@@ -18,11 +20,13 @@ struct copy_jobs;
  * @param session  borrowed: with one job at a time no thread is started, and
  *                 copy_jobs_add() copies through it. NULL if neither side is
  *                 remote.
+ * @param is_timed_out  borrowed: set by a clone's first timeout, and then no
+ *                 more files are linked.
  * @return 0 or -1.
  */
 int copy_jobs_start(const struct tree_wish *wish,
                     struct capstan_session *session, struct progress *progress,
-                    struct copy_jobs **jobs_out);
+                    atomic_bool *is_timed_out, struct copy_jobs **jobs_out);
 
 /** Have a file copied; waits while too many are waiting.
  *  @param stat_buf  of the file that is copied. */

@@ -162,7 +162,7 @@ int side_list(const struct side *side, const char *path,
     else
         tool_error(path, "%s", strerror(-rc));
     listing_fini(&all.listing);
-    return -1;
+    return rc;
 }
 
 int side_mkdir(const struct side *side, const char *path, uint32_t mode)

@@ -36,7 +36,7 @@ int side_each(const struct side *side, const char *path, side_each_fn *each,
               void *ctx);
 
 /** Read a directory, sorted by name. @param listing_out  ended with
- *  listing_fini(). @return 0 or -1, said. */
+ *  listing_fini(). @return 0 or a negative code, said. */
 int side_list(const struct side *side, const char *path,
               struct listing *listing_out);
 

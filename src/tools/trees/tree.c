@@ -33,7 +33,16 @@ struct tree {
     size_t count, room;
     uint64_t made; /* the topmost directory of this copy; 0: none yet */
     bool is_failed;
+    atomic_bool is_timed_out; /* a clone, which would wait again at each entry */
 };
+
+/* @return rc, the result of a call. */
+static int note(struct tree *tree, int rc)
+{
+    if (rc == -ETIMEDOUT && tree->wish->is_linked)
+        tree->is_timed_out = true;
+    return rc;
+}
 
 static bool is_within(const struct tree *tree)
 {
@@ -60,7 +69,8 @@ int tree_open(const struct tree_wish *wish, struct tree **tree_out)
         progress_start_count(&tree->progress, "linked");
     else
         progress_start(&tree->progress, 0);
-    if (copy_jobs_start(wish, tree->session, &tree->progress, &tree->jobs) != 0)
+    if (copy_jobs_start(wish, tree->session, &tree->progress,
+                        &tree->is_timed_out, &tree->jobs) != 0)
         goto err_session;
     *tree_out = tree;
     return TOOL_OK;
@@ -119,14 +129,15 @@ static void settle(struct tree *tree)
 {
     while (tree->count > 0) {
         struct unsettled *last = &tree->unsettled[--tree->count];
-        int rc;
+        int rc = 0;
 
         if (tree->wish->is_read_only)
             last->stat.mode &= ~0222u;
-        rc = tree->wish->is_kept
-                 ? side_set(&tree->to, last->path, &last->stat)
-                 : side_chmod(&tree->to, last->path, last->stat.mode);
-        if (rc != 0) {
+        if (!tree->is_timed_out)
+            rc = tree->wish->is_kept
+                     ? side_set(&tree->to, last->path, &last->stat)
+                     : side_chmod(&tree->to, last->path, last->stat.mode);
+        if (note(tree, rc) != 0) {
             side_error(&tree->to, last->path);
             tree->is_failed = true;
         }
@@ -144,16 +155,17 @@ static int make_anew(struct tree *tree, const char *from, const char *to,
     int rc;
 
     if (stat_buf->type == CAPSTAN_SYMLINK &&
-        side_readlink(&tree->from, from, text, sizeof(text)) != 0)
+        note(tree, side_readlink(&tree->from, from, text, sizeof(text))) != 0)
         return side_error(&tree->from, from);
-    side_unlink(&tree->to, to);
+    if (!tree->wish->is_linked)
+        side_unlink(&tree->to, to);
     if (stat_buf->type == CAPSTAN_SYMLINK)
         rc = side_symlink(&tree->to, text, to);
     else
         rc = side_mknod(&tree->to, to, stat_buf);
     if (rc == 0 && tree->wish->is_kept)
         rc = side_set(&tree->to, to, stat_buf);
-    return rc == 0 ? 0 : side_error(&tree->to, to);
+    return note(tree, rc) == 0 ? 0 : side_error(&tree->to, to);
 }
 
 /* Take the owner's rights that the source does not have, once all is copied.
@@ -177,7 +189,7 @@ static int make(struct tree *tree, const char *to,
     bool is_kept = tree->wish->is_kept;
     int rc = side_mkdir(&tree->to, to, is_kept ? 0700 : mode | 0700);
 
-    if (rc != 0 && !(rc == -EEXIST && is_directory(tree, to)))
+    if (note(tree, rc) != 0 && !(rc == -EEXIST && is_directory(tree, to)))
         return side_error(&tree->to, to);
     if (rc == 0 && is_kept)
         remember(tree, to, stat_buf);
@@ -185,8 +197,10 @@ static int make(struct tree *tree, const char *to,
              limit_later(tree, to, mode) != 0)
         return -1;
     if (is_within(tree) && tree->made == 0 &&
-        side_stat(&tree->to, to, true, &made) == 0)
+        (rc = note(tree, side_stat(&tree->to, to, true, &made))) == 0)
         tree->made = made.ino;
+    if (rc == -ETIMEDOUT && tree->is_timed_out)
+        return side_error(&tree->to, to);
     return 0;
 }
 
@@ -209,7 +223,7 @@ static int copy_entry(struct tree *tree, const char *from, const char *to,
     if ((!entry->has_size &&
          !(stat_buf.type == CAPSTAN_FILE && tree->wish->is_linked)) ||
         (is_followed && stat_buf.type == CAPSTAN_SYMLINK))
-        if (side_stat(&tree->from, from, is_followed, &stat_buf) != 0)
+        if (note(tree, side_stat(&tree->from, from, is_followed, &stat_buf)))
             return side_error(&tree->from, from);
     return copy_any(tree, from, to, &stat_buf);
 }
@@ -226,10 +240,11 @@ static int copy_directory(struct tree *tree, const char *from, const char *to,
         return -1;
     }
     if (make(tree, to, stat_buf) != 0 ||
-        side_list(&tree->from, from, &listing) != 0)
+        note(tree, side_list(&tree->from, from, &listing)) != 0)
         return -1;
     rc = 0;
-    for (size_t i = 0; i < listing.count && !tool_interrupted(); i++) {
+    for (size_t i = 0;
+         i < listing.count && !tool_interrupted() && !tree->is_timed_out; i++) {
         char *below = listing_join(from, listing.entries[i].name);
         char *there = listing_join(to, listing.entries[i].name);
 
@@ -277,7 +292,7 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
     if (!is_stream(&tree->from, from))
         rc = side_stat(&tree->from, from,
                        wish->is_followed || !wish->is_recursive, &stat_buf);
-    if (rc != 0)
+    if (note(tree, rc) != 0)
         rc = side_error(&tree->from, from);
     else if (is_stream(&tree->to, to))
         copy_jobs_add(tree->jobs, from, to, &stat_buf);
@@ -296,7 +311,7 @@ int tree_close(struct tree **tree_p)
         tree->is_failed = true;
     settle(tree);
     progress_stop(&tree->progress);
-    rc = tree->is_failed ? -1 : 0;
+    rc = tree->is_timed_out ? -ETIMEDOUT : tree->is_failed ? -1 : 0;
     capstan_session_close(&tree->session);
     free(tree);
     *tree_p = NULL;

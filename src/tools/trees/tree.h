@@ -46,7 +46,8 @@ void tree_copy(struct tree *tree, const char *from, const char *to);
  *  there is nothing, or -1 (it cannot be told; said on stderr). */
 int tree_look(struct tree *tree, const char *to, bool *is_directory_out);
 
-/** Wait for all, free. @return 0, or -1: something was not copied. */
+/** Wait for all, free. @return 0, -ETIMEDOUT (a clone has ended at its first
+ *  timeout), or -1: something was not copied. */
 int tree_close(struct tree **tree_p);
 
 #endif
