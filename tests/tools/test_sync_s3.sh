@@ -76,7 +76,8 @@ syncs '0 11 0' "$url" capstan:/faults
 # An object that is replaced between two ranges
 faults 'big:bytes=8 replace'
 refuses 1 'big: changed meanwhile' sync "$url" capstan:/changed
-! cap ls -a /changed | grep -e big -e capstan-sync || fail "a mix of two objects was kept"
+cap find /changed >"$work/names"
+! grep -e big -e capstan-sync "$work/names" || fail "a mix of two objects was kept"
 syncs '1 10 0' "$url" capstan:/changed
 
 # A file that is rewritten between two parts
