@@ -55,7 +55,8 @@ whole h1
 admin h3 0 "already running" up --agent "env $hosts agent" --wait 100
 admin h1 0 "already running" up --agent "$hosts agent" --wait 100
 
-# h2 comes again, with its old root. A machine that has missed this is sent to one that has not.
+# h2 comes again, with its old record. A machine that has missed this is sent to one that has not.
+rm -r "$HOSTS_STATE"/h2.disk/root/s2* || fail "the refused purge has deleted its own server"
 cp -a "$HOSTS_STATE/h1.disk/root" "$HOSTS_STATE/h4.disk/root"
 rm -r "$HOSTS_STATE"/h4.disk/root/s[0-9]*
 admin h1 0 "up on 3 hosts" server add h2 --wait 100
