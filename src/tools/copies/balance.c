@@ -112,19 +112,28 @@ static enum outcome move_copies(struct balance *balance)
 static int survey(struct balance *balance)
 {
     const struct plan *plan = &balance->plan;
+    bool was_silent = balance->has_silent;
     int rc = 0;
 
     if (shared_map_read(balance->map) != 0 ||
-        survey_take(balance->map, balance->leaves, WAIT_NS, &balance->plan) != 0)
+        survey_take(balance->map, balance->leaves,
+                    was_silent ? SURVEY_NS : WAIT_NS, &balance->plan) != 0)
         return -1;
     /* A lost server is removed though another one is lost too. */
-    for (unsigned i = 0; i < plan->cluster->servers_count; i++)
-        if (!plan->servers[i].has_answered && balance->leaves == NULL) {
-            tool_error(plan->cluster->servers[i].name,
-                       "the server does not answer: start it, or take it away "
-                       "by `capstan server remove`");
+    for (unsigned i = 0; i < plan->cluster->servers_count; i++) {
+        const char *name = plan->cluster->servers[i].name;
+
+        if (plan->servers[i].has_answered || plan->servers[i].is_leaving)
+            continue;
+        balance->has_silent = true;
+        if (balance->leaves == NULL) {
+            tool_error(name, "the server does not answer: start it, or take it "
+                             "away by `capstan server remove`");
             rc = -1;
+        } else if (!was_silent) {
+            tool_error(name, "the server does not answer, and gets no copy");
         }
+    }
     return rc;
 }
 
@@ -200,7 +209,8 @@ static int even_primaries(struct balance *balance)
     struct plan *plan = &balance->plan;
     unsigned n = plan->cluster->ntargets;
     struct capstan_copies *list = mem_calloc(n, sizeof(*list));
-    uint64_t until_ns = tool_now_ns() + (balance->is_dry ? 0 : SYNC_NS);
+    uint64_t until_ns =
+        tool_now_ns() + (balance->is_dry || balance->has_silent ? 0 : SYNC_NS);
     int rc = list != NULL ? 0 : -1;
 
     capstan_session_set_timeout(session, HAND_OVER_MS);

@@ -34,6 +34,7 @@ struct balance {
     void *ctx;
 
     struct plan plan; /* as it is at the end, or would be; for plan_fini() */
+    bool has_silent; /* a server that stays: it is waited for only once */
     unsigned handovers;
 };
 

@@ -416,7 +416,9 @@ static void step_addition(struct moves *moves, struct move *move,
         !choose_server(moves, move, scene))
         return;
     copy = move->to != NULL ? scene_on(scene, move->to) : NULL;
-    if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->to != NULL)
+    if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->is_free)
+        move->state = MOVE_ENDED; /* another command has taken it elsewhere */
+    else if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->to != NULL)
         fail(move, "it has no copy %u", move->from);
     else if (copy == NULL && move->to != NULL)
         add(moves, move, move->to, progress);
