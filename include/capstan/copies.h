@@ -113,7 +113,8 @@ int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
  * Have a copy serve the target from now on. If another copy serves it, that one
  * hands over, and nothing is lost. Else the copy is promoted.
  *
- * @param is_forced  promote it though it may lack what the lost copy had.
+ * @param is_forced  promote it though it may lack what the lost copy had. The
+ *                   only copy of a target can be forced too, even an empty one.
  * @return 0, -EINVAL (no such copy; it is not in sync; it was never filled),
  *         -ETIMEDOUT.
  */

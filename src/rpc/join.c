@@ -331,6 +331,19 @@ static bool is_elsewhere(struct rpc *rpc, const struct rpc_session *session,
     return true;
 }
 
+static void send_elsewhere(struct rpc *rpc, const struct proto_header *to,
+                           struct rpc_session *session)
+{
+    const struct cluster_target *first =
+        cluster_target(rpc->config.cluster, rpc->config.target);
+
+    refuse(rpc, to, session, -ERR_ELSEWHERE,
+           first->next != NULL
+               ? "another copy serves the target"
+               : "its only copy waits for etcd, or lacks data: the server's log "
+                 "has the remedy");
+}
+
 /* Names are placed by the list of targets: a client with another list would
  * miss names, and make some that no other client finds. */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
@@ -351,8 +364,7 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
     theirs.generation = req.join.generation;
     if (members_is_same(ours, &theirs)) {
         if (is_elsewhere(rpc, session, &req.join.more))
-            refuse(rpc, to, session, -ERR_ELSEWHERE,
-                   "another copy serves the target");
+            send_elsewhere(rpc, to, session);
         else
             judge(rpc, to, session, &req.join.more);
         return;

@@ -45,7 +45,7 @@ void op_copy_lead(struct srv_target *target, struct rpc_request *request)
         .copy_lead = {.term = target->record.state.view.term}};
 
     if (target->copies == NULL)
-        rpc_reply(request, -ENOTSUP, NULL, "the target has no other copy");
+        rpc_reply(request, -EINVAL, NULL, "the target has no other copy");
     else if (request->body.copy_lead.to == target->config.copy)
         rpc_reply(request, 0, &rep, NULL); /* it does already */
     else

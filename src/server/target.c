@@ -322,11 +322,14 @@ static int open_backup(struct srv_target *target)
     return rc != 0 ? rc : reactor_open(target);
 }
 
+/* The number tells also if the directory has been emptied. */
 static bool had_copies(const struct srv_target *target,
                        const struct cluster_target *self)
 {
     const struct record_file *memory = target->config.record;
 
+    if (self->copy != 0)
+        return true;
     return target->config.is_simulated
                ? memory != NULL && memory->slots[0].version != 0
                : record_is_there(self->directory);

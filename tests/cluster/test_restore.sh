@@ -205,3 +205,25 @@ grep "furthest of those that answer: .*server s2 does not answer" "$work/said" &
     [ "$(sed -n 's/.*heard the lost copy \([0-9]*\) s ago.*/\1/p' "$work/said")" -ge $away ] ||
     fail "promote after $away s: $(cat "$work/said")"
 echo "ok: promote"
+
+# --- the only copy of a target that has moved is put back, and then emptied -----------
+start s2
+soon "redundancy: full" "$capstan" status
+"$capstan" target remove-copy 3 --copy s3 --force || fail remove-copy
+stop s1
+tar -cPf "$work/c3.tar" "$top/srv/capstan/c3"
+start s1
+for file in d e f; do soon "" "$capstan" put "$work/new" /$file; done
+for put_back in "tar -xPf $work/c3.tar" :; do
+    stop s1
+    rm -rf "$top/srv/capstan/c3"/*
+    $put_back
+    start s1
+    soon "its only copy" "$capstan" status
+    "$capstan" target promote --force 3 | grep "its only copy" || fail "promote after '$put_back'"
+    soon "" "$capstan" status
+    [ "$put_back" = : ] || for file in a b c; do has /$file "$work/old"; done
+done
+"$capstan" put "$work/new" /g || fail put
+has /g "$work/new"
+echo "ok: an only copy"

@@ -333,6 +333,11 @@ int capstan_cluster_copies(struct capstan_session *session,
     return 0;
 }
 
+static int fail_alone(struct capstan_session *session, uint16_t target)
+{
+    return cli_fail(session, -EINVAL, "target %u: it has one copy only", target);
+}
+
 int capstan_target_copies(struct capstan_session *session, uint16_t target,
                           struct capstan_copy *copies, size_t *count_out)
 {
@@ -342,8 +347,7 @@ int capstan_target_copies(struct capstan_session *session, uint16_t target,
     if (rc != 0)
         return rc;
     if (all.count == 1)
-        return cli_fail(session, -EINVAL, "target %u: it has one copy only",
-                        target);
+        return fail_alone(session, target);
     memcpy(copies, all.copies, all.count * sizeof(*copies));
     *count_out = all.count;
     return 0;
@@ -429,9 +433,14 @@ int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
     struct asked asked[COPIES_MAX] = {0};
     const struct asked *best = NULL;
     size_t count;
-    /* It checks the target, and opens the links. */
-    int rc = capstan_target_copies(session, target, copies, &count);
+    int rc = cli_enter(session);
 
+    if (rc != 0)
+        return rc;
+    if (session->cluster->etcd_count > 0) /* copies may have come or gone */
+        await_map(session);
+    /* It checks the target, and opens the links. */
+    rc = capstan_target_copies(session, target, copies, &count);
     if (rc != 0)
         return rc;
     ask_patiently(session, target, asked);
@@ -456,18 +465,21 @@ static int ask_to_lead(struct capstan_session *session, uint16_t target,
     struct cli_call call = {.target = target,
                             .place = (uint8_t)(copy + 1),
                             .opcode = PROTO_OP_copy_lead};
-    struct capstan_copy copies[COPIES_MAX];
-    size_t count;
-    int rc = capstan_target_copies(session, target, copies, &count);
+    struct capstan_copies all = {.target = target};
+    int rc = capstan_cluster_copies(session, &all, 1);
 
     if (rc != 0)
         return rc;
+    if (all.count == 1 && !is_forced)
+        return fail_alone(session, target);
+    if (rpc_reach_copies(session->rpc, target) != 0)
+        return cli_fail(session, -ENOMEM, "target %u", target);
     if (cluster_copy(session->cluster, target, copy) == NULL)
         return cli_fail(session, -EINVAL, "target %u has no copy %u", target,
                         copy);
-    for (size_t i = 0; i < count; i++)
-        if (copies[i].rc == 0 && copies[i].leads)
-            call.place = (uint8_t)(copies[i].copy + 1);
+    for (size_t i = 0; i < all.count; i++)
+        if (all.copies[i].rc == 0 && all.copies[i].leads)
+            call.place = (uint8_t)(all.copies[i].copy + 1);
     call.req.copy_lead.to = (uint8_t)copy;
     call.req.copy_lead.is_forced = is_forced;
     rc = cli_call(session, &call, cli_deadline(session));

@@ -23,6 +23,11 @@ static unsigned self_of(const struct election *election)
     return election->target->config.copy;
 }
 
+static bool is_only_copy(const struct election *election)
+{
+    return election->votes.count == 0;
+}
+
 void election_follow(struct election *election)
 {
     votes_close(&election->votes);
@@ -410,7 +415,7 @@ static void succeed(struct election *election, bool is_released)
 static void obey(struct election *election)
 {
     const struct proto_req_copy_lead *req = &election->order->body.copy_lead;
-    const struct record *record = election->record;
+    struct record *record = election->record;
     bool has_all = is_ready(election);
     const struct vote *other;
 
@@ -423,6 +428,14 @@ static void obey(struct election *election)
     }
     if (!req->is_forced && !has_all) {
         end_order(election, -EINVAL, "this copy is not in sync");
+        return;
+    }
+    if (record->state.id == 0 && is_only_copy(election)) {
+        /* It was emptied, and nothing can fill it. */
+        if (begin_record(record, election->target->config.boot) != 0)
+            end_order(election, -EIO, "its record cannot be written");
+        else
+            claim(election, 0, NULL);
         return;
     }
     if (record->state.id == 0 || !backup_has_names(election->target->backup)) {
@@ -574,6 +587,8 @@ static void was_read(struct view_store *store, int rc)
         found(election);
     else if (election_is_listed(election))
         stand(election);
+    else if (is_only_copy(election))
+        wait_for(election, PROTO_COPY_STALE, self_of(election));
     else
         wait_for(election, PROTO_COPY_NEWER, store->now.leader);
 }

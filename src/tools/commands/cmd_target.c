@@ -187,6 +187,21 @@ static void tell_promotion(const struct capstan_copy *copy,
     puts(" What that one may have taken alone since is lost.");
 }
 
+/* A copy that has had others waits if it lacks what it had. */
+static int promote_only(struct capstan_session *session,
+                        const struct capstan_copies *only)
+{
+    if (capstan_copy_lead(session, only->target, only->copies[0].copy, 1) != 0) {
+        tool_session_error(session, "target");
+        return TOOL_FAILED;
+    }
+    printf("target %u: its only copy, on server %s, serves it with what it has. "
+           "If that is less than it had, files may have lost parts: see "
+           "`capstan fsck`\n",
+           only->target, only->copies[0].server);
+    return TOOL_OK;
+}
+
 static int change(struct capstan_session *session, uint16_t id,
                   const char *server, bool is_promotion,
                   const struct options *options)
@@ -194,16 +209,20 @@ static int change(struct capstan_session *session, uint16_t id,
     struct capstan_copy copies[CAPSTAN_COPIES_MAX];
     const struct capstan_copy *copy, *furthest = NULL;
     char why[CAPSTAN_ERROR_TEXT_MAX];
+    struct capstan_copies all = {.target = id};
     struct capstan_copy found;
     size_t count;
     int rc;
 
+    if (is_promotion && capstan_copy_furthest(session, id, &found, why) == 0)
+        furthest = &found;
+    else if (is_promotion && options->is_forced && server == NULL &&
+             capstan_cluster_copies(session, &all, 1) == 0 && all.count == 1)
+        return promote_only(session, &all);
     if (capstan_target_copies(session, id, copies, &count) != 0) {
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
-    if (is_promotion && capstan_copy_furthest(session, id, &found, why) == 0)
-        furthest = &found;
     copy = is_promotion && server == NULL ? furthest
                                           : choose(copies, count, server);
     rc = check_change(id, leader_of(copies, count), copy, is_promotion,
