@@ -178,6 +178,35 @@ static void test_a_restarted_server_is_found_again(void)
     world_fini(&world);
 }
 
+/* The earlier caller's HELLO is still on its way, and is answered first. */
+static void test_a_new_caller_at_an_address_gets_its_own_session(void)
+{
+    struct net_sim_config odds = calm();
+    struct rpc_config config = {.client = 8};
+    struct tracked tracked;
+    struct world world;
+
+    odds.is_buffered = true;
+    odds.delay_min_ns = odds.delay_max_ns;
+    world_init(&world, &odds);
+    start(&world, &tracked, PROTO_OP_write, 1, NS_PER_SEC);
+    while (rpc_poll(world.client) > 0)
+        ;
+    rpc_call_cancel(world.client, &tracked.call);
+    rpc_destroy(&world.client);
+    config.clock = &world.clock.clock;
+    config.net = world.net;
+    config.cluster = world.cluster;
+    CU_ASSERT_EQUAL_FATAL(rpc_create(&config, &world.client), 0);
+    world.server.is_holding = true;
+    start(&world, &tracked, PROTO_OP_write, 1, NS_PER_SEC / 2);
+    finish(&world, &tracked);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(world.server.held);
+    CU_ASSERT_EQUAL(world.server.held->client, 8);
+    rpc_reply(world.server.held, -EIO, NULL, NULL);
+    world_fini(&world);
+}
+
 /* A call may be under way then, or come later, for a session that is gone. */
 static void test_a_restart_costs_a_moment(void)
 {
@@ -273,6 +302,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_deadline_ends_a_call),
         UNIT_TEST(test_a_question_waits_for_no_long_call),
         UNIT_TEST(test_a_restarted_server_is_found_again),
+        UNIT_TEST(test_a_new_caller_at_an_address_gets_its_own_session),
         UNIT_TEST(test_a_restart_costs_a_moment),
         UNIT_TEST(test_a_dead_server_ends_in_time),
         UNIT_TEST(test_a_client_that_looks_seldom_gets_on),
