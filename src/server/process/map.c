@@ -72,8 +72,8 @@ static int put_if_confirmed(struct map *map, const struct cluster *cluster)
         return map->is_confirmed ? put(map, cluster) : 0;
     if (!map->is_refusal_told)
         log_error("%s does not fit the running cluster, and is not published "
-                  "(`capstan target add` adds targets while all servers are "
-                  "stopped): %s",
+                  "(`capstan target map` prints one that fits; `capstan target "
+                  "add` adds targets while all servers are stopped): %s",
                   map->file, text);
     map->is_refusal_told = true;
     return -EINVAL;
