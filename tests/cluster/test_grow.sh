@@ -93,6 +93,11 @@ assert [disk["primaries"] for disk in said["disks"]] == [12 // int(sys.argv[1])]
 }
 
 whole() {
+    # Servers free removed files in the background, later if a target has just moved.
+    for look in $(seq 40); do
+        "$hosts" run h5 "$capstan" fsck --root "$root" 2>&1 </dev/null | grep ": orphan: " || break
+        echo "orphans at look $look"
+    done
     admin 0 " 0 problems" fsck
     rm -f "$work/got"
     # A new program looks for a cluster for some seconds only, also on a busy machine.
