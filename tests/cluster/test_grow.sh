@@ -135,7 +135,7 @@ for copies in ${GROW_COPIES:-$counts}; do
         # h1 has the only member of etcd, which stays when its server goes, and then moves.
         admin 0 "4 servers, 12 targets" server add h2 --wait 100
         admin 0 "host h1 has no server, but a member of etcd" server remove s1 --wait 100
-        admin 0 "3 servers stopped" down
+        admin 0 " servers stopped" down # s1 too, if it has not ended yet
         admin 0 "3 servers, 12 targets, up on 4 hosts" up --wait 100
         whole "$root/cluster.yaml"
         admin 1 "three of the cluster's hosts" up --etcd-hosts h2,h3
