@@ -37,7 +37,17 @@ src/map        base auth map
 src/rpc        base auth map net proto rpc
 src/server     base auth map net proto registry rpc store meta server
 src/client     base auth map net proto rpc client capstan
-src/tools      base auth map registry repository tools loader/format capstan
+src/tools      base tools capstan
+src/tools/status   base map registry tools tools/status capstan
+src/tools/copies   base auth map registry tools tools/copies tools/deploy capstan
+src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
+src/tools/check    base map registry tools tools/status tools/deploy tools/check capstan
+src/tools/upkeep   base tools tools/copies tools/upkeep capstan
+src/tools/trees    base repository tools tools/trees capstan
+src/tools/datasets base loader/format tools tools/trees tools/datasets capstan
+src/tools/tier     base repository tools tools/status tools/deploy tools/trees tools/tier capstan
+src/tools/sync     base repository tools tools/deploy tools/trees tools/tier tools/sync capstan
+src/tools/commands base auth map registry repository loader/format tools tools/status tools/copies tools/deploy tools/check tools/upkeep tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/loader     loader
 src/loader/format  base loader loader/format

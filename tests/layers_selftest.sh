@@ -64,6 +64,7 @@ include '"meta/names.h"' | finds layers src/store/x.c
 include '"server/server.h"' | finds layers src/client/x.c
 include '"client/session.h"' | finds layers src/server/x.c
 include '"rpc/rpc.h"' | finds layers src/tools/x.c
+include '"tools/deploy/a.h"' | finds layers src/tools/status/x.c
 include '"client/session.h"' | finds layers adio/ad_capstan/x.c
 include '<capstan/file.h>' | finds layers adio/common/x.c
 include '<capstan/file.h>' | finds layers src/mpiio/x.c

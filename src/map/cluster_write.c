@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A cluster file from its strings, each in single quotes. `capstan up` reads
- * some lines of it (tools/local), so their form stays.
+ * some lines of it (tools/deploy), so their form stays.
  */
 #include "map/cluster_raw.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #define TOOLS_SBINDIR "/nowhere"
-#include "tools/local/copies.c"
-#include "tools/local/etcd.c"
-#include "tools/local/local.c"
-#include "tools/local/ports.c"
-#include "tools/local/processes.c"
+#include "tools/deploy/copies.c"
+#include "tools/deploy/etcd.c"
+#include "tools/deploy/local.c"
+#include "tools/deploy/ports.c"
+#include "tools/deploy/processes.c"
 
 #include "map/cluster.h"
 

@@ -20,7 +20,7 @@
 #include "base/hash.h"
 #include "base/rdma.h"
 #include "config.h"
-#include "tools/local/local.h"
+#include "tools/deploy/local.h"
 #include "tools/status/copies.h"
 #include "tools/status/health.h"
 #include "tools/status/look.h"

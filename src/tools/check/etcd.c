@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "registry/etcd_admin.h"
-#include "tools/local/local.h"
+#include "tools/deploy/local.h"
 
 #define LOOK_MS 2000
 

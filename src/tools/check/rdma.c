@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/rdma.h"
-#include "tools/local/cards.h"
+#include "tools/deploy/cards.h"
 
 static bool add(struct check *check, const struct rdma_fault *fault)
 {

@@ -19,7 +19,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "tools/local/local.h"
+#include "tools/deploy/local.h"
 
 #define GROUPS_MAX (CAPSTAN_GROUPS_MAX + 1) /* with the user's own */
 

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "tools/copies/balance.h"
-#include "tools/copies/raise.h"
+#include "tools/deploy/raise.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"

@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "tools/check/check.h"
+#include "tools/deploy/agents.h"
+#include "tools/deploy/hosts.h"
 #include "tools/json.h"
-#include "tools/local/agents.h"
-#include "tools/local/hosts.h"
 #include "tools/options.h"
 
 /* What is silent takes so long; a port where nothing listens takes 4 s. */

@@ -19,8 +19,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/local/etcd.h"
-#include "tools/local/missing.h"
+#include "tools/deploy/etcd.h"
+#include "tools/deploy/missing.h"
 #include "tools/options.h"
 #include "tools/sync/exports.h"
 #include "tools/tier/background.h"

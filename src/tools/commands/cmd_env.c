@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "base/env.h"
-#include "tools/local/local.h"
-#include "tools/local/which_mpi.h"
+#include "tools/deploy/local.h"
+#include "tools/deploy/which_mpi.h"
 #include "tools/options.h"
 
 #include "config.h"

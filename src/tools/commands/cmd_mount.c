@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/local/local.h"
+#include "tools/deploy/local.h"
 #include "tools/options.h"
 
 #define ARGS_MAX 16

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan part: one host's part in `up`, `down` and `check` on several hosts, run
- * there by tools/local/parts.c.
+ * there by tools/deploy/parts.c.
  *
  *  1. Make the root, and lock the part. If the record of the hosts here is newer
  *     than the caller's, say "ahead" and do nothing. Write the files that come on
@@ -32,12 +32,12 @@
 #include <unistd.h>
 
 #include "tools/check/check.h"
-#include "tools/copies/raise.h"
-#include "tools/local/agents.h"
-#include "tools/local/cards.h"
-#include "tools/local/copies.h"
-#include "tools/local/etcd.h"
-#include "tools/local/hosts.h"
+#include "tools/deploy/agents.h"
+#include "tools/deploy/cards.h"
+#include "tools/deploy/copies.h"
+#include "tools/deploy/etcd.h"
+#include "tools/deploy/hosts.h"
+#include "tools/deploy/raise.h"
 #include "tools/options.h"
 
 #define EXIT_IN_USE 3 /* capstan-server: an address is in use */

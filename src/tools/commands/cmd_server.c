@@ -3,7 +3,7 @@
  * capstan server add | remove, while programs run (tools/copies/balance.h).
  *
  * In a cluster of `capstan up` that command starts etcd and new servers, and
- * forgets hosts (tools/local/up_grow.c). In others the administrator starts a new
+ * forgets hosts (tools/deploy/up_grow.c). In others the administrator starts a new
  * server; a removed one ends by itself.
  */
 #include <stdlib.h>
@@ -11,9 +11,9 @@
 #include <capstan/cluster.h>
 
 #include "tools/copies/balance.h"
-#include "tools/copies/raise.h"
 #include "tools/copies/survey.h"
-#include "tools/local/up.h"
+#include "tools/deploy/raise.h"
+#include "tools/deploy/up.h"
 #include "tools/options.h"
 
 struct request {

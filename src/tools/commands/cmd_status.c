@@ -15,8 +15,8 @@
 
 #include <capstan/cluster.h>
 
+#include "tools/deploy/local.h"
 #include "tools/json.h"
-#include "tools/local/local.h"
 #include "tools/options.h"
 #include "tools/status/copies.h"
 #include "tools/status/fetches.h"

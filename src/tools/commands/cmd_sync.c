@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "tools/local/agents.h"
+#include "tools/deploy/agents.h"
 #include "tools/options.h"
 #include "tools/sync/sync.h"
 #include "tools/tier/origin.h"

@@ -5,7 +5,7 @@
  * Only the cluster file changes, from the map that counts. Stores take the new
  * list of targets when they start, and the servers then put the map into etcd.
  * For a cluster of `capstan up` that command does the work, and starts it
- * (tools/local/up_targets.c).
+ * (tools/deploy/up_targets.c).
  */
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "tools/copies/map.h"
-#include "tools/local/up.h"
+#include "tools/deploy/up.h"
 #include "tools/options.h"
 
 #define TOTAL_MAX 4096

@@ -9,8 +9,8 @@
 
 #include "base/mem.h"
 #include "tools/copies/move.h"
-#include "tools/copies/raise.h"
 #include "tools/copies/survey.h"
+#include "tools/deploy/raise.h"
 #include "tools/tool.h"
 
 typedef int order_fn(struct moves *moves, const char *operand,

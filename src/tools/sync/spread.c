@@ -14,8 +14,8 @@
 
 #include "base/mem.h"
 #include "base/umask.h"
-#include "tools/local/agents.h"
-#include "tools/local/hosts.h"
+#include "tools/deploy/agents.h"
+#include "tools/deploy/hosts.h"
 #include "tools/sync/sync.h"
 
 static void write_variables(FILE *script)

@@ -15,7 +15,7 @@
 
 #include "base/crc32c.h"
 #include "repository/repository.h"
-#include "tools/local/local.h"
+#include "tools/deploy/local.h"
 
 #define PREFIX "mover-"
 #define NAME_LEN (sizeof(PREFIX) - 1 + 8)

@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: a script is written to memory, the agent gets it as standard
+ * input and more memory as output, and the output is looked at until it holds
+ * a verdict. So nobody has to feed a pipe, and an agent that stays when this
+ * program ends is not killed by its next word.
+ *
+ * Possible failure modes are: the agent does not reach the host, the host has
+ * no capstan, the script fails, nothing comes until the deadline. A line that
+ * the script says first tells them apart.
+ */
+#include "tools/deploy/agents.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/progress.h"
+#include "tools/tool.h"
+
+#define GREETING AGENTS_VERDICT "here\n"
+#define SAID_MAX 4000      /* the end of it tells why */
+#define END_NS 2000000000u /* for an agent to end, before SIGKILL */
+#define COMMAND_MAX 2048
+#define STATUS_NO_PROGRAM 127 /* a shell's */
+
+static const struct timespec pause_10ms = {0, 10000000};
+
+int agent_init(struct agent *agent, const char *host)
+{
+    int fd = memfd_create("script", MFD_CLOEXEC);
+
+    *agent = (struct agent){.host = host};
+    agent->said_fd = memfd_create("said", MFD_CLOEXEC);
+    agent->script = fd >= 0 ? fdopen(fd, "w+") : NULL;
+    if (agent->said_fd >= 0 && agent->script != NULL) {
+        fputs("echo '" AGENTS_VERDICT "here'\n", agent->script);
+        return 0;
+    }
+    tool_error(host, "no script for it: %m");
+    if (agent->script == NULL && fd >= 0)
+        close(fd);
+    agent_fini(agent);
+    return -1;
+}
+
+void agent_fini(struct agent *agent)
+{
+    if (agent->script != NULL)
+        fclose(agent->script);
+    if (agent->said_fd > 0)
+        close(agent->said_fd);
+    agent->script = NULL;
+    agent->said_fd = 0;
+}
+
+void agent_quote(FILE *script, const char *text)
+{
+    fputc('\'', script);
+    for (; *text != '\0'; text++)
+        if (*text == '\'')
+            fputs("'\\''", script);
+        else
+            fputc(*text, script);
+    fputc('\'', script);
+}
+
+/* In the child. A session of its own: an interrupt from the terminal is for us,
+ * and what has to stay outlives it. */
+static void __attribute__((noreturn))
+become(const struct agent *agent, const char *command)
+{
+    setsid();
+    signal(SIGPIPE, SIG_DFL);
+    dup2(fileno(agent->script), STDIN_FILENO);
+    dup2(agent->said_fd, STDOUT_FILENO);
+    dup2(agent->said_fd, STDERR_FILENO);
+    close_range(3, ~0u, 0);
+    execl("/bin/sh", "sh", "-c", command, agent->host, "sh", NULL);
+    _exit(STATUS_NO_PROGRAM);
+}
+
+static int start(struct agent *agent, const char *command)
+{
+    if (fflush(agent->script) != 0 ||
+        lseek(fileno(agent->script), 0, SEEK_SET) != 0) {
+        tool_error(agent->host, "no script for it: %m");
+        return -1;
+    }
+    agent->pid = fork();
+    if (agent->pid == 0)
+        become(agent, command);
+    if (agent->pid > 0)
+        return 0;
+    agent->pid = 0;
+    tool_error(agent->host, "no agent for it: %m");
+    return -1;
+}
+
+/* The end of what has come back. @param text  SAID_MAX + 1 bytes. */
+static void read_said(const struct agent *agent, char *text)
+{
+    off_t end = lseek(agent->said_fd, 0, SEEK_CUR);
+    ssize_t len = pread(agent->said_fd, text, SAID_MAX,
+                        end > SAID_MAX ? end - SAID_MAX : 0);
+
+    text[len > 0 ? len : 0] = '\0';
+}
+
+/* Has it ended, or said what it was asked for? */
+static bool is_done(struct agent *agent)
+{
+    /* In this order: what it said last is there when it has ended. */
+    bool has_ended = agent->pid == 0 ||
+                     waitpid(agent->pid, &agent->status, WNOHANG) == agent->pid;
+    char text[SAID_MAX + 1], *line, *end;
+
+    if (has_ended)
+        agent->pid = 0;
+    read_said(agent, text);
+    for (line = text; (line = strstr(line, AGENTS_VERDICT)) != NULL;
+         line = end) {
+        line += strlen(AGENTS_VERDICT);
+        end = line + strcspn(line, "\r\n");
+        if (*end != '\0' && strncmp(line, "here", 4) != 0)
+            snprintf(agent->verdict, sizeof(agent->verdict), "%.*s",
+                     (int)(end - line), line);
+    }
+    return has_ended || agent->verdict[0] != '\0';
+}
+
+static void end_agent(struct agent *agent)
+{
+    uint64_t deadline_ns = tool_now_ns() + END_NS;
+
+    kill(-agent->pid, SIGTERM);
+    while (waitpid(agent->pid, &agent->status, WNOHANG) == 0) {
+        if (tool_now_ns() > deadline_ns)
+            kill(-agent->pid, SIGKILL);
+        nanosleep(&pause_10ms, NULL);
+    }
+    agent->pid = 0;
+}
+
+/* Each line with the host's name, but for our own. @return how many others;
+ * sets whether the script was begun. */
+static unsigned print_said(const struct agent *agent, bool *has_begun_out)
+{
+    char text[SAID_MAX + 1], *line = text, *next;
+    unsigned n = 0;
+
+    *has_begun_out = false;
+    read_said(agent, text);
+    for (; *line != '\0'; line = next) {
+        next = line + strcspn(line, "\n");
+        next += *next == '\n';
+        if (strncmp(line, GREETING, strlen(GREETING)) == 0) {
+            *has_begun_out = true;
+            continue;
+        }
+        if (strncmp(line, "capstan: ", 9) == 0)
+            line += 9;
+        tool_error(agent->host, "%.*s", (int)strcspn(line, "\r\n"), line);
+        n++;
+    }
+    return n;
+}
+
+static void print_failure(struct agent *agent, const char *command,
+                          bool is_late)
+{
+    bool has_begun;
+    unsigned nlines = print_said(agent, &has_begun);
+
+    agent->is_reached = has_begun && !is_late;
+    if (!has_begun)
+        tool_error(agent->host,
+                   "%s: `%s %s true` must work here, and ask nothing",
+                   is_late ? "no answer in time" : "not reached", command,
+                   agent->host);
+    else if (is_late)
+        tool_error(agent->host, "not done in time; --wait allows for more");
+    else if (WIFEXITED(agent->status) &&
+             WEXITSTATUS(agent->status) == STATUS_NO_PROGRAM)
+        tool_error(agent->host, "Capstan must be installed there, as it is "
+                                "here or in the PATH of ssh's commands");
+    else if (nlines == 0)
+        tool_error(agent->host, "ended with status %d, and no word",
+                   WIFEXITED(agent->status) ? WEXITSTATUS(agent->status)
+                                            : 128 + WTERMSIG(agent->status));
+}
+
+static unsigned count_done(struct agent *agents, unsigned count)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        n += agents[i].verdict[0] != '\0' || is_done(&agents[i]);
+    return n;
+}
+
+static void wait_all(struct agent *agents, unsigned count, uint64_t deadline_ns,
+                     const char *noun, bool is_kept)
+{
+    struct progress progress;
+    unsigned done = 0, n;
+
+    progress_start_count(&progress, noun);
+    while (done < count && tool_now_ns() < deadline_ns &&
+           (is_kept || !tool_interrupted())) {
+        n = count_done(agents, count);
+        progress_add(&progress, n - done);
+        done = n;
+        if (done < count)
+            nanosleep(&pause_10ms, NULL);
+    }
+    progress_stop(&progress);
+}
+
+int agents_run(const char *command, struct agent *agents, unsigned count,
+               uint64_t deadline_ns, const char *noun, bool is_kept)
+{
+    char line[COMMAND_MAX];
+    int rc = 0;
+
+    snprintf(line, sizeof(line), "exec %s \"$0\" \"$@\"", command);
+    for (unsigned i = 0; i < count; i++)
+        if (start(&agents[i], line) != 0)
+            rc = -1;
+    wait_all(agents, count, deadline_ns, noun, is_kept);
+    for (unsigned i = 0; i < count; i++) {
+        bool is_late = agents[i].pid != 0;
+
+        if (agents[i].verdict[0] != '\0') {
+            agents[i].is_reached = true;
+            continue;
+        }
+        if (is_late)
+            end_agent(&agents[i]);
+        if (is_kept || !tool_interrupted())
+            print_failure(&agents[i], command, is_late);
+        rc = -1;
+    }
+    return rc;
+}

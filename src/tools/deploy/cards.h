@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * RDMA for `capstan up`: which cards each host could serve on, and one address
+ * for each host. The addresses are kept in the cluster file alone.
+ *
+ * Threads  one.
+ * Failure  is described in a text; nothing is printed.
+ */
+#ifndef CAPSTAN_TOOLS_CARDS_H
+#define CAPSTAN_TOOLS_CARDS_H
+
+#include <stdio.h>
+
+#include "base/rdma.h"
+#include "tools/deploy/hosts.h"
+
+#define CARDS_MAX 16
+#define CARDS_WHY_MAX 768
+
+/* Of one host, the fastest first. */
+struct cards {
+    unsigned count;
+    struct {
+        char address[RDMA_ADDRESS_MAX];
+        unsigned prefix_bits;
+    } list[CARDS_MAX];
+    bool has_device;
+    char why[CARDS_WHY_MAX / 2 + 32]; /* with count 0: cause and remedy */
+};
+
+/** Look at this host, for a server of this provider with so many targets. */
+void cards_find(const char *provider, unsigned targets, struct cards *cards_out);
+
+/** Is libfabric installed? It is loaded in a child. */
+bool cards_check_library(struct rdma_fault *fault_out);
+
+/** Print them as lines for cards_parse(). */
+void cards_print(const struct cards *cards, FILE *out);
+
+/** Take one line that a host has printed; others are ignored. */
+void cards_parse(struct cards *cards, const char *line);
+
+/**
+ * Give each host an address: on the fastest network that all are on, else the
+ * one that its name leads to, if those are cards' addresses everywhere.
+ *
+ * @param hosts  with count 0: this machine, whose address goes to `shape`.
+ * @param cards  one for each host.
+ * @param why    CARDS_WHY_MAX bytes: set on failure.
+ */
+bool cards_choose(struct local_shape *shape, struct hosts *hosts,
+                  const struct cards *cards, char *why);
+
+/** Take the addresses from the cluster file below a root. */
+void cards_read(const char *root, struct local_shape *shape,
+                struct hosts *hosts);
+
+/** Forget the addresses. */
+void cards_drop(struct local_shape *shape, struct hosts *hosts);
+
+/** The address of a host's card; "": the cluster has no RDMA. */
+static inline const char *cards_address(const struct local_shape *shape,
+                                        unsigned host)
+{
+    return shape->hosts != NULL ? shape->hosts->list[host].rdma : shape->rdma;
+}
+
+#endif

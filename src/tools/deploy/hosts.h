@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A cluster on several hosts, as `up --hosts` makes it.
+ *
+ * Each host has the same root with its own servers: s1 .. sEACH are the first
+ * host's, and so on; the numbers of a host that has left stay unused. One machine controls: there `up` and `down` run. It has an
+ * agent (ssh, srun) start a shell on each host, and the shell reads a script
+ * that runs `capstan part`, which starts or stops the servers of that host. All
+ * that users have typed, and the secret, travel in the script: no other shell
+ * sees them, and no command line.
+ *
+ *     ROOT/hosts   record of the hosts, on each of them and where `up` ran
+ *     ROOT/new     there until all servers have answered for the first time
+ *
+ * Units    seconds.
+ * Threads  one.
+ * Failure  said on stderr, with the host's name.
+ */
+#ifndef CAPSTAN_TOOLS_HOSTS_H
+#define CAPSTAN_TOOLS_HOSTS_H
+
+#include <stdio.h>
+
+#include "tools/deploy/local.h"
+
+#define HOSTS_MAX 1024
+#define HOSTS_NAME_MAX 256
+#define HOSTS_ADDRESS_MAX 64
+#define HOSTS_AGENT_MAX 1024
+
+struct cards;
+
+struct hosts_host {
+    char name[HOSTS_NAME_MAX];       /* for the agent, with its user@ */
+    char address[HOSTS_ADDRESS_MAX]; /* for servers and clients, as digits */
+    char rdma[RDMA_ADDRESS_MAX];     /* of its card, or "": local/cards.h */
+    unsigned skipped;                /* hosts before it that have left */
+};
+
+struct hosts {
+    unsigned count;
+    unsigned each;               /* servers of one host */
+    char root[PATH_MAX];         /* as typed: symlinks differ between hosts */
+    char agent[HOSTS_AGENT_MAX]; /* a shell's words; "": srun or ssh */
+    struct hosts_host *list;
+    unsigned skipped; /* all that have left */
+    char removed[PATH_MAX]; /* hosts that have lost their servers: " A B " */
+    unsigned changes;       /* of that list */
+};
+
+#define HOSTS_NONE HOSTS_MAX
+
+/** The version of the record. It rises with each host that comes or leaves, or
+ *  is marked as removed or not, and by nothing else. */
+static inline unsigned hosts_version(const struct hosts *hosts)
+{
+    return hosts->count + 2 * hosts->skipped + hosts->changes;
+}
+
+/** The number of a host of the list, from 1. It keeps it. */
+static inline unsigned hosts_number(const struct hosts *hosts, unsigned index)
+{
+    return index + 1 + hosts->list[index].skipped;
+}
+
+/** Where the host of this number is in the list, or HOSTS_NONE. */
+static inline unsigned hosts_index(const struct hosts *hosts, unsigned number)
+{
+    for (unsigned i = 0; i < hosts->count; i++)
+        if (hosts_number(hosts, i) == number)
+            return i;
+    return HOSTS_NONE;
+}
+
+/** The same for the host of a server. */
+static inline unsigned hosts_of_server(const struct hosts *hosts, unsigned server)
+{
+    return hosts_index(hosts, (server - 1) / hosts->each + 1);
+}
+
+/** The number of a host's first server. */
+static inline unsigned hosts_first(const struct hosts *hosts, unsigned index)
+{
+    return (hosts_number(hosts, index) - 1) * hosts->each + 1;
+}
+
+/** Where the host of this name is in the list, or HOSTS_NONE. */
+unsigned hosts_find(const struct hosts *hosts, const char *name);
+
+/** Has a host any server in the cluster? */
+bool hosts_has_servers(const struct hosts *hosts, unsigned index,
+                       const struct local_shape *shape);
+
+/** Record that a host has lost its servers, or gets some again. */
+void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed);
+
+/** Is this machine such a host? */
+bool hosts_is_removed_here(const struct hosts *hosts);
+
+/** Take a list of names, with a comma, a space or a line's end between them.
+ *  @return 0; -1: none, a name twice, or one that is none. */
+int hosts_parse(const char *names, struct hosts *hosts);
+
+/** The hosts of the Slurm job that this process belongs to.
+ *  @return 0; 1: no job, or a job of one host; -1. */
+int hosts_of_job(struct hosts *hosts);
+
+/** Read a root's record. @return 0, 1 (a cluster of one machine) or -1. */
+int hosts_read(const char *root, struct hosts *hosts_out);
+
+int hosts_write(const char *root, const struct hosts *hosts);
+
+/** Find each host's address for the others. @return 0 or -1. */
+int hosts_find_addresses(struct hosts *hosts);
+
+/** Does the cluster file below a root name other addresses than these? */
+bool hosts_have_moved(const char *root, const struct hosts *hosts);
+
+void hosts_destroy(struct hosts *hosts);
+
+/** The command for agents_run(). */
+const char *hosts_agent(const struct hosts *hosts);
+
+/** Begin the line of a script that runs `capstan COMMAND` on its host. */
+void hosts_write_program(FILE *script, const char *command);
+
+/* What became of one host in hosts_start(). */
+struct hosts_answer {
+    bool is_reached;
+    bool is_up; /* all of its servers run; in `heard`: it has done as asked */
+    bool is_ahead; /* it has a newer record of the hosts, and has done nothing */
+    uint64_t started; /* a bit for each of its servers; the first is 1 */
+};
+
+/* What is to be done on all hosts at once. */
+struct hosts_task {
+    const char *root; /* here: files to send come from it */
+    const struct hosts *hosts;
+    const struct local_shape *shape;
+    bool is_new;     /* start: make the targets' directories */
+    bool is_scratch; /* start: the data go with the Slurm job */
+    bool is_etcd_only; /* start: members of etcd, and no server */
+    bool is_new_etcd;  /* start: its members have never served */
+    bool is_purge;   /* stop: delete the data */
+    /* One a host. Start: what became of it. Stop: end what was started there,
+     * and purge hosts that were reached; NULL: all. */
+    struct hosts_answer *answers;
+    struct hosts_answer *heard; /* stop, cards: one a host, all are asked; or NULL */
+    struct cards *cards; /* start: one a host, zeroed; NULL: none are wanted */
+    uint64_t wait_sec;
+    uint64_t deadline_ns; /* stop: hosts may take until then, if that is longer */
+};
+
+/** Start the servers that do not run.
+ *  @return 0; 1: an address is in use, and nothing else is wrong; -1: the
+ *          answers tell which hosts are up all the same. */
+int hosts_start(const struct hosts_task *task);
+
+/** Is the program there that members of etcd need? @return 0 or -1. */
+int hosts_find_etcd(const struct local_shape *shape, uint64_t wait_sec);
+
+/** Only fill task->cards. @return 0 or -1. */
+int hosts_find_cards(const struct hosts_task *task);
+
+/** A line that a host has said. @param line  NULL: it was not reached. */
+typedef void hosts_line_fn(void *ctx, const char *host, const char *line);
+
+/** Have each host look at its cluster file of this name. Only names and agent of
+ *  `hosts` count. @return 0 or -1. */
+int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
+                hosts_line_fn *tell, void *ctx);
+
+/** Stop servers. Goes on when interrupted. @param stopped_out  how many ran.
+ *  @return 0; 1: a host has refused, for it has a newer record of the hosts;
+ *          -1: one was not reached or failed. */
+int hosts_stop(const struct hosts_task *task, unsigned *stopped_out);
+
+#endif

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A cluster as `up` makes it: everything under one root. What belongs to
+ * several hosts is in hosts.h.
+ *
+ *     ROOT/lock            held while up or down is at work
+ *     ROOT/cluster.yaml    the cluster file; its first line holds the shape
+ *     ROOT/secret          who can read it may join; not with `--auth none`
+ *     ROOT/sN/tM/          directory of target M of server N
+ *     ROOT/sN/cM/          the same of a copy: local/copies.h
+ *     ROOT/sN.pid          the process, which may be long dead
+ *     ROOT/sN.log          what it says; sN.log.old: what the one before said
+ *     ROOT/etcdN...        with copies, or once it has grown: local/etcd.h
+ *     ROOT/mover-N...      tier/background.h
+ *
+ * A pid file is believed only if /proc says that the process is that server of
+ * that root, so a number that was given to another process is never signalled.
+ *
+ * Units    servers and targets count from 1; seconds.
+ * Threads  one.
+ * Failure  said on stderr.
+ */
+#ifndef CAPSTAN_TOOLS_DEPLOY_LOCAL_H
+#define CAPSTAN_TOOLS_DEPLOY_LOCAL_H
+
+#include "auth/auth.h"
+#include "base/rdma.h"
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/types.h>
+
+#define LOCAL_HERE_MAX 64      /* servers of one machine */
+#define LOCAL_SERVERS_MAX 4096 /* of all hosts */
+#define LOCAL_TARGETS_MAX 64
+#define LOCAL_COPIES_MAX 4 /* of a target, itself included */
+#define LOCAL_PROVIDER_MAX 64
+#define LOCAL_NAME_MAX 16
+#define ETCD_MEMBERS_MAX 3
+
+struct hosts;
+
+struct local_shape {
+    uint64_t cluster_id;
+    unsigned servers; /* the highest number that one has, or had at first */
+    unsigned added;   /* the last of them: they came later, without targets */
+    bool is_removed[LOCAL_SERVERS_MAX]; /* by number - 1 */
+    unsigned targets; /* of each of the first servers, on the first day */
+    unsigned all_targets; /* now; 0: the file is still to be written */
+    bool is_round_robin;  /* ids go round the servers, else one has the first */
+    unsigned copies;  /* of each target; 1: no other */
+    uint32_t stripe_size;
+    char provider[LOCAL_PROVIDER_MAX];
+    char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */
+    enum auth_kind auth;
+    const struct hosts *hosts; /* NULL: this machine alone */
+    unsigned etcd_count;       /* members; 0: as many as the copies need */
+    unsigned etcd_hosts[ETCD_MEMBERS_MAX]; /* their hosts' numbers */
+};
+
+/** Does the cluster have the server of this number? */
+static inline bool local_has(const struct local_shape *shape, unsigned server)
+{
+    return server <= shape->servers && !shape->is_removed[server - 1];
+}
+
+/** If this line of a cluster file begins a server, set *server to its number.
+ *  @param server  0 at the start of the file. */
+static inline bool local_is_server_line(const char *line, unsigned *server)
+{
+    unsigned n = 0;
+
+    if (strncmp(line, "  - name: ", 10) != 0)
+        return false;
+    sscanf(line + 10 + (line[10] == '\''), "s%u", &n);
+    *server = n >= 1 && n <= LOCAL_SERVERS_MAX ? n
+                                               : *server % LOCAL_SERVERS_MAX + 1;
+    return true;
+}
+
+/** How many servers it has. */
+unsigned local_count(const struct local_shape *shape);
+
+/**
+ * Find the root: the option, else $CAPSTAN_ROOT, else ~/.capstan/local;
+ * absolute and without symlinks if it exists.
+ *
+ * @param root  PATH_MAX bytes.
+ * @return 0 or -1.
+ */
+int local_root(const char *option, char *root);
+
+/** The same, but symlinks stay: other hosts have others. */
+int local_root_spell(const char *option, char *root);
+
+/** Is it the default root in the Slurm job that this process belongs to? */
+bool local_is_of_job(const char *root);
+
+/** Make the root and its parents. Resolves it again. @return 0 or -1. */
+int local_root_make(char *root);
+
+/** Make a directory and its parents. @return 0 or -1. */
+int local_directory_make(const char *path);
+
+/** Refuse a directory of another user where everybody may make some, as below
+ *  /tmp. @return 0 or -1. */
+int local_root_check(const char *root);
+
+/** Keep other ups and downs out. Waits for them at most wait_sec.
+ *  @return a descriptor that holds the lock until closed, or -1. */
+int local_lock(const char *root, uint64_t wait_sec);
+
+/** The same for one host's part of a cluster, by its first server: hosts may
+ *  share the root. */
+int local_lock_part(const char *root, unsigned first, uint64_t wait_sec);
+
+/** Does an `up` or `down` hold the lock of the whole now? */
+bool local_is_locked(const char *root);
+
+/** Read the shape of an existing cluster.
+ *  @return 0, 1 (there is none, not an error) or -1. */
+int local_shape_read(const char *root, struct local_shape *shape_out);
+
+/** Has `up` written this file? */
+bool local_is_cluster_file(const char *path);
+
+/** Is it the file of a root, and not a copy? @param root  PATH_MAX bytes. */
+bool local_root_of_file(const char *file, char *root);
+
+/** The version that a cluster file of `up` says; 0: none. */
+uint64_t local_map_version(const char *file);
+
+/** Write the map that counts into the cluster file, unless that is newer.
+ *  @return 0 or -1. */
+int local_map_keep(const char *root, uint64_t version, const char *text);
+
+/** Write the file anew with ports that are free now, and the hosts' addresses,
+ *  but leave copies where commands have put them.
+ *  @param is_next  it is the next version, which counts from now on.
+ *  @return 0 or -1. */
+int local_map_renumber(const char *root, const struct local_shape *shape,
+                       bool is_next);
+
+/** Write the cluster file, with ports that are free now. @return 0 or -1. */
+int local_shape_write(const char *root, const struct local_shape *shape);
+
+/** Write another authentication into the cluster file, and keep the rest.
+ *  @return 0 or -1. */
+int local_auth_change(const char *root, const struct local_shape *shape,
+                      enum auth_kind auth);
+
+/** Make the secret unless there is one. @return 0 or -1. */
+int local_secret_make(const char *root);
+
+/** Make the directories of these servers' targets. @return 0 or -1. */
+int local_directories_make(const char *root, unsigned first, unsigned servers,
+                           unsigned targets);
+
+/** Does the directory of some server, sN, hold data? Empty mount points do not. */
+bool local_has_servers(const char *root);
+
+/** Delete a server's data and logs. @return 0 or -1. */
+int local_remove_server(const char *root, unsigned server, unsigned targets);
+
+/** Delete what one host's part had, and all else that `up` made if no other
+ *  part is here and no `up` or `down` at work. */
+void local_remove_part(const char *root, unsigned first);
+
+/** Delete all that `up` made but the servers'. The root goes too, unless it
+ *  holds something else. */
+void local_remove_rest(const char *root);
+
+/** The live process of a server, or 0. */
+pid_t local_pid(const char *root, unsigned server);
+
+/** Start a server. @return its process, or -1. */
+pid_t local_start(const char *root, unsigned server, const char *program);
+
+/** Stop these servers: SIGTERM, after wait_sec SIGKILL. Pid files go too.
+ *  @return 0, or -1 if one is still there. */
+int local_stop(const char *root, const bool *servers, unsigned count,
+               uint64_t wait_sec);
+
+/* What a process of a cluster becomes. */
+struct local_program {
+    char **words;          /* the first is its path */
+    char **environment;    /* NULL: ours */
+    const char *directory; /* NULL: ours */
+};
+
+/** What local_pid(), local_start() and local_stop() do, for one process by its
+ *  name: sN, etcdN or mover-N. */
+pid_t local_process(const char *root, const char *name);
+pid_t local_process_start(const char *root, const char *name,
+                          const struct local_program *program);
+int local_process_stop(const char *root, const char *name, uint64_t wait_sec);
+void local_process_show_log(const char *root, const char *name);
+
+/** Have programs find this cluster without being told, instead of the one that
+ *  they found. A file of the user's own stays, which is said. */
+void local_default_set(const char *root);
+
+/** End that, if this cluster is the one that they find. */
+void local_default_drop(const char *root);
+
+/** Print the end of a server's log on stderr. */
+void local_show_log(const char *root, unsigned server);
+
+/**
+ * Find one of our own programs: what an environment variable names, beside this
+ * program (build tree or installed), sbindir, PATH.
+ *
+ * @param directory  the program's own below src, for a build tree.
+ * @param path       PATH_MAX bytes.
+ * @return 0 or -1.
+ */
+int local_find_program(const char *name, const char *variable,
+                       const char *directory, char *path);
+
+/** Find a program in PATH. @param path  PATH_MAX bytes. */
+bool local_search_path(const char *name, char *path);
+
+/** The directory of this program. @param directory  PATH_MAX bytes. */
+void local_program_directory(char *directory);
+
+#endif

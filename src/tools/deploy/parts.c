@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The controlling side of a cluster on several hosts: what each host's shell is
+ * told, and what its answers mean. commands/cmd_part.c is the other side.
+ *
+ *     exec capstan part OPTION... <<'END'
+ *     secret 3132...
+ *     hosts 6561...
+ *     cluster.yaml 2320...
+ *     END
+ *
+ * The files are written in hexadecimal digits, for a secret may hold any byte.
+ */
+#include "tools/deploy/hosts.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/own_cluster.h"
+#include "tools/deploy/agents.h"
+#include "tools/deploy/cards.h"
+#include "tools/deploy/copies.h"
+#include "tools/deploy/etcd.h"
+#include "tools/tool.h"
+
+#define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
+/* One task that may use the whole node, beside the job's other steps. srun reads
+ * the job's own options from the environment: those about GPUs would refuse this
+ * step or multiply its task, and --export=LIST would leave it without a PATH;
+ * where the job has none, the shell's default is exported. It stays as long as
+ * the servers, so not in the caller's directory. */
+#define SRUN                                                                   \
+    "env -C / -u SLURM_GPUS -u SLURM_GPUS_PER_NODE -u SLURM_GPUS_PER_SOCKET "  \
+    "-u SLURM_GPUS_PER_TASK -u SLURM_NTASKS_PER_GPU -u SLURM_NTASKS_PER_TRES " \
+    "-u SLURM_TRES_PER_TASK -u SLURM_CPUS_PER_GPU -u SLURM_MEM_PER_GPU "       \
+    "PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --nodes=1 "        \
+    "--ntasks=1 --cpu-bind=none --mpi=none --nodelist"
+#define ANSWER_SEC 15 /* for a connection, beside what the servers take */
+
+const char *hosts_agent(const struct hosts *hosts)
+{
+    if (hosts->agent[0] != '\0')
+        return hosts->agent;
+    return own_cluster_job() != NULL ? SRUN : SSH;
+}
+
+/* This program, there: at the same place, else by the shell's PATH. */
+void hosts_write_program(FILE *script, const char *command)
+{
+    char own[PATH_MAX], path[PATH_MAX];
+    size_t len;
+
+    local_program_directory(own);
+    len = strlen(own);
+    if (len > 6 && strcmp(own + len - 6, "/.libs") == 0)
+        own[len - 6] = '\0'; /* libtool's wrapper is the program to call */
+    tool_path(path, "%s/capstan", own);
+    fputs("program=", script);
+    agent_quote(script, path);
+    fprintf(script,
+            "\ntest -x \"$program\" || program=capstan\nexec \"$program\" %s",
+            command);
+}
+
+static void write_program(FILE *script)
+{
+    hosts_write_program(script, "part");
+}
+
+static void write_options(FILE *script, const struct hosts_task *task,
+                          unsigned host)
+{
+    fputs(" --root ", script);
+    agent_quote(script, task->hosts->root);
+    fprintf(script,
+            " --cluster-id %" PRIx64 " --first %u --servers %u --targets %u"
+            " --copies %u --hosts-version %u",
+            task->shape->cluster_id, hosts_first(task->hosts, host),
+            task->hosts->each, task->shape->targets,
+            local_copies_each(task->shape), hosts_version(task->hosts));
+}
+
+static int write_file(FILE *script, const char *root, const char *name)
+{
+    char path[PATH_MAX];
+    FILE *file;
+    int c;
+
+    tool_path(path, "%s/%s", root, name);
+    file = fopen(path, "re");
+    if (file == NULL) {
+        tool_error(path, "%m");
+        return -1;
+    }
+    fprintf(script, "%s ", name);
+    while ((c = getc(file)) != EOF)
+        fprintf(script, "%02x", (unsigned)c);
+    fputc('\n', script);
+    fclose(file);
+    return 0;
+}
+
+static int write_start(FILE *script, const struct hosts_task *task,
+                       unsigned host)
+{
+    write_program(script);
+    write_options(script, task, host);
+    if (task->cards != NULL)
+        fputs(" --cards", script);
+    /* It gives up first, and can say why. */
+    fprintf(script, " --wait %" PRIu64 "%s%s%s%s <<'END'\n",
+            task->wait_sec * 2 / 3 + 1, task->is_new ? " --new" : "",
+            task->is_scratch ? " --scratch" : "",
+            task->is_etcd_only ? " --etcd-only" : "",
+            task->is_new_etcd ? " --new-etcd" : "");
+    if ((task->shape->auth != AUTH_NONE &&
+         write_file(script, task->root, "secret") != 0) ||
+        write_file(script, task->root, "hosts") != 0 ||
+        write_file(script, task->root, "cluster.yaml") != 0)
+        return -1;
+    fputs("END\n", script);
+    return 0;
+}
+
+static int write_stop(FILE *script, const struct hosts_task *task,
+                      unsigned host)
+{
+    write_program(script);
+    write_options(script, task, host);
+    fprintf(script, " --wait %" PRIu64 " --stop%s", task->wait_sec,
+            task->is_purge ? " --purge" : "");
+    if (task->answers != NULL)
+        fprintf(script, " --only %" PRIx64, task->answers[host].started);
+    fputs(" </dev/null\n", script);
+    return 0;
+}
+
+static void free_agents(struct agent *agents, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        agent_fini(&agents[i]);
+    free(agents);
+}
+
+static bool is_wanted(const struct hosts_task *task, unsigned host,
+                      bool is_stop)
+{
+    const struct hosts_answer *answer;
+
+    if (!is_stop || task->answers == NULL)
+        return true;
+    answer = &task->answers[host];
+    return task->is_purge ? answer->is_reached : answer->started != 0;
+}
+
+/* @return an agent for each host that has something to do. */
+static struct agent *make_agents(const struct hosts_task *task, bool is_stop,
+                                 unsigned *count_out)
+{
+    struct agent *agents = calloc(task->hosts->count, sizeof(*agents));
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < task->hosts->count && agents != NULL; i++) {
+        if (!is_wanted(task, i, is_stop))
+            continue;
+        if (agent_init(&agents[n], task->hosts->list[i].name) != 0 ||
+            (is_stop ? write_stop : write_start)(agents[n].script, task, i) !=
+                0) {
+            free_agents(agents, n + 1);
+            return NULL;
+        }
+        n++;
+    }
+    *count_out = n;
+    return agents;
+}
+
+/* The lines that came before the verdict. */
+static void tell_lines(const struct agent *agent, hosts_line_fn *tell,
+                       void *ctx)
+{
+    int fd = dup(agent->said_fd);
+    FILE *said = fd >= 0 ? fdopen(fd, "r") : NULL;
+    char *line = NULL;
+    size_t room = 0;
+
+    if (said != NULL)
+        rewind(said);
+    while (said != NULL && getline(&line, &room, said) > 0) {
+        line[strcspn(line, "\r\n")] = '\0';
+        tell(ctx, agent->host, line);
+    }
+    free(line);
+    if (said != NULL)
+        fclose(said);
+}
+
+static void take_card(void *cards, const char *host, const char *line)
+{
+    (void)host;
+    cards_parse(cards, line);
+}
+
+static bool is_ahead(const struct agent *agent, const struct hosts *hosts)
+{
+    if (strcmp(agent->verdict, "ahead") != 0)
+        return false;
+    tool_error(agent->host,
+               "refuses: the cluster's hosts have changed, and the record here "
+               "is old. If this machine has left the cluster, delete %s here; "
+               "else give the command on %s",
+               hosts->root, agent->host);
+    return true;
+}
+
+static void take_heard(const struct hosts_task *task, const struct agent *agents,
+                       unsigned count)
+{
+    for (unsigned i = 0; task->heard != NULL && i < count; i++) {
+        bool has_verdict = agents[i].verdict[0] != '\0';
+
+        task->heard[i] =
+            (struct hosts_answer){.is_reached = has_verdict, .is_up = has_verdict};
+    }
+}
+
+int hosts_start(const struct hosts_task *task)
+{
+    uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
+    unsigned count;
+    struct agent *agents = make_agents(task, false, &count);
+    int rc;
+
+    if (agents == NULL)
+        return -1;
+    rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
+                    "hosts have started", false);
+    for (unsigned i = 0; i < count; i++) {
+        struct hosts_answer *answer = &task->answers[i];
+
+        *answer = (struct hosts_answer){.is_reached = agents[i].is_reached};
+        answer->is_ahead = is_ahead(&agents[i], task->hosts);
+        if (answer->is_ahead)
+            rc = -1;
+        if (task->cards != NULL)
+            tell_lines(&agents[i], take_card, &task->cards[i]);
+        if (strncmp(agents[i].verdict, "started ", 8) == 0) {
+            answer->is_up = true;
+            answer->started = strtoull(agents[i].verdict + 8, NULL, 16);
+        }
+        if (strcmp(agents[i].verdict, "in use") != 0)
+            continue;
+        if (rc < 0)
+            tool_error(agents[i].host, "a port of the cluster file is in use");
+        else
+            rc = 1;
+    }
+    free_agents(agents, count);
+    return rc;
+}
+
+int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
+{
+    uint64_t deadline_ns =
+        tool_now_ns() + (task->wait_sec + ANSWER_SEC) * 1000000000u;
+    unsigned count;
+    struct agent *agents = make_agents(task, true, &count);
+    int rc;
+
+    *stopped_out = 0;
+    if (agents == NULL)
+        return -1;
+    if (deadline_ns < task->deadline_ns)
+        deadline_ns = task->deadline_ns;
+    rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
+                    "hosts have stopped", true);
+    take_heard(task, agents, count);
+    for (unsigned i = 0; i < count; i++)
+        if (strncmp(agents[i].verdict, "stopped ", 8) == 0)
+            *stopped_out += (unsigned)atoi(agents[i].verdict + 8);
+        else if (is_ahead(&agents[i], task->hosts))
+            rc = 1;
+    free_agents(agents, count);
+    return rc;
+}
+
+int hosts_find_etcd(const struct local_shape *shape, uint64_t wait_sec)
+{
+    const struct hosts *hosts = shape->hosts;
+    uint64_t deadline_ns =
+        tool_now_ns() + (wait_sec + ANSWER_SEC) * 1000000000u;
+    unsigned members = local_etcd_members(shape);
+    struct agent agents[ETCD_MEMBERS_MAX];
+    unsigned n = 0;
+    int rc = -1;
+
+    while (n < members &&
+           agent_init(&agents[n], hosts->list[local_etcd_host(shape, n)].name) ==
+               0) {
+        write_program(agents[n].script);
+        fputs(" --find-etcd </dev/null\n", agents[n++].script);
+    }
+    if (n == members)
+        rc = agents_run(hosts_agent(hosts), agents, n, deadline_ns,
+                        "hosts have looked for etcd", false);
+    while (n > 0)
+        agent_fini(&agents[--n]);
+    return rc;
+}
+
+int hosts_find_cards(const struct hosts_task *task)
+{
+    const struct hosts *hosts = task->hosts;
+    uint64_t deadline_ns =
+        tool_now_ns() + (task->wait_sec + ANSWER_SEC) * 1000000000u;
+    struct agent *agents = calloc(hosts->count, sizeof(*agents));
+    unsigned count = 0;
+    int rc = -1;
+
+    while (agents != NULL && count < hosts->count &&
+           agent_init(&agents[count], hosts->list[count].name) == 0) {
+        write_program(agents[count].script);
+        write_options(agents[count].script, task, count);
+        fputs(" --find-cards ", agents[count].script);
+        agent_quote(agents[count].script, task->shape->provider);
+        fputs(" </dev/null\n", agents[count++].script);
+    }
+    if (agents != NULL && count == hosts->count)
+        rc = agents_run(hosts_agent(hosts), agents, count, deadline_ns,
+                        "hosts have looked for cards", false);
+    take_heard(task, agents, count);
+    for (unsigned i = 0; rc == 0 && i < count; i++)
+        tell_lines(&agents[i], take_card, &task->cards[i]);
+    free_agents(agents, count);
+    return rc;
+}
+
+int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
+                hosts_line_fn *tell, void *ctx)
+{
+    uint64_t deadline_ns =
+        tool_now_ns() + (wait_sec + ANSWER_SEC) * 1000000000u;
+    struct agent *agents = calloc(hosts->count, sizeof(*agents));
+    unsigned count = 0;
+    int rc = 0;
+
+    while (agents != NULL && count < hosts->count &&
+           agent_init(&agents[count], hosts->list[count].name) == 0) {
+        write_program(agents[count].script);
+        fprintf(agents[count].script, " --wait %" PRIu64 " --check ", wait_sec);
+        agent_quote(agents[count].script, file);
+        fputs(" </dev/null\n", agents[count++].script);
+    }
+    if (agents == NULL || count < hosts->count)
+        rc = -1;
+    else
+        agents_run(hosts_agent(hosts), agents, count, deadline_ns,
+                   "hosts have looked", false);
+    for (unsigned i = 0; rc == 0 && i < count; i++) {
+        if (agents[i].verdict[0] != '\0')
+            tell_lines(&agents[i], tell, ctx);
+        else
+            tell(ctx, agents[i].host, NULL);
+    }
+    free_agents(agents, count);
+    return rc;
+}

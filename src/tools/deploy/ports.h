@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Ports for the servers and etcd of `capstan up`.
+ *
+ * Threads  one.
+ * Failure  said on stderr.
+ */
+#ifndef CAPSTAN_TOOLS_DEPLOY_PORTS_H
+#define CAPSTAN_TOOLS_DEPLOY_PORTS_H
+
+#include "tools/deploy/etcd.h"
+
+#define PORTS_MAX (LOCAL_HERE_MAX * LOCAL_TARGETS_MAX + ETCD_PORTS)
+
+/** Find so many, PORTS_MAX at most, that are free here now. @return 0 or -1. */
+int ports_find(unsigned *ports, unsigned count);
+
+#endif

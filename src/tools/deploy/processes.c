@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The processes of a local cluster: start, recognise, stop.
+ *
+ * A server is known by its command line, "--cluster ROOT/cluster.yaml --name
+ * sN" in /proc/PID/cmdline. That holds through libtool's wrapper script, which
+ * execs the program with the same arguments; a zombie's command line is empty.
+ * A member of etcd is known by "--name etcdN --data-dir ROOT/", a mover by
+ * "--pid-file ROOT/mover-N.pid".
+ */
+#include "tools/deploy/local.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/tool.h"
+
+#define LOG_TAIL_BYTES 4000
+#define KILL_WAIT_SEC 10 /* a process in the kernel's hands takes its time */
+
+static const struct timespec pause_20ms = {0, 20000000};
+
+/* With its closing NUL, so that s1 is not found in s12. */
+#define SERVER_WORDS "--cluster%c%s/cluster.yaml%c--name%c%s%c"
+#define MOVER_WORDS "--pid-file%c%s/%s.pid"
+#define ETCD_WORDS "--name%c%s%c--data-dir%c%s/"
+
+/* Do the arguments hold our four in a row? */
+static bool is_ours(const char *args, size_t len, const char *root,
+                    const char *name)
+{
+    char want[2 * PATH_MAX];
+    int want_len;
+
+    if (name[0] == 's')
+        want_len =
+            snprintf(want, sizeof(want), SERVER_WORDS, 0, root, 0, 0, name, 0);
+    else if (name[0] == 'm')
+        want_len = snprintf(want, sizeof(want), MOVER_WORDS, 0, root, name);
+    else
+        want_len =
+            snprintf(want, sizeof(want), ETCD_WORDS, 0, name, 0, 0, root);
+    return memmem(args, len, want, (size_t)want_len) != NULL;
+}
+
+static bool is_process(pid_t pid, const char *root, const char *name)
+{
+    char path[PATH_MAX], args[3 * PATH_MAX];
+    ssize_t len;
+    int fd;
+
+    tool_path(path, "/proc/%d/cmdline", (int)pid);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    len = read(fd, args, sizeof(args));
+    close(fd);
+    return len > 0 && is_ours(args, (size_t)len, root, name);
+}
+
+pid_t local_process(const char *root, const char *name)
+{
+    char path[PATH_MAX];
+    FILE *file;
+    int pid = 0;
+
+    tool_path(path, "%s/%s.pid", root, name);
+    file = fopen(path, "re");
+    if (file == NULL)
+        return 0;
+    if (fscanf(file, "%d", &pid) != 1)
+        pid = 0;
+    fclose(file);
+    return pid > 1 && is_process(pid, root, name) ? pid : 0;
+}
+
+pid_t local_pid(const char *root, unsigned server)
+{
+    char name[LOCAL_NAME_MAX];
+
+    snprintf(name, sizeof(name), "s%u", server);
+    return local_process(root, name);
+}
+
+static int write_pid(const char *root, const char *name, pid_t pid)
+{
+    char path[PATH_MAX];
+    FILE *file;
+    int n;
+
+    tool_path(path, "%s/%s.pid", root, name);
+    file = fopen(path, "we");
+    n = file != NULL ? fprintf(file, "%d\n", (int)pid) : -1;
+    if (file == NULL || (fclose(file) != 0) | (n < 0)) {
+        tool_error(path, "cannot write: %m");
+        return -1;
+    }
+    return 0;
+}
+
+static int open_log(const char *root, const char *name)
+{
+    char path[PATH_MAX], old[PATH_MAX];
+    int fd;
+
+    tool_path(path, "%s/%s.log", root, name);
+    tool_path(old, "%s/%s.log.old", root, name);
+    rename(path, old); /* the first start has none */
+    fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
+    if (fd < 0)
+        tool_error(path, "%m");
+    return fd;
+}
+
+#define SIGN_FD 3
+
+/* In the child: become the program, or say in its log why not. Either closes
+ * sign_fd. */
+static void __attribute__((noreturn))
+become(const struct local_program *program, int log_fd, int sign_fd)
+{
+    int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    const char *file = program->words[0];
+    char path[PATH_MAX], cwd[PATH_MAX];
+
+    if (file[0] != '/' && getcwd(cwd, sizeof(cwd)) != NULL) {
+        tool_path(path, "%s/%s", cwd, file);
+        file = path;
+    }
+    setsid();
+    signal(SIGPIPE, SIG_DFL);
+    if (null_fd >= 0)
+        dup2(null_fd, STDIN_FILENO);
+    dup2(log_fd, STDOUT_FILENO);
+    dup2(log_fd, STDERR_FILENO);
+    if (sign_fd != SIGN_FD)
+        dup3(sign_fd, SIGN_FD, O_CLOEXEC);
+    close_range(SIGN_FD + 1, ~0u, 0);
+    if (program->directory == NULL || chdir(program->directory) == 0)
+        execve(file, program->words,
+               program->environment != NULL ? program->environment : environ);
+    dprintf(STDERR_FILENO, "capstan: %s: cannot start: %m\n",
+            program->words[0]);
+    _exit(127);
+}
+
+/* Until it has become the program, is_process() does not know it. */
+static pid_t fork_program(const struct local_program *program, int log_fd)
+{
+    int sign[2];
+    char byte;
+    pid_t pid;
+
+    if (pipe2(sign, O_CLOEXEC) != 0)
+        return -1;
+    pid = fork();
+    if (pid == 0)
+        become(program, log_fd, sign[1]);
+    close(sign[1]);
+    while (pid > 0 && read(sign[0], &byte, 1) < 0 && errno == EINTR)
+        continue;
+    close(sign[0]);
+    return pid;
+}
+
+pid_t local_process_start(const char *root, const char *name,
+                          const struct local_program *program)
+{
+    int log_fd = open_log(root, name);
+    pid_t pid;
+
+    if (log_fd < 0)
+        return -1;
+    pid = fork_program(program, log_fd);
+    close(log_fd);
+    if (pid < 0) {
+        tool_error(program->words[0], "cannot start: %m");
+        return -1;
+    }
+    if (write_pid(root, name, pid) != 0) {
+        kill(pid, SIGKILL);
+        waitpid(pid, NULL, 0);
+        return -1;
+    }
+    return pid;
+}
+
+pid_t local_start(const char *root, unsigned server, const char *program)
+{
+    char own[PATH_MAX], cluster[PATH_MAX], name[LOCAL_NAME_MAX];
+    char cluster_word[] = "--cluster", name_word[] = "--name";
+    char ports_word[] = "--need-ports"; /* `up` can choose others */
+    char *words[] = {own,  cluster_word, cluster, name_word,
+                     name, ports_word,   NULL};
+
+    tool_path(own, "%s", program);
+    tool_path(cluster, "%s/cluster.yaml", root);
+    snprintf(name, sizeof(name), "s%u", server);
+    return local_process_start(
+        root, name, &(struct local_program){.words = words, .directory = root});
+}
+
+/* One that is to end. */
+struct ending {
+    char name[LOCAL_NAME_MAX];
+    pid_t pid; /* 0: it has */
+};
+
+/* Signal those that still live. @return how many that is. */
+static unsigned signal_all(const char *root, struct ending *list,
+                           unsigned count, int signal)
+{
+    unsigned alive = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        /* Reap it if it is a child of ours. Its number is free only then. */
+        if (list[i].pid != 0)
+            waitpid(list[i].pid, NULL, WNOHANG);
+        if (list[i].pid == 0 || !is_process(list[i].pid, root, list[i].name)) {
+            list[i].pid = 0;
+            continue;
+        }
+        if (signal != 0)
+            kill(list[i].pid, signal);
+        alive++;
+    }
+    return alive;
+}
+
+static unsigned signal_and_wait(const char *root, struct ending *list,
+                                unsigned count, int signal, uint64_t wait_sec)
+{
+    uint64_t deadline_ns = tool_now_ns() + wait_sec * 1000000000u;
+    unsigned alive = signal_all(root, list, count, signal);
+
+    while (alive > 0 && tool_now_ns() < deadline_ns) {
+        nanosleep(&pause_20ms, NULL);
+        alive = signal_all(root, list, count, 0);
+    }
+    return alive;
+}
+
+static int end_all(const char *root, struct ending *list, unsigned count,
+                   uint64_t wait_sec)
+{
+    unsigned alive = signal_and_wait(root, list, count, SIGTERM, wait_sec);
+    char path[PATH_MAX];
+
+    if (alive > 0)
+        alive = signal_and_wait(root, list, count, SIGKILL, KILL_WAIT_SEC);
+    for (unsigned i = 0; i < count; i++) {
+        tool_path(path, "%s/%s.pid", root, list[i].name);
+        if (list[i].pid != 0)
+            tool_error(path, "process %d does not end", (int)list[i].pid);
+        else
+            unlink(path);
+    }
+    return alive == 0 ? 0 : -1;
+}
+
+int local_stop(const char *root, const bool *servers, unsigned count,
+               uint64_t wait_sec)
+{
+    static struct ending list[LOCAL_SERVERS_MAX];
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (!servers[i])
+            continue;
+        snprintf(list[n].name, LOCAL_NAME_MAX, "s%u", i + 1);
+        list[n].pid = local_process(root, list[n].name);
+        n++;
+    }
+    return end_all(root, list, n, wait_sec);
+}
+
+int local_process_stop(const char *root, const char *name, uint64_t wait_sec)
+{
+    struct ending one = {.pid = local_process(root, name)};
+
+    snprintf(one.name, sizeof(one.name), "%s", name);
+    return end_all(root, &one, 1, wait_sec);
+}
+
+void local_process_show_log(const char *root, const char *name)
+{
+    char path[PATH_MAX], tail[LOG_TAIL_BYTES + 1];
+    const char *start = tail;
+    ssize_t len;
+    off_t end;
+    int fd;
+
+    tool_path(path, "%s/%s.log", root, name);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    end = lseek(fd, 0, SEEK_END);
+    end = end > LOG_TAIL_BYTES ? end - LOG_TAIL_BYTES : 0;
+    len = pread(fd, tail, LOG_TAIL_BYTES, end);
+    close(fd);
+    tail[len > 0 ? len : 0] = '\0';
+    if (end > 0 && strchr(tail, '\n') != NULL)
+        start = strchr(tail, '\n') + 1; /* not half a line */
+    fprintf(stderr, "--- the end of %s:\n%s%s---\n", path, start,
+            len > 0 && tail[len - 1] != '\n' ? "\n" : "");
+}
+
+void local_show_log(const char *root, unsigned server)
+{
+    char name[LOCAL_NAME_MAX];
+
+    snprintf(name, sizeof(name), "s%u", server);
+    local_process_show_log(root, name);
+}
+
+void local_program_directory(char *directory)
+{
+    ssize_t len = readlink("/proc/self/exe", directory, PATH_MAX - 1);
+    char *slash;
+
+    directory[len > 0 ? len : 0] = '\0';
+    slash = strrchr(directory, '/');
+    if (slash != NULL)
+        *slash = '\0';
+}
+
+static bool is_program(const char *path)
+{
+    return access(path, X_OK) == 0;
+}
+
+bool local_search_path(const char *name, char *path)
+{
+    const char *list = getenv("PATH");
+
+    while (list != NULL && *list != '\0') {
+        size_t len = strcspn(list, ":");
+
+        tool_path(path, "%.*s/%s", (int)len, list, name);
+        if (len > 0 && is_program(path))
+            return true;
+        list += len + (list[len] == ':');
+    }
+    return false;
+}
+
+/* Beside this program: `directory` is the program's own, below src. */
+static bool find_beside(const char *name, const char *directory, char *path)
+{
+    static const struct {
+        const char *up;
+        bool is_tree;              /* a build tree, by directories */
+    } places[] = {{"../..", true}, /* of src/tools/.libs */
+                  {"..", true},    /* of src/tools, when nothing is wrapped */
+                  {".", false},
+                  {"../sbin", false}};
+    char own[PATH_MAX], joined[PATH_MAX];
+
+    local_program_directory(own);
+    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
+        tool_path(joined, "%s/%s/%s/%s", own, places[i].up,
+                  places[i].is_tree ? directory : ".", name);
+        if (realpath(joined, path) != NULL && is_program(path))
+            return true;
+    }
+    return false;
+}
+
+int local_find_program(const char *name, const char *variable,
+                       const char *directory, char *path)
+{
+    const char *set = getenv(variable);
+    char own[PATH_MAX];
+
+    if (set != NULL && *set != '\0') {
+        tool_path(path, "%s", set);
+        if (is_program(path))
+            return 0;
+        tool_error(path, "%s names no program: %m", variable);
+        return -1;
+    }
+    if (find_beside(name, directory, path))
+        return 0;
+    tool_path(path, "%s/%s", TOOLS_SBINDIR, name);
+    if (is_program(path) || local_search_path(name, path))
+        return 0;
+    local_program_directory(own);
+    tool_error(name,
+               "not found beside %s/capstan, in %s or in PATH; %s may name it",
+               own, TOOLS_SBINDIR, variable);
+    return -1;
+}

@@ -1,0 +1,363 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A cluster of `capstan up` gets or loses servers while it runs.
+ *
+ * The happy path of growth: the cluster file names an etcd, and all that there is
+ * runs; new hosts are asked whether they answer, and come into the record; their
+ * servers come into the map in etcd; `up` starts what is missing.
+ *
+ * Possible failure modes are: etcd is not installed or its hosts are missing, a
+ * new host does not answer or has no card (no server is added), a new server does
+ * not start (it is in the map, without copies).
+ */
+#include "tools/deploy/up.h"
+
+#include <stdlib.h>
+
+#include "tools/deploy/missing.h"
+#include "tools/deploy/ports.h"
+#include "tools/deploy/raise.h"
+#include "tools/tool.h"
+
+#define STOP_WAIT_SEC 10
+#define PULLS 5
+
+static void renew_deadline(struct up *up)
+{
+    up->deadline_ns = tool_now_ns() + up->wait_ns;
+}
+
+/* Append those of the wish that the cluster has no server on. */
+static int find_new_hosts(const struct up *up, const struct wish *wish,
+                          struct hosts *new)
+{
+    const char *names = wish->added != NULL ? wish->added : wish->hosts;
+    struct hosts asked = {0};
+    int rc = names != NULL && up->hosts.count > 0 && !up->is_made
+                 ? hosts_parse(names, &asked)
+                 : 0;
+
+    for (unsigned i = 0; rc == 0 && i < asked.count; i++) {
+        unsigned at = hosts_find(&up->hosts, asked.list[i].name);
+
+        if (at == HOSTS_NONE || wish->added != NULL ||
+            !hosts_has_servers(&up->hosts, at, &up->shape))
+            rc = hosts_parse(asked.list[i].name, new);
+    }
+    hosts_destroy(&asked);
+    return rc;
+}
+
+/*
+ * etcd.
+ */
+
+static int write_etcd(const struct up *up, const char *place)
+{
+    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_ETCD, .node = place};
+    char path[PATH_MAX], error[CLUSTER_TEXT_MAX], *text = NULL;
+    struct cluster *cluster = NULL;
+    int rc;
+
+    tool_path(path, "%s/cluster.yaml", up->root);
+    rc = cluster_load(path, &cluster, error);
+    if (rc == 0)
+        rc = cluster_edit(cluster, &edit, 1, &text, error);
+    if (rc == 0)
+        rc = local_map_keep(up->root, cluster->version + 1, text);
+    else
+        tool_error("map", "%s", error);
+    free(text);
+    cluster_destroy(&cluster);
+    return rc == 0 ? 0 : -1;
+}
+
+static bool has_member(const struct up *up, unsigned host)
+{
+    for (unsigned n = 0; n < local_etcd_members(&up->shape); n++)
+        if (up->shape.etcd_hosts[n] == hosts_number(&up->hosts, host))
+            return true;
+    return false;
+}
+
+/* The map changes in etcd, and all servers must look there. A host that is
+ * missing beside that learns of the change when it is back. */
+static int check_hosts(struct up *up)
+{
+    struct hosts_task task = up_task(up);
+    bool has_etcd = up->shape.etcd_count > 0;
+
+    memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
+    task.cards = up->cards;
+    task.heard = up->answers;
+    if (hosts_find_cards(&task) == 0 ||
+        (has_etcd && missing_spares_etcd(&up->hosts, &up->shape, up->answers))) {
+        renew_deadline(up);
+        return 0;
+    }
+    for (unsigned i = 0; i < up->hosts.count && !tool_interrupted(); i++)
+        if (!up->answers[i].is_up && (!has_etcd || has_member(up, i)))
+            tool_error(up->hosts.list[i].name,
+                       "servers cannot change without it: %s. Start it, and give "
+                       "the command again",
+                       has_etcd ? "it has a member of etcd, which keeps the map"
+                                : "it must learn of etcd first");
+    return -1;
+}
+
+/* Without copies the loss of any host stops programs, so one member will do. */
+int up_add_etcd(struct up *up, const struct wish *wish)
+{
+    struct hosts new = {0};
+    unsigned ports[ETCD_PORTS];
+    struct local_etcd etcd;
+    int rc = find_new_hosts(up, wish, &new);
+    bool is_change = new.count > 0 || wish->needs_etcd;
+    bool is_needed = is_change || wish->etcd_hosts != NULL;
+
+    hosts_destroy(&new);
+    up->changes_servers = is_change && up->hosts.count > 0;
+    if (rc == 0 && up->changes_servers && !wish->has_shrunk)
+        rc = check_hosts(up);
+    if (rc != 0 || !is_needed || local_etcd_members(&up->shape) > 0)
+        return rc;
+    up->shape.etcd_count = up->shape.etcd_hosts[0] = 1;
+    if (up_find_etcd(up, &up->shape) != 0 || ports_find(ports, ETCD_PORTS) != 0)
+        return -1;
+    local_etcd_choose(up->root, &up->shape, ports, &etcd);
+    printf("etcd, which moves need, runs at %s from now on\n", etcd.places[0]);
+    fflush(stdout);
+    renew_deadline(up);
+    return write_etcd(up, etcd.places[0]);
+}
+
+/*
+ * More servers.
+ */
+
+/* Asking for cards also shows that the hosts answer. */
+static int ask_cards(struct up *up, struct hosts *asked)
+{
+    struct hosts_task task = up_task(up);
+    bool has_rdma = cards_address(&up->shape, 0)[0] != '\0';
+    char why[CARDS_WHY_MAX];
+
+    memset(up->cards, 0, asked->count * sizeof(*up->cards));
+    task.hosts = asked;
+    task.cards = up->cards;
+    if (hosts_find_cards(&task) != 0)
+        return -1;
+    if (has_rdma && !cards_choose(&up->shape, asked, up->cards, why)) {
+        tool_error("RDMA", "%s", why);
+        return -1;
+    }
+    return 0;
+}
+
+/* An old host that is missing is not asked: a new one may be for its place. Those
+ * that are up show the network of the cards, and keep theirs. */
+static int greet(struct up *up, const struct hosts *new)
+{
+    struct hosts *hosts = &up->hosts, asked = *hosts;
+    int rc;
+
+    if (hosts_find_addresses(hosts) != 0)
+        return -1;
+    asked.count = 0;
+    asked.list = calloc(hosts->count, sizeof(*asked.list));
+    if (asked.list == NULL) {
+        tool_error("up", "%m");
+        return -1;
+    }
+    for (unsigned i = 0; i < hosts->count; i++)
+        if (up->answers[i].is_up ||
+            hosts_find(new, hosts->list[i].name) != HOSTS_NONE)
+            asked.list[asked.count++] = hosts->list[i];
+    rc = ask_cards(up, &asked);
+    for (unsigned i = 0; i < asked.count; i++)
+        hosts->list[hosts_find(hosts, asked.list[i].name)] = asked.list[i];
+    hosts_destroy(&asked);
+    cards_read(up->root, &up->shape, hosts);
+    return rc;
+}
+
+static int add_server(const struct up *up, unsigned server)
+{
+    unsigned host = up->hosts.count > 0 ? hosts_of_server(&up->hosts, server) : 0;
+    const char *card = cards_address(&up->shape, host);
+    char name[LOCAL_NAME_MAX], directory[PATH_MAX];
+    struct cluster_edit edit = {
+        .server = name,
+        .directory = directory,
+        .node = up->hosts.count > 0 ? up->hosts.list[host].address : "127.0.0.1"};
+
+    if (local_has(&up->shape, server))
+        return 0;
+    if (card[0] != '\0' && rdma_is_verbs(up->shape.provider))
+        edit.node = card;
+    else if (card[0] != '\0')
+        edit.rdma = card;
+    snprintf(name, sizeof(name), "s%u", server);
+    tool_path(directory, "%s/%s", up->hosts.count > 0 ? up->hosts.root : up->root,
+              name);
+    return copies_add_server(up->root, &edit);
+}
+
+static int add_hosts(struct up *up, const struct hosts *new)
+{
+    struct hosts *hosts = &up->hosts;
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < new->count; i++) {
+        hosts_set_removed(hosts, new->list[i].name, false);
+        if (hosts_find(hosts, new->list[i].name) == HOSTS_NONE)
+            rc = hosts_parse(new->list[i].name, hosts);
+    }
+    if (rc == 0 && (hosts->count + hosts->skipped) * hosts->each > LOCAL_SERVERS_MAX) {
+        tool_error("--hosts", "more than %u servers", LOCAL_SERVERS_MAX);
+        return -1;
+    }
+    if (rc != 0 || greet(up, new) != 0 || hosts_write(up->root, hosts) != 0)
+        return -1;
+    for (unsigned i = 0; rc == 0 && i < new->count * hosts->each; i++) {
+        unsigned host = hosts_find(hosts, new->list[i / hosts->each].name);
+
+        rc = add_server(up, hosts_first(hosts, host) + i % hosts->each);
+    }
+    return rc;
+}
+
+static int add_here(struct up *up, const char *name)
+{
+    unsigned server = 0;
+    int len = 0;
+
+    sscanf(name, "s%2u%n", &server, &len);
+    if (name[len] != '\0' || server < 1 || server > LOCAL_HERE_MAX) {
+        tool_error(name, "the cluster is on this machine alone, where servers "
+                         "are called s1 to s%d",
+                   LOCAL_HERE_MAX);
+        return -1;
+    }
+    return local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                              up->program) == 0
+               ? add_server(up, server)
+               : -1;
+}
+
+int up_grow(struct up *up, const struct wish *wish)
+{
+    bool is_here = up->hosts.count == 0 && wish->added != NULL;
+    struct hosts new = {0};
+    unsigned before;
+    int rc = up_read_shape(up) == 0 ? find_new_hosts(up, wish, &new) : -1;
+    bool grows = is_here || new.count > 0;
+
+    before = local_count(&up->shape);
+    renew_deadline(up);
+    if (rc == 0 && grows)
+        rc = is_here ? add_here(up, wish->added) : add_hosts(up, &new);
+    hosts_destroy(&new);
+    if (rc != 0 || !grows)
+        return rc;
+    renew_deadline(up);
+    if (up_read_shape(up) == 0 && up_make_copies(up) == 0 && up_start(up) == 0)
+        return (int)(local_count(&up->shape) - before);
+    tool_error("up", "the new servers are in the map, and have no copies: give "
+                     "the command again, or `capstan server remove` them");
+    return -1;
+}
+
+/*
+ * Fewer.
+ */
+
+/* One that does not answer may be lost for good, and is forgotten all the same.
+ * @return -1: it has a newer record, which ours must not catch up with. */
+static int drop_host(struct up *up, unsigned index)
+{
+    struct hosts *hosts = &up->hosts;
+    struct hosts_task task = up_task(up);
+    unsigned stopped;
+    int rc;
+
+    memset(up->answers, 0, sizeof(up->answers));
+    up->answers[index].is_reached = true;
+    task.answers = up->answers;
+    task.is_purge = true;
+    task.wait_sec = STOP_WAIT_SEC;
+    rc = hosts_stop(&task, &stopped);
+    if (rc > 0)
+        return -1;
+    if (rc < 0)
+        tool_error(hosts->list[index].name, "%s there can be deleted", hosts->root);
+    printf("host %s has left the cluster\n", hosts->list[index].name);
+    hosts->count--;
+    hosts->skipped++;
+    for (unsigned i = index; i < hosts->count; i++) {
+        hosts->list[i] = hosts->list[i + 1];
+        hosts->list[i].skipped++;
+    }
+    return 0;
+}
+
+static int drop_idle_hosts(struct up *up)
+{
+    for (unsigned i = up->hosts.count; i-- > 0;) {
+        if (hosts_has_servers(&up->hosts, i, &up->shape))
+            continue;
+        hosts_set_removed(&up->hosts, up->hosts.list[i].name, true);
+        if (has_member(up, i))
+            printf("host %s has no server, but a member of etcd: keep it, or "
+                   "name three others by `capstan up --etcd-hosts`\n",
+                   up->hosts.list[i].name);
+        else if (drop_host(up, i) != 0)
+            return -1;
+    }
+    fflush(stdout);
+    return 0;
+}
+
+/* The new members begin empty, and the servers fill them. */
+int up_move_etcd(struct up *up, const struct wish *wish)
+{
+    struct local_shape before = up->shape;
+
+    if (wish->etcd_hosts == NULL)
+        return 0;
+    if (up_pull_map(up) != 0 || up_read_shape(up) != 0 ||
+        wish_etcd(wish, &up->shape) != 0)
+        return -1;
+    if (before.etcd_count == up->shape.etcd_count &&
+        memcmp(before.etcd_hosts, up->shape.etcd_hosts,
+               sizeof(before.etcd_hosts)) == 0)
+        return 0;
+    if (up_find_etcd(up, &up->shape) != 0)
+        return -1;
+    puts("etcd moves: all servers are started anew");
+    if (drop_idle_hosts(up) != 0)
+        return -1;
+    renew_deadline(up);
+    if (hosts_write(up->root, &up->hosts) != 0 || up_stop_all(up) != 0 ||
+        up_write_ports(up, true) != 0)
+        return -1;
+    renew_deadline(up);
+    return up_start(up);
+}
+
+/* Only the map in etcd shows that a host has nothing. */
+int up_shrink(struct up *up)
+{
+    int rc = -1;
+
+    for (unsigned i = 0; i < PULLS && rc != 0; i++)
+        rc = copies_pull_map(up->root);
+    if (rc != 0 || up_read_shape(up) != 0) {
+        tool_error("etcd", "does not tell the map; give the command again");
+        return -1;
+    }
+    if (drop_idle_hosts(up) != 0)
+        return -1;
+    renew_deadline(up);
+    return up->hosts.count > 0 ? hosts_write(up->root, &up->hosts) : 0;
+}

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A stopped cluster of `capstan up` gets more targets: etcd tells the map, the
+ * hosts make the directories, and the cluster file names them.
+ *
+ * Possible failure modes are: etcd or a host does not answer, or no disk is fit.
+ * The cluster then has its old targets.
+ */
+#include "tools/deploy/up.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "tools/deploy/agents.h"
+#include "tools/tool.h"
+
+int up_plan_targets(const struct cluster *cluster,
+                    const struct cluster_growth *growth,
+                    struct cluster **next_out)
+{
+    char error[CLUSTER_TEXT_MAX], *text = NULL;
+    int rc = cluster_grow(cluster, growth, &text, error);
+
+    if (rc == 0 && text == NULL) {
+        printf("the cluster has %u targets already\n", cluster->ntargets);
+        return 0;
+    }
+    if (rc == 0)
+        rc = cluster_parse(text, strlen(text), "the grown map", next_out, error);
+    free(text);
+    if (rc != 0) {
+        tool_error("target add", "%s", error);
+        return -1;
+    }
+    for (unsigned i = cluster->ntargets; i < (*next_out)->ntargets; i++) {
+        const struct cluster_target *target = (*next_out)->targets[i];
+
+        printf("target %u: server %s, %s\n", target->id, target->server->name,
+               target->directory);
+    }
+    fflush(stdout);
+    return 0;
+}
+
+static unsigned host_of(const struct up *up, const struct cluster_target *target)
+{
+    return hosts_of_server(&up->hosts,
+                           (unsigned)strtoul(target->server->name + 1, NULL, 10));
+}
+
+static void write_script(const struct up *up, const struct cluster *next,
+                         unsigned first, unsigned host, FILE *script)
+{
+    for (unsigned i = first; i < next->ntargets; i++) {
+        if (host_of(up, next->targets[i]) != host)
+            continue;
+        fputs("d=", script);
+        agent_quote(script, next->targets[i]->directory);
+        fputs("; test -d \"$d\" || mkdir -- \"$d\" || exit\n", script);
+    }
+    fputs("echo '" AGENTS_VERDICT "made'\n", script);
+}
+
+/* All hosts must answer: one that keeps the old targets would serve nobody. */
+static int make_on_hosts(struct up *up, const struct cluster *next,
+                         unsigned first)
+{
+    struct agent *agents = calloc(up->hosts.count, sizeof(*agents));
+    unsigned n = 0;
+    int rc = -1;
+
+    for (; agents != NULL && n < up->hosts.count; n++) {
+        if (agent_init(&agents[n], up->hosts.list[n].name) != 0)
+            break;
+        write_script(up, next, first, n, agents[n].script);
+    }
+    if (n == up->hosts.count)
+        rc = agents_run(hosts_agent(&up->hosts), agents, n,
+                        tool_now_ns() + up->wait_ns, "hosts have made room",
+                        false);
+    while (n > 0)
+        agent_fini(&agents[--n]);
+    free(agents);
+    return rc;
+}
+
+/* Only the last name of each: a disk may have to be mounted above it. */
+static int make_directories(struct up *up, const struct cluster *next,
+                            unsigned first)
+{
+    if (up->hosts.count > 0)
+        return make_on_hosts(up, next, first);
+    for (unsigned i = first; i < next->ntargets; i++)
+        if (mkdir(next->targets[i]->directory, 0777) != 0 && errno != EEXIST) {
+            tool_error(next->targets[i]->directory, "cannot make directory: %m");
+            return -1;
+        }
+    return 0;
+}
+
+static int grow_file(struct up *up, const struct cluster_growth *growth)
+{
+    char path[PATH_MAX], error[CLUSTER_TEXT_MAX];
+    struct cluster *cluster = NULL, *next = NULL;
+    int rc;
+
+    tool_path(path, "%s/cluster.yaml", up->root);
+    if (cluster_load(path, &cluster, error) != 0) {
+        tool_error("map", "%s", error);
+        return -1;
+    }
+    rc = up_plan_targets(cluster, growth, &next);
+    if (next != NULL)
+        rc = make_directories(up, next, cluster->ntargets) == 0
+                 ? local_map_keep(up->root, next->version, next->text)
+                 : -1;
+    cluster_destroy(&next);
+    cluster_destroy(&cluster);
+    return rc;
+}
+
+int up_add_targets(struct up *up, const struct wish *wish)
+{
+    if (wish->growth.total == 0)
+        return 0;
+    if (up_renumber(up) != 0 || grow_file(up, &wish->growth) != 0)
+        return -1;
+    up->deadline_ns = tool_now_ns() + up->wait_ns;
+    return up_read_shape(up);
+}

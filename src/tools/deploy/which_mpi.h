@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Which MPI does the user have? Found by its files, without running any of them.
+ *
+ * Units    none.
+ * Threads  any.
+ * Failure  false; nothing is said.
+ */
+#ifndef CAPSTAN_TOOLS_DEPLOY_WHICH_MPI_H
+#define CAPSTAN_TOOLS_DEPLOY_WHICH_MPI_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+struct which_mpi {
+    char library[PATH_MAX]; /* without symbolic links */
+    char wrapper[PATH_MAX]; /* where its mpicc would be */
+    char name[64];          /* as configure has it: libmpich.so.12 is mpich12 */
+};
+
+/**
+ * @param wanted  NULL: the first on PATH. Else a launcher or a compiler wrapper, the
+ *                directory that an MPI is installed in, or how Debian's launchers
+ *                end: mpich, openmpi.
+ */
+bool which_mpi(const char *wanted, struct which_mpi *mpi_out);
+
+#endif

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the options of `capstan up` ask for, and whether the cluster that is
+ * there is that.
+ *
+ * Units    bytes, seconds.
+ * Threads  one.
+ * Failure  said on stderr.
+ */
+#ifndef CAPSTAN_TOOLS_WISH_H
+#define CAPSTAN_TOOLS_WISH_H
+
+#include "map/cluster.h"
+#include "tools/deploy/hosts.h"
+
+/* 0 and NULL: as it is, or the default. */
+struct wish {
+    const char *root;
+    const char *provider;
+    const char *rdma; /* "on" or "off" */
+    const char *auth;
+    const char *hosts;
+    const char *agent;
+    const char *etcd_hosts;
+    const char *added; /* `server add`: a host, or on this machine a server */
+    bool needs_etcd;   /* `server`: copies are about to move */
+    bool has_shrunk;   /* `server remove`: hosts may be idle now */
+    struct cluster_growth growth; /* `target add`; total 0: none */
+    uint64_t servers; /* of this machine */
+    uint64_t servers_each;
+    uint64_t targets;
+    uint64_t copies;
+    uint64_t stripe_size;
+    uint64_t wait_sec;
+};
+
+/** Look at the options alone. @return TOOL_OK or TOOL_USAGE. */
+int wish_check(const struct wish *wish);
+
+/**
+ * Find out on which hosts the cluster is, or will be: those that it has, that
+ * --hosts names, or of the Slurm job. An old cluster gets more in up_grow().
+ *
+ * @param there      the cluster below the root; NULL: there is none.
+ * @param hosts_out  all zero, and stays so for a cluster of this machine.
+ * @return 0 or -1.
+ */
+int wish_hosts(const struct wish *wish, const char *root,
+               const struct local_shape *there, struct hosts *hosts_out);
+
+/** Put --etcd-hosts into the shape, if it is given. @return 0 or -1. */
+int wish_etcd(const struct wish *wish, struct local_shape *shape);
+
+/** Choose the shape of a new cluster. @return 0 or -1. */
+int wish_shape(const struct wish *wish, const struct hosts *hosts,
+               struct local_shape *shape_out);
+
+/** Compare an existing cluster with the options. @return 0, or -1: it differs.
+ */
+int wish_compare(const struct wish *wish, const char *root,
+                 const struct local_shape *shape);
+
+#endif
