@@ -66,6 +66,16 @@ static int usage(const struct tool_command *command)
     return TOOL_USAGE;
 }
 
+/* The part of `factor` that these decimals stand for, rounded down. */
+static uint64_t fraction_of(uint64_t factor, const char *digits, size_t count)
+{
+    uint64_t part = 0;
+
+    while (count-- > 0)
+        part = (part + factor * (uint64_t)(digits[count] - '0')) / 10;
+    return part;
+}
+
 static int read_size(const struct option_row *row, const char *text)
 {
     static const uint64_t sizes[] = {1 << 10, 1 << 10,    1 << 20,
@@ -73,29 +83,35 @@ static int read_size(const struct option_row *row, const char *text)
     static const uint64_t ages[] = {1, 60, 3600, 86400};
     const char *units = row->kind == OPTION_AGE ? "smhd" : "kKMGTP";
     char *end;
-    const char *unit;
-    uint64_t value, factor = 1;
+    const char *unit, *digits;
+    uint64_t value, part, factor = 1;
+    size_t decimals;
 
     errno = 0;
     value = strtoull(text, &end, 10);
+    digits = end + (*end == '.');
+    decimals = *end == '.' ? strspn(digits, "0123456789") : 0;
+    end += decimals > 0 ? decimals + 1 : 0;
     unit = *end != '\0' ? strchr(units, *end) : NULL;
     if (unit != NULL) {
         factor = (row->kind == OPTION_AGE ? ages : sizes)[unit - units];
         end++;
     }
-    if (*text < '0' || *text > '9' || *end != '\0') {
-        fprintf(stderr, "capstan: --%s: '%s' is not a number\n", row->name,
-                text);
+    if (*text < '0' || *text > '9' || *end != '\0' ||
+        (decimals > 0 && unit == NULL)) {
+        fprintf(stderr, "capstan: --%s: '%s' is not a number%s\n", row->name,
+                text, decimals > 0 && *end == '\0' ? " without a fraction" : "");
         return TOOL_USAGE;
     }
-    if (errno != 0 || value > UINT64_MAX / factor ||
-        value * factor < row->min || value * factor > row->max) {
+    part = fraction_of(factor, digits, decimals);
+    if (errno != 0 || value > (UINT64_MAX - part) / factor ||
+        value * factor + part < row->min || value * factor + part > row->max) {
         fprintf(stderr, "capstan: --%s: %s is out of range (%llu to %llu)\n",
                 row->name, text, (unsigned long long)row->min,
                 (unsigned long long)row->max);
         return TOOL_USAGE;
     }
-    *(uint64_t *)row->value = value * factor;
+    *(uint64_t *)row->value = value * factor + part;
     return OPTIONS_RUN;
 }
 
@@ -114,6 +130,11 @@ static int apply(const struct option_row *row, const char *text)
     case OPTION_SIZE:
     case OPTION_AGE:
         return read_size(row, text);
+    case OPTION_EACH: {
+        struct option_each *each = row->value;
+
+        return each->take(each, row->name, text) == 0 ? OPTIONS_RUN : TOOL_USAGE;
+    }
     }
     return TOOL_USAGE;
 }

@@ -5,6 +5,7 @@
  *
  * Units    OPTION_SIZE takes a number with an optional k, M, G, T or P (powers
  *          of 1024). OPTION_AGE takes seconds, or a number with s, m, h or d.
+ *          A number with a unit may have a fraction: 1.5G.
  * Threads  one (getopt_long is).
  * Failure  a wrong command line is explained on stderr.
  */
@@ -20,7 +21,13 @@ enum option_kind {
     OPTION_COUNT, /* value: unsigned *, how often it was given */
     OPTION_TEXT, /* value: const char ** */
     OPTION_SIZE, /* value: uint64_t *, within min .. max */
-    OPTION_AGE   /* the same */
+    OPTION_AGE,  /* the same */
+    OPTION_EACH  /* value: struct option_each *; may be given many times */
+};
+
+struct option_each {
+    /** @param name  of the row. @return 0, or -1 (said). */
+    int (*take)(struct option_each *each, const char *name, const char *text);
 };
 
 #define OPTION_AGE_MAX (36500 * (uint64_t)86400)
@@ -36,7 +43,7 @@ struct option_row {
     uint64_t max;
 };
 
-#define OPTIONS_MAX 20
+#define OPTIONS_MAX 32
 #define OPTIONS_END                                                            \
     {                                                                          \
         0, NULL, NULL, NULL, OPTION_FLAG, NULL, 0, 0                           \

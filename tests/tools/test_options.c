@@ -59,6 +59,10 @@ static void test_sizes_are_read_whole_and_held_to_their_range(void)
                                       "1x",
                                       "-1",
                                       "1kk",
+                                      "4096.5",
+                                      "5.k",
+                                      ".5M",
+                                      "1.1G",
                                       "4095",
                                       "2G",
                                       " 4096",
@@ -73,6 +77,10 @@ static void test_sizes_are_read_whole_and_held_to_their_range(void)
     CU_ASSERT_EQUAL(size, 4096);
     CU_ASSERT_EQUAL(parse(&first, "--size", "2M", "p", NULL), OPTIONS_RUN);
     CU_ASSERT_EQUAL(size, 2u << 20);
+    CU_ASSERT_EQUAL(parse(&first, "--size", "1.5M", "p", NULL), OPTIONS_RUN);
+    CU_ASSERT_EQUAL(size, 3u << 19);
+    CU_ASSERT_EQUAL(parse(&first, "--size", "0.1G", "p", NULL), OPTIONS_RUN);
+    CU_ASSERT_EQUAL(size, 107374182);
 }
 
 static void test_ages_have_units_of_their_own(void)

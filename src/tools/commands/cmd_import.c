@@ -95,10 +95,32 @@ static int import_file(struct sync *sync, struct capstan_session *session,
     return 0;
 }
 
+/* An import deletes only the files that it has made, under their own names. */
+static int may_delete(struct sync *sync, const struct item *there)
+{
+    struct capstan_tier_stat st;
+    int rc;
+
+    if (there->entry.type != REPO_FILE)
+        return 0;
+    rc = capstan_tier_stat(sync->session, there->entry.ino, &st);
+    if (rc == -EACCES || rc == -ENOENT || rc == -ESTALE)
+        return 0;
+    if (rc != 0) {
+        repo_fail(sync->to, rc, there->entry.key, "%s",
+                  capstan_session_error(sync->session));
+        return sync_fail(sync, sync->to);
+    }
+    return st.has_origin && !st.origin.is_archive &&
+           strcmp(st.origin.repository, sync->options.source) == 0 &&
+           strcmp(st.origin.key, there->entry.key) == 0;
+}
+
 int cmd_import(const struct tool_command *command, int argc, char **argv)
 {
-    struct sync sync = {.options.jobs = JOBS,
+    struct sync sync = {.options = SYNC_OPTIONS_INIT(JOBS),
                         .import = import_file,
+                        .may_delete = may_delete,
                         .lock = PTHREAD_MUTEX_INITIALIZER};
     struct sync_options *options = &sync.options;
     struct mover_options mover = {.jobs = 0};
@@ -109,6 +131,7 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
          OPTION_FLAG, &options->is_dry, 0, 0},
         {0, "delete", NULL, "delete imported files that left REPOSITORY",
          OPTION_FLAG, &options->is_deleting, 0, 0},
+        SYNC_SELECTION_OPTIONS(options),
         {'j', "jobs", "N", "names to make at once (16)", OPTION_SIZE,
          &options->jobs, 1, CREW_JOBS_MAX},
         {0, "json", NULL, "print the summary for programs", OPTION_FLAG,

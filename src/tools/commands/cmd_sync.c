@@ -111,11 +111,12 @@ int sync_command(struct sync *sync, int ready_fd)
     const struct sync_options *options = &sync->options;
     const struct repo_options how = {options->is_anonymous, tool_interrupted};
     bool is_export = options->is_from_cluster;
-    struct repo *outside, *inside = NULL;
+    struct repo *given = sync->from, *outside = given, *inside = NULL;
     int rc;
 
-    outside = origin_open(is_export ? options->destination : options->source,
-                          &how, NULL);
+    if (outside == NULL)
+        outside = origin_open(is_export ? options->destination : options->source,
+                              &how, NULL);
     if (outside == NULL)
         return TOOL_FAILED;
     rc = tool_session_open(&options->place, &sync->session);
@@ -131,14 +132,15 @@ int sync_command(struct sync *sync, int ready_fd)
         rc = inside != NULL ? run_opened(sync, ready_fd) : TOOL_FAILED;
     }
     repo_close(inside);
-    repo_close(outside);
+    if (given == NULL)
+        repo_close(outside);
     capstan_session_close(&sync->session);
     return rc;
 }
 
 int cmd_sync(const struct tool_command *command, int argc, char **argv)
 {
-    struct sync sync = {.options.jobs = JOBS,
+    struct sync sync = {.options = SYNC_OPTIONS_INIT(JOBS),
                         .lock = PTHREAD_MUTEX_INITIALIZER};
     struct sync_options *options = &sync.options;
     const char *share = NULL;
@@ -147,6 +149,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          OPTION_FLAG, &options->is_dry, 0, 0},
         {0, "delete", NULL, "delete from DEST what SOURCE does not have",
          OPTION_FLAG, &options->is_deleting, 0, 0},
+        SYNC_SELECTION_OPTIONS(options),
         {0, "verify", NULL,
          "read copies back, and compare files that look the same", OPTION_FLAG,
          &options->is_verifying, 0, 0},

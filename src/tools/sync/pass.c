@@ -14,8 +14,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <capstan/tier.h>
-
 #include "base/crc32c.h"
 #include "tools/show.h"
 #include "tools/sync/sync.h"
@@ -127,28 +125,12 @@ static int remove_now(struct sync *sync, struct item *item)
     return 0;
 }
 
-/* An import deletes only the files that it has made, under their own names.
- * @return 1, 0, or -1 (said). */
+/* @return 1, 0, or -1 (said). */
 static int may_delete(struct sync *sync, const struct item *there)
 {
-    struct capstan_tier_stat st;
-    int rc;
-
     if (sync->import == NULL || there->entry.type == REPO_DIRECTORY)
         return 1;
-    if (there->entry.type != REPO_FILE)
-        return 0;
-    rc = capstan_tier_stat(sync->session, there->entry.ino, &st);
-    if (rc == -EACCES || rc == -ENOENT || rc == -ESTALE)
-        return 0;
-    if (rc != 0) {
-        repo_fail(sync->to, rc, there->entry.key, "%s",
-                  capstan_session_error(sync->session));
-        return sync_fail(sync, sync->to);
-    }
-    return st.has_origin && !st.origin.is_archive &&
-           strcmp(st.origin.repository, sync->options.source) == 0 &&
-           strcmp(st.origin.key, there->entry.key) == 0;
+    return sync->may_delete(sync, there);
 }
 
 /* Of an item that is in the way. @return 0 or -1. */

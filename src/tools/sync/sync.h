@@ -16,6 +16,7 @@
 #include "tools/json.h"
 #include "tools/progress.h"
 #include "tools/sync/inventory.h"
+#include "tools/sync/patterns.h"
 #include "tools/trees/workers.h"
 
 struct sync_options {
@@ -23,10 +24,30 @@ struct sync_options {
     const char *source, *destination; /* as typed */
     const char *hosts, *agent;
     uint64_t jobs;
+    uint64_t delete_max; /* UINT64_MAX: no limit */
+    struct patterns patterns;
     unsigned share, shares; /* this host's part of --hosts; 0 shares: all */
     bool is_from_cluster;
     bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
+    bool is_following;
 };
+
+#define SYNC_OPTIONS_INIT(jobs_)                                               \
+    {                                                                          \
+        .jobs = (jobs_), .delete_max = UINT64_MAX,                             \
+        .patterns.option.take = patterns_take                                  \
+    }
+
+/** Rows for an options table: what sync and import have in common. */
+#define SYNC_SELECTION_OPTIONS(options)                                        \
+    {0, "include", "PATTERN", "take only the files that match", OPTION_EACH,   \
+     &(options)->patterns.option, 0, 0},                                       \
+    {0, "exclude", "PATTERN", "neither take nor delete what matches",          \
+     OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
+    {0, "max-delete", "N", "delete nothing if more than N files would go",     \
+     OPTION_SIZE, &(options)->delete_max, 0, INT64_MAX},                       \
+    {'L', "copy-links", NULL, "take what symbolic links lead to", OPTION_FLAG, \
+     &(options)->is_following, 0, 0}
 
 struct sync_counts {
     uint64_t copied, bytes, unchanged, deleted, skipped, failed;
@@ -53,8 +74,11 @@ typedef int sync_import_fn(struct sync *sync, struct capstan_session *session,
 struct sync {
     struct sync_options options;
     sync_import_fn *import; /* NULL: files are copied */
+    /** With `import`: may --delete take this file of the destination?
+     *  @return 1, 0, or -1 (said). */
+    int (*may_delete)(struct sync *sync, const struct item *there);
     struct capstan_session *session;
-    struct repo *from, *to;
+    struct repo *from, *to; /* a `from` that is set beforehand is borrowed */
     struct sync_origins origins;
     struct progress progress;
     pthread_mutex_t lock; /* over the rest */
