@@ -19,6 +19,7 @@
 
 #define TEMPORARY ".capstan-sync-"
 #define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
+#define HEX "0123456789abcdef"
 #define CHUNK_MIN (8u << 20)
 #define CHUNKS_MAX 10000
 
@@ -104,6 +105,27 @@ static const char *last_name(const char *key)
     return slash != NULL ? slash + 1 : key;
 }
 
+/* An archive's objects are CLUSTER/PATH.INODE, in 16 and at least 13 digits.
+ * @return what follows CLUSTER, or NULL. */
+static const char *behind_cluster(const char *path)
+{
+    for (size_t len; *path != '\0'; path += len + (path[len] == '/'))
+        if ((len = strcspn(path, "/")) == 16 && strspn(path, HEX) == 16)
+            return path + len;
+    return NULL;
+}
+
+bool repo_key_is_archive(const char *path)
+{
+    const char *rest = behind_cluster(path);
+    const char *dot = rest != NULL ? strrchr(rest, '.') : NULL;
+
+    return rest != NULL &&
+           (strstr(rest, "/" REPO_MANIFESTS) != NULL ||
+            (dot != NULL && strspn(dot + 1, HEX) >= 13 &&
+             dot[1 + strspn(dot + 1, HEX "-")] == '\0'));
+}
+
 static uint32_t host_number(void)
 {
     char name[HOST_NAME_MAX + 1] = "";
@@ -151,6 +173,7 @@ void repo_init(struct repo *repo, const struct repo_ops *ops, const char *top,
     while (len > 0 && top[len - 1] == '/')
         len--;
     repo->ops = ops;
+    repo->written = "";
     repo->is_stopped = is_stopped;
     memcpy(repo->top, top, len);
     repo->top[len] = '\0';

@@ -25,6 +25,7 @@
 
 #define REPO_ERROR_MAX (PATH_MAX + 512)
 #define REPO_S3 "s3://"
+#define REPO_MANIFESTS ".capstan-archive" /* see tools/tier/manifest.h */
 
 enum repo_type { REPO_DIRECTORY, REPO_FILE, REPO_SYMLINK, REPO_SPECIAL };
 
@@ -36,6 +37,10 @@ struct repo_entry {
     uint64_t size;
     uint64_t ino;
     int64_t mtime_ns;
+    bool is_cold; /* in a storage class that has to be restored for a read */
+    /* For write(). NULL: replace whatever has the name; "": only if it is free;
+     * else only the object with this ETag. Not every S3 server checks that. */
+    const char *if_match;
 };
 
 struct repo;
@@ -57,11 +62,12 @@ struct repo_ops {
     int (*stat)(struct repo *repo, struct repo_entry *entry);
     /** Read exactly `length` bytes; sets the entry's time as stat() does.
      *  @return -ESTALE: the file is no longer the one that the entry describes.
-     */
+     *          -ENOMEDIUM: it is cold, and not restored. */
     int (*read)(struct repo *repo, struct repo_entry *entry, uint64_t offset,
                 void *bytes, size_t length);
     /** Write a chunk. The last one makes the file durable and gives it its
-     *  name, mode and time. After any failure, call abort(). */
+     *  name, mode and time. After any failure, call abort().
+     *  @return -EEXIST: entry->if_match does not hold. */
     int (*write)(struct repo *repo, const struct repo_entry *entry,
                  uint64_t offset, const void *bytes, size_t length);
     /** Drop the file that is being written, if any. Keeps `error`. */
@@ -79,6 +85,7 @@ struct repo {
     char top[PATH_MAX]; /* without a slash at its end */
     char error[REPO_ERROR_MAX];
     int code; /* of that error */
+    const char *written; /* ETag of the last object that write() made, or "" */
     repo_stopped_fn *is_stopped; /* may be NULL */
     void *buffer;                /* of repo_stream() */
     size_t buffer_size;
@@ -87,9 +94,19 @@ struct repo {
     void *pass_over_ctx;
 };
 
+struct repo_s3_options {
+    bool is_requester_paying;
+    const char *sse;     /* "AES256", "aws:kms", ...; NULL: as the bucket says */
+    const char *kms_key; /* may be NULL; implies "aws:kms" */
+};
+
 struct repo_options {
     bool is_anonymous;           /* S3: sign nothing */
     repo_stopped_fn *is_stopped; /* may be NULL */
+    struct repo_s3_options s3;   /* its texts are borrowed */
+    /* S3: give up on a silent store after so long, unless the number of attempts
+     * is configured. 0: after all attempts. */
+    unsigned patience_sec;
 };
 
 /** Open s3://BUCKET/PREFIX, which is not asked yet.
@@ -100,6 +117,10 @@ struct repo *repo_s3_open(const char *url, const struct repo_options *options,
 
 /** @return a handle to be closed before `repo`, or NULL without memory. */
 struct repo *repo_s3_clone(const struct repo *repo);
+
+/** The endpoint that AWS's variables and files name now; "AWS" for its own.
+ *  @return false if they cannot be read. */
+bool repo_s3_store(char *store_out, size_t room);
 
 /** NULL is allowed. */
 void repo_close(struct repo *repo);
@@ -124,6 +145,10 @@ int repo_verify(struct repo *repo, struct repo_entry *entry, uint64_t size,
                 uint32_t crc);
 
 bool repo_key_is_valid(const char *key);
+
+/** Does this path name an object or a manifest of an archive? Give TOP/KEY
+ *  where the top may lie inside one. */
+bool repo_key_is_archive(const char *path);
 
 /** Is this the name of a file that write() has not finished? */
 bool repo_is_temporary(const char *key);

@@ -27,6 +27,7 @@ struct s3 {
     struct s3_config *own_config; /* NULL in a clone */
     char prefix[S3_KEY_MAX + 2];  /* "" or with a slash at its end */
     char etag[S3_ETAG_MAX];       /* of the last stat() */
+    char written[S3_ETAG_MAX];
     char upload_key[S3_KEY_MAX + 1];
     char upload_id[3 * ID_MAX]; /* encoded; "": no upload */
     char *parts;                /* the XML that completes it */
@@ -60,23 +61,74 @@ static int64_t stamp_of(time_t seconds, long ns)
     return clock_stamp(&(struct timespec){seconds, ns});
 }
 
+/* An empty object, which marks a directory if keys below its name follow. */
+struct held {
+    struct repo_entry entry;
+    size_t len; /* of its key, which begins the lister's last one */
+    char etag[S3_ETAG_MAX];
+};
+
 struct lister {
     struct s3 *s3;
     repo_found_fn *found;
     void *ctx;
     char last[S3_KEY_MAX + 8]; /* the key before */
     bool is_any;
+    struct held *held;
+    size_t nheld, room;
 };
+
+static bool is_cold(const char *storage_class)
+{
+    return strcmp(storage_class, "GLACIER") == 0 ||
+           strcmp(storage_class, "DEEP_ARCHIVE") == 0;
+}
+
+static int hold(struct lister *lister, const struct repo_entry *entry)
+{
+    struct held *held;
+
+    if (mem_reserve(&lister->held, &lister->room, lister->nheld + 1,
+                    sizeof(*held)) != 0)
+        return repo_fail(&lister->s3->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+    held = &lister->held[lister->nheld++];
+    *held = (struct held){.entry = *entry, .len = strlen(entry->key)};
+    snprintf(held->etag, sizeof(held->etag), "%s", entry->text);
+    return 0;
+}
+
+/* Decide on the held objects, by the next key. Keys come sorted: "a", "a.b",
+ * "a/b", "ab". */
+static int settle(struct lister *lister, const char *next)
+{
+    char key[sizeof(lister->last)];
+    int rc = 0;
+
+    for (; rc == 0 && lister->nheld > 0; lister->nheld--) {
+        struct held *held = &lister->held[lister->nheld - 1];
+        bool is_prefix = strncmp(next, lister->last, held->len) == 0;
+
+        if (is_prefix && (unsigned char)next[held->len] < '/')
+            break;
+        snprintf(key, sizeof(key), "%.*s", (int)held->len, lister->last);
+        held->entry.key = key;
+        held->entry.text = held->etag;
+        if (!is_prefix || next[held->len] != '/')
+            rc = lister->found(lister->ctx, &held->entry);
+    }
+    return rc;
+}
 
 /* A key that ends in a slash only stands for a directory. */
 static int list_object(struct lister *lister, struct s3_xml xml)
 {
     char whole[S3_KEY_MAX + 8], etag[S3_ETAG_MAX], size[32], modified[48];
+    char storage_class[40];
     size_t prefix_len = strlen(lister->s3->prefix);
     char *key = whole + prefix_len;
     struct repo_entry entry = {
         .key = key, .text = "", .type = REPO_DIRECTORY, .mode = 0777};
-    int rc = 0;
+    int rc;
 
     if (!s3_xml_text(xml, "Key", whole, sizeof(whole)) ||
         !s3_xml_text(xml, "Size", size, sizeof(size)) ||
@@ -85,7 +137,9 @@ static int list_object(struct lister *lister, struct s3_xml xml)
         return malformed(lister->s3, "");
     s3_xml_text(xml, "ETag", etag, sizeof(etag));
     etag[strcspn(etag, "\r\n")] = '\0';
+    s3_xml_text(xml, "StorageClass", storage_class, sizeof(storage_class));
     lister->is_any = true;
+    rc = settle(lister, key);
     for (char *end = key; rc == 0 && (end = strchr(end, '/')) != NULL; end++) {
         if (strncmp(key, lister->last, (size_t)(end - key) + 1) == 0)
             continue;
@@ -101,11 +155,13 @@ static int list_object(struct lister *lister, struct s3_xml xml)
                             .type = REPO_FILE,
                             .mode = 0666,
                             .size = strtoull(size, NULL, 10),
-                            .mtime_ns = stamp_of(s3_parse_time(modified), 0)};
+                            .mtime_ns = stamp_of(s3_parse_time(modified), 0),
+                            .is_cold = is_cold(storage_class)};
     if (rc != 0 ||
         (entry.size == 0 && (*key == '\0' || key[strlen(key) - 1] == '/')))
         return rc;
-    return lister->found(lister->ctx, &entry);
+    return entry.size == 0 ? hold(lister, &entry)
+                           : lister->found(lister->ctx, &entry);
 }
 
 /* @param token  of this page, then of the next; "": the first, and none. */
@@ -153,6 +209,9 @@ static int s3_list(struct repo *repo, repo_found_fn *found, void *ctx)
         rc = ++pages > PAGES_MAX ? malformed(lister.s3, "")
                                  : list_page(&lister, token);
     while (rc == 0 && *token != '\0');
+    if (rc == 0)
+        rc = settle(&lister, "");
+    free(lister.held);
     if (rc == 0 && !lister.is_any)
         return repo_fail(repo, -ENOENT, "", "no object has this prefix");
     return rc;
@@ -189,7 +248,9 @@ static int s3_stat(struct repo *repo, struct repo_entry *entry)
                                  .type = REPO_FILE,
                                  .mode = 0666,
                                  .size = reply->content_length,
-                                 .mtime_ns = time_of(reply)};
+                                 .mtime_ns = time_of(reply),
+                                 .is_cold = is_cold(reply->storage_class) ||
+                                            *reply->archive_status != '\0'};
     return 0;
 }
 
@@ -270,7 +331,7 @@ static int put_part(struct s3 *s3, uint64_t number, const void *bytes,
     return add_xml(s3, xml);
 }
 
-static int end_upload(struct s3 *s3)
+static int end_upload(struct s3 *s3, const char *if_match)
 {
     int rc = add_xml(s3, "</CompleteMultipartUpload>");
     char query[S3_QUERY_MAX];
@@ -281,6 +342,7 @@ static int end_upload(struct s3 *s3)
         rc = call(s3, (struct s3_request){.method = "POST",
                                           .key = s3->upload_key,
                                           .query = query,
+                                          .etag = if_match,
                                           .body = s3->parts,
                                           .length = s3->parts_len});
     if (rc != 0)
@@ -288,7 +350,37 @@ static int end_upload(struct s3 *s3)
     xml = s3_reply_xml(&s3->connection);
     if (!s3_xml_next(&xml, "CompleteMultipartUploadResult", &inside))
         return malformed(s3, s3->upload_key);
+    s3_xml_text(inside, "ETag", s3->written, sizeof(s3->written));
     s3->upload_id[0] = '\0';
+    return 0;
+}
+
+static int put_whole(struct s3 *s3, const struct repo_entry *entry,
+                     const char *mtime, const void *bytes)
+{
+    int rc = call(s3, (struct s3_request){.method = "PUT",
+                                          .key = entry->key,
+                                          .etag = entry->if_match,
+                                          .mtime = mtime,
+                                          .body = bytes,
+                                          .length = entry->size});
+
+    if (rc == 0)
+        memcpy(s3->written, s3->connection.reply.etag, sizeof(s3->written));
+    return rc;
+}
+
+/* An attempt whose reply was lost may have made the object that is in the way. */
+static int condition_failed(struct s3 *s3, const struct repo_entry *entry)
+{
+    struct repo_entry now = {.key = entry->key};
+
+    if (!s3->connection.was_repeated || s3_stat(&s3->repo, &now) != 0 ||
+        now.size != entry->size || now.mtime_ns != entry->mtime_ns)
+        return repo_fail(&s3->repo, -EEXIST, entry->key,
+                         "was changed by somebody else meanwhile, and is left "
+                         "alone");
+    memcpy(s3->written, s3->etag, sizeof(s3->written));
     return 0;
 }
 
@@ -302,18 +394,18 @@ static int s3_write(struct repo *repo, const struct repo_entry *entry,
 
     snprintf(mtime, sizeof(mtime), "%lld.%09ld", (long long)time.tv_sec,
              time.tv_nsec);
-    if (length == entry->size)
-        return call(s3, (struct s3_request){.method = "PUT",
-                                            .key = entry->key,
-                                            .mtime = mtime,
-                                            .body = bytes,
-                                            .length = length});
-    if (offset == 0)
+    if (length < entry->size && offset == 0)
         rc = begin_upload(s3, entry->key, mtime);
-    if (rc == 0)
+    if (length < entry->size && rc == 0)
         rc = put_part(s3, offset / repo_chunk_size(entry->size) + 1, bytes,
                       length);
-    return rc == 0 && offset + length == entry->size ? end_upload(s3) : rc;
+    if (rc != 0 || offset + length < entry->size)
+        return rc;
+    rc = length == entry->size ? put_whole(s3, entry, mtime, bytes)
+                               : end_upload(s3, entry->if_match);
+    return entry->if_match != NULL && (rc == -ESTALE || rc == -ENOENT)
+               ? condition_failed(s3, entry)
+               : rc;
 }
 
 static void s3_abort(struct repo *repo)
@@ -351,7 +443,8 @@ struct repo *repo_s3_clone(const struct repo *repo)
     repo_init(&s3->repo, repo->ops, repo->top, repo->is_stopped);
     memcpy(s3->prefix, from->prefix, sizeof(s3->prefix));
     s3->connection.config = from->connection.config;
-    s3->connection.is_stopped = from->connection.is_stopped;
+    s3->repo.written = s3->written;
+    s3->connection.options = from->connection.options;
     memcpy(s3->connection.origin, from->connection.origin,
            sizeof(s3->connection.origin));
     memcpy(s3->connection.base, from->connection.base,
@@ -379,8 +472,15 @@ static const struct repo_ops ops = {.is_flat = true,
                                     .remove = s3_remove,
                                     .close = s3_close};
 
+/* It goes into a header. NULL is allowed. */
+static bool is_word(const char *text)
+{
+    return text == NULL || (*text != '\0' && strpbrk(text, " \t\r\n") == NULL);
+}
+
 static int configure(struct s3 *s3, const char *name, bool is_anonymous)
 {
+    const struct repo_s3_options *options = &s3->connection.options.s3;
     size_t len = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789.-_"
                               "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
     const char *prefix = name + len + (name[len] == '/');
@@ -390,6 +490,10 @@ static int configure(struct s3 *s3, const char *name, bool is_anonymous)
         strlen(prefix) >= S3_KEY_MAX ||
         (*prefix != '\0' && !repo_key_is_valid(prefix))) {
         snprintf(error, S3_TEXT_MAX, "not of the form s3://BUCKET/PREFIX");
+        return -1;
+    }
+    if (!is_word(options->sse) || !is_word(options->kms_key)) {
+        snprintf(error, S3_TEXT_MAX, "--sse and --sse-kms-key-id take one word");
         return -1;
     }
     snprintf(bucket, sizeof(bucket), "%.*s", (int)len, name);
@@ -408,7 +512,8 @@ struct repo *repo_s3_open(const char *url, const struct repo_options *options,
     if (s3 == NULL)
         return NULL;
     repo_init(&s3->repo, &ops, url, options->is_stopped);
-    s3->connection.is_stopped = options->is_stopped;
+    s3->repo.written = s3->written;
+    s3->connection.options = *options;
     s3->connection.config = s3->own_config =
         mem_calloc(1, sizeof(*s3->own_config));
     if (s3->own_config != NULL) {
@@ -420,4 +525,22 @@ struct repo *repo_s3_open(const char *url, const struct repo_options *options,
     }
     s3_close(&s3->repo);
     return NULL;
+}
+
+bool repo_s3_store(char *store_out, size_t room)
+{
+    char error[S3_TEXT_MAX];
+    struct s3_config config;
+    size_t len;
+
+    if (s3_config_read(&config, true, error) != 0 ||
+        strchr(config.endpoint, '@') != NULL)
+        return false;
+    for (len = strlen(config.endpoint); len > 0 && config.endpoint[len - 1] == '/';)
+        config.endpoint[--len] = '\0';
+    snprintf(store_out, room, "%s",
+             len == 0 || strstr(config.endpoint, ".amazonaws.com") != NULL
+                 ? "AWS"
+                 : config.endpoint);
+    return true;
 }

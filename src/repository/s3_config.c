@@ -1,112 +1,155 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files are small, and are read once for each setting. As in botocore, the
- * keys of a profile come from the credentials file, else credential_process,
- * else the config file.
+ * As in botocore, a profile's settings are those of the config file, overlaid
+ * by those of the credentials file. Its keys come from the credentials file,
+ * else credential_process, else the config file.
+ *
+ * Keys are read again when the store refuses them, and those of a process when
+ * half of their time is over. The other settings are read once: a long run
+ * stays with its store.
  */
 #include "repository/s3_config.h"
 
-#include <ctype.h>
 #include <jansson.h>
 #include <limits.h>
-#include <stdint.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#define ATTEMPTS 8
+#include "repository/ini.h"
+
 #define ATTEMPTS_MAX 100
+#define PROCESS_PAUSE_SEC 10 /* between runs that refusals cause */
+#define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
+
+#define FAIL(error, ...) (snprintf(error, S3_TEXT_MAX, __VA_ARGS__), -1)
+
+struct file {
+    struct ini ini;
+    const char *section; /* of the profile; NULL: it has none */
+};
 
 struct profile {
     const char *name;
-    char credentials[PATH_MAX];
-    char config[PATH_MAX];
-    bool is_found;
+    struct file credentials, config;
 };
+
+static const char *unless_empty(const char *text)
+{
+    return text != NULL && *text != '\0' ? text : NULL;
+}
 
 static const char *variable(const char *name)
 {
-    const char *value = name != NULL ? getenv(name) : NULL;
-
-    return value != NULL && *value != '\0' ? value : NULL;
+    return name != NULL ? unless_empty(getenv(name)) : NULL;
 }
 
-static char *trim(char *text)
+/* Replace $NAME and ${NAME}, where that variable is set. */
+static void expand_variables(const char *text, char *path)
 {
-    size_t len = strlen(text);
+    for (size_t used = 0; *text != '\0' && used < PATH_MAX - 1;) {
+        bool is_braced = strncmp(text, "${", 2) == 0;
+        const char *name = text + 1 + is_braced, *value = NULL;
+        size_t len = is_braced ? strcspn(name, "}") : strspn(name, WORD);
+        char word[256];
 
-    while (len > 0 && isspace((unsigned char)text[len - 1]))
-        text[--len] = '\0';
-    return text + strspn(text, " \t");
-}
-
-/* [NAME] in the credentials file; [profile NAME] or [default] in the other. */
-static bool is_section(char *text, const char *name, bool is_config)
-{
-    text[strcspn(text, "]")] = '\0';
-    text = trim(text);
-    if (is_config && strncmp(text, "profile ", 8) == 0)
-        return strcmp(trim(text + 8), name) == 0;
-    return strcmp(text, name) == 0 &&
-           (!is_config || strcmp(name, "default") == 0);
-}
-
-/* Lines that are indented below "name =" belong to that setting, and are left
- * out. `value` is left alone if there is none. */
-static bool find(struct profile *profile, const char *path, const char *name,
-                 char *value, size_t room)
-{
-    bool is_inside = false, is_set = false;
-    size_t line_room = 0, nested = SIZE_MAX;
-    FILE *file = fopen(path, "re");
-    char *line = NULL;
-
-    if (file == NULL)
-        return false;
-    while (getline(&line, &line_room, file) > 0) {
-        char *text = trim(line), *equals = strchr(text, '=');
-
-        if (*text == '[') {
-            is_inside =
-                is_section(text + 1, profile->name, path == profile->config);
-            profile->is_found |= is_inside;
-            nested = SIZE_MAX;
-        } else if (is_inside && equals != NULL && strchr("#;", *text) == NULL &&
-                   (size_t)(text - line) <= nested) {
-            *equals++ = '\0';
-            nested = *equals == '\0' ? (size_t)(text - line) : SIZE_MAX;
-            if (strcasecmp(trim(text), name) == 0 && *equals != '\0')
-                is_set = snprintf(value, room, "%s", trim(equals)) > 0;
-        }
+        snprintf(word, sizeof(word), "%.*s", (int)len, name);
+        if (*text == '$' && (!is_braced || name[len] == '}'))
+            value = getenv(word);
+        used += (size_t)snprintf(path + used, PATH_MAX - used, "%.*s",
+                                 value != NULL ? PATH_MAX : 1,
+                                 value != NULL ? value : text);
+        text = value != NULL ? name + len + is_braced : text + 1;
     }
-    free(line);
-    fclose(file);
-    return is_set;
 }
 
-static bool take(const char *name, char *value, size_t room)
+/* Replace ~ and ~USER. */
+static void expand_home(const char *text, char *path)
 {
-    const char *text = variable(name);
+    size_t len = strcspn(text, "/");
+    const char *home = *text == '~' && len == 1 ? getenv("HOME") : NULL;
+    struct passwd entry, *found = NULL;
+    char user[256], texts[4096];
 
+    snprintf(user, sizeof(user), "%.*s", (int)len, text);
+    if (*text == '~' && len > 1)
+        getpwnam_r(user + 1, &entry, texts, sizeof(texts), &found);
+    else if (*text == '~' && home == NULL)
+        getpwuid_r(getuid(), &entry, texts, sizeof(texts), &found);
+    home = found != NULL ? found->pw_dir : home;
+    snprintf(path, PATH_MAX, "%s%s", home ? home : "", text + (home ? len : 0));
+}
+
+static int read_file(const char *variable_name, const char *otherwise,
+                     struct file *file, char *error)
+{
+    const char *typed = variable(variable_name);
+    char expanded[PATH_MAX] = "", path[PATH_MAX];
+
+    expand_variables(typed != NULL ? typed : otherwise, expanded);
+    expand_home(expanded, path);
+    return ini_read(path, &file->ini, error, S3_TEXT_MAX);
+}
+
+/* botocore prefers AWS_DEFAULT_PROFILE, and version 2 of AWS's command the
+ * other. @param profile  to be closed in any case. */
+static int profile_open(struct profile *profile, char *error)
+{
+    const char *named = variable("AWS_PROFILE");
+    const char *other = variable("AWS_DEFAULT_PROFILE");
+    const char *name = named ? named : other ? other : "default";
+    struct file *credentials = &profile->credentials, *config = &profile->config;
+
+    *profile = (struct profile){.name = name};
+    if (other != NULL && strcmp(name, other) != 0)
+        return FAIL(error, "AWS_PROFILE and AWS_DEFAULT_PROFILE differ, and "
+                           "AWS's tools disagree on which counts; unset one");
+    if (read_file("AWS_CONFIG_FILE", "~/.aws/config", config, error) != 0 ||
+        read_file("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials",
+                  credentials, error) != 0)
+        return -1;
+    credentials->section = ini_section(&credentials->ini, NULL, name);
+    config->section = ini_section(&config->ini, "profile", name);
+    if ((named || other) && !credentials->section && !config->section)
+        return FAIL(error,
+                    "%s: neither the credentials file nor the config file has "
+                    "a profile %.100s",
+                    named ? "AWS_PROFILE" : "AWS_DEFAULT_PROFILE", name);
+    return 0;
+}
+
+static void profile_close(struct profile *profile)
+{
+    ini_fini(&profile->credentials.ini);
+    ini_fini(&profile->config.ini);
+}
+
+static const char *in_file(const struct file *file, const char *name)
+{
+    return ini_value(&file->ini, file->section, name);
+}
+
+/* @param variable_name  may be NULL. @return NULL: none, or an empty one. */
+static const char *setting(const struct profile *profile,
+                           const char *variable_name, const char *name)
+{
+    const char *value = variable(variable_name);
+
+    if (value == NULL)
+        value = in_file(&profile->credentials, name);
+    return unless_empty(value ? value : in_file(&profile->config, name));
+}
+
+static bool is_true(const char *text)
+{
+    return text != NULL && strcasecmp(text, "true") == 0;
+}
+
+static bool take(const char *text, char *value, size_t room)
+{
     return text != NULL && snprintf(value, room, "%s", text) > 0;
-}
-
-static bool setting(struct profile *profile, const char *variable_name,
-                    const char *name, char *value, size_t room)
-{
-    return take(variable_name, value, room) ||
-           find(profile, profile->credentials, name, value, room) ||
-           find(profile, profile->config, name, value, room);
-}
-
-static bool find_keys(struct profile *profile, const char *path,
-                      struct s3_keys *keys)
-{
-    if (!find(profile, path, "aws_access_key_id", keys->id, S3_VALUE_MAX))
-        return false;
-    find(profile, path, "aws_secret_access_key", keys->secret, S3_VALUE_MAX);
-    find(profile, path, "aws_session_token", keys->token, S3_TOKEN_MAX);
-    return true;
 }
 
 time_t s3_parse_time(const char *text)
@@ -120,131 +163,186 @@ time_t s3_parse_time(const char *text)
     return timegm(&tm) - zone.tm_gmtoff;
 }
 
-/* Keys go into headers. */
-static int check_keys(const struct s3_keys *keys, char *error)
+/* Keys go into headers. Any text may be NULL. */
+static int set_keys(struct s3_config *config, const char *id,
+                    const char *secret, const char *token, char *error)
 {
-    if (*keys->id != '\0' && *keys->secret != '\0' &&
-        strpbrk(keys->id, "\r\n") == NULL &&
-        strpbrk(keys->token, "\r\n") == NULL)
-        return 0;
-    snprintf(error, S3_TEXT_MAX,
-             "the credentials lack key id or secret, or hold a line's end");
-    return -1;
+    token = token != NULL ? token : "";
+    if (unless_empty(id) == NULL || unless_empty(secret) == NULL ||
+        strpbrk(id, "\r\n") || strpbrk(secret, "\n") || strpbrk(token, "\r\n"))
+        return FAIL(error, "the credentials lack key id or secret, or hold a "
+                           "line's end");
+    take(id, config->keys.id, S3_VALUE_MAX);
+    take(secret, config->keys.secret, S3_VALUE_MAX);
+    take(token, config->keys.token, S3_TOKEN_MAX);
+    config->renewal = config->expiry = 0;
+    return 0;
 }
 
-/* It runs again when half of the keys' time is over. Its command is not named
- * in errors, for it may hold a secret. */
-static int run_process(struct s3_config *config, char *error)
+static int keys_of_file(struct s3_config *config, const struct file *file,
+                        char *error)
 {
-    const char *id, *secret, *token = NULL, *end = NULL;
-    FILE *output = popen(config->process, "re");
-    json_t *json = output != NULL ? json_loadf(output, 0, NULL) : NULL;
-    int status = output != NULL ? pclose(output) : -1;
-    time_t now = time(NULL);
-    int rc = -1;
+    const char *token = in_file(file, "aws_security_token");
 
-    if (status == 0 && json_unpack(json, "{s:s, s:s}", "AccessKeyId", &id,
-                                   "SecretAccessKey", &secret) == 0) {
-        token = json_string_value(json_object_get(json, "SessionToken"));
-        end = json_string_value(json_object_get(json, "Expiration"));
-        snprintf(config->keys.id, S3_VALUE_MAX, "%s", id);
-        snprintf(config->keys.secret, S3_VALUE_MAX, "%s", secret);
-        snprintf(config->keys.token, S3_TOKEN_MAX, "%s", token ? token : "");
-        config->renewal =
-            end != NULL ? now + (s3_parse_time(end) - now) / 2 : 0;
-        rc = check_keys(&config->keys, error);
-    } else {
-        snprintf(error, S3_TEXT_MAX, "credential_process %s",
-                 status != 0 ? "has failed"
-                             : "printed no JSON with AccessKeyId and "
-                               "SecretAccessKey");
+    return set_keys(config, in_file(file, "aws_access_key_id"),
+                    in_file(file, "aws_secret_access_key"),
+                    token ? token : in_file(file, "aws_session_token"), error);
+}
+
+static const char *text_of(const json_t *json, const char *name)
+{
+    return json_string_value(json_object_get(json, name));
+}
+
+/* The command is not named in errors, for it may hold a secret. */
+static int keys_of_process(struct s3_config *config, const char *command,
+                           char *error)
+{
+    FILE *output = popen(command, "re");
+    json_t *json = output != NULL ? json_loadf(output, 0, NULL) : NULL;
+    int rc, status = output != NULL ? pclose(output) : -1;
+    const char *id = text_of(json, "AccessKeyId");
+    const char *end = text_of(json, "Expiration");
+
+    config->has_process = true;
+    if (status != 0)
+        rc = FAIL(error, "credential_process has failed");
+    else if (id == NULL)
+        rc = FAIL(error, "credential_process printed no JSON with AccessKeyId "
+                         "and SecretAccessKey");
+    else
+        rc = set_keys(config, id, text_of(json, "SecretAccessKey"),
+                      text_of(json, "SessionToken"), error);
+    if (rc == 0 && end != NULL) {
+        config->expiry = s3_parse_time(end);
+        config->renewal = (time(NULL) + config->expiry) / 2;
     }
     json_decref(json);
     return rc;
 }
 
-static int read_keys(struct s3_config *config, struct profile *profile,
+/* A failure leaves the keys as they were. */
+static int read_keys(struct s3_config *config, const struct profile *profile,
                      char *error)
 {
-    struct s3_keys *keys = &config->keys;
-    char role[8];
+    const char *process = setting(profile, NULL, "credential_process");
+    const char *token = variable("AWS_SECURITY_TOKEN");
 
-    if (take("AWS_ACCESS_KEY_ID", keys->id, S3_VALUE_MAX)) {
-        take("AWS_SECRET_ACCESS_KEY", keys->secret, S3_VALUE_MAX);
-        take("AWS_SESSION_TOKEN", keys->token, S3_TOKEN_MAX);
-        return check_keys(keys, error);
-    }
-    if (setting(profile, NULL, "role_arn", role, sizeof(role))) {
-        snprintf(
-            error, S3_TEXT_MAX,
-            "profile %.100s: role_arn is not supported; use a profile with "
-            "credential_process",
-            profile->name);
-        return -1;
-    }
-    if (find_keys(profile, profile->credentials, keys))
-        return check_keys(keys, error);
-    if (setting(profile, NULL, "credential_process", config->process,
-                S3_VALUE_MAX))
-        return run_process(config, error);
-    if (find_keys(profile, profile->config, keys))
-        return check_keys(keys, error);
-    snprintf(error, S3_TEXT_MAX,
-             "no credentials in AWS_ACCESS_KEY_ID or profile %.100s; a public "
-             "bucket needs --anonymous",
-             profile->name);
-    return -1;
+    if (variable("AWS_ACCESS_KEY_ID") != NULL)
+        return set_keys(config, variable("AWS_ACCESS_KEY_ID"),
+                        variable("AWS_SECRET_ACCESS_KEY"),
+                        token ? token : variable("AWS_SESSION_TOKEN"), error);
+    if (setting(profile, NULL, "role_arn") != NULL)
+        return FAIL(error,
+                    "profile %.100s: role_arn is not supported; use a profile "
+                    "with credential_process",
+                    profile->name);
+    if (in_file(&profile->credentials, "aws_access_key_id") != NULL)
+        return keys_of_file(config, &profile->credentials, error);
+    if (process != NULL)
+        return keys_of_process(config, process, error);
+    if (in_file(&profile->config, "aws_access_key_id") != NULL)
+        return keys_of_file(config, &profile->config, error);
+    if (setting(profile, "AWS_WEB_IDENTITY_TOKEN_FILE", "sso_account_id"))
+        return FAIL(error,
+                    "profile %.100s: single sign-on and web identities are not "
+                    "supported; use a profile with credential_process",
+                    profile->name);
+    return FAIL(error,
+                "no credentials in AWS_ACCESS_KEY_ID or profile %.100s; a "
+                "public bucket needs --anonymous",
+                profile->name);
 }
 
-static void name_file(const char *variable_name, const char *name, char *path)
+static int read_endpoint(struct s3_config *config, const struct profile *profile,
+                         char *error)
 {
-    const char *home = variable("HOME");
+    const char *name = setting(profile, NULL, "services"), *services;
+    const struct ini *ini = &profile->config.ini;
+    char *url = config->endpoint;
 
-    if (!take(variable_name, path, PATH_MAX) && home != NULL)
-        snprintf(path, PATH_MAX, "%s/.aws/%s", home, name);
+    if (is_true(setting(profile, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
+                        "ignore_configured_endpoint_urls")) ||
+        take(variable("AWS_ENDPOINT_URL_S3"), url, S3_VALUE_MAX) ||
+        take(variable("AWS_ENDPOINT_URL"), url, S3_VALUE_MAX))
+        return 0;
+    services = name != NULL ? ini_section(ini, "services", name) : NULL;
+    if (name != NULL && services == NULL)
+        return FAIL(error,
+                    "profile %.100s: the config file has no [services %.100s]",
+                    profile->name, name);
+    if (!ini_nested(ini_value(ini, services, "s3"), "endpoint_url", url,
+                    S3_VALUE_MAX))
+        take(setting(profile, NULL, "endpoint_url"), url, S3_VALUE_MAX);
+    return 0;
+}
+
+static int read_addressing(struct s3_config *config,
+                           const struct profile *profile, char *error)
+{
+    const char *s3 = setting(profile, NULL, "s3");
+    char style[16] = "auto", dualstack[8] = "";
+
+    if (!ini_nested(s3, "use_dualstack_endpoint", dualstack, sizeof(dualstack)))
+        take(setting(profile, "AWS_USE_DUALSTACK_ENDPOINT",
+                     "use_dualstack_endpoint"),
+             dualstack, sizeof(dualstack));
+    config->is_dualstack = is_true(dualstack);
+    config->is_fips = is_true(
+        setting(profile, "AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint"));
+    ini_nested(s3, "addressing_style", style, sizeof(style));
+    config->addressing = strcmp(style, "virtual") == 0 ? S3_VIRTUAL
+                         : strcmp(style, "path") == 0  ? S3_PATH
+                                                       : S3_AUTO;
+    if (!take(variable("AWS_REGION"), config->region, sizeof(config->region)))
+        take(setting(profile, "AWS_DEFAULT_REGION", "region"), config->region,
+             sizeof(config->region));
+    if (config->region[strspn(config->region, WORD "-.:")] != '\0')
+        return FAIL(error, "the region is no name such as eu-west-1; comments "
+                           "in AWS's files need lines of their own");
+    return 0;
+}
+
+static int read_settings(struct s3_config *config, const struct profile *profile,
+                         char *error)
+{
+    const char *text = setting(profile, "AWS_MAX_ATTEMPTS", "max_attempts");
+    long attempts = text != NULL ? strtol(text, NULL, 10) : 0;
+
+    if (attempts > 0)
+        config->attempts =
+            attempts < ATTEMPTS_MAX ? (unsigned)attempts : ATTEMPTS_MAX;
+    take(setting(profile, "AWS_CA_BUNDLE", "ca_bundle"), config->ca_bundle,
+         S3_VALUE_MAX);
+    return read_endpoint(config, profile, error) == 0
+               ? read_addressing(config, profile, error)
+               : -1;
 }
 
 int s3_config_read(struct s3_config *config, bool is_anonymous, char *error)
 {
-    const char *named = variable("AWS_PROFILE");
-    struct profile profile = {.name = named != NULL ? named : "default"};
-    char text[16] = "";
-    long attempts;
+    struct profile profile;
+    int rc = profile_open(&profile, error);
 
     *config = (struct s3_config){.region = "us-east-1",
                                  .lock = PTHREAD_MUTEX_INITIALIZER};
-    name_file("AWS_SHARED_CREDENTIALS_FILE", "credentials",
-              profile.credentials);
-    name_file("AWS_CONFIG_FILE", "config", profile.config);
-    if (!take("AWS_ENDPOINT_URL_S3", config->endpoint, S3_VALUE_MAX) &&
-        !setting(&profile, "AWS_ENDPOINT_URL", "endpoint_url", config->endpoint,
-                 S3_VALUE_MAX) &&
-        setting(&profile, NULL, "services", text, sizeof(text))) {
-        snprintf(
-            error, S3_TEXT_MAX,
-            "profile %.100s: services is not supported; set AWS_ENDPOINT_URL",
-            profile.name);
-        return -1;
-    }
-    if (!take("AWS_REGION", config->region, sizeof(config->region)))
-        setting(&profile, "AWS_DEFAULT_REGION", "region", config->region,
-                sizeof(config->region));
-    setting(&profile, "AWS_CA_BUNDLE", "ca_bundle", config->ca_bundle,
-            S3_VALUE_MAX);
-    setting(&profile, "AWS_MAX_ATTEMPTS", "max_attempts", text, sizeof(text));
-    attempts = strtol(text, NULL, 10);
-    config->attempts =
-        attempts < 1 || attempts > ATTEMPTS_MAX ? ATTEMPTS : (unsigned)attempts;
-    setting(&profile, NULL, "", text, sizeof(text)); /* sets is_found */
-    if (named != NULL && !profile.is_found) {
-        snprintf(
-            error, S3_TEXT_MAX,
-            "AWS_PROFILE: neither the credentials file nor the config file "
-            "has a profile %.100s",
-            named);
-        return -1;
-    }
-    return is_anonymous ? 0 : read_keys(config, &profile, error);
+    if (rc == 0)
+        rc = read_settings(config, &profile, error);
+    if (rc == 0 && !is_anonymous)
+        rc = read_keys(config, &profile, error);
+    profile_close(&profile);
+    return rc;
+}
+
+static int renew(struct s3_config *config, char *error)
+{
+    struct profile profile;
+    int rc = profile_open(&profile, error);
+
+    if (rc == 0)
+        rc = read_keys(config, &profile, error);
+    profile_close(&profile);
+    return rc;
 }
 
 int s3_config_keys(struct s3_config *config, struct s3_keys *keys_out,
@@ -254,8 +352,35 @@ int s3_config_keys(struct s3_config *config, struct s3_keys *keys_out,
 
     pthread_mutex_lock(&config->lock);
     if (config->renewal != 0 && time(NULL) >= config->renewal)
-        rc = run_process(config, error);
+        rc = renew(config, error);
+    if (rc != 0 && time(NULL) < config->expiry) {
+        config->renewal = (time(NULL) + config->expiry + 1) / 2;
+        rc = 0;
+    }
     *keys_out = config->keys;
     pthread_mutex_unlock(&config->lock);
     return rc;
+}
+
+static bool are_same(const struct s3_keys *a, const struct s3_keys *b)
+{
+    return strcmp(a->id, b->id) == 0 && strcmp(a->secret, b->secret) == 0 &&
+           strcmp(a->token, b->token) == 0;
+}
+
+bool s3_config_replace(struct s3_config *config, const struct s3_keys *refused)
+{
+    char error[S3_TEXT_MAX];
+    bool is_replaced;
+
+    pthread_mutex_lock(&config->lock);
+    if (*refused->id != '\0' && are_same(refused, &config->keys) &&
+        (!config->has_process ||
+         time(NULL) - config->refusal >= PROCESS_PAUSE_SEC)) {
+        renew(config, error);
+        config->refusal = time(NULL);
+    }
+    is_replaced = !are_same(refused, &config->keys);
+    pthread_mutex_unlock(&config->lock);
+    return is_replaced;
 }

@@ -5,13 +5,14 @@
  * service is asked.
  *
  * Units    seconds since the epoch.
- * Threads  s3_config_keys() any; it takes the lock.
+ * Threads  any, after s3_config_read(); the calls take the lock.
  * Failure  -1 and a text of S3_TEXT_MAX bytes, which never holds a credential.
  */
 #ifndef CAPSTAN_REPOSITORY_S3_CONFIG_H
 #define CAPSTAN_REPOSITORY_S3_CONFIG_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <time.h>
 
@@ -25,22 +26,33 @@ struct s3_keys {
     char token[S3_TOKEN_MAX];
 };
 
+/* Where the bucket's name goes: AUTO is VIRTUAL at AWS, and PATH elsewhere. */
+enum s3_addressing { S3_AUTO, S3_PATH, S3_VIRTUAL };
+
 struct s3_config {
     char endpoint[S3_VALUE_MAX]; /* "": AWS */
     char region[64];
     char ca_bundle[S3_VALUE_MAX];
-    char process[S3_VALUE_MAX];
-    unsigned attempts;
+    enum s3_addressing addressing;
+    bool is_fips, is_dualstack;
+    unsigned attempts; /* 0: not configured */
+    /* What the store's answers have shown */
+    atomic_bool needs_md5, lacks_conditions;
     pthread_mutex_t lock; /* over the rest */
     struct s3_keys keys;
-    time_t renewal; /* when the process runs again; 0: never */
+    bool has_process;
+    time_t renewal, expiry; /* of a process's keys; 0: never */
+    time_t refusal;         /* the last one that had the keys read again */
 };
 
 int s3_config_read(struct s3_config *config, bool is_anonymous, char *error);
 
-/** The keys to sign with now. */
+/** The keys to sign with now. A renewal may fail while the old ones last. */
 int s3_config_keys(struct s3_config *config, struct s3_keys *keys_out,
                    char *error);
+
+/** The store has refused these keys: look for others. @return true: found. */
+bool s3_config_replace(struct s3_config *config, const struct s3_keys *refused);
 
 /** Read a time of RFC 3339, without its fraction. @return 0 if it is none. */
 time_t s3_parse_time(const char *text);

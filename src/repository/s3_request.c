@@ -5,6 +5,7 @@
  */
 #include "repository/s3_request.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
@@ -17,7 +18,8 @@
 #include "registry/libcurl.h"
 
 #define REPLY_MAX (32u << 20)
-#define HEADERS_MAX 10
+#define HEADERS_MAX 16
+#define ATTEMPTS 8
 #define CONNECT_SEC 10L
 #define SILENCE_SEC 60L
 #define PAUSE_FIRST_MS 100u
@@ -29,6 +31,10 @@ struct attempt {
     const struct s3_request *request;
     char path[S3_VALUE_MAX + 400 + 3 * S3_KEY_MAX + 2];
     char hash[S3_HASH_MAX];
+    struct s3_keys keys;
+    bool has_md5, has_condition, has_new_keys;
+    char code[64];      /* of the reply's error */
+    uint64_t silent_ns; /* of all attempts that timed out */
     struct curl_slist *list;
     const char *headers[HEADERS_MAX];
     size_t nheaders;
@@ -36,38 +42,52 @@ struct attempt {
     char error[CURL_ERROR_SIZE];
 };
 
+/* A dot in the bucket's name would not match a certificate. */
+static bool fits_host(const char *bucket, const char *url)
+{
+    const char *host = strstr(url, "://") + 3;
+    struct in_addr address;
+    char name[32];
+
+    snprintf(name, sizeof(name), "%.*s", (int)strcspn(host, ":/"), host);
+    return bucket[strspn(bucket, "abcdefghijklmnopqrstuvwxyz0123456789-.")] ==
+               '\0' &&
+           (strchr(bucket, '.') == NULL || strncmp(url, "http:", 5) == 0) &&
+           *host != '[' && inet_pton(AF_INET, name, &address) != 1;
+}
+
 int s3_connection_aim(struct s3_connection *connection, const char *bucket)
 {
     const struct s3_config *config = connection->config;
-    const char *url = config->endpoint, *host = strstr(url, "://");
-    const char *domain = strncmp(config->region, "cn-", 3) == 0 ? ".cn" : "";
-    size_t room = sizeof(connection->origin), len = strlen(url), origin;
+    const char *url = config->endpoint, *host, *path;
+    bool is_virtual = config->addressing == S3_VIRTUAL ||
+                      (config->addressing == S3_AUTO && *url == '\0');
+    size_t room = sizeof(connection->origin), len;
+    char aws[160];
 
-    /* A dot in the bucket's name would not match AWS's certificate. */
-    if (*url == '\0' && strpbrk(bucket, "._") == NULL) {
-        snprintf(connection->origin, room, "https://%s.s3.%s.amazonaws.com%s",
-                 bucket, config->region, domain);
-        return 0;
-    }
-    if (*url == '\0') {
-        snprintf(connection->origin, room, "https://s3.%s.amazonaws.com%s",
-                 config->region, domain);
-        snprintf(connection->base, room, "/%s", bucket);
-        return 0;
-    }
+    snprintf(aws, sizeof(aws), "https://s3%s%s.%s.amazonaws.com%s",
+             config->is_fips ? "-fips" : "",
+             config->is_dualstack ? ".dualstack" : "", config->region,
+             strncmp(config->region, "cn-", 3) == 0 ? ".cn" : "");
+    url = *url != '\0' ? url : aws;
+    host = strstr(url, "://");
     if ((strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0) ||
-        strpbrk(url, "@?# \r\n") != NULL || strcspn(host + 3, "/") == 0) {
+        strpbrk(url, "@?# \t\r\n") != NULL || strcspn(host + 3, "/") == 0) {
         snprintf(
             connection->error, S3_TEXT_MAX,
             "the endpoint must be http://HOST[:PORT] or https://HOST[:PORT]");
         return -EINVAL;
     }
-    origin = (size_t)(host + 3 - url) + strcspn(host + 3, "/");
-    while (len > origin && url[len - 1] == '/')
+    host += 3;
+    path = host + strcspn(host, "/");
+    for (len = strlen(path); len > 0 && path[len - 1] == '/';)
         len--;
-    snprintf(connection->origin, room, "%.*s", (int)origin, url);
-    snprintf(connection->base, room, "%.*s/%s", (int)(len - origin),
-             url + origin, bucket);
+    is_virtual = is_virtual && fits_host(bucket, url);
+    snprintf(connection->origin, room, "%.*s%s%s%.*s", (int)(host - url), url,
+             is_virtual ? bucket : "", is_virtual ? "." : "",
+             (int)(path - host), host);
+    snprintf(connection->base, room, "%.*s%s%s", (int)len, path,
+             is_virtual ? "" : "/", is_virtual ? "" : bucket);
     return 0;
 }
 
@@ -89,8 +109,9 @@ static bool is_stopped(const struct attempt *attempt)
 {
     const struct s3_connection *connection = attempt->connection;
 
-    return !attempt->request->is_cleanup && connection->is_stopped != NULL &&
-           connection->is_stopped();
+    return !attempt->request->is_cleanup &&
+           connection->options.is_stopped != NULL &&
+           connection->options.is_stopped();
 }
 
 static int on_progress(void *ctx, curl_off_t down_total, curl_off_t down,
@@ -128,6 +149,10 @@ static size_t on_header(char *bytes, size_t size, size_t n, void *ctx)
     take_header(line, "content-range:", reply->range, sizeof(reply->range));
     take_header(line, "x-amz-bucket-region:", reply->region,
                 sizeof(reply->region));
+    take_header(line, "x-amz-storage-class:", reply->storage_class,
+                sizeof(reply->storage_class));
+    take_header(line, "x-amz-archive-status:", reply->archive_status,
+                sizeof(reply->archive_status));
     return size * n;
 }
 
@@ -177,20 +202,28 @@ add_header(struct attempt *attempt, const char *format, ...)
 }
 
 /* In the order of their names. */
-static void add_headers(struct attempt *attempt, const struct s3_keys *keys)
+static void add_headers(struct attempt *attempt)
 {
+    const struct s3_keys *keys = &attempt->keys;
     const struct s3_connection *connection = attempt->connection;
     const struct s3_request *request = attempt->request;
-    char stamp[20], authorization[S3_AUTHORIZATION_MAX];
+    const struct repo_s3_options *options = &connection->options.s3;
+    char stamp[20], md5[S3_MD5_MAX], authorization[S3_AUTHORIZATION_MAX];
     time_t now = time(NULL);
     struct tm tm;
 
     strftime(stamp, sizeof(stamp), "%Y%m%dT%H%M%SZ", gmtime_r(&now, &tm));
+    if (attempt->has_md5) {
+        s3_md5(request->body, request->length, md5);
+        add_header(attempt, "content-md5:%s", md5);
+    }
     if (request->body != NULL)
         add_header(attempt, "content-type:application/octet-stream");
     add_header(attempt, "host:%s", strstr(connection->origin, "://") + 3);
-    if (request->etag != NULL && *request->etag != '\0')
+    if (attempt->has_condition && *request->etag != '\0')
         add_header(attempt, "if-match:%s", request->etag);
+    else if (attempt->has_condition)
+        add_header(attempt, "if-none-match:*");
     if (request->into != NULL && request->length > 0)
         add_header(attempt, "range:bytes=%" PRIu64 "-%" PRIu64, request->offset,
                    request->offset + request->length - 1);
@@ -198,8 +231,16 @@ static void add_headers(struct attempt *attempt, const struct s3_keys *keys)
     add_header(attempt, "x-amz-date:%s", stamp);
     if (request->mtime != NULL)
         add_header(attempt, "x-amz-meta-mtime:%s", request->mtime);
+    if (options->is_requester_paying)
+        add_header(attempt, "x-amz-request-payer:requester");
     if (*keys->token != '\0')
         add_header(attempt, "x-amz-security-token:%s", keys->token);
+    if (request->mtime != NULL && (options->sse || options->kms_key))
+        add_header(attempt, "x-amz-server-side-encryption:%s",
+                   options->sse != NULL ? options->sse : "aws:kms");
+    if (request->mtime != NULL && options->kms_key != NULL)
+        add_header(attempt, "x-amz-server-side-encryption-aws-kms-key-id:%s",
+                   options->kms_key);
     if (*keys->id == '\0')
         return;
     s3_sign(&(struct s3_signed){.method = request->method,
@@ -214,6 +255,16 @@ static void add_headers(struct attempt *attempt, const struct s3_keys *keys)
                                 .secret = keys->secret},
             authorization);
     add_header(attempt, "%s", authorization);
+}
+
+/* Joining the parts of an upload can take minutes. */
+static long silence_sec(const struct attempt *attempt)
+{
+    long patience_sec = attempt->connection->options.patience_sec;
+
+    if (strcmp(attempt->request->method, "POST") == 0)
+        return 10 * SILENCE_SEC;
+    return patience_sec != 0 ? (patience_sec + 1) / 2 : SILENCE_SEC;
 }
 
 static CURLcode perform(struct attempt *attempt)
@@ -246,9 +297,7 @@ static CURLcode perform(struct attempt *attempt)
     curl->easy_setopt(easy, CURLOPT_TIMEOUT,
                       request->is_cleanup ? SILENCE_SEC : 0L);
     curl->easy_setopt(easy, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    /* Joining the parts of an upload can take minutes. */
-    curl->easy_setopt(easy, CURLOPT_LOW_SPEED_TIME,
-                      SILENCE_SEC * (strcmp(request->method, "POST") ? 1 : 10));
+    curl->easy_setopt(easy, CURLOPT_LOW_SPEED_TIME, silence_sec(attempt));
     curl->easy_setopt(easy, CURLOPT_NOPROGRESS, 0L);
     curl->easy_setopt(easy, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl->easy_setopt(easy, CURLOPT_XFERINFODATA, attempt);
@@ -266,6 +315,7 @@ static int transfer_error(const struct attempt *attempt, CURLcode code)
 
     snprintf(connection->error, S3_TEXT_MAX, "%.100s: %s", connection->origin,
              code == CURLE_ABORTED_BY_CALLBACK ? "interrupted"
+             : code == CURLE_OPERATION_TIMEDOUT ? "does not answer"
              : code == CURLE_WRITE_ERROR
                  ? "the reply is longer than was asked for"
              : *attempt->error != '\0' ? attempt->error
@@ -280,58 +330,154 @@ static int transfer_error(const struct attempt *attempt, CURLcode code)
                : -EAGAIN;
 }
 
-/* A reply of 200 may hold an error too. The server's message may quote the
- * request with its credentials, so only its code is shown. */
-static int reply_error(struct s3_connection *connection)
+/* The reply to HEAD has no body, and so no code. */
+static bool has_expired(const struct attempt *attempt)
 {
-    const struct s3_reply *reply = &connection->reply;
-    struct s3_xml xml = s3_reply_xml(connection), inside;
-    bool is_elsewhere = *reply->region != '\0' &&
-                        strcmp(reply->region, connection->config->region) != 0;
-    char code[64] = "";
+    return strcmp(attempt->code, "ExpiredToken") == 0 ||
+           strcmp(attempt->code, "TokenRefreshRequired") == 0 ||
+           strcmp(attempt->code, "InvalidToken") == 0 ||
+           (*attempt->code == '\0' && attempt->connection->reply.status == 400 &&
+            *attempt->keys.token != '\0');
+}
 
-    if (s3_xml_next(&xml, "Error", &inside))
-        s3_xml_text(inside, "Code", code, sizeof(code));
-    if (reply->status / 100 == 2 && *code == '\0')
-        return 0;
-    snprintf(connection->error, S3_TEXT_MAX, "%.100s answers %ld %s%s%s",
-             connection->origin, reply->status, code,
-             is_elsewhere ? "; set AWS_REGION=" : "",
-             is_elsewhere ? reply->region : "");
-    if (reply->status == 404 && (*code == '\0' || !strcmp(code, "NoSuchKey")))
+static const char *advice(const struct attempt *attempt)
+{
+    const struct s3_request *request = attempt->request;
+    const char *code = attempt->code;
+
+    if (has_expired(attempt))
+        return "; the keys have expired: renew them";
+    if (strcmp(code, "InvalidObjectState") == 0)
+        return "; it is in cold storage: restore it first, as with "
+               "`aws s3api restore-object`";
+    if (strcmp(code, "RequestTimeTooSkewed") == 0)
+        return "; set this host's clock";
+    if (strstr(code, "PathStyle") || strstr(code, "SecondLevelDomain"))
+        return "; set s3's addressing_style = virtual in the profile";
+    if (strcmp(code, "AccessDenied") == 0 && *request->key == '\0')
+        return "; a listing needs the right s3:ListBucket, and in some buckets "
+               "--requester-pays";
+    return "";
+}
+
+static int code_of(const struct attempt *attempt)
+{
+    long status = attempt->connection->reply.status;
+    const char *code = attempt->code;
+
+    if (status == 404 && (*code == '\0' || strcmp(code, "NoSuchKey") == 0))
         return -ENOENT;
-    if (reply->status == 412 || reply->status == 416)
+    if (status == 412 || status == 416)
         return -ESTALE;
-    if (reply->status == 401 || reply->status == 403)
+    if (strcmp(code, "InvalidObjectState") == 0)
+        return -ENOMEDIUM;
+    if (status == 401 || status == 403 || has_expired(attempt))
         return -EACCES;
-    return (reply->status >= 500 && reply->status != 501) ||
-                   reply->status == 429 || reply->status == 200 ||
-                   strcmp(code, "RequestTimeout") == 0
+    return (status >= 500 && status != 501) || status == 429 || status == 200 ||
+                   strcmp(code, "RequestTimeout") == 0 ||
+                   strcmp(code, "ConditionalRequestConflict") == 0
                ? -EAGAIN
                : -EIO;
 }
 
-static int try_once(struct attempt *attempt)
+/* A reply of 200 may hold an error too. The server's message may quote the
+ * request with its credentials, so only its code is shown. */
+static int reply_error(struct attempt *attempt)
 {
     struct s3_connection *connection = attempt->connection;
-    struct s3_keys keys;
+    const struct s3_reply *reply = &connection->reply;
+    struct s3_xml xml = s3_reply_xml(connection), inside;
+    bool is_elsewhere = *reply->region != '\0' &&
+                        strcmp(reply->region, connection->config->region) != 0;
+
+    if (s3_xml_next(&xml, "Error", &inside))
+        s3_xml_text(inside, "Code", attempt->code, sizeof(attempt->code));
+    if (reply->status / 100 == 2 && *attempt->code == '\0')
+        return 0;
+    snprintf(connection->error, S3_TEXT_MAX, "%.100s answers %ld%s%s%s%s",
+             connection->origin, reply->status, *attempt->code ? " " : "",
+             attempt->code, is_elsewhere ? "; set AWS_REGION=" : advice(attempt),
+             is_elsewhere ? reply->region : "");
+    return code_of(attempt);
+}
+
+static int send_once(struct attempt *attempt)
+{
+    struct s3_connection *connection = attempt->connection;
+    uint64_t start_ns = clock_now(clock_real());
     CURLcode code;
 
-    if (s3_config_keys(connection->config, &keys, connection->error) != 0)
-        return -EACCES;
     connection->reply = (struct s3_reply){.status = 0};
     if (connection->body != NULL)
         connection->body[0] = '\0';
-    attempt->error[0] = '\0';
-    add_headers(attempt, &keys);
+    attempt->error[0] = attempt->code[0] = '\0';
+    if (s3_config_keys(connection->config, &attempt->keys, connection->error))
+        return -EACCES;
+    add_headers(attempt);
     code = attempt->is_short_of_memory ? CURLE_OUT_OF_MEMORY : perform(attempt);
     attempt->curl->easy_reset(
         connection->easy); /* it points into the attempt */
     attempt->curl->slist_free_all(attempt->list);
     attempt->list = NULL;
     attempt->nheaders = 0;
+    if (code == CURLE_OPERATION_TIMEDOUT)
+        attempt->silent_ns += clock_now(clock_real()) - start_ns;
     return code != CURLE_OK ? transfer_error(attempt, code)
-                            : reply_error(connection);
+                            : reply_error(attempt);
+}
+
+/* Change what the store has refused, each thing once. MD5 takes time, so only
+ * the buckets that ask for it get it. */
+static bool adapt(struct attempt *attempt, int rc)
+{
+    struct s3_config *config = attempt->connection->config;
+    long status = attempt->connection->reply.status;
+    const struct s3_request *request = attempt->request;
+
+    if (rc == -EACCES && status != 0 && !attempt->has_new_keys)
+        return attempt->has_new_keys = s3_config_replace(config, &attempt->keys);
+    if (rc != -EIO || request->body == NULL)
+        return false;
+    if (status == 400 && !attempt->has_md5 && !strcmp(request->method, "PUT"))
+        return attempt->has_md5 = true;
+    if (status != 501 || !attempt->has_condition)
+        return false;
+    attempt->has_condition = false;
+    return true;
+}
+
+static int try_once(struct attempt *attempt)
+{
+    struct s3_config *config = attempt->connection->config;
+    const struct s3_request *request = attempt->request;
+    bool is_write = request->body != NULL;
+    int rc;
+
+    attempt->has_md5 = config->needs_md5 && !strcmp(request->method, "PUT");
+    attempt->has_condition =
+        request->etag != NULL &&
+        (is_write ? !config->lacks_conditions : *request->etag != '\0');
+    do
+        rc = send_once(attempt);
+    while (adapt(attempt, rc));
+    if (rc == 0 && attempt->has_md5)
+        config->needs_md5 = true;
+    if (rc == 0 && is_write && request->etag != NULL && !attempt->has_condition)
+        config->lacks_conditions = true;
+    return rc;
+}
+
+static bool may_repeat(const struct attempt *attempt, unsigned done)
+{
+    const struct s3_connection *connection = attempt->connection;
+    uint64_t patience_ns = connection->options.patience_sec * NS_PER_SEC;
+
+    if (attempt->request->is_cleanup)
+        return false;
+    if (connection->config->attempts != 0)
+        return done < connection->config->attempts;
+    return done < ATTEMPTS &&
+           (patience_ns == 0 || attempt->silent_ns < patience_ns);
 }
 
 /* Between half and all of it, so that threads do not come back together. */
@@ -347,7 +493,7 @@ int s3_request(struct s3_connection *connection,
 {
     struct attempt attempt = {
         .curl = libcurl_get(), .connection = connection, .request = request};
-    unsigned left = request->is_cleanup ? 1 : connection->config->attempts;
+    unsigned done = 0;
     int rc, len;
 
     if (attempt.curl != NULL && connection->easy == NULL)
@@ -364,8 +510,9 @@ int s3_request(struct s3_connection *connection,
     s3_hash(request->body, request->body != NULL ? request->length : 0,
             attempt.hash);
     for (unsigned ms = PAUSE_FIRST_MS;
-         (rc = try_once(&attempt)) == -EAGAIN && --left > 0;
+         (rc = try_once(&attempt)) == -EAGAIN && may_repeat(&attempt, ++done);
          ms = 2 * ms < PAUSE_MAX_MS ? 2 * ms : PAUSE_MAX_MS)
         pause_ms(&attempt, ms);
+    connection->was_repeated = done > 0;
     return rc == -EAGAIN ? -EIO : rc;
 }

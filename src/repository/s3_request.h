@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Signed requests to one bucket, over a connection that is kept. A request is
- * repeated after 5xx, 429 and broken connections, with growing pauses.
+ * repeated after 5xx, 429 and broken connections, with growing pauses. It is
+ * also repeated if its keys were refused and others are found, if the bucket
+ * wants Content-MD5, and if the store knows no conditional writes.
  *
  * Units    bytes.
  * Threads  one for each connection.
  * Failure  -ENOENT (no such key), -ESTALE (If-Match), -EACCES, -ECANCELED,
- *          -ENOMEM or -EIO, and the cause in `error`.
+ *          -ENOMEDIUM (cold), -ENOMEM or -EIO, and the cause in `error`.
  */
 #ifndef CAPSTAN_REPOSITORY_S3_REQUEST_H
 #define CAPSTAN_REPOSITORY_S3_REQUEST_H
 
 #include <stdint.h>
 
+#include "repository/repository.h"
 #include "repository/s3_config.h"
 #include "repository/s3_text.h"
 
@@ -24,8 +27,8 @@ struct s3_request {
     const char *method;
     const char *key;   /* at most S3_KEY_MAX bytes; "": the bucket */
     const char *query; /* as s3_sign() wants it; may be NULL */
-    const char *etag;  /* for If-Match; may be NULL */
-    const char *mtime; /* for x-amz-meta-mtime; may be NULL */
+    const char *etag;  /* as repo_entry's if_match */
+    const char *mtime; /* not NULL: of the object that it begins */
     const void *body;
     void *into;      /* not NULL: a range is read into it */
     uint64_t offset; /* of the range */
@@ -42,17 +45,20 @@ struct s3_reply {
     char modified[40];
     char range[80];
     char region[64];
+    char storage_class[40];
+    char archive_status[40]; /* of Intelligent-Tiering */
 };
 
 struct s3_connection {
     struct s3_config *config; /* borrowed */
-    bool (*is_stopped)(void);
+    struct repo_options options;
     char origin[S3_VALUE_MAX + 400]; /* scheme://host */
     char base[S3_VALUE_MAX + 400];   /* the path before "/KEY" */
     void *easy;
     char *body;
     size_t room;
     struct s3_reply reply; /* of the last request */
+    bool was_repeated;     /* so an earlier attempt may have taken effect */
     char error[S3_TEXT_MAX];
 };
 

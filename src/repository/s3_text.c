@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/utf8.h"
+#include "repository/md5.h"
 #include "repository/s3_config.h"
 
 #define HASH_BYTES crypto_hash_sha256_BYTES
@@ -25,6 +26,15 @@ void s3_hash(const void *bytes, size_t length, char *hash_out)
 
     crypto_hash_sha256(hash, length > 0 ? bytes : "", length);
     sodium_bin2hex(hash_out, S3_HASH_MAX, hash, sizeof(hash));
+}
+
+void s3_md5(const void *bytes, size_t length, char *md5_out)
+{
+    unsigned char digest[MD5_BYTES];
+
+    md5(bytes, length, digest);
+    sodium_bin2base64(md5_out, S3_MD5_MAX, digest, sizeof(digest),
+                      sodium_base64_VARIANT_ORIGINAL);
 }
 
 /* mac_out may be the key. */
@@ -68,7 +78,7 @@ static void hash_canonical(const struct s3_signed *request, const char *names,
 
 void s3_sign(const struct s3_signed *request, char *line_out)
 {
-    char names[256] = "", scope[100], day[9], hex[S3_HASH_MAX];
+    char names[512] = "", scope[100], day[9], hex[S3_HASH_MAX];
     char text[S3_VALUE_MAX + 4];
     unsigned char mac[HASH_BYTES];
 

@@ -14,7 +14,8 @@
 #include <stddef.h>
 
 #define S3_HASH_MAX 65 /* SHA-256 in hexadecimal digits */
-#define S3_AUTHORIZATION_MAX 1600
+#define S3_MD5_MAX 25  /* MD5 in base64 */
+#define S3_AUTHORIZATION_MAX 1900
 
 struct s3_signed {
     const char *method;
@@ -30,6 +31,7 @@ struct s3_signed {
 };
 
 void s3_hash(const void *bytes, size_t length, char *hash_out);
+void s3_md5(const void *bytes, size_t length, char *md5_out);
 
 /** Write the header line "authorization:...". */
 void s3_sign(const struct s3_signed *request, char *line_out);

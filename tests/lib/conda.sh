@@ -24,6 +24,7 @@ conda_packages() {
             torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
     openmpi) echo python=3.12 openmpi=5 mpi4py ;;
     mpich) echo python=3.12 mpich=4 mpi4py numpy ;;
+    botocore) echo python=3.12 botocore ;;
     seaweedfs) echo seaweedfs=4 ;;
     *) return 1 ;;
     esac

@@ -42,6 +42,8 @@ DEPS_TESTS=(
     mpich
     # users, copies, cut links
     munge etcd-server nftables
+    # how AWS's files are read
+    python3-botocore
     # tests/lint.sh
     cppcheck shellcheck flake8 mypy
     # instructions of operations

@@ -119,6 +119,34 @@ static void test_keys_stay_below_the_top(void)
     CU_ASSERT_TRUE(repo_key_is_valid(".../..a/.b"));
 }
 
+static void test_archives_are_known_by_their_keys(void)
+{
+    CU_ASSERT_TRUE(repo_key_is_archive("0123456789abcdef/a/b.1000000000002"));
+    CU_ASSERT_TRUE(repo_key_is_archive("/x/0123456789abcdef/b.1000000000002-2"));
+    CU_ASSERT_TRUE(repo_key_is_archive("0123456789abcdef/.capstan-archive/x"));
+    CU_ASSERT_FALSE(repo_key_is_archive("0123456789abcdef/step.1000"));
+    CU_ASSERT_FALSE(repo_key_is_archive("run/b.1000000000002"));
+}
+
+/* From RFC 1321; the last two take two blocks. */
+static void test_md5_is_that_of_the_rfc(void)
+{
+    static const char *const texts[][2] = {
+        {"", "1B2M2Y8AsgTpgAmY7PhCfg=="},
+        {"abc", "kAFQmDzST7DWlj99KOF/cg=="},
+        {"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789",
+         "0XSrmNJ32fWlYRwsn0Gdnw=="},
+        {("1234567890123456789012345678901234567890"
+          "1234567890123456789012345678901234567890"),
+         "V+30oivjyVWsSdouIQe2eg=="}};
+    char sum[S3_MD5_MAX];
+
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        s3_md5(texts[i][0], strlen(texts[i][0]), sum);
+        CU_ASSERT_STRING_EQUAL(sum, texts[i][1]);
+    }
+}
+
 static void test_no_file_has_over_10000_chunks(void)
 {
     for (uint64_t size = 1; size < 1ull << 43; size += size / 3 + 1)
@@ -157,6 +185,7 @@ static void test_variables_come_before_the_profile(void)
           file);
     fclose(file);
     clearenv();
+    setenv("HOME", dir, 1);
     setenv("AWS_CONFIG_FILE", path, 1);
     setenv("AWS_PROFILE", "p", 1);
     CU_ASSERT_EQUAL(s3_config_read(&config, false, error), 0);
@@ -177,6 +206,9 @@ static void test_variables_come_before_the_profile(void)
     CU_ASSERT_EQUAL(s3_config_read(&config, false, error), 0);
     CU_ASSERT_STRING_EQUAL(config.region, "r3");
     CU_ASSERT_STRING_EQUAL(config.keys.token, "T");
+    setenv("AWS_DEFAULT_PROFILE", "p", 1);
+    CU_ASSERT_EQUAL(s3_config_read(&config, false, error), -1);
+    CU_ASSERT_PTR_NOT_NULL(strstr(error, "unset one"));
     unit_tempdir_remove(dir);
 }
 
@@ -188,6 +220,8 @@ int main(void)
         UNIT_TEST(test_xml_text_is_resolved_or_refused),
         UNIT_TEST(test_times_have_zones),
         UNIT_TEST(test_keys_stay_below_the_top),
+        UNIT_TEST(test_archives_are_known_by_their_keys),
+        UNIT_TEST(test_md5_is_that_of_the_rfc),
         UNIT_TEST(test_no_file_has_over_10000_chunks),
         UNIT_TEST(test_buckets_of_aws_are_hosts_unless_they_have_dots),
         UNIT_TEST(test_variables_come_before_the_profile),

@@ -109,7 +109,8 @@ static int run_opened(struct sync *sync, int ready_fd)
 int sync_command(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
-    const struct repo_options how = {options->is_anonymous, tool_interrupted};
+    const struct repo_options how = {.is_anonymous = options->is_anonymous,
+                                     .is_stopped = tool_interrupted};
     bool is_export = options->is_from_cluster;
     struct repo *given = sync->from, *outside = given, *inside = NULL;
     int rc;

@@ -53,8 +53,8 @@ static int kit_create(void *ctx, struct capstan_session *session,
         tool_error("tier", "%s", strerror(ENOMEM));
         return -1;
     }
-    kit->checker.options =
-        (struct repo_options){task->is_anonymous, tool_interrupted};
+    kit->checker.options = (struct repo_options){
+        .is_anonymous = task->is_anonymous, .is_stopped = tool_interrupted};
     if (task->action != TIER_ARCHIVE)
         return 0;
     kit->archive = origin_open(task->repository, &kit->checker.options, NULL);

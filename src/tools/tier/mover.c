@@ -148,7 +148,8 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
 static int copy_in(struct worker *worker)
 {
     const struct mover_options *options = &worker->mover->options;
-    const struct repo_options how = {options->is_anonymous, is_stopped};
+    const struct repo_options how = {.is_anonymous = options->is_anonymous,
+                                     .is_stopped = is_stopped};
     char error[REPO_ERROR_MAX];
     struct repo_entry entry;
     int rc;
@@ -353,7 +354,7 @@ int mover_run(const struct mover_options *given)
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .room = {.options = &mover.options, .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;
-    const struct repo_options how = {given->is_anonymous, NULL};
+    const struct repo_options how = {.is_anonymous = given->is_anonymous};
     struct repo *repo = origin_open(given->repository, &how, NULL);
     struct capstan_session *session;
     pthread_t archiver;

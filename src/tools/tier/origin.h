@@ -15,6 +15,17 @@
 
 #include "repository/repository.h"
 
+/** Rows for an options table, of a struct repo_s3_options. */
+#define REPO_S3_PAYER_OPTION(s3)                                               \
+    {0, "requester-pays", NULL, "S3: accept the charges of such a bucket",     \
+     OPTION_FLAG, &(s3)->is_requester_paying, 0, 0}
+#define REPO_S3_OPTIONS(s3)                                                    \
+    REPO_S3_PAYER_OPTION(s3),                                                  \
+    {0, "sse", "KIND", "S3: encrypt new objects: AES256 or aws:kms",           \
+     OPTION_TEXT, &(s3)->sse, 0, 0},                                           \
+    {0, "sse-kms-key-id", "ID", "S3: with this key of KMS", OPTION_TEXT,       \
+     &(s3)->kms_key, 0, 0}
+
 /** The name by which origins and movers know a repository: a URL without a
  *  slash at its end, or a directory's real path.
  *  @param name  CAPSTAN_REPOSITORY_MAX bytes. @return 0 or -1 (said). */

@@ -239,7 +239,8 @@ static void release_due(struct room *room, struct capstan_session *session,
                         const struct survey *survey)
 {
     struct origin_checker checker = {
-        .options = {room->options->is_anonymous, tool_interrupted}};
+        .options = {.is_anonymous = room->options->is_anonymous,
+                    .is_stopped = tool_interrupted}};
     bool is_draining = false;
 
     for (size_t i = 0; i < survey->count && !tool_interrupted(); i++)
