@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Protocol 15 only gains messages: every line that wire_bytes.c printed when it was built
+# against release 0.3 (protocol-15.txt) is still printed. Never edit a line of that file.
+set -e
+now=$("$top_builddir/tests/proto/wire_bytes")
+if printf '%s\n' "$now" | grep -vxF -f - "$top_srcdir/tests/proto/protocol-15.txt"; then
+    echo "FAIL: these have changed. Add a message and a feature instead (proto/features.h)."
+    exit 1
+fi
+echo "$(wc -l <"$top_srcdir/tests/proto/protocol-15.txt") lines are as they were released"
