@@ -20,8 +20,8 @@
  * access mode says so.
  *
  * Possible failure modes are: any rank cannot open: those that could close
- * again, and a file that rank 0 created stays; access modes differ, or hosts
- * name different clusters: -ENOTUNIQ, and nothing was opened;
+ * again, and a file that rank 0 created stays; access modes or releases differ,
+ * or hosts name different clusters: -ENOTUNIQ, and nothing was opened;
  * a flush fails: the file is closed all the same and all ranks say so.
  */
 #include "adio/file/file.h"
@@ -31,6 +31,7 @@
 #include "adio/common/view.h"
 #include "adio/file/comms.h"
 #include "base/mem.h"
+#include "base/release.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -44,7 +45,7 @@ enum { DIRTY = 1, POINTER_USED = 2 }; /* what ranks tell each other */
  * if its largest is not the complement of the largest complement. */
 enum {
     WORD_FAILING, /* the larger, the lower the rank; 0: it did not fail */
-    WORD_AMODE,
+    WORD_AMODE,   /* and the release in its upper half: 0.3 has none there */
     WORD_AMODE_NOT,
     WORD_PLACE,
     WORD_PLACE_NOT,
@@ -134,13 +135,27 @@ static void name_places(MPI_Comm comm, const char *display,
     adio_agree(comm, error);
 }
 
+static void name_releases(const char *display, uint32_t oldest, uint32_t newest,
+                          struct adio_error *error)
+{
+    char texts[2][RELEASE_TEXT_MAX];
+
+    adio_error_set(error, -ENOTUNIQ,
+                   "%s: the ranks run different releases of Capstan, %s and %s: "
+                   "give all hosts of a job the same",
+                   display,
+                   release_text(oldest != 0 ? oldest : RELEASE_UNTOLD, texts[0]),
+                   release_text(newest, texts[1]));
+}
+
 /* May the file be opened? @return the error's code, the same on all ranks. */
 static int meet(MPI_Comm comm, const char *display, int amode,
                 const struct adio_place *place, struct comms_slot **slot_out,
                 struct adio_error *error)
 {
-    uint64_t mine[WORDS] = {[WORD_AMODE] = (uint64_t)amode,
-                            [WORD_AMODE_NOT] = ~(uint64_t)amode,
+    uint64_t mode = (uint64_t)release_number() << 32 | (uint32_t)amode;
+    uint64_t mine[WORDS] = {[WORD_AMODE] = mode,
+                            [WORD_AMODE_NOT] = ~mode,
                             [WORD_PLACE] = place->digest,
                             [WORD_PLACE_NOT] = ~place->digest};
     uint64_t most[WORDS];
@@ -159,6 +174,9 @@ static int meet(MPI_Comm comm, const char *display, int amode,
     else if (most[WORD_FAILING] != 0)
         PMPI_Bcast(error, (int)sizeof(*error), MPI_BYTE,
                    size - (int)most[WORD_FAILING], comm);
+    else if (most[WORD_AMODE] >> 32 != ~most[WORD_AMODE_NOT] >> 32)
+        name_releases(display, (uint32_t)(~most[WORD_AMODE_NOT] >> 32),
+                      (uint32_t)(most[WORD_AMODE] >> 32), error);
     else if (most[WORD_AMODE] != ~most[WORD_AMODE_NOT])
         adio_error_set(error, -ENOTUNIQ, "%s: access mode differs by rank",
                        display);

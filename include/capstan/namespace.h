@@ -78,6 +78,26 @@ int capstan_lstat(struct capstan_session *session, const char *path,
 int capstan_mkdir(struct capstan_session *session, const char *path,
                   uint32_t mode);
 
+/**
+ * The same for a directory that is expected to get so many names. A directory
+ * keeps its names, and its small files, on 8 targets. With more than
+ * CAPSTAN_DIR_NAMES_NARROW it is wide: it takes a target for each 32 names, or
+ * all. Clients of release 0.3 cannot enter a wide directory.
+ *
+ * The extended attribute CAPSTAN_XATTR_DIR_NAMES of the parent, a decimal number,
+ * replaces `names`, also for capstan_mkdir(). New directories inherit it.
+ *
+ * @param flags  CAPSTAN_MKDIR_STRICT: `names` wins over the attribute, and the
+ *               call fails where the directory would have to stay narrow.
+ * @return as capstan_mkdir(); -ENOTSUP (strict, and the cluster's upgrade is not
+ *         finished).
+ */
+#define CAPSTAN_DIR_NAMES_NARROW 1500
+#define CAPSTAN_XATTR_DIR_NAMES "user.capstan.dir_names"
+#define CAPSTAN_MKDIR_STRICT 1u
+int capstan_mkdir_for(struct capstan_session *session, const char *path,
+                      uint32_t mode, uint64_t names, unsigned flags);
+
 /** Remove an empty directory. @return 0, -ENOTEMPTY, -EBUSY (the root), -EPERM
  *  (sticky), -EACCES, -EINVAL (the path ends in "."). */
 int capstan_rmdir(struct capstan_session *session, const char *path);

@@ -16,7 +16,7 @@
 #define NAME_LEN_MAX 255       /* bytes in one name */
 #define PATH_LEN_MAX 4096      /* bytes in one path */
 #define LAYOUT_WIDTH_MAX 64    /* targets of one file */
-#define FANOUT_MAX 8           /* targets of one directory's entries */
+#define FANOUT_MAX 8           /* targets of a narrow directory's entries */
 #define TARGETS_MAX 65535      /* target ids are 1 .. 65535 */
 #define STRIPE_SIZE_MIN 4096u  /* and a multiple of it */
 #define STRIPE_SIZE_MAX (1u << 30)
@@ -141,6 +141,16 @@ static inline uint16_t ino_home(uint64_t ino, const uint16_t *targets)
 static inline unsigned ino_generation(uint64_t ino)
 {
     return (unsigned)(ino >> INO_GENERATION_SHIFT & 15);
+}
+
+/* The upper half of a generation's numbers belongs to wide directories. Three
+ * bits below this one tell the width (base/placement.h). */
+#define INO_WIDE (1ull << 43)
+#define INO_WIDTH_SHIFT 40
+
+static inline bool ino_is_wide(uint64_t ino)
+{
+    return (ino & INO_WIDE) != 0;
 }
 
 /** The n-th number (1 .. 2^48 - 1) that a target issues. */

@@ -5,31 +5,38 @@
 
 #include <assert.h>
 
-static unsigned fanout_count(unsigned n)
+struct fanout placement_fanout(uint64_t dir_ino, const uint16_t *targets,
+                               unsigned n)
 {
-    return n < FANOUT_MAX ? n : FANOUT_MAX;
-}
-
-unsigned placement_fanout(uint64_t dir_ino, const uint16_t *targets, unsigned n,
-                          uint16_t fanout_out[FANOUT_MAX])
-{
-    unsigned count = fanout_count(n);
-    unsigned start, i;
+    unsigned width = ino_is_wide(dir_ino)
+                         ? FANOUT_WIDE_MIN << (dir_ino >> INO_WIDTH_SHIFT & 7)
+                         : FANOUT_MAX;
 
     assert(n > 0);
-    start = (unsigned)(hash_ino(dir_ino) % n);
-    for (i = 0; i < count; i++)
-        fanout_out[i] = targets[(start + i) % n];
-    return count;
+    return (struct fanout){targets, n, (unsigned)(hash_ino(dir_ino) % n),
+                           n < width ? n : width};
+}
+
+uint64_t placement_wide_ino(uint64_t ino, unsigned width)
+{
+    uint64_t count = ino & (INO_WIDE - 1), doublings = 0;
+
+    assert(!ino_is_wide(ino) && ino % 8 == 0);
+    while (FANOUT_WIDE_MIN << doublings < width &&
+           FANOUT_WIDE_MIN << doublings < FANOUT_WIDE_MAX)
+        doublings++;
+    return (ino - count) | INO_WIDE | doublings << INO_WIDTH_SHIFT | count / 8;
 }
 
 uint16_t placement_owner(uint64_t parent, const char *text, size_t len,
                          const uint16_t *targets, unsigned n)
 {
-    uint16_t fanout[FANOUT_MAX];
-    unsigned count = placement_fanout(parent, targets, n, fanout);
+    struct fanout fanout = placement_fanout(parent, targets, n);
+    uint64_t hash = hash_name(parent, text, len);
 
-    return fanout[hash_name(parent, text, len) % count];
+    return fanout_target(&fanout, ino_is_wide(parent)
+                                      ? fanout_index(&fanout, hash_place(hash))
+                                      : (unsigned)(hash % fanout.count));
 }
 
 void placement_columns(uint16_t owner, const uint16_t *targets, unsigned n,

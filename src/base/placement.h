@@ -3,6 +3,10 @@
  * Which target owns a directory entry. Client and servers compute the same
  * answer from the same target list, so nobody is asked.
  *
+ * A narrow directory has its entries on FANOUT_MAX targets. A wide one has them
+ * on 16, 32, ... or FANOUT_WIDE_MAX, as its inode number tells. Each of these
+ * holds one range of places (hash_place()), in order.
+ *
  * Units    targets are ids, ascending, as the cluster map lists them.
  * Threads  pure; any.
  * Failure  none; a list of no targets is a bug of the caller.
@@ -15,16 +19,43 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define FANOUT_WIDE_MIN 16u
+#define FANOUT_WIDE_MAX 2048u
+
+/* The targets over which a directory's entries are hashed. They follow one
+ * another in the list, from a place chosen by the directory. */
+struct fanout {
+    const uint16_t *targets; /* borrowed */
+    unsigned ntargets;
+    unsigned start;
+    unsigned count; /* 1 .. ntargets */
+};
+
+/** @param targets  every target id of the cluster, ascending; n >= 1. */
+struct fanout placement_fanout(uint64_t dir_ino, const uint16_t *targets,
+                               unsigned n);
+
+/** @param index  0 .. count - 1. */
+static inline uint16_t fanout_target(const struct fanout *fanout,
+                                     unsigned index)
+{
+    return fanout->targets[(fanout->start + index) % fanout->ntargets];
+}
+
+/** Which of a wide directory's targets holds this place. */
+static inline unsigned fanout_index(const struct fanout *fanout, uint64_t place)
+{
+    return (unsigned)((place >> 28) * fanout->count >> 32);
+}
+
 /**
- * The fan-out of a directory: the targets over which its entries are hashed.
- * They follow one another in the list, from a place chosen by the directory.
+ * The number of a wide directory.
  *
- * @param targets     every target id of the cluster, ascending; n >= 1.
- * @param fanout_out  min(FANOUT_MAX, n) distinct ids.
- * @return how many.
+ * @param ino    an ordinary number, a multiple of 8; nothing else may get it or
+ *               the next 7.
+ * @param width  targets; rounded up to a width that exists, or cut to the most.
  */
-unsigned placement_fanout(uint64_t dir_ino, const uint16_t *targets, unsigned n,
-                          uint16_t fanout_out[FANOUT_MAX]);
+uint64_t placement_wide_ino(uint64_t ino, unsigned width);
 
 /** The target that owns the record of a name in a directory. */
 uint16_t placement_owner(uint64_t parent, const char *text, size_t len,

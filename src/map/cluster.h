@@ -55,6 +55,7 @@
 #include "auth/auth.h"
 #include "base/inode.h"
 #include "base/members.h"
+#include "base/placement.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -161,8 +162,7 @@ const struct cluster_target *cluster_target(const struct cluster *cluster,
                                             uint16_t id);
 
 /** As placement_fanout(), over the targets of the directory's generation. */
-unsigned cluster_fanout(const struct cluster *cluster, uint64_t dir,
-                        uint16_t fanout_out[FANOUT_MAX]);
+struct fanout cluster_fanout(const struct cluster *cluster, uint64_t dir);
 
 /** As placement_owner(), likewise. */
 uint16_t cluster_owner(const struct cluster *cluster, uint64_t parent,

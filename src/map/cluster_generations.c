@@ -102,12 +102,11 @@ static const struct cluster_generation *of_dir(const struct cluster *cluster,
                : newest(cluster);
 }
 
-unsigned cluster_fanout(const struct cluster *cluster, uint64_t dir,
-                        uint16_t fanout_out[FANOUT_MAX])
+struct fanout cluster_fanout(const struct cluster *cluster, uint64_t dir)
 {
     const struct cluster_generation *generation = of_dir(cluster, dir);
 
-    return placement_fanout(dir, generation->ids, generation->count, fanout_out);
+    return placement_fanout(dir, generation->ids, generation->count);
 }
 
 uint16_t cluster_owner(const struct cluster *cluster, uint64_t parent,

@@ -129,9 +129,10 @@ int names_lookup(struct names *names, const struct name *name,
 
 /* The inode is good and may have a name in its directory. */
 static int insert_new(struct names *names, const struct name *name,
-                      struct inode *inode)
+                      unsigned width, struct inode *inode)
 {
-    int rc = names_issue(names, &inode->ino);
+    int rc = width > FANOUT_MAX ? names_issue_wide(names, width, &inode->ino)
+                                : names_issue(names, &inode->ino);
 
     inode->nlink = inode->type == INODE_DIR ? 2 : 1;
     inode->parent = inode->type == INODE_DIR ? name->parent : 0;
@@ -147,6 +148,12 @@ static int insert_new(struct names *names, const struct name *name,
 
 int names_insert(struct names *names, const struct name *name,
                  struct inode *inode_inout)
+{
+    return names_insert_wide(names, name, 0, inode_inout);
+}
+
+int names_insert_wide(struct names *names, const struct name *name,
+                      unsigned width, struct inode *inode_inout)
 {
     struct inode inode;
     int rc;
@@ -166,7 +173,7 @@ int names_insert(struct names *names, const struct name *name,
     if (rc != 0)
         return rc;
     inode = *inode_inout;
-    rc = insert_new(names, name, &inode);
+    rc = insert_new(names, name, width, &inode);
     if (rc == 0)
         *inode_inout = inode;
     return rc;

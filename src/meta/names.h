@@ -55,22 +55,33 @@ void names_destroy(struct names **names_p);
  *  a transaction of its own. @return 0, -EIO or -ENOSPC. */
 int names_skip_numbers(struct names *names, unsigned nopens);
 
+/* What a store is to its cluster. */
+struct names_role {
+    bool keeps_root;    /* the root directory belongs here */
+    unsigned level_new; /* that it begins at, should it be new */
+};
+
 /* How a store stands to its cluster's list of targets. */
 struct names_standing {
     bool is_older;      /* an earlier version, which kept none, made the store */
     bool lacks_members; /* and it has none yet: names_members_put() */
+    unsigned level;     /* base/level.h */
 };
 
 /**
  * Is this the cluster that the store belongs to? A new store takes its list of
  * targets, and an old one a later generation. Commits a transaction of its own.
- *
- * @param keeps_root  the root directory belongs here.
  * @return 0, -ERR_CLUSTER (other targets; logged, nothing was written), -EIO,
  *         -ENOSPC.
  */
 int names_members_check(struct names *names, const struct members *members,
-                        bool keeps_root, struct names_standing *standing_out);
+                        const struct names_role *role,
+                        struct names_standing *standing_out);
+
+/** The store's level (base/level.h), in the open transaction. It never falls.
+ *  @return 0, -EIO. */
+int names_level_get(struct names *names, unsigned *level_out);
+int names_level_put(struct names *names, unsigned level);
 
 /** Keep the list, in the open transaction. */
 int names_members_put(struct names *names, const struct members *members,
@@ -124,6 +135,11 @@ int names_inode_put(struct names *names, const struct inode *inode);
  */
 int names_insert(struct names *names, const struct name *name,
                  struct inode *inode_inout);
+
+/** The same for a directory whose entries are to lie on `width` targets; up to
+ *  FANOUT_MAX it is narrow. Only for a store at LEVEL_1 or above. */
+int names_insert_wide(struct names *names, const struct name *name,
+                      unsigned width, struct inode *inode_inout);
 
 /** An inode that is kept here has one name more.
  *  @return 0, -ESTALE, -EPERM (a directory), -EMLINK. */

@@ -133,7 +133,7 @@ int names_convert(struct names *names)
     if (some == NULL)
         return -ENOMEM;
     log_info("names of target %u: converting format 1 to %u", names->target,
-             NAMES_FORMAT_VERSION);
+             NAMES_FORMAT_LEVEL_0);
     some->names = names;
     rc = convert_kind(some, NAMES_ENTRY);
     if (rc == 0)

@@ -3,7 +3,8 @@
  * Opening the name store: its format, its owner and the inode counter.
  *
  * The happy path: a store of format 1 is converted (names_convert.c), and one of
- * format 2 only gets the new version, which older servers refuse; a new
+ * format 2 only gets version 3, which older servers refuse. Later versions are
+ * the cluster's levels, and are written by names_level_put() alone. A new
  * store is given a format record and a counter of 1. An old one is of our
  * version and target; its counter is moved on by COUNTER_JUMP, past every
  * number that may have been issued and then lost with the power. Either is
@@ -17,12 +18,16 @@
  *
  * - The store is a copy that was never finished: -EINVAL.
  *
+ * - Release 0.3 has issued numbers that belong to wide directories, which takes
+ *   half a million opens: -EINVAL.
+ *
  * - The counter is damaged: -EIO. Guessing one could issue a number twice.
  */
 #include "meta/names_private.h"
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/placement.h"
 #include "meta/names_position.h"
 
 #include <errno.h>
@@ -43,17 +48,20 @@ static int put_counter(struct names *names, uint64_t next)
     struct names_key key = names_key_kind(NAMES_COUNTER);
     unsigned char value[8];
 
+    if (ino_is_wide(next))
+        next = (next | (INO_WIDE - 1)) + 1;
     names->next = next;
     return names_put(names, &key, value, names_u64_encode(next, value));
 }
 
-static int put_format(struct names *names)
+static int put_format(struct names *names, unsigned level)
 {
     struct names_key key = names_key_kind(NAMES_FORMAT);
     unsigned char value[6];
 
     return names_put(names, &key, value,
-                     names_format_encode(names->target, value));
+                     names_format_encode(NAMES_FORMAT_LEVEL_0 + level,
+                                         names->target, value));
 }
 
 static int make_new(struct names *names)
@@ -70,7 +78,7 @@ static int make_new(struct names *names)
                   names->target);
         return -EINVAL;
     }
-    rc = put_format(names);
+    rc = put_format(names, LEVEL_0);
     if (rc == 0) /* an empty list: names_members_check() fills it in */
         rc = names_members_put(names, &(struct members){0}, false);
     return rc == 0 ? put_counter(names, 1) : rc;
@@ -115,6 +123,13 @@ static int move_counter(struct names *names, uint64_t jump)
         return rc;
     if (next == 0 || next > COUNTER_MAX + 1)
         return names_damaged(names, key.bytes, key.len);
+    if (ino_is_wide(next)) {
+        log_error("names of target %u: the store was opened more than half a "
+                  "million times, and has inode numbers that this release "
+                  "reserves; copy the files out with release 0.3",
+                  names->target);
+        return -EINVAL;
+    }
     next = next + jump > COUNTER_MAX ? COUNTER_MAX + 1 : next + jump;
     return put_counter(names, next);
 }
@@ -140,7 +155,7 @@ static int prepare(struct names *names, uint32_t *version_out)
     size_t len;
     int rc;
 
-    *version_out = NAMES_FORMAT_VERSION;
+    *version_out = NAMES_FORMAT_LEVEL_0;
     rc = leave_copies(names);
     if (rc != 0)
         return rc;
@@ -168,13 +183,13 @@ static int open_store(struct names *names)
 
     if (rc == 0)
         rc = commit(names, prepare(names, &version));
-    if (rc != 0 || version == NAMES_FORMAT_VERSION)
+    if (rc != 0 || version >= NAMES_FORMAT_LEVEL_0)
         return rc;
     if (version == NAMES_FORMAT_OLD)
         rc = names_convert(names);
     if (rc == 0)
         rc = kv_begin(names->kv);
-    return rc == 0 ? commit(names, put_format(names)) : rc;
+    return rc == 0 ? commit(names, put_format(names, LEVEL_0)) : rc;
 }
 
 int names_create(struct kv *kv, uint16_t target, struct names **names_out)
@@ -202,6 +217,29 @@ int names_skip_numbers(struct names *names, unsigned nopens)
 
     return rc != 0 ? rc
                    : commit(names, move_counter(names, nopens * COUNTER_JUMP));
+}
+
+int names_level_get(struct names *names, unsigned *level_out)
+{
+    struct names_key key = names_key_kind(NAMES_FORMAT);
+    unsigned char value[64];
+    uint32_t version;
+    size_t len;
+    int rc = names_get(names, &key, value, sizeof(value), &len);
+
+    if (rc == 0)
+        rc = check_format(names, value, len, &version);
+    if (rc == 0)
+        *level_out = version - NAMES_FORMAT_LEVEL_0;
+    return rc;
+}
+
+int names_level_put(struct names *names, unsigned level)
+{
+    unsigned before;
+    int rc = names_level_get(names, &before);
+
+    return rc == 0 && level > before ? put_format(names, level) : rc;
 }
 
 int names_begin_generation(struct names *names, unsigned generation)
@@ -266,5 +304,21 @@ int names_issue(struct names *names, uint64_t *ino_out)
     rc = put_counter(names, n + 1);
     if (rc == 0)
         *ino_out = ino_make(names->target, n);
+    return rc;
+}
+
+int names_issue_wide(struct names *names, unsigned width, uint64_t *ino_out)
+{
+    uint64_t ino;
+    int rc = 0;
+
+    if (names->next % 8 != 0)
+        rc = put_counter(names, (names->next | 7) + 1);
+    if (rc == 0)
+        rc = names_issue(names, &ino);
+    if (rc == 0)
+        rc = put_counter(names, names->next + 7);
+    if (rc == 0)
+        *ino_out = placement_wide_ino(ino, width);
     return rc;
 }

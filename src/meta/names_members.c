@@ -214,7 +214,7 @@ static int compare(const struct names *names, const struct members *kept,
 }
 
 static int check(struct names *names, const struct members *members,
-                 bool keeps_root, struct names_standing *standing,
+                 const struct names_role *role, struct names_standing *standing,
                  bool *is_new_out)
 {
     struct members kept;
@@ -222,11 +222,13 @@ static int check(struct names *names, const struct members *members,
 
     if (rc == -ENOENT) {
         standing->is_older = standing->lacks_members = true;
-        return judge_older(names, members, keeps_root);
+        return judge_older(names, members, role->keeps_root);
     }
     *is_new_out = rc == 0 && kept.len == 0;
-    if (*is_new_out)
-        return take(names, members, false);
+    if (*is_new_out) {
+        rc = names_level_put(names, role->level_new);
+        return rc != 0 ? rc : take(names, members, false);
+    }
     *is_new_out = rc == 0 && members_have_grown(&kept, members);
     if (*is_new_out)
         return grow(names, &kept, members, standing->is_older);
@@ -234,15 +236,18 @@ static int check(struct names *names, const struct members *members,
 }
 
 int names_members_check(struct names *names, const struct members *members,
-                        bool keeps_root, struct names_standing *standing_out)
+                        const struct names_role *role,
+                        struct names_standing *standing_out)
 {
-    struct names_standing standing = {false, false};
+    struct names_standing standing = {0};
     bool is_new = false;
     int rc = kv_begin(names->kv);
 
     if (rc != 0)
         return rc;
-    rc = check(names, members, keeps_root, &standing, &is_new);
+    rc = check(names, members, role, &standing, &is_new);
+    if (rc == 0)
+        rc = names_level_get(names, &standing.level);
     if (rc == 0 && is_new)
         rc = kv_commit(names->kv, true);
     else

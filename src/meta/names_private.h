@@ -57,6 +57,9 @@ int names_damaged(const struct names *names, const void *key, size_t len);
 /** Issue numbers of this generation from now on, in the open transaction. */
 int names_begin_generation(struct names *names, unsigned generation);
 
+/** As names_issue(), for a directory with entries on `width` targets. */
+int names_issue_wide(struct names *names, unsigned width, uint64_t *ino_out);
+
 int names_dir_put(struct names *names, uint64_t dir_ino,
                   const struct names_dir_state *state);
 

@@ -215,11 +215,12 @@ int names_dir_decode(const void *value, size_t len,
  * Small values.
  */
 
-size_t names_format_encode(uint16_t target, unsigned char value[6])
+size_t names_format_encode(uint32_t version, uint16_t target,
+                           unsigned char value[6])
 {
     struct writer writer = {.at = value};
 
-    put(&writer, NAMES_FORMAT_VERSION, 4);
+    put(&writer, version, 4);
     put(&writer, target, 2);
     return (size_t)(writer.at - value);
 }

@@ -11,6 +11,7 @@
 #define CAPSTAN_META_NAMES_RECORD_H
 
 #include "base/inode.h"
+#include "base/level.h"
 #include "meta/names.h"
 
 #include <stddef.h>
@@ -48,9 +49,11 @@ int names_layout_decode(const void *value, size_t len,
 
 /** The format version of a store, and whose it is. A version later than
  *  NAMES_FORMAT_VERSION decodes with *target_out 0: its rest is not known. */
-#define NAMES_FORMAT_VERSION 3
+#define NAMES_FORMAT_LEVEL_0 3 /* each level (base/level.h) has the next one */
+#define NAMES_FORMAT_VERSION (NAMES_FORMAT_LEVEL_0 + LEVEL_MAX)
 #define NAMES_FORMAT_OLD 1 /* and all since: converted when opened */
-size_t names_format_encode(uint16_t target, unsigned char value[6]);
+size_t names_format_encode(uint32_t version, uint16_t target,
+                           unsigned char value[6]);
 int names_format_decode(const void *value, size_t len, uint32_t *version_out,
                         uint16_t *target_out);
 

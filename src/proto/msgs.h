@@ -7,9 +7,8 @@
  * * inode_wire.h); BYTES(field, limit): u32 length, then as many bytes, at most
  * `limit`. Fields are encoded in order without padding.
  *
- * A message is added at the end of the table; a field is never removed or
- * moved without a new protocol version. HELLO keeps its form for ever, so that
- * versions that do not understand each other can say so.
+ * Protocol 15 is frozen: a message never changes (tests/proto/test_frozen.sh). A
+ * new one is added at the end of the table, with a feature (features.h).
  */
 #ifndef CAPSTAN_PROTO_MSGS_H
 #define CAPSTAN_PROTO_MSGS_H
@@ -84,7 +83,10 @@
     X(100, record_get, 0)                                                      \
     X(101, record_put, PROTO_ONCE)                                             \
     X(102, over_quota, PROTO_ONCE)                                             \
-    X(103, usage, 0)
+    X(103, usage, 0)                                                           \
+    X(110, release, PROTO_FREE | PROTO_NEEDS(release))                         \
+    X(111, raise_level, PROTO_NEEDS(level_1))                                  \
+    X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -415,6 +417,12 @@
     U64(repository) U64(ahead_bytes)                                           \
     U64(id) /* of the caller: a repeat gets the same file */
 #define PROTO_REQ_tier_summary(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+/* Upgrades. */
+#define PROTO_REQ_release(U8, U16, U32, U64, INODE, BYTES) U8(wants_clients)
+#define PROTO_REQ_raise_level(U8, U16, U32, U64, INODE, BYTES) U8(level)
+/* As mkdir, for entries on `width` targets: base/placement.h. */
+#define PROTO_REQ_mkdir_wide(U8, U16, U32, U64, INODE, BYTES)                  \
+    PROTO_REQ_mkdir(U8, U16, U32, U64, INODE, BYTES) U16(width)
 
 /* Replies; the status is in the header, a text may follow on failure. */
 #define PROTO_REP_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -583,4 +591,14 @@
     U64(oldest_ns) U64(movers) U64(fetched) U64(fetched_bytes) U64(failed)     \
     U64(failure_age_ns) BYTES(failure, PROTO_TEXT_MAX - 1)                     \
     BYTES(unserved_repository, ORIGIN_REPOSITORY_MAX - 1)
+#define PROTO_REP_release(U8, U16, U32, U64, INODE, BYTES)                     \
+    U32(release)  /* base/release.h */                                         \
+    U8(level_max) /* that the server knows */                                  \
+    U8(serves)    /* this copy does; else `level` is 0 */                      \
+    U8(level)                                                                  \
+    U8(is_cut) /* there are more clients */                                    \
+    BYTES(clients, PROTO_INLINE_MAX) /* oldest release first: u32 release, u32 \
+                                        sessions, u8 length, host */
+#define PROTO_REP_raise_level(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_mkdir_wide(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
 #endif

@@ -15,6 +15,7 @@
 #include "base/inode.h"
 #include "base/origin.h"
 #include "base/run.h"
+#include "proto/features.h"
 #include "proto/msgs.h"
 
 #include <stdbool.h>
@@ -40,6 +41,7 @@
 #define PROTO_MEMBERS_MAX 8192u /* a bit for each target id */
 #define PROTO_MAP_PAGE_MAX 32768u
 #define PROTO_JOIN_MORE_MAX 4096u
+#define PROTO_HOST_MAX 64u /* bytes of a client's host name */
 #define PROTO_CRED_MAX (9u + 4u * CRED_GROUPS_MAX)
 #define PROTO_XATTR_MAX 4096u
 #define PROTO_XATTRS_MAX 8192u
@@ -216,7 +218,7 @@ union proto_rep {
 
 /** The name of an opcode, or NULL if there is none. */
 const char *proto_op_name(unsigned opcode);
-/** PROTO_ONCE, PROTO_FREE and PROTO_PROMPT, or'ed. */
+/** PROTO_ONCE, PROTO_FREE, PROTO_PROMPT and PROTO_NEEDS(), or'ed. */
 unsigned proto_op_flags(unsigned opcode);
 
 /** Write PROTO_HEADER_SIZE bytes in front of the body, which is there: the

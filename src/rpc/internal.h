@@ -98,6 +98,7 @@ struct rpc_link {
     uint64_t address;       /* as in struct proto_header */
     uint64_t client;        /* who we are on this link */
     uint64_t term;          /* of who served the target last */
+    uint64_t features;      /* of the server, as of the last JOIN */
     unsigned nmoves;        /* to another copy since we last joined one */
     enum link_state state;
     uint64_t peer;       /* or NET_PEER_NONE */
@@ -149,6 +150,10 @@ struct rpc_session {
     bool is_checking;     /* its credential */
     uint64_t join_number; /* to be answered */
     struct rpc_identity caller;
+    uint64_t features; /* these four are what the caller has told in JOIN */
+    uint32_t release;
+    bool is_server;
+    char host[PROTO_HOST_MAX + 1]; /* "": it has told none */
     bool is_lost; /* its connection broke, or it was refused: first to be
                      forgotten */
     uint8_t name[PROTO_NAME_MAX];
@@ -332,6 +337,10 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body);
 /** Answer those whose credentials were checked. @return how many. */
 int join_poll(struct rpc *rpc);
+
+/* releases.c */
+/** Answer a request for our release and those of our clients. */
+void releases_serve(struct rpc *rpc, struct rpc_request *request);
 
 /* serve.c */
 int serve_init(struct rpc *rpc);

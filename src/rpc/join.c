@@ -16,8 +16,10 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/release.h"
 #include "proto/wire.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -31,6 +33,8 @@ enum more_kind {
     MORE_TRUST = 3,      /* an answer: u8, may the caller act for others? */
     MORE_TERM = 4, /* u64: the latest that the caller knows; an answer: ours */
     MORE_MAP = 5,  /* an answer: u64, the version of the cluster map */
+    MORE_FEATURES = 6, /* u64: proto/features.h, both ways */
+    MORE_PROGRAM = 7,  /* u32 release, u8 is it a server, its host's name */
 };
 
 /*
@@ -86,6 +90,43 @@ static uint64_t number_find(const struct proto_bytes *more, enum more_kind kind)
         wire_get_u64(&in, &number);
     }
     return number;
+}
+
+static void program_put(const struct rpc *rpc, struct wire_out *out)
+{
+    uint8_t bytes[5 + PROTO_HOST_MAX];
+    struct wire_out at = {bytes, bytes + sizeof(bytes)};
+    char host[PROTO_HOST_MAX + 1] = "";
+
+    if (gethostname(host, sizeof(host)) != 0)
+        host[0] = '\0';
+    wire_put_u32(&at, release_number());
+    wire_put_u8(&at, rpc->config.serve != NULL);
+    wire_put_bytes(&at, host, strnlen(host, PROTO_HOST_MAX));
+    more_put(out, MORE_PROGRAM, bytes, (size_t)(at.at - bytes));
+}
+
+/* The host's name is shown to people, so it keeps only visible characters. */
+static void program_take(const struct proto_bytes *more,
+                         struct rpc_session *session)
+{
+    struct proto_bytes record;
+    struct wire_in in;
+    uint8_t is_server = 0;
+    size_t len = 0;
+
+    session->features = number_find(more, MORE_FEATURES);
+    session->release = RELEASE_UNTOLD;
+    if (more_find(more, MORE_PROGRAM, 0, &record) && record.len >= 5) {
+        in = (struct wire_in){record.data, record.data + record.len};
+        wire_get_u32(&in, &session->release);
+        wire_get_u8(&in, &is_server);
+        for (; in.at < in.end && len < PROTO_HOST_MAX; in.at++)
+            session->host[len++] =
+                isascii(*in.at) && isgraph(*in.at) ? (char)*in.at : '?';
+    }
+    session->host[len] = '\0';
+    session->is_server = is_server != 0;
 }
 
 static const struct auth_driver *driver_of(const struct rpc *rpc)
@@ -145,6 +186,8 @@ int join_prove(const struct rpc_link *link, uint8_t *room,
         more_put(&out, MORE_CREDENTIAL, bytes, len);
     }
     number_put(&out, MORE_TERM, link->term);
+    number_put(&out, MORE_FEATURES, PROTO_FEATURES_ALL);
+    program_put(rpc, &out);
     *more_out = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     return 0;
 }
@@ -166,6 +209,7 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
     if (link->first != NULL && term < link->term)
         return -ERR_ELSEWHERE;
     link->term = term;
+    link->features = number_find(more, MORE_FEATURES);
     return 0;
 }
 
@@ -224,6 +268,7 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
     more_put(&out, MORE_TRUST, &is_trusted, 1);
     number_put(&out, MORE_TERM, rpc->config.term);
     number_put(&out, MORE_MAP, rpc->config.cluster->version);
+    number_put(&out, MORE_FEATURES, PROTO_FEATURES_ALL);
     rep.join.more = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     session->is_joined = session->is_known = session->was_known = true;
     serve_welcome(rpc, to, session, &rep);
@@ -363,6 +408,7 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
     theirs.cluster = req.join.cluster;
     theirs.generation = req.join.generation;
     if (members_is_same(ours, &theirs)) {
+        program_take(&req.join.more, session);
         if (is_elsewhere(rpc, session, &req.join.more))
             send_elsewhere(rpc, to, session);
         else

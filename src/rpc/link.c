@@ -489,6 +489,19 @@ static void put_off(struct rpc_link *link, struct rpc_call *call)
     call->resend_ns = rpc_later(link->rpc, wait_ns);
 }
 
+static bool has_feature(const struct rpc_link *link, unsigned feature)
+{
+    return (link->features >> feature & 1) != 0;
+}
+
+/* A server takes a message that it does not know for a malformed one. */
+static bool is_too_new(const struct rpc_link *link, const struct rpc_call *call)
+{
+    unsigned feature = proto_op_flags(call->opcode) >> PROTO_NEEDS_SHIFT;
+
+    return feature != 0 && !has_feature(link, feature);
+}
+
 static void call_answered(struct rpc_link *link,
                           const struct proto_header *header,
                           const uint8_t *body)
@@ -512,7 +525,12 @@ static void call_answered(struct rpc_link *link,
     }
     call->epoch = header->epoch;
     call->text[0] = '\0';
-    if (rc != 0)
+    if (rc == -ERR_PROTOCOL && is_too_new(link, call)) {
+        rc = -ENOTSUP;
+        snprintf(call->text, sizeof(call->text),
+                 "server %s runs an older release of Capstan",
+                 link->target->server->name);
+    } else if (rc != 0)
         take_text(call, body, header->body);
     else
         rc = proto_rep_decode(call->opcode, body, header->body, &rep);
@@ -571,6 +589,15 @@ const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
     const struct rpc_link *link = find_link(rpc, target);
 
     return link != NULL && link->state == LINK_READY ? link->target : NULL;
+}
+
+bool rpc_has_feature(const struct rpc *rpc, uint16_t target, unsigned place,
+                     enum proto_feature feature)
+{
+    const struct rpc_link *link =
+        find_link(rpc, target | (uint64_t)place << 16);
+
+    return link != NULL && has_feature(link, feature);
 }
 
 static bool is_unreached(const struct rpc_link *link, uint64_t now)

@@ -110,6 +110,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->create.parent, CHANGES_NAMES);
         break;
     case PROTO_OP_mkdir:
+    case PROTO_OP_mkdir_wide: /* which begins alike */
         add(list, req->mkdir.parent, CHANGES_NAMES);
         break;
     case PROTO_OP_make:

@@ -127,6 +127,7 @@ struct rpc_request {
     uint64_t floor;  /* the client needs no answer below */
     union proto_req body; /* byte fields live until rpc_reply() */
     uint32_t user;        /* on whose behalf, as the caller says */
+    uint64_t features;    /* the caller's: proto/features.h */
     /* Who the caller is; NULL: one who may act for others. Lives as long. */
     const struct rpc_identity *caller;
     const uint8_t *passes; /* that it shows, PASS_SIZE bytes each */
@@ -163,6 +164,7 @@ struct rpc_config {
     uint64_t epoch;          /* and when what was not synced may be lost */
     unsigned requests_max;   /* served at once; beyond: "busy, later" */
     unsigned sessions_max;
+    const unsigned *level;     /* of the target, if this copy serves; or NULL */
     struct counters *counters; /* server's; or NULL */
 };
 
@@ -195,6 +197,11 @@ void rpc_follow(struct rpc *rpc, const struct cluster *next);
 /** The copy that calls to a target go to; NULL: none is connected. */
 const struct cluster_target *rpc_reached(const struct rpc *rpc,
                                          uint16_t target);
+
+/** Did the server that calls reached last tell this feature? False before the
+ *  first answer. @param place  as in struct rpc_call. */
+bool rpc_has_feature(const struct rpc *rpc, uint16_t target, unsigned place,
+                     enum proto_feature feature);
 
 /** How long a request to a target may be for what it carries to cost less than
  *  by RMA (net_eager_max()); 0 also when there is no connection yet. */

@@ -292,6 +292,7 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     request->floor = session->floor;
     request->body = req;
     request->user = (uint32_t)header->epoch;
+    request->features = session->features;
     request->caller = session->is_trusted ? NULL : &session->caller;
     request->npasses = header->flags / PROTO_FLAG_PASS;
     request->passes = body + header->body;
@@ -300,6 +301,8 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     request->buffer = buffer;
     if (request->opcode == PROTO_OP_map)
         map_serve(rpc, request);
+    else if (request->opcode == PROTO_OP_release)
+        releases_serve(rpc, request);
     else
         rpc->config.serve(rpc->config.serve_ctx, request);
     return true;

@@ -234,6 +234,7 @@ static void set_identity(const struct access *access,
         drop_foreign_set_gid(request, body->create.gid, &body->create.mode);
         break;
     case PROTO_OP_mkdir:
+    case PROTO_OP_mkdir_wide:
         set_owner(access, request, body->mkdir.parent, &body->mkdir.uid,
                   &body->mkdir.gid);
         break;
@@ -393,6 +394,7 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
                           : 0);
         break;
     case PROTO_OP_mkdir:
+    case PROTO_OP_mkdir_wide:
     case PROTO_OP_import:
     case PROTO_OP_tier_get:
     case PROTO_OP_tier_set:

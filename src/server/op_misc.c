@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/numa_pin.h"
-#include "config.h"
+#include "base/release.h"
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/copies/copies.h"
@@ -30,6 +30,8 @@ static op_fn *const handlers[] = {
     [PROTO_OP_lookup] = op_lookup,
     [PROTO_OP_create] = op_create,
     [PROTO_OP_mkdir] = op_mkdir,
+    [PROTO_OP_mkdir_wide] = op_mkdir,
+    [PROTO_OP_raise_level] = op_raise_level,
     [PROTO_OP_unlink] = op_unlink,
     [PROTO_OP_rmdir] = op_rmdir,
     [PROTO_OP_readdir] = op_readdir,
@@ -96,6 +98,8 @@ void op_dispatch(void *ctx, struct rpc_request *request)
                  ? access_admit(target->access, request, text)
                  : 0;
 
+    if (rc == 0)
+        rc = level_admit(request, text);
     if (rc == 0 && target->quota.len > 0)
         rc = quota_admit(&target->quota, request, user_of(request), text);
     if (rc != 0)
@@ -157,14 +161,6 @@ static void take_nodes(struct srv_target *target)
         (uint64_t)(numa_node_of_memory(target->data->pool.base) + 1);
 }
 
-static uint64_t version(void)
-{
-    unsigned major = 0, minor = 0, patch = 0;
-
-    sscanf(PACKAGE_VERSION, "%u.%u.%u", &major, &minor, &patch);
-    return (uint64_t)major * 1000000 + minor * 1000 + patch;
-}
-
 /* A device has a number on its machine, and every start of a machine one of its
  * own. 53 bits: JSON's readers may know no more. */
 static uint64_t file_system(const struct srv_target *target)
@@ -196,7 +192,7 @@ void srv_target_counters(struct srv_target *target,
     if (obj_space(target->objects, &value[COUNTER_space_total],
                   &value[COUNTER_space_free]) != 0)
         value[COUNTER_space_total] = value[COUNTER_space_free] = 0;
-    value[COUNTER_version] = version();
+    value[COUNTER_version] = release_number();
     value[COUNTER_file_system] = file_system(target);
     value[COUNTER_clock_ns] = clock_wall(target->clock);
     value[COUNTER_is_full] = !space_take(&target->space, 0, now);

@@ -16,6 +16,7 @@
 #define CAPSTAN_SERVER_SERVER_H
 
 #include "base/err.h"
+#include "base/level.h"
 #include "base/pool.h"
 #include "base/spin.h"
 #include "proto/counters.h"
@@ -79,6 +80,7 @@ struct srv_target {
     struct copies *copies;    /* the others, if this one serves */
     struct backup *backup;    /* if another one does: then it is all there is */
     struct names_exec *exec;
+    unsigned level; /* base/level.h: formats of higher ones are not written */
     struct reply_cache *replies; /* names thread */
     struct counters counters;
     struct data *data; /* reads and writes */
@@ -134,6 +136,7 @@ op_fn op_xattr_get, op_xattr_set;                            /* op_xattr.c */
 op_fn op_check, op_repair;                                   /* op_check.c */
 op_fn op_record_get, op_record_put, op_over_quota;           /* op_records.c */
 op_fn op_usage;                                              /* op_usage.c */
+op_fn op_raise_level;                                        /* op_level.c */
 op_fn op_plan;                                               /* op_plan.c */
 op_fn op_hold;                                               /* op_hold.c */
 op_fn op_readdir;                                            /* op_readdir.c */
@@ -186,6 +189,9 @@ bool object_is_growing(const struct srv_target *target, uint64_t ino);
 bool owns_name(const struct srv_target *target, uint64_t parent,
                const struct proto_bytes *text);
 bool owns_directory(const struct srv_target *target, uint64_t dir);
+/** Does the caller know the kind of directory that its request names?
+ *  @param text  PROTO_TEXT_MAX bytes. @return 0, -ENOTSUP. */
+int level_admit(const struct rpc_request *request, char *text);
 /** Is the inode kept here? */
 bool is_home(const struct srv_target *target, uint64_t ino);
 

@@ -187,6 +187,16 @@ static unsigned take_skipped_opens(struct srv_target *target)
            (unsigned)(rng_mix(target->config.boot) % SKIPPED_OPENS);
 }
 
+/* A new cluster starts at the highest level. An added target, or one that begins
+ * anew, does not know the level of its cluster: upkeep raises it. */
+static unsigned level_of_new_store(const struct srv_target *target)
+{
+    return target->was_forced ||
+                   members_generation(&target->cluster->members) > 0
+               ? LEVEL_0
+               : LEVEL_MAX;
+}
+
 static int open_names(struct srv_target *target,
                       const struct cluster_target *self)
 {
@@ -200,12 +210,13 @@ static int open_names(struct srv_target *target,
         .members = &target->cluster->members,
         .log = target->copies != NULL ? target->copies->log : NULL,
         .upkeep = &upkeep,
-        .skipped_opens = take_skipped_opens(target),
+        .level_new = level_of_new_store(target),
     };
     struct inode root = {.mode = ROOT_MODE};
     char directory[PATH_MAX];
     int rc;
 
+    config.skipped_opens = take_skipped_opens(target);
     root.atime_ns = root.mtime_ns = root.ctime_ns = clock_wall(target->clock);
     root.uid = geteuid();
     root.gid = getegid();
@@ -225,9 +236,11 @@ static int open_names(struct srv_target *target,
                                                        : &names_threaded,
                            &config, &target->exec);
     target->quota.len = upkeep.len;
-    if (rc == 0)
-        target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
-    return rc;
+    if (rc != 0)
+        return rc;
+    target->level = target->exec->standing.level;
+    target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
+    return 0;
 }
 
 static int make_tasks(struct srv_target *target)
@@ -306,6 +319,7 @@ static int start_rpc(struct srv_target *target)
         .epoch = epoch_of(target),
         .requests_max = target->config.limits.requests_max,
         .sessions_max = target->config.limits.sessions_max,
+        .level = target->backup == NULL ? &target->level : NULL,
         .counters = &target->counters,
     };
 

@@ -47,15 +47,16 @@ static unsigned owners_in(const struct cluster *cluster, unsigned generation)
 static void test_old_directories_keep_their_targets(void)
 {
     struct cluster *old = parse(2, ""), *grown = parse(6, "1-2, 1-4, 5-6");
-    uint16_t was[FANOUT_MAX], is[FANOUT_MAX];
 
     CU_ASSERT_FATAL(old != NULL && grown != NULL);
     for (unsigned n = 1; n < 100; n++) {
         uint64_t dir = n == 1 ? INO_ROOT : dir_of(0, n);
+        struct fanout was = cluster_fanout(old, dir);
+        struct fanout is = cluster_fanout(grown, dir);
 
-        CU_ASSERT_EQUAL(cluster_fanout(old, dir, was), 2);
-        CU_ASSERT_EQUAL(cluster_fanout(grown, dir, is), 2);
-        CU_ASSERT(was[0] == is[0] && was[1] == is[1]);
+        CU_ASSERT(was.count == 2 && is.count == 2);
+        CU_ASSERT(fanout_target(&was, 0) == fanout_target(&is, 0) &&
+                  fanout_target(&was, 1) == fanout_target(&is, 1));
         CU_ASSERT_EQUAL(cluster_owner(grown, dir, "name", 4),
                         placement_owner(dir, "name", 4, old->target_ids, 2));
     }

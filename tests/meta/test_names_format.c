@@ -30,8 +30,8 @@ static int reopen_with(enum names_kind kind, const void *value, size_t len,
 static void test_other_formats_are_refused(void)
 {
     fixture_start();
-    CU_ASSERT_EQUAL(reopen_with('v', "\4\0\0\0\7\0", 6, 7), -EINVAL);
-    CU_ASSERT_EQUAL(reopen_with('v', "\4\0\0\0new fields", 14, 7), -EINVAL);
+    CU_ASSERT_EQUAL(reopen_with('v', "\5\0\0\0\7\0", 6, 7), -EINVAL);
+    CU_ASSERT_EQUAL(reopen_with('v', "\5\0\0\0new fields", 14, 7), -EINVAL);
     CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7\0", 6, 8), -EINVAL);
     CU_ASSERT_EQUAL(reopen_with('v', "\2\0\0\0\7", 5, 7), -EIO);
     CU_ASSERT_EQUAL(reopen_with('v', "", 0, 7), -EIO);
@@ -152,6 +152,45 @@ static void test_numbers_rise_over_rollback_and_reopening(void)
     fixture_stop();
 }
 
+static unsigned level_now(void)
+{
+    unsigned level = UINT32_MAX;
+
+    CU_ASSERT_EQUAL(names_level_get(fixture.names, &level), 0);
+    return level;
+}
+
+static void test_the_level_rises_on_request_alone(void)
+{
+    fixture_start();
+    fixture_reopen();
+    CU_ASSERT_EQUAL(level_now(), LEVEL_0);
+    CU_ASSERT_EQUAL(names_level_put(fixture.names, LEVEL_1), 0);
+    CU_ASSERT_EQUAL(names_level_put(fixture.names, LEVEL_0), 0);
+    fixture_reopen();
+    CU_ASSERT_EQUAL(level_now(), LEVEL_1);
+    fixture_stop();
+}
+
+static void test_wide_numbers_are_kept_apart(void)
+{
+    struct names_key key = names_key_kind(NAMES_COUNTER);
+    unsigned char value[8];
+    uint64_t wide[2];
+
+    fixture_start();
+    names_u64_encode(INO_WIDE - COUNTER_JUMP - 20, value);
+    fixture_damage(&key, value, 8);
+    fixture_reopen();
+    for (unsigned i = 0; i < 2; i++)
+        CU_ASSERT_EQUAL(names_issue_wide(fixture.names, 16, &wide[i]), 0);
+    CU_ASSERT(ino_is_wide(wide[0]) && wide[1] == wide[0] + 1);
+    CU_ASSERT_EQUAL(issue(), ino_make(FIXTURE_TARGET, 2 * INO_WIDE));
+    names_u64_encode(INO_WIDE + 1, value);
+    CU_ASSERT_EQUAL(reopen_with('n', (char *)value, 8, 7), -EINVAL);
+    fixture_stop();
+}
+
 static void test_last_number_is_the_last(void)
 {
     struct names_key key = names_key_kind(NAMES_COUNTER);
@@ -159,10 +198,10 @@ static void test_last_number_is_the_last(void)
     uint64_t ino = 0;
 
     fixture_start();
-    names_u64_encode(COUNTER_MAX - COUNTER_JUMP, value);
+    names_u64_encode(COUNTER_MAX - INO_WIDE - COUNTER_JUMP, value);
     fixture_damage(&key, value, 8);
     fixture_reopen();
-    CU_ASSERT_EQUAL(issue(), ino_make(FIXTURE_TARGET, COUNTER_MAX));
+    CU_ASSERT_EQUAL(issue(), ino_make(FIXTURE_TARGET, COUNTER_MAX - INO_WIDE));
     CU_ASSERT_EQUAL(names_issue(fixture.names, &ino), -ENOSPC);
     CU_ASSERT_EQUAL(ino, 0);
     fixture_reopen();
@@ -231,6 +270,8 @@ int main(void)
         UNIT_TEST(test_damaged_counter_is_an_error),
         UNIT_TEST(test_foreign_store_is_refused),
         UNIT_TEST(test_numbers_rise_over_rollback_and_reopening),
+        UNIT_TEST(test_the_level_rises_on_request_alone),
+        UNIT_TEST(test_wide_numbers_are_kept_apart),
         UNIT_TEST(test_last_number_is_the_last),
         UNIT_TEST(test_numbers_are_new_after_loss_of_power),
         UNIT_TEST(test_create_survives_failures),

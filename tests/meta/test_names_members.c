@@ -18,7 +18,8 @@ static int check_with(const uint16_t *targets, unsigned n, bool keeps_root,
 
     members_set(&members, 0xc1, targets, n);
     CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
-    rc = names_members_check(fixture.names, &members, keeps_root, standing_out);
+    rc = names_members_check(fixture.names, &members,
+                             &(struct names_role){keeps_root, 0}, standing_out);
     CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
     return rc;
 }
@@ -33,7 +34,7 @@ static void forget_list(void)
 
 static void test_a_new_store_keeps_its_first_list(void)
 {
-    struct names_standing standing = {true, true};
+    struct names_standing standing = {true, true, 1};
 
     fixture_start();
     CU_ASSERT_EQUAL(check_with(ids, 3, false, &standing), 0);
@@ -58,7 +59,8 @@ static int check_ranges(const struct members_range *ranges, unsigned count)
     members_set(&members, 0xc1, all, n);
     members_set_ranges(&members, ranges, count);
     CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
-    rc = names_members_check(fixture.names, &members, false, &standing);
+    rc = names_members_check(fixture.names, &members, &(struct names_role){0},
+                             &standing);
     CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
     return rc;
 }
@@ -109,7 +111,7 @@ static void test_a_counter_beyond_its_generation_refuses_growth(void)
 
 static void test_an_older_store_is_told_apart(void)
 {
-    struct names_standing standing = {false, false};
+    struct names_standing standing = {0};
     struct members members;
 
     fixture_start();

@@ -254,7 +254,7 @@ static void test_format_of_another_version_is_told(void)
     uint32_t version;
     uint16_t target;
 
-    CU_ASSERT_EQUAL(names_format_encode(7, value), 6);
+    CU_ASSERT_EQUAL(names_format_encode(NAMES_FORMAT_VERSION, 7, value), 6);
     CU_ASSERT_EQUAL(names_format_decode(value, 6, &version, &target), 0);
     CU_ASSERT_EQUAL(version, NAMES_FORMAT_VERSION);
     CU_ASSERT_EQUAL(target, 7);

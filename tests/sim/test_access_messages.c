@@ -122,6 +122,7 @@ static union proto_req request(uint16_t opcode)
     case PROTO_OP_lookup:
     case PROTO_OP_create:
     case PROTO_OP_mkdir:
+    case PROTO_OP_mkdir_wide:
     case PROTO_OP_make:
     case PROTO_OP_import:
     case PROTO_OP_unlink:
@@ -163,7 +164,7 @@ static bool is_open_to_all(uint16_t opcode)
 {
     return opcode == PROTO_OP_hello || opcode == PROTO_OP_join ||
            opcode == PROTO_OP_ping || opcode == PROTO_OP_stats ||
-           opcode == PROTO_OP_map;
+           opcode == PROTO_OP_map || opcode == PROTO_OP_release;
 }
 
 /* They name no inode, and concern the caller's own files alone. */

@@ -132,10 +132,10 @@ static void plant_frozen(void)
     struct names_key key = names_key_number(NAMES_FROZEN, dir);
     struct names_dir_state state = {.frozen = NAMES_BEING_REMOVED};
     unsigned char value[NAMES_DIR_LEN];
-    uint16_t fanout[FANOUT_MAX];
+    struct fanout fanout = cluster_fanout(sim.cluster, dir);
 
-    placement_fanout(dir, sim.cluster->target_ids, sim.cluster->ntargets, fanout);
-    plant(fanout[0], &key, value, names_dir_encode(&state, value));
+    plant(fanout_target(&fanout, 0), &key, value,
+          names_dir_encode(&state, value));
 }
 
 static void test_damage_is_found_and_repaired(void)

@@ -280,7 +280,7 @@ static uint64_t ask_version(struct capstan_session *session,
 
 /* The session takes a newer map by itself, a moment after a server told of it.
  */
-static void await_map(struct capstan_session *session)
+void cli_await_map(struct capstan_session *session)
 {
     uint64_t end_ns = clock_now(session->clock) + MAP_NS, version;
 
@@ -303,7 +303,7 @@ int capstan_cluster_copies(struct capstan_session *session,
     if (rc != 0 || n == 0)
         return rc;
     if (may_lack_copies(session, list, n))
-        await_map(session);
+        cli_await_map(session);
     for (size_t i = 0; i < n; i++) {
         first = cluster_target(session->cluster, list[i].target);
         if (first == NULL)
@@ -438,7 +438,7 @@ int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
     if (rc != 0)
         return rc;
     if (session->cluster->etcd_count > 0) /* copies may have come or gone */
-        await_map(session);
+        cli_await_map(session);
     /* It checks the target, and opens the links. */
     rc = capstan_target_copies(session, target, copies, &count);
     if (rc != 0)

@@ -78,21 +78,21 @@ static int outlive_columns(struct capstan_session *session,
 static int reset_directory(struct capstan_session *session, uint64_t dir,
                            uint64_t deadline_ns, const char *what)
 {
-    struct cli_call calls[FANOUT_MAX] = {0};
-    struct cli_call *failed;
-    uint16_t fanout[FANOUT_MAX];
-    unsigned i, n;
-    int rc;
+    struct fanout fanout = cluster_fanout(session->cluster, dir);
+    struct cli_call calls[FANOUT_MAX], *failed = NULL;
+    unsigned at = 0, n;
+    int rc = 0;
 
-    n = cluster_fanout(session->cluster, dir, fanout);
-    for (i = 0; i < n; i++) {
-        calls[i].target = fanout[i];
-        calls[i].opcode = PROTO_OP_dir_state;
-        calls[i].req.dir_state.dir = dir;
-        calls[i].req.dir_state.is_reset = 1;
-        cli_call_start(session, &calls[i], deadline_ns);
+    while (rc == 0 && at < fanout.count) {
+        for (n = 0; n < FANOUT_MAX && at < fanout.count; n++) {
+            calls[n] = (struct cli_call){
+                .target = fanout_target(&fanout, at++),
+                .opcode = PROTO_OP_dir_state,
+                .req.dir_state = {.dir = dir, .is_reset = 1}};
+            cli_call_start(session, &calls[n], deadline_ns);
+        }
+        rc = cli_calls_wait(session, calls, n, deadline_ns, &failed);
     }
-    rc = cli_calls_wait(session, calls, n, deadline_ns, &failed);
     return rc == 0 ? 0 : cli_call_fail(session, failed, what);
 }
 

@@ -6,7 +6,8 @@
  * the other; each answers page by page, every page beginning behind the place
  * of the last entry of the one before. Entries are decoded from the page as
  * they are read. Target and place together are an entry's cookie, which so
- * holds for ever.
+ * holds for ever. In a wide directory the place alone tells the target, and the
+ * first pages of several targets are asked for at once.
  *
  * Possible failure modes are: entries that come and go meanwhile (seen or not
  * seen, each at most once); a target that does not answer (the listing ends in
@@ -23,11 +24,21 @@
 
 #define COOKIE_PLACE_BITS 60 /* below them the place, above the target */
 
+#define GROUP_MAX 32u /* targets that are asked at once */
+
+/* The first page of a target that is read later. */
+struct early_page {
+    uint8_t *bytes;
+    size_t len;
+    bool is_end;
+};
+
 struct capstan_dir {
     struct capstan_session *session;
     uint64_t ino;
-    uint16_t fanout[FANOUT_MAX];
-    unsigned count;
+    struct fanout fanout;
+    struct early_page early[GROUP_MAX]; /* of targets early_first and on */
+    unsigned early_first, nearly;
     unsigned at;                 /* the target being read */
     bool is_end;                 /* its last page is here */
     uint64_t place;              /* of the last entry; 0: before the first */
@@ -71,7 +82,7 @@ static int dir_new(struct capstan_session *session, const char *path,
     memcpy(dir->path, path, strlen(path) + 1);
     dir->session = session;
     dir->ino = inode->ino;
-    dir->count = cluster_fanout(session->cluster, dir->ino, dir->fanout);
+    dir->fanout = cluster_fanout(session->cluster, dir->ino);
     dir->next = dir->page;
     *dir_out = dir;
     return 0;
@@ -99,24 +110,53 @@ int capstan_inode_dir_open(struct capstan_session *session, uint64_t ino,
     return rc == 0 ? dir_new(session, "inode", &found.inode, dir_out) : rc;
 }
 
+static void drop_early(struct capstan_dir *dir)
+{
+    while (dir->nearly > 0)
+        free(dir->early[--dir->nearly].bytes);
+}
+
 void capstan_dir_close(struct capstan_dir **dir_p)
 {
+    if (*dir_p != NULL)
+        drop_early(*dir_p);
     free(*dir_p);
     *dir_p = NULL;
+}
+
+static void set_page(struct capstan_dir *dir, const uint8_t *bytes, size_t len,
+                     bool is_end)
+{
+    if (len > 0)
+        memcpy(dir->page, bytes, len);
+    dir->page_len = len;
+    dir->next = dir->page;
+    dir->is_end = is_end;
 }
 
 static int take_page(void *ctx, const union proto_rep *rep)
 {
     const struct proto_rep_readdir *page = &rep->readdir;
-    struct capstan_dir *dir = ctx;
 
     if (page->entries.len == 0 && !page->is_end)
         return -ERR_PROTOCOL;
-    if (page->entries.len > 0)
-        memcpy(dir->page, page->entries.data, page->entries.len);
-    dir->page_len = page->entries.len;
-    dir->next = dir->page;
-    dir->is_end = page->is_end != 0;
+    set_page(ctx, page->entries.data, page->entries.len, page->is_end != 0);
+    return 0;
+}
+
+static int take_early(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_rep_readdir *page = &rep->readdir;
+    struct early_page *early = ctx;
+
+    early->is_end = page->is_end != 0;
+    if (page->entries.len == 0)
+        return early->is_end ? 0 : -ERR_PROTOCOL;
+    early->bytes = mem_calloc(1, page->entries.len);
+    if (early->bytes == NULL)
+        return -ENOMEM;
+    memcpy(early->bytes, page->entries.data, page->entries.len);
+    early->len = page->entries.len;
     return 0;
 }
 
@@ -130,10 +170,60 @@ static void renew_pass(struct capstan_dir *dir)
                       dir->path, &inode);
 }
 
+/* Groups double from one target, since mounts read only a few entries of each
+ * listing that they open. */
+static int ask_group(struct capstan_dir *dir)
+{
+    uint64_t deadline_ns = cli_deadline(dir->session);
+    unsigned n = dir->nearly == 0 ? 1 : 2 * dir->nearly;
+    struct cli_call *calls, *failed;
+    int rc;
+
+    if (n > GROUP_MAX)
+        n = GROUP_MAX;
+    if (n > dir->fanout.count - dir->at)
+        n = dir->fanout.count - dir->at;
+    drop_early(dir);
+    calls = mem_calloc(n, sizeof(*calls));
+    if (calls == NULL)
+        return cli_fail(dir->session, -ENOMEM, "list %s", dir->path);
+    renew_pass(dir);
+    for (unsigned i = 0; i < n; i++) {
+        dir->early[i] = (struct early_page){0};
+        calls[i].target = fanout_target(&dir->fanout, dir->at + i);
+        calls[i].opcode = PROTO_OP_readdir;
+        calls[i].req.readdir.dir = dir->ino;
+        calls[i].take = take_early;
+        calls[i].take_ctx = &dir->early[i];
+        cli_call_start(dir->session, &calls[i], deadline_ns);
+    }
+    dir->early_first = dir->at;
+    dir->nearly = n;
+    rc = cli_calls_wait(dir->session, calls, n, deadline_ns, &failed);
+    if (rc != 0) {
+        cli_call_fail(dir->session, failed, dir->path);
+        drop_early(dir);
+    }
+    free(calls);
+    return rc;
+}
+
+static int first_page(struct capstan_dir *dir)
+{
+    const struct early_page *early;
+    int rc = dir->at - dir->early_first < dir->nearly ? 0 : ask_group(dir);
+
+    if (rc != 0)
+        return rc;
+    early = &dir->early[dir->at - dir->early_first];
+    set_page(dir, early->bytes, early->len, early->is_end);
+    return 0;
+}
+
 static int next_page(struct capstan_dir *dir)
 {
     struct cli_call call = {
-        .target = dir->fanout[dir->at],
+        .target = fanout_target(&dir->fanout, dir->at),
         .opcode = PROTO_OP_readdir,
         .take = take_page,
         .take_ctx = dir,
@@ -164,7 +254,9 @@ static void set_entry(const struct capstan_dir *dir,
     struct capstan_stat *stat = &entry_out->stat;
 
     entry_out->name = dir->name;
-    entry_out->cookie = (uint64_t)dir->at << COOKIE_PLACE_BITS | dir->place;
+    entry_out->cookie = dir->place;
+    if (!ino_is_wide(dir->ino))
+        entry_out->cookie |= (uint64_t)dir->at << COOKIE_PLACE_BITS;
     cli_stat_quick(stat, &found);
     stat->is_partial = stat->is_partial || entry->is_away;
     entry_out->has_size = !entry->is_away &&
@@ -193,7 +285,7 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
     struct proto_entry entry;
     int rc = cli_enter(dir->session);
 
-    while (rc == 0 && dir->at < dir->count) {
+    while (rc == 0 && dir->at < dir->fanout.count) {
         rc = take_entry(dir, &entry);
         if (rc == 0) {
             set_entry(dir, &entry, entry_out);
@@ -205,6 +297,8 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
         rc = 0;
         if (dir->is_end)
             next_target(dir);
+        else if (dir->place == 0 && ino_is_wide(dir->ino))
+            rc = first_page(dir);
         else
             rc = next_page(dir);
     }
@@ -225,8 +319,10 @@ void capstan_dir_seek(struct capstan_dir *dir, uint64_t cookie)
 {
     uint64_t mask = ((uint64_t)1 << COOKIE_PLACE_BITS) - 1;
 
-    dir->at = (unsigned)(cookie >> COOKIE_PLACE_BITS);
+    drop_early(dir);
     dir->place = cookie & mask;
+    dir->at = ino_is_wide(dir->ino) ? fanout_index(&dir->fanout, dir->place)
+                                    : (unsigned)(cookie >> COOKIE_PLACE_BITS);
     dir->is_end = false;
     dir->page_len = 0;
     dir->next = dir->page;

@@ -130,11 +130,16 @@ static int make_call(struct capstan_session *session,
                           .uid = session->cred.uid,
                           .gid = session->cred.gid};
     struct cli_call call;
+    int rc;
 
     cred_inherit(dir, &inode);
     make_init(session, make, name, &inode, &call);
-    if (cli_call(session, &call, deadline_ns) != 0)
-        return cli_call_fail(session, &call, make->what);
+    if (make->type == INODE_DIR)
+        rc = cli_mkdir_call(session, make, dir, deadline_ns, &call);
+    else if ((rc = cli_call(session, &call, deadline_ns)) != 0)
+        cli_call_fail(session, &call, make->what);
+    if (rc != 0)
+        return rc;
     /* The replies of MKDIR and MAKE are alike. */
     cli_stat_set(make->stat_out, &call.rep.make.inode, 0);
     return 0;

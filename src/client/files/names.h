@@ -41,9 +41,16 @@ struct cli_make {
     uint32_t mode;
     uint64_t special;
     const char *link; /* of a symbolic link */
+    uint64_t names;   /* that a directory is expected to get; 0: few */
+    bool needs_width; /* it fails rather than be narrower than those need */
     struct capstan_stat *stat_out;
 };
 cli_name_fn cli_make_name; /* ctx: struct cli_make */
+
+/** Make a call that is filled for MKDIR, wide if it is to be (width.c). */
+int cli_mkdir_call(struct capstan_session *session, const struct cli_make *make,
+                   const struct inode *parent, uint64_t deadline_ns,
+                   struct cli_call *call);
 
 /* A name that goes. */
 struct cli_remove {

@@ -180,6 +180,20 @@ int capstan_mkdir(struct capstan_session *session, const char *path,
     return make_path(session, "mkdir", &make);
 }
 
+int capstan_mkdir_for(struct capstan_session *session, const char *path,
+                      uint32_t mode, uint64_t names, unsigned flags)
+{
+    struct cli_make make = {.what = path,
+                            .type = INODE_DIR,
+                            .mode = cli_mode(mode, CLI_MODE_DIR),
+                            .names = names,
+                            .needs_width = (flags & CAPSTAN_MKDIR_STRICT) != 0};
+
+    if ((flags & ~CAPSTAN_MKDIR_STRICT) != 0)
+        return cli_fail(session, -EINVAL, "mkdir %s: flags", path);
+    return make_path(session, "mkdir", &make);
+}
+
 int capstan_symlink(struct capstan_session *session, const char *text,
                     const char *path)
 {

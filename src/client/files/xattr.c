@@ -109,6 +109,7 @@ static int set(struct capstan_session *session, const char *name,
     req->name.data = (const uint8_t *)name;
     req->name.len = (uint32_t)strlen(name);
     req->cred = cli_cred(session);
+    cli_attrs_forget(session->dirs, req->ino); /* they tell whether it has any */
     return call_home(session, call, req->ino);
 }
 

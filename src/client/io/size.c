@@ -115,14 +115,12 @@ static bool see_file(struct capstan_session *session, struct cli_size *size)
 
 static bool see_dir(struct capstan_session *session, struct cli_size *size)
 {
-    uint16_t fanout[FANOUT_MAX];
-    unsigned i, n;
+    struct fanout fanout = cluster_fanout(session->cluster, size->inode.ino);
 
-    n = cluster_fanout(session->cluster, size->inode.ino, fanout);
-    if (!make_calls(size, n))
+    if (!make_calls(size, fanout.count))
         return end(size, -ENOMEM, NULL);
-    for (i = 0; i < n; i++) {
-        size->calls[i].target = fanout[i];
+    for (unsigned i = 0; i < fanout.count; i++) {
+        size->calls[i].target = fanout_target(&fanout, i);
         size->calls[i].opcode = PROTO_OP_dir_state;
         size->calls[i].req.dir_state.dir = size->inode.ino;
         cli_call_start(session, &size->calls[i], size->deadline_ns);

@@ -54,6 +54,9 @@ int cli_call(struct capstan_session *session, struct cli_call *call,
 int cli_change_call(struct capstan_session *session, struct cli_call *call,
                     uint64_t deadline_ns);
 
+/** Wait a moment for a newer map, if a server has one (check/copies.c). */
+void cli_await_map(struct capstan_session *session);
+
 /** Keep a failed call's text: "<what>: <target>: <cause>". @return call->rc */
 int cli_call_fail(struct capstan_session *session, const struct cli_call *call,
                   const char *what);

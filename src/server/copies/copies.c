@@ -353,6 +353,16 @@ static void confirm_beacon(struct peer *peer,
         peer_confirm(peer, req->mark);
 }
 
+/* It would take the names as they come, and fail to open them at a takeover. */
+static bool is_too_old(const struct peer *peer)
+{
+    const struct srv_target *target = peer->copies->target;
+
+    return target->level >= LEVEL_1 &&
+           !rpc_has_feature(target->rpc, peer->self->id, peer->self->copy + 1u,
+                            PROTO_FEATURE_level_1);
+}
+
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct peer *peer = call->ctx;
@@ -373,7 +383,11 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         copies_depose(peer->copies, "a copy knows of a later term");
     else if (proves_stale(peer, &rep->copy_ask))
         copies_depose(peer->copies, "another copy has newer data");
-    else if (peer->standing == PEER_AWAY && !rep->copy_ask.leads)
+    else if (is_too_old(peer)) {
+        if (peer->standing != PEER_AWAY)
+            peer_leave(peer, "its server runs an older release than the "
+                             "cluster's level allows");
+    } else if (peer->standing == PEER_AWAY && !rep->copy_ask.leads)
         greet(peer, &rep->copy_ask);
     else if (peer->standing != PEER_AWAY &&
              (rep->copy_ask.id != peer->id || !rep->copy_ask.has_memory))

@@ -74,12 +74,13 @@ static int open_names(struct names_batch *batch,
                       const struct names_exec_config *config,
                       struct names_standing *standing_out)
 {
+    struct names_role role = {config->root != NULL, config->level_new};
     int rc = names_create(batch->kv, config->target, &batch->names);
 
     if (rc != 0)
         return rc;
-    rc = names_members_check(batch->names, config->members,
-                             config->root != NULL, standing_out);
+    rc = names_members_check(batch->names, config->members, &role,
+                             standing_out);
     if (rc == 0 && config->skipped_opens > 0)
         rc = names_skip_numbers(batch->names, config->skipped_opens);
     if (rc == 0 && config->root != NULL)

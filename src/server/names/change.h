@@ -72,6 +72,7 @@ struct change_task {
     int step_rc;  /* of the state we are in: the first failure */
     int rc;       /* of the whole */
     unsigned waiting;
+    unsigned fanout_next; /* of the victim's targets, the next to be asked */
     uint64_t again_ns;
     struct change_ask asks[CHANGE_ASKS_MAX];
     struct change_task *next;
@@ -119,10 +120,6 @@ void change_part_done(struct srv_target *target, uint16_t opcode,
 /** Which target owns a name. */
 uint16_t change_owner(const struct srv_target *target,
                       const struct name *name);
-
-/** The targets that hold a directory's entries. @return how many. */
-unsigned change_fanout(const struct srv_target *target, uint64_t dir,
-                       uint16_t fanout_out[FANOUT_MAX]);
 
 /** Does another directory get a moved directory as its parent? */
 bool change_moves_directory(const struct change_task *task);

@@ -25,11 +25,34 @@
  * Asking parts.
  */
 
-static void answered(struct change_task *task, int rc)
+static void send(struct change_ask *ask, uint16_t id);
+
+/* FANOUT_MAX targets of a wide directory are asked at a time. The first failure
+ * ends the freezing; all that answer are thawed, so that they take names again.
+ * @return true if the ask is in use again. */
+static bool ask_next_of_fanout(struct change_ask *ask)
 {
+    struct change_task *task = ask->task;
+    struct fanout fanout;
+
+    if (task->target->is_closing ||
+        (ask->opcode != PROTO_OP_thaw &&
+         (ask->opcode != PROTO_OP_freeze || task->step_rc != 0)))
+        return false;
+    fanout = cluster_fanout(task->target->cluster, task->intent.victim);
+    if (task->fanout_next >= fanout.count)
+        return false;
+    send(ask, fanout_target(&fanout, task->fanout_next++));
+    return true;
+}
+
+static void answered(struct change_ask *ask, int rc)
+{
+    struct change_task *task = ask->task;
+
     if (task->step_rc == 0)
         task->step_rc = rc;
-    if (--task->waiting == 0)
+    if (!ask_next_of_fanout(ask) && --task->waiting == 0)
         change_leave(task);
 }
 
@@ -51,7 +74,7 @@ static void ask_op_done(struct names_op *op)
     if (op->rc == 0 && !ask->task->target->is_closing)
         change_part_done(ask->task->target, ask->opcode,
                          (const union proto_req *)&ask->req);
-    answered(ask->task, op->rc);
+    answered(ask, op->rc);
 }
 
 static void note_silence(const struct rpc_call *call, int rc)
@@ -70,7 +93,7 @@ static void ask_call_done(struct rpc_call *call, int rc,
     note_silence(call, rc);
     if (rc == 0 && ask->opcode == PROTO_OP_getattr)
         ask->inode = rep->getattr.inode;
-    answered(ask->task, rc);
+    answered(ask, rc);
 }
 
 static void ask_here(struct change_ask *ask)
@@ -238,17 +261,18 @@ static void ask_inode(struct change_task *task, uint64_t ino,
 
 static void ask_fanout(struct change_task *task, uint16_t opcode)
 {
-    uint16_t fanout[FANOUT_MAX];
-    unsigned i, n = change_fanout(task->target, task->intent.victim, fanout);
+    struct fanout fanout =
+        cluster_fanout(task->target->cluster, task->intent.victim);
 
-    for (i = 0; i < n; i++) {
+    task->fanout_next = fanout.count < FANOUT_MAX ? fanout.count : FANOUT_MAX;
+    for (unsigned i = 0; i < task->fanout_next; i++) {
         struct change_ask *ask = new_ask(task, opcode);
 
         if (opcode == PROTO_OP_freeze)
             ask->req.freeze.dir = task->intent.victim;
         else
             ask->req.thaw.dir = task->intent.victim;
-        address(ask, fanout[i]);
+        address(ask, fanout_target(&fanout, i));
     }
 }
 

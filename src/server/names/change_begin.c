@@ -18,12 +18,6 @@ uint16_t change_owner(const struct srv_target *target, const struct name *name)
     return cluster_owner(target->cluster, name->parent, name->text, name->len);
 }
 
-unsigned change_fanout(const struct srv_target *target, uint64_t dir,
-                       uint16_t fanout_out[FANOUT_MAX])
-{
-    return cluster_fanout(target->cluster, dir, fanout_out);
-}
-
 bool change_moves_directory(const struct change_task *task)
 {
     const struct names_intent *intent = &task->intent;

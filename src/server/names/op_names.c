@@ -60,12 +60,10 @@ bool owns_name(const struct srv_target *target, uint64_t parent,
 
 bool owns_directory(const struct srv_target *target, uint64_t dir)
 {
-    uint16_t fanout[FANOUT_MAX];
-    unsigned i, n;
+    struct fanout fanout = cluster_fanout(target->cluster, dir);
 
-    n = cluster_fanout(target->cluster, dir, fanout);
-    for (i = 0; i < n; i++)
-        if (fanout[i] == target->config.target)
+    for (unsigned i = 0; i < fanout.count; i++)
+        if (fanout_target(&fanout, i) == target->config.target)
             return true;
     return false;
 }
@@ -572,6 +570,14 @@ static bool has_room_for_dir(const struct srv_target *target)
            !space_is_spent(&target->space);
 }
 
+/* MKDIR_WIDE begins as MKDIR does, and has the same reply. */
+static unsigned width_of(const struct rpc_request *request)
+{
+    return request->opcode == PROTO_OP_mkdir_wide
+               ? request->body.mkdir_wide.width
+               : 0;
+}
+
 static void run_mkdir(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -588,7 +594,7 @@ static void run_mkdir(struct names_op *op, struct names *names)
         (!has_room_for_dir(task->target) && is_refused(task, names, &name)))
         return;
     stamp(task->target, &inode);
-    op->rc = names_insert(names, &name, &inode);
+    op->rc = names_insert_wide(names, &name, width_of(task->request), &inode);
     task->rep.mkdir.inode = inode;
     if (op->rc == 0)
         names_task_keep(task, names);
@@ -601,6 +607,11 @@ void op_mkdir(struct srv_target *target, struct rpc_request *request)
                                            .is_write = true,
                                            .is_short = true};
 
+    if (request->opcode == PROTO_OP_mkdir_wide && target->level < LEVEL_1) {
+        rpc_reply(request, -ENOTSUP, NULL,
+                  "wide directories need `capstan upgrade finish`");
+        return;
+    }
     space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
     submit_owned(target, request, request->body.mkdir.parent,
                  &request->body.mkdir.text, &plan);

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The level of a cluster says which formats its servers may write. They write
+ * what the previous release reads until `capstan upgrade finish` raises it.
+ *
+ * Each target keeps its level in its names. It is raised only after every
+ * server has said that it knows the new one, so one target at a level proves
+ * that all servers know it.
+ */
+#ifndef CAPSTAN_BASE_LEVEL_H
+#define CAPSTAN_BASE_LEVEL_H
+
+enum level {
+    LEVEL_0, /* release 0.3 */
+    LEVEL_1, /* release 0.4: wide directories */
+    LEVEL_MAX = LEVEL_1,
+};
+
+#endif

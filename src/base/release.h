@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Releases as numbers: 1.2.3 is 1002003.
+ *
+ * Threads  pure; any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_BASE_RELEASE_H
+#define CAPSTAN_BASE_RELEASE_H
+
+#include <stdint.h>
+
+#define RELEASE_UNTOLD 3000u /* 0.3.0 tells none when it joins */
+#define RELEASE_TEXT_MAX 16
+
+/** The release of this program. */
+uint32_t release_number(void);
+
+/** @return text, which is "1.2.3". */
+const char *release_text(uint32_t release, char text[RELEASE_TEXT_MAX]);
+
+#endif

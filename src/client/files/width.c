@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * How many targets a new directory spreads over.
+ *
+ * The happy path: the caller says how many names will come, or the parent has
+ * CAPSTAN_XATTR_DIR_NAMES, which the new directory inherits. Many names get
+ * MKDIR_WIDE. Small directories stay narrow, since their listing, their
+ * attributes and their removal cost a request for each target.
+ *
+ * Possible failure modes are: a cluster whose upgrade is not finished (the
+ * directory is narrow, unless the caller needs the width); an attribute that is
+ * no number, or that the caller may not read or pass on (it is a hint, and is
+ * left out).
+ */
+#include "client/files/names.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define NAMES_PER_TARGET 32u
+
+struct hint {
+    char text[24]; /* "": the parent has none */
+    uint64_t names;
+};
+
+static int read_hint(struct capstan_session *session,
+                     const struct inode *parent, struct hint *hint)
+{
+    size_t len = 0;
+    char *end;
+    int rc;
+
+    if (parent->special == 0) /* it has never had an attribute */
+        return 0;
+    rc = capstan_xattr_get(session, parent->ino, CAPSTAN_XATTR_DIR_NAMES,
+                           hint->text, sizeof(hint->text) - 1, &len);
+    if (rc != 0)
+        return rc == -ENODATA || rc == -ERANGE || rc == -EACCES ? 0 : rc;
+    hint->names = strtoull(hint->text, &end, 10);
+    if (hint->text[0] < '0' || hint->text[0] > '9' ||
+        end[strspn(end, " \r\n")] != '\0')
+        hint->text[0] = '\0';
+    return 0;
+}
+
+/* @return 0 for a narrow directory. */
+static uint16_t width_for(const struct cluster *cluster, uint64_t names)
+{
+    unsigned generation = members_generation(&cluster->members);
+
+    if (names <= CAPSTAN_DIR_NAMES_NARROW ||
+        cluster->generations[generation].count <= FANOUT_MAX)
+        return 0;
+    return names / NAMES_PER_TARGET < FANOUT_WIDE_MAX
+               ? (uint16_t)(names / NAMES_PER_TARGET)
+               : FANOUT_WIDE_MAX;
+}
+
+static int call_wide(struct capstan_session *session, uint16_t width,
+                     bool needs_width, uint64_t deadline_ns,
+                     struct cli_call *call)
+{
+    struct cli_call narrow = *call;
+    const struct proto_req_mkdir *req = &narrow.req.mkdir;
+
+    call->opcode = PROTO_OP_mkdir_wide;
+    call->req.mkdir_wide = (struct proto_req_mkdir_wide){
+        req->parent, req->text, req->mode, req->uid, req->gid, width};
+    if (cli_call(session, call, deadline_ns) != -ENOTSUP || needs_width)
+        return call->rc;
+    *call = narrow;
+    return cli_call(session, call, deadline_ns);
+}
+
+int cli_mkdir_call(struct capstan_session *session, const struct cli_make *make,
+                   const struct inode *parent, uint64_t deadline_ns,
+                   struct cli_call *call)
+{
+    struct hint hint = {"", 0};
+    uint16_t width;
+    int rc = read_hint(session, parent, &hint);
+
+    if (rc != 0)
+        return rc;
+    width = width_for(session->cluster,
+                      hint.text[0] != '\0' && !make->needs_width ? hint.names
+                                                                 : make->names);
+    rc = width != 0
+             ? call_wide(session, width, make->needs_width, deadline_ns, call)
+             : cli_call(session, call, deadline_ns);
+    if (rc != 0)
+        return cli_call_fail(session, call, make->what);
+    if (hint.text[0] != '\0')
+        capstan_xattr_set(session, call->rep.mkdir.inode.ino,
+                          CAPSTAN_XATTR_DIR_NAMES, hint.text, strlen(hint.text),
+                          0);
+    return 0;
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What a program knows beyond release 0.3. The messages of protocol 15 never
+ * change, so each addition has a bit here, and both sides tell theirs in JOIN.
+ *
+ * A feature that changes what is stored or what copies exchange also waits for
+ * the cluster's level (base/level.h).
+ *
+ * Units    none.
+ * Threads  any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_PROTO_FEATURES_H
+#define CAPSTAN_PROTO_FEATURES_H
+
+/* X(number, name): numbers are 1 to 63, and are never used again. */
+#define PROTO_FEATURES(X)                                                      \
+    X(1, release) /* answers RELEASE */                                        \
+    X(2, level_1) /* knows the formats of that level: wide directories */
+
+enum proto_feature {
+#define X(number, name) PROTO_FEATURE_##name = number,
+    PROTO_FEATURES(X)
+#undef X
+};
+
+#define PROTO_FEATURE_BIT(number, name) | 1ull << (number)
+#define PROTO_FEATURES_ALL (0 PROTO_FEATURES(PROTO_FEATURE_BIT))
+
+/* Among the flags of a message: only servers with this feature know it. A call
+ * to another server ends with -ENOTSUP. */
+#define PROTO_NEEDS_SHIFT 8
+#define PROTO_NEEDS(name) (PROTO_FEATURE_##name << PROTO_NEEDS_SHIFT)
+
+#endif
