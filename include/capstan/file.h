@@ -38,8 +38,11 @@ enum capstan_open_flags {
     CAPSTAN_OPEN_AHEAD = 128,   /* with READ, without CREATE: a file of less than
         4 KiB comes along, and reads in the first second are answered from that
         without asking again: they may not see what others write meanwhile */
-    CAPSTAN_OPEN_UNSEAL = 256 /* with WRITE, by path: call capstan_unseal() of
+    CAPSTAN_OPEN_UNSEAL = 256, /* with WRITE, by path: call capstan_unseal() of
         capstan/tier.h first; with TRUNCATE no bytes are copied */
+    CAPSTAN_OPEN_ANNOUNCE = 512 /* with TRUNCATE, of a file that is there: until
+        it is closed, `capstan sync --watch` keeps its old contents in the
+        repository. Costs two requests */
 };
 
 /* How a new file is laid out; 0 means the cluster's default. */

@@ -172,6 +172,12 @@ int capstan_xattr_list(struct capstan_session *session, uint64_t ino,
 int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
                          const char *name);
 
+/** Copy those that may be read and set to a file that is going to replace the
+ *  one that has them. If that one was imported, its successor remembers from
+ *  where, for `capstan sync`. */
+int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
+                           uint64_t to_ino);
+
 struct capstan_statfs {
     uint64_t total_bytes; /* of all targets that answer; what they share
                              counts once */

@@ -18,6 +18,8 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "base/own_xattrs.h"
+
 #define SET_UID 04000u
 #define SET_GID 02000u
 #define GROUP_EXEC 010u
@@ -103,17 +105,23 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
 {
     static const struct capstan_change to_nothing = {.valid = CAPSTAN_SET_SIZE};
     unsigned flags = access_of(info->flags) | CAPSTAN_OPEN_NOSYNC;
-    bool is_cut = (info->flags & O_TRUNC) != 0;
+    bool is_cut = (info->flags & O_TRUNC) != 0, is_announced = false;
     struct capstan_session *session =
         is_cut ? fs_enter_change(req) : fs_enter_short(req);
+    struct opens *opens = fs_of(req)->opens;
     struct capstan_file *file;
     struct capstan_stat stat;
     int rc = 0;
 
-    if (is_cut && (flags & CAPSTAN_OPEN_WRITE))
+    if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
         flags |= CAPSTAN_OPEN_TRUNCATE;
-    else if (is_cut) /* O_RDONLY | O_TRUNC is what Linux allows to a writer */
+        /* Not CAPSTAN_OPEN_ANNOUNCE: this thread may close its file late. */
+        rc = capstan_xattr_set(session, ino, OWN_XATTR_WRITING, "", 0, 0);
+        is_announced = rc == 0;
+        rc = rc == -ETIMEDOUT ? rc : 0;
+    } else if (is_cut) { /* O_RDONLY | O_TRUNC is what Linux allows to a writer */
         rc = capstan_inode_setattr(session, ino, &to_nothing, NULL);
+    }
     if (rc == 0)
         rc = open_ino(req, session, ino, flags, &file, &stat);
     if (rc == 0)
@@ -121,10 +129,16 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     if (rc == -EPERM)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
+    if (rc == 0)
+        opened(info)->is_announced = is_announced;
     if (rc != 0)
         fs_reply(req, rc);
     else if (fuse_reply_open(req, info) != 0) /* the program was interrupted */
-        opens_end(fs_of(req)->opens, opened(info));
+        opens_end(opens, opened(info));
+    else
+        return;
+    if (is_announced && rc != -ETIMEDOUT)
+        capstan_xattr_remove(session, ino, OWN_XATTR_WRITING);
 }
 
 /* The next opening need not ask. */
@@ -306,6 +320,11 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 static void op_release(fuse_req_t req, fuse_ino_t ino,
                        struct fuse_file_info *info)
 {
+    if (opened(info)->is_announced) {
+        crew_busy();
+        fs_enter_writer(req);
+        capstan_xattr_remove(crew_self()->session, ino, OWN_XATTR_WRITING);
+    }
     opens_end(fs_of(req)->opens, opened(info));
     fs_reply(req, 0);
 }

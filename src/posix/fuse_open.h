@@ -29,6 +29,7 @@ struct open_file {
     uint64_t ino;
     unsigned flags; /* READ, WRITE of enum capstan_open_flags */
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
+    bool is_announced; /* its opening has set OWN_XATTR_WRITING */
     atomic_bool is_dirty;  /* written, and not brought to the device since */
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */

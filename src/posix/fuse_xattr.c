@@ -5,6 +5,7 @@
 #include "posix/fuse_fs.h"
 
 #include "base/mem.h"
+#include "base/own_xattrs.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -38,6 +39,8 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
         rc = capstan_xattr_get(session, ino, name, value, room, &len);
     else
         rc = capstan_xattr_list(session, ino, value, room, &len);
+    if (rc == 0 && name == NULL && room > 0)
+        len = own_xattrs_hide(value, len);
     if (rc != 0)
         fs_reply(req, rc);
     else if (room == 0)

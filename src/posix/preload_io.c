@@ -52,7 +52,7 @@ static unsigned open_flags(int flags)
     unsigned ours = access_of(flags);
 
     if (flags & O_TRUNC) /* a write, whatever the descriptor is for */
-        ours |= CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE;
+        ours |= CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE;
     if ((ours & CAPSTAN_OPEN_WRITE) && is_lazy())
         ours |= CAPSTAN_OPEN_NOSYNC;
     if (flags & O_CREAT)

@@ -21,6 +21,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/own_xattrs.h"
+
 #define MAGIC 0x43415053 /* f_type: "CAPS" */
 
 /* Do something with way->path inside the session: what follows runs with
@@ -420,6 +422,8 @@ long px_xattr_list(struct px_way *way, struct px_open *open, char *names,
         return rc;
     rc = capstan_xattr_list(session, ino, names, room, &len);
     px_leave();
+    if (rc == 0 && room > 0)
+        len = own_xattrs_hide(names, len);
     return rc != 0 ? rc : (long)len;
 }
 

@@ -208,14 +208,23 @@ int repo_path(struct repo *repo, const char *key, char *path)
     return repo_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
 }
 
-int repo_temporary_path(struct repo *repo, const char *key, char *path)
+int repo_temporary_beside(const char *path, char *temporary)
 {
-    if (snprintf(path, PATH_MAX,
-                 "%s/%.*s" TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64, repo->top,
-                 (int)(last_name(key) - key), key, host_number(), (int)getpid(),
+    if (snprintf(temporary, PATH_MAX, "%.*s" TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64,
+                 (int)(last_name(path) - path), path, host_number(), (int)getpid(),
                  (unsigned)gettid(), clock_wall(clock_real())) < PATH_MAX)
         return 0;
+    *temporary = '\0';
+    return -ENAMETOOLONG;
+}
+
+int repo_temporary_path(struct repo *repo, const char *key, char *path)
+{
+    char whole[PATH_MAX];
+
     *path = '\0';
+    if (repo_path(repo, key, whole) == 0 && repo_temporary_beside(whole, path) == 0)
+        return 0;
     return repo_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
 }
 

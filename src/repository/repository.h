@@ -33,6 +33,10 @@ struct repo_entry {
     const char *key;
     const char *text; /* a link's target, an object's ETag, or "" */
     enum repo_type type;
+    /* Of directories' entries only. With is_followed, stat() and read() follow
+     * symbolic links. */
+    bool is_followed;
+    int64_t atime_ns, ctime_ns;
     uint32_t mode; /* permission bits */
     uint64_t size;
     uint64_t ino;
@@ -45,7 +49,10 @@ struct repo_entry {
 
 struct repo;
 
-/** Borrows the entry. @return 0, or a negative code that ends the listing. */
+#define REPO_SKIP 1 /* not for a flat listing: do not enter this directory */
+
+/** Borrows the entry.
+ *  @return 0, REPO_SKIP, or a negative code that ends the listing. */
 typedef int repo_found_fn(void *ctx, const struct repo_entry *entry);
 
 /** Ends long waits and reads with -ECANCELED. */
@@ -70,6 +77,8 @@ struct repo_ops {
      *  @return -EEXIST: entry->if_match does not hold. */
     int (*write)(struct repo *repo, const struct repo_entry *entry,
                  uint64_t offset, const void *bytes, size_t length);
+    /** With is_staging: give the written file its name. NULL if flat. */
+    int (*commit)(struct repo *repo, const struct repo_entry *entry);
     /** Drop the file that is being written, if any. Keeps `error`. */
     void (*abort)(struct repo *repo);
     /** Make a directory ("": the top and its parents), or replace a link.
@@ -90,8 +99,10 @@ struct repo {
     void *buffer;                /* of repo_stream() */
     size_t buffer_size;
     /* If set, list() tells it of what it may not read below the top, and goes on. */
-    void (*pass_over)(void *ctx, const struct repo *repo);
+    void (*pass_over)(void *ctx, const struct repo *repo, const char *key);
     void *pass_over_ctx;
+    bool is_following; /* list() takes symbolic links for what they lead to */
+    bool is_staging;   /* write() leaves the name to commit(), if there is one */
 };
 
 struct repo_s3_options {
@@ -174,6 +185,9 @@ int repo_path(struct repo *repo, const char *key, char *path);
 
 /** A new name in the directory of `key`. As repo_path(); "" on failure. */
 int repo_temporary_path(struct repo *repo, const char *key, char *path);
+
+/** The same beside any path. @return 0 or -ENAMETOOLONG. */
+int repo_temporary_beside(const char *path, char *temporary);
 
 bool repo_is_same_version(const struct repo_entry *a,
                           const struct repo_entry *b);

@@ -3,8 +3,10 @@
 
 #include "tests/base/unit.h"
 
+#include <dirent.h>
 #include <limits.h>
 #include <stdarg.h>
+#include <sys/stat.h>
 
 /*
  * The cluster is one file in memory. Every call into it counts; number fail_at
@@ -39,7 +41,7 @@ int capstan_file_open(struct capstan_session *session, const char *path,
 {
     if (fails_now())
         return -EIO;
-    if (flags & CAPSTAN_OPEN_TRUNCATE) {
+    if (flags & CAPSTAN_OPEN_CREATE) {
         exists = true;
         store_size = 0;
     } else if (!exists) {
@@ -123,21 +125,9 @@ int capstan_file_size(struct capstan_file *file, uint64_t *size_out)
     return 0;
 }
 
-int capstan_stat(struct capstan_session *session, const char *path,
-                 struct capstan_stat *stat_out)
+const char *capstan_session_error(const struct capstan_session *session)
 {
-    if (fails_now())
-        return -EIO;
-    memset(stat_out, 0, sizeof(*stat_out));
-    stat_out->mode = 0640;
-    return 0;
-}
-
-int capstan_records_get(struct capstan_session *session, uint32_t table,
-                        uint32_t index, struct capstan_record **records_out,
-                        size_t *count_out)
-{
-    return -ETIMEDOUT;
+    return "failed";
 }
 
 int capstan_unlink(struct capstan_session *session, const char *path)
@@ -162,6 +152,15 @@ void tool_session_error(const struct capstan_session *session,
     errors_said++;
 }
 
+void tool_path(char *path, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(path, PATH_MAX, format, args);
+    va_end(args);
+}
+
 bool tool_interrupted(void)
 {
     return false;
@@ -170,17 +169,18 @@ bool tool_interrupted(void)
 static char directory[256], source[300], target[300];
 static struct copy copy;
 static struct progress progress;
+static const struct capstan_stat found = {.type = CAPSTAN_FILE, .mode = 0640};
 
 static int copy_put(const char *local, const char *remote)
 {
     return copy_file(&copy, (struct copy_end){local, false},
-                     (struct copy_end){remote, true});
+                     (struct copy_end){remote, true}, &found);
 }
 
 static int copy_get(const char *remote, const char *local)
 {
     return copy_file(&copy, (struct copy_end){remote, true},
-                     (struct copy_end){local, false});
+                     (struct copy_end){local, false}, &found);
 }
 
 static void setup(void)
@@ -188,7 +188,8 @@ static void setup(void)
     unit_tempdir_make(directory);
     snprintf(source, sizeof(source), "%s/source", directory);
     snprintf(target, sizeof(target), "%s/target", directory);
-    CU_ASSERT_EQUAL_FATAL(copy_init(&copy, NULL, &progress), 0);
+    CU_ASSERT_EQUAL_FATAL(
+        copy_init(&copy, (struct capstan_session *)store, &progress), 0);
     exists = false;
     fail_at = -1;
     claimed_size = 0;
@@ -315,6 +316,41 @@ static void test_every_failure_of_get_removes_the_local_file(void)
     teardown();
 }
 
+static size_t count_names(void)
+{
+    DIR *dir = opendir(directory);
+    size_t count = 0;
+
+    CU_ASSERT_PTR_NOT_NULL_FATAL(dir);
+    while (readdir(dir) != NULL)
+        count++;
+    closedir(dir);
+    return count - 2;
+}
+
+static void test_every_failure_of_get_keeps_the_old_file(void)
+{
+    struct stat stat_buf;
+    int rc = -1;
+
+    setup();
+    write_source(6 * CHUNK + 12345);
+    CU_ASSERT_EQUAL_FATAL(copy_put(source, "/x"), 0);
+    write_source(10);
+    CU_ASSERT_EQUAL(chmod(source, 0604), 0);
+    for (int n = 0; n < 100 && rc != 0; n++) {
+        calls = 0;
+        fail_at = n;
+        rc = copy_get("/x", source);
+        CU_ASSERT_EQUAL_FATAL(stat(source, &stat_buf), 0);
+        CU_ASSERT_EQUAL(stat_buf.st_size, rc == 0 ? 6 * CHUNK + 12345 : 10);
+        CU_ASSERT_EQUAL(stat_buf.st_mode & 0777, 0604);
+        CU_ASSERT_EQUAL(count_names(), 1);
+    }
+    CU_ASSERT_TRUE(is_stored(source));
+    teardown();
+}
+
 static void test_what_cannot_be_read_is_not_created(void)
 {
     setup();
@@ -348,6 +384,7 @@ int main(void)
         UNIT_TEST(test_a_file_that_shrinks_meanwhile_ends_early),
         UNIT_TEST(test_every_failure_removes_what_was_begun),
         UNIT_TEST(test_every_failure_of_get_removes_the_local_file),
+        UNIT_TEST(test_every_failure_of_get_keeps_the_old_file),
         UNIT_TEST(test_what_cannot_be_read_is_not_created),
         UNIT_TEST(test_a_device_is_not_removed),
     };

@@ -65,6 +65,47 @@ cap cp -n capstan:/t/a/big capstan:/streamed
 [ "$(cap cp capstan:/streamed -)" = streamed ] || fail "no-clobber clobbers"
 echo "ok: copies"
 
+# --- a file is replaced by a rename, and its successor looks like it --------------
+# interrupted SIGNAL ARG...: of a command that has read 9 MB of its input
+interrupted() {
+    python3 - "$tree/a/big" "$capstan" "$@" <<'END' || fail "interrupted $*"
+import signal, subprocess, sys
+copy = subprocess.Popen([sys.argv[2], *sys.argv[4:]], stdin=subprocess.PIPE)
+copy.stdin.write(open(sys.argv[1], "rb").read())
+copy.stdin.flush()
+copy.send_signal(signal.Signals["SIG" + sys.argv[3]])
+copy.stdin.close()
+assert copy.wait() != 0
+END
+}
+cap mkdir /replaced
+echo old | cap put --stripe-size 8k - /replaced/file
+cap chmod 604 /replaced/file
+for signal in TERM KILL; do
+    interrupted $signal put - /replaced/file
+    [ "$(cap get /replaced/file -)" = old ] || fail "SIG$signal has lost the old file"
+done
+cap put "$tree/a/big" /replaced/file
+[ "$(cap find /replaced -type f)" = /replaced/file ] || fail "litter: $(cap find /replaced)"
+cap stat --json /replaced/file | tr -d ' \n' | grep -q '"mode":"0604".*8192' ||
+    fail "mode or layout were lost: $(cap stat /replaced/file)"
+echo old >"$work/one"
+ln -s one "$work/soft"
+cap get /streamed "$work/soft"
+ln "$work/one" "$work/two"
+[ -L "$work/soft" ] || fail "a link was replaced"
+refuses 0 'has other names, so it is overwritten in place' get /replaced/file "$work/one"
+cmp "$tree/a/big" "$work/two" || fail "a hard link was broken"
+inode=$(stat -c %i "$work/said")
+cap get /streamed /dev/stdout >"$work/said"
+[ "$(stat -c %i "$work/said") $(cat "$work/said")" = "$inode streamed" ] || fail /dev/stdout
+mkdir "$work/loop"
+ln -s . "$work/loop/again"
+refuses 1 'again: Too many levels' put -r "$work/loop" /replaced
+refuses 0 '1 symbolic links point outside it' cp -r "$tree" capstan:/replaced
+cap rm -r /replaced
+echo "ok: replacing"
+
 # --- modes and the umask, as cp, mkdir and the shell have them -------------------
 modes() { # DIRECTORY of the cluster
     cap find "$1" --json | python3 -c '

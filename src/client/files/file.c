@@ -13,6 +13,7 @@
 #include "client/files/file.h"
 
 #include "base/mem.h"
+#include "base/own_xattrs.h"
 #include "client/files/lock.h"
 #include "client/files/names.h"
 #include "client/files/orphans.h"
@@ -21,6 +22,8 @@
 #include "client/io/unsynced.h"
 #include "client/session/call.h"
 #include "client/session/passes.h"
+
+#include <capstan/inode.h>
 
 #include <assert.h>
 #include <stdio.h>
@@ -62,6 +65,8 @@ int capstan_file_close(struct capstan_file **file_p)
         cli_locks_abandon(session, file);
     if (rc == 0 && file->is_dirty && !(file->flags & CAPSTAN_OPEN_NOSYNC))
         rc = capstan_file_sync(file);
+    if (rc == 0 && file->is_announced)
+        capstan_xattr_remove(session, file->inode.ino, OWN_XATTR_WRITING);
     if (rc == -ESTALE) /* removed while open: nothing to keep */
         rc = 0;
     cli_readahead_end(file);

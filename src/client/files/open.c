@@ -13,10 +13,13 @@
 #include "client/files/file.h"
 
 #include "base/mem.h"
+#include "base/own_xattrs.h"
 #include "client/files/names.h"
 #include "client/files/unseal.h"
 #include "client/io/unsynced.h"
 #include "client/session/passes.h"
+
+#include <capstan/inode.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -233,6 +236,19 @@ static void keep_ahead(const struct capstan_session *session,
     file->ahead_until_ns = clock_now(session->clock) + CLI_DIRS_TTL_NS;
 }
 
+/* A file whose attributes cannot be set is emptied all the same. */
+static int empty(struct capstan_session *session, struct capstan_file *file)
+{
+    int rc = 0;
+
+    if (file->flags & CAPSTAN_OPEN_ANNOUNCE) {
+        rc = capstan_xattr_set(session, file->inode.ino, OWN_XATTR_WRITING, "", 0,
+                               0);
+        file->is_announced = rc == 0;
+    }
+    return rc == -ETIMEDOUT ? rc : capstan_file_truncate(file, 0);
+}
+
 /* The name was opened, or not: the file joins the session, or goes. */
 static int finish(struct capstan_session *session, struct open_args *args,
                   int rc, struct capstan_file **file_out)
@@ -242,7 +258,7 @@ static int finish(struct capstan_session *session, struct open_args *args,
     if (rc == 0)
         cli_unsynced_seen(file->unsynced, args->found.epoch);
     if (rc == 0 && (file->flags & CAPSTAN_OPEN_TRUNCATE) && !args->is_new)
-        rc = capstan_file_truncate(file, 0);
+        rc = empty(session, file);
     if (rc != 0) {
         free(file->ahead);
         free(file);

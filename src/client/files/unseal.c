@@ -77,25 +77,6 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
     return rc;
 }
 
-static int copy_xattrs(struct unseal *u, uint64_t ino)
-{
-    char *names = u->buffer, *value = names + CHUNK / 2;
-    size_t total = 0, len;
-    int rc =
-        capstan_xattr_list(u->session, u->stat.ino, names, CHUNK / 2, &total);
-
-    for (char *name = names; rc == 0 && name < names + total;
-         name += strlen(name) + 1) {
-        rc = capstan_xattr_get(u->session, u->stat.ino, name, value,
-                               CAPSTAN_XATTR_MAX, &len);
-        if (rc == 0)
-            rc = capstan_xattr_set(u->session, ino, name, value, len, 0);
-        if (rc == -EPERM) /* one that only user 0 may set */
-            rc = 0;
-    }
-    return rc;
-}
-
 /* Owner and group where that is allowed; set-id bits only with both. */
 static int copy_attributes(struct unseal *u, uint64_t ino)
 {
@@ -105,7 +86,7 @@ static int copy_attributes(struct unseal *u, uint64_t ino)
                                     .gid = u->stat.gid,
                                     .atime_ns = u->stat.atime_ns,
                                     .mtime_ns = u->stat.mtime_ns};
-    int rc = copy_xattrs(u, ino);
+    int rc = capstan_inherit_xattrs(u->session, u->stat.ino, ino);
 
     if (rc == 0)
         rc = capstan_inode_setattr(u->session, ino, &change, NULL);

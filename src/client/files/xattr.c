@@ -9,7 +9,13 @@
  */
 #include "client/paths/lookup.h"
 
+#include "base/own_xattrs.h"
+
+#include <capstan/tier.h>
+
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 static_assert(CAPSTAN_XATTR_MAX == PROTO_XATTR_MAX &&
@@ -138,4 +144,47 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
     };
 
     return set(session, name, &call);
+}
+
+/* @param value  CAPSTAN_XATTR_MAX bytes to work in. */
+static int inherit_origin(struct capstan_session *session, uint64_t from_ino,
+                          uint64_t to_ino, char *value)
+{
+    struct capstan_tier_stat tier;
+    const struct capstan_origin *origin = &tier.origin;
+    struct capstan_stat st;
+    int len, rc = capstan_tier_stat(session, from_ino, &tier);
+
+    if (rc != 0 || !tier.has_origin || origin->is_archive ||
+        (rc = capstan_inode_stat(session, from_ino, &st)) != 0)
+        return rc;
+    len = snprintf(value, CAPSTAN_XATTR_MAX, "%" PRIu64 " %" PRId64 " %s\n%s/%s",
+                   st.size, st.mtime_ns, origin->version,
+                   strcmp(origin->repository, "/") == 0 ? "" : origin->repository,
+                   origin->key);
+    return capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, value,
+                             (size_t)len, 0);
+}
+
+int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
+                           uint64_t to_ino)
+{
+    char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX];
+    size_t total = 0, len;
+    int rc = capstan_xattr_list(session, from_ino, names, sizeof(names), &total);
+
+    for (const char *name = names; rc == 0 && name < names + total;
+         name += strlen(name) + 1) {
+        if (strcmp(name, OWN_XATTR_WRITING) == 0)
+            continue;
+        rc = capstan_xattr_get(session, from_ino, name, value, sizeof(value), &len);
+        if (rc == 0)
+            rc = capstan_xattr_set(session, to_ino, name, value, len, 0);
+        if (rc == -EPERM || rc == -EACCES || rc == -ENODATA)
+            rc = 0;
+    }
+    if (rc == 0)
+        rc = inherit_origin(session, from_ino, to_ino, value);
+    /* A file that has gone has nothing to hand on. */
+    return rc == -ESTALE || rc == -ENOENT || rc == -EACCES || rc == -ENOSPC ? 0 : rc;
 }

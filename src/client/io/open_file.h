@@ -16,6 +16,7 @@ struct capstan_file {
     struct capstan_file *prev, *next; /* of the session */
     unsigned flags;                   /* enum capstan_open_flags */
     bool is_dirty;                    /* written and not yet synced */
+    bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
     uint32_t turn;  /* of the fetch that writes it, or 0 */
     unsigned active;                  /* requests under way */

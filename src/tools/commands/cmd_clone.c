@@ -113,12 +113,11 @@ static int check(const struct clone *clone, const char *source,
         return -1;
     }
     if (rc != -ENOENT)
-        return side_error(&side, clone->destination);
-    if (capstan_access(clone->session, clone->parent, W_OK | X_OK) != 0)
-        return side_error(&side, clone->parent);
-    if (capstan_stat(clone->session, source, source_out) != 0)
-        return side_error(&side, source);
-    return 0;
+        return side_fail(&side, clone->destination, rc);
+    if ((rc = capstan_access(clone->session, clone->parent, W_OK | X_OK)) != 0)
+        return side_fail(&side, clone->parent, rc);
+    rc = capstan_stat(clone->session, source, source_out);
+    return rc == 0 ? 0 : side_fail(&side, source, rc);
 }
 
 /* @return 0, -ETIMEDOUT, or another negative value. */
@@ -148,7 +147,7 @@ static int build(struct clone *clone, const char *source, const char *temporary)
     rc = capstan_rename(clone->session, temporary, clone->destination,
                         CAPSTAN_RENAME_NOREPLACE);
     if (rc != 0) {
-        side_error(&side, clone->destination);
+        side_fail(&side, clone->destination, rc);
         return rc;
     }
     printf("%s shares its files with %s. They are sealed in both; `capstan "

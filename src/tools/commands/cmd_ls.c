@@ -97,12 +97,13 @@ static void print_title(struct list *list, const char *path)
 /* The depth is bounded by the longest path that the cluster takes. */
 static int list_directory(struct list *list, const char *path)
 {
+    const struct side side = {list->session};
     struct listing listing;
-    int rc = 0;
+    int rc;
 
     print_title(list, path);
-    if (side_list(&(struct side){list->session}, path, &listing) != 0)
-        return -1;
+    if ((rc = side_list(&side, path, &listing)) != 0)
+        return side_fail(&side, path, rc);
     for (unsigned pass = 0; pass < 1u + list->is_recursive; pass++)
         for (size_t i = 0; i < listing.count; i++) {
             struct listing_entry *entry = &listing.entries[i];

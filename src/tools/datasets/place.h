@@ -14,10 +14,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <capstan/file.h>
-
 #include "loader/format/window.h"
 #include "tools/tool.h"
+#include "tools/trees/file.h"
 
 struct place {
     char *directory;
@@ -27,8 +26,8 @@ struct place {
 struct place_file {
     const struct place *place;
     char *path;
-    struct capstan_file *remote;
-    int fd;
+    struct side_file in;
+    struct output *out; /* NULL: it is read */
     uint64_t size; /* when read: of the file; when written: so far */
     char *buffer;  /* of what is not yet written */
     size_t used;
@@ -66,7 +65,8 @@ int place_read(struct place_file *file, uint64_t offset, void *buffer,
 /** A file that is read, for a scan; what fails is -EIO there, and said. */
 struct scan_source place_source(struct place_file *file);
 
-/** Create or empty a file. @return 0 or -1. */
+/** Begin a file; one that is there is replaced when this one is closed.
+ *  @return 0 or -1. */
 int place_write_open(const struct place *place, const char *name,
                      struct place_file *file_out);
 
@@ -76,6 +76,9 @@ int place_write(struct place_file *file, const void *data, size_t length);
 /** End a file that is read, or one that is written: then everything in it is
  *  durable. @return 0 or -1. */
 int place_file_close(struct place_file *file);
+
+/** End a file that is written, and keep the old one. */
+void place_file_discard(struct place_file *file);
 
 /** A whole file at once. @param data_out  ended with free(3).
  *  @return 0, -ENOENT or -1. */

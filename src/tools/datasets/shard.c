@@ -392,9 +392,12 @@ static int write_shard(struct shard *shard, const struct place *place)
                  : fill(shard, file->sources);
     if (rc == 0 && shard->dataset->format == INDEX_TAR)
         rc = end_tar(shard);
-    if (rc == 0)
-        file->part.files[0].size = shard->out.size;
-    return place_file_close(&shard->out) != 0 ? -1 : rc;
+    if (rc != 0) {
+        place_file_discard(&shard->out);
+        return rc;
+    }
+    file->part.files[0].size = shard->out.size;
+    return place_file_close(&shard->out);
 }
 
 int shard_make(struct dataset *dataset, const struct place *place,

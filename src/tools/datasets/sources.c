@@ -7,20 +7,22 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "loader/format/tar.h"
 #include "tools/datasets/lists.h"
 #include "tools/datasets/samples.h"
 #include "tools/tool.h"
+#include "tools/trees/file.h"
+#include "tools/trees/walk.h"
 
 #define COMPLAINTS_MAX 20 /* about names of a list */
+
+static const struct side here = {NULL};
 
 /* Files and directories that macOS, Windows and file servers make of their own
  * accord; besides these all that begins with "._". */
@@ -71,7 +73,7 @@ bool sources_is_system(const char *path)
 }
 
 static int add(struct sources *sources, const char *path, size_t root,
-               const struct stat *info)
+               const struct capstan_stat *info)
 {
     struct source *source;
 
@@ -93,9 +95,8 @@ static int add(struct sources *sources, const char *path, size_t root,
         source->name++;
     source->original = source->name;
     source->key = tar_key_length(source->name, strlen(source->name));
-    source->length = (uint64_t)info->st_size;
-    source->mtime_ns = (uint64_t)info->st_mtim.tv_sec * 1000000000u +
-                       (uint64_t)info->st_mtim.tv_nsec;
+    source->length = info->size;
+    source->mtime_ns = (uint64_t)info->mtime_ns;
     sources->count++;
     return 0;
 }
@@ -110,10 +111,10 @@ static bool is_readable(const char *path)
  * packed is taken too, so that the others are not packed without it.
  * @return 0 or -1: no memory. */
 static int consider(struct sources *sources, const char *path, size_t root,
-                    const struct stat *info,
+                    const struct capstan_stat *info,
                     const struct sources_limits *limits)
 {
-    uint64_t length = (uint64_t)info->st_size;
+    uint64_t length = info->size;
     bool is_too_long = length > limits->length_max, is_left;
 
     if (sources_is_system(path + root)) {
@@ -139,34 +140,43 @@ static int consider(struct sources *sources, const char *path, size_t root,
     return 0;
 }
 
-static int walk(struct sources *sources, const char *from,
-                const struct sources_limits *limits)
-{
-    char *tops[] = {(char *)(uintptr_t)from, NULL};
-    FTS *fts = fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
-    FTSENT *entry;
-    int rc = 0;
+struct search {
+    struct sources *sources;
+    size_t root;
+    const struct sources_limits *limits;
+    int rc;
+};
 
-    if (fts == NULL) {
-        tool_error(from, "%m");
-        return -1;
-    }
-    while (rc == 0 && (errno = 0, entry = fts_read(fts)) != NULL) {
-        if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR)
-            tool_error(entry->fts_path, "left out: %s",
-                       strerror(entry->fts_errno));
-        if (entry->fts_info == FTS_SL)
-            sources->links++;
-        if (entry->fts_info == FTS_F)
-            rc = consider(sources, entry->fts_path, strlen(from),
-                          entry->fts_statp, limits);
-    }
-    if (rc == 0 && errno != 0) {
-        tool_error(from, "%m");
-        rc = -1;
-    }
-    fts_close(fts);
-    return rc;
+static int take_entry(void *ctx, const struct walk_entry *entry)
+{
+    struct search *search = ctx;
+
+    search->sources->links += entry->stat->type == CAPSTAN_SYMLINK;
+    if (entry->stat->type == CAPSTAN_FILE && search->rc == 0)
+        search->rc = consider(search->sources, entry->path, search->root,
+                              entry->stat, search->limits);
+    return search->rc;
+}
+
+static void leave_out(void *ctx, const char *path, int code)
+{
+    tool_error(path, "left out: %s", strerror(-code));
+    if (code == -ENOMEM)
+        ((struct search *)ctx)->rc = -1;
+}
+
+static int search_tree(struct sources *sources, const char *from,
+                       const struct capstan_stat *top,
+                       const struct sources_limits *limits)
+{
+    struct search search = {sources, strlen(from), limits, 0};
+    const struct walk walk = {.depth_max = UINT_MAX,
+                              .found = take_entry,
+                              .failed = leave_out,
+                              .ctx = &search};
+
+    walk_from(&walk, from, top);
+    return tool_interrupted() ? -1 : search.rc;
 }
 
 struct list {
@@ -176,34 +186,30 @@ struct list {
     uint64_t wrong; /* names that are no file */
 };
 
-/* As stat(2). Blanks behind a name are rarely part of it: then they go. */
-static int stat_name(char *name, struct stat *info)
+/* As side_stat(). Blanks behind a name are rarely part of it: then they go. */
+static int stat_name(char *name, struct capstan_stat *info)
 {
     size_t length = strlen(name);
-    int rc = stat(name, info);
+    int rc = side_stat(&here, name, true, info);
 
-    if (rc == 0 || errno != ENOENT)
+    if (rc != -ENOENT)
         return rc;
     while (length > 0 && (name[length - 1] == ' ' || name[length - 1] == '\t'))
         length--;
     name[length] = '\0';
-    return stat(name, info);
+    return side_stat(&here, name, true, info);
 }
 
 /* @param name  of a list, all of whose names are to be files. */
 static int take_name(void *context, char *name, size_t line)
 {
     struct list *list = context;
-    struct stat info;
-    int cause = 0;
+    struct capstan_stat info;
+    int cause = -stat_name(name, &info);
 
-    if (stat_name(name, &info) != 0)
-        cause = errno;
-    else if (S_ISDIR(info.st_mode))
-        cause = EISDIR;
-    else if (!S_ISREG(info.st_mode))
-        cause = EINVAL;
-    else if (!is_readable(name))
+    if (cause == 0 && info.type != CAPSTAN_FILE)
+        cause = info.type == CAPSTAN_DIRECTORY ? EISDIR : EINVAL;
+    if (cause == 0 && !is_readable(name))
         cause = errno;
     if (cause == 0)
         return consider(list->sources, name, 0, &info, list->limits);
@@ -348,15 +354,14 @@ static void say_none(const struct sources *sources, const char *from,
 static int find(struct sources *sources, const char *from,
                 const struct sources_limits *limits)
 {
-    struct stat info = {.st_mode = S_IFREG};
+    struct capstan_stat info = {.type = CAPSTAN_FILE};
+    int rc = strcmp(from, "-") != 0 ? side_stat(&here, from, true, &info) : 0;
 
-    if (strcmp(from, "-") != 0 && stat(from, &info) != 0) {
-        tool_error(from, "%m");
-        return -1;
-    }
-    sources->is_list = !S_ISDIR(info.st_mode);
+    if (rc != 0)
+        return side_fail(&here, from, rc);
+    sources->is_list = info.type != CAPSTAN_DIRECTORY;
     return sources->is_list ? read_list(sources, from, limits)
-                            : walk(sources, from, limits);
+                            : search_tree(sources, from, &info, limits);
 }
 
 int sources_find(struct sources *sources, const char *from,
@@ -384,21 +389,14 @@ int sources_find(struct sources *sources, const char *from,
 
 bool source_read(const struct source *source, char *buffer)
 {
-    int fd = open(source->path, O_RDONLY | O_CLOEXEC);
-    size_t have = 0, length = source->length;
-    ssize_t n = 1;
+    struct side_file file;
+    size_t done = 0;
+    int rc = file_open(&here, source->path, NULL, &file);
 
-    if (fd < 0)
-        return false;
-    while (have < length && n > 0) {
-        do
-            n = read(fd, buffer + have, length - have);
-        while (n < 0 && errno == EINTR);
-        if (n > 0)
-            have += (size_t)n;
-    }
-    close(fd);
-    return have == length;
+    if (rc == 0)
+        rc = file_read(&file, 0, buffer, source->length, &done);
+    file_close(&file);
+    return rc == 0 && done == source->length;
 }
 
 void source_fini(struct source *source)

@@ -399,7 +399,7 @@ static int run(struct sync *sync, struct inventory *source, bool is_outline)
 }
 
 /* What is not listed must not count as deleted. */
-static void pass_over(void *ctx, const struct repo *repo)
+static void pass_over(void *ctx, const struct repo *repo, const char *key)
 {
     struct sync *sync = ctx;
 

@@ -5,7 +5,8 @@
  *
  * Units    bytes.
  * Threads  one.
- * Failure  said on stderr; a destination that was begun is removed.
+ * Failure  said on stderr; the destination is as it was, unless
+ *          output_overwrite() has said otherwise.
  */
 #ifndef CAPSTAN_TOOLS_COPY_H
 #define CAPSTAN_TOOLS_COPY_H
@@ -13,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <capstan/file.h>
+#include <capstan/namespace.h>
 
 #include "tools/progress.h"
 
@@ -23,7 +24,6 @@ struct copy {
     uint32_t stripe_size; /* of new files; 0: the cluster's default */
     uint16_t width;       /* the same */
     char *buffers;
-    bool has_quota_left; /* when that was last asked */
 };
 
 /* Where a copy comes from or goes to. */
@@ -37,8 +37,10 @@ int copy_init(struct copy *copy, struct capstan_session *session,
               struct progress *progress);
 void copy_fini(struct copy *copy);
 
-/** Copy a file's bytes; one that is new gets the mode too, less the umask.
+/** Copy a file's bytes.
+ *  @param source  as it was found; a new file gets its mode, less the umask.
  *  @return 0 or -1. */
-int copy_file(struct copy *copy, struct copy_end from, struct copy_end to);
+int copy_file(struct copy *copy, struct copy_end from, struct copy_end to,
+              const struct capstan_stat *source);
 
 #endif

@@ -55,7 +55,7 @@ static void unfit(void *kit)
     free(kit);
 }
 
-/* Writing a file onto itself would empty it first. */
+/* As for cp(1), that is a mistake. */
 static bool is_onto_itself(const struct tree_wish *wish, const struct side *to,
                            const struct job *job)
 {
@@ -83,6 +83,7 @@ static int copy_one(const struct tree_wish *wish,
     struct side to = {wish->is_to_remote ? session : NULL};
     struct copy_end from_end = {job->from, wish->is_from_remote};
     struct copy_end to_end = {job->to, wish->is_to_remote};
+    int rc;
 
     if (is_onto_itself(wish, &to, job)) {
         if (is_shared(session, job))
@@ -90,10 +91,10 @@ static int copy_one(const struct tree_wish *wish,
         tool_error(job->to, "is the file that was to be copied");
         return -1;
     }
-    if (copy_file(copy, from_end, to_end) != 0)
+    if (copy_file(copy, from_end, to_end, &job->stat) != 0)
         return -1;
-    if (wish->is_kept && side_set(&to, job->to, &job->stat) != 0)
-        return side_error(&to, job->to);
+    if (wish->is_kept && (rc = side_set(&to, job->to, &job->stat)) != 0)
+        return side_fail(&to, job->to, rc);
     return 0;
 }
 
@@ -124,7 +125,7 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
     if (rc == -ETIMEDOUT)
         *jobs->is_timed_out = true;
     if (rc != 0)
-        return side_error(&side, job->from);
+        return side_fail(&side, job->from, rc);
     progress_add(jobs->progress, 1);
     return 0;
 }

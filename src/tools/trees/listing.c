@@ -11,27 +11,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "tools/tool.h"
 
-int listing_add(struct listing *listing, size_t *room,
-                const struct capstan_dirent *dirent)
+int listing_add(struct listing *listing, const struct capstan_dirent *dirent)
 {
-    struct listing_entry *grown, *entry;
+    struct listing_entry entry = {.stat = dirent->stat,
+                                  .has_size = dirent->has_size};
 
-    if (listing->count == *room) {
-        *room = *room > 0 ? 2 * *room : 64;
-        grown = reallocarray(listing->entries, *room, sizeof(*grown));
-        if (grown == NULL)
-            return -ENOMEM;
-        listing->entries = grown;
-    }
-    entry = &listing->entries[listing->count];
-    entry->name = strdup(dirent->name);
-    if (entry->name == NULL)
+    if (mem_reserve(&listing->entries, &listing->room, listing->count + 1,
+                    sizeof(entry)) != 0 ||
+        (entry.name = strdup(dirent->name)) == NULL)
         return -ENOMEM;
-    entry->stat = dirent->stat;
-    entry->has_size = dirent->has_size;
-    listing->count++;
+    listing->entries[listing->count++] = entry;
     return 0;
 }
 
@@ -54,7 +46,7 @@ void listing_fini(struct listing *listing)
     for (size_t i = 0; i < listing->count; i++)
         free(listing->entries[i].name);
     free(listing->entries);
-    *listing = (struct listing){NULL, 0};
+    *listing = (struct listing){.count = 0};
 }
 
 char *listing_join(const char *directory, const char *name)

@@ -18,19 +18,18 @@ struct listing_entry {
     char *name;
     struct capstan_stat stat;
     bool has_size;
+    bool is_followed; /* the walk's */
 };
 
 struct listing {
     struct listing_entry *entries;
-    size_t count;
+    size_t count, room;
 };
 
 void listing_fini(struct listing *listing);
 
-/** Append, then sort by name.
- *  @param room  0 before the first. @return 0 or -ENOMEM, not said. */
-int listing_add(struct listing *listing, size_t *room,
-                const struct capstan_dirent *dirent);
+/** Append, then sort by name. @return 0 or -ENOMEM, not said. */
+int listing_add(struct listing *listing, const struct capstan_dirent *dirent);
 void listing_sort(struct listing *listing);
 
 /** "dir/name", with one slash between. @return owned, or NULL (said). */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Here or there: each call is a system call or the library's, no more. A
- * system call leaves its cause in errno, where side_error() finds it.
+ * Here or there: each call is a system call or the library's, no more.
  */
 #include "tools/trees/side.h"
 
@@ -12,6 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include <capstan/error.h>
 
 #include "base/clock.h"
 #include "tools/tool.h"
@@ -60,7 +61,8 @@ static void convert(const struct stat *from, struct capstan_stat *to)
                                 .atime_ns = clock_stamp(&from->st_atim),
                                 .mtime_ns = clock_stamp(&from->st_mtim),
                                 .ctime_ns = clock_stamp(&from->st_ctim),
-                                .rdev = from->st_rdev};
+                                .rdev = S_ISDIR(from->st_mode) ? from->st_dev
+                                                               : from->st_rdev};
 }
 
 int side_stat(const struct side *side, const char *path, bool is_followed,
@@ -134,34 +136,22 @@ int side_each(const struct side *side, const char *path, side_each_fn *each,
     return rc != 0 || end == -ENOENT ? rc : end;
 }
 
-struct collector {
-    struct listing listing;
-    size_t room;
-};
-
-static int collect(void *ctx, const struct capstan_dirent *found)
+static int collect(void *listing, const struct capstan_dirent *found)
 {
-    struct collector *all = ctx;
-
-    return listing_add(&all->listing, &all->room, found);
+    return listing_add(listing, found);
 }
 
 int side_list(const struct side *side, const char *path,
               struct listing *listing_out)
 {
-    struct collector all = {.room = 0};
-    int rc = side_each(side, path, collect, &all);
+    int rc;
 
-    if (rc == 0) {
-        listing_sort(&all.listing);
-        *listing_out = all.listing;
-        return 0;
-    }
-    if (side->session != NULL && rc != -ENOMEM)
-        tool_session_error(side->session, path);
+    *listing_out = (struct listing){.count = 0};
+    rc = side_each(side, path, collect, listing_out);
+    if (rc == 0)
+        listing_sort(listing_out);
     else
-        tool_error(path, "%s", strerror(-rc));
-    listing_fini(&all.listing);
+        listing_fini(listing_out);
     return rc;
 }
 
@@ -271,11 +261,39 @@ int side_rmdir(const struct side *side, const char *path)
     return result(rmdir(path));
 }
 
-int side_error(const struct side *side, const char *path)
+/* The library has no text for what the tools have found themselves. */
+static bool is_own_cause(const struct side *side, int code)
 {
-    if (side->session != NULL)
+    return side->session == NULL || code == -ENOMEM || code == -ENOLINK ||
+           code == -ENAMETOOLONG || code == -ELOOP ||
+           *capstan_session_error(side->session) == '\0' ||
+           (code == -EDQUOT &&
+            strstr(capstan_session_error(side->session), "quota") == NULL);
+}
+
+const char *side_cause(const struct side *side, int code)
+{
+    const char *text, *cause;
+
+    if (code == -ENOLINK)
+        return "is a symbolic link that leads nowhere";
+    if (code == -EDQUOT && side->session != NULL && is_own_cause(side, code))
+        return "Disk quota exceeded: `capstan quota` shows the limit of bytes: "
+               "remove files";
+    if (is_own_cause(side, code))
+        return strerror(capstan_errno(code));
+    text = capstan_session_error(side->session);
+    cause = strstr(text, ": ");
+    return *text == '/' && cause != NULL ? cause + 2 : text;
+}
+
+/* The library's text may begin with a temporary name. */
+int side_fail(const struct side *side, const char *path, int code)
+{
+    if (!is_own_cause(side, code) &&
+        strstr(capstan_session_error(side->session), path) != NULL)
         tool_session_error(side->session, path);
     else
-        tool_error(path, "%m");
+        tool_error(path, "%s", side_cause(side, code));
     return -1;
 }

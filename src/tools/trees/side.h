@@ -5,7 +5,7 @@
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  a side with a session belongs to one thread; one without to any.
- * Failure  a negative code, said by side_error(); outputs on success only.
+ * Failure  a negative code, said by side_fail(); outputs on success only.
  */
 #ifndef CAPSTAN_TOOLS_SIDE_H
 #define CAPSTAN_TOOLS_SIDE_H
@@ -21,7 +21,8 @@ struct side {
     struct capstan_session *session; /* NULL: on this machine */
 };
 
-/** @param is_followed  what a last symbolic link leads to is meant. */
+/** On this machine, a directory's `rdev` is the device that it lies on.
+ *  @param is_followed  what a last symbolic link leads to is meant. */
 int side_stat(const struct side *side, const char *path, bool is_followed,
               struct capstan_stat *stat_out);
 
@@ -36,7 +37,7 @@ int side_each(const struct side *side, const char *path, side_each_fn *each,
               void *ctx);
 
 /** Read a directory, sorted by name. @param listing_out  ended with
- *  listing_fini(). @return 0 or a negative code, said. */
+ *  listing_fini(); empty after a failure. */
 int side_list(const struct side *side, const char *path,
               struct listing *listing_out);
 
@@ -57,7 +58,10 @@ int side_chmod(const struct side *side, const char *path, uint32_t mode);
 int side_unlink(const struct side *side, const char *path);
 int side_rmdir(const struct side *side, const char *path);
 
-/** Say why the last call on `path` failed. @return -1. */
-int side_error(const struct side *side, const char *path);
+/** Why the last call has given this code; valid until the next. */
+const char *side_cause(const struct side *side, int code);
+
+/** Say that, of `path`. @return -1. */
+int side_fail(const struct side *side, const char *path, int code);
 
 #endif

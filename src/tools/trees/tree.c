@@ -5,17 +5,19 @@
  * are there: such directories are remembered, and settled last to first.
  *
  * Possible failures: a directory that is copied into itself would never end, so
- * the walk does not enter what it made; a directory that symbolic links lead
- * back to is found by the depth of the path, which both sides bound.
+ * the walk does not enter what it made.
  */
 #include "tools/trees/tree.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "tools/trees/copy_jobs.h"
+#include "tools/trees/file.h"
+#include "tools/trees/walk.h"
 
 struct unsettled {
     char *path;
@@ -32,16 +34,22 @@ struct tree {
     struct unsettled *unsettled;
     size_t count, room;
     uint64_t made; /* the topmost directory of this copy; 0: none yet */
+    const char *from_top, *to_top; /* of tree_copy() */
+    uint64_t outward_links;
     bool is_failed;
     atomic_bool is_timed_out; /* a clone, which would wait again at each entry */
 };
 
-/* @return rc, the result of a call. */
-static int note(struct tree *tree, int rc)
+/* Say the failure of a call. @return 0 or -1. */
+static int check(struct tree *tree, const struct side *side, const char *path,
+                 int rc)
 {
+    if (rc == 0)
+        return 0;
     if (rc == -ETIMEDOUT && tree->wish->is_linked)
         tree->is_timed_out = true;
-    return rc;
+    tree->is_failed = true;
+    return side_fail(side, path, rc);
 }
 
 static bool is_within(const struct tree *tree)
@@ -83,21 +91,13 @@ err_tree:
     return rc;
 }
 
-static bool is_directory(struct tree *tree, const char *to)
-{
-    struct capstan_stat stat_buf;
-
-    return side_stat(&tree->to, to, true, &stat_buf) == 0 &&
-           stat_buf.type == CAPSTAN_DIRECTORY;
-}
-
 int tree_look(struct tree *tree, const char *to, bool *is_directory_out)
 {
     struct capstan_stat stat_buf;
     int rc = side_stat(&tree->to, to, true, &stat_buf);
 
     if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR)
-        return side_error(&tree->to, to);
+        return check(tree, &tree->to, to, rc);
     *is_directory_out = rc == 0 && stat_buf.type == CAPSTAN_DIRECTORY;
     return 0;
 }
@@ -137,144 +137,159 @@ static void settle(struct tree *tree)
             rc = tree->wish->is_kept
                      ? side_set(&tree->to, last->path, &last->stat)
                      : side_chmod(&tree->to, last->path, last->stat.mode);
-        if (note(tree, rc) != 0) {
-            side_error(&tree->to, last->path);
-            tree->is_failed = true;
-        }
+        check(tree, &tree->to, last->path, rc);
         free(last->path);
     }
     free(tree->unsettled);
 }
 
+static int make_link(struct tree *tree, const char *text, const char *to)
+{
+    struct output out;
+    int rc = side_symlink(&tree->to, text, to);
+
+    if (rc != -EEXIST)
+        return check(tree, &tree->to, to, rc);
+    rc = output_symlink(&out, &tree->to, to, text);
+    rc = check(tree, &tree->to, to, rc == 0 ? output_publish(&out, 0) : rc);
+    output_discard(&out);
+    return rc;
+}
+
+static const char *key_of(const struct tree *tree, const struct walk_entry *entry)
+{
+    const char *key = entry->path + strlen(tree->from_top);
+
+    return key + (*key == '/');
+}
+
 /* What is no file and no directory is made anew. What is in its way goes, as
  * with cp; mostly there is nothing. */
-static int make_anew(struct tree *tree, const char *from, const char *to,
-                     const struct capstan_stat *stat_buf)
+static int make_anew(struct tree *tree, const struct walk_entry *entry,
+                     const char *to)
 {
     char text[PATH_MAX];
     int rc;
 
-    if (stat_buf->type == CAPSTAN_SYMLINK &&
-        note(tree, side_readlink(&tree->from, from, text, sizeof(text))) != 0)
-        return side_error(&tree->from, from);
-    if (!tree->wish->is_linked)
-        side_unlink(&tree->to, to);
-    if (stat_buf->type == CAPSTAN_SYMLINK)
-        rc = side_symlink(&tree->to, text, to);
-    else
-        rc = side_mknod(&tree->to, to, stat_buf);
+    if (entry->stat->type == CAPSTAN_SYMLINK) {
+        rc = check(tree, &tree->from, entry->path,
+                   side_readlink(&tree->from, entry->path, text, sizeof(text)));
+        if (rc == 0)
+            rc = make_link(tree, text, to);
+        tree->outward_links += rc == 0 && entry->depth > 0 &&
+                               walk_link_leaves(key_of(tree, entry), text);
+    } else {
+        if (!tree->wish->is_linked)
+            side_unlink(&tree->to, to);
+        rc = check(tree, &tree->to, to, side_mknod(&tree->to, to, entry->stat));
+    }
     if (rc == 0 && tree->wish->is_kept)
-        rc = side_set(&tree->to, to, stat_buf);
-    return note(tree, rc) == 0 ? 0 : side_error(&tree->to, to);
-}
-
-/* Take the owner's rights that the source does not have, once all is copied.
- * @param mode  of the source. */
-static int limit_later(struct tree *tree, const char *to, uint32_t mode)
-{
-    struct capstan_stat made;
-
-    if (side_stat(&tree->to, to, true, &made) != 0)
-        return side_error(&tree->to, to);
-    made.mode &= ~(0700 & ~mode);
-    remember(tree, to, &made);
-    return 0;
+        rc = check(tree, &tree->to, to, side_set(&tree->to, to, entry->stat));
+    return rc;
 }
 
 static int make(struct tree *tree, const char *to,
                 const struct capstan_stat *stat_buf)
 {
-    struct capstan_stat made;
     uint32_t mode = stat_buf->mode & 01777;
     bool is_kept = tree->wish->is_kept;
     int rc = side_mkdir(&tree->to, to, is_kept ? 0700 : mode | 0700);
+    bool is_new = rc == 0, is_first = is_within(tree) && tree->made == 0;
+    bool is_limited = is_new && !is_kept && (mode & 0700) != 0700;
+    struct capstan_stat made = {.type = CAPSTAN_DIRECTORY};
 
-    if (note(tree, rc) != 0 && !(rc == -EEXIST && is_directory(tree, to)))
-        return side_error(&tree->to, to);
-    if (rc == 0 && is_kept)
-        remember(tree, to, stat_buf);
-    else if (rc == 0 && (mode & 0700) != 0700 &&
-             limit_later(tree, to, mode) != 0)
+    if (rc == -EEXIST || (rc == 0 && (is_first || is_limited)))
+        rc = side_stat(&tree->to, to, true, &made);
+    if (check(tree, &tree->to, to, rc) != 0)
         return -1;
-    if (is_within(tree) && tree->made == 0 &&
-        (rc = note(tree, side_stat(&tree->to, to, true, &made))) == 0)
+    if (made.type != CAPSTAN_DIRECTORY) {
+        tool_error(to, "%s", strerror(EEXIST));
+        return -1;
+    }
+    if (is_first)
         tree->made = made.ino;
-    if (rc == -ETIMEDOUT && tree->is_timed_out)
-        return side_error(&tree->to, to);
+    made.mode &= ~(0700 & ~mode); /* the rights that the source does not have */
+    if (is_limited || (is_new && is_kept))
+        remember(tree, to, is_kept ? stat_buf : &made);
     return 0;
 }
 
-static int copy_any(struct tree *tree, const char *from, const char *to,
-                    const struct capstan_stat *stat_buf);
-
-/* A listing may lack attributes, and what symbolic links lead to. */
-static int copy_entry(struct tree *tree, const char *from, const char *to,
-                      const struct listing_entry *entry)
+static int add_file(struct tree *tree, const struct walk_entry *entry,
+                    const char *to)
 {
-    struct capstan_stat stat_buf = entry->stat;
-    bool is_followed = tree->wish->is_followed;
-
-    if (stat_buf.ino == tree->made && is_within(tree)) {
-        if (tree->wish->is_linked)
-            return 0;
-        tool_error(from, "is what this copy makes");
-        return -1;
-    }
-    if ((!entry->has_size &&
-         !(stat_buf.type == CAPSTAN_FILE && tree->wish->is_linked)) ||
-        (is_followed && stat_buf.type == CAPSTAN_SYMLINK))
-        if (note(tree, side_stat(&tree->from, from, is_followed, &stat_buf)))
-            return side_error(&tree->from, from);
-    return copy_any(tree, from, to, &stat_buf);
-}
-
-/* The depth is bounded by the longest path. */
-static int copy_directory(struct tree *tree, const char *from, const char *to,
-                          const struct capstan_stat *stat_buf)
-{
-    struct listing listing;
-    int rc;
-
-    if (!tree->wish->is_recursive) {
-        tool_error(from, "is a directory; -r copies it");
-        return -1;
-    }
-    if (make(tree, to, stat_buf) != 0 ||
-        note(tree, side_list(&tree->from, from, &listing)) != 0)
-        return -1;
-    rc = 0;
-    for (size_t i = 0;
-         i < listing.count && !tool_interrupted() && !tree->is_timed_out; i++) {
-        char *below = listing_join(from, listing.entries[i].name);
-        char *there = listing_join(to, listing.entries[i].name);
-
-        if (below == NULL || there == NULL ||
-            copy_entry(tree, below, there, &listing.entries[i]) != 0)
-            rc = -1;
-        free(below);
-        free(there);
-    }
-    listing_fini(&listing);
-    return rc;
-}
-
-static int copy_any(struct tree *tree, const char *from, const char *to,
-                    const struct capstan_stat *stat_buf)
-{
+    enum capstan_type type = entry->stat->type;
     struct capstan_stat there;
 
-    if (stat_buf->type == CAPSTAN_DIRECTORY)
-        return copy_directory(tree, from, to, stat_buf);
     if (tree->wish->is_careful && side_stat(&tree->to, to, false, &there) == 0)
         return 0;
     /* An operand that is a pipe or a device is read, as cp does without -r. */
-    if (stat_buf->type == CAPSTAN_SYMLINK ||
-        (stat_buf->type != CAPSTAN_FILE && tree->wish->is_recursive))
-        return make_anew(tree, from, to, stat_buf);
-    if (stat_buf->type == CAPSTAN_FILE && !tree->wish->is_linked)
-        progress_more(&tree->progress, stat_buf->size);
-    copy_jobs_add(tree->jobs, from, to, stat_buf);
+    if (type == CAPSTAN_SYMLINK ||
+        (type != CAPSTAN_FILE && tree->wish->is_recursive))
+        return make_anew(tree, entry, to);
+    if (type == CAPSTAN_FILE && !tree->wish->is_linked)
+        progress_more(&tree->progress, entry->stat->size);
+    copy_jobs_add(tree->jobs, entry->path, to, entry->stat);
     return 0;
+}
+
+/* A listing may lack attributes; a file that is linked needs none. */
+static int copy_entry(struct tree *tree, struct walk_entry entry)
+{
+    struct capstan_stat whole;
+    char *to;
+    int rc;
+
+    if (entry.is_partial &&
+        !(entry.stat->type == CAPSTAN_FILE && tree->wish->is_linked)) {
+        if (check(tree, &tree->from, entry.path,
+                  side_stat(&tree->from, entry.path, false, &whole)) != 0)
+            return -1;
+        entry.stat = &whole;
+    }
+    to = entry.depth > 0 ? listing_join(tree->to_top, key_of(tree, &entry))
+                         : strdup(tree->to_top);
+    rc = to == NULL                              ? -1
+         : entry.stat->type == CAPSTAN_DIRECTORY ? make(tree, to, entry.stat)
+                                                 : add_file(tree, &entry, to);
+    free(to);
+    tree->is_failed |= rc != 0;
+    return rc;
+}
+
+static int on_found(void *ctx, const struct walk_entry *entry)
+{
+    struct tree *tree = ctx;
+
+    if (entry->stat->type != CAPSTAN_DIRECTORY)
+        return copy_entry(tree, *entry);
+    if (!tree->wish->is_recursive)
+        tool_error(entry->path, "is a directory; -r copies it");
+    else if (entry->depth == 0 || !is_within(tree) ||
+             entry->stat->ino != tree->made)
+        return 0;
+    else if (tree->wish->is_linked)
+        return -1;
+    else
+        tool_error(entry->path, "is what this copy makes");
+    tree->is_failed = true;
+    return -1;
+}
+
+static int on_enter(void *ctx, const struct walk_entry *entry)
+{
+    return copy_entry(ctx, *entry);
+}
+
+static void on_failure(void *ctx, const char *path, int code)
+{
+    struct tree *tree = ctx;
+
+    check(tree, &tree->from, path, code);
+}
+
+static bool is_timed_out(void *ctx)
+{
+    return ((const struct tree *)ctx)->is_timed_out;
 }
 
 static bool is_stream(const struct side *side, const char *path)
@@ -282,24 +297,44 @@ static bool is_stream(const struct side *side, const char *path)
     return side->session == NULL && strcmp(path, "-") == 0;
 }
 
+static void tell_of_links(const struct tree *tree)
+{
+    tool_error(tree->from_top, "%" PRIu64 " symbolic links point outside it%s",
+               tree->outward_links,
+               tree->wish->is_linked
+                   ? "; what they point to is no part of the version, and may "
+                     "change"
+                   : ", and what they point to is not copied; -L copies it");
+}
+
 void tree_copy(struct tree *tree, const char *from, const char *to)
 {
     const struct tree_wish *wish = tree->wish;
+    const struct walk walk = {.session = tree->from.session,
+                              .depth_max = UINT_MAX,
+                              .is_following = wish->is_followed,
+                              .is_sorted = true,
+                              .found = on_found,
+                              .enter = on_enter,
+                              .failed = on_failure,
+                              .is_stopped = is_timed_out,
+                              .ctx = tree};
     struct capstan_stat stat_buf = {.type = CAPSTAN_FILE, .mode = 0666};
-    int rc = 0;
 
-    tree->made = 0;
-    if (!is_stream(&tree->from, from))
-        rc = side_stat(&tree->from, from,
-                       wish->is_followed || !wish->is_recursive, &stat_buf);
-    if (note(tree, rc) != 0)
-        rc = side_error(&tree->from, from);
-    else if (is_stream(&tree->to, to))
+    tree->made = tree->outward_links = 0;
+    tree->from_top = from;
+    tree->to_top = to;
+    if (!is_stream(&tree->from, from) &&
+        check(tree, &tree->from, from,
+              side_stat(&tree->from, from,
+                        wish->is_followed || !wish->is_recursive, &stat_buf)) != 0)
+        return;
+    if (is_stream(&tree->to, to))
         copy_jobs_add(tree->jobs, from, to, &stat_buf);
-    else
-        rc = copy_any(tree, from, to, &stat_buf);
-    if (rc != 0)
+    else if (walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
+    if (tree->outward_links > 0)
+        tell_of_links(tree);
 }
 
 int tree_close(struct tree **tree_p)

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Extended attributes that Capstan's own programs keep with files. Servers store
+ * them as any other. Mount and preload library do not list them, so that cp(1)
+ * and tar(1) do not carry them away.
+ *
+ * Units    bytes, nanoseconds since the epoch.
+ * Threads  any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_BASE_OWN_XATTRS_H
+#define CAPSTAN_BASE_OWN_XATTRS_H
+
+#include <stddef.h>
+#include <string.h>
+
+#define OWN_XATTR "user.capstan."
+
+/* No value: a program has emptied the file, and has not closed it yet. */
+#define OWN_XATTR_WRITING OWN_XATTR "writing"
+
+/* "SIZE MTIME VERSION\nREPOSITORY/KEY" of the imported file that this one has
+ * replaced. */
+#define OWN_XATTR_IMPORTED OWN_XATTR "imported"
+
+/* With 16 hex digits behind it: see tools/sync/record.h. */
+#define OWN_XATTR_SYNC OWN_XATTR "sync."
+
+/** Take them out of a list of names. @return its new length. */
+static inline size_t own_xattrs_hide(char *names, size_t length)
+{
+    size_t kept = 0;
+
+    for (size_t at = 0, size; at < length; at += size) {
+        size = strnlen(names + at, length - at - 1) + 1;
+        if (size > strlen(OWN_XATTR) &&
+            memcmp(names + at, OWN_XATTR, strlen(OWN_XATTR)) == 0)
+            continue;
+        memmove(names + kept, names + at, size);
+        kept += size;
+    }
+    return kept;
+}
+
+#endif

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Files on one side of a copy: on this machine or in a cluster. All commands
+ * that copy read and write through these calls.
+ *
+ * A file is written from its start, beside its name, and then renamed:
+ *
+ *     output_create() or output_overwrite()
+ *     file_write() or file_start() ...
+ *     output_finish()
+ *     output_publish()         or, after any failure, output_discard()
+ *
+ * Units    bytes, nanoseconds since the epoch.
+ * Threads  as the side.
+ * Failure  a negative code, for side_fail() before the next call on the side.
+ */
+#ifndef CAPSTAN_TOOLS_FILE_H
+#define CAPSTAN_TOOLS_FILE_H
+
+#include <limits.h>
+
+#include <capstan/file.h>
+
+#include "tools/trees/side.h"
+
+struct side_file {
+    struct side side;
+    struct capstan_file *remote;
+    int fd;            /* on this machine; -1: none */
+    uint64_t position; /* of the descriptor */
+};
+
+#define FILE_CLOSED ((struct side_file){.fd = -1})
+
+/** Open to read. @param beneath  NULL, or the part of `path` from which on no
+ *  symbolic link is followed (in a cluster: only the last name is not). */
+int file_open(const struct side *side, const char *path, const char *beneath,
+              struct side_file *file_out);
+
+/** Take a copy of a descriptor, such as standard input. */
+int file_adopt(int fd, struct side_file *file_out);
+
+/** A closed file is allowed. @return as close(2), or capstan_file_close(). */
+int file_close(struct side_file *file);
+
+int file_size(struct side_file *file, uint64_t *size_out);
+
+/** Read as far as the file goes. A pipe must be read in order. */
+int file_read(struct side_file *file, uint64_t offset, void *bytes,
+              size_t length, size_t *done_out);
+
+/** Write all. On this machine, `offset` must be the end of the last write. */
+int file_write(struct side_file *file, uint64_t offset, const void *bytes,
+               size_t length);
+
+/* A read or write that may be under way. On this machine it never is. */
+struct file_io {
+    char *bytes;
+    uint64_t offset;
+    size_t length; /* afterwards: what was read */
+    struct capstan_request *request;
+};
+
+int file_start(struct side_file *file, struct file_io *io, bool is_write);
+
+/** Must follow each start that succeeded; may be repeated. */
+int file_wait(struct file_io *io);
+
+struct output {
+    struct side_file file;
+    bool is_made;             /* output_discard() removes it */
+    char path[PATH_MAX];      /* the name that it gets */
+    char temporary[PATH_MAX]; /* "": it is written under that name */
+};
+
+/** Begin a file that will take the place of whatever has this name.
+ *  @param layout  its mode counts on both sides. */
+int output_create(struct output *out, const struct side *side, const char *path,
+                  const struct capstan_layout *layout);
+
+/**
+ * Begin a file as cp(1) does: a symbolic link is followed, and a file that is
+ * there hands on its mode, owner, layout and extended attributes. Where a rename
+ * cannot replace it, this is said on stderr, and it is overwritten in place.
+ *
+ * @param size  of the new file; UINT64_MAX: not known.
+ */
+int output_overwrite(struct output *out, const struct side *side,
+                     const char *path, const struct capstan_layout *layout,
+                     uint64_t size);
+
+int output_set_time(struct output *out, int64_t mtime_ns);
+
+/** Close the file. In a cluster it is durable in any case. */
+int output_finish(struct output *out, bool is_durable);
+
+enum output_flags {
+    OUTPUT_DURABLE = 1,   /* the name too */
+    OUTPUT_EXCLUSIVE = 2, /* -EEXIST rather than replace */
+};
+
+/** Give the file its name. */
+int output_publish(struct output *out, unsigned flags);
+
+/** Drop what is not published. An output whose file is FILE_CLOSED and whose
+ *  other fields are zeros is allowed. */
+void output_discard(struct output *out);
+
+/** Make a symbolic link, to be published like a file. */
+int output_symlink(struct output *out, const struct side *side, const char *path,
+                   const char *text);
+
+/** Bring a new name to the device, where its directory can be synced. */
+int file_sync_name(const struct side *side, const char *path);
+
+#endif
