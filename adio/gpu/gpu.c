@@ -6,6 +6,12 @@
  * dynamic linker's count of loaded objects, and looks for the libraries again
  * when it has changed.
  *
+ * Any call of HIP starts its runtime, which takes time and memory on every GPU,
+ * fixes HIP_VISIBLE_DEVICES and breaks HIP in children that are forked later. So
+ * HIP is asked only about addresses that the kernel cannot read as host memory.
+ *
+ * Both vendors refuse a copy that leaves its allocation, also for the next one.
+ *
  * Possible failure modes are: a library that is not initialised or has no
  * device, which makes every address one of the host; a copy that fails.
  */
@@ -17,6 +23,8 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
 
 enum {
     CU_MEMORYTYPE_HOST = 1,
@@ -24,6 +32,8 @@ enum {
     CU_POINTER_ATTRIBUTE_CONTEXT = 1,
     CU_POINTER_ATTRIBUTE_MEMORY_TYPE = 2,
     CU_POINTER_ATTRIBUTE_DEVICE_ORDINAL = 9,
+    CU_POINTER_ATTRIBUTE_RANGE_START_ADDR = 11,
+    CU_POINTER_ATTRIBUTE_RANGE_SIZE = 12,
     HIP_MEMCPY_HOST_TO_DEVICE = 1,
     HIP_MEMCPY_DEVICE_TO_HOST = 2,
     HIP_VERSION_6 = 60000000, /* it changed hipMemoryTypeDevice from 1 to 2 */
@@ -72,6 +82,11 @@ struct hip_attributes {
     X(int, hipMemcpy2D,                                                        \
       (void *, size_t, const void *, size_t, size_t, size_t, int))             \
     X(const char *, hipGetErrorName, (int))
+/* Copies are made without these too, if the library lacks them. */
+#define HIP_OPTIONAL_CALLS(X)                                                  \
+    X(int, hipMemGetAddressRange, (void **, size_t *, void *))                 \
+    X(int, hipGetDevice, (int *))                                              \
+    X(int, hipSetDevice, (int))
 
 /* The calls are written under the lock, before their flag is set. */
 static struct {
@@ -81,6 +96,7 @@ static struct {
 #define X(result, name, parameters) result(*name) parameters;
     CUDA_CALLS(X)
     HIP_CALLS(X)
+    HIP_OPTIONAL_CALLS(X)
 #undef X
 } lib = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -120,6 +136,8 @@ static void *find_library(const char *name)
 
 #define BIND(result, name, parameters)                                         \
     &&(lib.name = (result(*) parameters)dlsym(handle, #name)) != NULL
+#define BIND_OPTIONAL(result, name, parameters)                                \
+    lib.name = (result(*) parameters)dlsym(handle, #name);
 
 static void bind_libraries(void)
 {
@@ -132,6 +150,7 @@ static void bind_libraries(void)
     }
     if (!lib.has_hip) {
         handle = find_library("libamdhip64");
+        HIP_OPTIONAL_CALLS(BIND_OPTIONAL)
         __atomic_store_n(&lib.has_hip, true HIP_CALLS(BIND), __ATOMIC_RELEASE);
     }
     dlerror();
@@ -150,6 +169,28 @@ static void notice_libraries(void)
     pthread_mutex_unlock(&lib.lock);
 }
 
+static void set_range(struct gpu_memory *memory, uint64_t address, uint64_t begin,
+                      size_t size)
+{
+    bool is_known = address - begin < size;
+
+    memory->begin = is_known ? begin : 0;
+    memory->end = is_known ? begin + size : UINT64_MAX;
+}
+
+static void cuda_find_range(uint64_t address, struct gpu_memory *memory)
+{
+    int attributes[] = {CU_POINTER_ATTRIBUTE_RANGE_START_ADDR,
+                        CU_POINTER_ATTRIBUTE_RANGE_SIZE};
+    uint64_t begin = 0;
+    size_t size = 0;
+    void *values[] = {&begin, &size};
+
+    if (lib.cuPointerGetAttributes(2, attributes, values, address) != 0)
+        size = 0;
+    set_range(memory, address, begin, size);
+}
+
 static bool cuda_find(uint64_t address, struct gpu_memory *memory_out)
 {
     int attributes[] = {CU_POINTER_ATTRIBUTE_MEMORY_TYPE,
@@ -162,8 +203,32 @@ static bool cuda_find(uint64_t address, struct gpu_memory *memory_out)
     if (lib.cuPointerGetAttributes(3, attributes, values, address) != 0 ||
         type != CU_MEMORYTYPE_DEVICE)
         return false;
+    cuda_find_range(address, &memory);
     *memory_out = memory;
     return true;
+}
+
+/* The kernel refuses a GPU's memory even where the processor has it mapped: it has
+ * no pages. Where a sandbox forbids the call, HIP is asked about every address. */
+static bool is_host_memory(uint64_t address)
+{
+    char byte;
+    struct iovec to = {&byte, 1}, from = {(void *)address, 1};
+
+    return process_vm_readv(getpid(), &to, 1, &from, 1, 0) == 1;
+}
+
+static void hip_find_range(uint64_t address, struct gpu_memory *memory)
+{
+    void *begin = NULL;
+    size_t size = 0;
+
+    if (lib.hipMemGetAddressRange != NULL &&
+        lib.hipMemGetAddressRange(&begin, &size, (void *)address) != 0) {
+        lib.hipGetLastError();
+        size = 0;
+    }
+    set_range(memory, address, (uintptr_t)begin, size);
 }
 
 static bool hip_find(uint64_t address, struct gpu_memory *memory_out)
@@ -171,6 +236,8 @@ static bool hip_find(uint64_t address, struct gpu_memory *memory_out)
     struct hip_attributes attributes = {0};
     int version = 0;
 
+    if (is_host_memory(address))
+        return false;
     if (lib.hipPointerGetAttributes(&attributes, (void *)address) != 0) {
         /* ROCm 5 fails for host memory; the program must not find that. */
         lib.hipGetLastError();
@@ -180,7 +247,8 @@ static bool hip_find(uint64_t address, struct gpu_memory *memory_out)
     if (!attributes.is_managed &&
         attributes.type != (version >= HIP_VERSION_6 ? 2 : 1))
         return false;
-    *memory_out = (struct gpu_memory){.is_hip = true};
+    *memory_out = (struct gpu_memory){.is_hip = true, .device = attributes.device};
+    hip_find_range(address, memory_out);
     return true;
 }
 
@@ -238,37 +306,96 @@ out:
     return lib.cuGetErrorName(rc, &name) == 0 ? name : "unknown error of CUDA";
 }
 
-static const char *hip_copy(const struct run *run, void *host, bool is_to_gpu)
+static int hip_copy(const struct run *run, void *host, bool is_to_gpu)
 {
     void *to = is_to_gpu ? (void *)run->mem : host;
     void *from = is_to_gpu ? host : (void *)run->mem;
     size_t pitch = (size_t)run->mem_stride;
     int kind = is_to_gpu ? HIP_MEMCPY_HOST_TO_DEVICE : HIP_MEMCPY_DEVICE_TO_HOST;
-    int rc = run->count == 1
-                 ? lib.hipMemcpy(to, from, run->length, kind)
-                 : lib.hipMemcpy2D(to, is_to_gpu ? pitch : run->length, from,
-                                   is_to_gpu ? run->length : pitch, run->length,
-                                   run->count, kind);
 
+    if (run->count == 1)
+        return lib.hipMemcpy(to, from, run->length, kind);
+    return lib.hipMemcpy2D(to, is_to_gpu ? pitch : run->length, from,
+                           is_to_gpu ? run->length : pitch, run->length, run->count,
+                           kind);
+}
+
+/* A copy runs in the null stream of the thread's device. A thread that has never
+ * chosen one, such as that of progress, has device 0. */
+static const char *hip_call(const struct gpu_memory *memory, const struct run *run,
+                            void *host, bool is_to_gpu)
+{
+    int before = memory->device, rc = 0;
+
+    if (lib.hipGetDevice != NULL && lib.hipSetDevice != NULL && memory->device >= 0)
+        rc = lib.hipGetDevice(&before);
+    if (rc == 0 && before != memory->device)
+        rc = lib.hipSetDevice(memory->device);
+    if (rc == 0)
+        rc = hip_copy(run, host, is_to_gpu);
+    if (before != memory->device)
+        lib.hipSetDevice(before);
     return rc == 0 ? NULL : lib.hipGetErrorName(rc);
 }
 
-const char *gpu_copy(const struct gpu_memory *memory, const struct run *run,
-                     void *host, bool is_to_gpu)
+/* Make *memory the allocation of an address. If it is in none, the vendor is left
+ * to refuse the copy. */
+static const char *enter(struct gpu_memory *memory, uint64_t address, bool is_to_gpu)
 {
-    /* A pitch is at least a row, and at most 2^31 - 1. */
-    bool is_matrix = run->mem_stride >= (int64_t)run->length &&
-                     run->mem_stride <= INT32_MAX;
-    struct run part = *run;
+    struct gpu_memory next = *memory;
     const char *cause = NULL;
 
-    part.count = is_matrix ? run->count : 1;
-    for (uint64_t i = 0; i < run->count && cause == NULL; i += part.count) {
-        void *packed = (char *)host + i * run->length;
+    if (address >= memory->begin && address < memory->end)
+        return NULL;
+    if (!gpu_find(address, &next))
+        set_range(&next, address, 0, 0);
+    if (is_to_gpu && (next.is_hip != memory->is_hip ||
+                      next.context != memory->context || next.device != memory->device))
+        cause = gpu_wait(memory);
+    *memory = next;
+    return cause;
+}
 
-        part.mem = run->mem + i * (uint64_t)run->mem_stride;
-        cause = memory->is_hip ? hip_copy(&part, packed, is_to_gpu)
-                               : cuda_call(memory, &part, packed, is_to_gpu);
+/* The blocks from this one on that one copy can take, or the part of this one that
+ * lies in the allocation. @param skip  its bytes that are copied already. */
+static struct run next_part(const struct gpu_memory *memory, const struct run *run,
+                            uint64_t block, uint64_t skip)
+{
+    struct run part = *run;
+    uint64_t room;
+
+    part.mem = run->mem + block * (uint64_t)run->mem_stride + skip;
+    room = memory->end - part.mem;
+    part.length = run->length - skip < room ? run->length - skip : room;
+    part.count = 1;
+    /* A pitch is at least a row, and at most 2^31 - 1. */
+    if (part.length == run->length && run->mem_stride >= (int64_t)run->length &&
+        run->mem_stride <= INT32_MAX)
+        part.count += (room - run->length) / (uint64_t)run->mem_stride;
+    if (part.count > run->count - block)
+        part.count = run->count - block;
+    return part;
+}
+
+const char *gpu_copy(struct gpu_memory *memory_inout, const struct run *run,
+                     void *host, bool is_to_gpu)
+{
+    const char *cause = NULL;
+
+    for (uint64_t done = 0; done < run_bytes(run) && cause == NULL;) {
+        uint64_t block = done / run->length, skip = done % run->length;
+        void *packed = (char *)host + done;
+        struct run part;
+
+        cause = enter(memory_inout,
+                      run->mem + block * (uint64_t)run->mem_stride + skip, is_to_gpu);
+        if (cause != NULL)
+            break;
+        part = next_part(memory_inout, run, block, skip);
+        cause = memory_inout->is_hip
+                    ? hip_call(memory_inout, &part, packed, is_to_gpu)
+                    : cuda_call(memory_inout, &part, packed, is_to_gpu);
+        done += run_bytes(&part);
     }
     return cause;
 }

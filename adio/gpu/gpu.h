@@ -17,14 +17,18 @@ struct gpu_memory {
     bool is_hip;
     void *context; /* CUDA's; NULL for memory of pools and of cuMemMap() */
     int device;
+    uint64_t begin, end; /* its addresses; all, if the vendor does not tell */
 };
 
-/** Is this address on a GPU? Managed memory is; pinned host memory is not. */
+/** Is this address on a GPU? Pinned host memory is not. Managed memory is with
+ *  CUDA; with HIP, memory that the processor can read is the host's. */
 bool gpu_find(uint64_t address, struct gpu_memory *memory_out);
 
 /** Copy between the blocks of a run, at run->mem on the GPU, and packed host
- *  memory. After copies to the GPU call gpu_wait(). */
-const char *gpu_copy(const struct gpu_memory *memory, const struct run *run,
+ *  memory. The blocks may lie in several allocations and on several GPUs. After
+ *  copies to the GPU call gpu_wait().
+ *  @param memory_inout  the allocation that was used last. */
+const char *gpu_copy(struct gpu_memory *memory_inout, const struct run *run,
                      void *host, bool is_to_gpu);
 
 /** Wait until the copies to the GPU have arrived. */

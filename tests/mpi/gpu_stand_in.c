@@ -2,7 +2,8 @@
 /*
  * A stand-in for libcuda and libamdhip64, after cuda.h 13.2 and
  * hip_runtime_api.h 5.2 and 6. As theirs, its copies need a current context,
- * stay within the allocation, and take no pitch below the width.
+ * stay within the allocation, and take no pitch below the width. HIP's also fail
+ * unless the allocation's device is current.
  */
 #include "gpu_stand_in.h"
 
@@ -12,7 +13,12 @@
 /* The vendors' headers have the prototypes. */
 #pragma GCC diagnostic ignored "-Wmissing-prototypes"
 
-enum { INVALID_VALUE = 1, INVALID_CONTEXT = 201, ILLEGAL_ADDRESS = 700 };
+enum {
+    INVALID_VALUE = 1,
+    INVALID_CONTEXT = 201,
+    NOT_FOUND = 500,
+    ILLEGAL_ADDRESS = 700,
+};
 
 struct stand_in stand_in;
 static int context; /* its address is the only one */
@@ -22,12 +28,31 @@ static bool is_device(uint64_t address)
     return address - (uintptr_t)stand_in.device < stand_in.size;
 }
 
+static size_t allocation_of(uint64_t address)
+{
+    return (address - (uintptr_t)stand_in.device) / stand_in.allocation;
+}
+
+static void *begin_of(uint64_t address)
+{
+    return stand_in.device + allocation_of(address) * stand_in.allocation;
+}
+
+static int device_of(uint64_t address)
+{
+    return 3 + (int)(allocation_of(address) % 2);
+}
+
 static int copy(uint64_t device, size_t pitch, void *host, size_t host_pitch,
                 size_t width, size_t height, bool is_to_device)
 {
+    uint64_t last = device + (height - 1) * pitch + width - 1;
+
     if (pitch < width || pitch > INT32_MAX || host_pitch < width ||
-        !is_device(device) ||
-        !is_device(device + (height - 1) * pitch + width - 1))
+        !is_device(device) || !is_device(last) ||
+        allocation_of(device) != allocation_of(last))
+        return INVALID_VALUE;
+    if (stand_in.hip_version != 0 && stand_in.current_device != device_of(device))
         return INVALID_VALUE;
     if (stand_in.hip_version == 0 && stand_in.npushed == 0)
         return INVALID_CONTEXT;
@@ -59,6 +84,10 @@ int cuPointerGetAttributes(unsigned n, int *attributes, void **data,
             *(unsigned *)data[i] = is_ours ? 2 : 0;
         else if (attributes[i] == 9)
             *(int *)data[i] = is_ours ? 3 : -2;
+        else if (attributes[i] == 11)
+            *(void **)data[i] = is_ours ? begin_of(address) : NULL;
+        else if (attributes[i] == 12)
+            *(size_t *)data[i] = is_ours ? stand_in.allocation : 0;
         else
             return INVALID_VALUE;
     return 0;
@@ -157,16 +186,43 @@ int hipPointerGetAttributes(struct hip_attributes *attributes, void *address)
 {
     bool is_old = stand_in.hip_version < 60000000;
 
+    stand_in.is_started = true;
     memset(attributes, 0, sizeof(*attributes));
     if (stand_in.hip_version == 0 || !is_device((uintptr_t)address))
         return is_old ? stand_in.last_error = INVALID_VALUE : 0;
     attributes->type = is_old ? 1 : 2;
+    attributes->device = device_of((uintptr_t)address);
     attributes->device_pointer = address;
+    return 0;
+}
+
+int hipMemGetAddressRange(void **begin, size_t *size, void *address)
+{
+    stand_in.is_started = true;
+    if (!is_device((uintptr_t)address))
+        return stand_in.last_error = NOT_FOUND;
+    *begin = begin_of((uintptr_t)address);
+    *size = stand_in.allocation;
+    return 0;
+}
+
+int hipGetDevice(int *device)
+{
+    stand_in.is_started = true;
+    *device = stand_in.current_device;
+    return 0;
+}
+
+int hipSetDevice(int device)
+{
+    stand_in.is_started = true;
+    stand_in.current_device = device;
     return 0;
 }
 
 int hipRuntimeGetVersion(int *version)
 {
+    stand_in.is_started = true;
     *version = stand_in.hip_version;
     return 0;
 }

@@ -54,6 +54,7 @@ static int move(enum call call, bool is_write, MPI_Offset at, void *buf,
         rc = MPI_Wait(&request, &status);
     MPI_Get_elements_x(&status, MPI_BYTE, bytes_out);
     CHECK(gpu->npushed == 0 && gpu->nretained == 0 && gpu->last_error == 0);
+    CHECK(gpu->current_device == 0);
     CHECK(rc != MPI_SUCCESS || !gpu->is_in_flight);
     return rc;
 }
@@ -148,6 +149,37 @@ static void test_layouts_arrive_as_on_the_host(void)
         MPI_Type_free(&types[i]);
 }
 
+/* Allocations end within blocks, between them, and within the gaps. */
+static void test_a_buffer_may_span_allocations(void)
+{
+    static const size_t sizes[] = {4096, 1500, 1000, 77};
+    MPI_Datatype types[2];
+
+    MPI_Type_contiguous(30000, MPI_BYTE, &types[0]);
+    MPI_Type_vector(200, 100, 150, MPI_BYTE, &types[1]);
+    set_view(30000);
+    for (int i = 0; i < 2; i++) {
+        MPI_Type_commit(&types[i]);
+        for (size_t k = 0; k < sizeof(sizes) / sizeof(sizes[0]); k++) {
+            gpu->allocation = sizes[k];
+            round_trip((enum call)k, types[i], 30000, 0);
+        }
+        MPI_Type_free(&types[i]);
+    }
+    gpu->allocation = SIZE;
+}
+
+static void test_host_memory_does_not_start_hip(void)
+{
+    MPI_Count bytes;
+
+    for (enum call call = ALONE; call < NCALLS; call++) {
+        OK(move(call, true, 0, host, 100, MPI_BYTE, &bytes));
+        OK(move(call, false, 0, host + SIZE / 2, 100, MPI_BYTE, &bytes));
+    }
+    CHECK(!gpu->is_started);
+}
+
 static void test_long_accesses_go_in_chunks(void)
 {
     set_view(1000003);
@@ -197,7 +229,7 @@ int main(int argc, char **argv)
     OK(MPI_File_write_at(file, 0, host, 1, MPI_BYTE, MPI_STATUS_IGNORE));
     CHECK((library = dlopen(argv[2], RTLD_NOW | RTLD_LOCAL)) != NULL);
     CHECK((gpu = dlsym(library, "stand_in")) != NULL);
-    gpu->size = SIZE;
+    gpu->size = gpu->allocation = SIZE;
     gpu->device = mmap(NULL, SIZE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     gpu->content = calloc(1, SIZE);
     CHECK(gpu->device != MAP_FAILED && gpu->content != NULL);
@@ -205,7 +237,9 @@ int main(int argc, char **argv)
     if (strncmp(argv[3], "hip", 3) == 0)
         gpu->hip_version = atoi(argv[3] + 3) * 10000000 + 200000;
 
+    test_host_memory_does_not_start_hip();
     test_layouts_arrive_as_on_the_host();
+    test_a_buffer_may_span_allocations();
     test_failed_copy_is_an_error(ALONE, false, 100, 1);
     test_failed_copy_is_an_error(ALL, true, 100, 1);
     if (argc > 4) {
