@@ -98,8 +98,10 @@ int64_t *coll_shared_words(const struct adio_file *file);
  *  communicator. Collective. */
 void coll_rest(struct adio_file *file);
 
-/** How many ranks would aggregate when a hint asks for `wanted` of them. */
-uint32_t coll_aggregators(const struct adio_file *file, uint32_t wanted);
+/** How many ranks would aggregate when a hint asks for `wanted` of them; for 0, in
+ *  a large access to a file on `width` devices. */
+uint32_t coll_aggregators(const struct adio_file *file, uint32_t wanted,
+                          uint32_t width);
 
 /** Free file->coll, which may be NULL. Collective. */
 void coll_forget(struct adio_file *file);

@@ -117,14 +117,14 @@ int64_t *coll_shared_words(const struct adio_file *file)
     return context->ring != NULL ? context->ring->shared->words : NULL;
 }
 
-uint32_t coll_aggregators(const struct adio_file *file, uint32_t wanted)
+uint32_t coll_aggregators(const struct adio_file *file, uint32_t wanted,
+                          uint32_t width)
 {
     const struct coll_context *context = file->coll;
-    uint32_t most = wanted;
 
-    if (context != NULL)
-        most = coll_nodes_most(&context->nodes);
-    return wanted < most ? wanted : most;
+    if (context == NULL)
+        return wanted;
+    return coll_nodes_count(&context->nodes, wanted, width, UINT64_MAX);
 }
 
 void coll_rest(struct adio_file *file)

@@ -108,6 +108,23 @@ void view_destroy(struct adio_view **view_p)
     free(view);
 }
 
+/* Blocks never go back, so if any two overlap, two neighbours do. */
+bool view_overlaps(const struct adio_view *view)
+{
+    const struct flat *type = view->filetype;
+    int64_t end = 0;
+
+    for (size_t i = 0; i < type->nvecs; i++) {
+        const struct flat_vec *vec = &type->vecs[i];
+
+        if (vec->disp < end ||
+            (vec->count > 1 && vec->stride < (int64_t)vec->length))
+            return true;
+        end = vec_last(vec) + (int64_t)vec->length;
+    }
+    return false;
+}
+
 size_t view_find_vec(const struct adio_view *view, uint64_t at_in_tile)
 {
     size_t low = 0, high = view->filetype->nvecs;

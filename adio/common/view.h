@@ -35,6 +35,9 @@ int view_create(uint64_t disp, uint64_t etype_size, struct flat *filetype,
                 struct adio_view **view_out);
 void view_destroy(struct adio_view **view_p);
 
+/** Does one tile of the filetype show a byte twice? */
+bool view_overlaps(const struct adio_view *view);
+
 /** The file offset of the data byte at view offset `at`. */
 uint64_t view_file_offset(const struct adio_view *view, uint64_t at);
 

@@ -46,14 +46,22 @@
 
 /* X(NAME, loads): MPI_NAME goes to library_NAME(), whose first argument is the
  * function that would be called without us. Until a call that loads the backend
- * has come, they go straight there. */
+ * has come, they go straight there. If the MPI is too old to have a function, the
+ * backend is loaded to say so, and that argument is NULL. */
 #define OTHER_CALLS(X)                                                         \
     X(File_open, 1) X(File_delete, 1) X(File_create_errhandler, 1)             \
     X(Register_datarep, 1) X(Register_datarep_c, 1) X(File_close, 0)           \
     X(File_c2f, 0) X(File_f2c, 0) X(Error_string, 0) X(Finalize, 0)            \
     X(Wait, 0) X(Waitall, 0) X(Waitany, 0) X(Waitsome, 0) X(Test, 0)           \
     X(Testall, 0) X(Testany, 0) X(Testsome, 0) X(Request_get_status, 0)        \
-    X(Iprobe, 0)
+    X(Iprobe, 0) X(File_toint, 0) X(File_fromint, 0)                           \
+    X(Request_get_status_all, 0) X(Request_get_status_any, 0)                  \
+    X(Request_get_status_some, 0)
+
+/* The same by their whole names, for functions of MPICH alone. Its bindings for C++
+ * and Fortran make error handlers with these. */
+#define MPICH_CALLS(X)                                                         \
+    X(MPIX_File_create_errhandler_x, 1) X(MPII_Errhandler_set_cxx, 0)
 
 enum call {
 #define X(name, count) CALL_File_##name, CALL_File_##name##_c,
@@ -64,7 +72,7 @@ enum call {
 #undef X
     CALL_File_get_type_extent_c,
 #define X(name, loads) CALL_##name,
-    OTHER_CALLS(X)
+    OTHER_CALLS(X) MPICH_CALLS(X)
 #undef X
     NCALLS
 };
@@ -75,14 +83,17 @@ struct backend {
     /* Files of ours are addresses from here to before there. */
     const void *files_begin, *files_end;
     call_fn *calls[NCALLS];
-    /** Call a file's error handler. @return the code. */
+    /** Is the file, the first argument, open, and have the results a place?
+     *  @return an error code. */
+    int (*check)(enum call call, const intptr_t *arguments);
+    /** Call a file's error handler. @return the code, as the handler leaves it. */
     int (*raise)(void *file, int code);
     const struct multifile_ops *multifile;
 };
 
 /* libcapstan_mpi_NAME.so exports this backend_fn. Any
  * change above takes a new name. */
-#define BACKEND_SYMBOL "capstan_mpi_backend_1"
+#define BACKEND_SYMBOL "capstan_mpi_backend_2"
 typedef const struct backend *backend_fn(void);
 
 #endif

@@ -134,6 +134,14 @@ bool datatype_is_plain(MPI_Datatype type)
            datatype_is_predefined(type);
 }
 
+bool datatype_is_committed(MPI_Datatype type, const struct adio_file *adio)
+{
+    const struct face_shell *shell = face_process.shell;
+
+    return shell->is_committed == NULL || datatype_is_predefined(type) ||
+           shell->is_committed(type, adio->comm);
+}
+
 uint64_t datatype_size(MPI_Datatype type)
 {
     MPI_Count size = 1;

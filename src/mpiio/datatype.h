@@ -30,6 +30,9 @@ bool datatype_is_predefined(MPI_Datatype type);
 /** Is it predefined, and has an array of it no holes? */
 bool datatype_is_plain(MPI_Datatype type);
 
+/** May an access or a view of this file use it? */
+bool datatype_is_committed(MPI_Datatype type, const struct adio_file *adio);
+
 uint64_t datatype_size(MPI_Datatype type);
 
 /** Keep a type that the program may free. On failure *kept_out is MPI_BYTE. */

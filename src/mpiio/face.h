@@ -43,6 +43,8 @@ enum {
     FACE_ARG,
     FACE_COUNT,
     FACE_CONVERSION,
+    FACE_BUFFER,
+    FACE_FILE,
     FACE_ROUNDS, /* no failure: a rank wants gpu_stage_rounds() */
 };
 
@@ -73,6 +75,8 @@ struct face_shell {
     int (*push_type)(struct flat *flat, MPI_Datatype type); /* a faster way */
     void (*changed)(MPI_File fh, bool is_collective); /* face_info_changed() */
     const char *(*host)(MPI_Comm comm, int rank);
+    /** NULL: the MPI has checked. The communicator returns its errors. */
+    bool (*is_committed)(MPI_Datatype type, MPI_Comm comm);
 };
 
 /* What lives as long as the process. The shell sets the first three. */
@@ -217,6 +221,8 @@ void face_meet(MPI_Comm comm, const char *path, enum face_way way);
 void face_meet_progress(void);
 
 /* file_open.c */
+
+/** @param face_out  NULL on any rank fails the open on all. */
 int face_open(MPI_Comm comm, const char *path, int amode, void *info,
               struct face_file **face_out);
 /** Frees the file, whatever it returns. */
@@ -308,8 +314,9 @@ bool face_is_same(const struct adio_file *adio, long long number);
 int face_check_sequential(const struct adio_file *adio, const char *what,
                           struct adio_error *error);
 
-/** Take part in a collective that this rank has no memory for. */
-int face_rw_all_fail(MPI_File fh, const struct face_rw *rw);
+/** Take part in a collective that this rank cannot start. */
+int face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
+                     const struct adio_error *local);
 
 /* file_request.c */
 

@@ -57,7 +57,7 @@ static void put_hints(struct face_file *face, face_put_fn *put, void *info)
     hints.striping_factor = layout.width;
     if (hints.cb_nodes == 0)
         hints.cb_nodes = adio->explain.aggregators;
-    hints.cb_nodes = coll_aggregators(adio, hints.cb_nodes);
+    hints.cb_nodes = coll_aggregators(adio, hints.cb_nodes, layout.width);
     if (face->shown.is_valid &&
         memcmp(&hints, &face->shown.hints, sizeof(hints)) == 0)
         return;

@@ -26,6 +26,7 @@
 #include "base/clock.h"
 #include "base/env.h"
 #include "base/log.h"
+#include "base/open_mpi.h"
 
 #include <stdlib.h>
 #include <time.h>
@@ -36,12 +37,6 @@ enum { ALL_REMEMBER = -2, ALL_HERE = -1 }; /* and else another engine's */
 #define HEAR_MS 5000u /* a rank that says nothing for so long is not ours */
 #define PRINT_US 300000 /* for the launcher to pass that line on */
 #define TAG 32767    /* every MPI has it; the job ends anyway */
-
-#ifdef OPEN_MPI
-#define HAS_OMPIO true
-#else
-#define HAS_OMPIO false
-#endif
 
 /* An MPI_Iallreduce under way. */
 struct meeting {
@@ -181,7 +176,7 @@ void face_meet(MPI_Comm comm, const char *path, enum face_way way)
         return;
     if (way != FACE_BY_MOUNT && remember(comm, key, known | way))
         ours = ALL_REMEMBER;
-    is_watched = HAS_OMPIO &&
+    is_watched = open_mpi_is_loaded() &&
                  PMPI_Iallreduce(&ours, &meeting.most, 1, MPI_INT, MPI_MAX, comm,
                                  &meeting.request) == MPI_SUCCESS;
     if (is_watched) {

@@ -22,6 +22,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -107,12 +108,16 @@ int face_open(MPI_Comm comm, const char *path, int amode,
     face = face_new(&error, path);
     if (error.code == 0)
         check_amode(path, amode, &error);
+    if (face_out == NULL)
+        face_refuse(&error, -FACE_ARG, "%s: open: the place for the handle is NULL",
+                    path);
     gather_hints(comm, info, &hints);
     if (adio_open(driver, comm, path, rest, amode, &hints, &adio, &error) !=
         0) {
         face_free(face);
         return face_code(&error);
     }
+    assert(face_out != NULL);
     face->adio = adio;
     *face_out = face;
     return MPI_SUCCESS;

@@ -223,14 +223,29 @@ static void start_all(struct face_pending *pending, struct adio_file *adio)
 
 typedef void start_fn(struct face_pending *pending, struct adio_file *adio);
 
+static int refuse(MPI_File fh, const struct face_rw *rw, bool is_collective,
+                  bool has_place)
+{
+    const char *path = face_of(fh)->adio->display;
+    struct adio_error error = {0};
+
+    if (has_place)
+        adio_error_set(&error, -ENOMEM, "%s: request", path);
+    else
+        face_refuse(&error, -FACE_ARG, "%s: the place for the request is NULL", path);
+    return is_collective ? face_rw_all_fail(fh, rw, &error) : face_code(&error);
+}
+
 static int start(MPI_File fh, const struct face_rw *rw, start_fn *how,
                  MPI_Request *request_out)
 {
-    struct face_pending *pending = pending_new(fh, rw, request_out);
+    struct face_pending *pending =
+        request_out != NULL ? pending_new(fh, rw, request_out) : NULL;
     struct face_file *face = face_of(fh);
 
     if (pending == NULL)
-        return how == start_all ? face_rw_all_fail(fh, rw) : MPI_ERR_NO_MEM;
+        return refuse(fh, rw, how == start_all && !face->adio->is_atomic,
+                      request_out != NULL);
     pthread_mutex_lock(&face->lock);
     /* Rounds that start later would have no common order on all ranks. */
     face_rw_prepare(face, rw, how == start_all ? UINT64_MAX : GPU_CHUNK_BYTES,

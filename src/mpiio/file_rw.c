@@ -14,8 +14,9 @@
  *
  * Possible failure modes are: a read of a file opened WRONLY (MPI_ERR_ACCESS),
  * a write to one opened RDONLY (MPI_ERR_READ_ONLY), an offset below zero
- * (MPI_ERR_ARG), memory that is not whole etypes (MPI_ERR_TYPE), and whatever
- * the driver or the engine say.
+ * (MPI_ERR_ARG), memory that is not whole etypes or whose type is not committed
+ * (MPI_ERR_TYPE), a NULL buffer (MPI_ERR_BUFFER), and whatever the driver or the
+ * engine say.
  */
 #include "datatype.h"
 
@@ -24,10 +25,30 @@
 #include <stdlib.h>
 
 #define LIST_ROOM_KEPT 4096 /* runs a file keeps memory for between calls */
+#define FIRST_PAGE_BYTES 4096
 
 static const char *verb_name(enum coll_verb verb)
 {
     return verb == COLL_READ ? "read" : "write";
+}
+
+/* NULL is also MPI_BOTTOM, whose types hold addresses. None is in the first page. */
+static bool is_null_buffer(const struct face_rw *rw)
+{
+    struct flat *flat;
+    bool is_null;
+
+    if (rw->buf != NULL || face_flatten(rw->type, &flat) != 0)
+        return false;
+    is_null = flat->nvecs > 0 && flat->vecs[0].disp < FIRST_PAGE_BYTES;
+    flat_put(&flat);
+    return is_null;
+}
+
+/* Only in MPICH and its descendants is MPI_STATUS_IGNORE not NULL. */
+static bool is_wanted(const MPI_Status *status)
+{
+    return status != NULL && (uintptr_t)status != (uintptr_t)MPI_STATUS_IGNORE;
 }
 
 static int check(const struct face_file *face, const struct face_rw *rw,
@@ -40,6 +61,9 @@ static int check(const struct face_file *face, const struct face_rw *rw,
                     verb_name(rw->verb), (long long)rw->count);
     else if (rw->type == MPI_DATATYPE_NULL)
         face_refuse(error, -FACE_TYPE, "%s: %s of MPI_DATATYPE_NULL",
+                    adio->display, verb_name(rw->verb));
+    else if (!datatype_is_committed(rw->type, adio))
+        face_refuse(error, -FACE_TYPE, "%s: %s: the datatype is not committed",
                     adio->display, verb_name(rw->verb));
     else if (rw->verb == COLL_READ && (adio->amode & MPI_MODE_WRONLY) != 0)
         adio_error_set(error, -EACCES, "%s: read: opened WRONLY",
@@ -57,6 +81,9 @@ static int check(const struct face_file *face, const struct face_rw *rw,
         return error->code;
     else if (*bytes_out % adio->view->etype_size != 0)
         face_refuse(error, -FACE_TYPE, "%s: %s of a part of an etype",
+                    adio->display, verb_name(rw->verb));
+    else if (*bytes_out > 0 && is_null_buffer(rw))
+        face_refuse(error, -FACE_BUFFER, "%s: %s: the buffer is NULL",
                     adio->display, verb_name(rw->verb));
     return error->code;
 }
@@ -148,7 +175,7 @@ static void settle(struct face_file *face, const struct face_rw *rw,
                    uint64_t bytes, int code, MPI_Status *status)
 {
     face_rw_moved(face, rw, &face->list, code);
-    if (status != MPI_STATUS_IGNORE) {
+    if (is_wanted(status)) {
         PMPI_Status_set_elements_x(status, MPI_BYTE, (MPI_Count)bytes);
         PMPI_Status_set_cancelled(status, 0);
     }
@@ -271,18 +298,17 @@ int face_rw_all(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
     return code;
 }
 
-int face_rw_all_fail(MPI_File fh, const struct face_rw *rw)
+int face_rw_all_fail(MPI_File fh, const struct face_rw *rw,
+                     const struct adio_error *local)
 {
     struct face_file *face = face_of(fh);
-    struct adio_error local = {0}, error = {0};
+    struct adio_error error = {0};
     const struct run_list nothing = {0};
     uint64_t bytes;
 
-    adio_error_set(&local, -ENOMEM, "%s: %s", face->adio->display,
-                   verb_name(rw->verb));
     face_drain(face);
     pthread_mutex_lock(&face->lock);
-    move_together(face->adio, rw->verb, &nothing, &local, &bytes, &error);
+    move_together(face->adio, rw->verb, &nothing, local, &bytes, &error);
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }
@@ -331,7 +357,7 @@ int face_rw_end(MPI_File fh, const struct face_rw *rw, MPI_Status *status)
     } else {
         face->split.is_active = false;
         code = face->split.code;
-        if (status != MPI_STATUS_IGNORE)
+        if (is_wanted(status))
             *status = face->split.status;
     }
     pthread_mutex_unlock(&face->lock);

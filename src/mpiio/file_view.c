@@ -100,13 +100,24 @@ static void make_in_rep(struct face_file *face, MPI_Offset disp,
         face_refuse(error, -FACE_TYPE, "%s: set view: MPI_DATATYPE_NULL", path);
         return;
     }
+    if (!datatype_is_committed(etype, face->adio) ||
+        !datatype_is_committed(filetype, face->adio)) {
+        face_refuse(error, -FACE_TYPE,
+                    "%s: set view: etype or filetype is not committed", path);
+        return;
+    }
     if (rc == 0)
         rc = forms_make(*rep_out, etype, filetype, &forms);
     if (rc != 0) {
         face_refuse(error, rc, "%s: set view: \"%s\"", path, datarep);
         return;
     }
-    make_view(path, disp, &forms, view_out, error);
+    if (make_view(path, disp, &forms, view_out, error) == 0 &&
+        (face->adio->amode & MPI_MODE_RDONLY) == 0 && view_overlaps(*view_out))
+        face_refuse(error, -FACE_TYPE,
+                    "%s: set view: blocks of the filetype overlap, which only a "
+                    "file opened RDONLY allows",
+                    path);
     forms_drop(&forms);
 }
 

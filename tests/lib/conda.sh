@@ -25,6 +25,7 @@ conda_packages() {
     openmpi) echo python=3.12 openmpi=5 mpi4py ;;
     mpich) echo python=3.12 mpich=4 mpi4py numpy ;;
     botocore) echo python=3.12 botocore ;;
+    mpich5) echo mpich=5 ;;
     seaweedfs) echo seaweedfs=4 ;;
     *) return 1 ;;
     esac

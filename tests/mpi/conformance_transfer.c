@@ -105,10 +105,10 @@ static int64_t bytes_expected(const struct run *run, const struct plan *plan,
  * kinds of them, or crashes (get_elements_x.c). */
 static bool can_count_elements(const struct ctype *type)
 {
-#ifdef MPICH_VERSION
-    return type->is_basic;
-#else
+#ifdef OPEN_MPI
     return true;
+#else
+    return type->is_basic;
 #endif
 }
 

@@ -3,11 +3,14 @@
 # Programs of any MPI over libcapstan_mpi. To be sourced by sh, after
 # tests/cluster/lib.sh; the cluster is up.
 #
+#   build_for MPI...           $capstan has libraries for these, built as it advises
 #   use_mpi MPICC MPIEXEC      from now on this one, as `capstan env --mpi` sets it up
-#   build NAME ARG...          $work/NAME of these sources and flags
+#   build NAME ARG...          $work/NAME of these sources and flags; finds libraries in $rpath
 #   build_conformance
 #   run RANKS COMMAND...       it succeeds; the output is in $work/out
 #   conform SEEDS RANKS...     the conformance program on the cluster
+#   conform_beside_tools SEEDS  the same with profiling tools before and behind
+#   exceptions MPICXX          the bindings for C++ throw theirs
 #   open_without_library       a job in which rank 1 lacks it ends, and says so
 
 src=$top_srcdir/tests/mpi
@@ -16,6 +19,21 @@ export OMPI_CC="${CC:-cc}" MPICH_CC="${CC:-cc}" UCX_TLS=self,sm
 export CAPSTAN_TIMEOUT_MS=120000
 ${CC:-cc} -shared -fPIC "$src/yield_preload.c" -o "$work/yield.so" -ldl ||
     fail "yield_preload.c"
+
+build_for() {
+    advice=
+    for mpi; do
+        advice="$advice $("$capstan" env --mpi "$mpi" 2>&1 | sed -n 's/.*\(--with-mpi=[^ ]*\).*/\1/p')"
+    done
+    case $advice in *--with-mpi*) ;; *) return 0 ;; esac
+    mkdir "$work/build"
+    # shellcheck disable=SC2086
+    (cd "$work/build" && "$top_srcdir/configure" $advice --disable-server \
+        --disable-mount --prefix="$work/prefix" &&
+        MAKEFLAGS='' make -s -j"$(nproc)" install noinst_PROGRAMS=) >"$work/out" 2>&1 ||
+        fail "the build$advice: $(tail -n 40 "$work/out")"
+    capstan=$work/prefix/bin/capstan
+}
 
 use_mpi() {
     wrapper=$1
@@ -36,7 +54,8 @@ build() {
     name=$1
     shift
     "$wrapper" -std=gnu11 -w -D_GNU_SOURCE -I"$top_srcdir/src" -I"$top_srcdir/include" \
-        -I"$top_srcdir" -I"$src" -o "$work/$name" "$@" || fail "$name does not build"
+        -I"$top_srcdir" -I"$src" -o "$work/$name" "$@" ${rpath:+"-Wl,-rpath,$rpath"} ||
+        fail "$name does not build"
 }
 
 build_conformance() {
@@ -62,6 +81,29 @@ conform() {
             capstan:/conformance
         grep '^conformance: ' "$work/out"
     done
+}
+
+# beside_tool SEEDS PRELOAD COUNTS: the tool's line matches COUNTS.
+beside_tool() {
+    run 2 env LD_PRELOAD="$2" "$work/conformance" --seeds "$1" --strict capstan:/tools
+    grep -aq "tool: $3" "$work/out" || fail "the tool in $2: $(cat "$work/out")"
+}
+
+# A tool that finds the MPI by RTLD_NEXT cannot see Capstan's files from behind.
+conform_beside_tools() {
+    seen='[1-9][0-9]* opened, [1-9][0-9]* closed'
+    build standard_tool.so -shared -fPIC "$src/profiling_tool.c"
+    build darshan_tool.so -shared -fPIC -DLIKE_DARSHAN "$src/profiling_tool.c" -ldl
+    beside_tool "$1" "$work/standard_tool.so:$LD_PRELOAD" "$seen"
+    beside_tool "$1" "$LD_PRELOAD:$work/standard_tool.so" "$seen"
+    beside_tool "$1" "$work/darshan_tool.so:$LD_PRELOAD" "$seen"
+    beside_tool "$1" "$LD_PRELOAD:$work/darshan_tool.so" '0 opened'
+}
+
+exceptions() {
+    MPICH_CXX=c++ "$1" -w -o "$work/exceptions" "$src/test_exceptions.cc" \
+        ${rpath:+"-Wl,-rpath,$rpath"} || fail "test_exceptions.cc does not build"
+    run 1 "$work/exceptions" capstan:/
 }
 
 open_without_library() {

@@ -339,6 +339,22 @@ static void copy_info(MPI_File file)
     OK(MPI_Info_free(&info));
 }
 
+static void test_cb_nodes_has_a_default_after_the_open(void)
+{
+    char value[16];
+    MPI_File file;
+    MPI_Info info;
+    int is_there;
+
+    OK(MPI_File_open(MPI_COMM_WORLD, test_path("default"),
+                     RDWR_NEW | MPI_MODE_DELETE_ON_CLOSE, MPI_INFO_NULL, &file));
+    OK(MPI_File_get_info(file, &info));
+    OK(MPI_Info_get(info, "cb_nodes", sizeof(value) - 1, value, &is_there));
+    CHECK(is_there && atoi(value) >= 1 && atoi(value) <= test.size);
+    OK(MPI_Info_free(&info));
+    OK(MPI_File_close(&file));
+}
+
 static void test_infos_tell_what_is_in_force(void)
 {
     MPI_Info info;
@@ -504,6 +520,7 @@ int main(int argc, char **argv)
     test_reads_at_the_end_are_short();
     test_memory_may_run_backward();
     test_views_are_given_back();
+    test_cb_nodes_has_a_default_after_the_open();
     test_infos_tell_what_is_in_force();
     test_the_program_wins_over_the_hints_file();
     test_split_collectives();

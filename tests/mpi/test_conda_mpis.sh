@@ -27,18 +27,8 @@ MPI.File.Open(MPI.COMM_WORLD, sys.argv[1], MPI.MODE_CREATE | MPI.MODE_RDWR).Clos
         fail "the component in Open MPI 5: $(cat "$work/out")"
 fi
 
-if [ ! -f "$top_builddir/src/mpiio/.libs/libcapstan_mpi_mpi12.so" ]; then
-    advice=$("$capstan" env --mpi "$mpich" 2>&1 | grep -o -- '--with-mpi=[^ ]*') ||
-        fail "capstan env gives no advice"
-    mkdir "$work/build"
-    (cd "$work/build" && "$top_srcdir/configure" "$advice" --disable-server \
-        --disable-mount --prefix="$work/prefix" &&
-        MAKEFLAGS='' make -s -j"$(nproc)" install noinst_PROGRAMS=) >"$work/out" 2>&1 ||
-        fail "the build for MPICH: $(tail -n 40 "$work/out")"
-    capstan=$work/prefix/bin/capstan
-fi
-
 . "$top_srcdir/tests/mpi/library.sh"
+build_for "$mpich"
 for prefix in "$openmpi" "$mpich"; do
     echo "$prefix:"
     use_mpi "$prefix/bin/mpicc" "$prefix/bin/mpiexec"

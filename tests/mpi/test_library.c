@@ -55,8 +55,14 @@ static void test_other_files_stay_with_the_mpi(const char *path)
     OK(MPI_File_iread_at(theirs, test.rank * 4, &got, 1, MPI_INT, &request));
     OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
     CHECK(got == test.rank);
+#ifndef MPI_ABI
     CHECK(MPI_File_f2c(MPI_File_c2f(theirs)) == theirs);
     CHECK(MPI_File_f2c(MPI_File_c2f(ours)) == ours);
+#endif
+#if MPI_VERSION >= 5
+    CHECK(MPI_File_fromint(MPI_File_toint(theirs)) == theirs);
+    CHECK(MPI_File_fromint(MPI_File_toint(ours)) == ours);
+#endif
     OK(MPI_File_close(&theirs));
     OK(MPI_File_close(&ours));
     CHECK(ours == MPI_FILE_NULL);
@@ -222,6 +228,31 @@ static void test_large_counts(void)
 }
 #endif
 
+#if MPI_VERSION > 4 || (MPI_VERSION == 4 && MPI_SUBVERSION >= 1)
+static void test_looking_at_many_requests_advances_them(void)
+{
+    MPI_File file = open_file(MPI_COMM_SELF, CREATE);
+    static char bytes[1 << 20];
+
+    for (int way = 0; way < 3; way++) {
+        int is_over = 0, index;
+        MPI_Request request;
+        MPI_Status status;
+
+        OK(MPI_File_iwrite_at(file, 0, bytes, sizeof(bytes), MPI_BYTE, &request));
+        while (is_over == 0)
+            OK(way == 0 ? MPI_Request_get_status_all(1, &request, &is_over, &status)
+               : way == 1
+                   ? MPI_Request_get_status_any(1, &request, &index, &is_over, &status)
+                   : MPI_Request_get_status_some(1, &request, &is_over, &index, &status));
+        OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
+    }
+    OK(MPI_File_close(&file));
+}
+#else
+#define test_looking_at_many_requests_advances_them() (void)0
+#endif
+
 static void test_a_collective_ends_beside_a_barrier(void)
 {
     MPI_File file = open_file(MPI_COMM_WORLD, CREATE);
@@ -252,6 +283,7 @@ int main(int argc, char **argv)
     test_one_wrong_argument_fails_all_ranks();
     test_errors_of_requests_go_to_the_file();
     test_pairs_have_their_holes();
+    test_looking_at_many_requests_advances_them();
 #if MPI_VERSION >= 4
     test_large_counts();
 #endif

@@ -12,6 +12,9 @@ cp "$bin/conformance" "$work/"
 conform 40 1 4
 build library "$src/test_library.c"
 run 3 "$work/library" capstan:/ "$work/local" barrier
+build mistakes "$src/test_mistakes.c"
+run 2 "$work/mistakes" capstan:/
+conform_beside_tools 3
 for program in basics comms views shared atomic datarep modes large requests; do
     run 2 "$bin/test_$program" capstan:/
 done

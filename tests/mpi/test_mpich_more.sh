@@ -4,6 +4,7 @@
 # shellcheck disable=SC2034,SC2154
 MPICH_MORE=1
 : "${MPICH_SEEDS:=300}" "${MPICH_RANKS:=1 2 4 7}" "${CAPSTAN_TEST_TIMEOUT:=3000}"
+: "${MPICH_TOOL_SEEDS:=20}"
 
 more() {
     for program in basics comms shared atomic datarep modes large; do

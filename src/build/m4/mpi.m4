@@ -2,16 +2,21 @@ dnl SPDX-License-Identifier: BSD-3-Clause
 dnl The MPIs to build for. The first, MPICC, is that of the whole tree; each further
 dnl one of --with-mpi gets its libraries from src/build/mpi.mk.
 
-dnl CAPSTAN_MPI_NAME: if $mpi_link PROGRAM.c links a program of MPI, set mpi_library to
+dnl CAPSTAN_MPI_NAME(WRAPPER): if $mpi_link PROGRAM.c links a program of MPI, set mpi_library to
 dnl the path by which it finds that MPI, and mpi_name after the soname there:
-dnl libmpich.so.12 is mpich12. libcapstan_mpi has the same rule.
+dnl libmpich.so.12 is mpich12. libcapstan_mpi has the same rule. A wrapper may link
+dnl a profiling tool too, and some of those define PMPI_Init. conda-forge's
+dnl wrappers leave the run path to conda's compiler, so their -L becomes one.
 AC_DEFUN([CAPSTAN_MPI_NAME],
   [mpi_name= mpi_library=
+   for word in `$1 -show 2>/dev/null`; do
+     AS_CASE([$word], [-L/*], [mpi_link="$mpi_link -Wl,-rpath,${word@%:@-L}"])
+   done
    AC_LANG_CONFTEST([AC_LANG_PROGRAM([[#include <mpi.h>]], [[return MPI_Init(0, 0);]])])
    AS_IF([eval "$mpi_link" >&AS_MESSAGE_LOG_FD 2>&1],
      [for library in `ldd ./conftest | sed -n 's/.* => \(\/.*\) (.*/\1/p'`; do
         AS_IF([test -z "$mpi_name" &&
-               $NM -D --defined-only "$library" | grep -q ' PMPI_Init$'],
+               $NM -D --defined-only "$library" | grep -q ' PMPI_Get_library_version$'],
           [mpi_library=$library
            mpi_name=`AS_ECHO(["$library"]) | sed 's,.*/lib,,; s/\.so\.//'`])
       done])
@@ -71,7 +76,7 @@ AC_DEFUN([CAPSTAN_MPI_FURTHER],
      wrapper=`command -v "$wrapper"` || AC_MSG_ERROR([--with-mpi: there is no such program])
      AS_CASE([$wrapper], [/*], [], [wrapper=$PWD/$wrapper])
      mpi_link='OMPI_CC=$CC MPICH_CC=$CC I_MPI_CC=$CC $wrapper conftest.c -o conftest'
-     CAPSTAN_MPI_NAME
+     CAPSTAN_MPI_NAME([$wrapper])
      AS_IF([test -z "$mpi_name"],
        [AC_MSG_ERROR([$wrapper does not link a program with a shared MPI: see config.log])])
      AS_CASE([" $MPI_NAME= $MPI_FURTHER"],
@@ -96,7 +101,7 @@ AC_DEFUN([CAPSTAN_MPI],
    CAPSTAN_MPI_FLAGS
    AC_MSG_CHECKING([for the MPI of $MPICC])
    mpi_link='$CC $MPI_CFLAGS conftest.c -o conftest $MPI_LIBS'
-   CAPSTAN_MPI_NAME
+   CAPSTAN_MPI_NAME([$MPICC])
    AS_IF([test -z "$mpi_name"],
      [CAPSTAN_MISSING([a shared MPI that $CC links as $MPICC says], [libopenmpi-dev])])
    AC_MSG_RESULT([$mpi_name])

@@ -10,6 +10,8 @@
  */
 #include "loader/reader/priv.h"
 
+#include "base/open_mpi.h"
+
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
@@ -44,11 +46,7 @@ static long number_in(const char *variable)
 /* Launchers of MPI, whose word counts before that of the others. */
 static bool is_launched_by_mpi(void)
 {
-#ifdef OPEN_MPI
-    return getenv("OMPI_COMM_WORLD_SIZE") != NULL;
-#else
-    return getenv("PMI_SIZE") != NULL;
-#endif
+    return getenv(open_mpi_is_loaded() ? "OMPI_COMM_WORLD_SIZE" : "PMI_SIZE") != NULL;
 }
 
 /* A communicator of one's own choice is meant as it is. */
@@ -93,15 +91,15 @@ const struct multifile_ops *launch_library(void)
 /* Components register their variables when Open MPI has loaded them. */
 static bool has_component(void)
 {
-    bool has = false;
-#ifdef OPEN_MPI
     int provided, index;
+    bool has;
 
+    if (!open_mpi_is_loaded())
+        return false;
     if (MPI_T_init_thread(MPI_THREAD_MULTIPLE, &provided) != MPI_SUCCESS)
         return true;
     has = MPI_T_cvar_get_index("io_capstan_priority", &index) == MPI_SUCCESS;
     MPI_T_finalize();
-#endif
     return has;
 }
 

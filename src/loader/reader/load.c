@@ -16,6 +16,7 @@
 
 #include "base/env.h"
 #include "base/mem.h"
+#include "base/open_mpi.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -176,20 +177,17 @@ static void spread(const struct nodes *nodes, struct block *block,
  * hints; of others there we do not know. */
 static int bears_thread(MPI_File file)
 {
-    int bears = 1;
-#ifdef OPEN_MPI
+    int bears = 0;
     char value[8];
     MPI_Info info;
 
-    bears = 0;
+    if (!open_mpi_is_loaded())
+        return true;
     if (MPI_File_get_info(file, &info) == MPI_SUCCESS) {
         MPI_Info_get(info, "capstan_access_plan", sizeof(value) - 1, value,
                      &bears);
         MPI_Info_free(&info);
     }
-#else
-    (void)file;
-#endif
     return bears != 0;
 }
 

@@ -40,6 +40,15 @@ static void drop(MPI_Datatype type)
     PMPI_Type_free(&type);
 }
 
+/* MPI has no call that tells, but it refuses to pack a type that is not. */
+static bool is_committed(MPI_Datatype type, MPI_Comm comm)
+{
+    int position = 0;
+    char byte = 0;
+
+    return PMPI_Pack(&byte, 0, type, &byte, 1, &position, comm) == MPI_SUCCESS;
+}
+
 static bool take_info(void *given, struct adio_hints *hints,
                       struct hint_warned *warned)
 {
@@ -67,6 +76,7 @@ static const struct face_shell shell = {
     .wake = progress_wake,
     .idle = progress_idle,
     .take_info = take_info,
+    .is_committed = is_committed,
 };
 
 VERB_SLOTS(read, , COLL_READ, , int)
@@ -123,18 +133,27 @@ static int library_File_open(NEXT(File_open), MPI_Comm comm, const char *path,
 
     if (comm != MPI_COMM_NULL)
         PMPI_Comm_test_inter(comm, &is_inter);
-    if (is_inter || path == NULL || !face_takes(path))
+    if (is_inter || path == NULL || errhandler_is_opening() || !face_takes(path))
         return next(comm, path, amode, info, fh_out);
     handle = handle_create();
     if (handle == NULL) {
         log_error("%s: open: %d files are open already", path, HANDLES_MAX);
         return PMPI_Abort(comm, 1);
     }
-    code = face_open(comm, path, amode, &info, &handle->face);
-    *fh_out = code == MPI_SUCCESS ? (MPI_File)handle : MPI_FILE_NULL;
+    code = face_open(comm, path, amode, &info, fh_out != NULL ? &handle->face : NULL);
+    if (fh_out != NULL)
+        *fh_out = code == MPI_SUCCESS ? (MPI_File)handle : MPI_FILE_NULL;
     if (code != MPI_SUCCESS)
         handle_destroy(handle);
     return handle_raise(MPI_FILE_NULL, code);
+}
+
+static int refuse_closed(void)
+{
+    struct adio_error error;
+
+    face_refuse(&error, -FACE_FILE, "the file of this handle is closed");
+    return face_code(&error);
 }
 
 static int library_File_close(NEXT(File_close), MPI_File *fh)
@@ -145,12 +164,12 @@ static int library_File_close(NEXT(File_close), MPI_File *fh)
     if (handle == NULL)
         return next(fh);
     if (handle->face == NULL)
-        return handle_raise(MPI_FILE_NULL, MPI_ERR_FILE);
+        return handle_raise(MPI_FILE_NULL, refuse_closed());
     code = face_close(handle->face);
     handle->face = NULL;
-    handle_raise(*fh, code);
-    handle_destroy(handle);
     *fh = MPI_FILE_NULL;
+    code = handle_raise((MPI_File)handle, code);
+    handle_destroy(handle);
     return code;
 }
 
@@ -181,7 +200,7 @@ REGISTER_DATAREP(library_Register_datarep_c, true)
 static int library_Error_string(NEXT(Error_string), int code, char *text,
                                 int *length_out)
 {
-    if (!face_code_text(code, text))
+    if (text == NULL || length_out == NULL || !face_code_text(code, text))
         return next(code, text, length_out);
     *length_out = (int)strlen(text);
     return MPI_SUCCESS;
@@ -194,10 +213,47 @@ static int library_Finalize(NEXT(Finalize))
     progress_stop();
     code = next();
     for (size_t i = 0; i < HANDLES_MAX && handles[i].serial != 0; i++)
-        if (handles[i].face != NULL)
+        if (handles[i].face != NULL) {
             face_close(handles[i].face);
+            handles[i].face = NULL;
+        }
     face_fini();
     return code;
+}
+
+#define ARGUMENT(i) (1u << (i)) /* the file is number 0 */
+
+/* Which arguments are places for results. The core checks those of accesses, in
+ * which other ranks may take part. */
+static const uint8_t results[NCALLS] = {
+    [CALL_File_get_amode] = ARGUMENT(1),
+    [CALL_File_get_atomicity] = ARGUMENT(1),
+    [CALL_File_get_byte_offset] = ARGUMENT(2),
+    [CALL_File_get_errhandler] = ARGUMENT(1),
+    [CALL_File_get_group] = ARGUMENT(1),
+    [CALL_File_get_info] = ARGUMENT(1),
+    [CALL_File_get_position] = ARGUMENT(1),
+    [CALL_File_get_position_shared] = ARGUMENT(1),
+    [CALL_File_get_size] = ARGUMENT(1),
+    [CALL_File_get_type_extent] = ARGUMENT(2),
+    [CALL_File_get_type_extent_c] = ARGUMENT(2),
+    [CALL_File_get_view] = ARGUMENT(1) | ARGUMENT(2) | ARGUMENT(3) | ARGUMENT(4),
+};
+
+static int check(enum call call, const intptr_t *arguments)
+{
+    const struct face_file *face = file((MPI_File)arguments[0]);
+    struct adio_error error;
+
+    if (face == NULL)
+        return refuse_closed();
+    for (int i = 1; results[call] >> i != 0; i++)
+        if ((results[call] & ARGUMENT(i)) != 0 && arguments[i] == 0) {
+            face_refuse(&error, -FACE_ARG, "%s: argument %d, for a result, is NULL",
+                        face->adio->display, i + 1);
+            return face_code(&error);
+        }
+    return MPI_SUCCESS;
 }
 
 static int raise_error(void *fh, int code)
@@ -218,14 +274,16 @@ static const struct backend backend = {
     .files_begin = handles,
     .files_end = handles + HANDLES_MAX,
     .calls = {[CALL_File_get_type_extent_c] = (call_fn *)face_get_type_extent,
-              COUNT_CALLS(COUNTED) FILE_CALLS(CHECKED) OTHER_CALLS(OTHER)},
+              COUNT_CALLS(COUNTED) FILE_CALLS(CHECKED) OTHER_CALLS(OTHER)
+                  MPICH_CALLS(OTHER)},
+    .check = check,
     .raise = raise_error,
     .multifile = &face_multifile,
 };
 
-FACE_EXPORT backend_fn capstan_mpi_backend_1;
+FACE_EXPORT backend_fn capstan_mpi_backend_2;
 
-const struct backend *capstan_mpi_backend_1(void)
+const struct backend *capstan_mpi_backend_2(void)
 {
     const char *verbose = PARAMETER("verbose"), *cluster = PARAMETER("cluster");
     const char *prefix = PARAMETER("posix_prefix");

@@ -12,14 +12,20 @@
  * backend that is named after its soname and lies beside this library. Calls on
  * the backend's files go there, and all others to the next definition.
  *
+ * A profiling tool before us calls PMPI_NAME, and so reaches us. A tool behind us
+ * that imports PMPI_NAME reaches us too, so MPI_NAME hands it all calls, also those
+ * on our files. One that finds the MPI by dlsym(RTLD_NEXT), as Darshan does, would
+ * pass our files to the MPI: behind us it gets only the calls on other files.
+ *
  * Possible failure modes are: there is no backend for this MPI, or it cannot be
  * loaded: all goes to the MPI, and the open of a "capstan:" path says why.
  */
+#include "linker.h"
+
 #include "mpiio/calls.h"
 
 #include <dlfcn.h>
 #include <limits.h>
-#include <link.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,7 +33,7 @@
 
 #define EXPORT __attribute__((visibility("default")))
 #define UNTYPED __attribute__((no_sanitize("undefined")))
-#define ERR_COUNT 2 /* MPI_ERR_COUNT of Open MPI and MPICH */
+#define ERR_COUNT 2 /* MPI_ERR_COUNT of Open MPI, MPICH and the standard ABI */
 
 typedef intptr_t word;
 typedef word words_fn(word, word, word, word, word, word);
@@ -35,59 +41,14 @@ typedef word words_fn(word, word, word, word, word, word);
 static const struct backend *backend; /* atomic; NULL: not loaded */
 static char why_not[PATH_MAX];        /* after load() */
 
-static struct link_map *object_of(const void *address)
-{
-    struct link_map *map = NULL;
-    Dl_info info;
-
-    dladdr1(address, &info, (void **)&map, RTLD_DL_LINKMAP);
-    return map;
-}
-
-/* Python's modules load their MPI with RTLD_LOCAL, where RTLD_NEXT does not
- * look: then each object is asked. */
-static void *find_next(const char *name)
-{
-    struct link_map *us = object_of(&backend);
-    void *found = dlsym(RTLD_NEXT, name);
-
-    for (struct link_map *map = _r_debug.r_map; map != NULL && found == NULL;
-         map = map->l_next) {
-        void *object = dlopen(map->l_name, RTLD_LAZY | RTLD_NOLOAD);
-
-        if (object == NULL)
-            continue;
-        found = dlsym(object, name);
-        if (found != NULL && object_of(found) == us)
-            found = NULL;
-        dlclose(object);
-    }
-    return found;
-}
-
-/* The loader has relocated DT_STRTAB, except where that table is read-only. */
-static const char *soname_of(const struct link_map *map)
-{
-    uintptr_t strings = 0, offset = 0;
-
-    for (const ElfW(Dyn) *entry = map->l_ld; entry->d_tag != DT_NULL; entry++)
-        if (entry->d_tag == DT_STRTAB)
-            strings = entry->d_un.d_ptr;
-        else if (entry->d_tag == DT_SONAME)
-            offset = entry->d_un.d_val;
-    if (strings < map->l_addr)
-        strings += map->l_addr;
-    return (const char *)(strings + offset);
-}
-
 /* libmpich.so.12 has libcapstan_mpi_mpich12.so. */
 static void *open_backend(const struct link_map *mpi)
 {
-    const char *us = object_of(&backend)->l_name, *slash = strrchr(us, '/');
+    const char *us = linker_self()->l_name, *slash = strrchr(us, '/');
     char path[PATH_MAX], name[64] = "", version[16] = "";
     void *object;
 
-    sscanf(soname_of(mpi), "lib%63[^.].so.%15s", name, version);
+    sscanf(linker_soname(mpi), "lib%63[^.].so.%15s", name, version);
     snprintf(path, sizeof(path), "%.*slibcapstan_mpi_%s%s.so",
              slash != NULL ? (int)(slash + 1 - us) : 0, us, name, version);
     object = dlopen(path, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
@@ -96,8 +57,7 @@ static void *open_backend(const struct link_map *mpi)
 
 static void load(void)
 {
-    void *init = find_next("PMPI_Init");
-    struct link_map *mpi = init != NULL ? object_of(init) : NULL;
+    const struct link_map *mpi = linker_mpi();
     backend_fn *start = mpi != NULL ? (backend_fn *)open_backend(mpi) : NULL;
 
     if (start != NULL)
@@ -119,85 +79,121 @@ static const struct backend *loaded(void)
 
 EXPORT multifile_finder_fn capstan_mpi_multifile_2;
 
-/* We serve only where our names are found before the MPI's. */
+/* We serve only where our names are found before the MPI's. A tool's may be found
+ * before ours. */
 const struct multifile_ops *capstan_mpi_multifile_2(void)
 {
     void *first = dlsym(dlopen(NULL, RTLD_LAZY), "PMPI_File_open");
+    const struct link_map *mpi = linker_mpi();
 
-    if (first == NULL || object_of(first) != object_of(&backend) ||
-        loaded() == NULL)
+    if (mpi == NULL || (linker_object_of(first) != linker_self() &&
+                        !linker_precedes(linker_self(), mpi)))
         return NULL;
-    return backend->multifile;
+    return loaded() != NULL ? backend->multifile : NULL;
 }
 
 /* One name of a function. */
 struct entry {
     const char *name;
     enum call call;
-    int detail; /* as calls.h has it */
-    void *next;
-    bool is_small;
+    int detail;       /* as calls.h has it */
+    bool is_resolved; /* atomic; the fields below are set */
+    words_fn *next;   /* NULL: the MPI has no such function */
+    bool is_small;    /* next takes an int for a large count */
+    bool is_tool;     /* next calls our PMPI_ name */
 };
 
-/* In an MPI without large counts that of NAME_c is NAME: a program such as mpi4py
- * has looked whether the name exists, and found ours. */
-static words_fn *next_of(struct entry *entry)
+/* A program such as mpi4py looks whether a name exists, and finds ours. If the MPI
+ * lacks it, the function that the program would have taken stands in. */
+static void *find_substitute(struct entry *entry)
 {
-    void *next = __atomic_load_n(&entry->next, __ATOMIC_ACQUIRE);
+    size_t length = strlen(entry->name);
     char small[64];
 
-    if (next != NULL)
-        return (words_fn *)next;
-    next = find_next(entry->name);
-    if (next == NULL) {
-        snprintf(small, sizeof(small), "%.*s", (int)strlen(entry->name) - 2,
-                 entry->name);
-        next = find_next(small);
-        entry->is_small = true;
+    switch (entry->call) {
+    case CALL_File_c2f:
+        return linker_next("PMPI_File_toint");
+    case CALL_File_f2c:
+        return linker_next("PMPI_File_fromint");
+    case CALL_File_toint:
+        return linker_next("PMPI_File_c2f");
+    case CALL_File_fromint:
+        return linker_next("PMPI_File_f2c");
+    default:
+        entry->is_small = strcmp(entry->name + length - 2, "_c") == 0;
+        snprintf(small, sizeof(small), "%.*s", (int)length - 2, entry->name);
+        return entry->is_small ? linker_next(small) : NULL;
     }
-    if (next == NULL) {
+}
+
+static void resolve(struct entry *entry)
+{
+    char profiled[64];
+    void *next;
+
+    if (__atomic_load_n(&entry->is_resolved, __ATOMIC_ACQUIRE))
+        return;
+    next = linker_next(entry->name);
+    snprintf(profiled, sizeof(profiled), "P%s", entry->name);
+    entry->is_tool = next != NULL && strncmp(entry->name, "MPI_", 4) == 0 &&
+                     linker_imports(linker_object_of(next), profiled);
+    entry->next = (words_fn *)(next != NULL ? next : find_substitute(entry));
+    __atomic_store_n(&entry->is_resolved, true, __ATOMIC_RELEASE);
+}
+
+UNTYPED static word pass_on(const struct entry *entry, const word *a)
+{
+    if (entry->next == NULL) {
         fprintf(stderr, "capstan: this process's MPI has no %s\n", entry->name);
         abort();
     }
-    __atomic_store_n(&entry->next, next, __ATOMIC_RELEASE);
-    return (words_fn *)next;
+    return entry->next(a[0], a[1], a[2], a[3], a[4], a[5]);
 }
 
 UNTYPED static word file_call(struct entry *entry, const word *a)
 {
     const struct backend *ours = __atomic_load_n(&backend, __ATOMIC_ACQUIRE);
-    bool is_ours = ours != NULL && a[0] >= (word)ours->files_begin &&
-                   a[0] < (word)ours->files_end;
-    words_fn *fn = is_ours ? (words_fn *)ours->calls[entry->call] : next_of(entry);
     int code;
 
-    if (!is_ours && entry->is_small && entry->detail > 0 &&
-        a[entry->detail] > INT_MAX)
-        return ERR_COUNT;
-    code = (int)fn(a[0], a[1], a[2], a[3], a[4], a[5]);
-    return is_ours && code != 0 ? ours->raise((void *)a[0], code) : code;
+    resolve(entry);
+    if (ours == NULL || entry->is_tool || a[0] < (word)ours->files_begin ||
+        a[0] >= (word)ours->files_end) {
+        if (entry->is_small && entry->detail > 0 && a[entry->detail] > INT_MAX)
+            return ERR_COUNT;
+        return pass_on(entry, a);
+    }
+    code = ours->check(entry->call, a);
+    if (code == 0)
+        code = (int)((words_fn *)ours->calls[entry->call])(a[0], a[1], a[2], a[3],
+                                                           a[4], a[5]);
+    return code != 0 ? ours->raise((void *)a[0], code) : 0;
 }
 
 UNTYPED static word other_call(struct entry *entry, const word *a)
 {
-    const struct backend *ours =
-        entry->detail ? loaded() : __atomic_load_n(&backend, __ATOMIC_ACQUIRE);
-    words_fn *next = next_of(entry);
+    const struct backend *ours;
 
+    resolve(entry);
+    if (entry->is_tool)
+        return pass_on(entry, a);
+    ours = entry->detail || entry->next == NULL
+               ? loaded()
+               : __atomic_load_n(&backend, __ATOMIC_ACQUIRE);
     if (ours != NULL)
-        return ((words_fn *)ours->calls[entry->call])((word)next, a[0], a[1],
+        return ((words_fn *)ours->calls[entry->call])((word)entry->next, a[0], a[1],
                                                       a[2], a[3], a[4]);
     if (entry->call == CALL_File_open && a[1] != 0 &&
         strncmp((const char *)a[1], "capstan:", 8) == 0)
         fputs(why_not, stderr);
-    return next(a[0], a[1], a[2], a[3], a[4], a[5]);
+    return pass_on(entry, a);
 }
 
-#define DEFINE_ONE(symbol, name, how, detail)                                  \
+#define DEFINE_ONE(symbol, id, how, its_detail)                                \
     EXPORT words_fn symbol;                                                    \
     word symbol(word a, word b, word c, word d, word e, word f)                \
     {                                                                          \
-        static struct entry entry = {#symbol, CALL_##name, detail, NULL, 0};   \
+        static struct entry entry = {                                          \
+            .name = #symbol, .call = CALL_##id, .detail = its_detail};         \
         const word words[] = {a, b, c, d, e, f};                               \
                                                                                \
         return how(&entry, words);                                             \
@@ -210,8 +206,10 @@ UNTYPED static word other_call(struct entry *entry, const word *a)
     DEFINE(File_##name, file_call, 0) DEFINE(File_##name##_c, file_call, count)
 #define DEFINE_FILE(name, function) DEFINE(File_##name, file_call, 0)
 #define DEFINE_OTHER(name, loads) DEFINE(name, other_call, loads)
+#define DEFINE_MPICH(name, loads) DEFINE_ONE(name, name, other_call, loads)
 
 COUNT_CALLS(DEFINE_COUNT)
 FILE_CALLS(DEFINE_FILE)
 DEFINE(File_get_type_extent_c, file_call, 0)
 OTHER_CALLS(DEFINE_OTHER)
+MPICH_CALLS(DEFINE_MPICH)

@@ -19,8 +19,8 @@
 
 /* An MPI_File of ours is the address of one of these. The MPI never sees it. */
 struct handle {
-    struct face_file *face; /* NULL until it is open */
-    MPI_Errhandler handler; /* we have a reference */
+    struct face_file *face; /* NULL unless it is open */
+    MPI_Errhandler handler; /* we have a reference; errhandlers.c changes it */
     unsigned serial;        /* odd while it is in use */
 };
 
@@ -33,8 +33,20 @@ struct handle *handle_of(MPI_File fh);
 struct handle *handle_create(void);
 void handle_destroy(struct handle *handle);
 
-/** Call the handler of a file of ours, or of MPI_FILE_NULL. @return the code. */
+/* MPI-5's standard ABI has neither MPI_Fint nor the first two. */
+int library_File_c2f(int (*next)(MPI_File), MPI_File fh);
+MPI_File library_File_f2c(MPI_File (*next)(int), int number);
+#define library_File_toint library_File_c2f
+#define library_File_fromint library_File_f2c
+
+/* errhandlers.c */
+
+/** Call the handler of a file of ours; of MPI_FILE_NULL if fh is that, or closed.
+ *  @return the code, as the handler leaves it. */
 int handle_raise(MPI_File fh, int code);
+
+/** Is this thread opening a file that must be the MPI's own? */
+bool errhandler_is_opening(void);
 
 int handle_set_errhandler(MPI_File fh, MPI_Errhandler handler);
 int handle_get_errhandler(MPI_File fh, MPI_Errhandler *handler_out);
@@ -42,8 +54,21 @@ int handle_call_errhandler(MPI_File fh, int code);
 int library_File_create_errhandler(NEXT(File_create_errhandler),
                                    MPI_File_errhandler_function *function,
                                    MPI_Errhandler *handler_out);
-MPI_Fint library_File_c2f(NEXT(File_c2f), MPI_File fh);
-MPI_File library_File_f2c(NEXT(File_f2c), MPI_Fint number);
+
+/* How MPICH 5 calls a handler of C++ or Fortran, and how MPICH 4 calls one of C++. */
+typedef void handler_with_state_fn(MPI_File fh, int code, void *state);
+typedef void handler_of_cxx_fn(int kind, void *handle, int *code,
+                               MPI_File_errhandler_function *function);
+typedef int create_with_state_fn(handler_with_state_fn *function,
+                                 void (*destroy)(void *), void *state,
+                                 MPI_Errhandler *handler_out);
+int library_MPIX_File_create_errhandler_x(create_with_state_fn *next,
+                                          handler_with_state_fn *function,
+                                          void (*destroy)(void *), void *state,
+                                          MPI_Errhandler *handler_out);
+void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler, handler_of_cxx_fn *),
+                                     MPI_Errhandler handler,
+                                     handler_of_cxx_fn *caller);
 
 /* progress.c */
 
@@ -82,6 +107,14 @@ int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests, int *nove
                      int *indices, MPI_Status *statuses);
 int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
                                int *flag, MPI_Status *status);
+/* MPI-4.1. Each has the parameters of a test. */
+int library_Request_get_status_all(NEXT(Testall), int count, MPI_Request *requests,
+                                   int *flag, MPI_Status *statuses);
+int library_Request_get_status_any(NEXT(Testany), int count, MPI_Request *requests,
+                                   int *index, int *flag, MPI_Status *status);
+int library_Request_get_status_some(NEXT(Testsome), int count,
+                                    MPI_Request *requests, int *nover,
+                                    int *indices, MPI_Status *statuses);
 int library_Iprobe(NEXT(Iprobe), int source, int tag, MPI_Comm comm, int *flag,
                    MPI_Status *status);
 

@@ -115,7 +115,7 @@ static int end(const struct completion *completion, int code)
     if (failed->code == MPI_SUCCESS)
         return code;
     if (failed->file->serial == failed->serial)
-        handle_raise((MPI_File)failed->file, failed->code);
+        return handle_raise((MPI_File)failed->file, failed->code);
     return failed->code;
 }
 
@@ -183,6 +183,31 @@ int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
 
     begin(&completion);
     return end(&completion, next(request, flag, status));
+}
+
+int library_Request_get_status_all(NEXT(Testall), int count, MPI_Request *requests,
+                                   int *flag, MPI_Status *statuses)
+{
+    if (next == NULL)
+        return MPI_ERR_UNSUPPORTED_OPERATION;
+    return library_Testall(next, count, requests, flag, statuses);
+}
+
+int library_Request_get_status_any(NEXT(Testany), int count, MPI_Request *requests,
+                                   int *index, int *flag, MPI_Status *status)
+{
+    if (next == NULL)
+        return MPI_ERR_UNSUPPORTED_OPERATION;
+    return library_Testany(next, count, requests, index, flag, status);
+}
+
+int library_Request_get_status_some(NEXT(Testsome), int count,
+                                    MPI_Request *requests, int *nover,
+                                    int *indices, MPI_Status *statuses)
+{
+    if (next == NULL)
+        return MPI_ERR_UNSUPPORTED_OPERATION;
+    return library_Testsome(next, count, requests, nover, indices, statuses);
 }
 
 int library_Iprobe(NEXT(Iprobe), int source, int tag, MPI_Comm comm, int *flag,

@@ -119,6 +119,49 @@ static void print_component(const char *directory)
     print_export(MCA_LIST_LONG, value);
 }
 
+/* Would this library serve MPI_File before libcapstan_mpi could? */
+static bool is_mpi_library(const char *path)
+{
+    static const char *const names[] = {"libmpi.", "libmpi_", "libmpich",
+                                        "libcapstan_mpi."};
+    const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        if (strncmp(name, names[i], strlen(names[i])) == 0)
+            return true;
+    return false;
+}
+
+/* Profiling tools that are preloaded stay in front, where they see our files. */
+static void print_ld_preload(const char *library)
+{
+    const char *list = getenv("LD_PRELOAD");
+    char item[PATH_MAX];
+
+    fputs("export LD_PRELOAD='", stdout);
+    while (list != NULL && *(list += strspn(list, ": ")) != '\0') {
+        size_t n = strcspn(list, ": ");
+
+        tool_path(item, "%.*s", (int)n, list);
+        if (is_mpi_library(item))
+            break;
+        print_escaped(item);
+        putchar(':');
+        list += n;
+    }
+    print_escaped(library);
+    print_others(list, library);
+    puts("'");
+}
+
+static bool has_backend(const char *directory, const char *name)
+{
+    char file[PATH_MAX];
+
+    tool_path(file, "%s/libcapstan_mpi_%s.so", directory, name);
+    return access(file, R_OK) == 0;
+}
+
 /* @param mpi  NULL: not known; the library finds out in each process. */
 static void print_preload(const char *own, const struct which_mpi *mpi)
 {
@@ -129,18 +172,17 @@ static void print_preload(const char *own, const struct which_mpi *mpi)
                    "not found; MPI programs will not know capstan: names");
         return;
     }
-    if (mpi != NULL)
-        tool_path(file, "%s/libcapstan_mpi_%s.so", directory, mpi->name);
-    if (mpi != NULL && access(file, R_OK) != 0) {
+    if (mpi != NULL && !has_backend(directory, mpi->name)) {
         tool_error(mpi->library,
                    "Capstan has no library for this MPI. To build one: "
                    "./configure --with-mpi=%s && make && make install",
                    mpi->wrapper);
-        return;
+        if (!has_backend(directory, mpi->abi_name))
+            return; /* else programs of its standard ABI are served */
     }
     tool_path(file, "%s/" MPI_PRELOAD, directory);
     if (strpbrk(file, " :") == NULL) {
-        print_prepend("LD_PRELOAD", file);
+        print_ld_preload(file);
         return;
     }
     tool_error(file, "LD_PRELOAD cannot name a path with a space or a colon: "

@@ -92,9 +92,35 @@ static bool find_library(const char *prefix, const char *stem, char *real_out)
     return is_found;
 }
 
+static void name_of(const char *library, char *name_out, size_t size)
+{
+    char stem[40] = "", version[16] = "";
+
+    sscanf(strrchr(library, '/'), "/lib%39[^.].so.%15[0-9]", stem, version);
+    snprintf(name_out, size, "%s%s", stem, version);
+}
+
+/* MPICH 5 and Open MPI 6 have a second library, and a wrapper mpicc_abi for it, which
+ * may be a symbolic link to mpicc. */
+static void find_abi(const char *prefix, const char *wanted, struct which_mpi *mpi)
+{
+    const char *suffix = wanted != NULL ? strrchr(wanted, '_') : NULL;
+    bool is_wanted = suffix != NULL && strcmp(suffix, "_abi") == 0;
+    char library[PATH_MAX];
+
+    mpi->abi_name[0] = '\0';
+    if (!find_library(prefix, "libmpi_abi", library))
+        return;
+    name_of(library, mpi->abi_name, sizeof(mpi->abi_name));
+    if (!is_wanted && mpi->library[0] != '\0')
+        return;
+    tool_path(mpi->library, "%s", library);
+    tool_path(mpi->wrapper, "%s/bin/mpicc_abi", prefix);
+}
+
 bool which_mpi(const char *wanted, struct which_mpi *mpi_out)
 {
-    char prefix[PATH_MAX], stem[40] = "", version[16] = "";
+    char prefix[PATH_MAX];
     bool is_mpich;
     char *slash;
 
@@ -112,9 +138,10 @@ bool which_mpi(const char *wanted, struct which_mpi *mpi_out)
         *slash = '\0';
     if (!(is_mpich && find_library(prefix, "libmpich", mpi_out->library)) &&
         !find_library(prefix, "libmpi", mpi_out->library))
+        mpi_out->library[0] = '\0';
+    find_abi(prefix, wanted, mpi_out);
+    if (mpi_out->library[0] == '\0')
         return false;
-    sscanf(strrchr(mpi_out->library, '/'), "/lib%39[^.].so.%15[0-9]", stem,
-           version);
-    snprintf(mpi_out->name, sizeof(mpi_out->name), "%s%s", stem, version);
+    name_of(mpi_out->library, mpi_out->name, sizeof(mpi_out->name));
     return true;
 }

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Tells Open MPI from other MPIs at run time. A macro of mpi.h cannot: code that is
+ * compiled for MPI-5's standard ABI runs with any of them.
+ *
+ * Units    none.
+ * Threads  any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_BASE_OPEN_MPI_H
+#define CAPSTAN_BASE_OPEN_MPI_H
+
+#include <dlfcn.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+/** The caller's library must be linked with the MPI. */
+static inline bool open_mpi_is_loaded(void)
+{
+    return dlsym(RTLD_DEFAULT, "opal_progress") != NULL;
+}
+
+#endif
