@@ -39,6 +39,7 @@ int cmd_down(const struct tool_command *command, int argc, char **argv);
 int cmd_part(const struct tool_command *command, int argc, char **argv);
 int cmd_safe(const struct tool_command *command, int argc, char **argv);
 int cmd_quota(const struct tool_command *command, int argc, char **argv);
+int cmd_upgrade(const struct tool_command *command, int argc, char **argv);
 int cmd_upkeep(const struct tool_command *command, int argc, char **argv);
 int cmd_scrub(const struct tool_command *command, int argc, char **argv);
 int cmd_secret(const struct tool_command *command, int argc, char **argv);

@@ -7,6 +7,7 @@
 #include "tools/status/health.c"
 #include "tools/status/look.c"
 
+#include "config.h"
 #include "tests/base/unit.h"
 
 /* A cluster of two servers with a target each, and what they answer. */
@@ -229,7 +230,10 @@ static void test_another_version_is_told(void)
     look();
     CU_ASSERT_EQUAL(check.count, 2);
     expect(0, "this host has Capstan " PACKAGE_VERSION ", server s1 99.1.2",
-           "install one version");
+           "upgrade the older");
+    servers[0].version = servers[1].version = release_number() - 1000;
+    look();
+    CU_ASSERT_EQUAL(check.count, 0);
 }
 
 static void test_another_list_of_targets_is_told(void)

@@ -201,14 +201,12 @@ static void test_a_refusal_is_no_failure_of_the_server(void)
     CU_ASSERT_STRING_EQUAL(health_word(health_of(&answers[0])), "refused");
 }
 
-static void test_servers_of_two_versions_are_a_fault(void)
+static void test_servers_of_two_releases_are_no_fault(void)
 {
     make(4);
-    down(0, -ETIMEDOUT, "");
-    set(3, "version", 1002004);
+    set(3, "version", 1003000);
     health_check(targets, 4, NULL, &troubles);
-    expect(1, true, "servers differ in version: s1 has 1.2.3, s2 1.2.4",
-           "install one version");
+    CU_ASSERT_EQUAL(troubles.count, 0);
 }
 
 static void test_all_troubles_at_once_have_room(void)
@@ -218,7 +216,6 @@ static void test_all_troubles_at_once_have_room(void)
     for (size_t i = 1; i < MANY - 2; i++)
         down(i, -ETIMEDOUT, "no answer");
     for (size_t i = MANY - 2; i < MANY; i++) {
-        set(i, "version", i);
         set(i, "is_full", i % 2);
         set(i, "space_free", 0);
         set(i, "sums_mismatches", 1);
@@ -226,7 +223,7 @@ static void test_all_troubles_at_once_have_room(void)
         set(i, "sums_on_the_way", 1);
     }
     health_check(targets, MANY, NULL, &troubles);
-    CU_ASSERT_EQUAL(troubles.count, 16);
+    CU_ASSERT_EQUAL(troubles.count, 15);
     expect(8, true, "41 more servers have targets that are down", "--all");
 }
 
@@ -562,7 +559,7 @@ int main(void)
         UNIT_TEST(test_silent_targets_are_told_by_server),
         UNIT_TEST(test_what_is_wrong_is_told_in_words),
         UNIT_TEST(test_a_refusal_is_no_failure_of_the_server),
-        UNIT_TEST(test_servers_of_two_versions_are_a_fault),
+        UNIT_TEST(test_servers_of_two_releases_are_no_fault),
         UNIT_TEST(test_all_troubles_at_once_have_room),
         UNIT_TEST(test_targets_of_one_file_system_share_its_space),
         UNIT_TEST(test_any_number_of_targets_fits_a_screen),

@@ -110,10 +110,11 @@ server_of(struct capstan_releases *releases, const struct cluster_target *copy)
 
 static void see_level(struct capstan_releases *releases, uint32_t level)
 {
-    if (level < releases->level_least)
+    if (!releases->has_level || level < releases->level_least)
         releases->level_least = level;
     if (level > releases->level_most)
         releases->level_most = level;
+    releases->has_level = true;
 }
 
 /* The copies of one target. A server of 0.3 does not tell whether it serves; if
@@ -194,14 +195,11 @@ static int ask_all(struct capstan_session *session, unsigned flags,
         if (cli_calls_wait(session, &questions[i].call, 1, deadline_ns, NULL) ==
             -ENOMEM)
             rc = -ENOMEM;
-    releases->level_least = UINT32_MAX;
     for (long i = 0, count; i < n; i += count) {
         count = (long)see_target(releases, &questions[i]);
         if (i == 0)
             releases->level_first = releases->level_most;
     }
-    if (releases->level_least > releases->level_most)
-        releases->level_least = releases->level_most;
     free(questions);
     return rc;
 }
@@ -214,8 +212,8 @@ int capstan_releases_ask(struct capstan_session *session, unsigned flags,
 
     if (rc != 0)
         return rc;
-    if (session->cluster->etcd_count > 0) /* servers may have been added */
-        cli_await_map(session);
+    if (session->cluster->etcd_count > 0 && !(flags & CAPSTAN_RELEASES_QUICK))
+        cli_await_map(session); /* servers may have been added */
     releases = mem_calloc(1, sizeof(*releases));
     if (releases == NULL)
         return cli_fail(session, -ENOMEM, "releases");
@@ -291,7 +289,7 @@ int capstan_upgrade_finish(struct capstan_session *session)
 int capstan_upgrade_resume(struct capstan_session *session)
 {
     struct capstan_releases *releases;
-    int rc = capstan_releases_ask(session, 0, &releases);
+    int rc = capstan_releases_ask(session, CAPSTAN_RELEASES_QUICK, &releases);
     bool is_due;
 
     if (rc != 0)

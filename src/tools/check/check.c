@@ -19,7 +19,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/rdma.h"
-#include "config.h"
+#include "base/release.h"
 #include "tools/deploy/local.h"
 #include "tools/status/copies.h"
 #include "tools/status/health.h"
@@ -218,22 +218,19 @@ static void check_clock(const struct look *look, const struct health_target *at)
         add_clock(look->check, at, there_ns - after_ns, "ahead of");
 }
 
+/* Releases mix with the one before and the one after. */
 static void check_version(const struct look *look,
                           const struct health_target *at)
 {
-    unsigned major = 0, minor = 0, patch = 0;
-    uint64_t ours, theirs = look_value(at->answer, "version");
+    uint32_t ours = release_number();
+    uint32_t theirs = (uint32_t)look_value(at->answer, "version");
+    char texts[2][RELEASE_TEXT_MAX];
 
-    sscanf(PACKAGE_VERSION, "%u.%u.%u", &major, &minor, &patch);
-    ours = (uint64_t)major * 1000000 + minor * 1000 + patch;
-    if (theirs != 0 && theirs != ours)
-        check_add(
-            look->check,
-            "install one version on all hosts, and start all servers anew",
-            "this host has Capstan " PACKAGE_VERSION ", server %s %" PRIu64
-            ".%" PRIu64 ".%" PRIu64,
-            at->where.server, theirs / 1000000, theirs / 1000 % 1000,
-            theirs % 1000);
+    if (theirs != 0 && abs((int)(theirs / 1000) - (int)(ours / 1000)) > 1)
+        check_add(look->check, "upgrade the older of the two",
+                  "this host has Capstan %s, server %s %s",
+                  release_text(ours, texts[0]), at->where.server,
+                  release_text(theirs, texts[1]));
 }
 
 static void check_targets(const struct look *look)

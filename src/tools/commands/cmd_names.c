@@ -4,9 +4,12 @@
  * became of the one before.
  */
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include <capstan/inode.h>
 #include <capstan/namespace.h>
 
 #include "base/umask.h"
@@ -22,20 +25,49 @@ static bool is_directory(struct capstan_session *session, const char *path)
            stat_buf.type == CAPSTAN_DIRECTORY;
 }
 
-/* @param mode  0: the default. */
-static int make_one(struct capstan_session *session, const char *path,
-                    uint32_t mode, bool may_exist)
+static int make_parent(struct capstan_session *session, const char *path,
+                       uint32_t mode)
 {
     int rc = capstan_mkdir(session, path, mode);
 
-    if (rc == 0 || (rc == -EEXIST && may_exist && is_directory(session, path)))
+    if (rc == 0 || (rc == -EEXIST && is_directory(session, path)))
         return 0;
     tool_session_error(session, path);
     return -1;
 }
 
+/* What `capstan mkdir` is told of the names to come. */
+struct names_hint {
+    uint64_t own;   /* of the directory; 0: nothing */
+    uint64_t below; /* of each one that is made below it; NO_HINT: nothing */
+};
+
+#define NO_HINT UINT64_MAX
+
+static int make_last(struct capstan_session *session, const char *path,
+                     const struct names_hint *hint, bool may_exist)
+{
+    char text[24];
+    uint64_t ino;
+    int rc = capstan_mkdir_for(session, path, 0, hint->own,
+                               hint->own != 0 ? CAPSTAN_MKDIR_STRICT : 0);
+
+    if (rc == -EEXIST && may_exist && is_directory(session, path))
+        rc = 0;
+    if (rc == 0 && hint->below != NO_HINT) {
+        snprintf(text, sizeof(text), "%" PRIu64, hint->below);
+        rc = capstan_resolve(session, path, 0, &ino);
+        if (rc == 0)
+            rc = capstan_xattr_set(session, ino, CAPSTAN_XATTR_DIR_NAMES, text,
+                                   strlen(text), 0);
+    }
+    if (rc != 0)
+        tool_session_error(session, path);
+    return rc == 0 ? 0 : -1;
+}
+
 static int make(struct capstan_session *session, const char *path,
-                bool has_parents)
+                const struct names_hint *hint, bool has_parents)
 {
     /* As mkdir(1) does: whatever the umask, the owner can go on in parents. */
     uint32_t parent = (0777 & ~umask_read()) | 0300 | CAPSTAN_MODE_EXACT;
@@ -43,7 +75,7 @@ static int make(struct capstan_session *session, const char *path,
     int rc = 0;
 
     if (!has_parents)
-        return make_one(session, path, 0, false);
+        return make_last(session, path, hint, false);
     prefix = strdup(path);
     if (prefix == NULL) {
         tool_error(path, "%m");
@@ -53,11 +85,11 @@ static int make(struct capstan_session *session, const char *path,
         if (*c != '/' || c[1] == '/' || c[1] == '\0')
             continue;
         *c = '\0';
-        rc = make_one(session, prefix, parent, true);
+        rc = make_parent(session, prefix, parent);
         *c = '/';
     }
     if (rc == 0)
-        rc = make_one(session, prefix, 0, true);
+        rc = make_last(session, prefix, hint, true);
     free(prefix);
     return rc;
 }
@@ -65,11 +97,18 @@ static int make(struct capstan_session *session, const char *path,
 int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
+    struct names_hint hint = {0, NO_HINT};
     bool has_parents = false;
     const struct option_row rows[] = {
         {'p', "parents", NULL,
          "make parents too; a directory that exists is fine", OPTION_FLAG,
          &has_parents, 0, 0},
+        {0, "names", "N",
+         "expect so many names in it: more than 1500 spread over more targets",
+         OPTION_SIZE, &hint.own, 1, INT64_MAX},
+        {0, "names-below", "N",
+         "the same for each directory that is made below it from now on",
+         OPTION_SIZE, &hint.below, 0, INT64_MAX},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     struct capstan_session *session;
@@ -82,7 +121,7 @@ int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     for (int i = first; i < argc; i++)
-        if (make(session, tool_remote(argv[i]), has_parents) != 0)
+        if (make(session, tool_remote(argv[i]), &hint, has_parents) != 0)
             rc = TOOL_FAILED;
     capstan_session_close(&session);
     return rc;

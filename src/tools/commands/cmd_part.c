@@ -38,13 +38,10 @@
 #include "tools/deploy/etcd.h"
 #include "tools/deploy/hosts.h"
 #include "tools/deploy/raise.h"
+#include "tools/deploy/restart.h"
 #include "tools/options.h"
 
-#define EXIT_IN_USE 3 /* capstan-server: an address is in use */
 #define STOP_WAIT_SEC 10
-#define LOG_HEAD 65536 /* the line comes early */
-
-static const struct timespec pause_10ms = {0, 10000000};
 
 struct part {
     const char *root; /* as the cluster file spells it */
@@ -185,54 +182,7 @@ static bool is_ahead(const struct part *part)
  * Start.
  */
 
-static bool is_ready(const struct part *part, unsigned server)
-{
-    static char head[LOG_HEAD + 1];
-    char path[PATH_MAX];
-    ssize_t len;
-    int fd;
-
-    tool_path(path, "%s/s%u.log", part->root, server);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    len = fd >= 0 ? read(fd, head, LOG_HEAD) : 0;
-    if (fd >= 0)
-        close(fd);
-    head[len > 0 ? len : 0] = '\0';
-    return strstr(head, " ready: ") != NULL;
-}
-
-/* @return 0; 1: its address is in use; -1. */
-static int wait_ready(struct part *part, unsigned server)
-{
-    pid_t *pid = &part->pids[server - 1];
-    char name[16];
-    int status;
-
-    snprintf(name, sizeof(name), "s%u", server);
-    while (!is_ready(part, server)) {
-        if (waitpid(*pid, &status, WNOHANG) == *pid) {
-            *pid = 0;
-            if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_IN_USE)
-                return 1;
-            tool_error(name, "the server ended with %s %d",
-                       WIFEXITED(status) ? "status" : "signal",
-                       WIFEXITED(status) ? WEXITSTATUS(status)
-                                         : WTERMSIG(status));
-            local_show_log(part->root, server);
-            return -1;
-        }
-        if (tool_interrupted() || tool_now_ns() > part->deadline_ns) {
-            tool_error(name, tool_interrupted() ? "interrupted"
-                                                : "the server is not ready");
-            local_show_log(part->root, server);
-            return -1;
-        }
-        nanosleep(&pause_10ms, NULL);
-    }
-    return 0;
-}
-
-/* @return as wait_ready(). */
+/* @return as local_wait_ready(). */
 static int start_missing(struct part *part, const char *program,
                          uint64_t *started_out)
 {
@@ -253,7 +203,8 @@ static int start_missing(struct part *part, const char *program,
     }
     for (unsigned server = first; server < end; server++) {
         if (part->pids[server - 1] != 0)
-            rc = wait_ready(part, server);
+            rc = local_wait_ready(part->root, server, &part->pids[server - 1],
+                                  part->deadline_ns);
         if (rc < 0)
             return -1;
         worst = rc > worst ? rc : worst;
@@ -267,7 +218,7 @@ static unsigned member_of(const struct part *part)
     return (unsigned)((part->first - 1) / part->servers + 1);
 }
 
-/* @return as wait_ready(). */
+/* @return as local_wait_ready(). */
 static int start_etcd(struct part *part)
 {
     unsigned member = member_of(part);
@@ -291,7 +242,7 @@ static int start_etcd(struct part *part)
 }
 
 /* The host may have lost its disk. Where the map in etcd has other ports, `up`
- * chooses new ones. @return as wait_ready(). */
+ * chooses new ones. @return as local_wait_ready(). */
 static int replace_targets(const struct part *part)
 {
     if (part->shape.etcd_count > 0 && copies_etcd_has_moved(part->root))
@@ -468,6 +419,19 @@ static int find_etcd(void)
     return TOOL_OK;
 }
 
+/* In a step of Slurm it stays, as after a start. */
+static int restart_part(struct part *part, unsigned server, const char *program)
+{
+    struct restart restart = {part->root, program, part->wait_sec};
+
+    if (restart_here(&restart, server) != 0 || !say("restarted"))
+        return TOOL_FAILED;
+    while (getenv("SLURM_STEP_ID") != NULL && chdir("/") == 0 &&
+           (wait(NULL) > 0 || errno == EINTR))
+        ;
+    return TOOL_OK;
+}
+
 static int run(struct part *part)
 {
     int rc, lock_fd;
@@ -499,6 +463,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
 {
     static struct part part = {.wait_sec = 30};
     const char *checked = NULL, *provider = NULL;
+    const char *program = NULL;
+    uint64_t restarted = 0;
     bool is_for_etcd = false;
     const struct option_row rows[] = {
         {0, "root", "DIR", "where it lives", OPTION_TEXT, &part.root, 0, 0},
@@ -537,6 +503,10 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          0, 0},
         {0, "find-etcd", NULL, "only tell whether it is installed", OPTION_FLAG,
          &is_for_etcd, 0, 0},
+        {0, "restart", "N", "only restart server sN", OPTION_SIZE, &restarted, 1,
+         LOCAL_SERVERS_MAX},
+        {0, "program", "FILE", "with this capstan-server", OPTION_TEXT, &program,
+         0, 0},
         OPTIONS_END};
     int first, rc;
 
@@ -547,6 +517,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         return check_part(checked, part.wait_sec);
     if (is_for_etcd)
         return find_etcd();
+    if (restarted != 0 && part.root != NULL)
+        return restart_part(&part, (unsigned)restarted, program);
     if (provider != NULL) {
         print_cards(&part, provider);
         return say("has looked") ? TOOL_OK : TOOL_FAILED;

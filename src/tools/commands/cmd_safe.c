@@ -14,6 +14,7 @@
 #include <capstan/cluster.h>
 
 #include "registry/etcd_admin.h"
+#include "tools/commands/safe.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/safety.h"
@@ -282,4 +283,55 @@ int cmd_safe(const struct tool_command *command, int argc, char **argv)
     free(question.members);
     capstan_session_close(&question.session);
     return rc;
+}
+
+/* Targets without another copy cannot be spared, and no wait changes that. */
+static void drop_lone_targets(struct question *question)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < question->count; i++)
+        if (question->list[i].count > 1)
+            question->list[kept++] = question->list[i];
+    question->count = kept;
+}
+
+/* Only the process ends, so the members of etcd on its host go on. */
+static int judge_restart(struct question *question)
+{
+    int rc = ask_copies(question);
+
+    if (rc == 0)
+        drop_lone_targets(question);
+    if (rc != 0 || question->count == 0)
+        return rc;
+    rc = ask_etcd(question);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < question->nmembers; i++)
+        question->members[i].is_to_stop = false;
+    safety_judge(&question->stop, question->list, question->count,
+                 question->members, question->nmembers, &question->safety);
+    return 0;
+}
+
+int safe_to_restart(struct capstan_session *session, const char *server,
+                    char *why, size_t why_size)
+{
+    struct question question = {.session = session, .stop = {&server, 1}};
+    int rc = judge_restart(&question);
+
+    if (rc != 0) {
+        tool_error(server, "%s", capstan_strerror(rc));
+    } else if (question.safety.count > 0) {
+        snprintf(why, why_size, "%s", question.safety.reasons[0]);
+        rc = 1;
+    } else if (hand_over(&question) != TOOL_OK) {
+        rc = -1;
+    } else if (question.moved > 0) {
+        settle(&question);
+    }
+    free(question.list);
+    free(question.members);
+    return rc < 0 ? -1 : rc;
 }

@@ -22,6 +22,7 @@
 #include "tools/status/fetches.h"
 #include "tools/status/look.h"
 #include "tools/status/overview.h"
+#include "tools/status/releases.h"
 #include "tools/upkeep/upkeep.h"
 
 #define TIMEOUT_SEC_DEFAULT 5
@@ -39,6 +40,7 @@ struct status {
     struct health_target *targets;
     struct troubles troubles;
     struct capstan_tier_summary fetches;
+    struct capstan_releases *releases;
     bool has_upkeep; /* the first target has told it */
     struct upkeep_state upkeep;
 };
@@ -85,11 +87,14 @@ static int status_open(struct status *status)
     ask_for_fetches(status);
     status->has_upkeep = status->answers[0].rc == 0 &&
                          upkeep_read(status->session, &status->upkeep) == 0;
-    return 0;
+    return capstan_releases_ask(status->session,
+                                CAPSTAN_RELEASES_CLIENTS | CAPSTAN_RELEASES_QUICK,
+                                &status->releases);
 }
 
 static void status_close(struct status *status)
 {
+    capstan_releases_free(&status->releases);
     free(status->troubles.list);
     free(status->answers);
     free(status->copies);
@@ -326,6 +331,7 @@ static void print_json(const struct status *status)
     json_close(&json, ']');
     add_redundancy(&json, &status->redundancy);
     fetches_add(&json, &status->fetches);
+    releases_add_json(&json, status->releases);
     if (status->has_upkeep)
         upkeep_add_json(&json, &status->upkeep);
     json_bool(&json, "is_well", troubles->faults == 0);
@@ -380,6 +386,10 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
             upkeep_print(&status.upkeep,
                          status.redundancy.state != REDUNDANCY_NONE);
         }
+        if (status.releases->has_level)
+            putchar('\n');
+        releases_print(status.releases,
+                       status.root[0] != '\0' ? status.root : NULL, wants_all);
         print_network(&status);
         print_auth(&status);
         for (size_t i = 0; wants_all && i < status.count; i++)

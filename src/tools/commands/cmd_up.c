@@ -34,6 +34,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include <capstan/upgrade.h>
+
 #include "tools/deploy/etcd.h"
 #include "tools/deploy/missing.h"
 #include "tools/deploy/raise.h"
@@ -86,6 +88,19 @@ static void warn_of_single_etcd(const struct up *up)
                up->hosts.count > 2 ? ": see --etcd-hosts" : "");
 }
 
+/* Added targets begin at level 0. If this fails, upkeep raises them later. */
+static void raise_new_targets(const struct up *up)
+{
+    struct tool_place place = {.root = up->root};
+    struct capstan_session *session;
+
+    if (tool_session_open(&place, &session) != TOOL_OK)
+        return;
+    if (capstan_upgrade_resume(session) != 0)
+        tool_session_error(session, "warning");
+    capstan_session_close(&session);
+}
+
 static int run(struct up *up, const struct wish *wish)
 {
     bool alive[LOCAL_SERVERS_MAX];
@@ -109,6 +124,8 @@ static int run(struct up *up, const struct wish *wish)
         (up->raise != 0 && copies_raise(up->root, up->raise) != 0) ||
         up_read_shape(up) != 0)
         return TOOL_FAILED;
+    if (wish->growth.total != 0)
+        raise_new_targets(up);
     print_up(up, n == local_count(&up->shape));
     if (added > 0)
         puts("`capstan balance` moves targets to the new servers");

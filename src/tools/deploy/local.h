@@ -179,6 +179,12 @@ pid_t local_pid(const char *root, unsigned server);
 /** Start a server. @return its process, or -1. */
 pid_t local_start(const char *root, unsigned server, const char *program);
 
+/** Wait until a server that this process has started says that it is ready.
+ *  @param pid  becomes 0 if it has ended.
+ *  @return 0; 1: its address is in use; -1. */
+int local_wait_ready(const char *root, unsigned server, pid_t *pid,
+                     uint64_t deadline_ns);
+
 /** Stop these servers: SIGTERM, after wait_sec SIGKILL. Pid files go too.
  *  @return 0, or -1 if one is still there. */
 int local_stop(const char *root, const bool *servers, unsigned count,

@@ -22,6 +22,8 @@
 
 #include "tools/tool.h"
 
+#define EXIT_IN_USE 3  /* capstan-server: an address is in use */
+#define LOG_HEAD 65536 /* the line that says "ready" comes early */
 #define LOG_TAIL_BYTES 4000
 #define KILL_WAIT_SEC 10 /* a process in the kernel's hands takes its time */
 
@@ -396,4 +398,50 @@ int local_find_program(const char *name, const char *variable,
                "not found beside %s/capstan, in %s or in PATH; %s may name it",
                own, TOOLS_SBINDIR, variable);
     return -1;
+}
+
+static bool is_ready(const char *root, unsigned server)
+{
+    static char head[LOG_HEAD + 1];
+    char path[PATH_MAX];
+    ssize_t len;
+    int fd;
+
+    tool_path(path, "%s/s%u.log", root, server);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    len = fd >= 0 ? read(fd, head, LOG_HEAD) : 0;
+    if (fd >= 0)
+        close(fd);
+    head[len > 0 ? len : 0] = '\0';
+    return strstr(head, " ready: ") != NULL;
+}
+
+int local_wait_ready(const char *root, unsigned server, pid_t *pid,
+                     uint64_t deadline_ns)
+{
+    char name[LOCAL_NAME_MAX];
+    int status;
+
+    snprintf(name, sizeof(name), "s%u", server);
+    while (!is_ready(root, server)) {
+        if (waitpid(*pid, &status, WNOHANG) == *pid) {
+            *pid = 0;
+            if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_IN_USE)
+                return 1;
+            tool_error(name, "the server ended with %s %d",
+                       WIFEXITED(status) ? "status" : "signal",
+                       WIFEXITED(status) ? WEXITSTATUS(status)
+                                         : WTERMSIG(status));
+            local_show_log(root, server);
+            return -1;
+        }
+        if (tool_interrupted() || tool_now_ns() > deadline_ns) {
+            tool_error(name, tool_interrupted() ? "interrupted"
+                                                : "the server is not ready");
+            local_show_log(root, server);
+            return -1;
+        }
+        nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+    }
+    return 0;
 }

@@ -361,43 +361,6 @@ static void check_down(const struct health_target *targets, size_t count,
              "capstan status --all names them");
 }
 
-static void print_version(char *text, size_t room, uint64_t version)
-{
-    snprintf(text, room, "%" PRIu64 ".%" PRIu64 ".%" PRIu64, version / 1000000,
-             version / 1000 % 1000, version % 1000);
-}
-
-/* Compared with the first that tells its version. */
-static void check_versions(const struct health_target *targets, size_t count,
-                           struct troubles *troubles)
-{
-    const struct capstan_target *first = NULL;
-    uint64_t version, first_version = 0;
-    char one[32], other[32];
-    struct trouble *trouble;
-
-    for (size_t i = 0; i < count; i++) {
-        version = look_value(targets[i].answer, "version");
-        if (version == 0 || version == first_version)
-            continue;
-        if (first == NULL) {
-            first = &targets[i].where;
-            first_version = version;
-            continue;
-        }
-        trouble = add(troubles, true);
-        print_version(one, sizeof(one), first_version);
-        print_version(other, sizeof(other), version);
-        snprintf(trouble->text, sizeof(trouble->text),
-                 "servers differ in version: %.200s has %s, %.200s %s",
-                 first->server, one, targets[i].where.server, other);
-        snprintf(trouble->remedy, sizeof(trouble->remedy),
-                 "install one version on all hosts, and start all servers "
-                 "anew");
-        return;
-    }
-}
-
 /* Told of the first target: the others have the same etcd. */
 static void check_takeover(const struct health_target *targets, size_t count,
                            const char *root, struct troubles *troubles)
@@ -468,7 +431,6 @@ void health_check(const struct health_target *targets, size_t count,
 {
     troubles_out->count = troubles_out->faults = 0;
     check_down(targets, count, root, troubles_out);
-    check_versions(targets, count, troubles_out);
     check_takeover(targets, count, root, troubles_out);
     check_links(targets, count, troubles_out);
     check_full_copies(targets, count, troubles_out);

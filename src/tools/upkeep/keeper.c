@@ -11,6 +11,7 @@
 #include "tools/upkeep/upkeep.h"
 
 #include <capstan/cluster.h>
+#include <capstan/upgrade.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -24,13 +25,14 @@
 #define RESCAN_SEC 30     /* while somebody is at a limit */
 #define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
 #define SESSION_TURNS 600 /* a session keeps every map that it has seen */
+#define LEVEL_SEC 600     /* between looks at the targets' levels */
 #define BAD_MAX 256
 
 struct keeper {
     struct capstan_session *session;
     struct upkeep_state state;
     struct absences absences;
-    uint64_t looked, quota_tried, scrub_failed; /* when */
+    uint64_t looked, quota_tried, scrub_failed, level_tried; /* when */
     bool is_clear; /* there is no limit, and all targets were told */
     char said[CAPSTAN_ERROR_TEXT_MAX];
 };
@@ -209,6 +211,15 @@ static bool is_in_charge(struct keeper *keeper, const char *server)
     return strcmp(first.server, server) == 0;
 }
 
+/* Targets that were added, or promoted empty, begin at level 0. */
+static int keep_level(struct keeper *keeper)
+{
+    if (!has_passed(keeper->level_tried, LEVEL_SEC))
+        return 0;
+    keeper->level_tried = (uint64_t)time(NULL);
+    return capstan_upgrade_resume(keeper->session);
+}
+
 static void turn(struct keeper *keeper)
 {
     if (keeper->state.values[CAPSTAN_STATE_BEGUN][0] == 0 &&
@@ -219,6 +230,8 @@ static void turn(struct keeper *keeper)
     capstan_session_set_timeout(keeper->session,
                                 TIMEOUT_MS); /* moves set theirs */
     if (keep_quotas(keeper) != 0)
+        complain(keeper);
+    if (keep_level(keeper) != 0)
         complain(keeper);
     if (keeper->state.values[UPKEEP_PAUSED][0] == 0 &&
         keep_scrubbing(keeper) != 0)

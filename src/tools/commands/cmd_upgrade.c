@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan upgrade: show the releases of servers and clients.
+ * capstan upgrade servers: restart those of `capstan up`, one at a time.
+ * capstan upgrade finish: raise the cluster's level.
+ *
+ * A server restarts only when its targets are in sync elsewhere, and after other
+ * servers have taken them over. It takes them back when its copies are in sync
+ * again, and only then is it the next one's turn. So an interrupted run has
+ * stopped one server at most, and goes on when it is given again.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <capstan/cluster.h>
+#include <capstan/copies.h>
+
+#include "base/release.h"
+#include "tools/commands/safe.h"
+#include "tools/deploy/local.h"
+#include "tools/deploy/restart.h"
+#include "tools/options.h"
+#include "tools/status/releases.h"
+
+#define TIMEOUT_SEC_DEFAULT 10
+#define WAIT_SEC_DEFAULT 600
+#define RESTART_SEC 60
+#define PAUSE_NS 200000000
+#define WHY_MAX 1024
+
+struct upgrade {
+    struct tool_place place;
+    struct capstan_session *session;
+    char root[PATH_MAX]; /* "": `capstan up` has not made the cluster */
+    const char *program;
+    uint64_t wait_sec;
+    bool is_json;
+};
+
+static int ask(const struct upgrade *upgrade, unsigned flags,
+               struct capstan_releases **releases_out)
+{
+    if (capstan_releases_ask(upgrade->session, flags, releases_out) == 0)
+        return TOOL_OK;
+    tool_session_error(upgrade->session, "upgrade");
+    return TOOL_FAILED;
+}
+
+static int show(const struct upgrade *upgrade)
+{
+    struct capstan_releases *releases;
+    struct json json;
+    int rc = ask(upgrade, CAPSTAN_RELEASES_CLIENTS, &releases);
+
+    if (rc != TOOL_OK)
+        return rc;
+    if (upgrade->is_json) {
+        json_init(&json, stdout);
+        json_open(&json, NULL, '{');
+        releases_add_json(&json, releases);
+        json_close(&json, '}');
+        json_end(&json);
+    } else {
+        releases_print(releases, upgrade->root[0] != '\0' ? upgrade->root : NULL,
+                       true);
+    }
+    fflush(stdout);
+    for (size_t i = 0; i < releases->nservers; i++)
+        if (releases->servers[i].is_silent) {
+            tool_error(releases->servers[i].server, "does not answer");
+            rc = TOOL_FAILED;
+        }
+    capstan_releases_free(&releases);
+    return rc;
+}
+
+static int finish(const struct upgrade *upgrade)
+{
+    if (capstan_upgrade_finish(upgrade->session) != 0) {
+        tool_error("upgrade finish", "%s",
+                   capstan_session_error(upgrade->session));
+        return TOOL_FAILED;
+    }
+    if (upgrade->is_json)
+        return show(upgrade);
+    puts("The upgrade is finished: servers of the previous release cannot come "
+         "back.");
+    return TOOL_OK;
+}
+
+/*
+ * Servers.
+ */
+
+/* A look at the cluster. @return 0; 1: not yet, for the reason in `why`; -1. */
+typedef int look_fn(struct capstan_session *session, const char *server,
+                    char *why, size_t why_size);
+
+/* @return the copies of each target, which the caller frees; NULL: said. */
+static struct capstan_copies *ask_copies(struct capstan_session *session)
+{
+    size_t count = capstan_target_count(session);
+    struct capstan_copies *list = calloc(count, sizeof(*list));
+    struct capstan_target target;
+
+    if (list == NULL) {
+        tool_error("upgrade", "%m");
+        return NULL;
+    }
+    for (size_t i = 0; i < count; i++) {
+        capstan_target_info(session, i, &target);
+        list[i].target = target.id;
+    }
+    if (capstan_cluster_copies(session, list, count) == 0)
+        return list;
+    tool_session_error(session, "upgrade");
+    free(list);
+    return NULL;
+}
+
+static const struct capstan_copy *copy_on(const struct capstan_copies *copies,
+                                          const char *server)
+{
+    for (size_t i = 0; i < copies->count; i++)
+        if (strcmp(copies->copies[i].server, server) == 0)
+            return &copies->copies[i];
+    return NULL;
+}
+
+static bool is_copy_back(struct capstan_session *session,
+                         const struct capstan_copies *copies,
+                         const struct capstan_copy *copy)
+{
+    struct capstan_counter counter;
+    size_t count;
+
+    if (copies->count > 1)
+        return copy->state == CAPSTAN_COPY_SERVES ||
+               copy->state == CAPSTAN_COPY_SYNCED;
+    return capstan_target_counters(session, copies->target, &counter, 1,
+                                   &count) == 0;
+}
+
+static int is_back(struct capstan_session *session, const char *server,
+                   char *why, size_t why_size)
+{
+    struct capstan_copies *list = ask_copies(session);
+    int rc = list != NULL ? 0 : -1;
+
+    for (size_t i = 0; rc == 0 && i < capstan_target_count(session); i++) {
+        const struct capstan_copy *copy = copy_on(&list[i], server);
+
+        rc = copy != NULL && !is_copy_back(session, &list[i], copy);
+        if (rc != 0)
+            snprintf(why, why_size, "target %u is not %s there yet",
+                     list[i].target, list[i].count > 1 ? "in sync" : "served");
+    }
+    free(list);
+    return rc;
+}
+
+/* Else the last server would serve nothing. @param before  the restart. */
+static int hand_back(struct capstan_session *session,
+                     const struct capstan_copies *before, const char *server)
+{
+    for (size_t i = 0; i < capstan_target_count(session); i++) {
+        const struct capstan_copy *copy = copy_on(&before[i], server);
+
+        if (before[i].count > 1 && copy != NULL && copy->leads &&
+            capstan_copy_lead(session, before[i].target, copy->copy, 0) != 0) {
+            tool_session_error(session, server);
+            return -1;
+        }
+    }
+    return 0;
+}
+
+/* Reasons that last for more than a few seconds are said, each once. */
+static int wait_until(const struct upgrade *upgrade, look_fn *look,
+                      const char *server)
+{
+    uint64_t begun_ns = tool_now_ns();
+    char why[WHY_MAX], said[WHY_MAX] = "";
+    int rc;
+
+    while ((rc = look(upgrade->session, server, why, sizeof(why))) > 0) {
+        uint64_t seconds = (tool_now_ns() - begun_ns) / 1000000000u;
+
+        if (tool_interrupted() || seconds >= upgrade->wait_sec) {
+            tool_error(server, "%s; give the command again when `capstan "
+                               "status` is well", why);
+            return -1;
+        }
+        if (seconds >= 3 && strcmp(why, said) != 0) {
+            fprintf(stderr, "%s: waiting: %s\n", server, why);
+            memcpy(said, why, sizeof(said));
+        }
+        nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
+    }
+    return rc;
+}
+
+static int restart(const struct upgrade *upgrade, unsigned number,
+                   const char *server)
+{
+    const struct restart how = {upgrade->root, upgrade->program, RESTART_SEC};
+    struct capstan_copies *before = ask_copies(upgrade->session);
+    bool is_done = before != NULL &&
+                   wait_until(upgrade, safe_to_restart, server) == 0 &&
+                   !tool_interrupted() && restart_server(&how, number) == 0 &&
+                   wait_until(upgrade, is_back, server) == 0 &&
+                   hand_back(upgrade->session, before, server) == 0;
+
+    free(before);
+    if (is_done && !upgrade->is_json)
+        printf("%s: restarted\n", server);
+    fflush(stdout);
+    return is_done ? 0 : -1;
+}
+
+static bool is_named(const char *server, char **names)
+{
+    for (; *names != NULL; names++)
+        if (strcmp(*names, server) == 0)
+            return true;
+    return false;
+}
+
+/* NULL for a server without targets and copies, which has no endpoint to ask. */
+static const struct capstan_server_release *
+find_server(const struct capstan_releases *releases, const char *name)
+{
+    for (size_t i = 0; i < releases->nservers; i++)
+        if (strcmp(releases->servers[i].server, name) == 0)
+            return &releases->servers[i];
+    return NULL;
+}
+
+/* Servers that do not answer are due in the first round, for the others would
+ * wait for them. */
+static bool is_due(const struct upgrade *upgrade,
+                   const struct capstan_server_release *server, const char *name,
+                   char **names, bool is_first_round)
+{
+    if (is_first_round != (server != NULL && server->release == 0))
+        return false;
+    if (*names != NULL)
+        return is_named(name, names);
+    return upgrade->program != NULL || server == NULL ||
+           server->release != release_number();
+}
+
+static int check_names(const struct local_shape *shape, char **names)
+{
+    unsigned number;
+    char rest;
+
+    for (; *names != NULL; names++)
+        if (sscanf(*names, "s%u%c", &number, &rest) != 1 || number == 0 ||
+            !local_has(shape, number)) {
+            tool_error(*names, "the cluster has no such server");
+            return -1;
+        }
+    return 0;
+}
+
+/* @param names  NULL-terminated; none: those of another release. */
+static int restart_all(const struct upgrade *upgrade,
+                       const struct capstan_releases *releases, char **names)
+{
+    static struct local_shape shape;
+    char name[LOCAL_NAME_MAX];
+
+    if (local_shape_read(upgrade->root, &shape) != 0 ||
+        check_names(&shape, names) != 0)
+        return TOOL_FAILED;
+    for (unsigned i = 0; i < 2 * shape.servers; i++) {
+        snprintf(name, sizeof(name), "s%u", i % shape.servers + 1);
+        if (local_has(&shape, i % shape.servers + 1) &&
+            is_due(upgrade, find_server(releases, name), name, names,
+                   i < shape.servers) &&
+            restart(upgrade, i % shape.servers + 1, name) != 0)
+            return TOOL_FAILED;
+    }
+    return TOOL_OK;
+}
+
+static int servers(const struct upgrade *upgrade, char **names)
+{
+    struct capstan_releases *releases;
+    int rc, lock_fd;
+
+    if (upgrade->root[0] == '\0') {
+        tool_error("upgrade servers",
+                   "`capstan up` has not made this cluster: for each server in "
+                   "turn, run `capstan safe-to-stop --handover SERVER` and "
+                   "restart it");
+        return TOOL_FAILED;
+    }
+    lock_fd = local_lock(upgrade->root, RESTART_SEC);
+    if (lock_fd < 0)
+        return TOOL_FAILED;
+    tool_catch_interrupts();
+    rc = ask(upgrade, 0, &releases);
+    if (rc == TOOL_OK) {
+        rc = restart_all(upgrade, releases, names);
+        capstan_releases_free(&releases);
+    }
+    close(lock_fd);
+    tool_end_if_interrupted();
+    return rc == TOOL_OK ? show(upgrade) : rc;
+}
+
+int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
+{
+    struct upgrade upgrade = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT,
+                              .wait_sec = WAIT_SEC_DEFAULT};
+    const struct option_row rows[] = {
+        {0, "program", "FILE",
+         "servers: run this capstan-server, such as the previous release's",
+         OPTION_TEXT, &upgrade.program, 0, 0},
+        {0, "wait", "SECONDS",
+         "servers: how long copies may take to get in sync (600)", OPTION_SIZE,
+         &upgrade.wait_sec, 1, 7 * 86400},
+        {0, "json", NULL, "print JSON", OPTION_FLAG, &upgrade.is_json, 0, 0},
+        TOOL_PLACE_OPTIONS(&upgrade.place),
+        OPTIONS_END};
+    char file[PATH_MAX];
+    bool is_servers;
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    is_servers = first < argc && strcmp(argv[first], "servers") == 0;
+    if (!is_servers &&
+        (upgrade.program != NULL || first + 1 < argc ||
+         (first < argc && strcmp(argv[first], "finish") != 0))) {
+        tool_error("upgrade", "takes `servers [--program FILE] [SERVER...]`, "
+                              "`finish` or nothing");
+        return TOOL_USAGE;
+    }
+    rc = tool_session_open(&upgrade.place, &upgrade.session);
+    if (rc != TOOL_OK)
+        return rc;
+    tool_cluster_file(&upgrade.place, file);
+    if (!local_root_of_file(file, upgrade.root))
+        upgrade.root[0] = '\0';
+    if (is_servers)
+        rc = servers(&upgrade, argv + first + 1);
+    else
+        rc = first < argc ? finish(&upgrade) : show(&upgrade);
+    capstan_session_close(&upgrade.session);
+    return rc;
+}

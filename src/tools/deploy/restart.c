@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: an agent runs `capstan part --restart` on the server's host,
+ * unless the cluster is this machine's. That finds the program, stops the
+ * server, starts it, and waits for its log to say that it is ready.
+ *
+ * Possible failure modes are: a host that is not reached, or whose `capstan` is
+ * of release 0.3 and refuses the option (the server runs on); a server that
+ * ends at its start (its log is shown, and it stays stopped).
+ */
+#include "tools/deploy/restart.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "tools/deploy/agents.h"
+#include "tools/deploy/hosts.h"
+#include "tools/tool.h"
+
+#define ANSWER_SEC 15 /* for a connection, beside what the server takes */
+
+static int find_program(const struct restart *restart, char *program)
+{
+    if (restart->program == NULL)
+        return local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                                  program);
+    if (realpath(restart->program, program) != NULL && access(program, X_OK) == 0)
+        return 0;
+    tool_error(restart->program, "%m");
+    return -1;
+}
+
+int restart_here(const struct restart *restart, unsigned server)
+{
+    char program[PATH_MAX], name[LOCAL_NAME_MAX];
+    pid_t pid;
+    int rc;
+
+    snprintf(name, sizeof(name), "s%u", server);
+    if (find_program(restart, program) != 0 ||
+        local_process_stop(restart->root, name, restart->wait_sec) != 0)
+        return -1;
+    pid = local_start(restart->root, server, program);
+    if (pid < 0)
+        return -1;
+    rc = local_wait_ready(restart->root, server, &pid,
+                          tool_now_ns() + restart->wait_sec * 1000000000u);
+    if (rc > 0)
+        tool_error(name, "its port is in use; `capstan up` chooses new ones");
+    return rc == 0 ? 0 : -1;
+}
+
+static int restart_there(const struct restart *restart,
+                         const struct hosts *hosts, unsigned server)
+{
+    unsigned host = hosts_of_server(hosts, server);
+    uint64_t seconds = 2 * restart->wait_sec + ANSWER_SEC;
+    struct agent agent;
+    int rc;
+
+    if (host == HOSTS_NONE) {
+        tool_error(restart->root, "no host has server s%u", server);
+        return -1;
+    }
+    if (agent_init(&agent, hosts->list[host].name) != 0)
+        return -1;
+    hosts_write_program(agent.script, "part --root ");
+    agent_quote(agent.script, hosts->root);
+    fprintf(agent.script, " --wait %" PRIu64 " --restart %u", restart->wait_sec,
+            server);
+    if (restart->program != NULL) {
+        fputs(" --program ", agent.script);
+        agent_quote(agent.script, restart->program);
+    }
+    fputs(" </dev/null\n", agent.script);
+    rc = agents_run(hosts_agent(hosts), &agent, 1,
+                    tool_now_ns() + seconds * 1000000000u,
+                    "hosts have restarted", false);
+    agent_fini(&agent);
+    return rc;
+}
+
+int restart_server(const struct restart *restart, unsigned server)
+{
+    struct hosts hosts = {0};
+    int rc = hosts_read(restart->root, &hosts);
+
+    if (rc >= 0)
+        rc = rc > 0 ? restart_here(restart, server)
+                    : restart_there(restart, &hosts, server);
+    hosts_destroy(&hosts);
+    return rc;
+}
