@@ -464,6 +464,25 @@ static void test_a_file_is_removed_during_its_fetch(void)
     stop();
 }
 
+static void test_a_replaced_file_stays_while_it_is_read(void)
+{
+    struct capstan_file *file;
+
+    start();
+    make_sealed("/f", LEN);
+    file = open_as(reader, "/f", CAPSTAN_OPEN_READ);
+    CU_ASSERT_EQUAL(capstan_unseal(owner, "/f"), 0);
+    for (int i = 0; i < 2; i++) {
+        sim_run(&sim, SECONDS(400));
+        CU_ASSERT_EQUAL(read_open(file, LEN), 0);
+    }
+    sim_run(&sim, SECONDS(620));
+    CU_ASSERT_EQUAL(bytes_stored(), LEN);
+    CU_ASSERT_EQUAL(read_open(file, LEN), -ESTALE);
+    capstan_file_close(&file);
+    stop();
+}
+
 static void test_readers_that_wait_go_first(void)
 {
     struct capstan_claim claim = {.ahead_bytes = LEN - 1};
@@ -648,6 +667,7 @@ int main(void)
         UNIT_TEST(test_a_mover_that_stands_still_is_replaced),
         UNIT_TEST(test_a_failed_fetch_reaches_the_readers),
         UNIT_TEST(test_a_file_is_removed_during_its_fetch),
+        UNIT_TEST(test_a_replaced_file_stays_while_it_is_read),
         UNIT_TEST(test_readers_that_wait_go_first),
         UNIT_TEST(test_what_was_fetched_stays_until_it_is_read),
         UNIT_TEST(test_a_list_has_each_file_once),

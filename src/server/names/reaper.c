@@ -19,6 +19,7 @@
 
 #include "base/err.h"
 #include "base/mem.h"
+#include "server/data/data.h"
 #include "server/names/orphans.h"
 #include "server/names/replaced.h"
 #include "server/server.h"
@@ -31,6 +32,7 @@
 #define PACE_NS (10 * NS_PER_MS)
 #define RETRY_NS (2 * NS_PER_SEC)
 #define EXPIRE_NS (100 * NS_PER_MS)     /* between looks at replaced files */
+#define READER_PAUSE_NS (600 * NS_PER_SEC)
 #define SHORT_BYTES ((uint64_t)2 << 30) /* or half of a small device */
 
 /* One orphan on its way out. */
@@ -139,6 +141,15 @@ static bool is_short_of_space(struct srv_target *target)
             left < SHORT_BYTES && left < total / 2);
 }
 
+/* Reads are known of sealed files only. Such a one gets another grace period. */
+static bool is_being_read(const struct reaper *reaper, uint64_t ino, uint64_t now)
+{
+    const struct use *use = uses_find(&reaper->target->data->uses, ino);
+
+    return use != NULL && use->at_ns + READER_PAUSE_NS > now &&
+           replaced_count(&reaper->replaced) < REPLACED_MAX / 2;
+}
+
 static void expire_replaced(struct reaper *reaper, uint64_t now)
 {
     uint64_t ino;
@@ -147,6 +158,10 @@ static void expire_replaced(struct reaper *reaper, uint64_t now)
     if (is_short_of_space(reaper->target))
         now = UINT64_MAX;
     while ((ino = replaced_expire(&reaper->replaced, now)) != 0) {
+        if (now != UINT64_MAX && is_being_read(reaper, ino, now))
+            replaced_add(&reaper->replaced, ino, now);
+        if (replaced_has(&reaper->replaced, ino))
+            continue;
         remember(reaper, ino);
         reaper_wake(reaper);
     }
