@@ -107,7 +107,9 @@
     X(unreached_copies, "bits",                                                \
       "copies of this target that it does not reach, a bit for each number")   \
     X(sessions_rdma, "sessions", "sessions that were opened over RDMA")        \
-    X(sessions_tcp, "sessions", "those opened over TCP or shared memory")
+    X(sessions_tcp, "sessions", "those opened over TCP or shared memory")    \
+    X(space_wanted, "bytes",                                                   \
+      "the largest write or allocation that waits for movers to make room")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -124,6 +126,7 @@
     X(node_of_buffers)                                                         \
     X(version)                                                                 \
     X(file_system)                                                             \
+    X(space_wanted)                                                            \
     X(is_full)                                                                 \
     X(clock_ns)                                                                \
     X(copies)                                                                  \

@@ -15,6 +15,7 @@
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/target.h"
+#include "server/tiers/wants.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -196,6 +197,7 @@ void srv_target_counters(struct srv_target *target,
     value[COUNTER_file_system] = file_system(target);
     value[COUNTER_clock_ns] = clock_wall(target->clock);
     value[COUNTER_is_full] = !space_take(&target->space, 0, now);
+    value[COUNTER_space_wanted] = wants_room_asked(target->wants);
     value[COUNTER_queued] = target->data->njobs;
     value[COUNTER_device_queue] = obj_pending(target->objects);
     if (rpc_is_unreached(target->rpc, target->unreached.target, 0))

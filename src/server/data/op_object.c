@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "server/data/data.h"
 #include "server/server.h"
+#include "server/tiers/wants.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -138,6 +139,9 @@ static void state_done(struct obj_io *io)
                                          UINT64_MAX}};
     struct use *use = uses_find(uses, io->ino);
 
+    if (io->verb == OBJ_MARK && io->mark == OBJ_RELEASE &&
+        !task->target->is_closing)
+        wants_room_made(task->target->wants);
     if (use != NULL && io->verb == OBJ_MARK && io->result >= 0) {
         *use = (struct use){0};
     } else if (use != NULL) {
@@ -313,6 +317,9 @@ static void allocated(struct obj_io *io)
 {
     struct object_task *task = (struct object_task *)io;
 
+    if (io->result == -ENOSPC && !task->target->is_closing)
+        io->result = wants_ask_room(task->target->wants,
+                                    io->length + io->length / SUMS_SHARE);
     if (io->result < 0 || task->size == 0 || task->target->is_closing)
         plain_done(io);
     else

@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "server/data/data.h"
 #include "server/server.h"
+#include "server/tiers/wants.h"
 
 #include <endian.h>
 #include <string.h>
@@ -48,6 +49,8 @@ static void answer(struct job *job)
         srv_count(job->target, COUNTER_inline_bytes,
                   job->is_inline ? job->bytes : 0);
     }
+    if (job->rc == -ENOSPC)
+        job->rc = wants_ask_room(job->target->wants, job->bytes);
     srv_reply(job->request, job->rc, &rep, job->text);
 }
 

@@ -13,6 +13,9 @@
 #define FAILED_NS (10 * NS_PER_SEC)
 #define UNSERVED_NS (600 * NS_PER_SEC) /* a want without a mover is dropped */
 #define SWEEP_NS NS_PER_SEC
+#define ROOM_PATIENCE_NS (8 * NS_PER_SEC) /* without a release */
+#define ROOM_ASKED_NS (2 * NS_PER_SEC)    /* a client repeats sooner */
+#define ROOM_FORGOTTEN_NS (20 * NS_PER_SEC)
 #define STATES (WANT_FAILED + 1)
 
 struct mover {
@@ -36,6 +39,9 @@ struct wants {
     char failure[PROTO_TEXT_MAX];
     uint32_t unserved_uid; /* these two: of the last want without a mover */
     char unserved[ORIGIN_REPOSITORY_MAX];
+    uint64_t room_bytes;
+    uint64_t room_asked_ns; /* the last time; 0: never */
+    uint64_t room_until_ns; /* the end of the patience; 0: it has not begun */
 };
 
 int wants_create(const struct clock *clock, unsigned holds_max,
@@ -325,6 +331,40 @@ void wants_remove(struct wants *wants, struct want *want, bool is_fetched)
     HASH_DEL(wants->by_ino, want);
     free(want->failure);
     free(want);
+}
+
+/*
+ * Room for writers.
+ */
+
+uint64_t wants_room_asked(const struct wants *wants)
+{
+    return clock_now(wants->clock) - wants->room_asked_ns < ROOM_ASKED_NS
+               ? wants->room_bytes
+               : 0;
+}
+
+/* Once the patience has ended, later requests fail at once. */
+int wants_ask_room(struct wants *wants, uint64_t bytes)
+{
+    uint64_t now = clock_now(wants->clock), asked = wants_room_asked(wants);
+    bool has_mover = false;
+
+    for (unsigned i = 0; i < wants->nmovers; i++)
+        has_mover |= is_alive(wants, &wants->movers[i]);
+    if (!has_mover)
+        return -ENOSPC;
+    if (wants->room_until_ns == 0 ||
+        now - wants->room_asked_ns > ROOM_FORGOTTEN_NS)
+        wants->room_until_ns = now + ROOM_PATIENCE_NS;
+    wants->room_bytes = bytes > asked ? bytes : asked;
+    wants->room_asked_ns = now;
+    return now < wants->room_until_ns ? -ERR_BUSY : -ENOSPC;
+}
+
+void wants_room_made(struct wants *wants)
+{
+    wants->room_until_ns = 0;
 }
 
 /*

@@ -91,6 +91,17 @@ void wants_put_back(struct wants *wants, struct want *want);
 void wants_fail(struct wants *wants, struct want *want, const char *text);
 void wants_remove(struct wants *wants, struct want *want, bool is_fetched);
 
+/** There is no space for a request. Movers learn of it from the counters, and may
+ *  release files; meanwhile its client repeats it.
+ *  @return -ERR_BUSY; -ENOSPC without a mover, or after seconds in vain. */
+int wants_ask_room(struct wants *wants, uint64_t bytes);
+
+/** The most that a request has asked for just now; 0: none has. */
+uint64_t wants_room_asked(const struct wants *wants);
+
+/** A file was released: those who ask for room have their time anew. */
+void wants_room_made(struct wants *wants);
+
 /** Texts are told to their file's owner and to user 0; they point into wants. */
 void wants_summary(const struct wants *wants, uint32_t user,
                    struct proto_rep_tier_summary *rep_out);
