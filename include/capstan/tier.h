@@ -69,6 +69,11 @@ enum capstan_state capstan_dir_state(const struct capstan_dir *dir);
  *  a fetch and fails with -ENODATA. */
 void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait);
 
+/** While a call waits for a mover it asks this function four times a second, and
+ *  fails with -ECANCELED if that says so. NULL: it asks nobody. */
+void capstan_session_set_stop(struct capstan_session *session,
+                              bool (*is_stopped)(void));
+
 struct capstan_tier_stat {
     enum capstan_state state;
     uint64_t size;       /* SEALED, ABSENT */

@@ -336,8 +336,8 @@ static bool has_expired(const struct attempt *attempt)
     return strcmp(attempt->code, "ExpiredToken") == 0 ||
            strcmp(attempt->code, "TokenRefreshRequired") == 0 ||
            strcmp(attempt->code, "InvalidToken") == 0 ||
-           (*attempt->code == '\0' && attempt->connection->reply.status == 400 &&
-            *attempt->keys.token != '\0');
+           (strcmp(attempt->request->method, "HEAD") == 0 &&
+            attempt->connection->reply.status == 400 && *attempt->keys.id);
 }
 
 static const char *advice(const struct attempt *attempt)
@@ -346,7 +346,8 @@ static const char *advice(const struct attempt *attempt)
     const char *code = attempt->code;
 
     if (has_expired(attempt))
-        return "; the keys have expired: renew them";
+        return *code != '\0' ? "; the keys have expired: renew them"
+                             : "; the keys may have expired";
     if (strcmp(code, "InvalidObjectState") == 0)
         return "; it is in cold storage: restore it first, as with "
                "`aws s3api restore-object`";

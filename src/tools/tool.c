@@ -8,6 +8,8 @@
 #include "base/env.h"
 #include "base/own_cluster.h"
 
+#include <capstan/tier.h>
+
 #include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -89,6 +91,7 @@ int tool_session_open(const struct tool_place *place,
         fprintf(stderr, "capstan: %s\n", capstan_open_error());
         return TOOL_FAILED;
     }
+    capstan_session_set_stop(*session_out, tool_interrupted);
     return TOOL_OK;
 }
 

@@ -8,8 +8,15 @@ It checks signatures and bodies. Files in DIR steer it:
     log       written: a line for each request
     faults    lines "PATTERN FAULT"; each is used up by the first request that matches.
               FAULT is a status, `late` (an error in a 200), `cut`, `replace` (the
-              object changes), or `hold` (make DIR/held, and wait until it is removed)
+              object changes), or `hold` (make DIR/held, and wait until it is removed);
+              `lost` (a PUT succeeds, and is answered with 500), `race` (another one
+              comes first)
+    rules     words that make it another kind of bucket: `lock` (Object Lock), `cold`
+              (GLACIER), `unlisted` (no right to list), `virtual` (only BUCKET.localhost),
+              `pays` (requester pays), `kms` (demands the key "k"), `plain` (no
+              conditional writes), `expired-USER`
 """
+import base64
 import hashlib
 import hmac
 import os
@@ -27,6 +34,7 @@ lock = threading.Lock()
 objects: dict[str, tuple[bytes, str]] = {
     "/public/" + key: (b"" if key.endswith("/") else b"odd\n", "")
     for key in ["p/", "p/../out", "p/a", "p/a/b", "p/dir/", "p/good", "p/x//y"]}
+objects.update({"/public/m/" + key: (b"", "") for key in ["a", "a.b", "a.b/c", "a/d", "ab"]})
 uploads: dict[str, tuple[dict[int, bytes], str]] = {}
 
 
@@ -56,6 +64,8 @@ class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     fault = ""
+    rules: list[str] = []
+    sent_path = ""
 
     def log_message(self, *args: object) -> None:
         pass
@@ -82,7 +92,7 @@ class Handler(BaseHTTPRequestHandler):
             return path.startswith("/public")
         user, scope, names, signature = found.groups()
         canonical = "\n".join([
-            self.command, quote(path),
+            self.command, quote(self.sent_path),
             "&".join(f"{k}={quote(v, safe='')}" for k, v in sorted(query.items())),
             *(f"{name}:{self.headers[name]}" for name in sorted(names.split(";"))),
             "", names, sha(body)])
@@ -94,6 +104,36 @@ class Handler(BaseHTTPRequestHandler):
         token = self.headers.get("x-amz-security-token")
         return key.hex() == signature and token == ("the-token" if user == "guest" else None)
 
+    def storage_class(self) -> str:
+        return "GLACIER" if "cold" in self.rules else ""
+
+    def refusal(self, path: str, query: dict[str, str], body: bytes) -> tuple[int, str]:
+        header, method = self.headers.get, self.command
+        is_new = "uploads" in query or (method == "PUT" and not query)
+        is_last = method in ("PUT", "POST") and "partNumber" not in query
+        md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
+        there = etag(objects[path][0]) if path in objects else None
+        user = header("authorization", "=/").split("=")[1].split("/")[0]
+        key = header("x-amz-server-side-encryption-aws-kms-key-id")
+        for rule, is_broken, status, code in [
+                ("", header("content-md5", md5) != md5, 400, "BadDigest"),
+                ("", key and not is_new, 400, "InvalidArgument"),
+                (f"expired-{user}", True, 400, "ExpiredToken"),
+                ("virtual", path == self.sent_path, 400, "PathStyleRequestNotAllowed"),
+                ("pays", header("x-amz-request-payer") != "requester", 403, "AccessDenied"),
+                ("kms", is_new and (header("x-amz-server-side-encryption"), key) !=
+                 ("aws:kms", "k"), 403, "AccessDenied"),
+                ("unlisted", method in ("GET", "HEAD") and not there, 403, "AccessDenied"),
+                ("lock", method == "PUT" and not header("content-md5"), 400, "InvalidRequest"),
+                ("cold", method == "GET" and there, 403, "InvalidObjectState"),
+                ("plain", is_last and (header("if-match") or header("if-none-match")),
+                 501, "NotImplemented"),
+                ("", is_last and (header("if-match", there) != there or
+                                  (header("if-none-match") and there)), 412, "PreconditionFailed")]:
+            if is_broken and (not rule or rule in self.rules):
+                return status, code
+        return 0, ""
+
     def list_page(self, bucket: str, query: dict[str, str]) -> None:
         after = query.get("continuation-token", "+/=")[3:]
         paths = sorted(p for p in list(objects)
@@ -104,6 +144,7 @@ class Handler(BaseHTTPRequestHandler):
             text += (f"<Contents><Key>{escape(path[len(bucket) + 1:])}</Key>"
                      "<LastModified>2020-01-02T03:04:05.678Z</LastModified>"
                      f"<ETag>&quot;{etag(data)[1:-1]}&#34;</ETag>"
+                     f"<StorageClass>{self.storage_class() or 'STANDARD'}</StorageClass>"
                      f"<Size>{len(data)}</Size></Contents>")
         if len(paths) > 3:
             text += f"<NextContinuationToken>+/={escape(paths[2])}</NextContinuationToken>"
@@ -118,6 +159,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.headers.get("if-match", etag(data)) != etag(data):
             return self.error(412, "PreconditionFailed")
         headers = {"ETag": etag(data), "x_amz_meta_mtime": mtime,
+                   "x_amz_storage_class": self.storage_class(),
                    "Last_Modified": "Thu, 02 Jan 2020 03:04:05 GMT"}
         if "range" not in self.headers:
             return self.reply(200, data, **headers)
@@ -139,11 +181,18 @@ class Handler(BaseHTTPRequestHandler):
         if listed != [(str(n), etag(parts[n])) for n in sorted(parts)]:
             return self.error(400, "InvalidPart")
         objects[path] = (b"".join(parts[n] for n in sorted(parts)), mtime)
-        self.reply(200, b"<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
+        self.reply(200, (f"<CompleteMultipartUploadResult><ETag>{etag(objects[path][0])}</ETag>"
+                         "</CompleteMultipartUploadResult>").encode())
 
     def serve(self) -> None:
         path, _, text = self.path.partition("?")
         path, query = unquote(path), dict(parse_qsl(text, keep_blank_values=True))
+        self.sent_path = path
+        if ".localhost" in self.headers["host"]:
+            path = "/" + self.headers["host"].split(".")[0] + path.rstrip("/")
+        with open("rules", "a+") as rules:
+            rules.seek(0)
+            self.rules = rules.read().split()
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         mtime = self.headers.get("x-amz-meta-mtime", "")
         self.fault = take_fault(f"{self.command}:{self.path}:{self.headers.get('range')}")
@@ -151,10 +200,15 @@ class Handler(BaseHTTPRequestHandler):
             open("held", "w").close()
             while os.path.exists("held"):
                 time.sleep(0.02)
+        if self.fault == "race":
+            objects[path] = (b"first", "")
+        refusal = self.refusal(path, query, body)
         if self.fault.isdigit() or self.fault == "late":
             self.error(200 if self.fault == "late" else int(self.fault), "SlowDown")
         elif not self.is_signed(path, query, body):
             self.error(403, "SignatureDoesNotMatch")
+        elif refusal[0]:
+            self.error(*refusal)
         elif "list-type" in query:
             self.list_page(path, query)
         elif "uploads" in query:
@@ -165,7 +219,7 @@ class Handler(BaseHTTPRequestHandler):
             self.upload(path, query, body)
         elif self.command == "PUT":
             objects[path] = (body, mtime)
-            self.reply(200)
+            self.reply(500 if self.fault == "lost" else 200, ETag=etag(body))
         elif self.command == "DELETE":
             objects.pop(path, None)
             self.reply(204)

@@ -91,6 +91,20 @@ cap tier unpin /data
 reads /data/small "$repo/small"
 must_be absent /data/big
 
+# Two files that fit only one at a time, and are read side by side
+if [ -n "$mounts" ]; then
+    mkdir "$work/pair"
+    cp "$repo/big" "$work/pair/a"
+    cp "$repo/big" "$work/pair/b"
+    imports '2 0 0' --space $((big * 3 / 2)) "$work/pair" /pair
+    ! cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "the files have fitted"
+    refuses 0 'displace each other' status
+    cap mover --background --space $((big * 3)) "$work/pair"
+    cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "more space has not helped"
+    cap mover --stop "$work/pair"
+    cap rm -r /pair
+fi
+
 # --- by age: an unread file stays while a later one goes --------------------------
 cap mover --background --release-after 1 "$repo"
 refuses 0 '1 fetched' tier fetch /data/big
@@ -183,12 +197,17 @@ rm "$stored"
 refuses 1 'capstan tier archive' tier release /run/big
 refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
 
-# Damage that keeps the time, and all but the first that keeps the size too
+# Damage that keeps the time, and all but the first that keeps the size too. The damaged
+# object stays, for it may be somebody else's.
+first=$stored copies=1
 damage() {
     "$@"
     touch -r "$repo/big" "$stored"
     refuses 1 'capstan tier archive' tier release /run/big
     refuses 0 '1 archived' tier archive --to "$work/archive" /run/big
+    ! cmp -s "$stored" "$repo/big" || fail "an object was replaced after $*"
+    copies=$((copies + 1))
+    stored=$first-$copies
     cmp "$stored" "$repo/big" || fail "the archive was not mended after $*"
 }
 head -c $big /dev/zero >"$work/other"

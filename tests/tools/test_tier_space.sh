@@ -50,7 +50,17 @@ unread=$(cap tier status /data | grep -c '^unread')
 cap tier release /data
 reads /data/shard049 "$repo/shard049"
 
-cap put "$repo/shard000" /checkpoint
+# A writer gets the room of files that were read; for what cannot fit it is refused.
+for i in $(seq -f %03g 0 19); do reads "/data/shard$i" "$repo/shard$i"; done
+head -c 52M "$work/records" >"$work/large"
+cap put "$work/large" /large
+reads /large "$work/large"
+refuses 1 'No space left' put "$work/records" /too-large
+cap rm /large
+has_room() {
+    "$capstan" put "$repo/shard000" /checkpoint
+}
+soon 'room after the removal' has_room
 refuses 1 'No space left' tier archive --to "$work/full" /checkpoint
 refuses 1 'is in no repository' tier release /checkpoint
 [ -z "$(find "$work/full" -type f)" ] || fail "half a file is left in the archive"

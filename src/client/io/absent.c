@@ -94,6 +94,8 @@ static bool see_answer(struct capstan_session *session, struct cli_want *want)
         want->inode = rep->inode;
         return end(want, 0, "");
     }
+    if (session->is_stopped != NULL && session->is_stopped())
+        return end(want, -ECANCELED, "");
     if (call->rc != 0 || rep->has_mover || call->rpc.tries > 1)
         want->unserved_ns = 0; /* the last: the home may have been away */
     else if (want->unserved_ns >= GRACE_NS)
@@ -121,4 +123,10 @@ bool cli_want_step(struct capstan_session *session, struct cli_want *want)
 void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait)
 {
     session->is_nowait = is_nowait;
+}
+
+void capstan_session_set_stop(struct capstan_session *session,
+                              bool (*is_stopped)(void))
+{
+    session->is_stopped = is_stopped;
 }

@@ -6,7 +6,8 @@
  * Units    nanoseconds.
  * Threads  the session's owner.
  * Failure  -EIO with a text: no mover for some seconds, a fetch that failed, a
- *          file that its home has and a column has not. Or the code of a call.
+ *          file that its home has and a column has not. Or the code of a call,
+ *          or -ECANCELED.
  */
 #ifndef CAPSTAN_CLIENT_ABSENT_H
 #define CAPSTAN_CLIENT_ABSENT_H

@@ -84,6 +84,8 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
     struct tier_task task = {.jobs = 8, .repository = repository};
     bool is_json = false, has_no_mover = false;
     const char *to = NULL;
+    const struct option_row passed_on[] = {REPO_S3_PAYER_OPTION(&task.how.s3),
+                                           OPTIONS_END};
     const struct option_row rows[] = {
         {0, "to", "REPOSITORY", "archive: a directory or s3://BUCKET/PREFIX",
          OPTION_TEXT, &to, 0, 0},
@@ -94,7 +96,8 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
         {0, "force", NULL, "release: do not ask whether the repository has it",
          OPTION_FLAG, &task.is_forced, 0, 0},
         {0, "anonymous", NULL, "release: use no credentials to ask",
-         OPTION_FLAG, &task.is_anonymous, 0, 0},
+         OPTION_FLAG, &task.how.is_anonymous, 0, 0},
+        REPO_S3_OPTIONS(&task.how.s3),
         {'n', "dry-run", NULL, "list the files, and change nothing",
          OPTION_FLAG, &task.is_dry, 0, 0},
         {'j', "jobs", "N", "files at once (8)", OPTION_SIZE, &task.jobs, 1,
@@ -113,16 +116,15 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
                 "not one of archive, release, fetch, pin, unpin and status");
     if ((to != NULL) != (task.action == TIER_ARCHIVE))
         return usage("--to", "archive needs it, and only archive");
-    if (to != NULL && origin_repository(to, repository) != 0)
+    if (to != NULL && (origin_repository(to, repository) != 0 ||
+                       background_check(&task.place, repository) != 0))
         return TOOL_FAILED;
-    if (task.action != TIER_FETCH) /* which waits in the library */
-        tool_catch_interrupts();
+    tool_catch_interrupts();
     rc = run_task(&task, is_json, argv + first + 1, argc - first - 1);
     tool_end_if_interrupted();
     if (to != NULL && !has_no_mover && !task.is_dry &&
         task.done + task.unchanged > 0)
-        rc |= background_start(&task.place, repository,
-                               &(struct option_row)OPTIONS_END);
+        rc |= background_start(&task.place, repository, passed_on, true);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
@@ -133,7 +135,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
      OPTION_TEXT, &(o)->archive, 0, 0},                                        \
     {0, "archive-after", "AGE", "that age",                                    \
      OPTION_AGE, &(o)->archive_after, 1, OPTION_AGE_MAX},                      \
-    MOVER_OPTIONS(o)
+    MOVER_OPTIONS(o), REPO_S3_OPTIONS(&(o)->how.s3)
 
 int cmd_mover(const struct tool_command *command, int argc, char **argv)
 {
@@ -161,7 +163,8 @@ int cmd_mover(const struct tool_command *command, int argc, char **argv)
     if (is_stop) {
         rc = background_stop(&options.place, options.repository);
     } else if (is_background) {
-        rc = background_start(&options.place, options.repository, passed_on);
+        rc = background_start(&options.place, options.repository, passed_on,
+                              false);
     } else {
         tool_catch_interrupts();
         rc = mover_run(&options);

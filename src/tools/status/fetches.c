@@ -7,11 +7,21 @@
 #include "tools/progress.h"
 
 #define RECENT_NS (600 * NS_PER_SEC)
+#define STALL_SEC 5
+#define SLOW_BYTES_PER_SEC (10 << 20)
 
 static struct trouble *warn(struct troubles *troubles)
 {
     return troubles->count < troubles->room ? &troubles->list[troubles->count++]
                                             : NULL;
+}
+
+/* Targets do not know how far a fetch is. */
+static bool is_stalled(const struct capstan_tier_summary *fetches)
+{
+    return fetches->awaited > 0 && fetches->fetching > 0 &&
+           fetches->oldest_ns / NS_PER_SEC >=
+               STALL_SEC + fetches->queued_bytes / SLOW_BYTES_PER_SEC;
 }
 
 void fetches_check(const struct capstan_tier_summary *fetches,
@@ -27,6 +37,14 @@ void fetches_check(const struct capstan_tier_summary *fetches,
         snprintf(trouble->remedy, HEALTH_TEXT_MAX,
                  "as their owner: capstan mover --background '%.900s'",
                  *repository != '\0' ? repository : "REPOSITORY");
+    }
+    if (is_stalled(fetches) && (trouble = warn(troubles)) != NULL) {
+        snprintf(trouble->text, HEALTH_TEXT_MAX,
+                 "readers wait, and a fetch is %" PRIu64
+                 " s old: its repository is slow or does not answer",
+                 (uint64_t)(fetches->oldest_ns / NS_PER_SEC));
+        snprintf(trouble->remedy, HEALTH_TEXT_MAX,
+                 "try the repository from the mover's host");
     }
     if (fetches->failed > 0 && fetches->failure_age_ns < RECENT_NS &&
         (trouble = warn(troubles)) != NULL) {

@@ -7,26 +7,39 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/mem.h"
 #include "tools/show.h"
+#include "tools/tier/archive.h"
 #include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
+#define INODE_LOCKS 256
+#define INTERRUPTED_SEC 4 /* of patience for the manifest, after a signal */
+
 struct job {
-    uint64_t ino, size;
-    int64_t mtime_ns;
-    bool is_named; /* on the command line, not found in a directory */
+    uint64_t ino, size; /* as the walk saw them */
+    struct capstan_stat stat;
+    bool is_named;    /* on the command line, not found in a directory */
+    const char *real; /* ARCHIVE: the path without links; it follows `path` */
     char path[];
 };
 
 struct kit {
     struct origin_checker checker;
-    struct repo *archive;
+    struct archive archive;
 };
 
-struct walker {
+struct run {
     struct tier_task *task;
+    struct capstan_session *session; /* the walk's */
     struct crew *crew;
+    bool is_archiving; /* and not dry */
+    struct manifest manifest;
+    /* The names of one file take turns, so that it gets one object. */
+    pthread_mutex_t locks[INODE_LOCKS];
+    size_t top_len;          /* of the path that is being walked */
+    char real_top[PATH_MAX]; /* "" or "/a/b" */
 };
 
 enum outcome { FAILED = -1, DONE, UNCHANGED, SKIPPED };
@@ -38,7 +51,7 @@ static void kit_destroy(void *kit_p)
     if (kit == NULL)
         return;
     origin_checker_reset(&kit->checker);
-    repo_close(kit->archive);
+    repo_close(kit->archive.repo);
     free(kit);
 }
 
@@ -46,19 +59,22 @@ static int kit_create(void *ctx, struct capstan_session *session,
                       void **kit_out)
 {
     struct kit *kit = *kit_out = mem_calloc(1, sizeof(*kit));
-    const struct tier_task *task = ctx;
+    struct tier_task *task = ((struct run *)ctx)->task;
 
-    (void)session;
     if (kit == NULL) {
         tool_error("tier", "%s", strerror(ENOMEM));
         return -1;
     }
-    kit->checker.options = (struct repo_options){
-        .is_anonymous = task->is_anonymous, .is_stopped = tool_interrupted};
+    kit->checker.options = task->how;
+    kit->checker.options.is_stopped = tool_interrupted;
     if (task->action != TIER_ARCHIVE)
         return 0;
-    kit->archive = origin_open(task->repository, &kit->checker.options, NULL);
-    return kit->archive != NULL ? 0 : -1;
+    kit->archive = (struct archive){
+        .session = session,
+        .repo = origin_open(task->repository, &kit->checker.options, NULL),
+        .options = &kit->checker.options,
+        .progress = &task->progress};
+    return kit->archive.repo != NULL ? 0 : -1;
 }
 
 static const char *state_word(const struct capstan_tier_stat *st)
@@ -109,12 +125,33 @@ static enum outcome refuse(const struct job *job, const char *cause)
     return FAILED;
 }
 
+static bool is_in_archive(const struct tier_task *task,
+                          const struct capstan_tier_stat *st)
+{
+    return st->has_origin && st->origin.is_archive &&
+           strcmp(st->origin.repository, task->repository) == 0;
+}
+
+/* An object that has gone cold is where its owner wants it. */
+static bool needs_upload(const struct tier_task *task, struct kit *kit,
+                         const struct capstan_tier_stat *st)
+{
+    int rc;
+
+    if (task->is_policy || !is_in_archive(task, st))
+        return !task->is_policy || !st->has_origin;
+    rc = origin_check(&kit->checker, st);
+    return rc != 0 && rc != -ENOMEDIUM;
+}
+
 /* Is there something to do? DONE: yes. */
 static enum outcome judge(const struct tier_task *task, struct kit *kit,
                           const struct job *job,
                           const struct capstan_tier_stat *st)
 {
-    int64_t used_ns = st->state >= CAPSTAN_SEALED ? st->used_ns : job->mtime_ns;
+    int64_t used_ns =
+        st->state >= CAPSTAN_SEALED ? st->used_ns : job->stat.mtime_ns;
+    int rc;
 
     if (task->older != 0 && used_ns > (int64_t)(clock_wall(clock_real()) -
                                                 task->older * NS_PER_SEC))
@@ -124,13 +161,7 @@ static enum outcome judge(const struct tier_task *task, struct kit *kit,
     if (task->action == TIER_FETCH)
         return st->state == CAPSTAN_ABSENT ? DONE : UNCHANGED;
     if (task->action == TIER_ARCHIVE)
-        return st->has_origin &&
-                       (task->is_policy ||
-                        (st->origin.is_archive &&
-                         strcmp(st->origin.repository, task->repository) == 0 &&
-                         origin_check(&kit->checker, st) == 0))
-                   ? UNCHANGED
-                   : DONE;
+        return needs_upload(task, kit, st) ? DONE : UNCHANGED;
     if (!st->has_origin)
         return refuse(
             job,
@@ -141,12 +172,12 @@ static enum outcome judge(const struct tier_task *task, struct kit *kit,
         return UNCHANGED;
     if (st->is_pinned)
         return refuse(job, "is pinned; `capstan tier unpin` ends that");
-    if (task->is_forced || origin_check(&kit->checker, st) == 0)
+    if (task->is_forced || (rc = origin_check(&kit->checker, st)) == 0)
         return DONE;
-    tool_error(job->path,
-               "not released, for this may be its only copy: %s; "
-               "`capstan tier archive` makes another",
-               kit->checker.error);
+    tool_error(job->path, "not released, for this may be its only %s: %s; %s",
+               rc == -ENOMEDIUM ? "readable copy" : "copy", kit->checker.error,
+               rc == -ENOMEDIUM ? "--force releases it all the same"
+                                : "`capstan tier archive` makes another");
     return FAILED;
 }
 
@@ -156,8 +187,7 @@ static enum outcome act(struct tier_task *task, struct capstan_session *session,
     int rc;
 
     if (task->action == TIER_ARCHIVE) {
-        rc = archive_file(session, job->path, job->ino, kit->archive,
-                          &task->progress);
+        rc = archive_file(&kit->archive, job->real, job->ino);
         if (rc == -2)
             task->is_stopped = true;
         return rc == 0 ? DONE : FAILED;
@@ -177,24 +207,83 @@ static enum outcome act(struct tier_task *task, struct capstan_session *session,
     return FAILED;
 }
 
+static struct manifest_entry entry_of(const char *real,
+                                      const struct capstan_stat *st)
+{
+    return (struct manifest_entry){
+        .path = real + 1,
+        .text = "",
+        .etag = "",
+        .type = st->type == CAPSTAN_FILE      ? REPO_FILE
+                : st->type == CAPSTAN_SYMLINK ? REPO_SYMLINK
+                                              : REPO_DIRECTORY,
+        .mode = st->mode,
+        .size = st->size,
+        .mtime_ns = st->mtime_ns};
+}
+
+static void describe_file(struct run *run, const struct job *job,
+                          const struct capstan_tier_stat *st)
+{
+    struct manifest_entry entry = entry_of(job->real, &job->stat);
+    char etag[CAPSTAN_VERSION_MAX];
+
+    origin_etag(&st->origin, etag);
+    entry.text = st->origin.key;
+    entry.etag = etag;
+    entry.size = st->size;
+    entry.crc = st->origin.crc;
+    manifest_add(&run->manifest, &entry);
+}
+
+/* @param st  kept up to date. */
+static enum outcome do_job(struct run *run, struct capstan_session *session,
+                           struct kit *kit, struct job *job,
+                           struct capstan_tier_stat *st)
+{
+    struct tier_task *task = run->task;
+    enum outcome outcome;
+
+    if (task->is_stopped)
+        return SKIPPED;
+    if (capstan_tier_stat(session, job->ino, st) != 0) {
+        tool_session_error(session, job->path);
+        return FAILED;
+    }
+    outcome = judge(task, kit, job, st);
+    if (outcome == DONE && (task->is_dry || task->action == TIER_STATUS))
+        print_file(task->json, job, st);
+    else if (outcome == DONE)
+        outcome = act(task, session, kit, job);
+    if (!run->is_archiving || outcome == FAILED)
+        return outcome;
+    if (outcome == DONE && (capstan_tier_stat(session, job->ino, st) != 0 ||
+                            capstan_inode_stat(session, job->ino, &job->stat))) {
+        tool_session_error(session, job->path);
+        return FAILED;
+    }
+    if (is_in_archive(task, st) &&
+        (outcome == DONE || job->stat.ctime_ns >= task->described_ns))
+        describe_file(run, job, st);
+    return outcome;
+}
+
 static int work(void *ctx, struct capstan_session *session, void *kit,
                 void *job_p)
 {
-    struct tier_task *task = ctx;
-    enum outcome outcome = FAILED;
+    struct run *run = ctx;
+    struct tier_task *task = run->task;
     struct capstan_tier_stat st = {.size = 0};
     struct job *job = job_p;
+    pthread_mutex_t *lock = &run->locks[hash_ino(job->ino) % INODE_LOCKS];
+    bool is_shared = run->is_archiving && job->stat.nlink > 1;
+    enum outcome outcome;
 
-    if (task->is_stopped)
-        outcome = SKIPPED;
-    else if (capstan_tier_stat(session, job->ino, &st) != 0)
-        tool_session_error(session, job->path);
-    else
-        outcome = judge(task, kit, job, &st);
-    if (outcome == DONE && (task->is_dry || task->action == TIER_STATUS))
-        print_file(task->json, job, &st);
-    else if (outcome == DONE)
-        outcome = act(task, session, kit, job);
+    if (is_shared)
+        pthread_mutex_lock(lock);
+    outcome = do_job(run, session, kit, job, &st);
+    if (is_shared)
+        pthread_mutex_unlock(lock);
     if (outcome != DONE) /* it was counted as to come; the sum wraps */
         progress_more(&task->progress, 0 - job->size);
     else if (task->action == TIER_STATUS && st.state == CAPSTAN_ABSENT)
@@ -215,56 +304,193 @@ static void drop(void *ctx, void *job)
     free(job);
 }
 
-static int found(void *ctx, const struct walk_entry *entry)
+static int fail(struct run *run, const char *path, int code)
 {
-    const struct walker *walker = ctx;
-    size_t size = strlen(entry->path) + 1;
-    struct job *job;
+    tool_error(path, "%s", strerror(code));
+    run->task->failed++;
+    return -1;
+}
 
-    if (entry->stat->type != CAPSTAN_FILE || repo_is_temporary(entry->path)) {
-        walker->task->skipped += entry->stat->type != CAPSTAN_DIRECTORY;
+/* A directory or a symbolic link. A listing lacks a directory's last change. */
+static int describe(struct run *run, const char *real)
+{
+    char target[PATH_MAX];
+    struct manifest_entry entry;
+    struct capstan_stat st;
+    size_t len = 0;
+
+    if (*real == '\0')
         return 0;
-    }
-    job = malloc(sizeof(*job) + size);
-    if (job == NULL) {
-        tool_error(entry->path, "%s", strerror(ENOMEM));
-        walker->task->failed++;
+    if (capstan_lstat(run->session, real, &st) != 0 ||
+        (st.type == CAPSTAN_SYMLINK &&
+         capstan_readlink(run->session, real, target, PATH_MAX - 1, &len) != 0)) {
+        tool_session_error(run->session, real);
+        run->task->failed++;
         return -1;
     }
-    *job = (struct job){entry->stat->ino, entry->stat->size,
-                        entry->stat->mtime_ns, entry->depth == 0};
-    memcpy(job->path, entry->path, size);
-    progress_more(&walker->task->progress, job->size);
-    crew_add(walker->crew, job);
+    target[len] = '\0';
+    entry = entry_of(real, &st);
+    entry.text = target;
+    if (st.type == CAPSTAN_DIRECTORY ||
+        (st.type == CAPSTAN_SYMLINK && st.ctime_ns >= run->task->described_ns))
+        manifest_add(&run->manifest, &entry);
     return 0;
+}
+
+/* Set real_top. A link at the end is not followed, as the walk has it. */
+static int resolve_top(struct run *run, const char *top)
+{
+    char rest[PATH_MAX], target[PATH_MAX], *real = run->real_top, *name = rest;
+    unsigned links = 0;
+
+    tool_path(rest, "%s", top);
+    for (*real = '\0'; *name != '\0';) {
+        size_t len = strcspn(name, "/"), used = strlen(real), target_len;
+        char *next = name + len + (name[len] == '/');
+
+        if (len == 2 && strncmp(name, "..", 2) == 0 && used > 0)
+            *strrchr(real, '/') = '\0';
+        if (len > 2 || strspn(name, ".") < len)
+            snprintf(real + used, PATH_MAX - used, "/%.*s", (int)len, name);
+        if (strlen(real) > used && name[len] == '/' &&
+            capstan_readlink(run->session, real, target, PATH_MAX,
+                             &target_len) == 0) {
+            if (++links > CAPSTAN_LINKS_MAX ||
+                target_len + strlen(name + len) >= PATH_MAX)
+                return fail(run, top, ELOOP);
+            memmove(rest + target_len, name + len, strlen(name + len) + 1);
+            next = memcpy(rest, target, target_len);
+            real[*target == '/' ? 0 : used] = '\0';
+        }
+        name = next;
+    }
+    return 0;
+}
+
+static int describe_parents(struct run *run)
+{
+    char *real = run->real_top, *end = real;
+    int rc = 0;
+
+    while (rc == 0 && *end != '\0' && (end = strchr(end + 1, '/')) != NULL) {
+        *end = '\0';
+        rc = describe(run, real);
+        *end = '/';
+    }
+    return rc;
+}
+
+static int add_job(struct run *run, const struct walk_entry *entry,
+                   const char *real)
+{
+    size_t size = strlen(entry->path) + 1;
+    struct job *job = malloc(sizeof(*job) + size + strlen(real) + 1);
+
+    if (job == NULL)
+        return fail(run, entry->path, ENOMEM);
+    *job = (struct job){entry->stat->ino, entry->stat->size, *entry->stat,
+                        entry->depth == 0, job->path + size};
+    memcpy(mempcpy(job->path, entry->path, size), real, strlen(real) + 1);
+    progress_more(&run->task->progress, job->size);
+    crew_add(run->crew, job);
+    return 0;
+}
+
+static int found(void *ctx, const struct walk_entry *entry)
+{
+    struct run *run = ctx;
+    enum capstan_type type = entry->stat->type;
+    bool is_temporary = repo_is_temporary(entry->path);
+    char real[PATH_MAX] = "";
+
+    if (run->is_archiving) {
+        const char *below = entry->depth > 0 ? entry->path + run->top_len : "";
+
+        if (entry->depth == 0 &&
+            (resolve_top(run, entry->path) != 0 || describe_parents(run) != 0))
+            return -1;
+        tool_path(real, "%s%s%s", run->real_top, *below != '\0' ? "/" : "",
+                  below + strspn(below, "/"));
+        if (!is_temporary && (type == CAPSTAN_DIRECTORY || type == CAPSTAN_SYMLINK))
+            return describe(run, real);
+    }
+    if (type == CAPSTAN_FILE && !is_temporary)
+        return add_job(run, entry, real);
+    run->task->skipped += type != CAPSTAN_DIRECTORY;
+    return 0;
+}
+
+/* Also after a signal, or a failure, if files have reached the archive. */
+static int store_manifest(struct run *run, int64_t start_ns)
+{
+    struct tier_task *task = run->task;
+    struct repo_options how = task->how;
+    struct archive archive = {.session = run->session, .options = &how};
+    int rc;
+
+    if (run->manifest.count == 0 ||
+        (run->manifest.files == 0 &&
+         (task->is_policy || task->older != 0 || task->failed > 0)) ||
+        (task->done == 0 && (task->is_stopped || tool_interrupted())))
+        return 0;
+    if (tool_interrupted())
+        how.patience_sec = INTERRUPTED_SEC;
+    else
+        how.is_stopped = tool_interrupted;
+    archive.repo = origin_open(task->repository, &how, NULL);
+    rc = archive.repo != NULL ? archive_manifest(&archive, &run->manifest) : -1;
+    repo_close(archive.repo);
+    task->described_ns = rc == 0 && task->failed == 0 ? start_ns : 0;
+    return rc;
+}
+
+static int walk_all(struct run *run, const char *const *paths, size_t count)
+{
+    const struct walk walk = {.session = run->session,
+                              .depth_max = UINT_MAX,
+                              .is_whole_needed = true,
+                              .found = found,
+                              .ctx = run};
+    int rc = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const char *top = tool_remote(paths[i]);
+
+        for (run->top_len = strlen(top);
+             run->top_len > 0 && top[run->top_len - 1] == '/';)
+            run->top_len--;
+        rc |= walk_tree(&walk, top);
+    }
+    return rc | crew_end(&run->crew);
 }
 
 int tier_task_run(struct tier_task *task, const char *const *paths,
                   size_t count)
 {
-    const struct crew_trade trade = {&task->place, task, kit_create,
+    struct run run = {.task = task,
+                      .is_archiving =
+                          task->action == TIER_ARCHIVE && !task->is_dry,
+                      .manifest = MANIFEST_INIT};
+    const struct crew_trade trade = {&task->place, &run, kit_create,
                                      kit_destroy,  work, drop};
     bool is_listing = task->is_dry || task->action == TIER_STATUS;
-    struct walker walker = {.task = task};
-    struct walk walk = {.depth_max = UINT_MAX,
-                        .is_whole_needed = true,
-                        .found = found,
-                        .ctx = &walker};
+    int64_t start_ns = (int64_t)clock_wall(clock_real());
     int rc;
 
-    if (tool_session_open(&task->place, &walk.session) != TOOL_OK)
+    for (size_t i = 0; i < INODE_LOCKS; i++)
+        pthread_mutex_init(&run.locks[i], NULL);
+    if (tool_session_open(&task->place, &run.session) != TOOL_OK)
         return -1;
     progress_start(&task->progress, 0);
     task->progress.is_shown &= !is_listing && !task->is_policy;
-    rc = crew_start(&trade, is_listing ? 1 : (unsigned)task->jobs, walk.session,
-                    &walker.crew);
-    if (rc == 0) {
-        for (size_t i = 0; i < count; i++)
-            rc |= walk_tree(&walk, tool_remote(paths[i]));
-        rc |= crew_end(&walker.crew);
-    }
+    rc = crew_start(&trade, is_listing ? 1 : (unsigned)task->jobs, run.session,
+                    &run.crew);
+    if (rc == 0)
+        rc = walk_all(&run, paths, count);
     if (task->progress.is_drawn)
         progress_stop(&task->progress);
-    capstan_session_close(&walk.session);
+    rc |= store_manifest(&run, start_ns);
+    manifest_fini(&run.manifest);
+    capstan_session_close(&run.session);
     return rc == 0 && task->failed == 0 ? 0 : -1;
 }

@@ -32,8 +32,12 @@ struct tier_task {
     const char *repository; /* ARCHIVE: as origin_repository() names it */
     uint64_t older;         /* only files that were not used for so long */
     uint64_t jobs;
-    bool is_dry, is_forced, is_anonymous;
+    struct repo_options how;
+    bool is_dry, is_forced;
     bool is_policy; /* ARCHIVE: only files without an origin */
+    /* ARCHIVE: a manifest has what has not changed since; 0: none is known. The
+     * run moves it on. */
+    int64_t described_ns;
     struct json
         *json; /* where STATUS and a dry run list files; NULL: as text */
 
@@ -46,11 +50,5 @@ struct tier_task {
 /** @return 0, or -1 if anything failed. */
 int tier_task_run(struct tier_task *task, const char *const *paths,
                   size_t count);
-
-/** Seal a file, upload it, read it back, and only then give it its origin.
- *  @param progress  counts the uploaded bytes.
- *  @return 0; else said: -1 if it was the file's fault, -2 the repository's. */
-int archive_file(struct capstan_session *session, const char *path,
-                 uint64_t ino, struct repo *repo, struct progress *progress);
 
 #endif

@@ -1,28 +1,42 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Archiving. The key is CLUSTER/PATH.INODE. A sealed inode never changes and
- * its number is not used again, so a key never gets other bytes.
+ * A key may be taken: by an earlier run that was killed, by a cluster that was
+ * rebuilt or restored and gives the same numbers again, or by a damaged copy. An
+ * object that has the file's bytes is adopted, and any other is left alone.
+ *
+ * A key is looked at first, and then written only if it is still free: some S3
+ * servers ignore that condition.
  */
+#include "tools/tier/archive.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include <capstan/cluster.h>
 
+#include "base/clock.h"
 #include "base/crc32c.h"
+#include "base/hash.h"
 #include "base/mem.h"
 #include "base/utf8.h"
-#include "tools/tier/actions.h"
+#include "tools/tool.h"
 
 #define NAME_KEPT 200 /* bytes, so that the number fits behind */
+#define KEYS_MAX 1000 /* that are tried for one file */
+#define OWN_KEY_MAX 128
+
+/* Results of the steps of an upload, besides 0 */
+enum { IN_CLUSTER = -1, IN_REPOSITORY = -2, KEY_TAKEN = 1, KEY_RACED = 2 };
 
 struct upload {
-    struct capstan_session *session;
+    struct archive *archive;
     struct capstan_file *file;
     const char *path;
-    struct repo *repo;
-    struct repo_entry entry;
+    struct repo_entry entry; /* of the file */
+    struct repo_entry found; /* of its object */
     char key[PATH_MAX + 64];
     void *buffer;
     uint32_t crc;
@@ -30,15 +44,158 @@ struct upload {
 
 static int fail_in_cluster(const struct upload *upload)
 {
-    tool_session_error(upload->session, upload->path);
-    return -1;
+    tool_session_error(upload->archive->session, upload->path);
+    return IN_CLUSTER;
 }
 
 static int fail_in_repository(const struct upload *upload)
 {
-    tool_error(upload->path, "not archived: %s", upload->repo->error);
-    return upload->repo->code == -ENAMETOOLONG ? -1 : -2;
+    const struct repo *repo = upload->archive->repo;
+
+    tool_error(upload->path, "not archived: %s", repo->error);
+    return repo->code == -ENAMETOOLONG ? IN_CLUSTER : IN_REPOSITORY;
 }
+
+static uint64_t cluster_of(const struct archive *archive)
+{
+    struct capstan_cluster cluster;
+
+    capstan_session_cluster(archive->session, &cluster);
+    return cluster.digest;
+}
+
+static size_t chunk_at(uint64_t offset, uint64_t size)
+{
+    return size - offset < repo_chunk_size(size) ? size - offset
+                                                 : repo_chunk_size(size);
+}
+
+/* A symbolic link among the key's directories is refused. */
+static int make_directories(struct repo *repo, char *key)
+{
+    int rc = 0;
+
+    for (char *end = key; rc == 0 && !repo->ops->is_flat &&
+                          (end = strchr(end + 1, '/')) != NULL;
+         *end = '/') {
+        struct repo_entry entry = {
+            .key = key, .type = REPO_DIRECTORY, .mode = 0700};
+
+        *end = '\0';
+        rc = repo->ops->make(repo, &entry);
+        if (rc == 0 && (rc = repo->ops->stat(repo, &entry)) == 0 &&
+            entry.type != REPO_DIRECTORY)
+            rc = repo_fail(repo, -ENOTDIR, key, "%s", strerror(ENOTDIR));
+    }
+    return rc;
+}
+
+/* S3 tells only those who may list a bucket that a key is missing. */
+static bool seems_free(const struct repo *repo, int rc)
+{
+    return rc == -ENOENT || (rc == -EACCES && repo->ops->is_flat);
+}
+
+/*
+ * README and manifests.
+ */
+
+static void name_own(const struct archive *archive, const char *name, char *key)
+{
+    snprintf(key, OWN_KEY_MAX, "%016" PRIx64 "/" REPO_MANIFESTS "/%s",
+             cluster_of(archive), name);
+}
+
+/* Write it under a free key, and read it back. */
+static int put_text(struct repo *repo, char *key, const char *text, size_t size)
+{
+    struct repo_entry entry = {.key = key,
+                               .text = "",
+                               .type = REPO_FILE,
+                               .mode = 0644,
+                               .size = size,
+                               .mtime_ns = (int64_t)clock_wall(clock_real()),
+                               .if_match = ""};
+    int rc = make_directories(repo, key);
+
+    for (size_t at = 0; rc == 0 && at < size; at += chunk_at(at, size))
+        rc = repo->ops->write(repo, &entry, at, text + at, chunk_at(at, size));
+    repo->ops->abort(repo);
+    if (rc == 0 || rc == -EEXIST)
+        rc = repo->ops->stat(repo, &entry);
+    return rc != 0 ? rc : repo_verify(repo, &entry, size, crc32c(0, text, size));
+}
+
+/* This also tries the credentials, so that wrong ones seal no file. */
+static int begin(struct archive *archive)
+{
+    struct repo *repo = archive->repo;
+    char key[OWN_KEY_MAX];
+    struct repo_entry entry = {.key = key};
+    int rc = 0;
+
+    name_own(archive, "README", key);
+    if (!archive->is_begun && seems_free(repo, rc = repo->ops->stat(repo, &entry)))
+        rc = put_text(repo, key, manifest_readme, strlen(manifest_readme));
+    archive->is_begun = rc == 0;
+    return rc;
+}
+
+static int keep_last(void *last, const struct repo_entry *entry)
+{
+    if (strstr(entry->key, MANIFEST_SUFFIX) && strcmp(entry->key, last) > 0)
+        snprintf(last, OWN_KEY_MAX, "%s", entry->key);
+    return 0;
+}
+
+/* Without the right to list, none is known. */
+static bool is_last(const struct archive *archive, const char *ending)
+{
+    char top[PATH_MAX], last[OWN_KEY_MAX] = "", error[REPO_ERROR_MAX];
+    struct repo *repo;
+    bool is_listed;
+
+    tool_path(top, "%s/%016" PRIx64 "/" REPO_MANIFESTS, archive->repo->top,
+              cluster_of(archive));
+    repo = origin_open(top, archive->options, error);
+    is_listed = repo != NULL && repo->ops->list(repo, keep_last, last) == 0;
+    repo_close(repo);
+    return is_listed && strstr(last, ending) != NULL;
+}
+
+int archive_manifest(struct archive *archive, struct manifest *manifest)
+{
+    struct timespec now = clock_timespec((int64_t)clock_wall(clock_real()));
+    char day[20], ending[32], name[64], key[OWN_KEY_MAX];
+    struct repo *repo = archive->repo;
+    size_t size = 0;
+    char *text = manifest_encode(manifest, &size);
+    struct tm tm;
+    int rc = text != NULL ? begin(archive)
+                          : repo_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+
+    if (rc == 0) {
+        strftime(day, sizeof(day), "%Y%m%dT%H%M%S", gmtime_r(&now.tv_sec, &tm));
+        snprintf(ending, sizeof(ending), "-%016" PRIx64 MANIFEST_SUFFIX,
+                 hash_name(0, text, size));
+        snprintf(name, sizeof(name), "%s.%09uZ%s", day, (unsigned)now.tv_nsec,
+                 ending);
+        name_own(archive, name, key);
+        if (!is_last(archive, ending))
+            rc = put_text(repo, key, text, size);
+    }
+    if (rc != 0)
+        tool_error("the manifest",
+                   "not archived: %s; repeat the command, or the archive lacks "
+                   "modes and links",
+                   repo->error);
+    free(text);
+    return rc == 0 ? 0 : -1;
+}
+
+/*
+ * Files.
+ */
 
 /* S3 takes only UTF-8. The inode's number keeps keys apart. */
 static void make_utf8(char *key)
@@ -52,13 +209,10 @@ static void make_utf8(char *key)
 
 static void name_key(struct upload *upload, uint64_t ino)
 {
-    struct capstan_cluster cluster;
     const char *name = upload->path;
-    int used;
+    int used = snprintf(upload->key, sizeof(upload->key), "%016" PRIx64,
+                        cluster_of(upload->archive));
 
-    capstan_session_cluster(upload->session, &cluster);
-    used = snprintf(upload->key, sizeof(upload->key), "%016" PRIx64,
-                    cluster.digest);
     for (size_t len; *name != '\0'; name += len + (name[len] == '/')) {
         size_t kept = len = strcspn(name, "/");
 
@@ -74,76 +228,134 @@ static void name_key(struct upload *upload, uint64_t ino)
     make_utf8(upload->key);
 }
 
-/* Make the key's directories; a symbolic link among them is refused. An object
- * store is asked for the key, so that a wrong secret seals no file. */
-static int prepare(struct upload *upload)
+/* Read the next chunk of the file into the buffer. */
+static int read_chunk(struct upload *upload, uint64_t offset, size_t length)
 {
-    struct repo_entry entry = {.key = upload->key};
-    struct repo *repo = upload->repo;
-    int rc = 0;
+    size_t done = 0;
 
-    if (repo->ops->is_flat)
-        return (rc = repo->ops->stat(repo, &entry)) == -ENOENT ? 0 : rc;
-    for (char *end = upload->key;
-         rc == 0 && (end = strchr(end + 1, '/')) != NULL; *end = '/') {
-        *end = '\0';
-        entry = (struct repo_entry){
-            .key = upload->key, .type = REPO_DIRECTORY, .mode = 0700};
-        rc = repo->ops->make(repo, &entry);
-        if (rc == 0 && (rc = repo->ops->stat(repo, &entry)) == 0 &&
-            entry.type != REPO_DIRECTORY)
-            rc =
-                repo_fail(repo, -ENOTDIR, upload->key, "%s", strerror(ENOTDIR));
-    }
-    return rc;
+    if (tool_interrupted())
+        return IN_CLUSTER;
+    if (length > 0 && (capstan_file_read(upload->file, offset, upload->buffer,
+                                         length, &done) != 0 ||
+                       done != length))
+        return fail_in_cluster(upload);
+    return repo_sum_chunk(&upload->crc, offset, upload->buffer, length);
 }
 
-static size_t chunk_at(uint64_t offset, uint64_t size)
-{
-    return size - offset < repo_chunk_size(size) ? size - offset
-                                                 : repo_chunk_size(size);
-}
-
-static int send_bytes(struct upload *upload, struct progress *progress)
+static int send_bytes(struct upload *upload)
 {
     uint64_t offset = 0, size = upload->entry.size;
-    struct repo *repo = upload->repo;
+    struct repo *repo = upload->archive->repo;
+    int rc;
 
     do {
-        size_t length = chunk_at(offset, size), done = 0;
+        size_t length = chunk_at(offset, size);
 
-        if (tool_interrupted())
-            return -1;
-        if (length > 0 &&
-            (capstan_file_read(upload->file, offset, upload->buffer, length,
-                               &done) != 0 ||
-             done != length))
-            return fail_in_cluster(upload);
-        upload->crc = crc32c(upload->crc, upload->buffer, length);
-        if (repo->ops->write(repo, &upload->entry, offset, upload->buffer,
-                             length) != 0)
-            return fail_in_repository(upload);
-        progress_add(progress, length);
+        if (read_chunk(upload, offset, length) != 0)
+            return IN_CLUSTER;
+        rc = repo->ops->write(repo, &upload->entry, offset, upload->buffer,
+                              length);
+        progress_add(upload->archive->progress, length);
         offset += length;
-    } while (offset < size);
+    } while (rc == 0 && offset < size);
+    repo->ops->abort(repo);
+    if (rc == -EEXIST)
+        return KEY_RACED;
+    if (rc != 0 || repo->ops->stat(repo, &upload->found) != 0 ||
+        repo_verify(repo, &upload->found, size, upload->crc) != 0)
+        return fail_in_repository(upload);
     return 0;
 }
 
-static int upload_sealed(struct upload *upload, uint64_t ino,
-                         struct progress *progress)
+/* @return 0, KEY_TAKEN, or INT_MAX: the file cannot be read. */
+static int compare_chunk(void *ctx, uint64_t offset, const void *bytes,
+                         size_t length)
 {
-    struct repo_entry back = {.key = upload->key};
+    struct upload *upload = ctx;
+
+    if (read_chunk(upload, offset, length) != 0)
+        return INT_MAX;
+    return memcmp(bytes, upload->buffer, length) == 0 ? 0 : KEY_TAKEN;
+}
+
+static int try_key(struct upload *upload)
+{
+    struct repo *repo = upload->archive->repo;
+    struct repo_entry *found = &upload->found;
+    int rc;
+
+    *found = (struct repo_entry){.key = upload->key};
+    rc = repo->ops->stat(repo, found);
+    if (seems_free(repo, rc))
+        return send_bytes(upload);
+    if (rc != 0)
+        return fail_in_repository(upload);
+    if (found->type != REPO_FILE || found->size != upload->entry.size ||
+        found->is_cold)
+        return KEY_TAKEN;
+    rc = repo_stream(repo, found, compare_chunk, upload);
+    if (rc == 0)
+        progress_add(upload->archive->progress, found->size);
+    return rc == 0                               ? 0
+           : rc == INT_MAX || tool_interrupted() ? IN_CLUSTER
+                                                 : KEY_TAKEN;
+}
+
+/* A key that another run has just written may have this file: look again. */
+static int store(struct upload *upload)
+{
+    char *end = upload->key + strlen(upload->key);
+
+    for (unsigned number = 2; number < KEYS_MAX; number++) {
+        int rc = try_key(upload);
+
+        if (rc == KEY_RACED)
+            rc = try_key(upload);
+        if (rc <= 0)
+            return rc;
+        snprintf(end, 16, "-%u", number);
+    }
+    tool_error(upload->path, "not archived: %d keys for it have other bytes",
+               KEYS_MAX);
+    return IN_CLUSTER;
+}
+
+static int set_origin(struct upload *upload, uint64_t ino)
+{
+    struct capstan_session *session = upload->archive->session;
+    struct capstan_tier_stat before;
+    struct capstan_origin origin;
+
+    if (origin_of(upload->archive->repo, &upload->found, &origin) != 0)
+        return fail_in_repository(upload);
+    snprintf(origin.version, sizeof(origin.version), "%s", upload->found.text);
+    origin.crc = upload->crc;
+    origin.has_crc = origin.is_archive = true;
+    if (capstan_tier_stat(session, ino, &before) != 0)
+        return fail_in_cluster(upload);
+    if (before.has_origin)
+        origin_keep_import(&origin, &before.origin);
+    /* An imported file may have been released meanwhile. */
+    if (capstan_want(session, ino, CAPSTAN_WANT_WAIT) != 0 ||
+        capstan_origin_set(session, ino, &origin) != 0)
+        return fail_in_cluster(upload);
+    return 0;
+}
+
+static int upload_sealed(struct upload *upload, uint64_t ino)
+{
+    struct archive *archive = upload->archive;
     struct capstan_origin origin;
     struct capstan_stat st;
     int rc;
 
-    if (origin_of(upload->repo, &upload->entry, &origin) != 0 ||
-        prepare(upload) != 0)
+    if (origin_of(archive->repo, &upload->entry, &origin) != 0 ||
+        make_directories(archive->repo, upload->key) != 0 || begin(archive) != 0)
         return fail_in_repository(upload);
-    if (capstan_inode_open(upload->session, ino, CAPSTAN_OPEN_READ,
+    if (capstan_inode_open(archive->session, ino, CAPSTAN_OPEN_READ,
                            &upload->file, NULL) != 0 ||
-        capstan_seal(upload->session, ino) != 0 ||
-        capstan_inode_stat(upload->session, ino, &st) != 0)
+        capstan_seal(archive->session, ino) != 0 ||
+        capstan_inode_stat(archive->session, ino, &st) != 0)
         return fail_in_cluster(upload);
     upload->entry.size = st.size;
     upload->entry.mode = (st.mode & 0644) | 0400;
@@ -151,36 +363,25 @@ static int upload_sealed(struct upload *upload, uint64_t ino,
     upload->buffer = malloc(chunk_at(0, st.size) + 1);
     if (upload->buffer == NULL) {
         tool_error(upload->path, "%s", strerror(ENOMEM));
-        return -1;
+        return IN_CLUSTER;
     }
-    if ((rc = send_bytes(upload, progress)) != 0)
-        return rc;
-    if (upload->repo->ops->stat(upload->repo, &back) != 0 ||
-        repo_verify(upload->repo, &back, st.size, upload->crc) != 0)
-        return fail_in_repository(upload);
-    snprintf(origin.version, sizeof(origin.version), "%s", back.text);
-    origin.crc = upload->crc;
-    origin.has_crc = origin.is_archive = true;
-    /* An imported file may have been released meanwhile. */
-    if (capstan_want(upload->session, ino, CAPSTAN_WANT_WAIT) != 0 ||
-        capstan_origin_set(upload->session, ino, &origin) != 0)
-        return fail_in_cluster(upload);
-    return 0;
+    rc = store(upload);
+    return rc == 0 ? set_origin(upload, ino) : rc;
 }
 
-int archive_file(struct capstan_session *session, const char *path,
-                 uint64_t ino, struct repo *repo, struct progress *progress)
+int archive_file(struct archive *archive, const char *path, uint64_t ino)
 {
-    struct upload upload = {
-        .session = session,
-        .path = path,
-        .repo = repo,
-        .entry = {.key = upload.key, .text = "", .type = REPO_FILE}};
+    struct upload upload = {.archive = archive,
+                            .path = path,
+                            .entry = {.key = upload.key,
+                                      .text = "",
+                                      .type = REPO_FILE,
+                                      .if_match = ""}};
     int rc;
 
     name_key(&upload, ino);
-    rc = upload_sealed(&upload, ino, progress);
-    repo->ops->abort(repo);
+    rc = upload_sealed(&upload, ino);
+    archive->repo->ops->abort(archive->repo);
     if (upload.file != NULL)
         capstan_file_close(&upload.file);
     free(upload.buffer);

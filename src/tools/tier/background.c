@@ -13,6 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <capstan/tier.h>
+
 #include "base/crc32c.h"
 #include "repository/repository.h"
 #include "tools/deploy/local.h"
@@ -22,12 +24,25 @@
 #define STOP_WAIT_SEC 10
 #define READY_LOOKS 6000 /* 20 ms apart */
 
-static const char *const settings[] = {
-    "AWS_ENDPOINT_URL",   "AWS_ENDPOINT_URL_S3", "AWS_REGION",
-    "AWS_DEFAULT_REGION", "AWS_PROFILE",         "AWS_MAX_ATTEMPTS",
-    "AWS_CA_BUNDLE",      "AWS_CONFIG_FILE",     "AWS_SHARED_CREDENTIALS_FILE"};
+#define STORE "AWS_ENDPOINT_IN_USE" /* in records; nothing else reads it */
+#define PAIRS 3
+
+/* The first come in pairs, of which one hides the other. */
+static const char *const settings[] = {"AWS_ENDPOINT_URL",
+                                       "AWS_ENDPOINT_URL_S3",
+                                       "AWS_REGION",
+                                       "AWS_DEFAULT_REGION",
+                                       "AWS_PROFILE",
+                                       "AWS_DEFAULT_PROFILE",
+                                       "AWS_MAX_ATTEMPTS",
+                                       "AWS_CA_BUNDLE",
+                                       "AWS_CONFIG_FILE",
+                                       "AWS_SHARED_CREDENTIALS_FILE",
+                                       "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
+                                       "AWS_USE_DUALSTACK_ENDPOINT",
+                                       "AWS_USE_FIPS_ENDPOINT"};
 static const char *const keys[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
-                                   "AWS_SESSION_TOKEN"};
+                                   "AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -172,18 +187,35 @@ static int launch(const struct home *home, const struct words *record)
     return -1;
 }
 
-/* Those of the environment, else the recorded ones. */
-static void add_settings(struct words *record, const struct words *old)
+/* Give this process the recorded settings that it lacks. */
+static void inherit_settings(const struct words *old)
 {
+    bool is_set[COUNT(settings)];
+
+    for (size_t i = 0; i < COUNT(settings); i++)
+        is_set[i] = getenv(settings[i]) != NULL;
+    for (size_t i = 0; i < COUNT(settings); i++) {
+        const char *value = envz_get(old->text, old->len, settings[i]);
+
+        if (value != NULL && !is_set[i] && (i >= 2 * PAIRS || !is_set[i ^ 1]))
+            setenv(settings[i], value, 0);
+    }
+}
+
+static void add_settings(struct words *record)
+{
+    char word[PATH_MAX], real[PATH_MAX];
+
+    if (repo_s3_store(real, sizeof(real))) {
+        tool_path(word, STORE "=%s", real);
+        add(record, word);
+    }
     for (size_t i = 0; i < COUNT(settings); i++) {
         const char *value = getenv(settings[i]);
-        char word[PATH_MAX], real[PATH_MAX];
 
-        if (value == NULL)
-            value = envz_get(old->text, old->len, settings[i]);
-        else if ((strstr(settings[i], "_FILE") ||
-                  strstr(settings[i], "_BUNDLE")) &&
-                 realpath(value, real) != NULL)
+        if (value != NULL &&
+            (strstr(settings[i], "_FILE") || strstr(settings[i], "_BUNDLE")) &&
+            realpath(value, real) != NULL)
             value = real;
         /* An endpoint with a password is refused if it is used. */
         if (value == NULL ||
@@ -194,10 +226,16 @@ static void add_settings(struct words *record, const struct words *old)
     }
 }
 
+/* These are kept one by one; the others are replaced together. */
+static bool is_about_bucket(const char *word)
+{
+    return strncmp(word, "--sse", 5) == 0 || strcmp(word, "--requester-pays") == 0;
+}
+
 static void add_options(struct words *record, const struct option_row *row,
                         const struct words *old)
 {
-    size_t before = record->len;
+    bool has_policy = false;
 
     for (; row->name != NULL; row++) {
         char word[PATH_MAX];
@@ -213,11 +251,11 @@ static void add_options(struct words *record, const struct option_row *row,
         else
             continue;
         add(record, word);
+        has_policy |= !is_about_bucket(word);
     }
-    if (record->len > before)
-        return;
     for (char *word = NULL; (word = next(old, word)) != NULL;)
-        if (*word == '-')
+        if (is_about_bucket(word) ? !envz_entry(record->text, record->len, word)
+                                  : *word == '-' && !has_policy)
             add(record, word);
 }
 
@@ -240,17 +278,25 @@ static bool has_our_keys(pid_t pid)
     return is_same;
 }
 
+static bool is_bucket(const char *repository)
+{
+    return strncmp(repository, REPO_S3, strlen(REPO_S3)) == 0;
+}
+
 /* @param fd  of the record, locked. */
 static int start(const struct home *home, int fd, const char *path,
-                 const char *repository, const struct option_row *rows)
+                 const char *repository, const struct option_row *rows,
+                 bool is_reached)
 {
-    bool is_s3 = strncmp(repository, REPO_S3, strlen(REPO_S3)) == 0;
+    bool is_s3 = is_bucket(repository);
     struct words old = read_words(path), record = {.len = 0};
     pid_t pid = local_process(home->root, home->name);
     int rc = 0;
 
+    if (is_s3 && !is_reached)
+        inherit_settings(&old);
     if (is_s3)
-        add_settings(&record, &old);
+        add_settings(&record);
     add_options(&record, rows, &old);
     add(&record, repository);
     if (record.is_short ||
@@ -270,7 +316,7 @@ static int start(const struct home *home, int fd, const char *path,
 }
 
 int background_start(const struct tool_place *place, const char *repository,
-                     const struct option_row *rows)
+                     const struct option_row *rows, bool is_reached)
 {
     char path[PATH_MAX];
     struct home home = {.name = ""};
@@ -283,10 +329,58 @@ int background_start(const struct tool_place *place, const char *repository,
     if (fd < 0 || flock(fd, LOCK_EX) != 0)
         tool_error(path, "%m");
     else
-        rc = start(&home, fd, path, repository, rows);
+        rc = start(&home, fd, path, repository, rows, is_reached);
     if (fd >= 0)
         close(fd);
     return rc;
+}
+
+static int stop_at_first(void *ctx, const struct capstan_tier_entry *entry)
+{
+    (void)ctx;
+    return entry->size > 0;
+}
+
+/* @return 1, 0, or -1. */
+static int has_files(const struct tool_place *place, const char *repository)
+{
+    struct capstan_session *session;
+    int rc;
+
+    if (tool_session_open(place, &session) != TOOL_OK)
+        return -1;
+    rc = capstan_tier_list(session, repository, stop_at_first, NULL);
+    if (rc < 0)
+        tool_session_error(session, repository);
+    capstan_session_close(&session);
+    return rc < 0 ? -1 : rc;
+}
+
+int background_check(const struct tool_place *place, const char *repository)
+{
+    char path[PATH_MAX], ours[PATH_MAX];
+    struct home home = {.name = ""};
+    struct words record;
+    const char *its;
+    int rc = 0;
+
+    if (!is_bucket(repository) || getenv("HOME") == NULL ||
+        !repo_s3_store(ours, sizeof(ours)))
+        return 0;
+    if (find_home(place, repository, &home) != 0)
+        return -1;
+    tool_path(path, "%s/%s", home.root, home.name);
+    record = read_words(path);
+    its = envz_get(record.text, record.len, STORE);
+    if (its != NULL && strcmp(its, ours) != 0 &&
+        (rc = has_files(place, repository)) > 0)
+        tool_error(repository,
+                   "files in the cluster come from this name at %s, not at %s. "
+                   "If the store has moved, run `capstan mover --background %s` "
+                   "first; else use a longer or shorter prefix, or `capstan sync`",
+                   its, ours, repository);
+    free(record.text);
+    return rc == 0 ? 0 : -1;
 }
 
 int background_stop(const struct tool_place *place, const char *repository)

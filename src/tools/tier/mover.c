@@ -26,6 +26,7 @@
 #define CLAIM_WAIT_MS 200
 #define TICK_US 20000
 #define REFUSALS_MAX 20 /* ENOSPC in a row, though the file seems to fit */
+#define PATIENCE_SEC 60 /* with a store that is silent */
 #define ARCHIVE_EVERY_SEC 3600
 
 struct mover {
@@ -61,6 +62,16 @@ void mover_log(const char *format, ...)
     vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     fprintf(stderr, "%s %s\n", stamp, text);
+}
+
+struct repo_options mover_repo_options(const struct mover_options *options,
+                                       repo_stopped_fn *is_stopped)
+{
+    struct repo_options how = options->how;
+
+    how.is_stopped = is_stopped;
+    how.patience_sec = PATIENCE_SEC;
+    return how;
 }
 
 /* Called during every wait, it also keeps the lease. */
@@ -109,10 +120,16 @@ static int enter(struct worker *worker, bool is_refused)
     int rc;
 
     room_count(room, &room->incoming, worker->written - worker->incoming);
-    rc =
-        room_enter(room, rest, worker->info.is_awaited, is_refused, is_stopped);
+    rc = room_enter(room, &worker->info, rest, is_refused, is_stopped);
     worker->incoming = worker->written + (rc == 0 ? rest : 0);
-    if (rc == -ENOSPC && worker->info.is_awaited && space != 0 &&
+    if (rc == -EDEADLK && worker->info.is_awaited)
+        fail(worker,
+             "files that are read side by side do not fit into the mover's "
+             "space together, and displace each other",
+             space != 0 ? "; `capstan mover --background --space SIZE "
+                          "REPOSITORY` sets more"
+                        : "; free some, or read them one after the other");
+    else if (rc == -ENOSPC && worker->info.is_awaited && space != 0 &&
         worker->info.size > space)
         fail(worker, "it is larger than the mover's --space",
              "; `capstan mover --background --space SIZE REPOSITORY` sets more");
@@ -148,8 +165,7 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
 static int copy_in(struct worker *worker)
 {
     const struct mover_options *options = &worker->mover->options;
-    const struct repo_options how = {.is_anonymous = options->is_anonymous,
-                                     .is_stopped = is_stopped};
+    const struct repo_options how = mover_repo_options(options, is_stopped);
     char error[REPO_ERROR_MAX];
     struct repo_entry entry;
     int rc;
@@ -273,6 +289,7 @@ static void *archive_by_age(void *arg)
 {
     const struct mover_options *options = arg;
     uint64_t age = options->archive_after;
+    int64_t described_ns = 0;
 
     while (!tool_interrupted()) {
         struct tier_task task = {.place = options->place,
@@ -280,10 +297,13 @@ static void *archive_by_age(void *arg)
                                  .repository = options->repository,
                                  .older = age,
                                  .jobs = 2,
-                                 .is_policy = true};
+                                 .how = options->how,
+                                 .is_policy = true,
+                                 .described_ns = described_ns};
         uint64_t due_ns;
 
         tier_task_run(&task, &options->archive, 1);
+        described_ns = task.described_ns;
         if (task.done > 0)
             mover_log("archived %" PRIu64 " files below %s", task.done,
                       options->archive);
@@ -354,8 +374,7 @@ int mover_run(const struct mover_options *given)
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .room = {.options = &mover.options, .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;
-    const struct repo_options how = {.is_anonymous = given->is_anonymous};
-    struct repo *repo = origin_open(given->repository, &how, NULL);
+    struct repo *repo = origin_open(given->repository, &given->how, NULL);
     struct capstan_session *session;
     pthread_t archiver;
     bool is_archiving;

@@ -21,13 +21,13 @@ struct mover_options {
     const char *pid_file, *archive;
     uint64_t jobs, high, low, space;
     uint64_t release_after, archive_after, keep_unread;
-    bool is_anonymous;
+    struct repo_options how;
 };
 
 /** Rows for an options table; `capstan import` has them too. */
 #define MOVER_OPTIONS(o)                                                       \
     {0, "anonymous", NULL, "use no credentials, for a public bucket",          \
-     OPTION_FLAG, &(o)->is_anonymous, 0, 0},                                   \
+     OPTION_FLAG, &(o)->how.is_anonymous, 0, 0},                               \
     {0, "space", "SIZE", "for files that can be released (90 % of the free)",  \
      OPTION_SIZE, &(o)->space, 1, UINT64_MAX / 4},                             \
     {0, "high", "PERCENT", "release when so much of that space is used (90)",  \
@@ -38,6 +38,10 @@ struct mover_options {
      OPTION_AGE, &(o)->release_after, 1, OPTION_AGE_MAX},                      \
     {0, "keep-unread", "AGE", "how long a fetched file waits for a read (1d)", \
      OPTION_AGE, &(o)->keep_unread, 1, OPTION_AGE_MAX}
+
+/** How to reach a repository while readers wait. */
+struct repo_options mover_repo_options(const struct mover_options *options,
+                                       repo_stopped_fn *is_stopped);
 
 /** @return OPTIONS_RUN or TOOL_USAGE (said). */
 int mover_options_check(const struct mover_options *options);

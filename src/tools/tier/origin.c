@@ -7,8 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "tools/tool.h"
 #include "tools/trees/directory.h"
+
+#define IMPORT_MARK '\t'
+#define HASH_DIGITS 16
+#define IMPORT_MAX (2 * HASH_DIGITS + 1)
 
 int origin_repository(const char *typed, char *name)
 {
@@ -63,7 +68,8 @@ static void version_of(const struct repo *repo, const struct repo_entry *entry,
     if (repo->ops->is_flat)
         snprintf(version, CAPSTAN_VERSION_MAX, "%s", entry->text);
     else
-        snprintf(version, CAPSTAN_VERSION_MAX, "%" PRId64, entry->mtime_ns);
+        snprintf(version, CAPSTAN_VERSION_MAX, "%s%" PRId64,
+                 entry->is_followed ? "L" : "", entry->mtime_ns);
 }
 
 int origin_of(struct repo *repo, const struct repo_entry *entry,
@@ -81,6 +87,60 @@ int origin_of(struct repo *repo, const struct repo_entry *entry,
                      strerror(ENAMETOOLONG));
 }
 
+static uint64_t hash_of(uint64_t seed, const char *text)
+{
+    return hash_name(seed, text, strlen(text));
+}
+
+/* @param import  IMPORT_MAX bytes; "" if it was not imported. */
+static void describe_import(const struct capstan_origin *origin, char *import)
+{
+    const char *mark = strchr(origin->version, IMPORT_MARK);
+
+    if (origin->is_archive)
+        snprintf(import, IMPORT_MAX, "%.32s", mark != NULL ? mark + 1 : "");
+    else
+        snprintf(import, IMPORT_MAX, "%016" PRIx64 "%016" PRIx64,
+                 hash_of(hash_of(0, origin->repository), origin->key),
+                 hash_of(0, origin->version));
+}
+
+void origin_keep_import(struct capstan_origin *archived,
+                        const struct capstan_origin *old)
+{
+    size_t len = strlen(archived->version);
+    char import[IMPORT_MAX];
+
+    describe_import(old, import);
+    if (*import != '\0')
+        snprintf(archived->version + len, CAPSTAN_VERSION_MAX - len, "%c%s",
+                 IMPORT_MARK, import);
+}
+
+bool origin_is_import(const struct capstan_origin *origin)
+{
+    return *origin->repository != '\0' &&
+           (!origin->is_archive || strchr(origin->version, IMPORT_MARK) != NULL);
+}
+
+enum origin_match origin_compare(const struct capstan_origin *file,
+                                 const struct capstan_origin *source)
+{
+    char has[IMPORT_MAX], wanted[IMPORT_MAX];
+
+    describe_import(file, has);
+    describe_import(source, wanted);
+    return strncmp(has, wanted, HASH_DIGITS) != 0 ? ORIGIN_OTHER
+           : strcmp(has, wanted) != 0             ? ORIGIN_OLDER
+                                                  : ORIGIN_SAME;
+}
+
+void origin_etag(const struct capstan_origin *archived, char *etag_out)
+{
+    memcpy(etag_out, archived->version, CAPSTAN_VERSION_MAX);
+    *strchrnul(etag_out, IMPORT_MARK) = '\0';
+}
+
 int origin_find(struct repo *repo, const struct capstan_origin *origin,
                 uint64_t size, bool is_asking, struct repo_entry *entry)
 {
@@ -90,6 +150,8 @@ int origin_find(struct repo *repo, const struct capstan_origin *origin,
     *entry = (struct repo_entry){.key = origin->key,
                                  .text = origin->version,
                                  .type = REPO_FILE,
+                                 .is_followed = !origin->is_archive &&
+                                                *origin->version == 'L',
                                  .size = size};
     if (!repo_key_is_valid(origin->key))
         return repo_fail(repo, -EINVAL, origin->key, "leaves the repository");
@@ -110,6 +172,7 @@ int origin_find(struct repo *repo, const struct capstan_origin *origin,
 int origin_check(struct origin_checker *checker,
                  const struct capstan_tier_stat *file)
 {
+    char etag[CAPSTAN_VERSION_MAX];
     struct repo_entry entry;
     int rc;
 
@@ -123,8 +186,12 @@ int origin_check(struct origin_checker *checker,
     if (checker->failure != 0)
         return checker->failure;
     rc = origin_find(checker->repo, &file->origin, file->size, true, &entry);
+    if (rc == 0 && entry.is_cold)
+        rc = repo_fail(checker->repo, -ENOMEDIUM, entry.key,
+                       "is in cold storage, where a read needs a restore first");
+    origin_etag(&file->origin, etag);
     if (rc == 0 && file->origin.is_archive && file->state != CAPSTAN_ABSENT &&
-        (*entry.text == '\0' || strcmp(entry.text, file->origin.version) != 0))
+        (*entry.text == '\0' || strcmp(entry.text, etag) != 0))
         rc = repo_verify(checker->repo, &entry, file->size, file->origin.crc);
     if (rc != 0)
         memcpy(checker->error, checker->repo->error, sizeof(checker->error));

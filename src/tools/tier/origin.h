@@ -2,7 +2,11 @@
 /*
  * Between a file's origin and a repository's entry. An imported file is known
  * by its ETag, or by size and time. An archived one is known by size and
- * checksum, so an archive may be restored from a backup.
+ * checksum, so an archive may be restored from a backup. An L before the time
+ * says that symbolic links are followed to the file.
+ *
+ * The version of an archived file is its object's ETag. If the file was imported
+ * before, a tab and hashes of that source's name and version follow.
  *
  * Units    bytes.
  * Threads  as the repository.
@@ -40,6 +44,27 @@ struct repo *origin_open(const char *name, const struct repo_options *options,
 int origin_of(struct repo *repo, const struct repo_entry *entry,
               struct capstan_origin *origin_out);
 
+/** Let a file's new origin, in an archive, remember the import of its old one. */
+void origin_keep_import(struct capstan_origin *archived,
+                        const struct capstan_origin *old);
+
+/** Was the file imported, whether it was archived since or not? */
+bool origin_is_import(const struct capstan_origin *origin);
+
+enum origin_match {
+    ORIGIN_OTHER,
+    ORIGIN_OLDER, /* the same repository and key, and another version */
+    ORIGIN_SAME
+};
+
+/** Was a file imported from this source? @param source  as from origin_of(). */
+enum origin_match origin_compare(const struct capstan_origin *file,
+                                 const struct capstan_origin *source);
+
+/** The ETag with which an archived file was read back, or "".
+ *  @param etag_out  CAPSTAN_VERSION_MAX bytes. */
+void origin_etag(const struct capstan_origin *archived, char *etag_out);
+
 /** The entry with which to read a file; it borrows from `origin` and `repo`.
  *  @param is_asking  ask also where read() would notice a change by itself.
  *  @return 0, -ESTALE (it has changed or is gone), or as stat(). */
@@ -57,7 +82,8 @@ struct origin_checker {
 
 /** The archive of a present file is read back, unless S3 has the ETag that it
  *  had when it was read back first: a directory's times prove nothing.
- *  @return as origin_find() and repo_verify(); the cause is in `error`. */
+ *  @return as origin_find() and repo_verify(), or -ENOMEDIUM: it is there, but
+ *          cold. The cause is in `error`. */
 int origin_check(struct origin_checker *checker,
                  const struct capstan_tier_stat *file);
 

@@ -26,6 +26,8 @@
 #define IDLE_SEC 600
 #define SURVEY_EVERY_NS (60 * NS_PER_SEC)
 #define PATIENCE_NS (15 * NS_PER_SEC) /* of a fetch, while nothing moves */
+#define CALM_NS (5 * NS_PER_SEC)      /* without a fetch: nothing thrashes */
+#define WASTED_SHARE 4 /* less than this part of a file was read: hardly read */
 
 struct file {
     uint64_t ino, size;
@@ -48,45 +50,67 @@ static uint64_t mark(const struct room *room, uint64_t percent)
     return room->space / 100 * percent + room->space % 100 * percent / 100;
 }
 
+struct devices {
+    uint64_t free;    /* what can be written until the fullest target is full */
+    uint64_t lacking; /* what has to go so that refused writes fit */
+};
+
 /* Files are spread evenly, so each target takes what the fullest one takes. */
-static int measure_free(struct capstan_session *session, uint64_t *free_out)
+static void see_target(const struct capstan_answer *answers, size_t count,
+                       size_t i, struct devices *all)
+{
+    uint64_t total = look_value(&answers[i], "space_total"), sharing = 1;
+    uint64_t device = look_value(&answers[i], "file_system");
+    uint64_t unused = look_value(&answers[i], "space_free");
+    uint64_t wanted = look_value(&answers[i], "space_wanted");
+    uint64_t reserve = total / 3 < RESERVE ? total / 3 : RESERVE;
+    uint64_t left = less(unused, reserve), lacking;
+
+    for (size_t j = 0; j < count && device != 0; j++)
+        if (j != i && look_value(&answers[j], "file_system") == device) {
+            sharing++;
+            wanted += look_value(&answers[j], "space_wanted");
+        }
+    if (look_value(&answers[i], "is_full") != 0)
+        left = 0;
+    if (total > 0 && left / sharing * count < all->free)
+        all->free = left / sharing * count;
+    lacking = wanted > 0 ? less(wanted + reserve, unused) * count / sharing : 0;
+    if (lacking > all->lacking)
+        all->lacking = lacking;
+}
+
+static int measure_devices(struct capstan_session *session, struct devices *all)
 {
     size_t count = capstan_target_count(session);
     struct capstan_answer *answers = look_create(session, count);
     int rc = answers != NULL ? capstan_cluster_counters(session, answers, count)
                              : -1;
 
-    *free_out = UINT64_MAX / 4;
-    for (size_t i = 0; rc == 0 && i < count; i++) {
-        uint64_t total = look_value(&answers[i], "space_total"), sharing = 1;
-        uint64_t device = look_value(&answers[i], "file_system");
-        uint64_t left = less(look_value(&answers[i], "space_free"),
-                             total / 3 < RESERVE ? total / 3 : RESERVE);
-
-        for (size_t j = 0; j < count && device != 0; j++)
-            sharing +=
-                j != i && look_value(&answers[j], "file_system") == device;
-        if (look_value(&answers[i], "is_full") != 0)
-            left = 0;
-        if (total > 0 && left / sharing * count < *free_out)
-            *free_out = left / sharing * count;
-    }
+    *all = (struct devices){.free = UINT64_MAX / 4};
+    for (size_t i = 0; rc == 0 && i < count; i++)
+        see_target(answers, count, i, all);
     free(answers);
     return rc;
 }
 
-/* Bytes that are written meanwhile must not count as ours and as free. */
+/* Bytes that are written meanwhile must not count as ours and as free. Nothing
+ * goes for a write that would not fit anyway. */
 static int measure(struct room *room, struct capstan_session *session)
 {
-    uint64_t ours, free_bytes, limit = room->options->space;
+    uint64_t ours, limit = room->options->space;
+    struct devices devices;
 
     pthread_mutex_lock(&room->lock);
     ours = room->present + room->arrived + room->written;
     pthread_mutex_unlock(&room->lock);
-    if (measure_free(session, &free_bytes) != 0)
+    if (measure_devices(session, &devices) != 0)
         return -1;
     pthread_mutex_lock(&room->lock);
-    room->space = (ours + free_bytes) / 10 * 9;
+    room->is_pressed =
+        devices.lacking > 0 && devices.lacking <= less(ours, room->pinned);
+    room->space =
+        (room->is_pressed ? ours - devices.lacking : ours + devices.free) / 10 * 9;
     if (limit != 0 && room->space > limit)
         room->space = limit;
     room->rounds++;
@@ -182,6 +206,40 @@ static int survey_read(struct room *room, struct capstan_session *session,
     return 0;
 }
 
+/* With the lock. */
+static void note_release(struct room *room, uint64_t ino,
+                         const struct capstan_tier_stat *st)
+{
+    memmove(room->wasted + 1, room->wasted,
+            sizeof(room->wasted) - sizeof(*room->wasted));
+    room->wasted[0] = ino;
+    if (st->read_bytes >= st->size / WASTED_SHARE)
+        room->nwasted = 0;
+    else if (room->nwasted < ROOM_WASTED_MAX)
+        room->nwasted++;
+    room->present -= st->size;
+    room->moved_ns = tool_now_ns();
+}
+
+/* With the lock. Would this file complete a third round of a few files? */
+static bool thrashes(const struct room *room, uint64_t ino)
+{
+    unsigned distinct = 0;
+    bool is_among = false;
+
+    for (unsigned i = 0; i < room->nwasted; i++) {
+        unsigned first = 0;
+
+        while (room->wasted[first] != room->wasted[i])
+            first++;
+        distinct += first == i;
+        is_among |= room->wasted[i] == ino;
+        if (is_among && distinct > 1 && i + 1 >= 3 * distinct - 2)
+            return true;
+    }
+    return false;
+}
+
 /* @return 0, -EBUSY (it is being read), or why it has to stay. */
 static int release(struct room *room, struct capstan_session *session,
                    struct origin_checker *checker, const struct file *file)
@@ -201,6 +259,9 @@ static int release(struct room *room, struct capstan_session *session,
         mover_log("kept: %s; `capstan tier archive` makes another",
                   checker->error);
     }
+    if (rc == -ENOMEDIUM && !room->has_told_of_cold)
+        mover_log("kept, as all such files: %s", checker->error);
+    room->has_told_of_cold |= rc == -ENOMEDIUM;
     if (rc == 0)
         rc = capstan_release(session, file->ino,
                              st.is_unread ? CAPSTAN_RELEASE_FORCE : 0);
@@ -209,10 +270,8 @@ static int release(struct room *room, struct capstan_session *session,
     pthread_mutex_lock(&room->lock);
     if (rc != -EBUSY && file->is_finished)
         room->finished -= file->size;
-    if (rc == 0) {
-        room->present -= file->size;
-        room->moved_ns = tool_now_ns();
-    }
+    if (rc == 0)
+        note_release(room, file->ino, &st);
     pthread_mutex_unlock(&room->lock);
     return rc;
 }
@@ -226,7 +285,7 @@ static bool must_go(struct room *room, const struct file *file,
 
     pthread_mutex_lock(&room->lock);
     needed = room->present + room->incoming + room->awaited;
-    is_urgent = room->awaited > 0 && needed > room->space;
+    is_urgent = (room->awaited > 0 || room->is_pressed) && needed > room->space;
     *is_draining =
         needed + room->waiting >
         mark(room, *is_draining ? room->options->low : room->options->high);
@@ -239,8 +298,7 @@ static void release_due(struct room *room, struct capstan_session *session,
                         const struct survey *survey)
 {
     struct origin_checker checker = {
-        .options = {.is_anonymous = room->options->is_anonymous,
-                    .is_stopped = tool_interrupted}};
+        .options = mover_repo_options(room->options, tool_interrupted)};
     bool is_draining = false;
 
     for (size_t i = 0; i < survey->count && !tool_interrupted(); i++)
@@ -299,7 +357,7 @@ int room_tend(struct room *room, struct capstan_session *session)
     room->measured_ns = now_ns;
     if (measure(room, session) != 0)
         return -1;
-    if (is_waited_for)
+    if (is_waited_for || (room->is_pressed && since_ns >= NS_PER_SEC / 5))
         return make_room(room, session, true);
     if (since_ns < 4 * room->survey_took_ns)
         return 0;
@@ -334,15 +392,18 @@ uint64_t room_for_prefetch(struct room *room)
     return bytes;
 }
 
-int room_enter(struct room *room, uint64_t bytes, bool is_awaited,
-               bool is_refused, bool (*is_stopped)(void))
+int room_enter(struct room *room, const struct capstan_fetch_info *fetch,
+               uint64_t bytes, bool is_refused, bool (*is_stopped)(void))
 {
+    bool is_awaited = fetch->is_awaited;
     uint64_t *queue = is_awaited ? &room->awaited : &room->waiting;
     uint64_t patience_ns = is_awaited ? PATIENCE_NS : PATIENCE_NS / 10;
     uint64_t start_ns = tool_now_ns(), first;
     int rc = -EAGAIN;
 
     pthread_mutex_lock(&room->lock);
+    if (less(start_ns, room->moved_ns) > CALM_NS)
+        room->nwasted = 0;
     first = room->rounds;
     *queue += bytes;
     while (rc == -EAGAIN) {
@@ -353,6 +414,8 @@ int room_enter(struct room *room, uint64_t bytes, bool is_awaited,
             (!is_refused || rounds >= 2)) {
             room->incoming += bytes;
             rc = 0;
+        } else if (!is_refused && thrashes(room, fetch->ino)) {
+            rc = -EDEADLK;
         } else if (rounds >= 4 && (room->pinned + bytes > room->space ||
                                    (now_ns - start_ns > patience_ns &&
                                     now_ns - room->moved_ns > patience_ns))) {

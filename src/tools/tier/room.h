@@ -10,10 +10,14 @@
  *
  *  - above the high mark, or for a prefetch, those that are *finished*: read
  *    whole, idle for ten minutes, or followed by reads of half the space;
- *  - for a reader that waits, any that has been read.
+ *  - for a reader that waits, or a writer that a target puts off, any that has
+ *    been read.
  *
  * Pinned files stay, unread ones for --keep-unread, and so do those that their
- * repository no longer has.
+ * repository no longer has, or has in cold storage.
+ *
+ * A few files that displace each other in turn, each hardly read, *thrash*: the
+ * next such fetch fails, for it would go on for every read.
  *
  * Units    bytes, nanoseconds.
  * Threads  room_tend() on one, the rest on any.
@@ -26,9 +30,12 @@
 
 #include "tools/tier/mover.h"
 
+#define ROOM_WASTED_MAX 22 /* shows up to eight files that thrash */
+
 struct room {
     const struct mover_options *options;
     uint64_t measured_ns, surveyed_ns, survey_took_ns; /* room_tend()'s own */
+    bool has_told_of_cold;                             /* likewise */
     pthread_mutex_t lock; /* over the rest */
     uint64_t space;
     uint64_t present;  /* at the last survey, less what was released since */
@@ -41,6 +48,10 @@ struct room {
     uint64_t waiting, awaited; /* not let in yet: prefetches, and others */
     uint64_t rounds;           /* of room_tend() that have measured the space */
     uint64_t moved_ns;         /* the last write or release */
+    bool is_pressed;           /* writers wait for room */
+    /* The last releases, newest first, while all were of hardly read files */
+    uint64_t wasted[ROOM_WASTED_MAX];
+    unsigned nwasted;
 };
 
 /** Measure, and release what is due. Call it often. @return 0 or -1. */
@@ -55,9 +66,10 @@ uint64_t room_for_prefetch(struct room *room);
 /** Wait until so many more bytes fit, and count them as incoming.
  *  @param is_refused  a target has said ENOSPC: measure first.
  *  @param is_stopped  asked often meanwhile.
- *  @return 0, -ENOSPC (nothing can be released), -ECANCELED. */
-int room_enter(struct room *room, uint64_t bytes, bool is_awaited,
-               bool is_refused, bool (*is_stopped)(void));
+ *  @return 0, -ENOSPC (nothing can be released), -EDEADLK (it thrashes),
+ *          -ECANCELED. */
+int room_enter(struct room *room, const struct capstan_fetch_info *fetch,
+               uint64_t bytes, bool is_refused, bool (*is_stopped)(void));
 
 /** Add to one of the room's numbers; a negative amount wraps. */
 void room_count(struct room *room, uint64_t *number, uint64_t amount);
