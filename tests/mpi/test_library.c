@@ -229,7 +229,7 @@ static void test_large_counts(void)
 #endif
 
 #if MPI_VERSION > 4 || (MPI_VERSION == 4 && MPI_SUBVERSION >= 1)
-static void test_looking_at_many_requests_advances_them(void)
+static void test_looking_at_many_requests(void)
 {
     MPI_File file = open_file(MPI_COMM_SELF, CREATE);
     static char bytes[1 << 20];
@@ -250,7 +250,19 @@ static void test_looking_at_many_requests_advances_them(void)
     OK(MPI_File_close(&file));
 }
 #else
-#define test_looking_at_many_requests_advances_them() (void)0
+int MPI_Request_get_status_all(int, MPI_Request *, int *, MPI_Status *)
+    __attribute__((weak));
+
+/* A program that looks for the name, as mpi4py does, finds the library's. */
+static void test_looking_at_many_requests(void)
+{
+    MPI_Request request = MPI_REQUEST_NULL;
+    MPI_Status status;
+    int is_over;
+
+    FAILS(MPI_ERR_UNSUPPORTED_OPERATION,
+          MPI_Request_get_status_all(1, &request, &is_over, &status));
+}
 #endif
 
 static void test_a_collective_ends_beside_a_barrier(void)
@@ -283,7 +295,7 @@ int main(int argc, char **argv)
     test_one_wrong_argument_fails_all_ranks();
     test_errors_of_requests_go_to_the_file();
     test_pairs_have_their_holes();
-    test_looking_at_many_requests_advances_them();
+    test_looking_at_many_requests();
 #if MPI_VERSION >= 4
     test_large_counts();
 #endif
