@@ -2,10 +2,11 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Run a linter over the files that tests/lib/unlinted does not list.
 #
-#   tests/lint.sh cppcheck | shellcheck | flake8 | mypy
+#   tests/lint.sh cppcheck | shellcheck | flake8 | mypy | negations
 #
-# mypy looks at src/python alone. The status is 0, 1 if something was found, or 77 if
-# the linter is not installed. A planted fault is linted first: it must be found.
+# mypy looks at src/python alone. negations (tests/lib/negations.py) looks at all shell
+# scripts, listed or not. The status is 0, 1 if something was found, or 77 if the linter
+# is not installed. A planted fault is linted first: it must be found.
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
@@ -24,11 +25,11 @@ language() {
     esac
 }
 
-# files LANGUAGE: those that are to be linted
+# files LANGUAGE [LIST]: those that are to be linted, which LIST does not have
 files() {
     local file
     find adio benchmarks include src tests -type f ! -path '*/build/*' |
-        LC_ALL=C sort | LC_ALL=C comm -23 - <(grep -v '^#' tests/lib/unlinted) |
+        LC_ALL=C sort | LC_ALL=C comm -23 - <(grep -v '^#' "${2:-tests/lib/unlinted}") |
         while read -r file; do
             [ "$(language "$file")" != "$1" ] || printf '%s\n' "$file"
         done
@@ -65,7 +66,12 @@ run_mypy() {
         --disable-error-code annotation-unchecked --cache-dir="$dir/mypy" "$@"
 }
 
-case ${1-} in
+run_negations() {
+    python3 tests/lib/negations.py "$@"
+}
+
+program=${1-}
+case $program in
 cppcheck)
     suffix=c fault='int f(void); int f(void) { int a[2]; a[2] = 0; return a[1]; }'
     mapfile -t found < <(files c) ;;
@@ -78,11 +84,14 @@ flake8)
 mypy)
     suffix=py fault='length: int = "one"'
     mapfile -t found < <(files py | grep '^src/python/') ;;
+negations)
+    program=python3 suffix=sh fault='! false'
+    mapfile -t found < <(files sh /dev/null) ;;
 *)
-    sed -n '3,8s/^# \{0,1\}//p' "$0" >&2
+    sed -n '3,9s/^# \{0,1\}//p' "$0" >&2
     exit 2 ;;
 esac
-command -v "$1" >/dev/null || { echo "$1 is not installed"; exit 77; }
+command -v "$program" >/dev/null || { echo "$program is not installed"; exit 77; }
 printf '%s\n' "$fault" >"$dir/planted.$suffix"
 if "run_$1" "$dir/planted.$suffix" >"$dir/planted"; then
     echo "$1 did not find the fault in: $fault"

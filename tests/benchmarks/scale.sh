@@ -17,8 +17,11 @@ trap 'exit 1' HUP INT TERM
     device_mb_per_s=1000000 files=64 directories=64 | cmp - "$dir/device"
 "$sim" servers=2 ranks=64 operations=50 server_request_ns=100000 has_device=0 \
     >"$dir/core"
-! "$sim" servers=0 2>/dev/null
-! "$sim" no_such_setting=1 2>/dev/null
+for wrong in servers=0 no_such_setting=1; do
+    status=0
+    "$sim" $wrong 2>/dev/null || status=$?
+    [ $status = 2 ] || { echo "$wrong: status $status"; exit 1; }
+done
 
 python3 - "$dir/costs" <<'END'
 import json, sys

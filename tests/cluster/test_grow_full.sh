@@ -74,7 +74,8 @@ gives 0 "" server add s1 --directory "$work/none"
 rmdir "$work/none"
 gives 0 "$work/none gets nothing" balance
 gives 0 "" server remove s1 --directory "$work/none"
-! "$capstan" target map | grep "$work/none" || fail "the disk stays in the map"
+gives 0 "" target map
+! grep "$work/none" "$work/said" || fail "the disk stays in the map"
 gives 0 "" server add s1 --directory "$work/disk"
 slow_balance TERM
 grep "the same command goes on" "$work/slow" || fail "$(cat "$work/slow")"

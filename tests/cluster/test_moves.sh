@@ -104,7 +104,7 @@ soon() {
     words=$1
     shift
     for attempt in $(seq 300); do
-        ! "$@" 2>&1 | grep -- "$words" || return 0
+        "$@" 2>&1 | grep -- "$words" && return 0
         sleep 0.1
     done
     fail "$* does not say '$words' ($attempt looks)"

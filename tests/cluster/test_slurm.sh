@@ -133,7 +133,8 @@ job_has_ended() {
 }
 
 nothing_of_user() {
-    ! ps -u 51001 -o stat= | grep -v "^Z" && [ ! -e "/tmp/capstan-job-$job" ] &&
+    ps -e -o uid=,stat= >"$work/processes" &&
+        ! grep '^ *51001 [^Z]' "$work/processes" && [ ! -e "/tmp/capstan-job-$job" ] &&
         [ -z "$(ls "$home/.capstan")" ]
 }
 

@@ -38,8 +38,9 @@ TEXT
 
 # Who asks no server does not load the fabric, nor wait for what it brings along.
 # One cat that does and one that does not.
-preloaded cat /proc/self/maps | grep -q libcapstan || fail "not preloaded"
-! preloaded cat /proc/self/maps | grep 'fabric\.so' || fail "fabric loaded in vain"
+preloaded cat /proc/self/maps >"$work/maps" && grep -q libcapstan "$work/maps" ||
+    fail "not preloaded"
+! grep 'fabric\.so' "$work/maps" || fail "fabric loaded in vain"
 preloaded cat /capstan/x /proc/self/maps | grep -q 'fabric\.so' ||
     fail "fabric not loaded"
 
