@@ -27,6 +27,7 @@ struct dual_net {
     struct net_caps caps;
     const struct clock *clock;
     net_recv_fn *recv;
+    net_ended_fn *ended;
     void *recv_ctx;
     struct spin spin;  /* of net_wait() */
     bool is_from_tcp;  /* the message that is being handed over */
@@ -73,6 +74,14 @@ static void on_recv(void *ctx, struct net *side, void *buffer, size_t len)
     net->is_from_tcp = side == net->tcp;
     net->recv(net->recv_ctx, &net->net, buffer, len);
     net->is_from_tcp = false;
+}
+
+static void on_ended(void *ctx, uint64_t peer)
+{
+    struct dual_net *net = ctx;
+
+    if (net->ended != NULL)
+        net->ended(net->recv_ctx, peer | NET_PEER_TCP);
 }
 
 static int dual_name(struct net *net, void *name, size_t *len_inout)
@@ -241,6 +250,7 @@ static int open_side(struct dual_net *net, const struct net_driver *side,
                      struct net_config config, struct net **side_out)
 {
     config.recv = on_recv;
+    config.ended = side == &net_real ? on_ended : NULL;
     config.recv_ctx = net;
     return net_open(side, &config, side_out);
 }
@@ -256,6 +266,7 @@ int net_dual_open(const struct net_config *tcp, const struct net_config *rdma,
     net->net.driver = &driver;
     net->clock = tcp->clock == NULL ? clock_real() : tcp->clock;
     net->recv = tcp->recv;
+    net->ended = tcp->ended;
     net->recv_ctx = tcp->recv_ctx;
     rc = open_side(net, &net_real, *tcp, &net->tcp);
     if (rc == 0)

@@ -50,6 +50,10 @@ struct net_mr;
 /** An arrived message. The bytes are valid until net_release(net, buffer). */
 typedef void net_recv_fn(void *ctx, struct net *net, void *buffer, size_t len);
 
+/** A peer's connection has ended and it has no other, or its process has. All
+ *  that it sent has been handed over. libfabric does not tell. */
+typedef void net_ended_fn(void *ctx, uint64_t peer);
+
 /** The end of an operation: rc is 0 or negative. Runs exactly once. */
 typedef void net_done_fn(struct net_op *op, int rc);
 
@@ -71,7 +75,12 @@ struct net_config {
     size_t message_max;  /* longest message sent or received */
     unsigned receives;   /* receive buffers kept posted */
     net_recv_fn *recv;
+    net_ended_fn *ended; /* gets recv_ctx; or NULL */
     void *recv_ctx;
+    /* That the process may spend on peers (fd_peers()); 0: any number. Beyond
+     * half of them there is no shortcut; a little beyond all, a server's
+     * callers wait in the backlog. */
+    unsigned descriptors;
     const struct clock *clock;
     void *fabric;      /* net_sim: the struct net_sim_fabric; else NULL */
     bool no_shortcut;  /* all by the provider, on one machine too */

@@ -33,6 +33,13 @@ static void on_recv(void *ctx, struct net *below, void *buffer, size_t len)
     net->recv(net->recv_ctx, &net->net, buffer, len);
 }
 
+static void on_ended(void *ctx, uint64_t peer)
+{
+    struct local_net *net = ctx;
+
+    net->on_ended(net->recv_ctx, peer);
+}
+
 /* A look below costs a system call. It is put off while lanes have messages or
  * the owner is to be told of something, and while all messages come by lanes.
  */
@@ -63,6 +70,8 @@ static int local_poll(struct net *base)
     struct local_net *net = local_of(base);
     int nhandled = local_lanes_poll(net);
 
+    if (net->has_ended_peers)
+        nhandled += local_peers_tell(net);
     if (is_below_due(net, nhandled))
         nhandled += look_below(net);
     if (net->waiting != NULL)
@@ -254,7 +263,9 @@ static void init(struct local_net *net, const struct net_config *config)
     net->net.driver = &driver;
     net->clock = config->clock == NULL ? clock_real() : config->clock;
     net->recv = config->recv;
+    net->on_ended = config->ended;
     net->recv_ctx = config->recv_ctx;
+    net->descriptors = config->descriptors;
     net->is_server = net_is_server(config);
     net->lock_fd = net->wake_fd = -1;
     net_line_init(&net->ended);
@@ -293,6 +304,7 @@ int local_open(const struct net_driver *driver_below,
         return -ENOMEM;
     init(net, config);
     below.recv = on_recv;
+    below.ended = config->ended != NULL ? on_ended : NULL;
     below.recv_ctx = net;
     rc = driver_below->open(&below, &net->below);
     if (rc != 0) {

@@ -206,6 +206,7 @@ static bool take_lane(struct local_peer *peer, unsigned index)
     atomic_store(&lane->tail, 0);
     atomic_store(&lane->state, LOCAL_LANE_OPEN);
     atomic_fetch_add(&peer->table->nopened, 1);
+    fd_peers_add(1); /* its wake-up descriptor */
     peer->lane = lane;
     peer->lane_bytes = peer->table->rings[index];
     return true;
@@ -234,6 +235,7 @@ void local_lane_drop(struct local_peer *peer)
         return;
     unlock_lane(peer->lock_fd, (unsigned)(peer->lane - peer->table->lanes));
     close(peer->wake_fd);
+    fd_peers_add(-1);
     peer->wake_fd = -1;
     peer->lane = NULL;
 }

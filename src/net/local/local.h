@@ -61,6 +61,7 @@ struct local_peer {
     uint64_t next_check_ns;
     uint64_t rest_ns;        /* between looks for a table that is not there */
     uint64_t nbreaks;        /* tables whose owner has gone */
+    bool has_ended;          /* one has, and our owner is to be told */
     bool can_copy;           /* may we touch its memory? */
     bool is_wired;           /* the driver below has moved bytes for it */
     struct local_lane *lane; /* ours in its table, or NULL */
@@ -73,7 +74,10 @@ struct local_net {
     struct net *below;
     const struct clock *clock;
     net_recv_fn *recv;
+    net_ended_fn *on_ended;
     void *recv_ctx;
+    unsigned descriptors; /* as configured */
+    bool has_ended_peers;
     struct spin spin; /* of net_wait() */
     bool is_server;   /* listens at a service of its own */
 
@@ -142,6 +146,9 @@ int local_peers_retry(struct local_net *net);
 
 /** Detach peers that died. */
 void local_peers_let_go(struct local_net *net);
+
+/** Tell the owner of those. @return how many. */
+int local_peers_tell(struct local_net *net);
 
 /** Call back what has ended. @return how many. */
 int local_tell(struct local_net *net);

@@ -28,6 +28,7 @@
 #define LANE_NS (60 * NS_PER_SEC)
 #define CHECK_NS (10 * NS_PER_MS)
 #define REST_MAX_NS (150 * NS_PER_MS)
+#define CALLER_REST_NS (10 * NS_PER_SEC)
 #define BELOW 1 /* the driver below must do it */
 
 /* --- Ends --- */
@@ -148,19 +149,23 @@ void local_peers_free(struct local_net *net)
 /* --- Tables of peers --- */
 
 /* A look for a table that is not there costs more than one at a lock, and a
- * peer on another machine stays there: ever fewer are taken. */
+ * peer on another machine stays there: ever fewer are taken. A server has many
+ * peers, and finds a restarted one by inserting it anew. */
 static void look_for_table(struct local_net *net, struct local_peer *peer)
 {
     if (local_table_attach(net, peer))
         peer->rest_ns = 0;
+    else if (net->is_server && peer->rest_ns > 0 && peer->nbreaks == 0)
+        peer->rest_ns = CALLER_REST_NS;
     else if (peer->rest_ns < REST_MAX_NS)
         peer->rest_ns = 2 * peer->rest_ns + CHECK_NS;
     peer->next_check_ns += peer->rest_ns;
 }
 
 /* The peer is gone. */
-static void let_go(struct local_peer *peer)
+static void let_go(struct local_net *net, struct local_peer *peer)
 {
+    peer->has_ended = net->has_ended_peers = net->on_ended != NULL;
     peer->nbreaks += peer->table != NULL;
     local_table_detach(peer);
 }
@@ -182,7 +187,7 @@ struct local_peer *local_peer_look(struct local_net *net, uint64_t id)
     if (peer->table == NULL)
         look_for_table(net, peer);
     else if (local_table_is_stale(peer))
-        let_go(peer);
+        let_go(net, peer);
     return peer;
 }
 
@@ -191,13 +196,32 @@ void local_peers_let_go(struct local_net *net)
     for (size_t i = 0; i < net->npeers; i++)
         if (net->peers[i] != NULL && net->peers[i]->table != NULL &&
             local_table_is_stale(net->peers[i]))
-            let_go(net->peers[i]);
+            let_go(net, net->peers[i]);
+}
+
+int local_peers_tell(struct local_net *net)
+{
+    int ntold = 0;
+
+    net->has_ended_peers = false;
+    for (size_t i = 0; i < net->npeers; i++) {
+        struct local_peer *peer = net->peers[i];
+
+        if (peer == NULL || !peer->has_ended)
+            continue;
+        peer->has_ended = false;
+        if (peer->table == NULL)
+            net->on_ended(net->recv_ctx, i);
+        ntold++;
+    }
+    return ntold;
 }
 
 /* --- Operations --- */
 
 /* @return 0 or an error: it has ended; -EAGAIN: the lane is full; or BELOW. */
-static int do_here(struct local_peer *peer, const struct local_start *start)
+static int do_here(struct local_net *net, struct local_peer *peer,
+                   const struct local_start *start)
 {
     int rc;
 
@@ -214,7 +238,7 @@ static int do_here(struct local_peer *peer, const struct local_start *start)
         return BELOW;
     rc = local_move(peer->table, start);
     if (rc == -ERR_LINK)
-        let_go(peer);
+        let_go(net, peer);
     return rc == -EACCES ? BELOW : rc;
 }
 
@@ -246,7 +270,7 @@ int local_begin(struct local_net *net, uint64_t id, struct net_op *op,
     if (net->nops == LOCAL_OPS_MAX)
         return -EAGAIN;
     if (peer->line.first == NULL)
-        rc = do_here(peer, start);
+        rc = do_here(net, peer, start);
     if (rc == BELOW)
         return do_below(net, peer, op, start);
     *local_start_of(op) = *start;
@@ -272,7 +296,7 @@ static int retry(struct local_net *net, struct local_peer *peer)
 
     for (; (op = peer->line.first) != NULL; ngone++) {
         start = *local_start_of(op);
-        rc = do_here(peer, &start);
+        rc = do_here(net, peer, &start);
         if (rc == -EAGAIN)
             break;
         if (rc != BELOW) {

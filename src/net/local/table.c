@@ -38,6 +38,7 @@
 #define DIRECTORY "/dev/shm/"
 #define PATH_BYTES (2 * NET_NAME_MAX + 64)
 #define TRIES 3
+#define SWEEP_SHARE 16 /* tables that an open looks at, on average */
 #ifndef YAMA /* tests have another */
 #define YAMA "/proc/sys/kernel/yama/ptrace_scope"
 #endif
@@ -71,17 +72,18 @@ static bool is_same_file(int fd, const char *path)
 /*
  * Remove what other owners left when they were killed. A table without its
  * magic is skipped: its owner may be about to lock it.
+ * @return how many tables there are.
  */
-static void sweep(void)
+static int sweep(void)
 {
     DIR *directory = opendir(DIRECTORY);
     char stem[64], path[PATH_BYTES];
     struct dirent *entry;
     uint64_t magic;
-    int fd;
+    int fd, count = 0;
 
     if (directory == NULL)
-        return;
+        return 0;
     snprintf(stem, sizeof(stem), "capstan-%u-", (unsigned)getuid());
     while ((entry = readdir(directory)) != NULL) {
         if (strncmp(entry->d_name, stem, strlen(stem)) != 0 ||
@@ -96,9 +98,25 @@ static void sweep(void)
             ((magic ^ MAGIC) & MAGIC_ANY) == 0 &&
             flock(fd, LOCK_EX | LOCK_NB) == 0)
             remove_dead(path);
+        else
+            count++;
         close(fd);
     }
     closedir(directory);
+    return count;
+}
+
+/* Among thousands of tables, a process that opens many leaves most sweeps out.
+ */
+static void sweep_if_due(void)
+{
+    static atomic_int nskips;
+    int left = atomic_load(&nskips);
+
+    if (left > 0)
+        atomic_compare_exchange_strong(&nskips, &left, left - 1);
+    else
+        atomic_store(&nskips, sweep() / SWEEP_SHARE);
 }
 
 /* Create and lock, clearing away what a dead owner left. */
@@ -155,7 +173,7 @@ int local_table_create(struct local_net *net)
 
     if (!may_be_so_large(sizeof(*table)))
         return -EFBIG;
-    sweep();
+    sweep_if_due();
     path_of(net->address, net->address_len, path);
     rc = claim(path, &fd);
     if (rc != 0)
@@ -267,6 +285,8 @@ bool local_table_attach(struct local_net *net, struct local_peer *peer)
     char path[PATH_BYTES];
     int fd;
 
+    if (net->descriptors != 0 && fd_peers() >= net->descriptors / 2)
+        return false;
     path_of(peer->address, peer->address_len, path);
     fd = fd_keep(open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW));
     if (fd < 0)
@@ -277,6 +297,7 @@ bool local_table_attach(struct local_net *net, struct local_peer *peer)
         return false;
     }
     peer->lock_fd = fd;
+    fd_peers_add(1);
     errno = 0;
     peer->can_copy = can_reach(peer->table);
     if (!peer->can_copy)
@@ -297,6 +318,7 @@ void local_table_detach(struct local_peer *peer)
     local_lane_drop(peer);
     munmap(peer->table, sizeof(*peer->table));
     close(peer->lock_fd);
+    fd_peers_add(-1);
     peer->table = NULL;
     peer->lock_fd = -1;
 }

@@ -85,8 +85,11 @@ static void look(struct tcp_net *net, int for_us)
 static int tcp_poll(struct net *base)
 {
     struct tcp_net *net = tcp_of(base);
+    int nended = 0;
 
     if (net->done_head == net->done_tail) {
+        if (net->untold != NULL)
+            nended = tcp_peers_tell(net);
         if (net->is_deaf)
             tcp_accept_again(net);
         tcp_flush_due(net);
@@ -95,7 +98,7 @@ static int tcp_poll(struct net *base)
         if (net->waiting != NULL)
             tcp_peers_connect(net);
     }
-    return tell(net);
+    return nended + tell(net);
 }
 
 static bool tcp_sleep(struct net *base, int for_us)
@@ -103,13 +106,14 @@ static bool tcp_sleep(struct net *base, int for_us)
     struct tcp_net *net = tcp_of(base);
 
     tcp_flush_due(net);
-    if (net->done_head != net->done_tail ||
+    if (net->done_head != net->done_tail || net->untold != NULL ||
         (net->held != NULL && net->pool.nfree > 0))
         return true;
-    if (net->waiting != NULL && for_us > RETRY_US)
+    if ((net->waiting != NULL || net->is_deaf) && for_us > RETRY_US)
         for_us = RETRY_US;
     look(net, for_us);
-    return net->done_head != net->done_tail || net->waiting != NULL;
+    return net->done_head != net->done_tail || net->waiting != NULL ||
+           net->untold != NULL || net->is_deaf;
 }
 
 /* Its edges are shown once, so nobody reads the descriptor here. */
@@ -276,7 +280,9 @@ static void init(struct tcp_net *net, const struct net_config *config)
                                   .rma_max = SIZE_MAX};
     net->clock = config->clock == NULL ? clock_real() : config->clock;
     net->recv = config->recv;
+    net->ended = config->ended;
     net->recv_ctx = config->recv_ctx;
+    net->descriptors = config->descriptors;
     net->is_server = net_is_server(config);
     net->listen_fd = -1;
 }
@@ -291,6 +297,21 @@ static int make_room(struct tcp_net *net, const struct net_config *config)
     net->ndone_max = TCP_OPS_MAX + config->receives;
     net->done = mem_calloc(net->ndone_max, sizeof(*net->done));
     return net->done == NULL ? -ENOMEM : 0;
+}
+
+static void explain(const struct net_config *config, int rc)
+{
+    if (rc == -EMFILE)
+        net_explain(config, "too many open files: the limit is %u (ulimit -n)",
+                    fd_limit());
+    else if (rc == -EADDRINUSE && !net_is_server(config))
+        net_explain(config, "this host has no free port left (sysctl "
+                            "net.ipv4.ip_local_port_range)");
+    else
+        log_error("fabric: listen at %s:%s: %s",
+                  config->node == NULL ? "*" : config->node,
+                  config->service == NULL ? NET_ANY_PORT : config->service,
+                  err_text(rc));
 }
 
 static int tcp_open(const struct net_config *config, struct net **net_out)
@@ -311,10 +332,7 @@ static int tcp_open(const struct net_config *config, struct net **net_out)
     if (rc == 0)
         rc = tcp_address_prove(net);
     if (rc != 0) {
-        log_error("fabric: listen at %s:%s: %s",
-                  config->node == NULL ? "*" : config->node,
-                  config->service == NULL ? NET_ANY_PORT : config->service,
-                  err_text(rc));
+        explain(config, rc);
         tcp_close(&net->net);
         return rc;
     }

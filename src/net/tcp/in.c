@@ -22,6 +22,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -135,7 +136,8 @@ static void end_hello(struct tcp_net *net, struct tcp_link *link)
     if (!tcp_address_is_valid(net, &link->name.address, (size_t)link->head.len))
         return;
     link->name.len = (socklen_t)link->head.len;
-    tcp_link_known(net, link);
+    if (!tcp_link_known(net, link))
+        link->name.len = 0;
 }
 
 static void end_message(struct tcp_net *net, struct tcp_link *link)
@@ -433,10 +435,11 @@ void tcp_take(struct tcp_net *net, struct tcp_link *link)
 static void take_list(struct tcp_net *net, struct tcp_link **list)
 {
     struct tcp_link *link;
-    unsigned n;
+    unsigned n = UINT_MAX; /* a link is held again only for want of a buffer */
     int rc;
 
-    DL_COUNT2(*list, link, n, next_held);
+    if (list == &net->offered)
+        DL_COUNT2(*list, link, n, next_held);
     for (; n > 0 && *list != NULL; n--) {
         if (list == &net->held && net->pool.nfree == 0)
             return;

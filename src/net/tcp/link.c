@@ -34,7 +34,8 @@
 #include <unistd.h>
 #include <utlist.h>
 
-#define BACKLOG 1024
+#define BACKLOG 65535             /* or net.core.somaxconn, if that is less */
+#define FULL_NS (10 * NS_PER_MS)  /* while all descriptors for peers are used */
 #define DEAF_NS (100 * NS_PER_MS) /* after an accept that failed */
 #define FAR_US 2000               /* round trip */
 
@@ -154,6 +155,7 @@ static struct tcp_link *link_new(struct tcp_net *net, int fd, uint32_t events)
         close(fd);
         return NULL;
     }
+    fd_peers_add(1);
     link->fd = fd;
     link->events = events;
     tcp_line_init(&link->out);
@@ -179,8 +181,10 @@ void tcp_call(struct tcp_net *net, struct tcp_peer *peer)
 
     fd = fd_keep(socket(name->address.any.sa_family,
                         SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    if (fd < 0)
+    if (fd < 0) {
+        peer->cause = -errno;
         return;
+    }
     if (net->pacing[0] != '\0')
         unpace(fd);
     if (connect(fd, &name->address.any, name->len) != 0 &&
@@ -193,6 +197,7 @@ void tcp_call(struct tcp_net *net, struct tcp_peer *peer)
     if (link == NULL)
         return;
     link->name = *name;
+    tcp_peer_adopt(net, link);
     peer->link = link;
     if (!tcp_out_add(net, link, &hello, 0, 0))
         tcp_link_fail(net, link, ENOMEM);
@@ -208,13 +213,33 @@ static void set_deaf(struct tcp_net *net, bool is_deaf)
     epoll_ctl(net->epoll_fd, EPOLL_CTL_MOD, net->listen_fd, &event);
 }
 
+static void pause_accepting(struct tcp_net *net, uint64_t for_ns)
+{
+    set_deaf(net, true);
+    net->deaf_until_ns = clock_now(net->clock) + for_ns;
+}
+
+/* The margin lets callers in who are then told that there is no room. */
+static bool is_full(const struct tcp_net *net)
+{
+    return net->is_server && net->descriptors != 0 &&
+           fd_peers() > net->descriptors + net->descriptors / 16;
+}
+
 void tcp_accept(struct tcp_net *net)
 {
     struct tcp_link *link;
     int fd;
 
-    while ((fd = fd_keep(accept4(net->listen_fd, NULL, NULL,
-                                 SOCK_NONBLOCK | SOCK_CLOEXEC))) >= 0) {
+    for (;;) {
+        if (is_full(net)) {
+            pause_accepting(net, FULL_NS);
+            return;
+        }
+        fd = fd_keep(
+            accept4(net->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC));
+        if (fd < 0)
+            break;
         if (!is_allowed(net, fd)) {
             close(fd);
             continue;
@@ -227,8 +252,7 @@ void tcp_accept(struct tcp_net *net)
     }
     if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED) {
         log_warn("fabric: accept a connection: %m");
-        set_deaf(net, true);
-        net->deaf_until_ns = clock_now(net->clock) + DEAF_NS;
+        pause_accepting(net, DEAF_NS);
     }
 }
 
@@ -295,21 +319,23 @@ static bool takes_place(const struct tcp_link *link, const struct tcp_link *old)
            (old->is_accepted && link->is_accepted);
 }
 
-void tcp_link_known(struct tcp_net *net, struct tcp_link *link)
+bool tcp_link_known(struct tcp_net *net, struct tcp_link *link)
 {
-    for (size_t i = 0; i < net->npeers; i++) {
-        struct tcp_peer *peer = net->peers[i];
+    struct tcp_peer *peer;
 
-        if (peer == NULL || !tcp_name_is(&peer->name, &link->name) ||
-            !takes_place(link, peer->link))
-            continue;
-        if (peer->link != NULL && peer->link->is_up) {
-            peer->nlosses += peer->link->has_written;
-            peer->nbreaks++;
-            shutdown(peer->link->fd, SHUT_RDWR); /* the next look ends it */
-        }
-        peer->link = link;
+    if (!tcp_peer_adopt(net, link))
+        return false;
+    peer = link->peer;
+    peer->has_called = true;
+    if (peer->nrefs == 0 || !takes_place(link, peer->link))
+        return true;
+    if (peer->link != NULL && peer->link->is_up) {
+        peer->nlosses += peer->link->has_written;
+        peer->nbreaks++;
+        shutdown(peer->link->fd, SHUT_RDWR); /* the next look ends it */
     }
+    peer->link = link;
+    return true;
 }
 
 /* --- The end --- */
@@ -344,24 +370,22 @@ static void leave_lists(struct tcp_net *net, struct tcp_link *link)
         DL_DELETE2(*tcp_held_list(net, link), link, prev_held, next_held);
 }
 
-/* Its peers send by another link that is there, if any. */
-static void leave_peers(struct tcp_net *net, const struct tcp_link *link,
-                        bool has_lost, int error)
+static void leave_peer(struct tcp_net *net, struct tcp_link *link,
+                       bool has_lost, int error)
 {
-    for (size_t i = 0; i < net->npeers; i++) {
-        struct tcp_peer *peer = net->peers[i];
+    struct tcp_peer *peer = link->peer;
 
-        if (peer == NULL || peer->link != link)
-            continue;
-        peer->link = NULL;
+    if (peer == NULL)
+        return;
+    if (peer->link == link) {
         if (!link->is_up)
             peer->cause = -error;
         peer->nlosses += link->has_written;
         peer->nbreaks += link->is_up;
         if (has_lost)
             peer->untold = net->done_tail;
-        tcp_peer_find_link(net, peer);
     }
+    tcp_peer_disown(net, link);
 }
 
 void tcp_link_fail(struct tcp_net *net, struct tcp_link *link, int error)
@@ -379,10 +403,11 @@ void tcp_link_fail(struct tcp_net *net, struct tcp_link *link, int error)
     has_lost = end_line(net, &link->reads);
     has_lost |= end_line(net, &link->offer.reads);
     has_lost |= end_line(net, &link->out);
-    leave_peers(net, link, has_lost, error);
+    leave_peer(net, link, has_lost, error);
     /* A child may have it open, too: epoll would go on about it. */
     epoll_ctl(net->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
     close(link->fd);
+    fd_peers_add(-1);
     free(link->rest);
     free(link);
 }

@@ -10,7 +10,8 @@
  * Possible failure modes are:
  *  - nobody listens, or the host is silent: connecting is repeated for
  *    LINK_NS, then the line ends: messages with the cause, the rest with
- *    ERR_LINK. The next operation connects anew;
+ *    ERR_LINK. The next operation connects anew. A server does not wait for a
+ *    caller that listens no more, nor anybody for a descriptor;
  *  - a connection breaks: an operation that was started before the owner was
  *    told of others that died with it dies too. A reply must not go by the
  *    next connection when the RMA writes that it tells of were lost with this
@@ -34,36 +35,54 @@
 
 /* --- Adding and removing --- */
 
-/* *hole_out: a free place, or net->npeers. */
-static struct tcp_peer *find(const struct tcp_net *net,
-                             const struct tcp_name *name, size_t *id_out)
+static struct tcp_peer *find_or_make(struct tcp_net *net,
+                                     const struct tcp_name *name)
 {
-    size_t hole = net->npeers;
+    struct tcp_peer *peer;
 
-    for (size_t i = 0; i < net->npeers; i++) {
-        if (net->peers[i] == NULL)
-            hole = i;
-        else if (tcp_name_is(&net->peers[i]->name, name)) {
-            *id_out = i;
-            return net->peers[i];
-        }
-    }
-    *id_out = hole;
-    return NULL;
+    HASH_FIND(hh, net->by_name, &name->address, name->len, peer);
+    if (peer != NULL)
+        return peer;
+    peer = mem_calloc(1, sizeof(*peer));
+    if (peer == NULL)
+        return NULL;
+    peer->name = *name;
+    tcp_line_init(&peer->line);
+    HASH_ADD_KEYPTR(hh, net->by_name, &peer->name.address, name->len, peer);
+    return peer;
 }
 
-static bool grow(struct tcp_net *net)
+static void free_if_unused(struct tcp_net *net, struct tcp_peer *peer)
 {
-    struct tcp_peer **peers;
+    if (peer->nrefs > 0 || peer->links != NULL)
+        return;
+    HASH_DEL(net->by_name, peer);
+    free(peer);
+}
 
-    if (net->npeers == PEERS_MAX)
+/* Have a free id, and room to give every id back. */
+static bool reserve_id(struct tcp_net *net)
+{
+    size_t n = net->npeers + 1;
+
+    if (net->nfree_ids > 0)
+        return true;
+    if (n > PEERS_MAX ||
+        mem_reserve(&net->peers, &net->peers_room, n, sizeof(void *)) != 0 ||
+        mem_reserve(&net->free_ids, &net->free_ids_room, n, sizeof(n)) != 0)
         return false;
-    peers = mem_grow(net->peers, net->npeers + 1, sizeof(struct tcp_peer *));
-    if (peers == NULL)
-        return false;
-    net->peers = peers;
-    net->peers[net->npeers++] = NULL;
+    net->peers[net->npeers] = NULL;
+    net->free_ids[net->nfree_ids++] = net->npeers++;
     return true;
+}
+
+static void choose_link(struct tcp_peer *peer)
+{
+    struct tcp_link *link = peer->links;
+
+    while (link != NULL && !link->is_up)
+        link = link->next_of_peer;
+    peer->link = link;
 }
 
 int tcp_peer_insert(struct net *base, const void *bytes, size_t len,
@@ -72,34 +91,63 @@ int tcp_peer_insert(struct net *base, const void *bytes, size_t len,
     struct tcp_net *net = tcp_of(base);
     struct tcp_name name = {.len = (socklen_t)len};
     struct tcp_peer *peer;
-    size_t id;
 
     if (!tcp_address_is_valid(net, bytes, len))
         return -EINVAL;
     memcpy(&name.address, bytes, len);
-    peer = find(net, &name, &id);
-    if (peer == NULL) {
-        if (id == net->npeers && !grow(net))
-            return -ENOMEM;
-        peer = mem_calloc(1, sizeof(*peer));
-        if (peer == NULL)
-            return -ENOMEM;
-        peer->name = name;
-        tcp_line_init(&peer->line);
-        tcp_peer_find_link(net, peer);
-        net->peers[id] = peer;
+    peer = reserve_id(net) ? find_or_make(net, &name) : NULL;
+    if (peer == NULL)
+        return -ENOMEM;
+    if (peer->nrefs++ == 0) {
+        peer->id = net->free_ids[--net->nfree_ids];
+        net->peers[peer->id] = peer;
+        choose_link(peer);
     }
-    peer->nrefs++;
-    *peer_out = id;
+    *peer_out = peer->id;
     return 0;
 }
 
-void tcp_peer_find_link(struct tcp_net *net, struct tcp_peer *peer)
+bool tcp_peer_adopt(struct tcp_net *net, struct tcp_link *link)
 {
-    for (struct tcp_link *link = net->links; link != NULL; link = link->next)
-        if (peer->link == NULL && link->is_up &&
-            tcp_name_is(&link->name, &peer->name))
-            peer->link = link;
+    link->peer = find_or_make(net, &link->name);
+    if (link->peer != NULL)
+        LL_PREPEND2(link->peer->links, link, next_of_peer);
+    return link->peer != NULL;
+}
+
+void tcp_peer_disown(struct tcp_net *net, struct tcp_link *link)
+{
+    struct tcp_peer *peer = link->peer;
+
+    LL_DELETE2(peer->links, link, next_of_peer);
+    if (peer->link == link && peer->nrefs > 0) {
+        choose_link(peer);
+        if (link->is_up && net->ended != NULL && peer->prev_ended == NULL)
+            DL_APPEND2(net->untold, peer, prev_ended, next_ended);
+    } else if (peer->link == link) {
+        peer->link = NULL;
+    }
+    free_if_unused(net, peer);
+}
+
+static void untell(struct tcp_net *net, struct tcp_peer *peer)
+{
+    if (peer->prev_ended != NULL)
+        DL_DELETE2(net->untold, peer, prev_ended, next_ended);
+    peer->prev_ended = NULL;
+}
+
+int tcp_peers_tell(struct tcp_net *net)
+{
+    struct tcp_peer *peer;
+    int ntold = 0;
+
+    for (; (peer = net->untold) != NULL; ntold++) {
+        untell(net, peer);
+        if (peer->link == NULL || !peer->link->is_up)
+            net->ended(net->recv_ctx, peer->id);
+    }
+    return ntold;
 }
 
 /* End all that waits in line. @param rc  why, for those who sent messages. */
@@ -127,14 +175,19 @@ void tcp_peer_remove(struct net *base, uint64_t id)
     if (--peer->nrefs > 0)
         return;
     net->peers[id] = NULL;
+    net->free_ids[net->nfree_ids++] = id;
+    untell(net, peer);
     give_up(net, peer, -ERR_LINK);
     if (peer->link != NULL)
         tcp_link_fail(net, peer->link, ECANCELED);
-    free(peer);
+    else
+        free_if_unused(net, peer);
 }
 
+/* The links have ended. */
 void tcp_peers_free(struct tcp_net *net)
 {
+    HASH_CLEAR(hh, net->by_name);
     for (size_t i = 0; i < net->npeers; i++) {
         if (net->peers[i] == NULL)
             continue;
@@ -142,6 +195,7 @@ void tcp_peers_free(struct tcp_net *net)
         free(net->peers[i]);
     }
     free(net->peers);
+    free(net->free_ids);
 }
 
 /* --- Operations --- */
@@ -206,6 +260,14 @@ static void send_line(struct tcp_net *net, struct tcp_peer *peer)
     tcp_out_go(net, peer->link, false);
 }
 
+/* Replies to a job that was killed must not hold up those to others. */
+static bool is_hopeless(const struct tcp_net *net, const struct tcp_peer *peer)
+{
+    return peer->link == NULL &&
+           (peer->cause == -EMFILE || (peer->cause == -ECONNREFUSED &&
+                                       net->is_server && peer->has_called));
+}
+
 void tcp_peers_connect(struct tcp_net *net)
 {
     uint64_t now_ns = clock_now(net->clock);
@@ -215,6 +277,8 @@ void tcp_peers_connect(struct tcp_net *net)
     {
         if (peer->link != NULL && peer->link->is_up) {
             send_line(net, peer);
+        } else if (is_hopeless(net, peer)) {
+            give_up(net, peer, peer->cause);
         } else if (now_ns >= peer->give_up_ns) {
             log_info("fabric: a peer does not accept connections");
             give_up(net, peer, peer->cause != 0 ? peer->cause : -ETIMEDOUT);

@@ -109,10 +109,17 @@ struct tcp_offer {
     struct tcp_line reads; /* that take them, in order */
 };
 
+/* What is known of one name. Without references it has no id, and lives as long
+ * as there are links of that name. */
 struct tcp_peer {
     unsigned nrefs;
+    size_t id;
     struct tcp_name name;
-    struct tcp_link *link; /* by which we send to it, or NULL */
+    UT_hash_handle hh;      /* by name */
+    struct tcp_link *links; /* all of that name, the newest first */
+    struct tcp_link *link;  /* by which we send to it, or NULL */
+    bool has_called;        /* us: it listens for as long as it lives */
+    struct tcp_peer *prev_ended, *next_ended; /* until the owner is told */
     uint64_t nlosses;      /* links that may have taken RMA writes with them */
     uint64_t nbreaks;      /* all that were up and broke */
     size_t untold; /* done_tail behind operations that died with a link */
@@ -126,6 +133,8 @@ struct tcp_peer {
 struct tcp_link {
     struct tcp_link *next, **pprev;
     struct tcp_link *next_due, *prev_held, *next_held;
+    struct tcp_peer *peer; /* of its name; NULL: not yet known */
+    struct tcp_link *next_of_peer;
     int fd;
     uint32_t events;      /* that epoll shows */
     bool is_up;           /* connected */
@@ -169,7 +178,9 @@ struct tcp_net {
     struct net_caps caps;
     const struct clock *clock;
     net_recv_fn *recv;
+    net_ended_fn *ended;
     void *recv_ctx;
+    unsigned descriptors; /* as configured */
     struct spin spin; /* of net_wait() */
 
     struct tcp_name name;    /* told to peers that we looked up */
@@ -184,7 +195,11 @@ struct tcp_net {
     struct tcp_link *links, *due;
     struct tcp_link *held, *offered; /* is_held: by what waits */
     struct tcp_peer **peers;         /* by id; NULL where free */
-    size_t npeers;
+    size_t npeers, peers_room;
+    size_t *free_ids;
+    size_t nfree_ids, free_ids_room;
+    struct tcp_peer *by_name;
+    struct tcp_peer *untold;  /* peers whose connection has ended */
     struct tcp_peer *waiting; /* peers with operations in line */
     struct net_mr *mrs;       /* by key */
     struct net_keys keys;
@@ -253,8 +268,14 @@ int tcp_start(struct tcp_net *net, uint64_t id, const struct tcp_out *what,
 /** Connect to peers with operations in line, send those, or give them up. */
 void tcp_peers_connect(struct tcp_net *net);
 
-/** Give a peer without a link one that is there, if any. */
-void tcp_peer_find_link(struct tcp_net *net, struct tcp_peer *peer);
+/** Enter a link under its name. @return false: no memory. */
+bool tcp_peer_adopt(struct tcp_net *net, struct tcp_link *link);
+
+/** The link ends. Its peer sends by another one that is there, if any. */
+void tcp_peer_disown(struct tcp_net *net, struct tcp_link *link);
+
+/** Tell the owner of peers whose connection has ended. @return how many. */
+int tcp_peers_tell(struct tcp_net *net);
 
 /* --- link.c --- */
 
@@ -278,8 +299,9 @@ void tcp_link_event(struct tcp_net *net, struct tcp_link *link,
 void tcp_link_watch(struct tcp_net *net, struct tcp_link *link,
                     uint32_t events);
 
-/** The other side has said its name: peers of that name use the link. */
-void tcp_link_known(struct tcp_net *net, struct tcp_link *link);
+/** The other side has said its name: the peer of that name uses the link.
+ *  @return false: no memory. */
+bool tcp_link_known(struct tcp_net *net, struct tcp_link *link);
 
 /** Close the link; all its operations end with ERR_LINK. */
 void tcp_link_fail(struct tcp_net *net, struct tcp_link *link, int error);
