@@ -139,11 +139,12 @@ static void set_no_resume(rocksdb_options_t *options)
     assert(error == NULL);
 }
 
-static void set_table_options(rocksdb_options_t *options)
+static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
 {
     rocksdb_block_based_table_options_t *table =
         rocksdb_block_based_options_create();
-    rocksdb_cache_t *cache = rocksdb_cache_create_lru(CACHE_BYTES);
+    rocksdb_cache_t *cache =
+        rocksdb_cache_create_lru(cache_bytes != 0 ? cache_bytes : CACHE_BYTES);
 
     rocksdb_block_based_options_set_block_cache(table, cache);
     rocksdb_block_based_options_set_filter_policy(
@@ -153,7 +154,7 @@ static void set_table_options(rocksdb_options_t *options)
     rocksdb_cache_destroy(cache); /* the options hold it */
 }
 
-static rocksdb_options_t *make_options(void)
+static rocksdb_options_t *make_options(size_t cache_bytes)
 {
     rocksdb_options_t *options = rocksdb_options_create();
 
@@ -167,7 +168,7 @@ static rocksdb_options_t *make_options(void)
     rocksdb_options_set_keep_log_file_num(options, 1);
     rocksdb_options_set_stats_dump_period_sec(options, 0);
     rocksdb_options_set_stats_persist_period_sec(options, 0);
-    set_table_options(options);
+    set_table_options(options, cache_bytes);
     set_no_resume(options);
     return options;
 }
@@ -275,7 +276,7 @@ static int rocks_open(const struct kv_config *config, struct kv **kv_out)
     }
     rocks->kv.driver = &kv_rocksdb;
     rocks->lock_fd = -1;
-    rocks->options = make_options();
+    rocks->options = make_options(config->cache_bytes);
     rocks->reads = rocksdb_readoptions_create();
     rocks->hurried_reads = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(rocks->hurried_reads, MEMORY_TIER);

@@ -131,6 +131,7 @@ struct obj_stats {
 struct obj_config {
     const char *directory; /* obj_files: an existing directory */
     unsigned queue_depth;  /* operations at the device at once */
+    unsigned open_max;     /* obj_files: kept open while unused; 0: 4096 */
     bool is_direct; /* obj_files: past the page cache, what is aligned */
     void *pool;            /* obj_files: memory to register, or NULL */
     size_t pool_size;

@@ -5,6 +5,8 @@
  */
 #include "tests/store/obj_files_kit.h"
 
+#include <sys/resource.h>
+
 static unsigned open_descriptors(void)
 {
     DIR *dir = opendir("/proc/self/fd");

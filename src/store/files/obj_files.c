@@ -42,6 +42,7 @@
  */
 #include "store/obj.h"
 
+#include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "store/files/verbs.h"
@@ -53,7 +54,6 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -63,7 +63,7 @@
 #define DEPTH_MAX 4096
 #define CLOSE_POLL_MS 100 /* the queue may have taken nothing */
 #define QUIET_MIN 16
-#define QUIET_MAX 4096
+#define QUIET_DEFAULT 4096
 
 /* A tag is an operation, or a file with the low bit set: its open. */
 #define TAG_OPEN 1u
@@ -223,16 +223,13 @@ static void on_end(void *ctx, uint64_t tag, int result)
  */
 
 /* All stores together may keep a quarter of those that the process may have. */
-static unsigned quiet_max(unsigned stores)
+static unsigned quiet_max(unsigned stores, unsigned most)
 {
-    struct rlimit limit;
-    rlim_t n = 0;
+    unsigned n = fd_limit() / 4 / stores;
 
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
-        n = limit.rlim_cur / 4 / stores;
     if (n < QUIET_MIN)
         n = QUIET_MIN;
-    return n > QUIET_MAX ? QUIET_MAX : (unsigned)n;
+    return n > most ? most : n;
 }
 
 /* Others were opened or closed. */
@@ -243,7 +240,7 @@ static void share_descriptors(struct files_store *store)
     if (n == store->sharers)
         return;
     store->sharers = n;
-    file_table_limit(&store->table, quiet_max(n));
+    file_table_limit(&store->table, quiet_max(n, store->table.quiet_room));
 }
 
 /*
@@ -464,7 +461,9 @@ static int files_open(const struct obj_config *config,
         goto err_store;
     }
     store->is_memory = is_in_memory(store->dir_fd);
-    rc = file_table_init(&store->table, store->depth, quiet_max(1));
+    rc = file_table_init(
+        &store->table, store->depth,
+        quiet_max(1, config->open_max != 0 ? config->open_max : QUIET_DEFAULT));
     if (rc != 0)
         goto err_directory;
     rc = open_device(store, config);

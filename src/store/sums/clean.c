@@ -355,7 +355,7 @@ bool objects_make_room(struct sums_store *store)
 bool objects_may_dirty(struct sums_store *store,
                        const struct sum_object *written)
 {
-    unsigned max = store->config.objects_max;
+    unsigned max = sums_working_set(store->config.objects_max);
     struct sum_object *object = store->dirty, *next;
     struct sum_object *candidate = NULL;
     unsigned most = scan_max(store);
@@ -416,7 +416,7 @@ static void flush_poll(struct sums_store *store)
 {
     struct sum_object *object;
 
-    while (!store->is_cleaning && store->flush_at < store->config.objects_max) {
+    while (!store->is_cleaning && store->flush_at < store->nobjects_made) {
         object = &store->objects_all[store->flush_at++];
         if (object->is_used && object->task == NULL &&
             (has_news(object) || has_unwritten_units(object)))

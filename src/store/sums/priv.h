@@ -208,6 +208,7 @@ struct sums_store {
     struct sum_op *starved; /* operations that wait for a unit */
     struct sum_op *barred;  /* and those to be allowed one more that is dirty */
 
+    unsigned nunits_made, nobjects_made; /* of all: the rest is untouched */
     struct sum_object *objects_all, *objects_free, *objects_used;
     struct sum_object **object_buckets;
     size_t object_mask;
@@ -360,5 +361,12 @@ void units_write_ahead(struct sums_store *store);
 /** Go on with who waits for a unit that is there now, and let none wait for one
  *  that cannot be had. */
 void units_settle(struct sums_store *store);
+
+/** How many of so many units or objects set the bounds for dirty ones. More
+ *  memory keeps more, but leaves no more to write at a stop. */
+static inline unsigned sums_working_set(unsigned count)
+{
+    return count < 8192 ? count : 8192;
+}
 
 #endif

@@ -158,6 +158,11 @@ static struct sum_object *object_get(struct sums_store *store, uint64_t ino)
         DL_APPEND(store->objects_used, object);
         return object;
     }
+    if (store->objects_free == NULL &&
+        store->nobjects_made < store->config.objects_max) {
+        object = &store->objects_all[store->nobjects_made++];
+        DL_APPEND(store->objects_free, object);
+    }
     if (store->objects_free == NULL && !objects_make_room(store))
         return NULL;
     object = store->objects_free;
@@ -190,11 +195,13 @@ void object_drop(struct sums_store *store, struct sum_object *object)
 void object_set_lost(struct sums_store *store, struct sum_object *object,
                      bool is_lost)
 {
+    unsigned most = sums_working_set(store->config.objects_max) / LOST_PART;
+
     if (is_lost == object->is_lost)
         return;
     object->is_lost = is_lost;
     store->nlost += is_lost ? 1 : -1u;
-    if (store->nlost <= store->config.objects_max / LOST_PART || store->is_lost)
+    if (store->nlost <= most || store->is_lost)
         return;
     store->is_lost = true;
     log_error("syncs of more than %u objects failed: no sync succeeds until "
@@ -726,8 +733,6 @@ static int make_objects(struct sums_store *store)
         mem_calloc(nbuckets, sizeof(*store->object_buckets));
     if (store->objects_all == NULL || store->object_buckets == NULL)
         return -ENOMEM;
-    for (unsigned i = 0; i < n; i++)
-        DL_APPEND(store->objects_free, &store->objects_all[i]);
     return 0;
 }
 

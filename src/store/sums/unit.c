@@ -38,6 +38,21 @@
 #define AHEAD_MAX 32u /* written early at one turn */
 #define RUNS_MAX 8u   /* of one unit */
 
+/* Keep one free, as long as there are more: memory is touched as it is needed.
+ */
+static void make_unit(struct sums_store *store)
+{
+    size_t i = store->nunits_made;
+
+    if (store->units_free != NULL || i == store->config.units_max)
+        return;
+    store->nunits_made++;
+    store->units_all[i].store = store;
+    store->units_all[i].sums = store->sums_all + i * SUMS_UNIT_BLOCKS;
+    store->units_all[i].filled = store->filled_all + i * SUMS_UNIT_BLOCKS;
+    DL_APPEND(store->units_free, &store->units_all[i]);
+}
+
 int units_init(struct sums_store *store)
 {
     unsigned n = store->config.units_max;
@@ -54,14 +69,7 @@ int units_init(struct sums_store *store)
     if (store->units_all == NULL || store->unit_buckets == NULL ||
         store->sums_all == NULL || store->filled_all == NULL)
         return -ENOMEM;
-    for (unsigned i = 0; i < n; i++) {
-        store->units_all[i].store = store;
-        store->units_all[i].sums =
-            store->sums_all + (size_t)i * SUMS_UNIT_BLOCKS;
-        store->units_all[i].filled =
-            store->filled_all + (size_t)i * SUMS_UNIT_BLOCKS;
-        DL_APPEND(store->units_free, &store->units_all[i]);
-    }
+    make_unit(store);
     return 0;
 }
 
@@ -191,6 +199,7 @@ static struct sum_unit *take_unit(struct sums_store *store)
     if (unit == NULL)
         return take_oldest(store);
     DL_DELETE(store->units_free, unit);
+    make_unit(store);
     return unit;
 }
 
@@ -335,7 +344,7 @@ static struct sum_unit *make(struct sums_store *store,
 
 static bool has_dirty_left(const struct sums_store *store)
 {
-    unsigned max = store->config.units_max;
+    unsigned max = sums_working_set(store->config.units_max);
 
     return store->nunits_dirty + store->nunits_writing < max - max / 4;
 }
@@ -560,6 +569,6 @@ void units_drop(struct sums_store *store, struct sum_object *object,
 
 void units_write_ahead(struct sums_store *store)
 {
-    if (store->nunits_dirty > store->config.units_max / 2)
+    if (store->nunits_dirty > sums_working_set(store->config.units_max) / 2)
         send_off(store, AHEAD_MAX);
 }
