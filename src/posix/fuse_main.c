@@ -18,6 +18,7 @@
 #include "posix/fuse_open.h"
 #include "posix/fuse_point.h"
 
+#include "base/fd.h"
 #include "base/mountinfo.h"
 
 #include <errno.h>
@@ -358,5 +359,6 @@ int main(int argc, char **argv)
     if (wish.is_umount)
         return point_unmount(argv[optind], WAIT_SEC) == 0 ? EXIT_SUCCESS
                                                           : EXIT_FAILURE;
+    fd_raise_limit();
     return do_mount(&wish, argv, optind);
 }

@@ -6,6 +6,7 @@
 #include "tools/tool.h"
 
 #include "base/env.h"
+#include "base/fd.h"
 #include "base/own_cluster.h"
 
 #include <capstan/tier.h>
@@ -87,6 +88,7 @@ int tool_session_open(const struct tool_place *place,
     if (named_file(place, path))
         options.cluster_file = path;
     options.timeout_ms = (uint32_t)place->timeout_sec * 1000;
+    fd_raise_limit();
     if (capstan_session_open(&options, session_out) != 0) {
         fprintf(stderr, "capstan: %s\n", capstan_open_error());
         return TOOL_FAILED;

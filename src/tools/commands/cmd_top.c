@@ -21,7 +21,6 @@
 #include "tools/status/look.h"
 
 #define TIMEOUT_SEC_DEFAULT 2
-#define TARGETS_MAX 256
 
 /* The text of the bucket that holds this share of the requests: the end of the
  * name of its counter, "reads_within_64us". */
@@ -99,8 +98,6 @@ static int watch(struct capstan_session *session, uint64_t interval_sec,
     struct capstan_answer *before, *after, *next;
     int rc;
 
-    if (count > TARGETS_MAX)
-        count = TARGETS_MAX;
     before = look_create(session, count);
     after = look_create(session, count);
     rc = before != NULL && after != NULL
