@@ -49,6 +49,7 @@
     X(SAMPLE, TEXT, 0, 0) /* set for commands that judge samples */            \
     X(SEED, TEXT, 0, 0) /* tests' */                                           \
     X(SERVER, TEXT, 0, 0)                                                      \
+    X(SERVER_MEMORY, TEXT, 0, 0)                                               \
     X(TIMEOUT_MS, NUMBER, 1, UINT32_MAX)                                       \
     X(TRACE, TEXT, 0, 0)                                                       \
     X(BASE, SITE, 0, 0)                                                        \

@@ -11,6 +11,7 @@
 #include "client/cli.h"
 
 #include "base/env.h"
+#include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "client/files/file.h"
@@ -60,6 +61,12 @@ static unsigned list_nodes(const struct cluster *cluster,
     return count;
 }
 
+/* The other half is the program's. */
+static unsigned descriptors_for(const struct cli_config *config)
+{
+    return config->fabric == NULL ? fd_limit() / 2 : 0;
+}
+
 static int open_net(struct capstan_session *session,
                     const struct cli_config *config)
 {
@@ -72,6 +79,7 @@ static int open_net(struct capstan_session *session,
         .receives = CLI_RECEIVES,
         .recv = rpc_receive,
         .recv_ctx = &session->rpc,
+        .descriptors = descriptors_for(config),
         .clock = config->clock,
         .fabric = config->fabric,
         .no_shortcut = env_is_set(ENV_NO_SHORTCUT),
@@ -117,6 +125,7 @@ static int open_rpc(struct capstan_session *session,
         .auth = config->auth,
         .follow = cli_follow,
         .follow_ctx = session,
+        .descriptors = descriptors_for(config),
     };
 
     if (config->secret != NULL) {
@@ -293,6 +302,7 @@ void capstan_session_close(struct capstan_session **session_p)
     cli_readahead_free(session);
     cli_holds_abandon(session, cli_is_ours(session));
     if (cli_is_ours(session)) {
+        rpc_leave(session->rpc);
         rpc_destroy(&session->rpc);
         net_close(session->net);
     }

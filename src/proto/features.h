@@ -16,7 +16,8 @@
 /* X(number, name): numbers are 1 to 63, and are never used again. */
 #define PROTO_FEATURES(X)                                                      \
     X(1, release) /* answers RELEASE */                                        \
-    X(2, level_1) /* knows the formats of that level: wide directories */
+    X(2, level_1) /* knows the formats of that level: wide directories */    \
+    X(8, goodbye) /* knows GOODBYE, in both directions */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

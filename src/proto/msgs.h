@@ -86,7 +86,8 @@
     X(103, usage, 0)                                                           \
     X(110, release, PROTO_FREE | PROTO_NEEDS(release))                         \
     X(111, raise_level, PROTO_NEEDS(level_1))                                  \
-    X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))
+    X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))                      \
+    X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -103,6 +104,8 @@
     BYTES(more, PROTO_JOIN_MORE_MAX) /* of later versions: u16 kind, u16       \
                                         length, bytes; unknown kinds are       \
                                         passed over */
+/* Last in a session; not answered. */
+#define PROTO_REQ_goodbye(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 /* Between targets: is what this one keeps older than its list of targets? */
 #define PROTO_REQ_origin(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REQ_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
@@ -430,6 +433,8 @@
 #define PROTO_REP_join(U8, U16, U32, U64, INODE, BYTES)                        \
     BYTES(more, PROTO_JOIN_MORE_MAX) /* as in the request */
 #define PROTO_REP_origin(U8, U16, U32, U64, INODE, BYTES) U8(is_older)
+/* Unasked: the server has ended the session. */
+#define PROTO_REP_goodbye(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_ping(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_stats(U8, U16, U32, U64, INODE, BYTES)                       \
     BYTES(counters, PROTO_COUNTERS_MAX * 8)

@@ -19,7 +19,7 @@
 #include <uthash.h>
 
 #define RPC_SMALL_SIZE 2304u /* room for all but long lists and pages */
-#define RPC_SMALL_COUNT 1024u
+#define RPC_SMALL_COUNT 1024u /* or four for each request served at once */
 #define RPC_LARGE_COUNT 32u
 #define RPC_LARGE_COUNT_SERVER 128u /* sums ride in replies of large reads */
 #define RPC_HELD_MAX 256u           /* answers; more are asked for again */
@@ -43,9 +43,8 @@
 #define RPC_SCOUTS_FROM 4u /* targets: so few are asked one after the other */
 #define RPC_BUSY_NS (10 * NS_PER_MS)
 #define RPC_BUSY_MAX_NS (500 * NS_PER_MS)
-#define RPC_IDLE_NS (600 * NS_PER_SEC) /* an idle session may be forgotten */
-#define RPC_STRANGER_NS (20 * NS_PER_SEC) /* one that has not joined: munged may
-                                             take half of that */
+#define RPC_DRAIN_POLLS 4 /* of the net, before timers count */
+#define RPC_FULL_TRIES 5 /* of a first contact with a server that has no room */
 
 /* A message on its way out: from one of two pools, back when it is sent. */
 struct rpc_message {
@@ -72,6 +71,7 @@ struct rpc_message_pool {
 
 enum link_state {
     LINK_IDLE,    /* nothing to say */
+    LINK_QUEUED,  /* waits for a descriptor: connections.c */
     LINK_HELLO,   /* HELLO sent, answer awaited until retry_ns */
     LINK_JOIN,    /* session open, JOIN sent: the same */
     LINK_READY,   /* both sides have the same cluster */
@@ -101,6 +101,8 @@ struct rpc_link {
     uint64_t features;      /* of the server, as of the last JOIN */
     unsigned nmoves;        /* to another copy since we last joined one */
     enum link_state state;
+    struct rpc_link **list; /* rpc->busy, rpc->idle or NULL */
+    struct rpc_link *prev, *next;
     uint64_t peer;       /* or NET_PEER_NONE */
     uint64_t connection; /* counts peers: their numbers are used again */
     uint64_t breaks;     /* the peer's, when HELLO was said last */
@@ -111,6 +113,7 @@ struct rpc_link {
     uint64_t hello_number; /* of the last HELLO or JOIN */
     uint64_t hello_first;  /* answers to HELLOs before are too old */
     unsigned hello_tries;  /* without an answer, over this connection */
+    unsigned nfull;        /* answers that the server has no room, in a row */
     uint64_t begun_ns;     /* to connect, after it was idle */
     int unreached;         /* why there is no connection; 0: there was one */
     uint64_t failing_ns;   /* since when it is tried in vain; 0: it is not */
@@ -121,6 +124,7 @@ struct rpc_link {
     struct rpc_call *slot[RPC_SLOTS]; /* sent ones */
     bool has_unsent;
     bool has_joined; /* once */
+    bool is_resting; /* was ready when its idle connection was closed */
     bool is_refusal_told; /* in the log, since we last joined */
 };
 
@@ -129,10 +133,10 @@ enum slot_state { SLOT_EMPTY, SLOT_ACTIVE, SLOT_KEPT };
 /* What a server remembers of one request number of a client. */
 struct rpc_slot {
     uint64_t number;
+    uint8_t *kept; /* RPC_KEPT_MAX bytes, from slot_reserve() */
+    uint16_t kept_len;
+    bool is_free; /* the request was, as PROTO_FREE says */
     enum slot_state state;
-    bool is_free;  /* the request was, as PROTO_FREE says */
-    uint8_t *kept; /* RPC_KEPT_MAX bytes, made at first use */
-    size_t kept_len;
 };
 
 struct rpc_session {
@@ -141,7 +145,11 @@ struct rpc_session {
     uint64_t address; /* as which the client knows us */
     uint64_t peer;
     uint64_t floor;
-    uint64_t seen_ns;
+    uint64_t seen_ns;      /* when it came into its list */
+    uint64_t hello_number; /* of the last HELLO */
+    uint64_t forgotten_ns; /* the rpc's, when this began without replies */
+    struct rpc_session **list; /* NULL: something is under way */
+    struct rpc_session *prev, *next;
     unsigned active;
     bool is_joined;       /* it has our list of targets, and is known */
     bool is_known;        /* over this connection; then caller tells as whom */
@@ -149,18 +157,21 @@ struct rpc_session {
     bool is_trusted;      /* may act for others */
     bool is_checking;     /* its credential */
     uint64_t join_number; /* to be answered */
-    struct rpc_identity caller;
+    uint32_t claimed;     /* its user, once it was known */
+    struct rpc_identity *caller; /* NULL: it is trusted, or not yet known */
     uint64_t features; /* these four are what the caller has told in JOIN */
     uint32_t release;
     bool is_server;
     char host[PROTO_HOST_MAX + 1]; /* "": it has told none */
-    bool is_lost; /* its connection broke, or it was refused: first to be
-                     forgotten */
+    bool is_lost;     /* a reply could not be sent, or it was refused */
+    bool has_ended;   /* by GOODBYE, or its connection has: not in by_peer */
+    bool has_changed; /* it has sent a request that takes effect once */
     uint8_t name[PROTO_NAME_MAX];
     size_t name_len;
     struct rpc_slot slot[RPC_SLOTS];
     UT_hash_handle by_client;
     UT_hash_handle by_id;
+    UT_hash_handle by_peer; /* several may have one */
 };
 
 /* A newer cluster map, which servers are asked for. */
@@ -190,11 +201,22 @@ struct rpc {
     unsigned nheld;
     struct rpc_link *links; /* one a target, in the cluster's order */
     unsigned nlinks;
+    struct rpc_link *busy; /* those with calls, and some whose last has ended */
+    struct rpc_link *idle; /* others with a peer; least recently used first */
+    unsigned nconnected;   /* links with a peer */
+    bool has_queue;        /* some found no descriptor at the last poll */
     uint64_t next_timer_ns;
     uint64_t sent, resent;
     struct rpc_session *sessions_by_client;
     struct rpc_session *sessions_by_id;
+    struct rpc_session *sessions_by_peer;
+    struct rpc_session *sessions_idle, *sessions_lost, *sessions_ended;
     unsigned nsessions;
+    uint8_t *spares; /* buffers for kept replies */
+    unsigned nspares;
+    struct rpc_replies *replies; /* of sessions that have ended; by client */
+    size_t replies_bytes;
+    uint64_t forgotten_ns; /* when the last were saved that are gone; 0: none */
     uint64_t next_session;
     struct rpc_request *requests_all; /* requests_max of them */
     struct rpc_request *requests_free;
@@ -220,6 +242,14 @@ void message_put(struct rpc_message *message);
 /** Send and forget; a full queue is tried again by message_flush(). */
 void message_send(struct rpc_message *message, uint64_t peer);
 int message_flush(struct rpc *rpc);
+/** Send GOODBYE to a peer that is about to be removed, if it can go at once.
+ */
+void message_goodbye(struct rpc *rpc, struct proto_header *header,
+                     uint64_t peer);
+/** Drop what waits to be sent for a link, or with link NULL for a session: its
+ *  peer is about to be removed. */
+void message_withdraw(struct rpc *rpc, const struct rpc_link *link,
+                      uint64_t session);
 /** Send the answers that were held, if they may leave now. */
 int message_release(struct rpc *rpc);
 /** Drop the answers that are held, and have their callers join anew. */
@@ -250,6 +280,8 @@ void link_send_again(struct rpc_link *link);
 int links_poll(struct rpc *rpc);
 /** Have every call so far end with this code and text. */
 void link_fail(struct rpc_link *link, int rc, const char *text);
+/** The same for calls that take effect once, and may have so long ago. */
+void link_fail_forgotten(struct rpc_link *link, uint64_t age_ns);
 void rpc_timer_at(struct rpc *rpc, uint64_t when_ns);
 
 /** The time in so long, at which the links are looked at again. */
@@ -286,13 +318,29 @@ static inline uint64_t link_floor(const struct rpc_link *link)
     return floor;
 }
 
+/* connections.c */
+/** Put a link at the end of a list, or with NULL into none. */
+void link_enlist(struct rpc_link *link, struct rpc_link **list);
+/** Take links without calls out of rpc->busy. */
+void links_retire(struct rpc *rpc);
+/** May the link connect now? Idle connections may be closed for it. */
+bool link_find_room(struct rpc_link *link);
+/** Close the least recently used connection. @return false: none is idle. */
+bool links_close_oldest(struct rpc *rpc);
+/** A server has ended this session to make room. */
+void link_dismissed(struct rpc_link *link, uint64_t session);
+
 /* link_open.c */
+/** Connect a link of LINK_QUEUED. @return false: it waits on. */
+bool link_dequeue(struct rpc_link *link);
 /** Begin to open the link, or try again; the answer is awaited until retry_ns.
  */
 void link_connect(struct rpc_link *link);
 /** Say HELLO over the connection that there is. @return false: no message. */
 bool link_hello(struct rpc_link *link);
 void link_drop_peer(struct rpc_link *link);
+/** A message has left by this connection of the link. */
+void link_sent(struct rpc_link *link, uint64_t connection);
 /** There is no connection, for this reason. */
 void link_unreached(struct rpc_link *link, int rc);
 /** "nothing listens on nvme01:40001": for link->unreached. */
@@ -332,6 +380,9 @@ int join_prove(const struct rpc_link *link, uint8_t *room,
 /** Look at `more` of the answer. @return 0, -EACCES: not our server;
  *  -ERR_ELSEWHERE: it was deposed. */
 int join_accepted(struct rpc_link *link, const struct proto_bytes *more);
+/** How long ago did the server last forget replies that may be ours? 0: never.
+ */
+uint64_t join_forgotten_age(const struct proto_bytes *more);
 /** A client wants to join. */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body);
@@ -341,6 +392,14 @@ int join_poll(struct rpc *rpc);
 /* releases.c */
 /** Answer a request for our release and those of our clients. */
 void releases_serve(struct rpc *rpc, struct rpc_request *request);
+
+/* replies.c */
+/** Keep the replies that an ending session's client may still ask for.
+ *  @return false: there is no room. */
+bool replies_save(struct rpc *rpc, const struct rpc_session *session);
+/** Give a new session what its client's last one left. @return 0 or -ENOMEM. */
+int replies_restore(struct rpc *rpc, struct rpc_session *session);
+void replies_fini(struct rpc *rpc);
 
 /* serve.c */
 int serve_init(struct rpc *rpc);
@@ -360,11 +419,22 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
 /* session.c */
 struct rpc_session *session_find(struct rpc *rpc, uint64_t id);
 /** Find or make the client's session and note its endpoint.
- *  @return 0, -EINVAL (bad name), -ERR_BUSY (too many), -ENOMEM. */
+ *  @return 0, -EINVAL (bad name), -ERR_BUSY (too many: `text`), -ENOMEM. */
 int session_open(struct rpc *rpc, const struct proto_req_hello *hello,
-                 struct rpc_session **session_out);
-/** The connection of a session broke; an unknown id is ignored. */
+                 char text[PROTO_TEXT_MAX], struct rpc_session **session_out);
+/** It was heard of, or has changed: its idle time begins anew. */
+void session_touch(struct rpc *rpc, struct rpc_session *session);
+/** The client needs no reply below `floor`. */
+void session_raise_floor(struct rpc *rpc, struct rpc_session *session,
+                         uint64_t floor);
+/** Give a slot a buffer for its reply. @return false: no memory. */
+bool slot_reserve(struct rpc *rpc, struct rpc_slot *slot);
+void session_goodbye(struct rpc *rpc, struct rpc_session *session,
+                     const struct proto_header *header);
+/** A reply could not be sent; an unknown id is ignored. */
 void session_lost(struct rpc *rpc, uint64_t id);
+/** End the sessions that are due. @return how many. */
+int sessions_poll(struct rpc *rpc);
 void sessions_fini(struct rpc *rpc);
 
 static inline void rpc_count(struct rpc *rpc, enum counter_index which)

@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/mem.h"
 #include "base/release.h"
 #include "proto/wire.h"
 
@@ -35,6 +36,7 @@ enum more_kind {
     MORE_MAP = 5,  /* an answer: u64, the version of the cluster map */
     MORE_FEATURES = 6, /* u64: proto/features.h, both ways */
     MORE_PROGRAM = 7,  /* u32 release, u8 is it a server, its host's name */
+    MORE_FORGOTTEN = 8, /* an answer: u64, ns since replies were forgotten */
 };
 
 /*
@@ -213,6 +215,11 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
     return 0;
 }
 
+uint64_t join_forgotten_age(const struct proto_bytes *more)
+{
+    return number_find(more, MORE_FORGOTTEN);
+}
+
 /*
  * The server.
  */
@@ -269,6 +276,9 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
     number_put(&out, MORE_TERM, rpc->config.term);
     number_put(&out, MORE_MAP, rpc->config.cluster->version);
     number_put(&out, MORE_FEATURES, PROTO_FEATURES_ALL);
+    if (session->forgotten_ns != 0)
+        number_put(&out, MORE_FORGOTTEN,
+                   clock_now(rpc->config.clock) - session->forgotten_ns);
     rep.join.more = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     session->is_joined = session->is_known = session->was_known = true;
     serve_welcome(rpc, to, session, &rep);
@@ -286,22 +296,34 @@ static bool acts_for_others(const struct cluster_auth *auth, uint32_t uid)
     return false;
 }
 
-/* From now on the session is this user's. @return false if it was another's. */
-static bool become(struct rpc_session *session, const struct cred *user,
+/* From now on the session is this user's, unless it was another's. */
+static void become(struct rpc *rpc, const struct proto_header *to,
+                   struct rpc_session *session, const struct cred *user,
                    bool is_trusted)
 {
-    struct rpc_identity *caller = &session->caller;
+    struct rpc_identity *caller = session->caller;
 
     if (session->was_known &&
-        (session->is_trusted != is_trusted || caller->claimed != user->uid))
-        return false;
+        (session->is_trusted != is_trusted || session->claimed != user->uid)) {
+        refuse(rpc, to, session, -EACCES, "this client was another user");
+        return;
+    }
+    if (!is_trusted && caller == NULL)
+        caller = session->caller = mem_calloc(1, sizeof(*caller));
+    if (!is_trusted && caller == NULL) {
+        refuse(rpc, to, session, -ERR_BUSY, "the server is out of memory");
+        return;
+    }
     session->is_trusted = is_trusted;
-    caller->claimed = user->uid;
-    caller->cred = *user;
-    if (user->uid == 0 && !is_trusted)
-        caller->cred = (struct cred){.uid = NOBODY, .gid = NOBODY};
-    caller->len = proto_cred_encode(&caller->cred, caller->bytes);
-    return true;
+    session->claimed = user->uid;
+    if (!is_trusted) {
+        caller->claimed = user->uid;
+        caller->cred = *user;
+        if (user->uid == 0)
+            caller->cred = (struct cred){.uid = NOBODY, .gid = NOBODY};
+        caller->len = proto_cred_encode(&caller->cred, caller->bytes);
+    }
+    welcome(rpc, to, session);
 }
 
 /* Who proves the secret, or need not, is as good as the servers. */
@@ -310,10 +332,7 @@ static void trust(struct rpc *rpc, const struct proto_header *to,
 {
     const struct cred user = {.uid = geteuid(), .gid = getegid()};
 
-    if (become(session, &user, true))
-        welcome(rpc, to, session);
-    else
-        refuse(rpc, to, session, -EACCES, "this client was another user");
+    become(rpc, to, session, &user, true);
 }
 
 static void check_credential(struct rpc *rpc, const struct proto_header *to,
@@ -328,10 +347,9 @@ static void check_credential(struct rpc *rpc, const struct proto_header *to,
         return; /* the answer to the first will do */
     rc = rpc->checker->driver->check(rpc->checker, session->id, &bond,
                                      credential->data, credential->len);
+    session->is_checking = rc == 0;
     if (rc != 0)
         refuse(rpc, to, session, rc, "many callers wait to be recognised");
-    else
-        session->is_checking = true;
 }
 
 static void judge(struct rpc *rpc, const struct proto_header *to,
@@ -433,14 +451,11 @@ static void checked(void *ctx, uint64_t id, int rc, const struct cred *user,
         return;
     session->is_checking = false;
     to.request = session->join_number;
-    if (rc == 0 && !become(session, user, acts_for_others(auth, user->uid))) {
-        rc = -EACCES;
-        text = "this client was another user";
-    }
     if (rc == 0)
-        welcome(rpc, &to, session);
+        become(rpc, &to, session, user, acts_for_others(auth, user->uid));
     else
         refuse(rpc, &to, session, rc, text);
+    session_touch(rpc, session);
 }
 
 int join_poll(struct rpc *rpc)

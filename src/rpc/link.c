@@ -190,6 +190,32 @@ void link_fail(struct rpc_link *link, int rc, const char *text)
     }
 }
 
+static struct rpc_call *first_forgotten(const struct rpc_link *link,
+                                        uint64_t age_ns)
+{
+    uint64_t now = clock_now(link->rpc->config.clock);
+    struct rpc_call *call;
+
+    DL_FOREACH(link->calls, call)
+    if (call->tries > call->nbusy && now - call->first_ns >= age_ns &&
+        (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
+        break;
+    return call;
+}
+
+void link_fail_forgotten(struct rpc_link *link, uint64_t age_ns)
+{
+    struct rpc_call *call;
+
+    while ((call = first_forgotten(link, age_ns)) != NULL) {
+        snprintf(call->text, sizeof(call->text),
+                 "server %s no longer knows whether it has done this request, "
+                 "so it is not repeated",
+                 link->target->server->name);
+        end_call(call, -ETIMEDOUT, NULL);
+    }
+}
+
 void link_send_again(struct rpc_link *link)
 {
     struct rpc_call *call;
@@ -204,7 +230,8 @@ void link_send_again(struct rpc_link *link)
 
 void link_lost(struct rpc_link *link)
 {
-    if (link->state == LINK_IDLE || link->state == LINK_BACKOFF)
+    if (link->state == LINK_IDLE || link->state == LINK_QUEUED ||
+        link->state == LINK_BACKOFF)
         return;
     link_send_again(link);
     link->state = LINK_BACKOFF;
@@ -229,6 +256,7 @@ static int send_call(struct rpc_link *link, struct rpc_call *call)
     uint8_t passes[NEEDS_MAX * PASS_SIZE];
     unsigned npasses = 0;
     bool is_large = false;
+    uint64_t now;
     size_t len;
     int rc;
 
@@ -261,8 +289,10 @@ static int send_call(struct rpc_link *link, struct rpc_call *call)
     message->link = link;
     rpc->sent += call->tries == 0;
     rpc->resent += call->tries != 0;
-    call->resend_ns =
-        rpc_later(rpc, RPC_LOOK_NS) - RPC_LOOK_NS + resend_wait(call);
+    now = rpc_later(rpc, RPC_LOOK_NS) - RPC_LOOK_NS;
+    if (call->tries == 0)
+        call->first_ns = now;
+    call->resend_ns = now + resend_wait(call);
     call->tries++;
     call->is_sent = true;
     *slot_of(call) = call;
@@ -340,6 +370,9 @@ static void say_late(const struct rpc_link *link, struct rpc_call *call)
 
     if (link->unreached != 0)
         link_say_unreached(link, said, sizeof(said));
+    else if (link->state == LINK_QUEUED)
+        snprintf(said, sizeof(said),
+                 "calls to other targets hold all descriptors (ulimit -n)");
     else
         snprintf(said, sizeof(said), "%.99s", call->text);
     snprintf(call->text, sizeof(call->text),
@@ -429,6 +462,9 @@ static int poll_link(struct rpc_link *link, uint64_t now, bool check_timers)
         link_connect(link);
         moved++;
         break;
+    case LINK_QUEUED:
+        moved += link_dequeue(link);
+        break;
     case LINK_HELLO:
     case LINK_JOIN:
     case LINK_BACKOFF:
@@ -447,24 +483,36 @@ static int poll_link(struct rpc_link *link, uint64_t now, bool check_timers)
     return moved;
 }
 
+/* A caller that polls seldom must not take an unread answer for silence. */
+static int take_arrived(struct rpc *rpc)
+{
+    int moved = 0, n = 1;
+
+    for (unsigned i = 0; i < RPC_DRAIN_POLLS && n > 0 && rpc->busy != NULL; i++)
+        moved += n = net_poll(rpc->config.net);
+    return moved;
+}
+
 int links_poll(struct rpc *rpc)
 {
     uint64_t now = clock_now(rpc->config.clock);
     bool check_timers = now >= rpc->next_timer_ns;
-    unsigned i;
+    struct rpc_link *link, *next;
+    bool has_queue = false;
     int moved = 0;
 
-    if (check_timers)
+    if (check_timers) {
+        moved = take_arrived(rpc);
         rpc->next_timer_ns = UINT64_MAX;
-    for (i = 0; i < rpc->nlinks; i++) {
-        struct rpc_link *link = &rpc->links[i];
-
-        if (link->calls != NULL)
-            moved += poll_link(link, now, check_timers);
-        for (unsigned j = 0; link->fixed != NULL && j < COPIES_MAX; j++)
-            if (link->fixed[j].calls != NULL)
-                moved += poll_link(&link->fixed[j], now, check_timers);
     }
+    if (rpc->busy != NULL)
+        links_retire(rpc);
+    DL_FOREACH_SAFE(rpc->busy, link, next)
+    {
+        moved += poll_link(link, now, check_timers);
+        has_queue |= link->state == LINK_QUEUED;
+    }
+    rpc->has_queue = has_queue;
     return moved;
 }
 
@@ -553,6 +601,8 @@ void link_receive(struct rpc *rpc, const struct proto_header *header, int rc,
         link_hello_answered(link, header, rc, body);
     else if (header->opcode == PROTO_OP_join)
         link_join_answered(link, header, rc, body);
+    else if (rc == 0 && header->opcode == PROTO_OP_goodbye)
+        link_dismissed(link, header->session);
     else if (rc == 0)
         call_answered(link, header, body);
 }
@@ -563,6 +613,8 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
         find_link(rpc, call->target | (uint64_t)call->place << 16);
 
     assert(link != NULL);
+    if (link->list != &rpc->busy)
+        link_enlist(link, &rpc->busy);
     call->link = link;
     call->number = link->next_number++;
     call->resend_ns = 0;
@@ -588,7 +640,9 @@ const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
 {
     const struct rpc_link *link = find_link(rpc, target);
 
-    return link != NULL && link->state == LINK_READY ? link->target : NULL;
+    return link != NULL && (link->state == LINK_READY || link->is_resting)
+               ? link->target
+               : NULL;
 }
 
 bool rpc_has_feature(const struct rpc *rpc, uint16_t target, unsigned place,
@@ -646,22 +700,15 @@ void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call)
         unlink_call(call);
 }
 
-static void extend(struct rpc_link *link, uint64_t ns)
+void rpc_calls_extend(struct rpc *rpc, uint64_t ns)
 {
+    struct rpc_link *link;
     struct rpc_call *call;
 
+    DL_FOREACH(rpc->busy, link)
     DL_FOREACH(link->calls, call)
     if (call->deadline_ns <= UINT64_MAX - ns)
         call->deadline_ns += ns;
-}
-
-void rpc_calls_extend(struct rpc *rpc, uint64_t ns)
-{
-    for (unsigned i = 0; i < rpc->nlinks; i++) {
-        extend(&rpc->links[i], ns);
-        for (unsigned j = 0; rpc->links[i].fixed != NULL && j < COPIES_MAX; j++)
-            extend(&rpc->links[i].fixed[j], ns);
-    }
 }
 
 void rpc_call_counts(const struct rpc *rpc, uint64_t *sent_out,

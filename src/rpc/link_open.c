@@ -16,6 +16,7 @@
 #include "rpc/internal.h"
 
 #include "base/err.h"
+#include "base/fd.h"
 #include "base/log.h"
 
 #include <assert.h>
@@ -25,8 +26,15 @@
 
 void link_drop_peer(struct rpc_link *link)
 {
-    if (link->peer != NET_PEER_NONE)
-        net_peer_remove(link->rpc->config.net, link->peer);
+    struct rpc *rpc = link->rpc;
+
+    if (link->peer != NET_PEER_NONE) {
+        message_withdraw(rpc, link, 0);
+        net_peer_remove(rpc->config.net, link->peer);
+        rpc->nconnected--;
+    }
+    if (link->list == &rpc->idle)
+        link_enlist(link, NULL);
     link->peer = NET_PEER_NONE;
     link->connection++;
 }
@@ -109,16 +117,37 @@ void link_say_unreached(const struct rpc_link *link, char *text, size_t size)
     case -ECONNREFUSED:
         snprintf(text, size, "nothing listens on %s:%s", node, service);
         break;
+    case -EMFILE:
+        snprintf(text, size, "no descriptor is free of %u (ulimit -n)",
+                 fd_limit());
+        break;
+    case -EADDRNOTAVAIL:
+        snprintf(text, size, "this host has no free port, or no address for %s",
+                 node);
+        break;
     default:
         snprintf(text, size, "host %s does not answer (port %s)", node,
                  service);
     }
 }
 
+/* The server's time to answer begins now: the connection may have taken long,
+ * or we have waited for a processor. */
+void link_sent(struct rpc_link *link, uint64_t connection)
+{
+    link->unreached = 0;
+    if ((link->state == LINK_HELLO || link->state == LINK_JOIN) &&
+        link->connection == connection)
+        link->retry_ns = rpc_later(link->rpc, link->retry_step_ns);
+}
+
 void link_unreached(struct rpc_link *link, int rc)
 {
     if (rc == -ERR_LINK || rc == -ENOMEM)
         return; /* it says little */
+    if (rc == -EMFILE) /* the program has taken more than its half */
+        for (unsigned n = link->rpc->nconnected / 2; n > 0; n--)
+            links_close_oldest(link->rpc);
     link->unreached = rc;
     rpc_later(link->rpc, 0);
 }
@@ -217,6 +246,7 @@ void link_turn(struct rpc_link *link, const struct cluster_target *copy)
         return;
     link_lost(link);
     link_drop_peer(link);
+    link->is_resting = false;
     link->hello_tries = 0;
     link->nmoves = 0;
     link->unreached = 0;
@@ -241,8 +271,37 @@ static int resolve(struct rpc_link *link)
     int rc = net_peer_resolve(net, link_node(link), link->target->service,
                               &link->peer);
 
+    link->rpc->nconnected += rc == 0;
     link->name_len = sizeof(link->name);
     return rc != 0 ? rc : net_name(net, link->name, &link->name_len);
+}
+
+static void dial(struct rpc_link *link)
+{
+    const struct cluster_target *target = link->target;
+    int rc = 0;
+
+    note_try(link);
+    link->hello_tries++;
+    step_retry(link);
+    link->state = LINK_HELLO;
+    link->retry_ns = rpc_later(link->rpc, link->retry_step_ns);
+    if (link->peer == NET_PEER_NONE)
+        rc = resolve(link);
+    if (rc != 0 || !link_hello(link))
+        log_debug("target %u: no HELLO now: %s", target->id, err_text(rc));
+    if (rc != 0)
+        link_unreached(link, rc);
+}
+
+bool link_dequeue(struct rpc_link *link)
+{
+    if (!link_find_room(link))
+        return false;
+    if (link->unreached == 0)
+        link->begun_ns = clock_now(link->rpc->config.clock);
+    dial(link);
+    return true;
 }
 
 /* A peer that failed is resolved anew. One that is only slow keeps its
@@ -252,10 +311,8 @@ void link_connect(struct rpc_link *link)
     struct rpc *rpc = link->rpc;
     /* A cluster whose map names no etcd may have got one, but seldom has. */
     unsigned tries = rpc->config.cluster->etcd_count > 0 ? 1 : 2;
-    const struct cluster_target *target;
-    int rc = 0;
 
-    note_try(link);
+    link->is_resting = false;
     if (link->unreached != 0 || link->nmoves > 1 || link->hello_tries >= tries)
         map_doubt(rpc);
     if (link->state == LINK_BACKOFF ||
@@ -266,17 +323,12 @@ void link_connect(struct rpc_link *link)
         link_drop_peer(link);
         link->hello_tries = 0;
     }
-    target = link->target;
-    link->hello_tries++;
-    step_retry(link);
-    link->state = LINK_HELLO;
-    link->retry_ns = rpc_later(rpc, link->retry_step_ns);
-    if (link->peer == NET_PEER_NONE)
-        rc = resolve(link);
-    if (rc != 0 || !link_hello(link))
-        log_debug("target %u: no HELLO now: %s", target->id, err_text(rc));
-    if (rc != 0)
-        link_unreached(link, rc);
+    if (link->peer != NET_PEER_NONE || link_find_room(link)) {
+        dial(link);
+        return;
+    }
+    link->state = LINK_QUEUED;
+    link_enlist(link, &rpc->busy);
 }
 
 /* The server refuses the session: every call of the link fails. */
@@ -306,8 +358,19 @@ static void refused(struct rpc_link *link, int rc,
                  link->rpc->config.target, text);
     link->is_refusal_told = true;
     link->failing_ns = 0;
+    link->nfull = 0;
     link->state = LINK_IDLE;
     link_fail(link, rc, text);
+}
+
+/* A program that has worked with the server waits for room until its deadline.
+ * Older servers say "busy" without a text. */
+static bool is_turned_away(struct rpc_link *link,
+                           const struct proto_header *header)
+{
+    return header->opcode == PROTO_OP_hello && header->body > 0 &&
+           !link->has_joined && link->rpc->config.serve == NULL &&
+           ++link->nfull >= RPC_FULL_TRIES;
 }
 
 /* Take the answer to an opening message. @return 0, or its failure, which was
@@ -323,6 +386,8 @@ static int take_answer(struct rpc_link *link, const struct proto_header *header,
         link_move(link);
     else if (rc != 0 && err_action(rc) == ERR_GIVE_UP)
         refused(link, rc, header, body);
+    else if (rc == -ERR_BUSY && is_turned_away(link, header))
+        refused(link, -EUSERS, header, body);
     else if (rc != 0 && header->body > 0)
         note_cause(link, (const char *)body, header->body);
     return rc;
@@ -349,6 +414,7 @@ void link_join_answered(struct rpc_link *link,
                         const uint8_t *body)
 {
     union proto_rep rep;
+    uint64_t forgotten_ns;
     int why;
 
     /* A slow answer counts, though HELLO was said again meanwhile. */
@@ -379,4 +445,7 @@ void link_join_answered(struct rpc_link *link,
     link->hello_tries = 0;
     link->nmoves = 0;
     link->has_unsent = true;
+    forgotten_ns = join_forgotten_age(&rep.join.more);
+    if (forgotten_ns != 0)
+        link_fail_forgotten(link, forgotten_ns);
 }

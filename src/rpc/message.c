@@ -55,9 +55,12 @@ static void pool_unmake(struct rpc *rpc, struct rpc_message_pool *pool)
 
 int message_pools_init(struct rpc *rpc)
 {
+    size_t count = 4 * (size_t)rpc->config.requests_max;
     int rc;
 
-    rc = pool_make(rpc, &rpc->small, RPC_SMALL_COUNT, RPC_SMALL_SIZE);
+    rc = pool_make(rpc, &rpc->small,
+                   count > RPC_SMALL_COUNT ? count : RPC_SMALL_COUNT,
+                   RPC_SMALL_SIZE);
     if (rc != 0)
         return rc;
     rc = pool_make(rpc, &rpc->large,
@@ -129,7 +132,7 @@ static void sent(struct net_op *op, int rc)
             link_unreached(message->link, rc);
         }
     } else if (message->link != NULL) {
-        message->link->unreached = 0;
+        link_sent(message->link, message->connection);
     }
     message_put(message);
 }
@@ -160,7 +163,7 @@ static void hold(struct rpc_message *message)
 {
     struct rpc *rpc = message->rpc;
 
-    if (rpc->nheld == RPC_HELD_MAX) {
+    if (rpc->nheld >= RPC_HELD_MAX && rpc->nheld >= rpc->config.requests_max) {
         message_put(message);
         return;
     }
@@ -249,6 +252,34 @@ int message_flush(struct rpc *rpc)
         moved++;
     }
     return moved;
+}
+
+void message_goodbye(struct rpc *rpc, struct proto_header *header,
+                     uint64_t peer)
+{
+    struct rpc_message *message = message_get(rpc, false);
+
+    if (message == NULL)
+        return;
+    *message_body(message) = 0;
+    message_seal(message, header, 1);
+    message->peer = peer;
+    if (try_send(message) != 0)
+        message_put(message);
+}
+
+void message_withdraw(struct rpc *rpc, const struct rpc_link *link,
+                      uint64_t session)
+{
+    struct rpc_message *message, *next;
+
+    DL_FOREACH_SAFE(rpc->unsent, message, next)
+    {
+        if (message->link != link || message->session != session)
+            continue;
+        DL_DELETE(rpc->unsent, message);
+        message_put(message);
+    }
 }
 
 void message_seal(struct rpc_message *message, struct proto_header *header,

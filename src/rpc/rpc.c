@@ -104,6 +104,9 @@ int rpc_poll(struct rpc *rpc)
         moved += map_poll(rpc);
     if (rpc->checker != NULL)
         moved += join_poll(rpc);
+    if (rpc->sessions_ended != NULL || rpc->sessions_lost != NULL ||
+        (rpc->sessions_idle != NULL && rpc->config.descriptors != 0))
+        moved += sessions_poll(rpc);
     if (rpc->config.counters != NULL)
         rpc->config.counters->value[COUNTER_sessions] = rpc->nsessions;
     return moved;

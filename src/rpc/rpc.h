@@ -79,6 +79,7 @@ struct rpc_call {
     struct rpc_link *link;
     struct rpc_call *prev, *next;
     uint64_t number;
+    uint64_t first_ns; /* when it was first sent */
     uint64_t resend_ns;
     uint32_t tries;
     uint32_t nbusy; /* answers that said so */
@@ -115,6 +116,9 @@ typedef bool rpc_may_fn(void *ctx);
 /** Go on with a newer map, which a server has told and the links follow
  * already. It is the callee's from now on; the one before is pointed to yet. */
 typedef void rpc_follow_fn(void *ctx, struct cluster *next);
+
+/** A client has said goodbye, and needs no answer below `floor` any more. */
+typedef void rpc_departed_fn(void *ctx, uint64_t client, uint64_t floor);
 
 /** Take a request: answer it now or later with rpc_reply(), exactly once. */
 typedef void rpc_serve_fn(void *ctx, struct rpc_request *request);
@@ -154,6 +158,7 @@ struct rpc_config {
     void *serve_ctx;
     rpc_issue_fn *issue;     /* gets serve_ctx; or NULL */
     rpc_may_fn *may_answer;  /* the same */
+    rpc_departed_fn *departed; /* the same */
     void (*wake)(void *ctx); /* rpc_poll() has work; any thread; serve_ctx */
     bool is_repeatable;      /* session numbers follow from `boot` */
     uint16_t target;         /* served here; 0: none */
@@ -164,6 +169,8 @@ struct rpc_config {
     uint64_t epoch;          /* and when what was not synced may be lost */
     unsigned requests_max;   /* served at once; beyond: "busy, later" */
     unsigned sessions_max;
+    size_t replies_bytes; /* for replies that outlive their session */
+    unsigned descriptors; /* as in struct net_config */
     const unsigned *level;     /* of the target, if this copy serves; or NULL */
     struct counters *counters; /* server's; or NULL */
 };
@@ -174,6 +181,13 @@ int rpc_create(const struct rpc_config *config, struct rpc **rpc_out);
 
 /** End. Calls under way get no callback; requests get no answer. */
 void rpc_destroy(struct rpc **rpc_p);
+
+/** Say goodbye to the servers, without waiting. rpc_destroy() and net_close()
+ *  must follow before the next poll. */
+void rpc_leave(struct rpc *rpc);
+
+/** For net_config.ended of a server; ctx as below. */
+void rpc_peer_ended(void *ctx, uint64_t peer);
 
 /** For net_config.recv; ctx is a struct rpc **. */
 void rpc_receive(void *ctx, struct net *net, void *buffer, size_t len);
@@ -194,7 +208,8 @@ int rpc_reach_copies(struct rpc *rpc, uint16_t target);
  *  way to places that are gone go to the new ones. @param next  borrowed. */
 void rpc_follow(struct rpc *rpc, const struct cluster *next);
 
-/** The copy that calls to a target go to; NULL: none is connected. */
+/** The copy that calls to a target go to; NULL: none is connected, or was
+ *  until its idle connection was closed. */
 const struct cluster_target *rpc_reached(const struct rpc *rpc,
                                          uint16_t target);
 

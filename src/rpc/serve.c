@@ -155,13 +155,14 @@ static void serve_hello(struct rpc *rpc, const struct proto_header *to, int rc,
                  (unsigned)(to->target >> 16) - 1);
     }
     if (rc == 0)
-        rc = session_open(rpc, &req.hello, &session);
+        rc = session_open(rpc, &req.hello, text, &session);
     if (rc != 0) {
         log_debug("refused a session: %s", err_text(rc));
         refuse(rpc, to, &req.hello, rc, text);
         return;
     }
     session->address = to->target;
+    session->hello_number = to->request;
     rep.hello.session = session->id;
     rep.hello.window = RPC_WINDOW;
     rep.hello.target = rpc->config.target;
@@ -223,11 +224,8 @@ static int admit(struct rpc *rpc, struct rpc_slot *slot, unsigned opcode,
 
     if (rpc->is_draining || request == NULL)
         return -ERR_BUSY;
-    if ((proto_op_flags(opcode) & PROTO_ONCE) && slot->kept == NULL) {
-        slot->kept = mem_calloc(1, RPC_KEPT_MAX);
-        if (slot->kept == NULL)
-            return -ERR_BUSY;
-    }
+    if ((proto_op_flags(opcode) & PROTO_ONCE) && !slot_reserve(rpc, slot))
+        return -ERR_BUSY;
     message = message_get(rpc, false);
     if (message == NULL)
         return -ERR_BUSY;
@@ -237,31 +235,25 @@ static int admit(struct rpc *rpc, struct rpc_slot *slot, unsigned opcode,
     return 0;
 }
 
-bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
-                   void *buffer)
+/* @return true when the buffer was kept. */
+static bool serve_session(struct rpc *rpc, struct rpc_session *session,
+                          const struct proto_header *header, void *buffer)
 {
     const uint8_t *body = (const uint8_t *)buffer + PROTO_HEADER_SIZE;
-    struct rpc_session *session;
     struct rpc_request *request = NULL;
     struct rpc_slot *slot;
     union proto_req req;
+    int rc;
 
-    if (rpc->config.serve == NULL)
-        return false;
-    if (header->opcode == PROTO_OP_hello && (rc == 0 || rc == -ERR_VERSION)) {
-        serve_hello(rpc, header, rc, body);
-        return false;
-    }
-    session = rc == 0 ? session_find(rpc, header->session) : NULL;
-    if (session == NULL)
-        return false; /* nobody to answer; the client will say HELLO */
-    session->seen_ns = clock_now(rpc->config.clock);
     if (header->opcode == PROTO_OP_join)
         join_serve(rpc, header, session, body);
     if (!session->is_joined || header->opcode == PROTO_OP_join)
         return false;
-    if (header->floor > session->floor)
-        session->floor = header->floor;
+    session_raise_floor(rpc, session, header->floor);
+    if (header->opcode == PROTO_OP_goodbye) {
+        session_goodbye(rpc, session, header);
+        return false;
+    }
     rpc_count(rpc, COUNTER_requests);
     if (rpc->is_redirecting && !(proto_op_flags(header->opcode) & PROTO_FREE)) {
         serve_refuse(rpc, header, session->peer, -ERR_SESSION, NULL, false);
@@ -285,6 +277,7 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     slot->state = SLOT_ACTIVE;
     slot->number = header->request;
     session->active++;
+    session_touch(rpc, session);
     rpc->active++;
     request->opcode = header->opcode;
     request->client = session->client;
@@ -293,7 +286,7 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     request->body = req;
     request->user = (uint32_t)header->epoch;
     request->features = session->features;
-    request->caller = session->is_trusted ? NULL : &session->caller;
+    request->caller = session->caller;
     request->npasses = header->flags / PROTO_FLAG_PASS;
     request->passes = body + header->body;
     request->session = session;
@@ -306,6 +299,26 @@ bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
     else
         rpc->config.serve(rpc->config.serve_ctx, request);
     return true;
+}
+
+bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
+                   void *buffer)
+{
+    struct rpc_session *session;
+
+    if (rpc->config.serve == NULL)
+        return false;
+    if (header->opcode == PROTO_OP_hello && (rc == 0 || rc == -ERR_VERSION)) {
+        serve_hello(rpc, header, rc, (uint8_t *)buffer + PROTO_HEADER_SIZE);
+        return false;
+    }
+    session = rc == 0 ? session_find(rpc, header->session) : NULL;
+    if (session == NULL)
+        return false; /* nobody to answer; the client will say HELLO */
+    if (serve_session(rpc, session, header, buffer))
+        return true;
+    session_touch(rpc, session);
+    return false;
 }
 
 /* Encode into the reserved message, or a large one; busy if there is none. */
@@ -353,7 +366,8 @@ static void settle_slot(struct rpc_request *request, int rc,
     assert(message->len <= RPC_KEPT_MAX);
     slot->is_free = !message->is_answer;
     memcpy(slot->kept, message->bytes, message->len);
-    slot->kept_len = message->len;
+    slot->kept_len = (uint16_t)message->len;
+    request->session->has_changed = true;
     slot->state = SLOT_KEPT;
 }
 
@@ -391,6 +405,7 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     message->session = session->id;
     net_release(rpc->config.net, request->buffer);
     session->active--;
+    session_touch(rpc, session);
     rpc->active--;
     DL_APPEND(rpc->requests_free, request);
     message_send(message, session->peer);

@@ -3,20 +3,32 @@
  * Sessions: what a server knows of its clients.
  *
  * The happy path: HELLO names the client's endpoint; the session made for it
- * lives through lost connections and remembers the last RPC_WINDOW requests, so
- * that a retry is answered and not repeated.
+ * remembers the last RPC_WINDOW requests, so that a retry is answered and not
+ * repeated. It ends with GOODBYE or with its connection, when none of its
+ * requests is under way. Replies that the client may still ask for outlive it
+ * (replies.c), so any session can end at any time.
  *
- * Possible failure modes are: a client that never comes back (its session is
- * forgotten when the room is needed, or after RPC_IDLE_NS); too many clients
- * (HELLO is answered with "busy").
+ * Possible failure modes are: a client that vanishes unnoticed, or too many
+ * clients (when memory or descriptors are short, the session that has been idle
+ * the longest ends, and its client joins again); all are in use (HELLO is
+ * answered with "busy" and the limit).
  */
 #include "rpc/internal.h"
 
 #include "base/err.h"
+#include "base/fd.h"
 #include "base/mem.h"
 #include "base/rng.h"
 
+#include <stdio.h>
 #include <sys/random.h>
+#include <utlist.h>
+
+#define IDLE_NS (500 * NS_PER_MS) /* shorter is a pause between two messages */
+#define LOST_NS (2 * NS_PER_SEC)  /* a refusal has arrived by then */
+#define TURN_MAX 64u              /* sessions of a list that end in one turn */
+#define SESSIONS_MIN 16u          /* that a lack of descriptors leaves us */
+#define SPARES_MAX 1024u          /* buffers for replies */
 
 struct rpc_session *session_find(struct rpc *rpc, uint64_t id)
 {
@@ -26,55 +38,252 @@ struct rpc_session *session_find(struct rpc *rpc, uint64_t id)
     return session;
 }
 
+/*
+ * Buffers for replies. A spare one begins with the address of the next.
+ */
+
+bool slot_reserve(struct rpc *rpc, struct rpc_slot *slot)
+{
+    if (slot->kept != NULL)
+        return true;
+    slot->kept = rpc->spares;
+    if (slot->kept == NULL)
+        return (slot->kept = mem_calloc(1, RPC_KEPT_MAX)) != NULL;
+    memcpy(&rpc->spares, slot->kept, sizeof(rpc->spares));
+    rpc->nspares--;
+    return true;
+}
+
+static void slot_release(struct rpc *rpc, struct rpc_slot *slot)
+{
+    if (slot->kept != NULL && rpc->nspares < SPARES_MAX) {
+        memcpy(slot->kept, &rpc->spares, sizeof(rpc->spares));
+        rpc->spares = slot->kept;
+        rpc->nspares++;
+    } else {
+        free(slot->kept);
+    }
+    slot->kept = NULL;
+    slot->state = SLOT_EMPTY;
+}
+
+void session_raise_floor(struct rpc *rpc, struct rpc_session *session,
+                         uint64_t floor)
+{
+    for (unsigned i = 0; i < RPC_WINDOW && session->floor < floor; i++) {
+        struct rpc_slot *slot = &session->slot[session->floor++ % RPC_WINDOW];
+
+        if (slot->state != SLOT_ACTIVE && slot->number < floor)
+            slot_release(rpc, slot);
+    }
+    if (session->floor < floor)
+        session->floor = floor;
+}
+
+/*
+ * Lists of sessions that have nothing under way, in order of seen_ns.
+ */
+
+static void unlist(struct rpc_session *session)
+{
+    if (session->list != NULL)
+        DL_DELETE(*session->list, session);
+    session->list = NULL;
+}
+
+/* Over RDMA a caller finds out slowly that its connection was closed: it is
+ * kept for the next takeover, though we have refused it. */
+static struct rpc_session **list_for(struct rpc *rpc,
+                                     const struct rpc_session *session)
+{
+    if (session->has_ended)
+        return &rpc->sessions_ended;
+    if (session->is_lost && !net_peer_is_rdma(rpc->config.net, session->peer))
+        return &rpc->sessions_lost;
+    return &rpc->sessions_idle;
+}
+
+void session_touch(struct rpc *rpc, struct rpc_session *session)
+{
+    unlist(session);
+    if (session->active > 0 || session->is_checking)
+        return;
+    session->seen_ns = clock_now(rpc->config.clock);
+    session->list = list_for(rpc, session);
+    DL_APPEND(*session->list, session);
+}
+
 void session_lost(struct rpc *rpc, uint64_t id)
 {
     struct rpc_session *session = session_find(rpc, id);
 
-    if (session != NULL)
-        session->is_lost = true;
+    if (session == NULL || session->is_lost)
+        return;
+    session->is_lost = true;
+    session_touch(rpc, session);
+}
+
+/*
+ * The end.
+ */
+
+static void mark_ended(struct rpc *rpc, struct rpc_session *session)
+{
+    if (!session->has_ended)
+        HASH_DELETE(by_peer, rpc->sessions_by_peer, session);
+    session->has_ended = true;
+}
+
+static void drop_peer(struct rpc *rpc, struct rpc_session *session)
+{
+    mark_ended(rpc, session);
+    message_withdraw(rpc, NULL, session->id);
+    net_peer_remove(rpc->config.net, session->peer);
+}
+
+static void free_session(struct rpc *rpc, struct rpc_session *session)
+{
+    for (unsigned i = 0; i < RPC_SLOTS; i++)
+        slot_release(rpc, &session->slot[i]);
+    free(session->caller);
+    free(session);
 }
 
 static void forget(struct rpc *rpc, struct rpc_session *session)
 {
-    unsigned i;
-
+    unlist(session);
+    drop_peer(rpc, session);
     HASH_DELETE(by_client, rpc->sessions_by_client, session);
     HASH_DELETE(by_id, rpc->sessions_by_id, session);
-    net_peer_remove(rpc->config.net, session->peer);
-    for (i = 0; i < RPC_SLOTS; i++)
-        free(session->slot[i].kept);
-    free(session);
+    free_session(rpc, session);
     rpc->nsessions--;
 }
 
 void sessions_fini(struct rpc *rpc)
 {
     struct rpc_session *session, *next;
+    uint8_t *spare;
 
     HASH_ITER(by_client, rpc->sessions_by_client, session, next)
     forget(rpc, session);
+    replies_fini(rpc);
+    while ((spare = rpc->spares) != NULL) {
+        memcpy(&rpc->spares, spare, sizeof(rpc->spares));
+        free(spare);
+    }
 }
 
-/* How long a session may be silent. Strangers, who have said HELLO and nothing
- * else, must not keep others out. */
-static uint64_t patience(const struct rpc_session *session)
+/* Without this, the client's next call waits for a timer. */
+static void dismiss(struct rpc *rpc, const struct rpc_session *session)
 {
-    if (session->is_lost)
-        return 0;
-    return session->was_known ? RPC_IDLE_NS : RPC_STRANGER_NS;
+    struct proto_header header = {.opcode = PROTO_OP_goodbye,
+                                  .flags = PROTO_FLAG_REPLY,
+                                  .session = session->id,
+                                  .target = session->address};
+
+    rpc_count(rpc, COUNTER_sessions_evicted);
+    if ((session->features >> PROTO_FEATURE_goodbye & 1) != 0)
+        message_goodbye(rpc, &header, session->peer);
 }
 
-/* Make room: forget who is gone or silent for long. */
-static bool forget_some(struct rpc *rpc)
+/* End the first of a list, if it has been there so long. One whose replies find
+ * no room goes to the end. @return whether one has ended. */
+static bool end_oldest(struct rpc *rpc, struct rpc_session **list,
+                       uint64_t age_ns)
 {
-    uint64_t now = clock_now(rpc->config.clock);
-    unsigned before = rpc->nsessions;
-    struct rpc_session *session, *next;
+    struct rpc_session *session;
 
-    HASH_ITER(by_client, rpc->sessions_by_client, session, next)
-    if (session->active == 0 && now - session->seen_ns >= patience(session))
-        forget(rpc, session);
-    return rpc->nsessions < before;
+    for (unsigned i = 0; i < TURN_MAX && (session = *list) != NULL; i++) {
+        if (clock_now(rpc->config.clock) - session->seen_ns < age_ns)
+            return false;
+        if (replies_save(rpc, session)) {
+            if (list == &rpc->sessions_idle)
+                dismiss(rpc, session);
+            forget(rpc, session);
+            return true;
+        }
+        unlist(session);
+        session->seen_ns = clock_now(rpc->config.clock);
+        session->list = session->has_ended ? &rpc->sessions_lost : list;
+        DL_APPEND(*session->list, session);
+    }
+    return false;
+}
+
+/* A GOODBYE may be overtaken by the client's next HELLO. */
+void session_goodbye(struct rpc *rpc, struct rpc_session *session,
+                     const struct proto_header *header)
+{
+    if (header->request < session->hello_number)
+        return;
+    mark_ended(rpc, session);
+    if (session->has_changed && rpc->config.departed != NULL)
+        rpc->config.departed(rpc->config.serve_ctx, session->client,
+                             session->floor);
+}
+
+void rpc_peer_ended(void *ctx, uint64_t peer)
+{
+    struct rpc *rpc = *(struct rpc **)ctx;
+    struct rpc_session *session;
+
+    while (rpc != NULL) {
+        HASH_FIND(by_peer, rpc->sessions_by_peer, &peer, sizeof(peer), session);
+        if (session == NULL)
+            break;
+        mark_ended(rpc, session);
+        session_touch(rpc, session);
+    }
+}
+
+/* Other targets of the process need descriptors too, so some are kept free. */
+static bool are_descriptors_low(const struct rpc *rpc)
+{
+    unsigned most = rpc->config.descriptors;
+
+    return most != 0 && fd_peers() > most - most / 16;
+}
+
+int sessions_poll(struct rpc *rpc)
+{
+    unsigned n = 0;
+
+    while (rpc->sessions_ended != NULL && n < TURN_MAX &&
+           end_oldest(rpc, &rpc->sessions_ended, 0))
+        n++;
+    while (rpc->sessions_lost != NULL && n < TURN_MAX &&
+           end_oldest(rpc, &rpc->sessions_lost, LOST_NS))
+        n++;
+    while (n < TURN_MAX && are_descriptors_low(rpc) &&
+           end_oldest(rpc, &rpc->sessions_idle, IDLE_NS))
+        n++;
+    return (int)n;
+}
+
+/*
+ * The beginning.
+ */
+
+/* @return false: there is none, and `text` says why. */
+static bool find_room(struct rpc *rpc, char text[PROTO_TEXT_MAX])
+{
+    const struct rpc_config *config = &rpc->config;
+    bool lacks_memory = rpc->nsessions >= config->sessions_max;
+    bool lacks_descriptors = config->descriptors != 0 &&
+                             fd_peers() > config->descriptors &&
+                             rpc->nsessions >= SESSIONS_MIN;
+
+    if ((!lacks_memory && !lacks_descriptors) ||
+        end_oldest(rpc, &rpc->sessions_ended, 0) ||
+        end_oldest(rpc, &rpc->sessions_lost, IDLE_NS) ||
+        end_oldest(rpc, &rpc->sessions_idle, IDLE_NS))
+        return true;
+    snprintf(text, PROTO_TEXT_MAX,
+             "all %u sessions of target %u are in use: raise the server's %s",
+             rpc->nsessions, config->target,
+             lacks_memory ? "--memory" : "ulimit -Hn");
+    rpc_count(rpc, COUNTER_sessions_refused);
+    return false;
 }
 
 /* Nobody can guess the next one, nor is it another client's in the next
@@ -94,16 +303,16 @@ static uint64_t new_id(struct rpc *rpc)
 static int make(struct rpc *rpc, uint64_t client, uint64_t peer,
                 struct rpc_session **session_out)
 {
-    struct rpc_session *session;
+    struct rpc_session *session = mem_calloc(1, sizeof(*session));
 
-    if (rpc->nsessions >= rpc->config.sessions_max && !forget_some(rpc))
-        return -ERR_BUSY;
-    session = mem_calloc(1, sizeof(*session));
     if (session == NULL)
         return -ENOMEM;
     session->client = client;
     session->id = new_id(rpc);
-    session->peer = peer;
+    if (replies_restore(rpc, session) != 0) {
+        free_session(rpc, session);
+        return -ENOMEM;
+    }
     HASH_ADD(by_client, rpc->sessions_by_client, client,
              sizeof(session->client), session);
     HASH_ADD(by_id, rpc->sessions_by_id, id, sizeof(session->id), session);
@@ -115,41 +324,53 @@ static int make(struct rpc *rpc, uint64_t client, uint64_t peer,
     return 0;
 }
 
+/* Give the client's session, which may be NULL, the endpoint of this HELLO. */
+static int connect_to(struct rpc *rpc, const struct proto_req_hello *hello,
+                      struct rpc_session **session_inout)
+{
+    struct rpc_session *session = *session_inout;
+    uint64_t peer;
+    int rc = net_peer_insert(rpc->config.net, hello->name.data, hello->name.len,
+                             &peer);
+
+    if (rc != 0)
+        return rc;
+    if (session != NULL)
+        drop_peer(rpc, session);
+    else
+        rc = make(rpc, hello->client, peer, &session);
+    if (rc != 0) {
+        net_peer_remove(rpc->config.net, peer);
+        return rc;
+    }
+    session->peer = peer;
+    HASH_ADD(by_peer, rpc->sessions_by_peer, peer, sizeof(peer), session);
+    memcpy(session->name, hello->name.data, hello->name.len);
+    session->name_len = hello->name.len;
+    session->is_joined = session->is_known = false;
+    session->is_lost = session->has_ended = false;
+    *session_inout = session;
+    return 0;
+}
+
 int session_open(struct rpc *rpc, const struct proto_req_hello *hello,
-                 struct rpc_session **session_out)
+                 char text[PROTO_TEXT_MAX], struct rpc_session **session_out)
 {
     struct rpc_session *session;
-    uint64_t peer;
-    int rc;
+    int rc = 0;
 
     HASH_FIND(by_client, rpc->sessions_by_client, &hello->client,
               sizeof(hello->client), session);
-    if (session != NULL && !session->is_lost &&
-        session->name_len == hello->name.len &&
-        memcmp(session->name, hello->name.data, hello->name.len) == 0)
-        goto out;
-    rc = net_peer_insert(rpc->config.net, hello->name.data, hello->name.len,
-                         &peer);
+    if (session == NULL && !find_room(rpc, text))
+        return -ERR_BUSY;
+    if (session == NULL || session->is_lost || session->has_ended ||
+        session->name_len != hello->name.len ||
+        memcmp(session->name, hello->name.data, hello->name.len) != 0)
+        rc = connect_to(rpc, hello, &session);
     if (rc != 0)
         return rc;
-    if (session == NULL) {
-        rc = make(rpc, hello->client, peer, &session);
-        if (rc != 0) {
-            net_peer_remove(rpc->config.net, peer);
-            return rc;
-        }
-    } else {
-        net_peer_remove(rpc->config.net, session->peer);
-        session->peer = peer;
-        session->is_joined = session->is_known = false;
-    }
-    memcpy(session->name, hello->name.data, hello->name.len);
-    session->name_len = hello->name.len;
-    session->is_lost = false;
-out:
-    session->seen_ns = clock_now(rpc->config.clock);
-    if (hello->floor > session->floor)
-        session->floor = hello->floor;
+    session_raise_floor(rpc, session, hello->floor);
+    session_touch(rpc, session);
     *session_out = session;
     return 0;
 }

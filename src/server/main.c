@@ -16,9 +16,11 @@
  */
 #include "base/env.h"
 #include "base/err.h"
+#include "base/fd.h"
 #include "base/log.h"
 #include "config.h"
 #include "server/device/priority.h"
+#include "server/limits.h"
 #include "server/notify.h"
 #include "server/process/disks.h"
 #include "server/process/keeper.h"
@@ -26,6 +28,7 @@
 #include "server/process/stations.h"
 #include "server/reach.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
@@ -34,10 +37,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #define TEND_NS (500 * NS_PER_MS)
+#define MEMORY_MIN (16u << 20) /* less is a number without its unit */
 #define LOOKS 4 /* turns between looks at the map */
 #define EAGER_TURNS 40 /* each has a look, after a change: more will follow */
 
@@ -51,6 +54,7 @@ enum exit_code {
 struct options {
     const char *cluster; /* NULL: where cluster_load() looks */
     const char *name;
+    uint64_t memory; /* 0: srv_default_memory() */
     int nice;
     bool needs_ports;
 };
@@ -67,7 +71,7 @@ struct follower {
 
 static const char usage[] =
     "usage: capstan-server --name SERVER [--cluster FILE] [--log LEVEL]\n"
-    "                      [--nice N] [--need-ports]\n"
+    "                      [--memory SIZE] [--nice N] [--need-ports]\n"
     "\n"
     "Serve the targets that the cluster file gives to SERVER.\n"
     "\n"
@@ -76,6 +80,8 @@ static const char usage[] =
     "  -n, --name SERVER   which of its servers this is\n"
     "  -l, --log LEVEL     error, warn, info or debug; default $CAPSTAN_LOG,\n"
     "                      else warn\n"
+    "  -m, --memory SIZE   for sessions, buffers and caches, as 16G; default\n"
+    "                      $CAPSTAN_SERVER_MEMORY, else a quarter of all\n"
     "  -N, --nice N        priority, -20 (first) to 19, where permitted;\n"
     "                      default -10\n"
     "  -p, --need-ports    end if any port is taken, even a copy's\n"
@@ -105,6 +111,25 @@ static bool parse_nice(const char *text, int *nice_out)
     return true;
 }
 
+static bool parse_memory(const char *what, const char *text,
+                         uint64_t *memory_out)
+{
+    static const char units[] = "KMGT";
+    char *end;
+    uint64_t value = strtoull(text, &end, 10);
+    const char *unit =
+        *end != '\0' ? strchr(units, toupper((uint8_t)*end)) : NULL;
+    unsigned shift = unit != NULL ? 10 * (unsigned)(unit - units + 1) : 0;
+
+    *memory_out = value << shift;
+    if (isdigit((uint8_t)*text) && end[unit != NULL] == '\0' &&
+        value < UINT64_MAX >> shift && *memory_out >= MEMORY_MIN)
+        return true;
+    fprintf(stderr, "capstan-server: %s: not a size from 16M up, such as 8G: %s\n",
+            what, text);
+    return false;
+}
+
 /* @return -1 to go on, or the exit code. */
 static int take_option(int option, struct options *options)
 {
@@ -120,6 +145,9 @@ static int take_option(int option, struct options *options)
             return -1;
         fprintf(stderr, "capstan-server: no such log level: %s\n", optarg);
         return EXIT_USAGE;
+    case 'm':
+        return parse_memory("--memory", optarg, &options->memory) ? -1
+                                                                  : EXIT_USAGE;
     case 'N':
         if (parse_nice(optarg, &options->nice))
             return -1;
@@ -145,20 +173,25 @@ static int parse_options(int argc, char **argv, struct options *options_out)
         {"cluster", required_argument, NULL, 'c'},
         {"name", required_argument, NULL, 'n'},
         {"log", required_argument, NULL, 'l'},
+        {"memory", required_argument, NULL, 'm'},
         {"nice", required_argument, NULL, 'N'},
         {"need-ports", no_argument, NULL, 'p'},
         {"version", no_argument, NULL, 'V'},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
     };
+    const char *memory = env_text(ENV_SERVER_MEMORY);
     int option, rc;
 
-    while ((option = getopt_long(argc, argv, "c:n:l:N:pVh", known, NULL)) !=
+    while ((option = getopt_long(argc, argv, "c:n:l:m:N:pVh", known, NULL)) !=
            -1) {
         rc = take_option(option, options_out);
         if (rc >= 0)
             return rc;
     }
+    if (options_out->memory == 0 && memory != NULL &&
+        !parse_memory("CAPSTAN_SERVER_MEMORY", memory, &options_out->memory))
+        return EXIT_USAGE;
     if (options_out->name != NULL && optind == argc)
         return -1;
     fputs(usage, stderr);
@@ -288,19 +321,6 @@ static void block_signals(sigset_t *signals_out)
     signal(SIGXFSZ, SIG_IGN);
 }
 
-/* Shells allow 1024, for select(2), which nothing here uses. Four targets have
- * more files open. */
-static void raise_descriptors(void)
-{
-    struct rlimit limit;
-
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        return;
-    limit.rlim_cur = limit.rlim_max;
-    if (setrlimit(RLIMIT_NOFILE, &limit) != 0)
-        log_info("cannot raise the limit of open files: %m");
-}
-
 /* @return 0, or it was said what is wrong. */
 static int read_secret(struct host *host)
 {
@@ -379,6 +399,8 @@ static int run_server(const struct options *options, const sigset_t *signals)
 {
     char text[CLUSTER_TEXT_MAX], file[PATH_MAX];
     struct host host = {.name = options->name,
+                        .memory = options->memory != 0 ? options->memory
+                                                       : srv_default_memory(),
                         .needs_ports = options->needs_ports};
     struct follower follower = {.host = &host};
     int rc;
@@ -412,7 +434,7 @@ int main(int argc, char **argv)
     log_as_service();
     env_check();
     block_signals(&signals);
-    raise_descriptors();
+    fd_raise_limit();
     srv_priority_set(options.nice);
     return run_server(&options, &signals);
 }

@@ -44,21 +44,6 @@
 #define RECEIVES_SPARE 32 /* for answers to our own calls, and HELLO */
 #define DATA_STEPS 2      /* in a turn */
 
-static void set_default(unsigned *value, unsigned otherwise)
-{
-    if (*value == 0)
-        *value = otherwise;
-}
-
-static void set_defaults(struct srv_limits *limits)
-{
-    set_default(&limits->requests_max, 256);
-    set_default(&limits->sessions_max, 4096);
-    set_default(&limits->buffers, 64);
-    set_default(&limits->queue_depth, 128);
-    set_default(&limits->listings_max, 16);
-}
-
 /* A device fetches a piece while the last one travels. Memory is there at once:
  * then pieces only cost, unless the buffers are pinned. */
 static size_t buffer_size(const struct srv_target *target,
@@ -86,7 +71,9 @@ static int open_net(struct srv_target *target,
         .receives = config->limits.requests_max +
                     config->limits.requests_max / 4 + RECEIVES_SPARE,
         .recv = rpc_receive,
+        .ended = rpc_peer_ended,
         .recv_ctx = &target->rpc,
+        .descriptors = config->limits.descriptors,
         .clock = config->clock,
         .fabric = config->fabric,
     };
@@ -152,6 +139,7 @@ static int open_objects(struct srv_target *target,
     struct obj_config config = {
         .directory = self->directory,
         .queue_depth = limits->queue_depth,
+        .open_max = limits->open_objects,
         .is_direct = !self->is_buffered,
         .disk = target->config.disk,
     };
@@ -205,6 +193,7 @@ static int open_names(struct srv_target *target,
     struct names_exec_config config = {
         .kv = target->config.names,
         .kv_config = {.disk = target->config.kv_disk,
+                      .cache_bytes = target->config.limits.names_cache,
                       .machine = target->config.machine},
         .target = self->id,
         .members = &target->cluster->members,
@@ -287,6 +276,13 @@ static bool may_answer(void *ctx)
     return copies_may_answer(target->copies);
 }
 
+static void departed(void *ctx, uint64_t client, uint64_t floor)
+{
+    const struct srv_target *target = ctx;
+
+    reply_cache_depart(target->replies, client, floor);
+}
+
 /* It changes when what was not synced may be lost. */
 static uint64_t epoch_of(const struct srv_target *target)
 {
@@ -309,6 +305,7 @@ static int start_rpc(struct srv_target *target)
         .serve_ctx = target,
         .issue = target->access != NULL ? access_issue : NULL,
         .may_answer = target->copies != NULL ? may_answer : NULL,
+        .departed = target->backup == NULL ? departed : NULL,
         .wake = wake,
         .is_repeatable = target->config.is_simulated,
         .target = target->config.target,
@@ -319,6 +316,8 @@ static int start_rpc(struct srv_target *target)
         .epoch = epoch_of(target),
         .requests_max = target->config.limits.requests_max,
         .sessions_max = target->config.limits.sessions_max,
+        .replies_bytes = target->config.limits.replies_bytes,
+        .descriptors = target->config.limits.descriptors,
         .level = target->backup == NULL ? &target->level : NULL,
         .counters = &target->counters,
     };
@@ -448,7 +447,7 @@ int srv_target_create(const struct srv_target_config *config,
     target->config.registry_config.clock = config->clock;
     target->config.registry_config.wake = wake;
     target->config.registry_config.wake_ctx = target;
-    set_defaults(&target->config.limits);
+    srv_limits_derive(&target->config.limits, config->memory, config->cluster);
     inquiry_init(&target->inquiry);
     target->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     rc = target->wake_fd >= 0 ? open_parts(target) : -errno;

@@ -11,25 +11,13 @@
 #include "net/net.h"
 #include "registry/registry.h"
 #include "map/cluster.h"
+#include "server/limits.h"
 #include "store/obj.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-
-/* 0 means the default in brackets. */
-struct srv_limits {
-    unsigned requests_max;  /* served at once [256] */
-    unsigned sessions_max;  /* clients known [4096] */
-    unsigned buffers;       /* data buffers [64] */
-    size_t buffer_size;     /* bytes of each; a multiple of 4096 [262144, where
-                             * there is no device 1048576] */
-    unsigned queue_depth;   /* operations at the device [128] */
-    unsigned listings_max;  /* directory pages being made [16] */
-    unsigned sums_units;    /* sums.h: units_max */
-    unsigned sums_objects;  /* sums.h: objects_max */
-};
 
 /* What the copy that serves the first target adds to a sum of its process. */
 enum { UPKEEP_HERE = 1, UPKEEP_BEGUN = 1 << 8 };
@@ -57,7 +45,8 @@ struct srv_target_config {
     uint64_t client; /* who we are when we call other targets: random, not 0 */
     const struct auth_secret *secret; /* borrowed; NULL with `auth: none` */
     const struct auth_driver *auth;   /* credentials; NULL: auth_munge */
-    struct srv_limits limits;
+    uint64_t memory;                  /* its share of the server's */
+    struct srv_limits limits;         /* those that are 0 follow from it */
 };
 
 #endif

@@ -666,7 +666,8 @@ static void target_start(struct fake *fake, uint16_t id)
                              .target = id,
                              .boot = 1,
                              .requests_max = 64,
-                             .sessions_max = 8};
+                             .sessions_max = 8,
+                             .replies_bytes = 1u << 20};
 
     target->fake = fake;
     target->id = id;

@@ -112,6 +112,7 @@ static inline void start_server(struct world *world, uint64_t boot)
                                 .boot = boot,
                                 .requests_max = 32,
                                 .sessions_max = 8,
+                                .replies_bytes = 1u << 20,
                                 .counters = &server->counters};
 
     open_net(world, "t1", &server->rpc, &server->net);

@@ -681,6 +681,7 @@ static int open_objects(struct backup *backup,
     const struct srv_target_config *config = &backup->target->config;
     struct obj_config objects = {.directory = self->directory,
                                  .queue_depth = config->limits.queue_depth,
+                                 .open_max = config->limits.open_objects,
                                  .is_direct = !self->is_buffered,
                                  .disk = config->disk};
     int rc = pool_init(&backup->pool, BUFFERS, COPY_BYTES_MAX);
@@ -699,6 +700,7 @@ static int open_names(struct backup *backup, const struct cluster_target *self)
     const struct srv_target_config *config = &backup->target->config;
     char directory[PATH_MAX];
     struct kv_config names = {.disk = config->kv_disk,
+                              .cache_bytes = config->limits.names_cache,
                               .machine = config->machine};
 
     if (!config->is_simulated) {

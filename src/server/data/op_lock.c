@@ -15,8 +15,6 @@
 #include "base/err.h"
 #include "server/server.h"
 
-#define LOCKS_MAX 4096
-
 static void reply(struct rpc_request *request, bool is_granted)
 {
     union proto_rep rep = {.lock = {is_granted, LOCKS_LEASE_NS}};
@@ -35,7 +33,7 @@ static void answer(void *ctx, void *asker, bool is_granted)
 int lock_table_init(struct srv_target *target)
 {
     struct locks_config config = {
-        .locks_max = LOCKS_MAX,
+        .locks_max = target->config.limits.locks_max,
         .askers_max = target->config.limits.requests_max / 2,
         .answer = answer,
         .ctx = target,
@@ -54,6 +52,9 @@ void op_lock(struct srv_target *target, struct rpc_request *request)
 
     if (rc == 0 || rc == -EAGAIN)
         reply(request, rc == 0);
+    else if (rc == -ERR_BUSY)
+        rpc_reply(request, rc, NULL,
+                  "its table of locks is full (capstan-server --memory)");
     else if (rc != -EINPROGRESS)
         rpc_reply(request, rc, NULL, NULL);
 }

@@ -31,6 +31,8 @@ static void run_step(struct names_op *op, struct names *names)
     if (names_task_is_decided(task, names))
         return;
     op->rc = names_counter_step(names, &step, &before);
+    if (op->rc == -ENOSPC)
+        task->text = "the target keeps no more shared file pointers";
     task->rep.counter_step.before = (uint64_t)before;
     if (op->rc == 0)
         names_task_keep(task, names);

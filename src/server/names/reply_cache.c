@@ -7,6 +7,9 @@
  * moved by TRIM_STEP since the last time. What was dropped last is remembered
  * for RECENT_MAX clients in a direct-mapped table; a client that lost its place
  * is trimmed once more than needed.
+ *
+ * The last answers of a client that says goodbye are dropped in the transactions
+ * of others. Those of a client that was killed stay.
  */
 #include "server/names/reply_cache.h"
 
@@ -14,9 +17,11 @@
 #include "base/hash.h"
 #include "base/mem.h"
 
+#include <stdatomic.h>
 #include <string.h>
 
 #define RECENT_MAX 1024
+#define DEPARTED_MAX 4096u
 #define TRIM_STEP 16
 #define STATUS_SIZE 4 /* bytes of the status before the body: 0 so far */
 
@@ -27,6 +32,8 @@ struct recent {
 
 struct reply_cache {
     struct recent recent[RECENT_MAX];
+    struct recent departed[DEPARTED_MAX]; /* a ring, filled by the reactor */
+    atomic_uint ndeparted, ntrimmed;
 };
 
 int reply_cache_create(struct reply_cache **cache_out)
@@ -43,6 +50,33 @@ void reply_cache_destroy(struct reply_cache **cache_p)
 {
     free(*cache_p);
     *cache_p = NULL;
+}
+
+void reply_cache_depart(struct reply_cache *cache, uint64_t client,
+                        uint64_t floor)
+{
+    unsigned n = atomic_load(&cache->ndeparted);
+
+    if (n - atomic_load(&cache->ntrimmed) == DEPARTED_MAX)
+        return;
+    cache->departed[n % DEPARTED_MAX] = (struct recent){client, floor};
+    atomic_store(&cache->ndeparted, n + 1);
+}
+
+static int trim_departed(struct reply_cache *cache, struct names *names)
+{
+    unsigned n = atomic_load(&cache->ntrimmed);
+    struct recent departed;
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < 2; i++) {
+        if (n == atomic_load(&cache->ndeparted))
+            break;
+        departed = cache->departed[n % DEPARTED_MAX];
+        atomic_store(&cache->ntrimmed, ++n);
+        rc = names_reply_trim(names, departed.client, departed.floor);
+    }
+    return rc;
 }
 
 int reply_recall(struct names *names, const struct reply_key *key,
@@ -91,5 +125,7 @@ int reply_keep(struct reply_cache *cache, struct names *names,
                              STATUS_SIZE + len);
     if (rc == 0)
         rc = trim(cache, names, key);
+    if (rc == 0)
+        rc = trim_departed(cache, names);
     return rc;
 }

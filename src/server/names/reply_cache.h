@@ -24,6 +24,11 @@ struct reply_cache;
 int reply_cache_create(struct reply_cache **cache_out);
 void reply_cache_destroy(struct reply_cache **cache_p);
 
+/** A client needs no answer below `floor`, and may never come again: a later
+ *  reply_keep() drops them. For the reactor. */
+void reply_cache_depart(struct reply_cache *cache, uint64_t client,
+                        uint64_t floor);
+
 /* Who asks, and what. */
 struct reply_key {
     uint64_t client;

@@ -8,6 +8,7 @@
 #include "server/process/stations.h"
 
 #include "base/err.h"
+#include "base/fd.h"
 #include "base/log.h"
 #include "base/machine.h"
 #include "base/mem.h"
@@ -123,6 +124,14 @@ static uint64_t machine_of(const struct station *station)
                : rng_mix(machine + station->nfailures) | 1;
 }
 
+static uint64_t memory_of(const struct station *station)
+{
+    const struct cluster_server *server = station->self->server;
+
+    return station->host->memory /
+           (server->targets_count + server->copies_count);
+}
+
 static int open_target(struct station *station)
 {
     const struct host *host = station->host;
@@ -142,6 +151,9 @@ static int open_target(struct station *station)
         .machine = machine_of(station),
         .client = random_number(),
         .secret = station->map->auth.kind != AUTH_NONE ? &host->secret : NULL,
+        .memory = memory_of(station),
+        /* Objects get a quarter, names and the rest an eighth. */
+        .limits = {.descriptors = fd_limit() / 8 * 5},
     };
     int rc;
 

@@ -31,6 +31,7 @@ struct host {
     struct auth_secret secret;         /* unless it has no authentication */
     char password[AUTH_PASSWORD_SIZE]; /* for etcd; the same */
     bool needs_ports;                  /* all must be free at the start */
+    uint64_t memory;                   /* for all stations together */
     atomic_ullong map_version; /* in etcd, of the map that the stations know */
     struct station *stations;
     atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Each table gets a fixed part of the target's memory, within bounds. Sessions
+ * and caches take their part only as they fill. capstan-server(8) has the same
+ * table for people.
+ */
+#include "server/limits.h"
+
+#include "base/rdma.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define KIB ((uint64_t)1 << 10)
+#define MIB ((uint64_t)1 << 20)
+#define GIB ((uint64_t)1 << 30)
+
+#define SESSION_BYTES (4 * KIB)
+#define USER_BYTES (8 * KIB) /* more, for a session's user and groups */
+#define UNIT_BYTES (3 * KIB) /* the sums of 1 MiB */
+#define OBJECT_BYTES KIB
+#ifndef CGROUPS /* tests have others */
+#define CGROUPS "/sys/fs/cgroup"
+#define OWN_CGROUP "/proc/self/cgroup"
+#endif
+
+static uint64_t within(uint64_t value, uint64_t least, uint64_t most)
+{
+    return value < least ? least : value > most ? most : value;
+}
+
+static void set(unsigned *limit, uint64_t value)
+{
+    if (*limit == 0)
+        *limit = (unsigned)value;
+}
+
+/* Requests and buffers take their memory at once, so they grow in steps. Over
+ * RDMA that memory is locked, and must stay within RDMA_PIN_TARGET. */
+void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
+                       const struct cluster *cluster)
+{
+    bool has_users = cluster->auth.kind == AUTH_MUNGE;
+    bool has_rdma =
+        cluster->rdma_provider != NULL || rdma_is_verbs(cluster->provider);
+    uint64_t steps = has_rdma ? 1 : within(memory / (4 * GIB), 1, 4);
+    uint64_t session = SESSION_BYTES + (has_users ? USER_BYTES : 0);
+
+    set(&limits->requests_max, 256 * steps);
+    set(&limits->buffers, 64 * steps);
+    set(&limits->queue_depth, 128 * steps);
+    set(&limits->listings_max, 16 * steps);
+    set(&limits->locks_max, 4096 * steps);
+    set(&limits->sessions_max, within(memory / 4 / session, 1024, 1000000));
+    set(&limits->open_objects, within(memory / (256 * KIB), 4096, 15000));
+    set(&limits->sums_units, within(memory / 8 / UNIT_BYTES, 8192, 1u << 22));
+    set(&limits->sums_objects,
+        within(memory / 16 / OBJECT_BYTES, 8192, 1u << 22));
+    if (limits->replies_bytes == 0)
+        limits->replies_bytes = within(memory / 16, 16 * MIB, GIB);
+    if (limits->names_cache == 0)
+        limits->names_cache = within(memory / 4, 16 * MIB, 64 * GIB);
+}
+
+/* The least of `bytes` and the number in a file, which may say "max". */
+static uint64_t bound_by(const char *group, const char *name, uint64_t bytes)
+{
+    char path[PATH_MAX + 64];
+    unsigned long long limit;
+    FILE *file;
+
+    snprintf(path, sizeof(path), CGROUPS "%s/%s", group, name);
+    file = fopen(path, "re");
+    if (file == NULL)
+        return bytes;
+    if (fscanf(file, "%llu", &limit) == 1 && limit < bytes)
+        bytes = limit;
+    fclose(file);
+    return bytes;
+}
+
+/* A limit may be set on any group above ours. Of cgroup v1 only a container's
+ * own limit is found. */
+static uint64_t bound_by_groups(uint64_t bytes)
+{
+    FILE *file = fopen(OWN_CGROUP, "re");
+    char line[PATH_MAX], *slash;
+
+    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
+        if (strncmp(line, "0::", 3) != 0)
+            continue;
+        line[strcspn(line, "\n")] = '\0';
+        for (; (slash = strrchr(line, '/')) != NULL; *slash = '\0')
+            bytes = bound_by(line + 3, "memory.max", bytes);
+    }
+    if (file != NULL)
+        fclose(file);
+    bytes = bound_by("", "memory.max", bytes);
+    return bound_by("/memory", "memory.limit_in_bytes", bytes);
+}
+
+uint64_t srv_default_memory(void)
+{
+    return bound_by_groups((uint64_t)sysconf(_SC_PHYS_PAGES) *
+                           (uint64_t)sysconf(_SC_PAGESIZE)) /
+           4;
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A target's limits, which follow from the memory that its server may use.
+ *
+ * Units    bytes.
+ * Threads  any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_SERVER_LIMITS_H
+#define CAPSTAN_SERVER_LIMITS_H
+
+#include "map/cluster.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+struct srv_limits {
+    unsigned requests_max; /* served at once */
+    unsigned sessions_max; /* clients that are connected */
+    size_t replies_bytes;  /* kept for the others: rpc/replies.c */
+    unsigned descriptors;  /* for peers, of the whole process; 0: any number */
+    unsigned buffers;      /* for data */
+    size_t buffer_size;    /* of each, a multiple of 4096; 0: by the device */
+    unsigned queue_depth;  /* operations at the device */
+    unsigned listings_max; /* directory pages being made */
+    unsigned locks_max;    /* byte ranges, held or waited for */
+    unsigned open_objects; /* obj.h: open_max */
+    unsigned sums_units;   /* sums.h: units_max */
+    unsigned sums_objects; /* sums.h: objects_max */
+    size_t names_cache;    /* kv.h: cache_bytes */
+};
+
+/**
+ * Set the limits that are 0.
+ *
+ * @param memory  the target's share; each limit has a least value, which holds
+ *                for 0 too.
+ */
+void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
+                       const struct cluster *cluster);
+
+/** A quarter of the machine's memory, or of the limit of our control group. */
+uint64_t srv_default_memory(void);
+
+#endif
