@@ -119,6 +119,9 @@ const char *capstan_samples_type(const struct capstan_samples *samples);
 const char *capstan_loader_name(const struct capstan_loader *loader,
                                 uint64_t number);
 
+/** The CRC32C of a loader's index: it changes with the samples and their order. */
+uint32_t capstan_loader_index_sum(const struct capstan_loader *loader);
+
 #ifdef __cplusplus
 }
 #endif

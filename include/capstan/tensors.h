@@ -76,7 +76,8 @@ uint64_t capstan_tensors_generation(const struct capstan_tensors *file);
  * All ranks name the same tensor.
  *
  * @return 0, -EINVAL (no such rows), -ENOTSUP (the tensor's type is not known),
- *         -EIO (also: the file is shorter).
+ *         -EIO (also: the file is shorter), -ESTALE (later saves have
+ *         overwritten the checkpoint that was opened).
  */
 int capstan_tensors_read(struct capstan_tensors *file,
                          const struct capstan_tensor *tensor,

@@ -29,7 +29,8 @@ DEPS_BUILD=(
 
 DEPS_DEB=(build-essential debhelper dh-python libmpich-dev libhdf5-mpich-dev)
 
-DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 procps)
+DEPS_TRAINING=(python3-numpy python3-torch python3-sklearn python3-pil iproute2 procps
+    bubblewrap)
 
 DEPS_TIERS=(rclone time python3-numpy)
 

@@ -202,6 +202,21 @@ static void fails(const char *path, long code)
     capstan_tensors_close(&file);
 }
 
+/* A checkpoint that is open outlasts one save, and not two. */
+static void outlast(const char *path)
+{
+    uint64_t generation = generation_of(path);
+    struct capstan_tensors *file = open_good(path);
+    uint32_t bias[5];
+
+    save(path, generation + 1);
+    check_rows(file, generation, 0, ROWS(generation));
+    save(path, generation + 2);
+    CHECK(capstan_tensors_read(file, capstan_tensors_find(file, "bias"), 0, 5,
+                               bias) == -ESTALE);
+    capstan_tensors_close(&file);
+}
+
 static void refuse_one(const char *path, const char *type, uint64_t rows,
                        uint64_t first, uint64_t count)
 {
@@ -239,6 +254,8 @@ int main(int argc, char **argv)
         save_often(path, number);
     else if (strcmp(verb, "load") == 0)
         load(path, (uint64_t)number);
+    else if (strcmp(verb, "outlast") == 0)
+        outlast(path);
     else if (strcmp(verb, "plain") == 0)
         plain(path);
     else if (strcmp(verb, "fails") == 0)

@@ -5,7 +5,8 @@
 #   make_tree          $work/tree, and $work/list of its files as they are sorted
 #   make_records       $work/flat/records, 1000 records of 96 bytes
 #   make_pictures N    $work/images in 10 classes, and $work/model for their 64 grey values
-#   example TITLE      the indented lines of README behind the line that begins with TITLE
+#   example TITLE [PAGE]   the indented lines of README, or of the page, behind the line
+#                      that begins with TITLE
 #   load N DATASET K=V...   check_load with N ranks
 #   background_load DATASET K=V...   with 4 ranks, until it has begun to load
 #   kill_rank               one of those, and the run has to end
@@ -78,7 +79,7 @@ example() {
         index($0, title) == 1 { has_title = 1; next }
         has_title && /^[^ ]/ { if (has_lines) exit; next }
         has_title && /^    / { has_lines = 1 }
-        has_lines { print substr($0, 5) }' "$top_srcdir/README"
+        has_lines { print substr($0, 5) }' "$top_srcdir/${2:-README}"
 }
 
 load() {

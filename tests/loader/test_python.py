@@ -123,6 +123,8 @@ with capstan.Dataset(dataset, comm=MPI.COMM_SELF, **WISH) as data:
     assert data.state_dict()["epoch"] == 2
     data.load_state_dict(data.state_dict())
     assert list(data) == []
+with capstan.Dataset(dataset, _part=(0, 1), **WISH) as data:  # the same index without MPI
+    data.load_state_dict(state)
 for ranks in 1, 2, 7:
     alone = []
     for rank in range(ranks):

@@ -57,6 +57,9 @@ mpi 7 "$check" save capstan:/ck 2 && mpi 2 "$check" load capstan:/ck 5 ||
 export OMPI_MCA_io_capstan_posix_prefix="$work/"
 mpi 2 "$check" save "$work/local" 3 && mpi 3 "$check" load "$work/local" 3 ||
     fail "a plain file"
+mpi 2 "$check" outlast "$work/local" || fail "saves while it is open"
+head -c 10000 /dev/zero >"$work/begun"
+mpi 1 "$check" fails "$work/begun" -61 || fail "a first save that was killed"
 echo "ok: checkpoints"
 
 # The same file from Python.

@@ -79,6 +79,16 @@ again.set_epoch(state["epoch"])
 assert load(again) == expected[1:]
 assert again.state_dict()["epoch"] == 1 and load(again) != expected
 
+# One rank peeks within an epoch, and then all begin another: the epoch goes on.
+data, seen = capstan.torch.IterableDataset(sys.argv[1], **wish), []
+for step, item in enumerate(data):
+    seen.append(item.tolist())
+    if step == 1 and comm.rank == 0:
+        assert next(iter(data)).tolist() == expected[0] and data.state_dict()["step"] == 2
+    if step == 3:
+        assert [item.tolist() for _, item in zip(range(3), data)] == expected[:3]
+assert seen == expected
+
 # Where one sample is left for two ranks, both have a last step.
 for tail, count in ("drop", 150), ("pad", 300), ("short", 150 + comm.size):
     data = capstan.torch.IterableDataset(sys.argv[1], decode, batch=150, tail=tail)

@@ -50,7 +50,8 @@ struct settled {
     uint32_t pieces;
     uint32_t format;
     uint32_t version;
-    uint64_t has_type;
+    uint32_t sum;
+    uint32_t has_type;
 };
 
 _Static_assert(sizeof(struct header) == INDEX_HEADER_SIZE, "on disk");
@@ -597,7 +598,8 @@ int index_settle(void *block, size_t size)
                                .files = (uint32_t)header.files,
                                .pieces = header.pieces,
                                .format = header.format,
-                               .version = header.version};
+                               .version = header.version,
+                               .sum = header.sum};
     names = (char *)(pieces_of(block, header.files, header.samples) +
                      header.pieces);
     rc = end_names(files_of(block), names, &header, &settled.names);
@@ -630,7 +632,8 @@ void index_attach(void *block, struct index *index_out)
         .files = files_of(block),
         .rows = rows_of(block, settled->files),
         .pieces = pieces_of(block, settled->files, settled->samples),
-        .version = settled->version};
+        .version = settled->version,
+        .sum = settled->sum};
 
     index.names = (char *)(index.pieces + index.npieces);
     index.texts = index.names + index.names_size;

@@ -126,6 +126,7 @@ struct index {
     char *texts; /* of headers: "SIZE NAME", each ended by NUL */
     char *type; /* what samples are, as JSON (capstan_loader_type()); or NULL */
     uint32_t version;      /* of one that was decoded */
+    uint32_t sum;          /* likewise: its header's */
     bool has_file_samples; /* likewise: index_samples_are_files() */
     void *
         block; /* in which all that lies, if it was decoded: nothing is added */

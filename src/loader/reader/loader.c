@@ -81,3 +81,8 @@ const char *capstan_loader_name(const struct capstan_loader *loader,
 {
     return index_sample_name(&loader->index, number);
 }
+
+uint32_t capstan_loader_index_sum(const struct capstan_loader *loader)
+{
+    return loader->index.sum;
+}

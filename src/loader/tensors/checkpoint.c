@@ -5,7 +5,8 @@
  *   1. Every rank learns what all ranks give, and makes the same table of it:
  * the tensors by name, each with its ranges, and who writes which.
  *   2. Tensors and index are laid out where the last checkpoint's are not.
- *   3. They are written, collectively, and made durable.
+ *   3. The older commit record is erased, which tells its readers. They are
+ *      written, collectively, and made durable.
  *   4. Only then the older commit record is written, and made durable.
  *
  * Possible failure modes are: ranks that differ on a tensor, rows that nobody
@@ -307,22 +308,29 @@ static void write_first(struct save *save, uint64_t offset, void *bytes,
     note_agree(&save->note, save->comm);
 }
 
+static void write_record(struct save *save, const struct record *record)
+{
+    unsigned char bytes[CHECKPOINT_RECORD] = {0};
+
+    memcpy(bytes, record, sizeof(*record));
+    write_first(save, (1 - save->last.slot) * (uint64_t)CHECKPOINT_RECORD,
+                bytes, sizeof(bytes));
+}
+
 /* Step 4. */
 static void commit(struct save *save)
 {
-    unsigned char bytes[CHECKPOINT_RECORD] = {0};
     struct record record = {
         .generation = htole64(save->last.record.generation + 1),
         .at = htole64(save->end),
         .length = htole64(save->index_length),
         .index_crc = htole32(crc32_ieee(0, save->index, save->index_length)),
+        .erases = CHECKPOINT_ERASES,
     };
 
     memcpy(record.magic, "CAPCKPT1", sizeof(record.magic));
     record.crc = htole32(crc32_ieee(0, &record, offsetof(struct record, crc)));
-    memcpy(bytes, &record, sizeof(record));
-    write_first(save, (1 - save->last.slot) * (uint64_t)CHECKPOINT_RECORD,
-                bytes, sizeof(bytes));
+    write_record(save, &record);
 }
 
 static int share_meta(struct save *save, const char *meta)
@@ -352,6 +360,8 @@ static void run(struct save *save, size_t nparts, const char *meta)
                     &save->note) != 0 ||
         place(save) != 0)
         return;
+    if (save->last.other.generation > 0)
+        write_record(save, &(struct record){.generation = 0});
     for (size_t i = 0; i < save->count && save->note.code == 0; i += n) {
         n = tensor_length(save, i);
         write_tensor(save, &save->table[i], n);

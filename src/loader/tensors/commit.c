@@ -90,7 +90,7 @@ int tensors_move(MPI_Comm comm, MPI_File file, bool is_write, uint64_t offset,
     return note_agree(note, comm);
 }
 
-static bool record_decode(struct record *record, uint64_t size)
+static bool record_decode(struct record *record)
 {
     uint32_t crc = crc32_ieee(0, record, offsetof(struct record, crc));
 
@@ -99,9 +99,7 @@ static bool record_decode(struct record *record, uint64_t size)
     record->length = le64toh(record->length);
     record->index_crc = le32toh(record->index_crc);
     return memcmp(record->magic, "CAPCKPT1", 8) == 0 &&
-           le32toh(record->crc) == crc && record->at <= size &&
-           record->length <= size - record->at &&
-           record->length <= TENSORS_INDEX_MAX;
+           le32toh(record->crc) == crc;
 }
 
 /* "begin" of the index: where its data do. */
@@ -142,33 +140,72 @@ static int try_commit(MPI_Comm comm, MPI_File file, const char *path,
     return note->code;
 }
 
+/* Both records; one that is not whole is zeros. Collective. */
+static int read_records(MPI_Comm comm, MPI_File file, const char *path,
+                        struct record *records, struct note *note)
+{
+    unsigned char bytes[CHECKPOINT_RECORD + sizeof(*records)];
+
+    if (tensors_move(comm, file, false, 0, bytes, sizeof(bytes), path, note))
+        return note->code;
+    for (unsigned i = 0; i < 2; i++) {
+        memcpy(&records[i], bytes + i * CHECKPOINT_RECORD, sizeof(records[i]));
+        if (!record_decode(&records[i]))
+            records[i] = (struct record){.generation = 0};
+    }
+    return 0;
+}
+
+static bool fits(const struct record *record, uint64_t size)
+{
+    return record->generation > 0 && record->at <= size &&
+           record->length <= size - record->at &&
+           record->length <= TENSORS_INDEX_MAX;
+}
+
 int commit_find(MPI_Comm comm, MPI_File file, const char *path,
                 struct commit *commit_out, struct note *note)
 {
     struct record records[2];
-    unsigned char bytes[CHECKPOINT_BEGIN];
-    bool is_good[2];
     MPI_Offset size = 0;
     unsigned newer;
 
     *commit_out = (struct commit){.slot = 1}; /* so that A is the next */
     note_mpi(note, MPI_File_get_size(file, &size), "ask the size of", path);
-    if (note_agree(note, comm) != 0 || size < (MPI_Offset)CHECKPOINT_BEGIN)
+    if (note_agree(note, comm) != 0 || size < (MPI_Offset)CHECKPOINT_BEGIN ||
+        read_records(comm, file, path, records, note) != 0)
         return note->code;
-    if (tensors_move(comm, file, false, 0, bytes, sizeof(bytes), path, note))
-        return note->code;
-    for (unsigned i = 0; i < 2; i++) {
-        memcpy(&records[i], bytes + i * CHECKPOINT_RECORD, sizeof(records[i]));
-        is_good[i] = record_decode(&records[i], (uint64_t)size);
-    }
-    newer = is_good[1] &&
-            (!is_good[0] || records[1].generation > records[0].generation);
+    newer = records[1].generation > records[0].generation;
     for (unsigned i = 0; i < 2 && note->code == 0; i++, newer = 1 - newer) {
-        if (!is_good[newer] || commit_out->index != NULL)
+        if (!fits(&records[newer], (uint64_t)size) || commit_out->index != NULL)
             continue;
         commit_out->record = records[newer];
+        commit_out->other = records[1 - newer];
         commit_out->slot = newer;
         try_commit(comm, file, path, commit_out, note);
     }
     return note->code;
+}
+
+static bool is_same(const struct record *a, const struct record *b)
+{
+    return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+int commit_check(MPI_Comm comm, MPI_File file, const char *path,
+                 const struct commit *commit, struct note *note)
+{
+    struct record now[2];
+    const struct record *other = &now[1 - commit->slot];
+
+    if (read_records(comm, file, path, now, note) != 0)
+        return note->code;
+    if (!is_same(&now[commit->slot], &commit->record) ||
+        (other->generation > 0 && !is_same(other, &commit->other) &&
+         other->erases != CHECKPOINT_ERASES))
+        note_set(note, -ESTALE,
+                 "%s: later saves have overwritten this checkpoint since it was "
+                 "opened: open it again",
+                 path);
+    return note_agree(note, comm);
 }

@@ -32,6 +32,7 @@ struct capstan_tensors {
     uint64_t size;
     uint64_t data; /* that offsets count from */
     uint64_t generation;
+    struct commit commit; /* of a checkpoint, without its index */
     struct capstan_tensor *list;
     size_t count, room;
     struct note note;
@@ -214,13 +215,17 @@ static bool open_checkpoint(struct capstan_tensors *file, bool has_magic)
     if (file->note.code != 0)
         return true;
     if (commit.index == NULL && has_magic)
-        note_set(&file->note, -ENODATA, "%s: no complete checkpoint",
+        note_set(&file->note, -ENODATA,
+                 "%s: no complete checkpoint: its first save was ended, or is "
+                 "still running",
                  file->path);
     if (commit.index == NULL)
         return has_magic;
     file->generation = commit.record.generation;
     parse(file, commit.index, commit.record.length);
     free(commit.index);
+    commit.index = NULL;
+    file->commit = commit;
     return true;
 }
 
@@ -270,8 +275,8 @@ static void open_file(struct capstan_tensors *file, MPI_Info info)
                      note) != 0)
         return;
     memcpy(&length, first, 8);
-    /* The first record may be damaged, and the second good. */
-    if (!open_checkpoint(file, memcmp(first, "CAPCKPT1", 8) == 0))
+    /* The first record may be damaged or erased, and the second good. */
+    if (!open_checkpoint(file, length == 0 || memcmp(first, "CAPCKPT1", 8) == 0))
         open_safetensors(file, le64toh(length));
 }
 
@@ -361,6 +366,8 @@ int capstan_tensors_read(struct capstan_tensors *file,
         tensors_move(file->comm, file->file, false,
                      tensor->offset + first_row * tensor->row_length, buffer,
                      rows * tensor->row_length, file->path, &note);
+    if (note.code == 0 && file->generation > 0)
+        commit_check(file->comm, file->file, file->path, &file->commit, &note);
     file->note = note;
     return note.code;
 }

@@ -4,7 +4,9 @@
  *
  *     0      commit record A: "CAPCKPT1", u64 generation, u64 index offset, u64
  *            index length, u32 CRC32 of the index, u32 CRC32 of what is before
- * it 4096   commit record B, the same 8192   data
+ *            it, CHECKPOINT_ERASES
+ *     4096   commit record B, the same
+ *     8192   data
  *
  * Threads  as capstan/tensors.h.
  * Failure  struct note: the first one stays.
@@ -16,6 +18,8 @@
 
 #define CHECKPOINT_RECORD 4096u
 #define CHECKPOINT_BEGIN (2 * CHECKPOINT_RECORD)
+/* The writer erases a record before it overwrites that record's data. */
+#define CHECKPOINT_ERASES 'R'
 #define CHECKPOINT_ALIGN 4096u
 #define TENSORS_INDEX_MAX (100u << 20) /* as safetensors' own library has it   \
                                         */
@@ -27,11 +31,13 @@ struct record {
     uint64_t length;
     uint32_t index_crc;
     uint32_t crc;
+    char erases;
 } __attribute__((packed));
 
 /* The last complete checkpoint of a file. */
 struct commit {
     struct record record;
+    struct record other; /* of the other slot; generation 0: there is none */
     unsigned slot;  /* A or B */
     uint64_t begin; /* of its data */
     char *index;    /* ended with free(3) */
@@ -50,6 +56,11 @@ int tensors_move(MPI_Comm comm, MPI_File file, bool is_write, uint64_t offset,
  *  commit_out->index is NULL if there is none. */
 int commit_find(MPI_Comm comm, MPI_File file, const char *path,
                 struct commit *commit_out, struct note *note);
+
+/** Is all that was read so far that commit's, and not a later save's?
+ *  Collective. @return note->code; -ESTALE: it may not be. */
+int commit_check(MPI_Comm comm, MPI_File file, const char *path,
+                 const struct commit *commit, struct note *note);
 
 /** The bytes of one element of a type of safetensors. 0: not known. */
 uint64_t named_size(const char *type);

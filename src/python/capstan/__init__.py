@@ -3,7 +3,7 @@
 
     import capstan
 
-    for batch in capstan.Dataset("capstan:/digits", batch=256, epochs=3):
+    for batch in capstan.Dataset("capstan:///digits", batch=256, epochs=3):
         for sample in batch:
             train(sample.array)
 
@@ -20,7 +20,7 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
-from capstan import _end, _mpi
+from capstan import _end, _local_name, _mpi
 
 if TYPE_CHECKING:
     from capstan._lib import Error
@@ -49,6 +49,7 @@ def __getattr__(name):
     raise AttributeError(f"module 'capstan' has no attribute '{name}'")
 
 
+_local_name.guard()
 if _mpi.is_worker():
     if _mpi.is_launched():
         os.environ["MPI4PY_RC_INITIALIZE"] = "false"

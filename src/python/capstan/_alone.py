@@ -108,19 +108,24 @@ def _read_index(path: str, index: str | None, size: int = -1) -> bytes:
         with _open(name) as file:
             return file.read(size)
     except FileNotFoundError as error:
-        raise _lib.Error(-errno.ENOENT, f"cannot open {name}: {error}; `capstan index' "
-                         "makes the index of data that are there") from error
+        # Without a name it is the cluster file or the secret that is missing.
+        remedy = "; `capstan index' makes the index of data that are there" * bool(error.filename)
+        raise _lib.Error(-errno.ENOENT, f"cannot open {name}: {error}{remedy}") from error
     except OSError as error:
         raise _lib.Error(-(error.errno or errno.EIO),
                          f"cannot read {name}: {error}") from error
 
 
-def count(path: str | os.PathLike, index: str | None = None) -> int:
-    """How many samples there are, by the index's header."""
-    data = _read_index(os.fsdecode(path), index, 32)
-    if len(data) < 32 or data[:8] != b"CAPINDEX":
+def _summary(header: bytes) -> tuple[int, int]:
+    return int.from_bytes(header[24:32], "little"), int.from_bytes(header[40:44], "little")
+
+
+def summary(path: str | os.PathLike, index: str | None = None) -> tuple[int, int]:
+    """How many samples there are, and the index's CRC32C, by its header."""
+    data = _read_index(os.fsdecode(path), index, 64)
+    if len(data) < 64 or data[:8] != b"CAPINDEX":
         raise _lib.Error(-errno.EPROTO, f"{os.fsdecode(path)}: not an index, or damaged")
-    return int.from_bytes(data[24:32], "little")
+    return _summary(data)
 
 
 def find_classes(path: str | os.PathLike, index: str | None) -> dict[str, int]:
@@ -138,13 +143,22 @@ def _why_refused(rc: int, index: bytes, options: _lib.Options | None, ranks: int
         return {-errno.EPROTO: "not an index, or damaged",
                 -errno.ENOTSUP: f"HDF5 has to read its rows; {NEEDS_MPI}"}.get(
                     rc, os.strerror(-rc))
-    samples = int.from_bytes(index[24:32], "little")
+    samples = _summary(index)[0]
     if samples == 0 or options is None:
         return "it has no samples"
     if ranks % (options.group or 1) != 0:
         return f"group={options.group} does not divide {ranks} ranks"
     return (f"a batch of {options.batch} is more than its {samples} samples: give a smaller "
             'one, or tail="short"')
+
+
+def _heads(extents: numpy.ndarray, begins: numpy.ndarray, head: int) -> numpy.ndarray:
+    """The parts of extents that fill the first bytes of samples, which begin there in memory."""
+    ends = begins[numpy.searchsorted(begins, extents["memory"], "right") - 1] + numpy.uint64(head)
+    is_wanted = extents["memory"] < ends
+    cut = extents[is_wanted]
+    cut["length"] = numpy.minimum(cut["length"], ends[is_wanted] - cut["memory"])
+    return cut
 
 
 class Samples:
@@ -172,6 +186,7 @@ class Samples:
                                                self._handle)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: {_why_refused(rc, data, options, ranks)}")
+        self.index_sum = _summary(data)[1]
         self.type = _types.parse(_lib.library.capstan_samples_type(self._handle),
                                  functools.partial(find_classes, self.path, index))
 
@@ -217,26 +232,28 @@ class Samples:
 
     def _read(self, extents: numpy.ndarray, memory: numpy.ndarray) -> None:
         kinds = list(map(self._is_remote, extents["file"].tolist()))
+        if not kinds:
+            return
         if all(kinds) or not any(kinds):
             self._read_alike(extents, memory, kinds[0])
             return
         for kind in True, False:
             self._read_alike(extents[numpy.equal(kinds, kind)], memory, kind)
 
-    def _fill(self, rows: Any, count: int) -> list[Item]:
+    def _fill(self, rows: Any, count: int, head: int = 0) -> list[Item]:
         """Read samples whose numbers and lengths are set."""
         if self._pid != os.getpid():  # descriptors may be shared, sessions not
             self._pid, self._lock, self._remote = os.getpid(), threading.Lock(), None
         with self._lock:
-            return self._fill_locked(rows, count)
+            return self._fill_locked(rows, count, head)
 
-    def _fill_locked(self, rows: Any, count: int) -> list[Item]:
+    def _fill_locked(self, rows: Any, count: int, head: int) -> list[Item]:
         if count == 0:
             return []
         table = numpy.frombuffer(rows, _lib.SAMPLE_ROW, count)
         lengths = table["length"].tolist()
         places = [0, *itertools.accumulate(-(-n // _ALIGN) * _ALIGN for n in lengths)]
-        memory = numpy.empty(places.pop() + 1, numpy.uint8)
+        memory = (numpy.zeros if head else numpy.empty)(places.pop() + 1, numpy.uint8)
         address = memory.ctypes.data
         table["data"] = [address + place for place in places]
         extents, size = ctypes.c_void_p(), ctypes.c_size_t()
@@ -245,12 +262,13 @@ class Samples:
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: no memory for a batch")
         if size.value > 0:
-            raw = ctypes.string_at(extents, size.value * _EXTENT.itemsize)
+            wanted = numpy.frombuffer(ctypes.string_at(extents, size.value * _EXTENT.itemsize),
+                                      _EXTENT)
             try:
-                self._read(numpy.frombuffer(raw, _EXTENT), memory)
+                self._read(_heads(wanted, table["data"], head) if head else wanted, memory)
             except OSError as error:
                 raise _lib.Error(-(error.errno or errno.EIO), str(error)) from error
-        if self._check and _lib.library.capstan_samples_check(
+        if self._check and not head and _lib.library.capstan_samples_check(
                 self._handle, rows, count, size) != 0:
             raise _lib.Error(-errno.EBADMSG, f"{self.path}: sample "
                              f"{rows[size.value].number} differs from its CRC32C: the "
@@ -260,14 +278,22 @@ class Samples:
                     places, lengths, table["number"].tolist(),
                     table["is_padding"].tolist())]
 
-    def get(self, numbers: Sequence[int]) -> list[Item]:
-        """Samples by their numbers."""
+    def get(self, numbers: Sequence[int], head: int = 0) -> list[Item]:
+        """Samples by their numbers; with `head`, zeros behind so many bytes, unchecked."""
         rows = (_lib.CSample * len(numbers))()
         for row, number in zip(rows, numbers):
             row.number = number
         if _lib.library.capstan_samples_lengths(self._handle, rows, len(rows)) != 0:
             raise IndexError(f"{self.path} has {len(self)} samples")
-        return self._fill(rows, len(rows))
+        return self._fill(rows, len(rows), head)
+
+    def number_at(self, epoch: int, step: int) -> int:
+        """The sample of a step, where a step has one."""
+        row = _lib.CSample()
+        rc = _lib.library.capstan_samples_step(self._handle, epoch, step, row, ctypes.c_size_t())
+        if rc != 0:
+            raise _lib.Error(rc, f"{self.path}: step {step} of {self.steps}")
+        return row.number
 
     def step(self, epoch: int, step: int) -> list[Item]:
         """This rank's samples of a step."""
@@ -282,9 +308,9 @@ class Samples:
         return self._fill(rows, count.value)
 
 
-def walk(samples: Samples, epoch: int, step: int, epochs: int | None, depth: int,
+def walk(samples: Any, epoch: int, step: int, epochs: int | None, depth: int,
          first: int = 0, stride: int = 1
-         ) -> Generator[tuple[int, int, list[Item]], None, None]:
+         ) -> Generator[tuple[Any, ...], None, None]:
     """(epoch, step, samples) of each step from there on, `depth` of them read ahead by
     a thread. Of several workers each takes every `stride`-th, from `first` on."""
     steps = samples.steps

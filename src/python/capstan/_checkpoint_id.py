@@ -3,18 +3,20 @@
 
 PyTorch takes an id without "://" for a local directory, and would save to ./capstan:/x.
 It has no registry of storages, so install() wraps the function that chooses one, when
-PyTorch imports it: such an id gets StorageWriter or StorageReader. PyTorch's own writer
-refuses to make a local directory "capstan:". "capstan:///x" stays fsspec's.
+PyTorch imports it: such an id gets StorageWriter or StorageReader. "capstan:///x" stays
+fsspec's. Where PyTorch has the feature but not the name that is wrapped, that is a warning.
 """
 from __future__ import annotations
 
-import errno
 import functools
 import importlib
 import importlib.util
+import inspect
 import os
 import sys
 from typing import Any
+
+from capstan import _frameworks
 
 _PACKAGE = "torch.distributed.checkpoint"
 
@@ -38,29 +40,33 @@ def _execute_save(original: Any, *arguments: Any, **options: Any) -> Any:
     return original(*arguments, **options)
 
 
-def _mkdir(original: Any, file_system: Any, path: Any) -> None:
-    if os.fsdecode(path).startswith("capstan:"):
-        raise OSError(errno.EINVAL, "FileSystemWriter would make a local directory of this "
-                                    "name: take capstan.torch.StorageWriter", os.fsdecode(path))
-    original(file_system, path)
-
-
-def _wrap(owner: Any, name: str, wrapper: Any) -> None:
-    original = getattr(owner, name, None)  # versions of PyTorch differ
+def _wrap(owner: Any, name: str, wrapper: Any) -> bool:
+    original = getattr(owner, name, None)
     if original is not None:
         setattr(owner, name, functools.wraps(original)(
             lambda *arguments, **options: wrapper(original, *arguments, **options)))
+    return original is not None
+
+
+def _takes(call: str, parameter: str) -> bool:
+    """Older versions of PyTorch lack calls and parameters."""
+    found = getattr(sys.modules[_PACKAGE], call, None)
+    return found is not None and parameter in inspect.signature(found).parameters
 
 
 def _wrap_all() -> None:
-    def find(module: str, name: str) -> Any:
-        return getattr(sys.modules.get(f"{_PACKAGE}.{module}"), name, None)
-
-    for module in "state_dict_saver", "state_dict_loader":
-        _wrap(sys.modules.get(f"{_PACKAGE}.{module}"), "_storage_setup", _choose)
-    _wrap(find("_async_process_executor", "_ProcessBasedAsyncCheckpointExecutor"),
-          "execute_save", _execute_save)
-    _wrap(find("filesystem", "FileSystem"), "mkdir", _mkdir)
+    executor = getattr(sys.modules.get(f"{_PACKAGE}._async_process_executor"),
+                       "_ProcessBasedAsyncCheckpointExecutor", None)
+    for owner, name, wrapper, call, parameter in (
+            (sys.modules.get(f"{_PACKAGE}.state_dict_saver"), "_storage_setup", _choose,
+             "save", "checkpoint_id"),
+            (sys.modules.get(f"{_PACKAGE}.state_dict_loader"), "_storage_setup", _choose,
+             "load", "checkpoint_id"),
+            (executor, "execute_save", _execute_save, "async_save", "async_checkpointer_type")):
+        if not _wrap(owner, name, wrapper) and _takes(call, parameter):
+            _frameworks.warn_missing(_PACKAGE, name, (
+                f'{call}() takes checkpoint_id="capstan:/PATH" for a local directory: give it '
+                "capstan.torch.StorageWriter or StorageReader"))
 
 
 def _exec_module(original: Any, module: Any) -> None:

@@ -5,7 +5,7 @@ It holds two commit records, of 4096 bytes each, and behind them the tensors and
 JSON index of the last checkpoint, and perhaps those of the one before:
 
     0      record A: "CAPCKPT1", u64 generation, u64 index offset, u64 index
-           length, u32 CRC32 of the index, u32 CRC32 of the record so far
+           length, u32 CRC32 of the index, u32 CRC32 of the record so far, "R"
     4096   record B, the same
     8192   data
 
@@ -15,13 +15,20 @@ load takes the higher generation whose record is whole. So whenever the writers
 end, the file is the old checkpoint or the new one. MPI has no rename; this needs
 none.
 
+A load that outlasts the next save may read what the save after that has written. So a save
+first erases the older record, and a load looks at the end whether its record is still
+there. "R" says that a record's writer does so; releases up to 0.3 do not.
+
 A tensor lies in one piece, rows in order, so that any rank may read any part of
 it, however many ranks wrote it. The index:
 
     begin     where the data do
     tensors   {name: {"dtype", "shape", "offset"}}
     meta      what save_checkpoint() was given
-    tree      the dictionary that it was given (_tree.py); absent: {name: tensor}
+    tree      the dictionary that it was given (_tree.py), without subclasses; absent:
+              {name: tensor}
+    state     the same with them, if it has any
+    per_rank  {"ranks", "own": [[name, rank], ...], "patches"} (_per_rank.py)
     torch     what torch.distributed.checkpoint needs beside (distributed.py)
 """
 from __future__ import annotations
@@ -44,11 +51,12 @@ _RECORD = 4096
 _BEGIN = 2 * _RECORD
 _HEAD = struct.Struct("<8sQQQI")
 _ALIGN = 4096
+_ERASES = b"R"
 
 
 def _record(generation, at, index):
     head = _HEAD.pack(_MAGIC, generation, at, len(index), zlib.crc32(index))
-    return (head + struct.pack("<I", zlib.crc32(head))).ljust(_RECORD, b"\0")
+    return (head + struct.pack("<I", zlib.crc32(head)) + _ERASES).ljust(_RECORD, b"\0")
 
 
 class _Record(NamedTuple):
@@ -56,6 +64,7 @@ class _Record(NamedTuple):
     at: int  # of the index
     length: int
     crc: int
+    erases: bool  # its writer erases a record before it overwrites the data
 
 
 def _parse(record):
@@ -65,7 +74,7 @@ def _parse(record):
             record[_HEAD.size:_HEAD.size + 4] != struct.pack("<I",
                                                              zlib.crc32(head)):
         return None
-    return _Record(*_HEAD.unpack(head)[1:])
+    return _Record(*_HEAD.unpack(head)[1:], record[_HEAD.size + 4:][:1] == _ERASES)
 
 
 class Last(NamedTuple):
@@ -73,6 +82,7 @@ class Last(NamedTuple):
     record: _Record
     slot: int  # of the other record
     content: dict[str, Any]  # its index
+    records: list[Any]  # both, as they were
 
 
 def _read_records(file: Any, size: int) -> list[Any]:
@@ -96,8 +106,40 @@ def _find_last(file, size, found):
         index = numpy.empty(record.length, numpy.uint8)
         file.read_all(record.at, index)
         if zlib.crc32(index.tobytes()) == record.crc:
-            return Last(record, 1 - i, json.loads(index.tobytes()))
+            return Last(record, 1 - i, json.loads(index.tobytes()), found)
     return None
+
+
+def is_unfinished(first: bytes) -> bool:
+    """Of a file without a checkpoint, by its first 8 bytes: did a save begin it?"""
+    return first in (b"", bytes(8), _MAGIC)
+
+
+def unfinished(path: Any) -> Error:
+    return Error(-errno.ENODATA, f"{path}: no complete checkpoint: its first save was ended, or "
+                                 "is still running")
+
+
+def need_last(file: Any) -> Last:
+    last = find_last(file)
+    if last is not None:
+        return last
+    first = numpy.empty(min(file.size(), 8), numpy.uint8)
+    file.read_all(0, first)
+    if is_unfinished(first.tobytes()):
+        raise unfinished(file.path)
+    raise Error(-errno.ENODATA, f"{file.path}: no complete checkpoint: neither "
+                                "save_checkpoint() nor StorageWriter wrote this file")
+
+
+def check_intact(file: Any, last: Last) -> None:
+    """Raise an Error unless all that was read so far is that checkpoint's. Collective."""
+    now = _read_records(file, file.size())
+    is_intact = last.record in now and \
+        all(record is None or record in last.records or record.erases for record in now)
+    file.group.agree(None if is_intact else Error(-errno.ESTALE, (
+        f"{file.path}: later saves have overwritten this checkpoint while it was read: load "
+        "again, or save each step to a file of its own")))
 
 
 class Part(NamedTuple):
@@ -154,7 +196,7 @@ def merge(described: Iterable[tuple[int, dict[str, Any]]]
         for name, (dtype, shape, boxes) in tensors.items():
             entry = entries.setdefault(name, {"dtype": dtype, "shape": shape})
             if entry != {"dtype": dtype, "shape": shape}:
-                raise Error(-errno.EINVAL, f"{name}: ranks differ on it")
+                raise Error(-errno.EINVAL, f"{name}: ranks differ on its type or shape")
             for box in boxes:
                 owners.setdefault(name, {}).setdefault(box, rank)
     for name, entry in entries.items():
@@ -201,7 +243,7 @@ class Writing:
 
     def __init__(self, file: Any, entries: dict[str, dict[str, Any]]):
         """Give the tensors their offsets, clear of the last checkpoint: before it, if there
-        is room."""
+        is room. The checkpoint before the last is given up."""
         size = file.size()
         self._entries, self._records = entries, _read_records(file, size)
         last = _find_last(file, size, self._records)
@@ -215,6 +257,9 @@ class Writing:
             if self._end >= self._limit:
                 self._begin, self._limit = self._behind, None
                 self._end = _lay_out(entries, self._begin)
+        if self._records[self._slot] is not None:
+            self._write_first(file, self._slot * _RECORD, bytes(_RECORD))
+            self._records[self._slot] = None
 
     def _index(self, at: int, more: dict[str, Any], objects: dict[str, bytes]) -> bytes:
         entries = dict(self._entries)

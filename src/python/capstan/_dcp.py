@@ -60,9 +60,8 @@ def torch_rank() -> int:
     return 0 if _join.torch_world() is None else torch.distributed.get_rank()
 
 
-def own_name(name: str, rank: int) -> str:
-    """Of a rank's value that differs from the first rank's of that name."""
-    return f"{name}@rank{rank}"
+def torch_size() -> int:
+    return 1 if _join.torch_world() is None else torch.distributed.get_world_size()
 
 
 class Storage:

@@ -15,7 +15,7 @@ import numpy
 import torch
 
 from capstan import _boxes, _commits, _dcp, _dtypes, _file, _gloo, _handles, _join, _shards
-from capstan import _torch_directory
+from capstan import _per_rank, _torch_directory
 from capstan._group import Group
 from capstan._lib import Error
 from capstan.safetensors import Model
@@ -50,7 +50,7 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
 
     _names: list[str]  # of the files
     _places: dict[str, _Place]
-    _generation = 0
+    _last: _commits.Last | None = None  # of a checkpoint's file
     _directory: Any = None  # the metadata of FileSystemWriter's
 
     def _add_checkpoint(self, index: dict[str, Any]) -> Any:
@@ -60,18 +60,24 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
         for name, entry in index["tensors"].items():
             self._places[name] = _Place(0, entry["dtype"], tuple(entry["shape"]),
                                         entry["offset"], name in objects)
-        for name, rank in more.get("own", ()):
-            place = self._places.pop(_dcp.own_name(name, rank))
+        each = index.get("per_rank", {})
+        own = each.get("own") or more.get("own", ())
+        for name, rank in own:
+            place = self._places.pop(_per_rank.own_name(name, rank))
             if rank == _dcp.torch_rank():
                 self._places[name] = place
+        if each and each["ranks"] != _dcp.torch_size():  # they are nobody's now
+            for name, _ in own:
+                self._places.pop(name, None)
         return pickle.loads(base64.b64decode(more["planner"])) if more else None
 
     def _add_safetensors(self) -> None:
         with contextlib.ExitStack() as stack:
-            files = Model(stack, self._alone, self._name, self._info, False, True).files
+            files = Model(stack, self._alone, self._name, self._info, True, True).files
             for i, (file, names) in enumerate(files):
+                refused = file.refused()
                 for name in names:
-                    if file.type(name) in _dtypes.STORED:
+                    if name not in refused:
                         self._places[name] = _Place(i, file.type(name), file.shape(name),
                                                     file.offset(name), False)
         self._names = [file.path for file, _ in files]
@@ -79,19 +85,18 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
     def read_metadata(self) -> Any:
         """Each rank by itself: PyTorch has not said yet which ranks take part."""
         self._names, self._places = [self._name], {}
-        self._generation, self._directory, last, planner_data = 0, None, None, None
+        self._last, self._directory, planner_data = None, None, None
         if _shards.is_directory(self._alone, self._name, self._info):
             self._directory = _torch_directory.find_metadata(self._name, _dcp.torch_rank())
             if self._directory is not None:
                 return self._directory
         else:
             with _file.opened(self._alone, self._name, self._info) as file:
-                last = _commits.find_last(file)
-        if last is None:
+                self._last = _commits.find_last(file)
+        if self._last is None:
             self._add_safetensors()
         else:
-            self._generation = last.record.generation
-            planner_data = self._add_checkpoint(last.content)
+            planner_data = self._add_checkpoint(self._last.content)
         return _dcp.metadata.Metadata(
             {name: self._describe(place) for name, place in self._places.items()
              if place.is_object or _torch_type(place.dtype) is not None}, planner_data)
@@ -112,8 +117,8 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
     init = set_up_storage_reader  # before PyTorch 2
 
     def prepare_local_plan(self, plan: Any) -> Any:
-        return dataclasses.replace(
-            plan, storage_data=(_dcp.torch_rank(), self._name, self._generation))
+        generation = self._last.record.generation if self._last else 0
+        return dataclasses.replace(plan, storage_data=(_dcp.torch_rank(), self._name, generation))
 
     def prepare_global_plan(self, plans: list[Any]) -> list[Any]:
         """Tell each rank who the others are."""
@@ -181,5 +186,7 @@ class StorageReader(_dcp.Storage, _dcp.Reader):
             if any(group.allgather(bool(wanted))):
                 with _file.opened(group, name, self._info) as file:
                     file.move(wanted, False)
+                    if self._last is not None:
+                        _commits.check_intact(file, self._last)
         group.attempt(self._finish, ends)
         return _dcp.done(None)

@@ -14,13 +14,12 @@ import base64
 import dataclasses
 import errno
 import pickle
-import zlib
 from typing import Any
 
 import numpy
 import torch
 
-from capstan import _commits, _dcp, _dtypes, _file, _handles, _join, _shards
+from capstan import _commits, _dcp, _dtypes, _file, _handles, _join, _per_rank, _shards
 from capstan._group import Group
 from capstan._lib import Error
 
@@ -181,13 +180,7 @@ def _set_apart(group: Group, own: dict[str, _commits.Given], objects: list[str]
     """Without a coordinator PyTorch keeps each rank's value of a name, such as the state of
     its random numbers. Rename those that differ from the first rank's, and return their
     names and this rank. Collective."""
-    sums = {name: (given.dtype, given.shape, zlib.crc32(given.parts[0].data.reshape(-1).data))
-            for name, given in own.items() if tuple(given.parts[0].lengths) == given.shape}
-    first = {name: value for _, other in reversed(group.allgather_distinct(sums))
-             for name, value in other.items()}
     rank = group.rank if _join.torch_world() is None else _dcp.torch_rank()
-    renamed = [name for name in sums if sums[name] != first[name]]
-    for name in renamed:
-        own[_dcp.own_name(name, rank)] = own.pop(name)
-    objects += [_dcp.own_name(name, rank) for name in renamed if name in objects]
+    renamed = _per_rank.set_apart(group, own, rank)
+    objects += [_per_rank.own_name(name, rank) for name in renamed if name in objects]
     return [(name, rank) for name in renamed]

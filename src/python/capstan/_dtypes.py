@@ -11,6 +11,9 @@ as float32, which holds each of them exactly, or as their bits. The formats:
     F8_E8M0          8         0      127    no sign, no zero; NaN: all ones
     F8_E5M2FNUZ      5         2       16    no infinity, no -0, whose bits are NaN
     F8_E4M3FNUZ      4         3        8    the same
+    F4               2         1        1    no infinity, no NaN; two in a byte, the low half first
+
+An element of F4 is such a byte here, as in PyTorch; a safetensors header counts the numbers.
 """
 from __future__ import annotations
 
@@ -19,7 +22,10 @@ from typing import Any, Callable
 
 import numpy
 
-STORED = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2",
+# F4 in a checkpoint: C takes a name's first digits for the bytes of an element.
+_F4_PAIR = "B1_F4X2"
+STORED = {"F4": "u1", _F4_PAIR: "u1",
+          "F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2",
           "F8_E4M3": "u1", "F8_E5M2": "u1", "F8_E8M0": "u1",
           "F8_E4M3FNUZ": "u1", "F8_E5M2FNUZ": "u1", "C64": "<c8",
           "I64": "<i8", "I32": "<i4", "I16": "<i2", "I8": "i1",
@@ -69,10 +75,18 @@ def _from_table(table: numpy.ndarray) -> Callable[[numpy.ndarray], numpy.ndarray
     return decode
 
 
+def _from_f4(bits: numpy.ndarray) -> numpy.ndarray:
+    values = numpy.array([0, 0.5, 1, 1.5, 2, 3, 4, 6], "f4")
+    pairs = numpy.stack([bits & 15, bits >> 4], -1)
+    last = 2 * bits.shape[-1] if bits.ndim else 2
+    return _from_table(numpy.append(values, -values))(pairs).reshape(*bits.shape[:-1], last)
+
+
 # PyTorch's names of the types that NumPy does not have.
 TORCH = {"BF16": "bfloat16", "F8_E4M3": "float8_e4m3fn", "F8_E5M2": "float8_e5m2",
          "F8_E8M0": "float8_e8m0fnu", "F8_E4M3FNUZ": "float8_e4m3fnuz",
-         "F8_E5M2FNUZ": "float8_e5m2fnuz"}
+         "F8_E5M2FNUZ": "float8_e5m2fnuz", "F4": "float4_e2m1fn_x2",
+         _F4_PAIR: "float4_e2m1fn_x2"}
 _OF_TORCH = {f"torch.{name}": kind for kind, name in TORCH.items()}
 
 
@@ -88,15 +102,17 @@ def describe(value: Any) -> tuple[str, tuple[int, ...]]:
         if array.dtype.hasobject:
             raise TypeError("not numbers")
         return array.dtype.str, array.shape
-    if type(value).__name__ in ("DTensor", "ShardedTensor"):
-        raise TypeError(f"a {type(value).__name__}: capstan.torch.StorageWriter saves "
-                        "those")
     return of_torch(value.dtype), tuple(value.shape)
 
 
 def of_torch(dtype: Any) -> str:
     return _OF_TORCH.get(str(dtype)) or \
         sys.modules["torch"].empty(0, dtype=dtype, device="cpu").numpy().dtype.str
+
+
+def is_of_torch(dtype: numpy.dtype) -> bool:
+    """Can a tensor hold NumPy's type?"""
+    return dtype.isnative and dtype.kind in "biufc" and dtype.char not in "gG"
 
 
 def take(value: Any, must_copy: bool = False) -> numpy.ndarray:
@@ -106,17 +122,16 @@ def take(value: Any, must_copy: bool = False) -> numpy.ndarray:
         return numpy.array(array, order="C") if must_copy else \
             numpy.asarray(array, order="C")
     torch = sys.modules["torch"]
-    tensor = value.detach().cpu().resolve_conj().resolve_neg().contiguous()
+    tensor, kind = value.detach(), _OF_TORCH.get(str(value.dtype))
+    if kind is not None:  # first, for PyTorch cannot copy all of these
+        tensor = tensor.resolve_neg().view(torch.int16 if kind == "BF16" else torch.uint8)
+    tensor = tensor.cpu().resolve_conj().resolve_neg().contiguous()
     if must_copy and tensor.data_ptr() == value.data_ptr():
         tensor = tensor.clone()
-    kind = _OF_TORCH.get(str(tensor.dtype))
-    if kind is None:
-        return tensor.numpy()
-    bits = torch.int16 if kind == "BF16" else torch.uint8
-    return tensor.view(bits).numpy().view(STORED[kind])
+    return tensor.numpy() if kind is None else tensor.numpy().view(STORED[kind])
 
 
 # From bits to float32, for the types that NumPy does not have.
 DECODE: dict[str, Callable[[numpy.ndarray], numpy.ndarray]] = {
-    "BF16": _from_bf16,
+    "BF16": _from_bf16, "F4": _from_f4, _F4_PAIR: _from_f4,
     **{name: _from_table(table) for name, table in _TABLES.items()}}

@@ -32,7 +32,7 @@ def _local(path: str) -> str:
 
 
 @contextlib.contextmanager
-def _trying(verb: str, path: str) -> Iterator[None]:
+def trying(verb: str, path: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
@@ -54,7 +54,7 @@ def identify(path: str | os.PathLike) -> Any:
 
 
 def make_parents(path: str) -> None:
-    with _trying("make the directory of", path):
+    with trying("make the directory of", path):
         if not _client.is_remote(path):
             os.makedirs(os.path.dirname(_local(path)) or ".", exist_ok=True)
             return
@@ -92,7 +92,7 @@ class Handle:
     def __init__(self, path: str, is_writable: bool = False):
         self.path, self._is_remote = path, _client.is_remote(path)
         self._file: Any
-        with _trying("open", path):
+        with trying("open", path):
             if self._is_remote:
                 self._file = _client.File(path, "c+" if is_writable else "r")
             else:
@@ -100,11 +100,11 @@ class Handle:
                                   opener=_open_to_write if is_writable else None)
 
     def size(self) -> int:
-        with _trying("ask the size of", self.path):
+        with trying("ask the size of", self.path):
             return self._file.seek(0, os.SEEK_END)
 
     def sync(self) -> None:
-        with _trying("sync", self.path):
+        with trying("sync", self.path):
             if self._is_remote:
                 self._file.sync()
             else:
@@ -141,12 +141,12 @@ class Handle:
         wanted = int(runs.size.sum())
         if wanted == 0:
             return
-        with _trying("write" if is_write else "read", self.path):
+        with trying("write" if is_write else "read", self.path):
             got = (self._move_remote if self._is_remote else self._move_local)(runs, is_write)
         if got != wanted:
             raise Error(-errno.EIO, f"{self.path}: {got} bytes of {wanted} from "
                                     f"{runs.at[0]} on")
 
     def close(self) -> None:
-        with _trying("close", self.path):
+        with trying("close", self.path):
             self._file.close()

@@ -65,7 +65,10 @@ def known(comm: Any) -> Group | None:
     if _is_self(comm):
         return Group()
     comm = _meant(comm)
-    own = _ranks.communicator(comm)
+    try:
+        own = _ranks.communicator(comm)
+    except _ranks.UnknownRank:
+        return None
     if own is not None:
         return MpiGroup(own)
     return Group() if _ranks.find(comm).size == 1 else None
@@ -87,16 +90,23 @@ def _meet(comm: Any, use: str, task: Any, is_needed: bool) -> Group | str:
     return _gloo.meet(members, ranks.rank, use, task, is_needed)
 
 
-def to_load(comm: Any, path: str | os.PathLike, *task: Any) -> Group:
-    """`task`: what else must be equal on ranks that load together."""
+def to_load(comm: Any, path: str | os.PathLike, *task: Any,
+            needs_rank: bool = False) -> Group:
+    """`task`: what else must be equal on ranks that load together. needs_rank: what this
+    process gets depends on which it is."""
     group = known(comm)
     if group is not None:
         return group
     comm = _meant(comm)
-    met = _meet(comm, load_use(), (_handles.identify(path), task), False)
+    try:
+        met = _meet(comm, load_use(), (_handles.identify(path), task), False)
+        ranks = _ranks.find(comm)
+    except _ranks.UnknownRank:
+        if needs_rank:
+            raise
+        met, ranks = "there is no process group yet", _ranks.Ranks(0, 1, "alone")
     if isinstance(met, Group):
         return met
-    ranks = _ranks.find(comm)
     if met and not (_mpi.is_worker() and torch_world() is _inherited):
         warnings.warn(f"{os.fsdecode(path)}: this rank reads it for itself: {met}",
                       stacklevel=4)

@@ -110,6 +110,7 @@ def declare_loader(library: ctypes.CDLL) -> ctypes.CDLL:
         "stats": (None, [pointer, ctypes.POINTER(Stats)]),
         "type": (ctypes.c_char_p, [pointer]),
         "name": (ctypes.c_char_p, [pointer, ctypes.c_uint64]),
+        "index_sum": (ctypes.c_uint32, [pointer]),
     }
     for name, (result, arguments) in signatures.items():
         call = getattr(library, "capstan_loader_" + name)

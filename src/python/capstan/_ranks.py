@@ -22,6 +22,11 @@ class Ranks(NamedTuple):
     source: str  # "comm", "torch", "mpi", "launcher" or "alone"
 
 
+class UnknownRank(Error):
+    """There are several processes, and nothing says yet which this is. Lightning starts its
+    ranks so."""
+
+
 # Variables for rank and size.
 _TORCHRUN = [("RANK", "WORLD_SIZE")]  # also of accelerate and deepspeed
 _MPIRUN = [("OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE"), ("PMI_RANK", "PMI_SIZE"),
@@ -83,7 +88,7 @@ def _check_alone() -> None:
     for name in _SIZES:
         # The batch script of Slurm is task 0 of SLURM_NTASKS, and alone.
         if _number(name) > 1 and (name != "SLURM_NTASKS" or _number("SLURM_PROCID") > 0):
-            raise Error(-errno.EINVAL, (
+            raise UnknownRank(-errno.EINVAL, (
                 f"{name}={_number(name)}, but nothing says which of them this process is: "
                 "each would have all the data. Initialise torch.distributed first, or start "
                 f"the program by torchrun or `mpirun -n {_number(name)}'"))

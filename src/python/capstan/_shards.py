@@ -65,6 +65,10 @@ def _find_in(group, directory, info):
     for name in NAMES:
         if probe(group, posixpath.join(directory, name), info) == 0:
             return posixpath.join(directory, name)
+    if probe(group, posixpath.join(directory, "__0_0.distcp"), info) == 0 and \
+            probe(group, posixpath.join(directory, ".metadata"), info) != 0:
+        raise Error(-errno.ENODATA, f"{directory}: no complete checkpoint: PyTorch's writer was "
+                                    "ended before it wrote .metadata, or is still running")
     raise Error(-errno.ENOENT, f"{directory}: a directory without "
                                f"{' or '.join(NAMES[:2])}; name the file")
 

@@ -2,17 +2,32 @@
 """Datasets of capstan.torch whose samples a DataLoader asks for by number."""
 from __future__ import annotations
 
+import contextlib
+import functools
 import io
 import multiprocessing.context
 import os
+import warnings
 from typing import Any, Callable, Sequence
 
 import torch.utils.data
 
 from capstan import _alone, _mpi
+from capstan._lib import Error
 from capstan.dataset import Sample
 
 IMAGES = {"bmp", "gif", "jpeg", "jpg", "pgm", "png", "ppm", "tif", "tiff", "webp"}
+_HEAD = 2048  # bytes of a sample that hold its first header, unless the name is very long
+_AT_ONCE = 1024  # samples
+
+
+def _picture_field(sample: Sample) -> str | None:
+    """Its ending as it is spelled. It may be all that was read."""
+    with contextlib.suppress(Error):
+        for ending, _ in sample._members():
+            if ending.split(".")[-1].lower() in IMAGES:
+                return ending
+    return None
 
 
 def image(sample: Sample) -> Any:
@@ -76,7 +91,10 @@ class Dataset(torch.utils.data.Dataset):
 
 class ImageFolder(Dataset):
     """torchvision.datasets.ImageFolder of a tree that was packed: an item is
-    (transform(picture), target_transform(label))."""
+    (transform(picture), target_transform(label)).
+
+    `targets`, `samples` and `imgs` are made when one is first asked for, which reads a tar
+    header for each sample. Their paths are names, not files to open."""
 
     def __init__(self, path: str | os.PathLike,
                  transform: Callable[[Any], Any] | None = None,
@@ -86,6 +104,39 @@ class ImageFolder(Dataset):
         if not self.classes:  # read here, for all workers
             raise ValueError(f"{os.fsdecode(path)}: it has no classes; `capstan pack' "
                              "makes them of the directories that pictures are in")
+
+    def _named(self, numbers: range) -> list[tuple[str, int | None]]:
+        kind, found = self._samples.type, []
+        if self._samples.file_of(numbers[0]) is not None:
+            names: list[Any] = list(map(self._samples.file_of, numbers))
+            return [(name, kind.label(name)) for name in names]
+        for item in self._samples.get(numbers, _HEAD):
+            sample = Sample(*item, kind)
+            if _picture_field(sample) is None:
+                sample = Sample(*self._samples.get([sample.number])[0], kind)
+            ending = _picture_field(sample)
+            found.append((f"{sample.key}{'.' + ending if ending else ''}", sample.label))
+        return found
+
+    @functools.cached_property
+    def samples(self) -> list[tuple[str, int | None]]:
+        """(path, label) of each."""
+        return [(f"{self._samples.path}/{name}", label) for first in range(0, len(self), _AT_ONCE)
+                for name, label in self._named(range(first, min(first + _AT_ONCE, len(self))))]
+
+    @functools.cached_property
+    def imgs(self) -> list[tuple[str, int | None]]:
+        return self.samples
+
+    @functools.cached_property
+    def targets(self) -> list[int | None]:
+        return [label for _, label in self.samples]
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if name == "samples" and name in vars(self):
+            warnings.warn("setting ImageFolder.samples changes no item: choose samples by "
+                          "torch.utils.data.Subset, and labels by target_transform", stacklevel=2)
+        super().__setattr__(name, value)
 
     def _item(self, sample: Sample) -> Any:
         picture, label = image(sample), sample.label

@@ -11,12 +11,14 @@ import json
 import os
 import sys
 import threading
+import warnings
 import weakref
 from typing import Any, Callable, Collection, Iterable, Mapping
 
 import numpy
 
-from capstan import _commits, _dtypes, _file, _join, _regions, _tree
+from capstan import _commits, _dtypes, _file, _join, _per_rank, _regions, _saved, _tree
+from capstan._group import Group
 from capstan._lib import Error
 from capstan._node import Node
 from capstan._tree import Part
@@ -44,6 +46,38 @@ def _give(name, value):
 def _pack(values):
     tree, tensors = _tree.pack(values)
     return tree, {name: _give(name, value) for name, value in tensors.items()}
+
+
+def _index_trees(tree: Any) -> dict[str, Any]:
+    plain = _tree.plain(tree)
+    return {"tree": plain} if plain == tree else {"tree": plain, "state": tree}
+
+
+def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given]) -> dict[str, Any]:
+    """Rename the tensors that differ, and return what the index says of ranks. Collective."""
+    first = group.broadcast(tree)
+    said = group.allgather((_per_rank.set_apart(group, given, group.rank),
+                            _per_rank.make_patch(first, tree)))
+    return {**_index_trees(first), "per_rank": {
+        "ranks": group.size, "patches": [patch for _, patch in said],
+        "own": [[name, rank] for rank, (names, _) in enumerate(said) for name in names]}}
+
+
+def _keep_first(group: Group, path: Any, tree: Any, given: dict[str, _commits.Given],
+                must_warn: bool) -> dict[str, Any]:
+    lost: list[str] = []
+    tree = _tree.unite([other for _, other in group.allgather_distinct(tree)], lost)
+    if must_warn:
+        lost += [name for _, names in group.allgather_distinct(_per_rank.differing(group, given))
+                 for name in names]
+        lost = list(dict.fromkeys(lost))
+    if must_warn and lost:
+        warnings.warn(
+            f"{os.fsdecode(path)}: ranks give different values for {', '.join(lost[:3])}"
+            f"{f' and {len(lost) - 3} more' * (len(lost) > 3)}, and only the first rank's are "
+            "saved: per_rank=True saves each rank's, per_rank=False the first's without a warning",
+            stacklevel=3)
+    return _index_trees(tree)
 
 
 class Saving:
@@ -88,12 +122,16 @@ _under_way: list[threading.Thread] = []  # the last one, on all ranks alike
 
 
 def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: Any = None,
-                    info: Any = None, meta: Any = None, wait: bool = True) -> Any:
+                    info: Any = None, meta: Any = None, wait: bool = True,
+                    per_rank: bool | None = None) -> Any:
     """Write a checkpoint; the one that is there stays until it is complete.
 
     tensors  this rank's: {name: array, tensor of PyTorch, or Part}, also dictionaries,
-             lists and tuples of them, numbers, strings and None, as state_dict() gives
-             them. What several ranks give whole is written by the first of them.
+             lists, tuples and sets of them, numbers, strings and None, as state_dict()
+             gives them. What would not come back equal is refused.
+    per_rank where ranks give different values under one name: True saves each rank's, for
+             as many ranks to load; False the first rank's; None that too, with a warning.
+             Unless it is False, each rank sums the tensors that others give too.
     comm     and info: as for load_safetensors()
     meta     whatever JSON can hold; rank 0's.
     wait     False: return when the tensors are copied, a Saving, and write in a thread;
@@ -107,9 +145,10 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
     group = _join.to_save(comm, path)
     meta = group.broadcast(group.attempt(json.dumps, meta if group.rank == 0 else None))
     tree, given = group.attempt(_pack, tensors)
+    more = {"meta": json.loads(meta), **(
+        _keep_each(group, tree, given) if per_rank else
+        _keep_first(group, path, tree, given, per_rank is None))}
     table = _commits.Table(group, given)
-    more = {"meta": json.loads(meta),
-            "tree": _tree.unite([other for _, other in group.allgather_distinct(tree)])}
     own = None if wait else group.for_thread()
     group.attempt(table.take, own is not None)
     if wait:
@@ -123,8 +162,11 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
 
 
 def _rows(entry, wanted):
-    """Those rows of a tensor."""
+    """Those rows of a tensor; None: all of it."""
     shape = tuple(entry["shape"])
+    if wanted is None:
+        return _regions.Part(entry["offset"], _dtypes.stored(entry["dtype"]).itemsize, shape,
+                             (0,) * len(shape), shape)
     start, stop, _ = slice(*wanted).indices(shape[0])
     return _regions.Part(entry["offset"], _dtypes.stored(entry["dtype"]).itemsize, shape,
                          (start, *[0] * len(shape[1:])), (max(stop - start, 0), *shape[1:]))
@@ -152,69 +194,69 @@ def _read_whole(file, tensors, names):
     return found
 
 
-def _choose(index, names):
-    """Of the dictionary that was saved those entries, and tensors: {name: tree}."""
-    tree = index.get("tree", ["dict", *([name, ["tensor", name]]
-                                        for name in sorted(index["tensors"]))])
-    if names is None:
-        return tree
-    entries = {str(key): [key, value] for key, value in tree[1:]}
-    chosen = []
-    for name in names:
-        if str(name) not in entries and name not in index["tensors"]:
-            raise Error(-errno.ENOENT, f"no tensor {name}")
-        chosen.append(entries.get(str(name), [name, ["tensor", name]]))
-    return ["dict", *chosen]
+def _read(file: Any, saved: _saved.Saved, rows: dict[str, Any]) -> dict[str, numpy.ndarray]:
+    """This rank's tensors. Collective."""
+    wanted = [leaf[1] for leaf in _tree.leaves(saved.tree)]
+    whole = {name: saved.tensors[name]["offset"] for name in wanted if name not in rows}
+    # Read together is what all ranks want whole.
+    others = [other for _, other in file.group.allgather_distinct((whole, len(wanted)))]
+    common = [name for name in whole
+              if all(offsets.get(name) == whole[name] for offsets, _ in others)]
+    found = _read_whole(file, saved.tensors, common)
+    if any(count > len(common) for _, count in others):
+        found.update(_read_rows(file, saved.tensors, {
+            name: rows.get(name) for name in wanted if name not in found}))
+    return found
 
 
 def load(path: str | os.PathLike, comm: Any,
          names: Iterable[str] | None, rows: dict[str, tuple[int, int]] | None,
-         info: Any, bits: Collection[str],
-         give: Callable[[str, numpy.ndarray], Any]) -> tuple[dict[Any, Any], Any]:
+         info: Any, bits: Collection[str], give: Callable[[str, numpy.ndarray], Any],
+         rank: int | None = None) -> tuple[dict[Any, Any], Any]:
     """load_checkpoint(), with give(type, array) in place of each array; of the types
     `bits` the array has the bits."""
     names = None if names is None else list(names)
     group = _join.to_load(comm, path, "checkpoint", names)
     with _file.opened(group, path, info) as file:
-        last = _commits.find_last(file)
-        if last is None:
-            raise Error(-errno.ENODATA, f"{path}: no complete checkpoint")
-        tensors = last.content["tensors"]
-        try:
-            tree = _choose(last.content, names)
-        except Error as error:
-            raise Error(error.code, f"{path}: {error}") from None
-        wanted = dict.fromkeys(_tree.names(tree))
-        # Whole is what no rank wants in rows.
-        rows = {name: rows[name] for name in wanted if name in rows} if rows else {}
-        parted = set().union(*group.allgather(set(rows)))
-        found = _read_whole(file, tensors, [name for name in wanted if name not in parted])
-        if parted:
-            found.update(_read_rows(file, tensors, {
-                name: rows.get(name, (None,)) for name in wanted if name in parted}))
+        last = _commits.need_last(file)
+        saved = group.attempt(_saved.Saved, file.path, last.content, names, group.place, rank)
+        found = _read(file, saved, rows or {})
+        _commits.check_intact(file, last)
+    flat: dict[str, Any] = {}
 
-    def take(name):
-        dtype, array = tensors[name]["dtype"], found[name]
+    def take(name: str, kind: str = "") -> Any:
+        dtype, array = saved.tensors[name]["dtype"], found.pop(name, None)
+        if array is None:  # it was asked for twice
+            return flat[name]
         if dtype in _dtypes.DECODE and dtype not in bits:
             array = _dtypes.DECODE[dtype](array)
-            del found[name]
-        return give(dtype, array)
+        if kind == "object":
+            flat[name] = _saved.unpickle(file.path, name, array.tobytes())
+        elif saved.is_array(name, kind):
+            flat[name] = array
+        else:
+            flat[name] = give(dtype, array)
+        return flat[name]
 
-    return _tree.unpack(tree, take), last.content.get("meta")
+    state = _tree.unpack(saved.tree, take)
+    if saved.is_flattened and flat.keys() - state.keys():  # release 0.3 gave them by their paths
+        state = _tree.WithOthers(state, flat)
+    return state, last.content.get("meta")
 
 
 def load_checkpoint(path: str | os.PathLike, comm: Any = None,
                     names: Iterable[str] | None = None,
                     rows: dict[str, tuple[int, int]] | None = None,
-                    info: Any = None) -> tuple[dict[Any, Any], Any]:
+                    info: Any = None, rank: int | None = None) -> tuple[dict[Any, Any], Any]:
     """Read the last complete checkpoint: (the dictionary that was saved, with arrays for
     its tensors; meta). Collective.
 
-    names  which entries (all), or tensors by their path: "model", "model.fc.bias"; the
+    names  which entries (all), or values by their path: "model", "model.fc.bias"; the
            same on all ranks
     rows   {tensor: (start, stop)}: only those rows, this rank's own
+    rank   of a save with per_rank=True, whose values: this rank's, if as many ranks load
 
     Whole tensors are in a node's memory once, until a rank changes them. What NumPy has
     no type for (BF16, F8_...) comes as float32.
     """
-    return load(path, comm, names, rows, info, (), lambda _, array: array)
+    return load(path, comm, names, rows, info, (), lambda _, array: array, rank)

@@ -10,7 +10,9 @@ import itertools
 import operator
 import os
 import time
-from typing import Any, Iterator, Mapping
+import warnings
+import zlib
+from typing import Any, Iterator, Mapping, NamedTuple
 
 import numpy
 
@@ -73,14 +75,16 @@ class _Memory:
 
 class Sample:
     """One sample: `array` of bytes, `number` in the index, `is_padding`; `key`,
-    `name` and `label`, where it has them; of a tar dataset also fields()."""
+    `name` and `label`, where it has them; of a tar dataset also fields(). In a
+    capstan.torch.Mixture, `source` is the number of its dataset."""
 
-    __slots__ = ("array", "number", "is_padding", "_type", "_file")
+    __slots__ = ("array", "number", "is_padding", "source", "_type", "_file")
 
     def __init__(self, array: numpy.ndarray, number: int, is_padding: bool,
-                 type: _types.Type = _types.Type(), file: str | None = None):
+                 type: _types.Type = _types.Type(), file: str | None = None,
+                 source: int = 0):
         self.array, self.number, self.is_padding = array, number, is_padding
-        self._type, self._file = type, file
+        self._type, self._file, self.source = type, file, source
 
     def __bytes__(self) -> bytes:
         return self.array.tobytes()
@@ -142,20 +146,21 @@ class Sample:
         columns = self._type.fields(self.array)
         if columns is not None:
             return columns
+        return Fields.of(list(self._members()))
+
+    def _members(self) -> Iterator[tuple[str, numpy.ndarray]]:
         sample = self._as_c()
         at, field = ctypes.c_size_t(0), _lib.CField()
-        found: list[tuple[str, numpy.ndarray]] = []
         while True:
             rc = _lib.library.capstan_sample_field(
                 ctypes.byref(sample), ctypes.byref(at), ctypes.byref(field))
             if rc == -errno.ENODATA:
-                return Fields.of(found)
+                return
             if rc != 0:
                 raise _lib.Error(rc, f"sample {self.number}: not a tar sample")
             name = ctypes.string_at(field.extension, field.extension_length)
             begin = (field.data or 0) - sample.data
-            found.append((name.decode("utf-8", "surrogateescape"),
-                          self.array[begin:begin + field.length]))
+            yield name.decode("utf-8", "surrogateescape"), self.array[begin:begin + field.length]
 
 
 class Batch:
@@ -200,6 +205,7 @@ class _Together:
             raise error
         self.count = self._library.capstan_loader_samples(self._loader)
         self.steps = self._library.capstan_loader_steps(self._loader)
+        self.index_sum = self._library.capstan_loader_index_sum(self._loader)
         self._has_names = self._name(0) is not None
         index = None if options.index is None else os.fsdecode(options.index)
         self.type = _types.parse(self._library.capstan_loader_type(self._loader),
@@ -264,7 +270,7 @@ class _Alone:
         self._samples = _alone.Samples(path, index, options, rank, ranks,
                                        not options.is_unchecked)
         self.count, self.steps = len(self._samples), self._samples.steps
-        self.type = self._samples.type
+        self.type, self.index_sum = self._samples.type, self._samples.index_sum
         if options.step > 0 and options.step >= self.steps:
             raise _lib.Error(-errno.EINVAL,
                              f"step {options.step}: an epoch has {self.steps}")
@@ -307,15 +313,16 @@ class _Alone:
 class Dataset:
     """A dataset that all ranks of a communicator load together.
 
-    batch       samples a step, over all ranks (0: 32 a rank)
-    batch_size  samples a step and rank, instead of `batch`
+    batch       samples a step, over all ranks (0: 32 times the ranks)
+    batch_size  samples a step and rank, also in a group, instead of `batch`
     epochs      how many, from `epoch` on (None: without end)
     epoch, step where to begin; with any number of ranks
     shuffle     "full", "window" (over `window` files), "none"
     tail        what becomes of the last, odd batch: "drop" it; "pad" it with
                 samples from the epoch's beginning, which are marked; "short": it
                 is smaller, and ranks may get none; "each": as "short", but padded
-                until each rank has a sample
+                until each rank has a sample. None: "drop", with a warning if
+                there is such a batch
     weight      of this rank's share of a batch
     group       so many ranks in a row get the same samples
     depth       batches read ahead
@@ -337,7 +344,8 @@ class Dataset:
             for batch in batches: ...
 
     state_dict() says where the job is, the same on all ranks; load_state_dict()
-    goes on from there, on any number of ranks.
+    goes on from there, on any number of ranks; within an epoch only with the same
+    index and shuffle.
 
     The ranks are those of `comm`, a communicator of mpi4py or a process group; else of
     torch.distributed, else of the launcher. Without an MPI that has Capstan, as under
@@ -347,7 +355,7 @@ class Dataset:
     def __init__(self, path: str | os.PathLike, *, comm: Any = None,
                  batch: int = 0, epochs: int | None = 1, epoch: int = 0,
                  step: int = 0, seed: int = 0, shuffle: str = "full",
-                 tail: str = "drop", window: int = 0, weight: int = 0,
+                 tail: str | None = None, window: int = 0, weight: int = 0,
                  group: int = 0, depth: int = 0, memory_max: int = 0,
                  files_max: int = 0, plan: int = 0, progress: str = "auto",
                  check: bool = True, independent: bool | None = None,
@@ -373,7 +381,7 @@ class Dataset:
             "memory_max": memory_max, "files_max": files_max, "plan": plan}
         self._options = _lib.Options(
             shuffle=_choice(_SHUFFLES, shuffle, "shuffle"),
-            tail=_choice(_TAILS, tail, "tail"),
+            tail=_choice(_TAILS, "drop" if tail is None else tail, "tail"),
             progress=_choice(_PROGRESS, progress, "progress"),
             is_unchecked=not check,
             is_independent=0 if independent is None else 1 if independent else -1,
@@ -383,10 +391,18 @@ class Dataset:
         self._end = None if epochs is None else self._options.epoch + epochs
         self._find_ranks()
         self._begin()
+        self._identify()
+        if tail is None and self._ranks[0] == 0:
+            warn_of_tail(path, len(self), self._options.batch)
+
+    def _identify(self) -> None:
+        engine = self._open_engine()
+        self._identity = _identity(engine.count, engine.index_sum, self._options)
 
     def _find_ranks(self) -> None:
         self._ranks = self._part or _ranks.find(self._comm)[:2]
-        self._options.batch = self._batch or (self._batch_size or 32) * self._ranks[1]
+        self._options.batch = batch_of(self._batch, self._batch_size, self._ranks[1],
+                                       self._options.group)
 
     def _open_together(self, comm: Any) -> bool:
         """Open the loader on MPI, if all ranks can. Collective."""
@@ -412,6 +428,10 @@ class Dataset:
             if error.code != -errno.ENOTSUP or self._ranks != (0, 1) or _mpi.is_launched() \
                     or _mpi.start() is None or not self._open_together(_mpi.loaded().COMM_SELF):
                 raise
+
+    @property
+    def _is_collective(self) -> bool:
+        return isinstance(self._engine, _Together) and self._ranks[1] > 1
 
     def _open_engine(self) -> _Together | _Alone:
         if self._engine is None:
@@ -444,13 +464,15 @@ class Dataset:
         """Where the job is: behind the last batch that was given, on all ranks."""
         epoch, step = self._next
         return {"epoch": epoch, "step": step, "batch": self._options.batch,
-                "seed": self._options.seed}
+                "seed": self._options.seed, **self._identity._asdict()}
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Go on from there, up to the end that `epochs` has set. Where a step has
         another number of samples now, the first may have some that were seen.
         Collective."""
         options, end = self._options, self._end
+        if state["step"]:
+            check_same(self.path, state, self._identity)
         steps = steps_of(len(self), options.batch, options.tail == _TAILS["drop"])
         epoch, step = self._next = resume(state, options.batch, steps)
         options.seed = count(state["seed"], "seed")
@@ -461,6 +483,13 @@ class Dataset:
         options.epoch, options.step = epoch, step
         options.epochs = 0 if end is None else end - epoch
         self._begin()
+        self._identify()  # it may have changed since it was opened
+        try:
+            if state["step"]:
+                check_same(self.path, state, self._identity)
+        except _lib.Error:
+            self.close()
+            raise
 
     def __len__(self) -> int:
         """Samples of the dataset, on all ranks together."""
@@ -505,6 +534,55 @@ class Dataset:
         if exception[0] is None or issubclass(exception[0], _lib.Error) or \
                 self._ranks[1] == 1 or isinstance(self._engine, _Alone):
             self.close()
+
+
+class Identity(NamedTuple):
+    """What decides the order of an epoch, beside the seed."""
+    samples: int
+    order: int  # a sum of the index and the shuffle
+
+
+def order_options(options: Mapping[str, Any], seed: int) -> _lib.Options:
+    """Of Dataset's options those that give the order, a sample a step."""
+    _choice(_TAILS, options.get("tail") or "drop", "tail")
+    return _lib.Options(batch=1, seed=seed, window=count(options.get("window", 0), "window"),
+                        shuffle=_choice(_SHUFFLES, options.get("shuffle", "full"), "shuffle"))
+
+
+def _identity(samples: int, index_sum: int, options: _lib.Options) -> Identity:
+    window = options.window or 8 if options.shuffle == _SHUFFLES["window"] else 0
+    return Identity(samples, zlib.crc32(f"{index_sum} {options.shuffle} {window}".encode()))
+
+
+def identify(path: str | os.PathLike, options: Mapping[str, Any]) -> Identity:
+    """Of Dataset(path, **options), without opening it."""
+    index = os.fsdecode(options["index"]) if options.get("index") else None
+    return _identity(*_alone.summary(path, index), order_options(options, 0))
+
+
+def check_same(path: Any, state: Mapping[str, Any], now: Identity) -> None:
+    """A state within an epoch counts places of one order. Those of release 0.3 cannot tell."""
+    if int(state.get("order", now.order)) == now.order and \
+            int(state.get("samples", now.samples)) == now.samples:
+        return
+    what = "other samples, another shuffle or other weights" if state.get("samples") == \
+        now.samples else f"{state.get('samples')} samples, and there are {now.samples} now"
+    raise _lib.Error(-errno.ESTALE, (
+        f"{os.fsdecode(path)}: the state is of a dataset with {what}: in the rest of epoch "
+        f"{state['epoch']} some would come twice, and some never. Go on with the dataset as it "
+        f"was, or leave the state out and begin that epoch anew, by epoch={state['epoch']}"))
+
+
+def warn_of_tail(path: Any, samples: int, batch: int) -> None:
+    if samples > batch and samples % batch != 0:
+        warnings.warn(f"{os.fsdecode(path)}: {samples % batch} of {samples} samples are left out "
+                      f'of each epoch, for a step has {batch}: tail="short" keeps them, and '
+                      'tail="drop" leaves them out without this warning', stacklevel=3)
+
+
+def batch_of(batch: int | None, batch_size: int | None, ranks: int, group: int | None) -> int:
+    """Samples a step, of all ranks."""
+    return batch or (batch_size * max(ranks // (group or 1), 1) if batch_size else 32 * ranks)
 
 
 def steps_of(samples: int, batch: int, is_tail_dropped: bool) -> int:

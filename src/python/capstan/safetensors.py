@@ -17,7 +17,7 @@ from typing import Any, Callable, Collection, Iterator, NamedTuple
 
 import numpy
 
-from capstan import _dtypes, _file, _join, _regions, _shards, _tied
+from capstan import _commits, _dtypes, _file, _join, _regions, _shards, _transformers, _tree
 from capstan._group import Group
 from capstan._lib import Error
 from capstan._node import Node
@@ -32,17 +32,7 @@ class _Entry(NamedTuple):
     shape: tuple[int, ...]
     begin: int
     end: int
-
-
-class _Incomplete(dict):
-    """Tensors without those that are refused: asking for one raises its Error."""
-
-    def __init__(self, tensors: dict[str, Any], refused: dict[str, Error]):
-        super().__init__(tensors)
-        self._refused = refused
-
-    def __missing__(self, name):
-        raise self._refused.get(name, KeyError(name))
+    is_known: bool  # its type can be read
 
 
 class SafeTensors:
@@ -72,11 +62,17 @@ class SafeTensors:
 
     def _read_header(self):
         size = self._file.size()
+        first = numpy.empty(min(size, 8), numpy.uint8)
+        self._file.read_all(0, first)
+        if _commits.is_unfinished(first.tobytes()):
+            if _commits.find_last(self._file) is not None:
+                self._refuse("a checkpoint, for load_checkpoint() or StorageReader")
+            if size > 0:
+                raise _commits.unfinished(self.path)
+            self._refuse("0 bytes; if it is to be a checkpoint, its first save was ended")
         if size < 8:
             self._refuse(f"{size} bytes")
-        length = numpy.empty(1, "<u8")
-        self._file.read_all(0, length)
-        length = int(length[0])
+        length = int.from_bytes(first.tobytes(), "little")
         if length > min(size - 8, HEADER_MAX):
             self._refuse(f"a header of {length} bytes in a file of {size}")
         header = numpy.empty(length, numpy.uint8)
@@ -93,11 +89,15 @@ class SafeTensors:
     def _check(self, name, entry):
         shape = tuple(int(n) for n in entry["shape"])
         begin, end = (int(n) for n in entry["data_offsets"])
-        entry = _Entry(str(entry["dtype"]), shape, begin, end)
+        kind = str(entry["dtype"])
+        entry = _Entry(kind, shape, begin, end, kind in DTYPES)
+        if kind == "F4":  # in pairs, where rows are whole bytes
+            entry = entry._replace(shape=(*shape[:-1], shape[-1] // 2)) \
+                if shape and shape[-1] % 2 == 0 else entry._replace(is_known=False)
         if any(n < 0 for n in shape):
             self._refuse(f"{name}: shape {shape}")
         if not 0 <= begin <= end <= self._size - self._data or \
-                entry.type in DTYPES and end - begin != _nbytes(entry):
+                entry.is_known and end - begin != _nbytes(entry):
             self._refuse(f"{name}: bytes {begin} to {end} for {shape}")
         return entry
 
@@ -109,9 +109,10 @@ class SafeTensors:
         if name not in self._tensors:
             raise Error(-errno.ENOENT, f"{self.path}: no tensor {name}")
         entry = self._tensors[name]
-        if entry.type not in DTYPES:
+        if not entry.is_known:
+            why = "has rows of an odd length" if entry.type == "F4" else "is not known"
             raise Error(-errno.ENOTSUP, f"{self.path}: tensor {name}: its type, "
-                                        f"{entry.type}, is not known")
+                                        f"{entry.type}, {why}")
         return entry
 
     def __iter__(self) -> Iterator[str]:
@@ -124,7 +125,11 @@ class SafeTensors:
         return name in self._tensors
 
     def shape(self, name: str) -> tuple[int, ...]:
-        return self._tensors[name].shape
+        """Of the array that read() gives."""
+        entry = self._tensors[name]
+        if entry.is_known and entry.type == "F4" and "F4" in self._decode:
+            return (*entry.shape[:-1], 2 * entry.shape[-1])
+        return entry.shape
 
     def type(self, name: str) -> str:
         """As the file has it: "BF16"."""
@@ -152,7 +157,7 @@ class SafeTensors:
 
     def _rows(self, name, start, stop):
         """Where they begin, and room for them."""
-        kind, shape, begin, _ = self._find(name)
+        kind, shape, begin, *_ = self._find(name)
         dtype = numpy.dtype(DTYPES[kind])
         if shape and not (start == 0 and stop is None):
             start, stop, _ = slice(start, stop).indices(shape[0])
@@ -183,7 +188,7 @@ class SafeTensors:
 
     def _known(self, names):
         return [name for name, entry in self._tensors.items()
-                if entry.type in DTYPES and (names is None or name in names)]
+                if entry.is_known and (names is None or name in names)]
 
     def read_each(self, names: Collection[str] | None = None, node: Node | None = None
                   ) -> Iterator[tuple[str, numpy.ndarray]]:
@@ -224,7 +229,7 @@ class SafeTensors:
     def _choose(self, shard, names):
         parts = {}
         for name in names:
-            kind, shape, begin, _ = self._tensors[name]
+            kind, shape, begin, *_ = self._tensors[name]
             index = shard(name, shape)
             if index is not None:
                 parts[name] = _regions.Part(self._data + begin, _dtypes.stored(kind).itemsize,
@@ -280,6 +285,7 @@ class Model:
 
     files   each with the names of the tensors to take from it
     ties    {name that was left out: name of the same tensor}, if they are asked for
+    config  of Hugging Face's, if transformers has other names for its tensors
     """
 
     def __init__(self, stack: contextlib.ExitStack, group: Group, path: str | os.PathLike,
@@ -292,7 +298,8 @@ class Model:
         self.refused: dict[str, Error] = {}
         for file in files:
             self.refused.update(file.refused())
-        self.ties = _tied.find(group, path, info, files, set(self.names())) if has_ties else {}
+        self.ties, self.config = _transformers.find(
+            group, path, info, files, set(self.names())) if has_ties else ({}, None)
         for name, stored in self.ties.items():
             file, names = next(pair for pair in self.files if stored in pair[1])
             file._add_name(name, stored)
@@ -321,11 +328,12 @@ def _load_whole(model, node, give):
 def load(path: str | os.PathLike, comm: Any, info: Any,
          bits: bool | Collection[str], give: Callable[[str, numpy.ndarray], Any],
          shard: str | Callable[[str, tuple[int, ...]], Any] | None = None,
-         share: bool = True, has_ties: bool = False) -> dict[str, Any]:
+         share: bool = True, has_ties: bool = False, rename: bool = False) -> dict[str, Any]:
     """load_safetensors(), with give(type, array) in place of each array."""
     if isinstance(shard, str) and shard != "rows":
         raise Error(-errno.EINVAL, f"shard={shard!r} is neither 'rows' nor a function")
-    group = _join.to_load(comm, path, "model", shard is None, share, has_ties)
+    group = _join.to_load(comm, path, "model", shard is None, share, has_ties,
+                          needs_rank=shard == "rows")
     with contextlib.ExitStack() as stack:
         model = Model(stack, group, path, info, bits, has_ties)
         if shard is not None:
@@ -333,13 +341,14 @@ def load(path: str | os.PathLike, comm: Any, info: Any,
             tensors = _load_parts(model, shard, share, give)
         else:
             tensors = _load_whole(model, Node.find(group, not share), give)
-        refused = model.refused
-    if not refused:
-        return tensors
-    if group.place[0] == 0:
-        warnings.warn(f"left out: {'; '.join(map(str, refused.values()))}",
+    others: dict[str, Any] = dict(model.refused)
+    if rename and shard is None and model.config is not None:
+        stored, tensors = tensors, _transformers.rename(model.config, tensors, model.ties)
+        others.update({name: stored[name] for name in stored.keys() - tensors.keys()})
+    if model.refused and group.place[0] == 0:
+        warnings.warn(f"left out: {'; '.join(map(str, model.refused.values()))}",
                       stacklevel=3)
-    return _Incomplete(tensors, refused)
+    return _tree.WithOthers(tensors, others) if others else tensors
 
 
 def load_safetensors(path: str | os.PathLike, comm: Any = None, info: Any = None,
@@ -358,7 +367,8 @@ def load_safetensors(path: str | os.PathLike, comm: Any = None, info: Any = None
     shard   None: all ranks get whole tensors
             "rows": each rank gets its part of the rows, in order of the ranks
             shard(name, shape): what this rank gets of a tensor: a slice or a tuple
-            of slices; ... for all of it; None to leave it out
+            of slices; ... for all of it; None to leave it out. Of F4 the last
+            dimension counts pairs.
     share   equal tensors are in a node's memory once, until a rank changes them;
             False: each rank has memory of its own from the beginning
 

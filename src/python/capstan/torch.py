@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Datasets for torch.utils.data.DataLoader, and weights as tensors.
 
-    data = capstan.torch.ImageFolder("capstan:/images", transform)
+    data = capstan.torch.ImageFolder("capstan:///images", transform)
     sampler = torch.utils.data.DistributedSampler(data)
     for images, labels in torch.utils.data.DataLoader(
             data, batch_size=64, sampler=sampler, num_workers=4):
@@ -9,12 +9,12 @@
 
 IterableDataset shuffles, batches and reads ahead by itself:
 
-    data = capstan.torch.IterableDataset("capstan:/digits", transform=decode,
+    data = capstan.torch.IterableDataset("capstan:///digits", transform=decode,
                                          batch_size=64)
     for images, labels in torch.utils.data.DataLoader(data, batch_size=None):
         ...
 
-    model.load_state_dict(capstan.torch.load_safetensors("capstan:/model"))
+    model.load_state_dict(capstan.torch.load_safetensors("capstan:///model"))
 
 StorageReader and StorageWriter are for torch.distributed.checkpoint: see
 capstan.distributed.
@@ -34,10 +34,11 @@ from capstan._lib import Error
 from capstan._process_group import init_process_group
 from capstan._torch_data import Dataset, ImageFolder, image
 from capstan._torch_iterable import IterableDataset
+from capstan._torch_mixture import Mixture
 from capstan.safetensors import load
 
-__all__ = ["Dataset", "ImageFolder", "IterableDataset", "image", "init_process_group",
-           "load_checkpoint", "load_safetensors"]
+__all__ = ["Dataset", "ImageFolder", "IterableDataset", "Mixture", "image",
+           "init_process_group", "load_checkpoint", "load_safetensors"]
 
 # What NumPy has no type for, and which of them this PyTorch has.
 _TYPES = {kind: getattr(torch, name) for kind, name in _dtypes.TORCH.items()
@@ -62,21 +63,25 @@ def _tensor(kind: str, array: numpy.ndarray) -> torch.Tensor:
 
 def load_safetensors(path: str | os.PathLike, comm: Any = None, info: Any = None,
                      shard: str | Callable[[str, tuple[int, ...]], Any] | None = None,
-                     share: bool = True) -> dict[str, torch.Tensor]:
+                     share: bool = True, rename: bool = True) -> dict[str, torch.Tensor]:
     """capstan.load_safetensors() with PyTorch's types: BF16 is torch.bfloat16,
     F8_E4M3 torch.float8_e4m3fn. Where this PyTorch lacks a type, the values come in
     one that holds them exactly: float32 for F8_..., int32 or int64 for U16, U32 and
-    U64. Tied weights, which a file has once, come under all their names."""
-    return load(path, comm, info, _TYPES, _tensor, shard, share, True)
+    U64. Tied weights, which a file has once, come under all their names.
+
+    rename  where transformers is imported and has other names than the files, as for
+            Mixtral, whole tensors come as the model's load_state_dict() takes them"""
+    return load(path, comm, info, _TYPES, _tensor, shard, share, True, rename)
 
 
 def load_checkpoint(path: str | os.PathLike, comm: Any = None,
                     names: Iterable[str] | None = None,
                     rows: dict[str, tuple[int, int]] | None = None,
-                    info: Any = None
+                    info: Any = None, rank: int | None = None
                     ) -> tuple[dict[str, torch.Tensor], Any]:
-    """capstan.load_checkpoint() with the types of the tensors that were saved."""
-    return checkpoint.load(path, comm, names, rows, info, _TYPES, _tensor)
+    """capstan.load_checkpoint() with the types of the tensors that were saved, on the CPU.
+    NumPy's arrays come as tensors only if the state had nothing else."""
+    return checkpoint.load(path, comm, names, rows, info, _TYPES, _tensor, rank)
 
 
 def __getattr__(name: str) -> Any:

@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""What the index of a checkpoint holds for one rank, whichever way it was saved."""
+from __future__ import annotations
+
+import base64
+import errno
+import importlib
+import io
+import pickle
+from typing import Any, Iterable
+
+from capstan import _dtypes, _per_rank, _tree
+from capstan._lib import Error
+
+
+class _PlainUnpickler(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> Any:
+        raise pickle.UnpicklingError(f"{module}.{name}")
+
+
+def _planner_paths(text: str) -> dict[str, Any]:
+    """{name: its keys in the nested state}, if PyTorch's own planner has flattened that."""
+    try:
+        paths = _PlainUnpickler(io.BytesIO(base64.b64decode(text))).load()
+    except pickle.UnpicklingError:
+        return {}
+    is_flattened = isinstance(paths, dict) and \
+        all(isinstance(path, tuple) and path for path in paths.values())
+    return paths if is_flattened else {}
+
+
+def _nest(entries: list[tuple[tuple[Any, ...], Any]]) -> Any:
+    """The tree of (path, leaf). Numbers in a path are places in lists."""
+    if not entries[0][0]:
+        return entries[0][1]
+    below: dict[Any, list[Any]] = {}
+    for path, leaf in entries:
+        below.setdefault(path[0], []).append((path[1:], leaf))
+    if all(type(key) is int for key in below):
+        return ["list", *(_nest(below[i]) if i in below else None for i in range(max(below) + 1))]
+    return ["dict", *([key, _nest(value)] for key, value in below.items())]
+
+
+def _tree_of(index: dict[str, Any], hidden: set[str]) -> Any:
+    if "tree" in index:
+        return index.get("state", index["tree"])
+    more = index.get("torch", {})
+    paths, objects = _planner_paths(more["planner"]) if more else {}, set(more.get("objects", ()))
+    names = [name for name in {**paths, **dict.fromkeys(sorted(index["tensors"]))}
+             if name in index["tensors"] and name not in hidden]
+    return _nest([(paths.get(name, (name,)), ["tensor", name, *["object"] * (name in objects)])
+                  for name in names]) if names else ["dict"]
+
+
+def _find(tree: Any, name: str) -> Any:
+    """[key, value] of an entry of the dictionary, or [path, value] of one further in."""
+    for key, value in _tree.bare(tree)[1:] if _tree.kind_of(tree) == "dict" else ():
+        if _tree.key_text(key) == name:
+            return [key, value]
+    for text, value in _tree.children(tree):
+        if text == name:
+            return [name, value]
+        if name.startswith(text + ".") and (found := _find(value, name[len(text) + 1:])):
+            return [name, found[1]]
+    return None
+
+
+class Saved:
+    """`place` is this process's rank and how many there are; `rank`, whose values to take
+    instead.
+
+    tree          the dictionary, or the entries `names` of it
+    tensors       {name: entry of the index}, with this rank's own in place of the first's
+    is_flattened  torch.distributed.checkpoint has saved it
+    """
+
+    def __init__(self, path: str, index: dict[str, Any], names: Iterable[Any] | None,
+                 place: tuple[int, int], rank: int | None = None):
+        self._path, self._names = path, None if names is None else list(names)
+        each = index.get("per_rank", {})
+        own = each.get("own") or index.get("torch", {}).get("own", ())
+        self.is_flattened = "torch" in index
+        self._has_torch = any(len(leaf) == 2 for leaf in _tree.leaves(index.get("tree")))
+        self.tensors = dict(index["tensors"])
+        first = _tree_of(index, {_per_rank.own_name(*pair) for pair in own})
+        if each and rank is None and place[1] != each["ranks"]:
+            self.tree = self._choose(first)
+            self._check_common(first, each, place[1])
+            return
+        rank = place[0] if rank is None else rank
+        if each and not 0 <= rank < each["ranks"]:
+            raise Error(-errno.EINVAL, f"{path}: rank {rank}: {each['ranks']} ranks saved it")
+        self.tensors.update({name: self.tensors[_per_rank.own_name(name, rank)]
+                             for name, owner in own if owner == rank})
+        self.tree = self._choose(_per_rank.patched(first, each["patches"][rank] if each else []))
+
+    def is_array(self, name: str, kind: str) -> bool:
+        """Does a leaf stay NumPy's? A state of nothing but arrays is tensors to PyTorch."""
+        dtype = _dtypes.stored(self.tensors[name]["dtype"])
+        return kind == "array" and self._has_torch or not _dtypes.is_of_torch(dtype)
+
+    def _choose(self, tree: Any) -> Any:
+        if self._names is None:
+            return tree
+        chosen = []
+        for name in self._names:
+            found = _find(tree, str(name))
+            if found is None and name not in self.tensors:
+                raise Error(-errno.ENOENT, f"{self._path}: no tensor {name}")
+            chosen.append(found or [name, ["tensor", name]])
+        return ["dict", *chosen] if tree[0] == "dict" else [*tree[:2], ["dict", *chosen], tree[3]]
+
+    def _check_common(self, first: Any, each: dict[str, Any], size: int) -> None:
+        own = {name for name, _ in each["own"]}
+        if any(leaf[1] in own for leaf in _tree.leaves(self.tree)) or any(
+                self._choose(_per_rank.patched(first, patch)) != self.tree
+                for patch in each["patches"]):
+            raise Error(-errno.EINVAL, (
+                f"{self._path}: {each['ranks']} ranks saved values of their own, and {size} "
+                "load: say which rank's to take, or name only entries that all had alike"))
+
+
+def unpickle(path: str, name: str, data: bytes, is_trusted: bool = False) -> Any:
+    """An object that torch.distributed.checkpoint has saved."""
+    try:
+        torch = importlib.import_module("torch")
+        return torch.load(io.BytesIO(data), map_location="cpu", weights_only=not is_trusted)
+    except ImportError as error:
+        raise Error(-errno.ENOTSUP, f"{path}: {name} is an object of PyTorch's: {error}; "
+                                    "or name only tensors") from error
+    except pickle.UnpicklingError as error:
+        raise Error(-errno.EPERM, (
+            f"{path}: {name} is an object whose loading may run any code: name other entries, or "
+            "allow its class by torch.serialization.add_safe_globals(), or --trust")) from error

@@ -1,0 +1,137 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""README's line for weights and the recipes of doc/recipes.md, with transformers and Lightning.
+test_frameworks.sh has put their lines into files."""
+from __future__ import annotations
+
+import functools
+import json
+import logging
+import os
+import signal
+from typing import Any
+from unittest import mock
+
+import fsspec
+import lightning
+import numpy
+import torch
+import transformers
+from torchdata.stateful_dataloader import StatefulDataLoader
+from transformers import LlamaForCausalLM, Trainer  # noqa: F401  (once, for all ranks)
+
+import capstan.fsspec
+import capstan.torch
+from checks import command, gathered, on_ranks, raises, warns, without
+
+TINY = {"vocab_size": 64, "hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1,
+        "num_attention_heads": 2}
+SAMPLES, EPOCHS, KILLED_AT = 48, 3, 9  # 6 steps an epoch, and a checkpoint after each fourth
+logging.disable(logging.WARNING)
+
+
+def run_lines(name: str, **names: Any) -> dict[str, Any]:
+    with open(f"{name}.py") as file:
+        exec(file.read().strip(), names)
+    return names
+
+
+def test_renamed_weights_load() -> None:
+    experts = {"num_key_value_heads": 2, "num_experts_per_tok": 2}
+    for config, dtype in (
+            (transformers.MixtralConfig(**TINY, **experts, num_local_experts=11), torch.bfloat16),
+            (transformers.Qwen3MoeConfig(**TINY, **experts, num_experts=3, moe_intermediate_size=8,
+                                         tie_word_embeddings=True), torch.float32),
+            (transformers.GPTNeoXConfig(**TINY), torch.float16)):
+        saved, model = (transformers.AutoModelForCausalLM.from_config(config, dtype=dtype)
+                        for _ in range(2))
+        saved.save_pretrained("renamed")
+        command("rm", "-r", "/model")
+        command("put", "-r", "renamed", "/model")
+        random = torch.get_rng_state()
+        run_lines("weights_line", model=model, capstan=capstan)
+        assert torch.equal(random, torch.get_rng_state())
+        assert all(torch.equal(tensor, saved.state_dict()[name])
+                   for name, tensor in model.state_dict().items())
+    load = functools.partial(capstan.torch.load_safetensors, "capstan:///model")
+    assert torch.equal(load()["embed_out.weight"], load(rename=False)["embed_out.weight"])
+    assert "embed_out.weight" in load(rename=False)
+    with without(transformers.PreTrainedModel, "from_pretrained"), warns("cannot rename"):
+        assert "embed_out.weight" in load()
+
+
+def train(rank: int, is_killed: bool) -> None:
+    """Appends to `seen` each step's number and the first tokens of its samples."""
+    def note(_: Any, __: Any, inputs: dict[str, Any]) -> None:
+        step = names["trainer"].state.global_step
+        tokens = sum(gathered(inputs["input_ids"][:, 0].tolist()), [])
+        if rank == 0:
+            with open("seen", "a") as file:
+                print(json.dumps([step, tokens]), file=file)
+        torch.distributed.barrier()
+        if is_killed and step == KILLED_AT and rank == 1:
+            os.kill(os.getpid(), signal.SIGKILL)
+
+    if is_killed:  # the other rank may notice before it is killed too
+        os.dup2(os.open("killed.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND), 2)
+    os.environ["ACCELERATE_TORCH_DEVICE"] = "cpu"
+    model = LlamaForCausalLM(transformers.LlamaConfig(**TINY))
+    model.register_forward_pre_hook(note, with_kwargs=True)
+    names = {"model": model, "arguments": transformers.TrainingArguments(
+        "trained", use_cpu=True, per_device_train_batch_size=4, num_train_epochs=EPOCHS,
+        save_steps=4, report_to=[], disable_tqdm=True, ddp_backend="gloo")}
+    with open("trainer_lines.py") as file:
+        exec(file.read(), names)
+
+
+def test_trainer_is_killed_and_resumes() -> None:
+    os.mkdir("text")
+    os.mkdir("trained")
+    numpy.arange(SAMPLES + 1, dtype="u2").repeat(8)[:SAMPLES * 8 + 1].tofile("text/tokens.bin")
+    command("put", "-r", "text", "/text")
+    command("index", "--tokens", "8", "--type", "u2", "capstan:///text")
+    on_ranks(2, functools.partial(train, is_killed=True), -signal.SIGKILL)
+    on_ranks(2, functools.partial(train, is_killed=False))
+    with open("seen") as file:
+        seen = list(map(json.loads, file))
+    assert [step for step, _ in seen] == [*range(KILLED_AT + 1), *range(8, 6 * EPOCHS)], seen
+    assert seen[8:10] == seen[10:12]  # the steps that were lost come again
+    steps = dict(seen)
+    orders = [tuple(token for i in range(6) for token in steps[6 * epoch + i])
+              for epoch in range(EPOCHS)]
+    assert all(sorted(order) == list(range(SAMPLES)) for order in orders), orders
+    assert len(set(orders)) == EPOCHS
+
+
+class Model(lightning.LightningModule):
+    def __init__(self) -> None:
+        super().__init__()
+        self.layer, self.seen = torch.nn.Linear(1, 1), []  # type: ignore
+
+    def configure_optimizers(self) -> Any:
+        return torch.optim.SGD(self.parameters(), lr=1e-6)
+
+    def training_step(self, numbers: Any) -> Any:  # type: ignore
+        self.seen += numbers.tolist()
+        return self.layer(numbers.float()[:, None]).mean()
+
+
+def test_lightning_saves_into_the_cluster() -> None:
+    quiet = {"logger": False, "enable_progress_bar": False, "enable_model_summary": False}
+
+    def fit(epochs: int, last: str | None = None) -> list[int]:
+        return run_lines("lightning_lines", capstan=capstan, lightning=lightning, model=Model(),
+                         decode=lambda sample: sample.number, last=last,
+                         StatefulDataLoader=StatefulDataLoader,
+                         options={"max_epochs": epochs, **quiet})["model"].seen
+
+    seen = fit(1) + fit(2, "capstan:///run/last.ckpt")
+    assert seen == [sample.number for batch in capstan.Dataset(
+        "capstan:///images", batch=24, epochs=2) for sample in batch]
+    with raises("capstan:///PATH as a string"):
+        lightning.Trainer(default_root_dir="capstan:/run", max_steps=1, **quiet).fit(
+            Model(), torch.utils.data.DataLoader(range(4)))  # type: ignore
+    with raises("capstan mount"):
+        fsspec.open("capstan:/run/file", "wb").open()
+    assert not os.path.exists("capstan:")
+    with mock.patch("capstan._frameworks._LOOPS", ("_Renamed",)), warns("call its set_epoch()"):
+        fit(1)

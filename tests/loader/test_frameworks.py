@@ -1,0 +1,30 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Runs the checks of check_*.py, or those that are named, by test_frameworks.sh. One process
+does them all, and ranks are forked: the frameworks take seconds to import."""
+import gc
+import sys
+import traceback
+import warnings
+
+sys.modules["mpi4py"] = None  # type: ignore
+import check_epochs  # noqa: E402
+import check_states  # noqa: E402
+import check_trainers  # noqa: E402
+
+if __name__ == "__main__":
+    warnings.simplefilter("ignore")
+    warnings.filterwarnings("error", module="capstan|check")
+    warnings.filterwarnings("ignore", category=DeprecationWarning)
+    failed = []
+    gc.freeze()
+    for module in check_epochs, check_states, check_trainers:
+        for name, check in list(vars(module).items()):
+            if name.startswith("test_") and name in (sys.argv[1:] or [name]):
+                try:
+                    check()
+                    print(f"ok: {name}", flush=True)
+                except BaseException:  # PyTorch's is no Exception
+                    traceback.print_exc()
+                    failed.append(name)
+                gc.collect()  # else children that are forked would collect DataLoaders
+    sys.exit(f"failed: {' '.join(failed)}" if failed else 0)

@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Datasets, weights and checkpoints beside PyTorch 2, Accelerate, Lightning and transformers,
+# and the recipes for those. CHECKS="NAME..." runs single checks.
+# shellcheck disable=SC2154
+# shellcheck source=tests/loader/torch2.sh
+. "$top_srcdir/tests/loader/torch2.sh"
+
+example "After \`capstan index --tokens" doc/recipes.md >trainer_lines.py
+example "## Lightning" doc/recipes.md >lightning_lines.py
+example "And in Python" | grep load_safetensors >weights_line.py
+PATH=${capstan%/*}:$PATH
+export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1
+# shellcheck disable=SC2086
+quiet "frameworks" "$python" "$top_srcdir/tests/loader/test_frameworks.py" ${CHECKS-}
+grep '^ok' out
