@@ -109,7 +109,7 @@
     X(sessions_rdma, "sessions", "sessions that were opened over RDMA")        \
     X(sessions_tcp, "sessions", "those opened over TCP or shared memory")    \
     X(space_wanted, "bytes",                                                   \
-      "the largest write or allocation that waits for movers to make room")    \
+      "the smallest write or allocation that waits for movers to free space")    \
     X(sessions_evicted, "sessions", "idle ones that were ended to make room")  \
     X(sessions_refused, "sessions", "refusals because all were in use")
 

@@ -150,6 +150,13 @@ has /train b
 refuses 0 "1 files stay that other repositories" import --no-mover --delete v3 /train
 has /train 'b c'
 
+# A time in whole seconds is trusted only when a rewrite could no longer have it.
+second=$(date +%s)
+touch -d "@$second" v3/c
+cap import v3 /coarse
+holds /coarse/c one
+[ "$(date +%s)" -ge $((second + 2)) ] || fail "a file was fetched within its second"
+
 mkdir -p hub/blobs hub/snapshot
 echo weights >hub/blobs/1f
 ln -s ../blobs/1f hub/snapshot/model

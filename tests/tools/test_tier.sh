@@ -97,6 +97,7 @@ if [ -n "$mounts" ]; then
     cp "$repo/big" "$work/pair/a"
     cp "$repo/big" "$work/pair/b"
     imports '2 0 0' --space $((big * 3 / 2)) "$work/pair" /pair
+    for name in a b a b a b; do reads /pair/$name "$repo/big"; done
     ! cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "the files have fitted"
     refuses 0 'displace each other' status
     cap mover --background --space $((big * 3)) "$work/pair"
@@ -231,6 +232,7 @@ reads /run/renamed "$repo/big"
 cap mover --background --archive /run --archive-after 1 --release-after 1 "$work/archive"
 soon 'an archive by age' is absent /run/small
 reads /run/small "$repo/small"
+soon 'a manifest of the mover' grep -rq '^run/small' "$work"/archive/*/.capstan-archive
 
 cap fsck
 cap scrub --quiet

@@ -50,19 +50,28 @@ unread=$(cap tier status /data | grep -c '^unread')
 cap tier release /data
 reads /data/shard049 "$repo/shard049"
 
-# A writer gets the room of files that were read; for what cannot fit it is refused.
-for i in $(seq -f %03g 0 19); do reads "/data/shard$i" "$repo/shard$i"; done
-head -c 52M "$work/records" >"$work/large"
+# Writers get the room of files that were read. What can never fit displaces none.
+fill() {
+    for i in $(seq -f %03g 0 15); do reads "/data/shard$i" "$repo/shard$i"; done
+}
+allocate() {
+    LD_PRELOAD=$top_builddir/src/posix/.libs/libcapstan_posix.so fallocate -l "$1" /capstan/large
+}
+fill
+head -c 30M "$work/records" >"$work/large"
 cap put "$work/large" /large
 reads /large "$work/large"
-refuses 1 'No space left' put "$work/records" /too-large
 cap rm /large
-has_room() {
-    "$capstan" put "$repo/shard000" /checkpoint
-}
-soon 'room after the removal' has_room
+fill
+! allocate 1G || fail "1 GiB has fitted"
+must_be present /data/shard015
+cap rm /large
+allocate 26M || fail "no room was made for an allocation"
+cap rm /large
+
+cap put "$repo/shard000" /checkpoint
 refuses 1 'No space left' tier archive --to "$work/full" /checkpoint
 refuses 1 'is in no repository' tier release /checkpoint
-[ -z "$(find "$work/full" -type f)" ] || fail "half a file is left in the archive"
+[ -z "$(find "$work/full" -type f ! -name README)" ] || fail "half a file is left in the archive"
 reads /checkpoint "$repo/shard000"
 cap fsck

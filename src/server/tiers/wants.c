@@ -16,6 +16,7 @@
 #define ROOM_PATIENCE_NS (8 * NS_PER_SEC) /* without a release */
 #define ROOM_ASKED_NS (2 * NS_PER_SEC)    /* a client repeats sooner */
 #define ROOM_FORGOTTEN_NS (20 * NS_PER_SEC)
+#define ROOM_SMALL ((uint64_t)16 << 20)   /* all writes count as this size */
 #define STATES (WANT_FAILED + 1)
 
 struct mover {
@@ -39,9 +40,12 @@ struct wants {
     char failure[PROTO_TEXT_MAX];
     uint32_t unserved_uid; /* these two: of the last want without a mover */
     char unserved[ORIGIN_REPOSITORY_MAX];
-    uint64_t room_bytes;
-    uint64_t room_asked_ns; /* the last time; 0: never */
-    uint64_t room_until_ns; /* the end of the patience; 0: it has not begun */
+    struct {
+        uint64_t bytes, bytes_ns; /* what movers are told, and since when */
+        uint64_t refused_ns;      /* the last request without room */
+        uint64_t until_ns;        /* the end of the patience; 0: not begun */
+        uint64_t least;           /* the size for which that runs */
+    } room;
 };
 
 int wants_create(const struct clock *clock, unsigned holds_max,
@@ -339,32 +343,39 @@ void wants_remove(struct wants *wants, struct want *want, bool is_fetched)
 
 uint64_t wants_room_asked(const struct wants *wants)
 {
-    return clock_now(wants->clock) - wants->room_asked_ns < ROOM_ASKED_NS
-               ? wants->room_bytes
+    return clock_now(wants->clock) - wants->room.bytes_ns < ROOM_ASKED_NS
+               ? wants->room.bytes
                : 0;
 }
 
-/* Once the patience has ended, later requests fail at once. */
+/* Once the patience has ended, only smaller requests get another. Movers hear of
+ * the smallest, so that one which can never fit hides no other. */
 int wants_ask_room(struct wants *wants, uint64_t bytes)
 {
     uint64_t now = clock_now(wants->clock), asked = wants_room_asked(wants);
+    uint64_t size = bytes > ROOM_SMALL ? bytes : ROOM_SMALL;
     bool has_mover = false;
 
     for (unsigned i = 0; i < wants->nmovers; i++)
         has_mover |= is_alive(wants, &wants->movers[i]);
     if (!has_mover)
         return -ENOSPC;
-    if (wants->room_until_ns == 0 ||
-        now - wants->room_asked_ns > ROOM_FORGOTTEN_NS)
-        wants->room_until_ns = now + ROOM_PATIENCE_NS;
-    wants->room_bytes = bytes > asked ? bytes : asked;
-    wants->room_asked_ns = now;
-    return now < wants->room_until_ns ? -ERR_BUSY : -ENOSPC;
+    if (wants->room.until_ns == 0 || size < wants->room.least ||
+        now - wants->room.refused_ns > ROOM_FORGOTTEN_NS) {
+        wants->room.until_ns = now + ROOM_PATIENCE_NS;
+        wants->room.least = size;
+    }
+    wants->room.refused_ns = now;
+    if (asked == 0 || bytes <= asked) {
+        wants->room.bytes = bytes;
+        wants->room.bytes_ns = now;
+    }
+    return now < wants->room.until_ns ? -ERR_BUSY : -ENOSPC;
 }
 
 void wants_room_made(struct wants *wants)
 {
-    wants->room_until_ns = 0;
+    wants->room.until_ns = 0;
 }
 
 /*

@@ -96,7 +96,7 @@ void wants_remove(struct wants *wants, struct want *want, bool is_fetched);
  *  @return -ERR_BUSY; -ENOSPC without a mover, or after seconds in vain. */
 int wants_ask_room(struct wants *wants, uint64_t bytes);
 
-/** The most that a request has asked for just now; 0: none has. */
+/** The least that a request has asked for just now; 0: none has. */
 uint64_t wants_room_asked(const struct wants *wants);
 
 /** A file was released: those who ask for room have their time anew. */

@@ -284,14 +284,12 @@ static int add_undescribed(struct archive_listing *listing, const char *path,
     const char *before = last && !last->is_described ? last->entry.path : "";
     int rc = 0;
 
-    for (const char *end = path;
-         rc == 0 && end != NULL && (end = strchr(end + 1, '/')) != NULL;) {
-        size_t len = (size_t)(end - path);
+    for (size_t len = 0; rc == 0 && path != NULL && path[len] != '\0'; len++) {
         struct archive_name name = {
             .entry = {.text = "", .type = REPO_DIRECTORY, .mode = 0700},
             .rank = RANK_IMPLIED};
 
-        if (strncmp(before, path, len + 1) == 0)
+        if (path[len] != '/' || strncmp(before, path, len + 1) == 0)
             continue;
         name.entry.path = keep(listing, strndup(path, len));
         rc = add_name(listing, name);

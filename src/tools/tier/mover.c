@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -27,6 +28,7 @@
 #define TICK_US 20000
 #define REFUSALS_MAX 20 /* ENOSPC in a row, though the file seems to fit */
 #define PATIENCE_SEC 60 /* with a store that is silent */
+#define COARSE_NS (2100 * (int64_t)NS_PER_MS)
 #define ARCHIVE_EVERY_SEC 3600
 
 struct mover {
@@ -122,7 +124,7 @@ static int enter(struct worker *worker, bool is_refused)
     room_count(room, &room->incoming, worker->written - worker->incoming);
     rc = room_enter(room, &worker->info, rest, is_refused, is_stopped);
     worker->incoming = worker->written + (rc == 0 ? rest : 0);
-    if (rc == -EDEADLK && worker->info.is_awaited)
+    if (rc == -EDEADLK)
         fail(worker,
              "files that are read side by side do not fit into the mover's "
              "space together, and displace each other",
@@ -161,6 +163,16 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     return 0;
 }
 
+/* Some file systems keep times in steps of one or two seconds. A file that is
+ * read sooner could change again under the same time. */
+static void outwait_time(int64_t mtime_ns)
+{
+    int64_t age_ns = (int64_t)clock_wall(clock_real()) - mtime_ns;
+
+    if (mtime_ns % (int64_t)NS_PER_SEC == 0 && llabs(age_ns) < COARSE_NS)
+        usleep((useconds_t)((COARSE_NS - age_ns) / 1000));
+}
+
 /* @return 0 if the file is whole. */
 static int copy_in(struct worker *worker)
 {
@@ -176,6 +188,8 @@ static int copy_in(struct worker *worker)
     if (origin_find(worker->repo, &worker->info.origin, worker->info.size,
                     false, &entry) != 0)
         return fail_in_repository(worker);
+    if (!worker->repo->ops->is_flat && !worker->info.origin.is_archive)
+        outwait_time(entry.mtime_ns);
     if (enter(worker, false) != 0)
         return -1;
     rc = repo_stream(worker->repo, &entry, write_chunk, worker);

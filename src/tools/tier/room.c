@@ -414,7 +414,7 @@ int room_enter(struct room *room, const struct capstan_fetch_info *fetch,
             (!is_refused || rounds >= 2)) {
             room->incoming += bytes;
             rc = 0;
-        } else if (!is_refused && thrashes(room, fetch->ino)) {
+        } else if (is_awaited && !is_refused && thrashes(room, fetch->ino)) {
             rc = -EDEADLK;
         } else if (rounds >= 4 && (room->pinned + bytes > room->space ||
                                    (now_ns - start_ns > patience_ns &&
