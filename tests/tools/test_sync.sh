@@ -61,7 +61,8 @@ rmdir "$work/outside" || fail "files went through a symbolic link"
 refuses 1 'No such file' sync --delete "$work/typo" capstan:/in/t
 refuses 1 '/typo: ' sync --delete capstan:/typo "$out"
 refuses 1 'ot a directory' sync capstan:/in/t "$tree/a/big"
-refuses 1 'ot a directory' sync capstan:/in/t/a/big "$out"
+syncs '1 0 0' capstan:/in/t/a/big "$work/single"
+cmp "$tree/a/big" "$work/single/big" || fail "a single file"
 refuses 1 'neither a directory nor' sync capstan:/in/t gs://bucket
 refuses 2 'exactly one side' sync "$tree" "$out"
 refuses 2 'only exports' sync --watch "$tree" capstan:/in/t
@@ -76,14 +77,13 @@ syncs '0 12 0' capstan:/in/to-t "$out"
 # deleted, and the next run removes the remains and does the rest.
 echo old >"$out/a/big"
 : >"$out/extra"
-rm "$out/a/b/f3"
 if env --default-signal=XFSZ prlimit --fsize=1000000 --core=0 \
-    "$capstan" sync --jobs 1 --delete capstan:/in/t "$out"; then
+    "$capstan" sync --jobs 1 --overwrite --delete capstan:/in/t "$out"; then
     fail "the limit has no effect"
 fi
 [ "$(cat "$out/a/big")" = old ] || fail "half a file was published"
 ls "$out"/a/.capstan-sync-* "$out/extra" || fail "it was not killed in the middle"
-syncs '1 11 1' --delete capstan:/in/t "$out"
+syncs '1 11 1' --overwrite --delete capstan:/in/t "$out"
 same "$tree" "$out"
 
 # --- --hosts: the agent runs its shell here, in another directory -----------------

@@ -135,7 +135,10 @@ echo deep >"$rl/sub/deep"
 imports '3 0 0' --no-mover "$rl" /rl
 cap clone --read-only /rl /rl-1 >/dev/null
 cap rm /rl/sub/deep
+cap put "$rl/ck.0" /rl/sub/other
 refuses 1 'deep: kept, for it is the only copy' sync --delete capstan:/rl/sub "$rl/sub"
+cap rm /rl/sub/other
+rm "$rl/sub/other"
 cap mover --background "$rl"
 cap mv /rl/ck.1 /rl/ck.2
 cap mv /rl/ck.0 /rl/ck.1

@@ -9,9 +9,9 @@
  */
 #include "client/paths/lookup.h"
 
+#include "base/err.h"
+#include "base/origin.h"
 #include "base/own_xattrs.h"
-
-#include <capstan/tier.h>
 
 #include <assert.h>
 #include <inttypes.h>
@@ -146,24 +146,39 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
     return set(session, name, &call);
 }
 
-/* @param value  CAPSTAN_XATTR_MAX bytes to work in. */
-static int inherit_origin(struct capstan_session *session, uint64_t from_ino,
-                          uint64_t to_ino, char *value)
+/* Write OWN_XATTR_IMPORTED into a room; nothing if the file was not imported. */
+static int take_import(void *ctx, const union proto_rep *rep)
 {
-    struct capstan_tier_stat tier;
-    const struct capstan_origin *origin = &tier.origin;
-    struct capstan_stat st;
-    int len, rc = capstan_tier_stat(session, from_ino, &tier);
+    const struct proto_rep_tier_get *got = &rep->tier_get;
+    struct room *room = ctx;
+    struct origin origin;
 
-    if (rc != 0 || !tier.has_origin || origin->is_archive ||
-        (rc = capstan_inode_stat(session, from_ino, &st)) != 0)
+    if (got->origin.len == 0)
+        return 0;
+    if (origin_decode(got->origin.data, got->origin.len, &origin) != 0)
+        return -ERR_PROTOCOL;
+    if (!(origin.flags & ORIGIN_IS_ARCHIVE))
+        room->len = (size_t)snprintf(
+            room->bytes, room->size, "%" PRIu64 " %" PRId64 " %s\n%s/%s",
+            got->inode.size, got->inode.mtime_ns, origin.version,
+            strcmp(origin.repository, "/") == 0 ? "" : origin.repository, origin.key);
+    return 0;
+}
+
+static int inherit_origin(struct capstan_session *session, uint64_t from_ino,
+                          uint64_t to_ino)
+{
+    char value[CAPSTAN_XATTR_MAX];
+    struct room room = {value, sizeof(value), 0};
+    struct cli_call call = {.opcode = PROTO_OP_tier_get,
+                            .req.tier_get = {from_ino, false, cli_cred(session)},
+                            .take = take_import,
+                            .take_ctx = &room};
+    int rc = call_home(session, &call, from_ino);
+
+    if (rc != 0 || room.len == 0)
         return rc;
-    len = snprintf(value, CAPSTAN_XATTR_MAX, "%" PRIu64 " %" PRId64 " %s\n%s/%s",
-                   st.size, st.mtime_ns, origin->version,
-                   strcmp(origin->repository, "/") == 0 ? "" : origin->repository,
-                   origin->key);
-    return capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, value,
-                             (size_t)len, 0);
+    return capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, value, room.len, 0);
 }
 
 int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
@@ -184,7 +199,9 @@ int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
             rc = 0;
     }
     if (rc == 0)
-        rc = inherit_origin(session, from_ino, to_ino, value);
+        rc = inherit_origin(session, from_ino, to_ino);
     /* A file that has gone has nothing to hand on. */
-    return rc == -ESTALE || rc == -ENOENT || rc == -EACCES || rc == -ENOSPC ? 0 : rc;
+    if (rc == -ESTALE || rc == -ENOENT || rc == -EACCES || rc == -ENOSPC)
+        return 0;
+    return rc;
 }

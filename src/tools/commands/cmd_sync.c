@@ -2,9 +2,11 @@
 /*
  * capstan sync: its command line, and the summary. The work is in tools/sync.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tools/deploy/agents.h"
 #include "tools/options.h"
@@ -25,11 +27,27 @@ static int usage(const char *object, const char *cause)
     return TOOL_USAGE;
 }
 
+/* "s3:/b" is what Python's pathlib makes of a URL, "remote:b" is rclone's. A
+ * directory with such a name is meant only if it is there already. */
+static bool is_mistyped(const char *name)
+{
+    size_t scheme = strcspn(name, ":/");
+
+    if (!isalpha((unsigned char)*name) || name[scheme] != ':' ||
+        strncmp(name, REPO_S3, strlen(REPO_S3)) == 0)
+        return false;
+    return name[scheme + 1] == '/' || access(name, F_OK) != 0;
+}
+
 static int check_options(struct sync_options *options, const char *share)
 {
+    const char *outside;
+
     options->is_from_cluster = is_cluster(options->source);
     if (options->is_from_cluster == is_cluster(options->destination))
         return usage("sync", "exactly one side must begin with 'capstan:'");
+    if (options->is_updating && options->is_overwriting)
+        return usage("--update", "not together with --overwrite");
     if (options->is_watching && !options->is_from_cluster)
         return usage("--watch",
                      "only exports: SOURCE must begin with 'capstan:'");
@@ -41,7 +59,12 @@ static int check_options(struct sync_options *options, const char *share)
         (sscanf(share, "%9u/%9u", &options->share, &options->shares) != 2 ||
          options->share >= options->shares))
         return usage("--share", "must be I/N, with I below N");
-    return OPTIONS_RUN;
+    outside = options->is_from_cluster ? options->destination : options->source;
+    if (!is_mistyped(outside))
+        return OPTIONS_RUN;
+    tool_error(outside, "neither a directory nor s3://BUCKET/PREFIX; write ./ "
+                        "before a directory of this name");
+    return TOOL_FAILED;
 }
 
 static void print_summary(struct sync *sync, bool is_complete)
@@ -66,6 +89,7 @@ static void print_summary(struct sync *sync, bool is_complete)
         json_number(json, "deleted", counts->deleted);
         json_number(json, "skipped", counts->skipped);
         json_number(json, "failed", counts->failed);
+        json_number(json, "conflicts", counts->conflicts);
         json_bool(json, "complete", is_complete);
         json_close(json, '}');
         json_end(json);
@@ -99,9 +123,14 @@ static int run_opened(struct sync *sync, int ready_fd)
     else if (options->hosts != NULL && !options->is_dry)
         rc = sync_spread(sync);
     else
-        rc = sync_once(sync, false);
+        rc = sync_once(sync, SYNC_ALL);
     if (sync->progress.is_drawn)
         progress_stop(&sync->progress);
+    if (sync->counts.outward_links > 0 && sync->import == NULL)
+        tool_error(options->source,
+                   "%" PRIu64 " symbolic links point outside it, and what they "
+                   "point to is not copied; --copy-links copies it",
+                   sync->counts.outward_links);
     print_summary(sync, rc == 0);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
@@ -109,15 +138,16 @@ static int run_opened(struct sync *sync, int ready_fd)
 int sync_command(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
-    const struct repo_options how = {.is_anonymous = options->is_anonymous,
-                                     .is_stopped = tool_interrupted};
     bool is_export = options->is_from_cluster;
     struct repo *given = sync->from, *outside = given, *inside = NULL;
     int rc;
 
+    sync->how = (struct repo_options){.is_anonymous = options->is_anonymous,
+                                      .is_stopped = tool_interrupted,
+                                      .s3 = options->s3};
     if (outside == NULL)
         outside = origin_open(is_export ? options->destination : options->source,
-                              &how, NULL);
+                              &sync->how, NULL);
     if (outside == NULL)
         return TOOL_FAILED;
     rc = tool_session_open(&options->place, &sync->session);
@@ -132,6 +162,7 @@ int sync_command(struct sync *sync, int ready_fd)
             tool_error("sync", "%s", strerror(ENOMEM));
         rc = inside != NULL ? run_opened(sync, ready_fd) : TOOL_FAILED;
     }
+    repo_close(sync->parent);
     repo_close(inside);
     if (given == NULL)
         repo_close(outside);
@@ -151,6 +182,12 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
         {0, "delete", NULL, "delete from DEST what SOURCE does not have",
          OPTION_FLAG, &options->is_deleting, 0, 0},
         SYNC_SELECTION_OPTIONS(options),
+        {'u', "update", NULL, "the newer file wins, also in a conflict",
+         OPTION_FLAG, &options->is_updating, 0, 0},
+        {0, "overwrite", NULL, "SOURCE wins in a conflict", OPTION_FLAG,
+         &options->is_overwriting, 0, 0},
+        {0, "if-exists", NULL, "a missing SOURCE counts as empty", OPTION_FLAG,
+         &options->may_miss, 0, 0},
         {0, "verify", NULL,
          "read copies back, and compare files that look the same", OPTION_FLAG,
          &options->is_verifying, 0, 0},
@@ -168,6 +205,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &share, 0, 0},
         {0, "anonymous", NULL, "use no credentials, for a public bucket",
          OPTION_FLAG, &options->is_anonymous, 0, 0},
+        REPO_S3_OPTIONS(&options->s3),
         {0, "json", NULL, "print the summary for programs", OPTION_FLAG,
          &options->is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&options->place),
@@ -186,6 +224,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
         return TOOL_FAILED;
     tool_catch_interrupts();
     rc = sync_command(&sync, ready_fd);
+    patterns_fini(&options->patterns);
     tool_end_if_interrupted();
     return rc;
 }

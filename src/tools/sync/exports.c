@@ -13,6 +13,45 @@
 #define PREFIX "sync-watch."
 #define RANDOM "XXXXXX"
 
+static bool is_record(const char *name)
+{
+    return strncmp(name, PREFIX, strlen(PREFIX)) == 0 &&
+           strlen(name) == strlen(PREFIX RANDOM);
+}
+
+/* @param operands  2 * PATH_MAX bytes, all zeros. @return 0 or -1. */
+static int read_operands(int fd, char *operands)
+{
+    if (pread(fd, operands, 2 * PATH_MAX - 1, 0) < 0)
+        return -1;
+    operands[strcspn(operands, "\n")] = '\0';
+    return 0;
+}
+
+/* A watcher does the work of a killed one that had the same operands. */
+static void take_over(const char *root, const struct export_record *record)
+{
+    char own[2 * PATH_MAX] = "";
+    const struct dirent *entry;
+    DIR *dir = read_operands(record->fd, own) == 0 ? opendir(root) : NULL;
+
+    while (dir != NULL && (entry = readdir(dir)) != NULL) {
+        char other[2 * PATH_MAX] = "";
+        int fd = is_record(entry->d_name)
+                     ? openat(dirfd(dir), entry->d_name, O_RDWR | O_NOFOLLOW | O_CLOEXEC)
+                     : -1;
+
+        if (fd < 0)
+            continue;
+        if (read_operands(fd, other) == 0 && strcmp(own, other) == 0 &&
+            flock(fd, LOCK_EX | LOCK_NB) == 0)
+            unlinkat(dirfd(dir), entry->d_name, 0);
+        close(fd);
+    }
+    if (dir != NULL)
+        closedir(dir);
+}
+
 int exports_register(const struct tool_place *place, const char *source,
                      const char *destination, struct export_record *record)
 {
@@ -36,8 +75,10 @@ int exports_register(const struct tool_place *place, const char *source,
     record->fd = mkostemp(record->path, O_CLOEXEC);
     if (record->fd >= 0 && flock(record->fd, LOCK_EX) == 0 &&
         (record->size = dprintf(record->fd, "%s %s\n", source, destination)) >
-            0)
+            0) {
+        take_over(root, record);
         return 0;
+    }
     tool_error(record->path, "%m");
     exports_withdraw(record);
     return -1;
@@ -64,10 +105,9 @@ static int finish(const char *path)
 
     if (fd < 0 && access(path, F_OK) != 0)
         return 0;
-    if (fd < 0 || pread(fd, operands, sizeof(operands) - 1, 0) < 0) {
+    if (fd < 0 || read_operands(fd, operands) != 0) {
         rc = -1;
     } else {
-        operands[strcspn(operands, "\n")] = '\0';
         printf("waiting for capstan sync %s\n", operands);
         fflush(stdout);
         /* Longer by a hole, which a full disk has room for. */
@@ -99,8 +139,7 @@ int exports_finish(const char *root)
     if (dir == NULL)
         return 0;
     while ((entry = readdir(dir)) != NULL)
-        if (strncmp(entry->d_name, PREFIX, strlen(PREFIX)) == 0 &&
-            strlen(entry->d_name) == strlen(PREFIX RANDOM)) {
+        if (is_record(entry->d_name)) {
             tool_path(path, "%s/%s", root, entry->d_name);
             rc |= finish(path);
         }

@@ -9,6 +9,7 @@
 
 struct reader {
     struct repo *repo;
+    const struct inventory_options *options;
     struct inventory *inventory;
 };
 
@@ -20,9 +21,15 @@ static int add(void *ctx, const struct repo_entry *entry)
            text_size = strlen(entry->text) + 1;
     struct item item = {.entry = *entry};
     char *texts;
+    int rc;
 
     if (tool_interrupted())
         return repo_fail(reader->repo, -ECANCELED, "", "interrupted");
+    item.is_excluded = patterns_exclude(reader->options->patterns, entry->key,
+                                        entry->type == REPO_DIRECTORY);
+    rc = item.is_excluded && reader->repo->ops->commit != NULL ? REPO_SKIP : 0;
+    if (item.is_excluded && !reader->options->keeps_excluded)
+        return rc;
     if (mem_reserve(&all->items, &all->room, all->count + 1, sizeof(item)) !=
             0 ||
         (texts = malloc(key_size + text_size)) == NULL)
@@ -32,7 +39,7 @@ static int add(void *ctx, const struct repo_entry *entry)
     item.entry.key = texts;
     item.entry.text = texts + key_size;
     all->items[all->count++] = item;
-    return 0;
+    return rc;
 }
 
 /* A slash sorts before all other characters. */
@@ -59,17 +66,64 @@ static int compare(const void *a_p, const void *b_p)
     return order != 0 ? order : (int)a->entry.type - (int)b->entry.type;
 }
 
-int inventory_read(struct repo *repo, struct inventory *all)
+static bool is_below(const struct item *item, const struct item *directory)
 {
-    struct reader reader = {repo, all};
+    size_t len = strlen(directory->entry.key);
+
+    return strncmp(item->entry.key, directory->entry.key, len) == 0 &&
+           rank(item->entry.key[len]) <= 1;
+}
+
+size_t inventory_above(const struct inventory *all, size_t directory)
+{
+    return directory < all->count ? all->items[directory].parent : SIZE_MAX;
+}
+
+static void find_parents(struct inventory *all)
+{
+    size_t parent = all->count;
+
+    for (size_t i = 0; i < all->count; i++) {
+        struct item *item = &all->items[i];
+
+        while (parent < all->count && !is_below(item, &all->items[parent]))
+            parent = all->items[parent].parent;
+        item->parent = parent;
+        if (item->entry.type == REPO_DIRECTORY)
+            parent = i;
+    }
+}
+
+/* As list(); a directory of that name is not read. */
+static int list_one(struct reader *reader)
+{
+    struct repo *repo = reader->repo;
+    struct repo_entry entry = {.key = reader->options->only,
+                               .is_followed = repo->is_following};
+    int rc = repo->ops->stat(repo, &entry);
+
+    if (rc == 0)
+        return add(reader, &entry) < 0 ? repo->code : 0;
+    if (rc != -ENOENT || !reader->options->keeps_excluded || repo->ops->is_flat)
+        return rc;
+    entry = (struct repo_entry){.key = ""};
+    return repo->ops->stat(repo, &entry);
+}
+
+int inventory_read(struct repo *repo, const struct inventory_options *options,
+                   struct inventory *all)
+{
+    struct reader reader = {repo, options, all};
     int rc;
 
     *all = (struct inventory){.count = 0};
-    rc = repo->ops->list(repo, add, &reader);
+    rc = options->only != NULL ? list_one(&reader)
+                               : repo->ops->list(repo, add, &reader);
     if (rc != 0)
         inventory_fini(all);
     else if (all->count > 0)
         qsort(all->items, all->count, sizeof(*all->items), compare);
+    find_parents(all);
     return rc;
 }
 
@@ -81,7 +135,6 @@ void inventory_fini(struct inventory *inventory)
     *inventory = (struct inventory){.count = 0};
 }
 
-/* Of two with one name, the file. */
 struct item *inventory_find(const struct inventory *all, const char *key)
 {
     struct item *item = all->count == 0 ? NULL
@@ -94,15 +147,24 @@ struct item *inventory_find(const struct inventory *all, const char *key)
     return item;
 }
 
-struct item *inventory_behind(const struct inventory *all, struct item *item)
+struct item *inventory_find_kind(const struct inventory *all, const char *key,
+                                 bool is_directory)
 {
-    const char *key = item->entry.key;
-    size_t len = strlen(key);
+    struct item *item = inventory_find(all, key);
 
-    do
+    if (item != NULL && is_directory && item > all->items &&
+        compare_key(key, item - 1) == 0)
+        item--;
+    return item != NULL && (item->entry.type == REPO_DIRECTORY) == is_directory
+               ? item
+               : NULL;
+}
+
+struct item *inventory_behind(const struct inventory *all, struct item *top)
+{
+    struct item *item = top + 1;
+
+    while (item < all->items + all->count && is_below(item, top))
         item++;
-    while (item < all->items + all->count &&
-           strncmp(item->entry.key, key, len) == 0 &&
-           rank(item->entry.key[len]) <= 1);
     return item;
 }

@@ -4,27 +4,63 @@
  * everything below it.
  *
  * Units    -
- * Threads  one; a worker may set the state of the item that it was given.
+ * Threads  one; a worker may change the item that it was given.
  * Failure  the cause is in the repository's `error`.
  */
 #ifndef CAPSTAN_TOOLS_INVENTORY_H
 #define CAPSTAN_TOOLS_INVENTORY_H
 
 #include "repository/repository.h"
+#include "tools/sync/patterns.h"
+#include "tools/sync/record.h"
 
 enum item_state {
-    ITEM_DUE,
-    ITEM_WAITING, /* --watch: it has just changed */
-    ITEM_DONE
+    ITEM_DUE,     /* to be compared; in a destination: to be deleted */
+    ITEM_COPY,    /* to be copied */
+    ITEM_WAITING, /* --watch: it has just changed, or is held back */
+    ITEM_FAILED,
+    ITEM_LEFT, /* left out on purpose */
+    ITEM_DONE, /* in a destination: it stays */
+    ITEM_REMOVED
+};
+
+/* What an item that is not copied keeps from being published. */
+enum item_hold {
+    HOLD_NOTHING,
+    HOLD_MARKERS, /* the younger markers of the directories above it */
+    HOLD_ALL      /* all that is younger */
+};
+
+/* What --watch remembers of a name. */
+struct item_history {
+    uint16_t changes;  /* looks that found it changed since it was exported */
+    uint16_t streak;   /* of them, those in a row up to now */
+    uint16_t rests;    /* looks since it last changed */
+    uint16_t failures; /* of this version */
+    bool is_growing;   /* fast, as a log does not */
+    bool has_exported;
+    struct file_version exported; /* as it then was in the destination */
 };
 
 struct item {
     struct repo_entry entry; /* owns key and text */
     enum item_state state;
-    unsigned changes; /* --watch: looks since it was last exported */
-    const struct item
-        *there; /* of a source: the destination's, during a pass */
-    struct dependent *dependents; /* of a destination: see origins.c */
+    size_t parent; /* its directory's index; the inventory's count: the top */
+
+    /* Of a source, during a pass: */
+    const struct item *there; /* the destination's, if both or neither are
+                                 directories */
+    struct item *obstacle;    /* the destination's otherwise */
+    const char *loss;         /* not NULL: say this when `there` is replaced */
+    enum item_hold hold;
+    bool is_open;    /* a program rewrites it */
+    bool is_crowded; /* as struct record_marks says */
+    bool is_needed;  /* a directory that is to be made */
+    struct item_history history;
+
+    /* Of a destination: */
+    bool is_excluded;
+    struct dependent *dependents; /* see origins.c */
 };
 
 struct inventory {
@@ -32,15 +68,30 @@ struct inventory {
     size_t count, room;
 };
 
+struct inventory_options {
+    const struct patterns *patterns;
+    bool keeps_excluded; /* they are listed, but no directory of them is read */
+    const char *only;    /* not NULL: just this name in the top */
+};
+
 /** @param inventory_out  empty after a failure. @return as list(). */
-int inventory_read(struct repo *repo, struct inventory *inventory_out);
+int inventory_read(struct repo *repo, const struct inventory_options *options,
+                   struct inventory *inventory_out);
 void inventory_fini(struct inventory *inventory);
 
-/** @return NULL if there is none. */
+/** Of two with one name, as S3 may have them, the file.
+ *  @return NULL if there is none. */
 struct item *inventory_find(const struct inventory *inventory, const char *key);
+
+/** The directory of this name, or else what is none. May be NULL. */
+struct item *inventory_find_kind(const struct inventory *inventory,
+                                 const char *key, bool is_directory);
 
 /** The first item behind this one that is not below it; may be the end. */
 struct item *inventory_behind(const struct inventory *inventory,
                               struct item *item);
+
+/** The directory above one, both as item.parent; above the top: SIZE_MAX. */
+size_t inventory_above(const struct inventory *inventory, size_t directory);
 
 #endif

@@ -1,250 +1,138 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One pass: list the destination, go through the source's items in order, make
- * directories and links, and give files to the workers. Items of the
- * destination that no source item has claimed are then deleted, if --delete
- * says so and all else is copied: an old checkpoint goes only when the new one
- * is there.
+ * One pass:
+ *
+ *   1. List the destination, and match the source's items with its own.
+ *   2. Check what --delete would take. Workers compare the files that the
+ *      listings leave in doubt.
+ *   3. Remove what is in the way, and make the directories.
+ *   4. Copy files and links.
+ *   5. Delete the rest, if all else is copied: an old checkpoint goes only when
+ *      the new one is there.
  *
  * Nothing is written below a name that is not a directory in the destination,
  * so a symbolic link there cannot lead a file out of it.
  */
+#include "tools/sync/pass.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/crc32c.h"
-#include "tools/show.h"
-#include "tools/sync/sync.h"
+#include "base/mem.h"
+#include "tools/tier/origin.h"
+#include "tools/trees/directory.h"
+#include "tools/trees/side.h"
+#include "tools/trees/walk.h"
 
-#define FAILURES_IN_A_ROW_MAX 32
-
-struct pass {
-    struct sync *sync;
-    struct inventory there;
-    struct crew_trade trade;
-    struct crew *crew; /* started by the first job */
-    bool is_outline;
-};
-
-void sync_count(struct sync *sync, enum sync_event event,
-                const struct repo_entry *entry)
+struct repo *pass_reopen(const struct pass *pass, const struct repo *repo,
+                         struct capstan_session *session)
 {
-    const char *action = event != SYNC_COPIED   ? "delete"
-                         : sync->import != NULL ? "import"
-                                                : "copy";
-    bool is_shown =
-        sync->options.is_dry && (event == SYNC_COPIED || event == SYNC_DELETED);
-    uint64_t size = entry->type == REPO_FILE ? entry->size : 0;
+    const struct sync *sync = pass->sync;
+    bool is_cluster = (repo == sync->from) == sync->options.is_from_cluster;
+    struct repo *other = repo->ops->is_flat
+                             ? repo_s3_clone(repo)
+                             : directory_open(is_cluster ? session : NULL,
+                                              repo->top, repo->is_stopped);
 
-    pthread_mutex_lock(&sync->lock);
-    sync->counts.copied += event == SYNC_COPIED;
-    sync->counts.bytes += event == SYNC_COPIED ? size : 0;
-    sync->counts.unchanged += event == SYNC_UNCHANGED;
-    sync->counts.deleted += event == SYNC_DELETED;
-    sync->counts.skipped += event == SYNC_SKIPPED;
-    if (event == SYNC_COPIED || event == SYNC_DELETED)
-        sync->failures_in_a_row = 0;
-    if (is_shown && sync->options.is_json) {
-        json_open(&sync->json, NULL, '{');
-        json_text(&sync->json, "action", action);
-        json_text(&sync->json, "path", entry->key);
-        json_number(&sync->json, "size", size);
-        json_close(&sync->json, '}');
-    } else if (is_shown) {
-        printf("%s ", action);
-        show_name(entry->key, isatty(STDOUT_FILENO));
-        puts(entry->type == REPO_DIRECTORY ? "/" : "");
+    if (other != NULL)
+        other->is_staging = true;
+    return other;
+}
+
+/* An import reads no file of its source. */
+static int worker_create(void *ctx, struct capstan_session *session,
+                         void **kit_out)
+{
+    struct worker *worker = mem_calloc(1, sizeof(*worker));
+    struct pass *pass = ctx;
+    struct sync *sync = pass->sync;
+
+    *kit_out = worker;
+    if (worker != NULL) {
+        *worker = (struct worker){pass, session, NULL,
+                                  pass_reopen(pass, sync->to, session)};
+        if (sync->import == NULL)
+            worker->from = pass_reopen(pass, sync->from, session);
+        if ((worker->from != NULL || sync->import != NULL) && worker->to != NULL)
+            return 0;
     }
-    pthread_mutex_unlock(&sync->lock);
-}
-
-static void print_error(struct sync *sync, const struct repo *repo)
-{
-    progress_clear(&sync->progress);
-    fprintf(stderr, "capstan: %s\n", repo->error);
-}
-
-int sync_fail(struct sync *sync, const struct repo *repo)
-{
-    if (tool_interrupted())
-        return -1;
-    pthread_mutex_lock(&sync->lock);
-    print_error(sync, repo);
-    sync->counts.failed++;
-    /* A file that changed, or has a bad name, says nothing of the others. */
-    if (repo->code != -ESTALE && repo->code != -EINVAL &&
-        ++sync->failures_in_a_row == FAILURES_IN_A_ROW_MAX)
-        tool_error("sync",
-                   "%d files in a row have failed; the rest is not tried",
-                   FAILURES_IN_A_ROW_MAX);
-    pthread_mutex_unlock(&sync->lock);
+    tool_error("sync", "%s", strerror(ENOMEM));
     return -1;
 }
 
-bool sync_is_stopped(struct sync *sync)
+static void worker_destroy(void *kit)
 {
-    bool is_stopped;
+    struct worker *worker = kit;
 
-    pthread_mutex_lock(&sync->lock);
-    is_stopped = sync->failures_in_a_row >= FAILURES_IN_A_ROW_MAX;
-    pthread_mutex_unlock(&sync->lock);
-    return is_stopped || tool_interrupted();
+    if (worker == NULL)
+        return;
+    repo_close(worker->from);
+    repo_close(worker->to);
+    free(worker);
 }
 
-static int refuse(struct sync *sync, struct repo *repo, const struct item *item,
-                  const char *cause)
+static int work(void *ctx, struct capstan_session *session, void *kit, void *job)
 {
-    repo_fail(repo, -EINVAL, item->entry.key, "%s", cause);
-    return sync_fail(sync, repo);
+    struct pass *pass = ctx;
+
+    if (!sync_is_stopped(pass->sync))
+        return pass->work(kit, job);
+    pass->work(NULL, job);
+    return -1;
 }
 
-static int add_job(struct pass *pass, struct item *item)
+static void drop(void *ctx, void *job)
 {
-    struct sync *sync = pass->sync;
-
-    if (pass->crew == NULL &&
-        crew_start(&pass->trade, (unsigned)sync->options.jobs, sync->session,
-                   &pass->crew) != 0)
-        return -1;
-    crew_add(pass->crew, item);
-    return 0;
+    ((struct pass *)ctx)->work(NULL, job);
 }
 
-static int end_jobs(struct pass *pass)
-{
-    return pass->crew != NULL ? crew_end(&pass->crew) : 0;
-}
-
-static int remove_now(struct sync *sync, struct item *item)
-{
-    if (sync_remove(sync, sync->session, sync->to, item) != 0)
-        return -1;
-    item->state = ITEM_DONE;
-    return 0;
-}
-
-/* @return 1, 0, or -1 (said). */
-static int may_delete(struct sync *sync, const struct item *there)
-{
-    if (sync->import == NULL || there->entry.type == REPO_DIRECTORY)
-        return 1;
-    return sync->may_delete(sync, there);
-}
-
-/* Of an item that is in the way. @return 0 or -1. */
-static int check_deletable(struct sync *sync, const struct item *there)
-{
-    int may = may_delete(sync, there);
-
-    if (may == 0)
-        return refuse(sync, sync->to, there,
-                      "is in the way, and is no file of this import; "
-                      "move or remove it");
-    return may > 0 ? 0 : -1;
-}
-
-/* A directory is in the way of something else, or the reverse. */
-static int make_room(struct pass *pass, struct item *there)
-{
-    struct item *item = inventory_behind(&pass->there, there);
-    struct sync *sync = pass->sync;
-
-    for (const struct item *below = there; below < item; below++)
-        if (check_deletable(sync, below) != 0)
-            return -1;
-    if (!sync->options.is_deleting)
-        return refuse(sync, sync->to, there,
-                      "is a directory on one side only; --delete replaces it");
-    while (item > there)
-        if (remove_now(sync, --item) != 0)
-            return -1;
-    return 0;
-}
-
-static int add_file(struct pass *pass, struct item *item)
+void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
 {
     struct sync *sync = pass->sync;
 
-    if (sync->import != NULL)
-        return add_job(pass, item);
-    if (item->there != NULL && !sync->options.is_verifying &&
-        sync_looks_same(sync, &item->entry, &item->there->entry)) {
-        sync_count(sync, SYNC_UNCHANGED, &item->entry);
-        item->state = ITEM_DONE;
-        return 0;
+    if (pass->work != job_fn)
+        pass->work = job_fn;
+    if (pass->crew != NULL || crew_start(&pass->trade, (unsigned)sync->options.jobs,
+                                         sync->session, &pass->crew) == 0) {
+        crew_add(pass->crew, job);
+        return;
     }
-    progress_more(&sync->progress, item->entry.size);
-    return add_job(pass, item);
+    pass->is_failed = true;
+    job_fn(NULL, job);
 }
 
-/* Does a symbolic link lead out of its tree, by its text alone? */
-static bool is_outward(const struct repo_entry *link)
+void pass_wait(struct pass *pass)
 {
-    const char *name = link->text;
-    int depth = 0;
-
-    for (const char *c = link->key; *c != '\0'; c++)
-        depth += *c == '/';
-    for (size_t len; depth >= 0 && *name != '\0';
-         name += len + (name[len] == '/')) {
-        len = strcspn(name, "/");
-        if (len > 2 || strspn(name, ".") < len)
-            depth++;
-        else if (len == 2)
-            depth--;
-    }
-    return depth < 0 || *link->text == '/';
+    if (pass->crew != NULL && crew_wait(pass->crew) != 0)
+        pass->is_failed = true;
 }
 
-static int make_over(struct sync *sync, const struct item *item)
+void pass_outside_path(const struct pass *pass, const char *key, char *path)
 {
-    int rc = sync_origin_hold(sync, sync->session, sync->to, item->there);
-
-    if (rc == 0) {
-        rc = sync->to->ops->make(sync->to, &item->entry);
-        sync_origin_drop(sync->session, item->there);
-    }
-    return rc;
+    snprintf(path, PASS_PATH_MAX, "%s/%s", pass->outside, key);
 }
 
-/* Anything but a file. */
-static int make(struct sync *sync, struct item *item)
+int pass_fail_inside(struct worker *worker, const char *key, int code)
 {
-    const struct repo_entry *entry = &item->entry;
-    bool is_flat = sync->to->ops->is_flat,
-         is_link = entry->type == REPO_SYMLINK;
-    bool is_there = item->there != NULL &&
-                    item->there->entry.type == entry->type &&
-                    strcmp(item->there->entry.text, entry->text) == 0;
+    struct sync *sync = worker->pass->sync;
+    struct repo *inside = sync->options.is_from_cluster ? worker->from : worker->to;
 
-    if (is_link && sync->import != NULL && item->there != NULL &&
-        item->there->entry.type == REPO_FILE) {
-        if (check_deletable(sync, item->there) != 0)
-            return -1;
-        if (!sync->options.is_deleting)
-            return refuse(sync, sync->to, item,
-                          "is a symbolic link in the repository; "
-                          "--delete replaces it");
-    }
-    if (entry->type == REPO_SPECIAL || (is_link && is_flat)) {
-        repo_fail(sync->from, 0, entry->key, "skipped: %s",
-                  is_link ? "S3 has no symbolic links" : "not a regular file");
-        print_error(sync, sync->from);
-        sync_count(sync, SYNC_SKIPPED, entry);
-    } else if (!is_there && !is_flat && !sync->options.is_dry &&
-               make_over(sync, item) != 0) {
-        return sync_fail(sync, sync->to);
-    } else if (is_link) {
-        sync_count(sync, is_there ? SYNC_UNCHANGED : SYNC_COPIED, entry);
-        sync->counts.outward_links += is_outward(entry);
-    }
-    item->state = ITEM_DONE;
-    return 0;
+    repo_fail(inside, code, key, "%s",
+              side_cause(&(struct side){worker->session}, code));
+    return sync_fail(sync, inside);
 }
 
-/* Bad names and conflicts are left to the controlling host's last pass. */
+static void refuse(struct pass *pass, struct item *item, const char *cause)
+{
+    repo_fail(pass->sync->from, -EINVAL, item->entry.key, "%s", cause);
+    sync_fail(pass->sync, pass->sync->from);
+    item->state = ITEM_FAILED;
+    pass->is_failed = true;
+}
+
+/* Bad names, conflicts and markers are left to the controlling host. */
 static bool is_of_share(const struct sync *sync, const struct item *item)
 {
     const char *key = item->entry.key;
@@ -252,109 +140,215 @@ static bool is_of_share(const struct sync *sync, const struct item *item)
     return item->entry.type == REPO_FILE && repo_key_is_valid(key) &&
            crc32c(0, key, strlen(key)) % 65521 % sync->options.shares ==
                sync->options.share &&
+           !publish_is_marker(key) && item->obstacle == NULL &&
            (item->there == NULL || item->there->entry.type == REPO_FILE);
 }
 
-/* @param is_second  S3 has a directory of this name too. */
-static int visit(struct pass *pass, struct item *item, bool is_second)
+static bool is_copied(const struct sync *sync, const struct item *item)
 {
-    struct item *there = inventory_find(&pass->there, item->entry.key);
+    return item->entry.type != REPO_SPECIAL &&
+           !(item->entry.type == REPO_SYMLINK && sync->to->ops->is_flat);
+}
+
+/* Has S3 a directory of this name too? */
+static bool is_second(const struct pass *pass, const struct item *item)
+{
+    return item > pass->source->items &&
+           strcmp(item[-1].entry.key, item->entry.key) == 0;
+}
+
+static void match(struct pass *pass, struct item *item)
+{
     bool is_directory = item->entry.type == REPO_DIRECTORY;
-    struct sync *sync = pass->sync;
+    const char *key = item->entry.key;
+    struct item *there = inventory_find_kind(&pass->there, key, is_directory);
 
     item->there = there;
-    if (there != NULL && !(is_directory && sync->to->ops->is_flat))
+    item->obstacle = inventory_find_kind(&pass->there, key, !is_directory);
+    item->hold = HOLD_NOTHING;
+    item->loss = NULL;
+    if (there != NULL && !is_second(pass, item))
         there->state = ITEM_DONE;
-    if (repo_is_temporary(item->entry.key))
-        item->state = ITEM_DONE;
-    if (item->state != ITEM_DUE || (pass->is_outline && !is_directory))
-        return 0;
-    if (sync->options.shares > 0)
-        return !is_second && is_of_share(sync, item) ? add_file(pass, item) : 0;
-    if (!repo_key_is_valid(item->entry.key))
-        return refuse(sync, sync->from, item,
-                      "a key with an empty name, . or .. cannot become a file");
-    if (is_second && !is_directory)
-        return refuse(sync, sync->from, item,
-                      "is an object and a prefix; only the prefix is copied");
-    if (there != NULL && !sync->to->ops->is_flat &&
-        item->entry.type != REPO_SPECIAL &&
-        is_directory != (there->entry.type == REPO_DIRECTORY)) {
-        item->there = NULL;
-        if (make_room(pass, there) != 0)
-            return -1;
-    }
-    return item->entry.type == REPO_FILE ? add_file(pass, item)
-                                         : make(sync, item);
+    if (repo_is_temporary(key))
+        item->state = ITEM_LEFT;
 }
 
-/* Mark what --delete has to leave alone, and remove what killed runs left. */
-static void sweep(struct pass *pass)
+static void visit(struct pass *pass, struct item *item)
+{
+    const struct repo_entry *entry = &item->entry;
+    struct sync *sync = pass->sync;
+
+    if (sync->options.shares > 0 &&
+        (is_second(pass, item) || !is_of_share(sync, item))) {
+        item->state = ITEM_LEFT;
+    } else if (!repo_key_is_valid(entry->key)) {
+        refuse(pass, item, "a key with an empty name, . or .. cannot become a file");
+    } else if (is_second(pass, item)) {
+        refuse(pass, item, "is an object and a prefix; only the prefix is copied");
+    } else if (!is_copied(sync, item)) {
+        sync_tell(sync, sync->from, entry->key, "skipped: %s",
+                  entry->type == REPO_SPECIAL
+                      ? "not a regular file"
+                      : "S3 has no symbolic links; --copy-links follows them");
+        sync_count(sync, SYNC_SKIPPED, entry);
+        item->state = ITEM_LEFT;
+    } else if (entry->type == REPO_SYMLINK) {
+        sync->counts.outward_links += walk_link_leaves(entry->key, entry->text);
+        pass->is_failed |= compare_item(&pass->self, item) != 0;
+    } else if (sync->import != NULL ||
+               (item->there == NULL && !sync->options.is_from_cluster)) {
+        item->state = ITEM_COPY;
+    } else if (compare_looks_same(pass, item)) {
+        compare_item(&pass->self, item);
+    } else {
+        pass_add(pass, compare_item, item);
+    }
+}
+
+static void visit_all(struct pass *pass)
+{
+    struct item *items = pass->source->items;
+
+    for (size_t i = 0; i < pass->source->count && !sync_is_stopped(pass->sync); i++)
+        if (items[i].entry.type != REPO_DIRECTORY && items[i].state == ITEM_DUE)
+            visit(pass, &items[i]);
+    pass_wait(pass);
+}
+
+/* An export makes no directory all of whose files it leaves out: its keeper may have
+ * withdrawn it. Nor is an empty one, if only some files are wanted. */
+static void mark_needed(struct pass *pass)
+{
+    struct inventory *source = pass->source;
+
+    for (size_t i = 0; i < source->count; i++)
+        source->items[i].is_needed = false;
+    for (size_t i = source->count; i-- > 0;) {
+        struct item *item = &source->items[i];
+        bool is_empty = i + 1 == source->count || item[1].parent != i;
+
+        if (item->entry.type != REPO_DIRECTORY)
+            item->is_needed = item->state == ITEM_DUE || item->state == ITEM_COPY ||
+                              item->state == ITEM_DONE ||
+                              !pass->sync->options.is_from_cluster;
+        else if (is_empty)
+            item->is_needed = !pass->sync->options.patterns.has_include;
+        if (item->is_needed && item->parent < source->count)
+            source->items[item->parent].is_needed = true;
+    }
+}
+
+static int make_directory(struct pass *pass, struct item *item)
 {
     struct sync *sync = pass->sync;
 
-    for (size_t i = 0; i < pass->there.count; i++) {
-        struct item *item = &pass->there.items[i];
-
-        if (repo_is_temporary(item->entry.key) ||
-            !repo_key_is_valid(item->entry.key) ||
-            (sync->to->ops->is_flat && item->entry.type == REPO_DIRECTORY))
-            item->state = ITEM_DONE;
-        if (!sync->options.is_dry && sync->options.shares == 0 &&
-            !sync->to->ops->is_flat && repo_is_abandoned(&item->entry))
-            sync->to->ops->remove(sync->to, &item->entry);
-    }
-}
-
-/* Mark what an import did not make, and the directories above it. */
-static int spare(struct pass *pass)
-{
-    const char *kept = ""; /* the next item that stays */
-
-    for (size_t i = pass->there.count; i-- > 0;) {
-        struct item *item = &pass->there.items[i];
-        size_t len = strlen(item->entry.key);
-        int may = item->state == ITEM_DUE ? may_delete(pass->sync, item) : 0;
-
-        if (may < 0 || tool_interrupted())
-            return -1;
-        if (may == 0 ||
-            (strncmp(kept, item->entry.key, len) == 0 && kept[len] == '/')) {
-            item->state = ITEM_DONE;
-            kept = item->entry.key;
-        }
-    }
+    if (item->there == NULL && !sync->to->ops->is_flat && !sync->options.is_dry &&
+        sync->to->ops->make(sync->to, &item->entry) != 0)
+        return sync_fail(sync, sync->to);
+    item->state = ITEM_DONE;
     return 0;
 }
 
-static int delete_rest(struct pass *pass)
+/* An import replaces a file by a link only as it would delete it. */
+static int prepare(struct pass *pass, struct item *item)
 {
-    struct item *items = pass->there.items;
-    int rc = pass->sync->import != NULL ? spare(pass) : 0;
+    bool is_directory = item->entry.type == REPO_DIRECTORY;
 
-    pass->trade = sync_trade(pass->sync, true);
-    for (size_t i = 0; rc == 0 && i < pass->there.count; i++)
-        if (items[i].state == ITEM_DUE && items[i].entry.type != REPO_DIRECTORY)
-            rc = add_job(pass, &items[i]);
-    rc |= end_jobs(pass);
-    for (size_t i = pass->there.count; rc == 0 && i-- > 0;)
-        if (items[i].state == ITEM_DUE && items[i].entry.type == REPO_DIRECTORY)
-            rc = remove_now(pass->sync, &items[i]);
-    return rc;
+    if (is_directory ? !item->is_needed : item->state != ITEM_COPY)
+        return 0;
+    if (item->obstacle != NULL && delete_obstacle(pass, item->obstacle) != 0)
+        return -1;
+    if (pass->sync->import != NULL && item->entry.type == REPO_SYMLINK &&
+        item->there != NULL && item->there->entry.type == REPO_FILE)
+        return delete_allows(pass, inventory_find(&pass->there, item->entry.key),
+                             "is a symbolic link in the repository");
+    return is_directory ? make_directory(pass, item) : 0;
+}
+
+static void keep_below(struct inventory *inventory, struct item *top,
+                       enum item_state from, enum item_state to)
+{
+    for (struct item *end = inventory_behind(inventory, top); top < end; top++)
+        if (top->state == from)
+            top->state = to;
+}
+
+static void prepare_all(struct pass *pass)
+{
+    struct inventory *source = pass->source;
+
+    mark_needed(pass);
+    for (size_t i = 0; i < source->count && !sync_is_stopped(pass->sync); i++) {
+        struct item *item = &source->items[i];
+
+        if (prepare(pass, item) != 0) {
+            pass->is_failed = true;
+            keep_below(source, item, ITEM_COPY, ITEM_FAILED);
+            i = (size_t)(inventory_behind(source, item) - source->items) - 1;
+        } else if (item->obstacle != NULL && item->state != ITEM_DONE) {
+            keep_below(&pass->there, item->obstacle, ITEM_DUE, ITEM_DONE);
+        } else if (item->entry.type == REPO_DIRECTORY && !item->is_needed) {
+            item->state = ITEM_LEFT;
+        }
+    }
+}
+
+static int import_item(struct worker *worker, void *item)
+{
+    if (worker == NULL)
+        return -1;
+    return worker->pass->sync->import(worker->pass->sync, worker->session,
+                                      worker->to, item);
+}
+
+static void copy_all(struct pass *pass)
+{
+    for (size_t i = 0; pass->sync->import != NULL && i < pass->source->count; i++) {
+        struct item *item = &pass->source->items[i];
+
+        if (item->state == ITEM_COPY && item->entry.type == REPO_FILE) {
+            item->state = ITEM_DONE;
+            pass_add(pass, import_item, item);
+        }
+    }
+    pass_wait(pass);
+    pass->is_failed |= publish_all(pass) != 0;
+}
+
+/* What cannot be read there stays. It is a failure only if the source has
+ * something for it. */
+static void pass_over_there(void *ctx, const struct repo *repo, const char *key)
+{
+    struct pass *pass = ctx;
+    struct item *item = inventory_find(pass->source, key);
+
+    if (item != NULL && inventory_behind(pass->source, item) > item + 1)
+        pass->is_failed |= sync_fail(pass->sync, repo) != 0;
+    for (size_t i = pass->there.count; i-- > 0;)
+        if (strcmp(pass->there.items[i].entry.key, key) == 0) {
+            pass->there.items[i].is_excluded = true;
+            break;
+        }
 }
 
 static int list_destination(struct pass *pass)
 {
     struct repo_entry top = {.key = "", .type = REPO_DIRECTORY, .mode = 0777};
     struct sync *sync = pass->sync;
+    const struct inventory_options options = {&sync->options.patterns, true,
+                                              sync->only};
     struct repo *to = sync->to;
-    int rc = inventory_read(to, &pass->there);
+    int rc;
 
+    to->pass_over = pass_over_there;
+    to->pass_over_ctx = pass;
+    rc = inventory_read(to, &options, &pass->there);
+    to->pass_over = NULL;
     if (rc == -ENOENT && (to->ops->is_flat || sync->options.is_dry))
         return 0;
     /* A host that does not see the directory must not make one of its own. */
     if (rc == -ENOENT && sync->options.shares == 0) {
-        if (!sync->from->ops->is_flat &&
+        if (!sync->from->ops->is_flat && sync->only == NULL && !sync->is_missing &&
             sync->from->ops->stat(sync->from, &top) != 0)
             return sync_fail(sync, sync->from);
         rc = to->ops->make(to, &top);
@@ -362,77 +356,147 @@ static int list_destination(struct pass *pass)
     return rc == 0 ? 0 : sync_fail(sync, to);
 }
 
-static int run(struct sync *sync, struct inventory *source, bool is_outline)
+static void name_outside(struct pass *pass)
 {
-    struct pass pass = {.sync = sync,
-                        .trade = sync_trade(sync, false),
-                        .is_outline = is_outline};
-    bool is_whole = !is_outline && sync->options.shares == 0;
-    int rc = 0;
+    const struct sync *sync = pass->sync;
+    const struct repo *repo = sync->options.is_from_cluster ? sync->to : sync->from;
+
+    if (repo->ops->is_flat || realpath(repo->top, pass->outside) == NULL)
+        tool_path(pass->outside, "%s", repo->top);
+    if (strcmp(pass->outside, "/") == 0)
+        *pass->outside = '\0';
+}
+
+static void run(struct pass *pass, enum sync_extent extent)
+{
+    struct sync *sync = pass->sync;
+
+    name_outside(pass);
+    delete_sweep(pass);
+    for (size_t i = 0; i < pass->source->count; i++)
+        match(pass, &pass->source->items[i]);
+    pass->is_failed |= delete_check(pass) != 0;
+    if (extent == SYNC_CHECK && delete_sides_overlap(pass)) {
+        tool_error("--watch", "one side lies inside the other, through a mount");
+        pass->is_failed = true;
+    }
+    if (extent == SYNC_CHECK)
+        return;
+    if (extent == SYNC_ALL)
+        visit_all(pass);
+    if (sync->options.is_watching && settle_all(pass) != 0) {
+        pass->is_failed = true;
+        return;
+    }
+    if (sync->options.shares == 0)
+        prepare_all(pass);
+    if (extent != SYNC_ALL || sync_is_stopped(sync))
+        return;
+    copy_all(pass);
+    if (pass->is_deleting && !pass->is_failed && !pass->is_incomplete &&
+        sync->counts.failed == sync->failed_before && !sync_is_stopped(sync))
+        pass->is_failed |= delete_rest(pass) != 0;
+}
+
+int sync_pass(struct sync *sync, struct inventory *source, enum sync_extent extent)
+{
+    struct pass pass = {
+        .sync = sync,
+        .source = source,
+        .is_deleting = sync->options.is_deleting && sync->unread == 0 &&
+                       sync->options.shares == 0,
+        .self = {&pass, sync->session, sync->from, sync->to},
+        .trade = {&sync->options.place, &pass, worker_create, worker_destroy, work,
+                  drop}};
 
     sync->failures_in_a_row = 0;
+    sync->failed_before = sync->counts.failed;
     if (list_destination(&pass) != 0)
         return -1;
     sync->origins = (struct sync_origins){.there = &pass.there,
                                           .lock = PTHREAD_MUTEX_INITIALIZER};
-    sweep(&pass);
-    for (size_t i = 0; i < source->count && !sync_is_stopped(sync); i++) {
-        struct item *item = &source->items[i];
-
-        is_whole = is_whole && item->state != ITEM_WAITING;
-        if (visit(&pass, item,
-                  i > 0 && strcmp(item[-1].entry.key, item->entry.key) == 0) ==
-            0)
-            continue;
-        rc = -1;
-        if (item->entry.type == REPO_DIRECTORY)
-            i = (size_t)(inventory_behind(source, item) - source->items) - 1;
-    }
-    if (end_jobs(&pass) != 0 || sync_is_stopped(sync))
-        rc = -1;
-    if (rc == 0 && is_whole && sync->options.is_deleting)
-        rc = delete_rest(&pass);
+    run(&pass, extent);
+    if (pass.crew != NULL && crew_end(&pass.crew) != 0)
+        pass.is_failed = true;
+    sync->is_behind = pass.is_incomplete;
     free(sync->origins.files);
     sync->origins = (struct sync_origins){.there = NULL};
     inventory_fini(&pass.there);
-    return rc;
+    return pass.is_failed || sync_is_stopped(sync) ? -1 : 0;
 }
 
-/* What is not listed must not count as deleted. */
+/* What is not listed must not count as deleted. --watch says it once. */
 static void pass_over(void *ctx, const struct repo *repo, const char *key)
 {
     struct sync *sync = ctx;
 
-    print_error(sync, repo);
-    sync->counts.failed++;
-    if (sync->options.is_deleting)
-        tool_error("--delete", "nothing is deleted in this run");
-    sync->options.is_deleting = false;
+    if (++sync->unread <= sync->unread_said)
+        return;
+    sync->unread_said = sync->unread;
+    fprintf(stderr, "capstan: %s\n", repo->error);
+    if (sync->options.is_deleting && sync->unread == 1)
+        tool_error("--delete", "nothing is deleted while a part of the source "
+                               "cannot be read; --exclude leaves it out");
+}
+
+/* The source is no directory: take its parent, and of that only one name. */
+static void try_single_file(struct sync *sync)
+{
+    const struct repo *from = sync->from;
+    const char *name = basename(from->top);
+    struct repo_entry entry = {.key = name, .is_followed = true};
+    char parent[PATH_MAX];
+
+    tool_path(parent, "%.*s", (int)(name - from->top), from->top);
+    if (from->ops->is_flat && strlen(parent) <= strlen(REPO_S3))
+        return;
+    sync->parent =
+        from->ops->is_flat
+            ? origin_open(parent, &sync->how, NULL)
+            : directory_open(sync->options.is_from_cluster ? sync->session : NULL,
+                             name > from->top ? parent : ".", from->is_stopped);
+    if (sync->parent != NULL && sync->parent->ops->stat(sync->parent, &entry) == 0) {
+        sync->only = name;
+        sync->from = sync->parent;
+    }
+}
+
+static int read_source(struct sync *sync, struct inventory *source_out)
+{
+    const struct inventory_options options = {&sync->options.patterns, false,
+                                              sync->only};
+
+    sync->unread = 0;
+    sync->from->is_following = sync->options.is_following || sync->only != NULL;
+    sync->from->pass_over = pass_over;
+    sync->from->pass_over_ctx = sync;
+    return inventory_read(sync->from, &options, source_out);
 }
 
 int sync_list(struct sync *sync, struct inventory *source_out)
 {
-    if (sync->import != NULL) {
-        sync->from->pass_over = pass_over;
-        sync->from->pass_over_ctx = sync;
+    int rc = read_source(sync, source_out);
+
+    if (sync->import == NULL && sync->parent == NULL &&
+        rc == (sync->from->ops->is_flat ? -ENOENT : -ENOTDIR)) {
+        try_single_file(sync);
+        if (sync->only != NULL)
+            rc = read_source(sync, source_out);
     }
-    return inventory_read(sync->from, source_out) == 0
-               ? 0
-               : sync_fail(sync, sync->from);
+    sync->is_missing = rc == -ENOENT && sync->options.may_miss;
+    return rc == 0 || sync->is_missing ? 0 : sync_fail(sync, sync->from);
 }
 
-int sync_pass(struct sync *sync, struct inventory *source)
-{
-    return run(sync, source, false);
-}
-
-int sync_once(struct sync *sync, bool is_outline)
+int sync_once(struct sync *sync, enum sync_extent extent)
 {
     struct inventory source = {.count = 0};
     int rc = sync_list(sync, &source);
 
     if (rc == 0)
-        rc = run(sync, &source, is_outline);
+        rc = sync_pass(sync, &source, extent);
     inventory_fini(&source);
-    return sync->import != NULL && sync->counts.failed > 0 ? -1 : rc;
+    if (extent != SYNC_ALL || sync->options.shares > 0)
+        return rc;
+    sync->counts.failed += sync->unread;
+    return sync->counts.failed > 0 ? -1 : rc;
 }

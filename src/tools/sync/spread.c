@@ -44,6 +44,27 @@ static void write_path(FILE *script, const char *path)
     write_word(script, realpath(path, whole) != NULL ? whole : path);
 }
 
+static void write_option(void *script, const char *option, const char *text)
+{
+    if (text == NULL)
+        return;
+    write_word(script, option);
+    write_word(script, text);
+}
+
+static void write_options(FILE *script, const struct sync_options *options)
+{
+    fprintf(script, "%s%s%s%s%s%s", options->is_verifying ? " --verify" : "",
+            options->is_anonymous ? " --anonymous" : "",
+            options->is_following ? " --copy-links" : "",
+            options->is_updating ? " --update" : "",
+            options->is_overwriting ? " --overwrite" : "",
+            options->s3.is_requester_paying ? " --requester-pays" : "");
+    write_option(script, "--sse", options->s3.sse);
+    write_option(script, "--sse-kms-key-id", options->s3.kms_key);
+    patterns_each(&options->patterns, write_option, script);
+}
+
 static void write_script(FILE *script, const struct sync *sync, unsigned share,
                          unsigned shares)
 {
@@ -57,9 +78,8 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
         write_variables(script);
     fprintf(script, "umask %03o\n", (unsigned)umask_read());
     hosts_write_program(script, "sync");
-    fprintf(script, " --share %u/%u --jobs %" PRIu64 "%s%s", share, shares,
-            options->jobs, options->is_verifying ? " --verify" : "",
-            options->is_anonymous ? " --anonymous" : "");
+    fprintf(script, " --share %u/%u --jobs %" PRIu64, share, shares, options->jobs);
+    write_options(script, options);
     if (options->place.timeout_sec != 0)
         fprintf(script, " --timeout %" PRIu64, options->place.timeout_sec);
     fputs(" --cluster", script);
@@ -114,17 +134,17 @@ int sync_spread(struct sync *sync)
         return -1;
     snprintf(hosts.agent, sizeof(hosts.agent), "%s",
              sync->options.agent != NULL ? sync->options.agent : "");
-    rc = sync_once(sync, true);
-    if (rc == 0 && run_hosts(sync, &hosts) == 0)
+    rc = sync_once(sync, SYNC_OUTLINE);
+    if (rc == 0 && sync->only == NULL && run_hosts(sync, &hosts) == 0)
         sync->options.is_verifying = false; /* they have done it */
-    else if (rc == 0 && !tool_interrupted())
+    else if (rc == 0 && sync->only == NULL && !tool_interrupted())
         tool_error("--hosts",
                    "not all have finished; this host copies the rest");
     hosts_destroy(&hosts);
     if (rc != 0 || tool_interrupted())
         return -1;
     copied = sync->counts.copied;
-    rc = sync_once(sync, false);
+    rc = sync_once(sync, SYNC_ALL);
     sync->counts.unchanged -=
         copied < sync->counts.unchanged ? copied : sync->counts.unchanged;
     return rc;

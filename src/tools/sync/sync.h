@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan sync. Both sides are repositories, the cluster too. A pass compares
- * their listings (pass.c) and gives files to workers (transfer.c).
- * --watch repeats passes (watch.c); --hosts runs parts of one on other hosts
- * (spread.c). No state is kept: a file with the source's size and time is
- * whole.
+ * capstan sync. Both sides are repositories, the cluster too. A pass (pass.h)
+ * compares their listings with each other and with what the cluster's files
+ * remember of the last sync (record.h). --watch repeats passes (watch.c); --hosts
+ * runs parts of one on other hosts (spread.c).
  *
  * Units    bytes.
  * Threads  the caller's, and workers during a pass.
@@ -29,7 +28,8 @@ struct sync_options {
     unsigned share, shares; /* this host's part of --hosts; 0 shares: all */
     bool is_from_cluster;
     bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
-    bool is_following;
+    bool is_following, is_updating, is_overwriting, may_miss;
+    struct repo_s3_options s3;
 };
 
 #define SYNC_OPTIONS_INIT(jobs_)                                               \
@@ -51,6 +51,7 @@ struct sync_options {
 
 struct sync_counts {
     uint64_t copied, bytes, unchanged, deleted, skipped, failed;
+    uint64_t conflicts;     /* among the failed */
     uint64_t outward_links; /* symbolic links that leave the source */
 };
 
@@ -79,7 +80,16 @@ struct sync {
     int (*may_delete)(struct sync *sync, const struct item *there);
     struct capstan_session *session;
     struct repo *from, *to; /* a `from` that is set beforehand is borrowed */
+    struct repo_options how;
+    const char *only;    /* the source is this file of `from` */
+    struct repo *parent; /* then `from`; owned */
     struct sync_origins origins;
+    bool is_missing;              /* the source, with --if-exists */
+    uint64_t unread, unread_said; /* parts of the source that cannot be listed */
+    uint64_t failed_before;       /* this pass */
+    struct watch *watch;          /* --watch, once it has passed its checks */
+    bool has_objected;            /* a guard of --delete, in the last pass */
+    bool is_behind;               /* the last pass has left something */
     struct progress progress;
     pthread_mutex_t lock; /* over the rest */
     struct sync_counts counts;
@@ -87,11 +97,22 @@ struct sync {
     struct json json;
 };
 
-enum sync_event { SYNC_COPIED, SYNC_UNCHANGED, SYNC_DELETED, SYNC_SKIPPED };
+enum sync_event {
+    SYNC_COPIED,
+    SYNC_UNCHANGED,
+    SYNC_DELETED,
+    SYNC_SKIPPED,
+    SYNC_FAILED,
+    SYNC_CONFLICT
+};
 
 /** Count an entry; --dry-run prints it. Any thread. */
 void sync_count(struct sync *sync, enum sync_event event,
                 const struct repo_entry *entry);
+
+/** Say something of a file. Any thread. */
+void sync_tell(struct sync *sync, const struct repo *repo, const char *key,
+               const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /** Print and count the repository's error. Any thread. @return -1. */
 int sync_fail(struct sync *sync, const struct repo *repo);
@@ -103,16 +124,17 @@ bool sync_is_stopped(struct sync *sync);
 /** Read the source. @return 0 or -1. */
 int sync_list(struct sync *sync, struct inventory *source_out);
 
-/** Bring over the items that are due; those that succeed become done.
- *  @return 0 or -1. */
-int sync_pass(struct sync *sync, struct inventory *source);
+enum sync_extent {
+    SYNC_CHECK,   /* make the top, and ask the guards */
+    SYNC_OUTLINE, /* make the directories too */
+    SYNC_ALL
+};
 
-/** List and pass. @param is_outline  make only the directories. */
-int sync_once(struct sync *sync, bool is_outline);
+/** Bring over the items that are due, and set their states. @return 0 or -1. */
+int sync_pass(struct sync *sync, struct inventory *source, enum sync_extent extent);
 
-/** Can it be told from the listings that a file need not be copied? */
-bool sync_looks_same(const struct sync *sync, const struct repo_entry *from,
-                     const struct repo_entry *to);
+/** List and pass. */
+int sync_once(struct sync *sync, enum sync_extent extent);
 
 /** Before an item of the destination is replaced: fetch and pin the user's
  *  files whose origin it is. Any thread, with its own session and `to`.
@@ -127,9 +149,6 @@ void sync_origin_drop(struct capstan_session *session, const struct item *there)
 int sync_remove(struct sync *sync, struct capstan_session *session,
                 struct repo *to, const struct item *there);
 
-/** Workers whose jobs are items, to be copied or else removed. */
-struct crew_trade sync_trade(struct sync *sync, bool is_removal);
-
 /** Go into the background. Returns only there, or on failure (-1); the caller's
  *  process exits once sync_watch() has begun, or has failed.
  *  @return the descriptor for sync_watch(). */
@@ -137,6 +156,9 @@ int sync_detach(void);
 
 /** Export until `capstan down` or a signal. @return 0 or -1. */
 int sync_watch(struct sync *sync, int ready_fd);
+
+/** Is this a pass of --watch, and not its last? */
+bool sync_is_looking(const struct sync *sync);
 
 /** Open both sides, do what the options say, and print the summary.
  *  @param ready_fd  for --watch. @return the exit status. */

@@ -1,194 +1,291 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The workers of a pass. Each chunk is read, found to be of the listed version,
- * and only then written; so the last write never publishes a mix of two.
+ * One file's way. Each chunk is read, found to be of the listed version, and only
+ * then written, so a copy never mixes two. All is done ahead but the step that
+ * shows the copy: the rename, or on S3 the last chunk. That step fails if the
+ * destination is no longer what it was found to be.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+#include <capstan/inode.h>
 
 #include "base/clock.h"
-#include "base/mem.h"
-#include "tools/sync/sync.h"
+#include "tools/sync/pass.h"
 #include "tools/trees/directory.h"
 
-struct worker {
-    struct sync *sync;
-    struct repo *from, *to;
-    const struct repo_entry *entry; /* that is being copied */
-    uint32_t crc;                   /* of it, with --verify */
+#define TICK_NS 20000000 /* file systems with fractions take them from a tick */
+
+struct staging {
+    struct worker *worker;
+    struct transfer *transfer;
 };
 
-static struct repo *reopen(const struct repo *repo, bool is_cluster,
-                           struct capstan_session *session)
+/* A write in the tick of the file's time would not change that. */
+static void await_tick(int64_t mtime_ns)
 {
-    if (repo->ops->is_flat)
-        return repo_s3_clone(repo);
-    return directory_open(is_cluster ? session : NULL, repo->top,
-                          repo->is_stopped);
-}
+    int64_t now = (int64_t)clock_wall(clock_real());
 
-static int worker_create(void *ctx, struct capstan_session *session,
-                         void **kit_out)
-{
-    struct worker *worker = mem_calloc(1, sizeof(*worker));
-    struct sync *sync = ctx;
-    bool is_export = sync->options.is_from_cluster;
-
-    *kit_out = worker;
-    if (worker != NULL) {
-        *worker = (struct worker){.sync = sync,
-                                  .from = reopen(sync->from, is_export, session),
-                                  .to = reopen(sync->to, !is_export, session)};
-        if (worker->from != NULL && worker->to != NULL)
-            return 0;
-    }
-    tool_error("sync", "%s", strerror(ENOMEM));
-    return -1;
-}
-
-static void worker_destroy(void *kit)
-{
-    struct worker *worker = kit;
-
-    if (worker == NULL)
-        return;
-    repo_close(worker->from);
-    repo_close(worker->to);
-    free(worker);
-}
-
-/* Some file systems, Lustre among them, keep whole seconds. */
-bool sync_looks_same(const struct sync *sync, const struct repo_entry *from,
-                     const struct repo_entry *to)
-{
-    bool is_coarse = sync->options.is_from_cluster && !sync->to->ops->is_flat;
-    struct timespec a = clock_timespec(from->mtime_ns);
-    struct timespec b = clock_timespec(to->mtime_ns);
-
-    return to->type == REPO_FILE && from->size == to->size &&
-           a.tv_sec == b.tv_sec &&
-           (a.tv_nsec == b.tv_nsec || (is_coarse && b.tv_nsec == 0));
-}
-
-/* Look closer at two files of one size. @return 1: same, 0: not, or -1. */
-static int compare(struct worker *worker, struct repo_entry from,
-                   struct repo_entry to)
-{
-    uint32_t from_sum = 0, to_sum = 0;
-
-    if (!sync_looks_same(worker->sync, &from, &to)) {
-        struct repo *flat =
-            worker->to->ops->is_flat ? worker->to : worker->from;
-        int rc = flat->ops->is_flat
-                     ? flat->ops->stat(flat, flat == worker->to ? &to : &from)
-                     : -ENOENT;
-
-        if (rc != 0)
-            return rc == -ENOENT ? 0 : sync_fail(worker->sync, flat);
-        if (!sync_looks_same(worker->sync, &from, &to))
-            return 0;
-    }
-    if (!worker->sync->options.is_verifying)
-        return 1;
-    if (repo_stream(worker->from, &from, repo_sum_chunk, &from_sum) != 0)
-        return sync_fail(worker->sync, worker->from);
-    if (repo_stream(worker->to, &to, repo_sum_chunk, &to_sum) != 0)
-        return sync_fail(worker->sync, worker->to);
-    return from_sum == to_sum;
+    if (mtime_ns <= now && mtime_ns > now - TICK_NS)
+        usleep((useconds_t)((mtime_ns + TICK_NS - now) / 1000));
 }
 
 static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
                        size_t length)
 {
-    struct worker *worker = ctx;
-    struct repo *to = worker->to;
+    const struct staging *staging = ctx;
+    struct transfer *transfer = staging->transfer;
+    struct sync *sync = staging->worker->pass->sync;
+    struct repo *to = staging->worker->to;
 
-    if (worker->sync->options.is_verifying)
-        repo_sum_chunk(&worker->crc, offset, bytes, length);
-    if (to->ops->write(to, worker->entry, offset, bytes, length) != 0)
+    if (sync->options.is_verifying)
+        repo_sum_chunk(&transfer->crc, offset, bytes, length);
+    if (to->ops->commit == NULL && offset + length == transfer->entry.size) {
+        transfer->tail = bytes;
+        transfer->tail_length = length;
+    } else if (to->ops->write(to, &transfer->entry, offset, bytes, length) != 0) {
         return 1;
-    progress_add(&worker->sync->progress, length);
+    }
+    progress_add(&sync->progress, length);
     return 0;
 }
 
-static int copy(struct worker *worker, struct repo_entry entry)
+static int write_record(struct worker *worker, const struct transfer *transfer,
+                        uint64_t ino)
 {
-    struct repo_entry back = {.key = entry.key};
-    struct repo *to = worker->to;
+    const struct item *item = transfer->item;
+    char path[PASS_PATH_MAX];
     int rc;
 
-    worker->entry = &entry;
-    rc = repo_stream(worker->from, &entry, write_chunk, worker);
-    worker->entry = NULL;
-    if (rc != 0) {
-        sync_fail(worker->sync, rc < 0 ? worker->from : to);
-        to->ops->abort(to);
+    pass_outside_path(worker->pass, item->entry.key, path);
+    rc = record_write(worker->session, ino, path, &transfer->record,
+                      item->is_crowded);
+    return rc == 0 ? 0 : pass_fail_inside(worker, item->entry.key, rc);
+}
+
+/* Before the copy shows, so that a command that is killed leaves a record that
+ * fits. A new file in the cluster also takes over the old one's. */
+static int record_ahead(struct worker *worker, struct transfer *transfer)
+{
+    const struct item *there = transfer->item->there;
+    struct record *record = &transfer->record;
+    uint64_t ino = transfer->entry.ino;
+    int rc;
+
+    record->outside = file_version_of(&transfer->entry);
+    record->inside = record->outside;
+    record->inside.etag = 0;
+    if (record->is_export && there != NULL) {
+        record->has_replaced = true;
+        record->replaced = file_version_of(&there->entry);
+    }
+    if (!record->is_export)
+        ino = directory_written_ino(worker->to);
+    if (!record->is_export && there != NULL && there->entry.type == REPO_FILE &&
+        (rc = capstan_inherit_xattrs(worker->session, there->entry.ino, ino)) != 0)
+        return pass_fail_inside(worker, there->entry.key, rc);
+    return write_record(worker, transfer, ino);
+}
+
+int transfer_stage(struct worker *worker, struct transfer *transfer)
+{
+    struct staging staging = {worker, transfer};
+    struct sync *sync = worker->pass->sync;
+    struct repo_entry *entry = &transfer->entry;
+    int rc;
+
+    *entry = transfer->item->entry;
+    if (entry->type != REPO_FILE)
+        return 0;
+    await_tick(entry->mtime_ns);
+    transfer->record = (struct record){
+        .is_export = sync->options.is_from_cluster,
+        .is_racy = *entry->text == '\0' && file_time_is_racy(entry->mtime_ns)};
+    rc = repo_stream(worker->from, entry, write_chunk, &staging);
+    if (rc == 0)
+        return record_ahead(worker, transfer) == 0 ? 0 : -EIO;
+    sync_fail(sync, rc < 0 ? worker->from : worker->to);
+    return rc < 0 ? rc : -EIO;
+}
+
+int transfer_park(struct worker *worker, struct transfer *transfer)
+{
+    struct repo *fresh = NULL;
+
+    if (transfer->entry.type != REPO_FILE)
+        return 0;
+    if (transfer->tail != NULL) {
+        if ((transfer->own_tail = malloc(transfer->tail_length + 1)) == NULL)
+            goto err_memory;
+        transfer->tail =
+            memcpy(transfer->own_tail, transfer->tail, transfer->tail_length);
+        if (transfer->tail_length == transfer->entry.size)
+            return 0;
+    }
+    fresh = pass_reopen(worker->pass, worker->pass->sync->to, NULL);
+    if (fresh == NULL)
+        goto err_memory;
+    transfer->parked = worker->to;
+    worker->to = fresh;
+    return 0;
+
+err_memory:
+    repo_fail(worker->to, -ENOMEM, transfer->entry.key, "%s", strerror(ENOMEM));
+    return sync_fail(worker->pass->sync, worker->to);
+}
+
+void transfer_end(struct worker *worker, struct transfer *transfer)
+{
+    if (transfer->parked == NULL && worker != NULL)
+        worker->to->ops->abort(worker->to);
+    repo_close(transfer->parked);
+    free(transfer->own_tail);
+    transfer->parked = NULL;
+    transfer->tail = transfer->own_tail = NULL;
+}
+
+/* @return 0, -EEXIST (it is another file by now), or as stat(). */
+static int check_there(struct repo *to, const struct repo_entry *was)
+{
+    struct repo_entry now = {.key = was->key};
+    int rc = to->ops->stat(to, &now);
+
+    if (rc != 0)
+        return rc == -ENOENT ? 0 : rc;
+    if (to->ops->is_flat)
+        return file_version_of(&now).etag == file_version_of(was).etag ||
+                       *was->text == '\0'
+                   ? 0
+                   : -EEXIST;
+    /* Not every file system keeps the numbers of inodes. */
+    return now.type == was->type && now.size == was->size &&
+                   now.mtime_ns == was->mtime_ns
+               ? 0
+               : -EEXIST;
+}
+
+/* Another sync of the same source may have been quicker. */
+static int fail_there(struct worker *worker, struct transfer *transfer,
+                      struct repo *to, int code)
+{
+    struct sync *sync = worker->pass->sync;
+    struct repo_entry now = {.key = transfer->entry.key};
+
+    if (code != -EEXIST)
+        return sync_fail(sync, to);
+    if (to->ops->stat(to, &now) != 0 || now.type != transfer->entry.type ||
+        now.size != transfer->entry.size ||
+        now.mtime_ns != transfer->entry.mtime_ns) {
+        compare_conflict(worker, transfer->item, "has changed meanwhile");
         return -1;
     }
-    if (worker->sync->options.is_verifying &&
-        (to->ops->stat(to, &back) != 0 ||
-         repo_verify(to, &back, entry.size, worker->crc) != 0))
-        return sync_fail(worker->sync, to);
+    sync_count(sync, SYNC_UNCHANGED, &transfer->entry);
     return 0;
 }
 
-static int replace(struct worker *worker, struct capstan_session *session,
-                   const struct item *item)
+static void tell_loss(struct sync *sync, const struct item *item)
 {
+    if (item->loss != NULL)
+        sync_tell(sync, sync->to, item->entry.key, "%s: %s",
+                  sync->options.is_dry ? "would be replaced" : "replaced",
+                  item->loss);
+}
+
+int transfer_withdraw(struct worker *worker, struct item *item)
+{
+    struct sync *sync = worker->pass->sync;
+    struct repo *to = worker->to;
+    int rc = sync->options.is_overwriting ? 0 : check_there(to, &item->there->entry);
+
+    if (rc == -EEXIST) {
+        compare_conflict(worker, item, "has changed meanwhile");
+        return -1;
+    }
+    if (rc == 0 && (rc = sync_origin_hold(sync, worker->session, to,
+                                          item->there)) == 0) {
+        tell_loss(sync, item);
+        item->loss = NULL;
+        rc = to->ops->remove(to, &item->there->entry);
+        sync_origin_drop(worker->session, item->there);
+    }
+    if (rc != 0)
+        return sync_fail(sync, to);
+    item->there = NULL;
+    return 0;
+}
+
+/* The loss is named first, so that no kill comes between. */
+static int show(struct sync *sync, struct transfer *transfer, struct repo *to,
+                const struct item *there)
+{
+    struct repo_entry *entry = &transfer->entry;
+    int rc = 0;
+
+    if (sync->options.is_overwriting)
+        entry->if_match = NULL;
+    else if (there == NULL)
+        entry->if_match = "";
+    else if (to->ops->is_flat && *there->entry.text != '\0')
+        entry->if_match = there->entry.text;
+    else
+        rc = check_there(to, &there->entry);
+    if (rc != 0)
+        return rc;
+    tell_loss(sync, transfer->item);
+    if (entry->type == REPO_SYMLINK)
+        return to->ops->make(to, entry);
+    if (transfer->tail == NULL)
+        return to->ops->commit(to, entry);
+    return to->ops->write(to, entry, entry->size - transfer->tail_length,
+                          transfer->tail, transfer->tail_length);
+}
+
+/* With its ETag in the record, the next sync need not ask for the object. */
+static int conclude(struct worker *worker, struct transfer *transfer,
+                    struct repo *to)
+{
+    struct sync *sync = worker->pass->sync;
+    struct repo_entry back = transfer->entry;
+    struct item *item = transfer->item;
+
+    back.text = to->ops->is_flat ? to->written : "";
+    item->history.has_exported = true;
+    item->history.exported = file_version_of(&back);
+    if (*back.text != '\0') {
+        transfer->record.outside = item->history.exported;
+        transfer->record.has_replaced = false;
+        if (write_record(worker, transfer, transfer->entry.ino) != 0)
+            return -1;
+    }
+    back = (struct repo_entry){.key = back.key};
+    if (sync->options.is_verifying &&
+        (to->ops->stat(to, &back) != 0 ||
+         repo_verify(to, &back, transfer->entry.size, transfer->crc) != 0))
+        return sync_fail(sync, to);
+    return 0;
+}
+
+int transfer_commit(struct worker *worker, struct transfer *transfer)
+{
+    struct repo *to = transfer->parked != NULL ? transfer->parked : worker->to;
+    const struct item *there = transfer->item->there;
+    struct sync *sync = worker->pass->sync;
     int rc;
 
-    if (sync_origin_hold(worker->sync, session, worker->to, item->there) != 0)
-        return sync_fail(worker->sync, worker->to);
-    rc = copy(worker, item->entry);
-    sync_origin_drop(session, item->there);
-    return rc;
-}
-
-static int work_copy(void *ctx, struct capstan_session *session, void *kit,
-                     void *job)
-{
-    struct item *item = job;
-    const struct item *there = item->there;
-    struct sync *sync = ctx;
-    int same = 0;
-
-    if (sync_is_stopped(sync))
-        return -1;
-    if (sync->import != NULL)
-        return sync->import(sync, session, ((struct worker *)kit)->to, item);
-    if (there != NULL && there->entry.type == REPO_FILE &&
-        there->entry.size == item->entry.size)
-        same = compare(kit, item->entry, there->entry);
-    if (same < 0 ||
-        (!same && !sync->options.is_dry && replace(kit, session, item) != 0))
-        return -1;
-    if (same) /* it was counted as to come; the sum wraps */
-        progress_more(&sync->progress, 0 - item->entry.size);
-    sync_count(sync, same ? SYNC_UNCHANGED : SYNC_COPIED, &item->entry);
-    item->state = ITEM_DONE;
+    if (sync->options.is_dry) {
+        tell_loss(sync, transfer->item);
+    } else {
+        if (sync_origin_hold(sync, worker->session, to, there) != 0)
+            return sync_fail(sync, to);
+        rc = show(sync, transfer, to, there);
+        sync_origin_drop(worker->session, there);
+        if (rc != 0)
+            return fail_there(worker, transfer, to, rc);
+        if (transfer->entry.type == REPO_FILE && conclude(worker, transfer, to) != 0)
+            return -1;
+    }
+    sync_count(sync, SYNC_COPIED, &transfer->item->entry);
     return 0;
-}
-
-static int work_remove(void *ctx, struct capstan_session *session, void *kit,
-                       void *job)
-{
-    if (sync_is_stopped(ctx))
-        return -1;
-    return sync_remove(ctx, session, ((struct worker *)kit)->to, job);
-}
-
-/* Items belong to their inventory. */
-static void drop(void *ctx, void *job)
-{
-    (void)ctx, (void)job;
-}
-
-struct crew_trade sync_trade(struct sync *sync, bool is_removal)
-{
-    return (struct crew_trade){.place = &sync->options.place,
-                               .ctx = sync,
-                               .fit = worker_create,
-                               .unfit = worker_destroy,
-                               .work = is_removal ? work_remove : work_copy,
-                               .drop = drop};
 }

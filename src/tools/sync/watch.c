@@ -1,21 +1,27 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan sync --watch. The source is listed every two seconds. A file is
- * quiet, and is exported, when two listings in a row agree on it; so no clocks
- * are compared. The destination is listed only when there is something to do.
+ * capstan sync --watch. The source is listed every two seconds. A file has rested
+ * when two listings in a row agree on it; so no clocks are compared. settle.c says
+ * which of those are exported. The destination is listed only when there is
+ * something to do.
  */
+#include "tools/sync/watch.h"
+
+#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "tools/sync/exports.h"
-#include "tools/sync/sync.h"
+#include "tools/sync/pass.h"
 
 #define QUIET_MS 2000
-#define AFTER_FAILURE_MS 10000
 #define TICK_MS 50
-#define RESTLESS_LOOKS 30
+#define RETRY_LOOKS 5         /* after a failure */
+#define LOST_MAX 1024
+#define FAST_GROWTH (1 << 20) /* bytes a look */
 
 int sync_detach(void)
 {
@@ -44,60 +50,158 @@ int sync_detach(void)
     return ends[1];
 }
 
-/* Set an item's state from the listing before. */
-static void carry_over(const struct sync *sync, const struct inventory *before,
+bool sync_is_looking(const struct sync *sync)
+{
+    return sync->watch != NULL && !sync->watch->is_last;
+}
+
+static uint16_t one_more(uint16_t count)
+{
+    return count < UINT16_MAX ? count + 1 : count;
+}
+
+static bool is_over(const struct item *item)
+{
+    return item->state == ITEM_DONE || item->state == ITEM_LEFT;
+}
+
+/* Set an item's state and history from the listing before. */
+static void carry_over(const struct sync *sync, const struct item *old,
                        struct item *item)
 {
-    const struct item *old = inventory_find(before, item->entry.key);
-    bool is_same =
-        old != NULL && repo_is_same_version(&old->entry, &item->entry);
+    struct item_history *history = &item->history;
 
-    if (is_same && old->state == ITEM_DONE) {
-        item->state = ITEM_DONE;
+    if (old != NULL)
+        *history = old->history;
+    if (old != NULL && repo_is_same_version(&old->entry, &item->entry)) {
+        history->streak = 0;
+        history->rests = one_more(history->rests);
+        if (old->state == ITEM_FAILED)
+            history->failures = one_more(history->failures);
+        item->state = is_over(old) ? old->state : ITEM_DUE;
         return;
     }
-    if (item->entry.type != REPO_FILE || repo_is_temporary(item->entry.key))
+    if (item->entry.type == REPO_DIRECTORY)
         return;
-    item->state = is_same ? ITEM_DUE : ITEM_WAITING;
-    item->changes =
-        old != NULL && old->state != ITEM_DONE ? old->changes + !is_same : 0;
-    if (!is_same && item->changes == RESTLESS_LOOKS)
+    item->state = ITEM_WAITING;
+    history->changes = old != NULL && !is_over(old) ? one_more(history->changes) : 1;
+    history->streak = one_more(history->streak);
+    history->rests = history->failures = 0;
+    history->is_growing =
+        old != NULL && item->entry.size > old->entry.size + FAST_GROWTH;
+    if (history->changes == WATCH_PATIENCE_LOOKS &&
+        !repo_is_temporary(item->entry.key))
         tool_error(item->entry.key,
-                   "keeps changing in %s, and is not exported "
-                   "until it rests",
+                   "keeps changing in %s, and is not exported until it rests",
                    sync->options.source);
 }
 
-/* @param is_behind  there may be something to delete. */
-static int look(struct sync *sync, struct inventory *known, bool *is_behind)
+/* Forget the markers that are back, and the oldest of too many. */
+static void forget_markers(struct watch *watch, const struct inventory *now)
 {
-    bool is_due = false, is_waiting = false;
+    for (size_t i = watch->lost_count; i-- > 0;)
+        if (inventory_find(now, watch->lost[i]) != NULL ||
+            i + LOST_MAX < watch->lost_count) {
+            free(watch->lost[i]);
+            memmove(&watch->lost[i], &watch->lost[i + 1],
+                    (--watch->lost_count - i) * sizeof(*watch->lost));
+        }
+}
+
+/* @return 0 or -ENOMEM. */
+static int note_losses(struct watch *watch, const struct inventory *now)
+{
+    watch->has_lost = false;
+    forget_markers(watch, now);
+    for (size_t i = 0; i < watch->known.count; i++) {
+        const struct repo_entry *old = &watch->known.items[i].entry;
+
+        if (inventory_find(now, old->key) != NULL || repo_is_temporary(old->key))
+            continue;
+        watch->has_lost = true;
+        if (old->type == REPO_DIRECTORY || !publish_is_marker(old->key))
+            continue;
+        if (mem_reserve(&watch->lost, &watch->lost_room, watch->lost_count + 1,
+                        sizeof(*watch->lost)) != 0 ||
+            (watch->lost[watch->lost_count] = strdup(old->key)) == NULL)
+            return -ENOMEM;
+        watch->lost_count++;
+    }
+    return 0;
+}
+
+static int list(struct sync *sync, struct watch *watch)
+{
     struct inventory now = {.count = 0};
-    int rc = 0;
 
     if (sync_list(sync, &now) != 0)
         return -1;
-    for (size_t i = 0; i < now.count; i++) {
-        carry_over(sync, known, &now.items[i]);
-        is_due |= now.items[i].state == ITEM_DUE;
-        is_waiting |= now.items[i].state == ITEM_WAITING;
+    if (note_losses(watch, &now) != 0) {
+        tool_error("--watch", "%s", strerror(ENOMEM));
+        inventory_fini(&now);
+        return -1;
     }
-    *is_behind |= now.count != known->count || is_waiting;
-    inventory_fini(known);
-    *known = now;
-    if (is_due || (*is_behind && !is_waiting)) {
-        rc = sync_pass(sync, known);
-        *is_behind = rc != 0 || is_waiting;
+    for (size_t i = 0; i < now.count; i++)
+        carry_over(sync, inventory_find(&watch->known, now.items[i].entry.key),
+                   &now.items[i]);
+    inventory_fini(&watch->known);
+    watch->known = now;
+    return 0;
+}
+
+static void look(struct sync *sync, struct watch *watch)
+{
+    bool is_retry = ++watch->looks_since_failure >= RETRY_LOOKS;
+    bool is_due = false;
+    int rc;
+
+    if (watch->is_unreachable && !is_retry)
+        return;
+    rc = list(sync, watch);
+    for (size_t i = 0; rc == 0 && i < watch->known.count; i++) {
+        const struct item *item = &watch->known.items[i];
+
+        /* What has failed, and what that holds back, waits for the retry. */
+        is_due |= item->state == ITEM_DUE && item->entry.type != REPO_DIRECTORY &&
+                  (is_retry || item->history.rests <= 1);
+        watch->is_behind |= item->state == ITEM_DUE;
     }
-    return rc;
+    watch->is_behind |= watch->has_lost && sync->options.is_deleting;
+    watch->is_unreachable = rc != 0;
+    if (rc == 0 && (is_due || (watch->is_behind && is_retry))) {
+        rc = sync_pass(sync, &watch->known, SYNC_ALL);
+        watch->is_behind = rc != 0 || (sync->is_behind && sync->options.is_deleting);
+    }
+    if (rc != 0)
+        watch->looks_since_failure = 0;
+}
+
+/* Every file is compared anew, and none has to rest. */
+static int last_pass(struct sync *sync, struct watch *watch)
+{
+    watch->is_last = true;
+    sync->counts = (struct sync_counts){.copied = sync->counts.copied,
+                                        .bytes = sync->counts.bytes,
+                                        .deleted = sync->counts.deleted};
+    sync->unread_said = 0;
+    if (list(sync, watch) != 0)
+        return -1;
+    for (size_t i = 0; i < watch->known.count; i++) {
+        watch->known.items[i].state = ITEM_DUE;
+        watch->known.items[i].history.failures = 0;
+    }
+    sync->counts.failed += sync->unread;
+    return sync_pass(sync, &watch->known, SYNC_ALL) == 0 && sync->counts.failed == 0
+               ? 0
+               : -1;
 }
 
 /* @return false: it is time to end. */
-static bool rest(const struct export_record *record, unsigned ms)
+static bool rest(const struct export_record *record)
 {
     for (unsigned done = 0; !tool_interrupted() && !exports_is_ending(record);
          done += TICK_MS) {
-        if (done >= ms)
+        if (done >= QUIET_MS)
             return true;
         usleep(TICK_MS * 1000);
     }
@@ -107,13 +211,14 @@ static bool rest(const struct export_record *record, unsigned ms)
 int sync_watch(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
-    struct inventory known = {.count = 0};
+    struct watch watch = {.looks_since_failure = RETRY_LOOKS};
     struct export_record record;
-    bool is_behind = true;
     int rc;
 
-    /* A wrong name or secret is to fail the command, not its background. */
-    if (sync_once(sync, true) != 0 ||
+    /* A wrong name or secret is to fail the command, not its background. The
+     * first check may make the destination, inside the source. */
+    if (sync_once(sync, SYNC_CHECK) != 0 ||
+        (!sync->to->ops->is_flat && sync_once(sync, SYNC_CHECK) != 0) ||
         exports_register(&options->place, options->source, options->destination,
                          &record) != 0)
         return -1;
@@ -123,14 +228,16 @@ int sync_watch(struct sync *sync, int ready_fd)
         tool_error("--watch", "its command has ended: %m");
     close(ready_fd);
     sync->progress.is_shown = false;
+    sync->watch = &watch;
     do
-        rc = look(sync, &known, &is_behind);
-    while (rest(&record, rc == 0 ? QUIET_MS : AFTER_FAILURE_MS));
-    inventory_fini(&known);
-    if (tool_interrupted())
-        return -1;
-    sync->counts.unchanged = sync->counts.skipped = sync->counts.failed = 0;
-    rc = sync_once(sync, false);
+        look(sync, &watch);
+    while (rest(&record));
+    rc = tool_interrupted() ? -1 : last_pass(sync, &watch);
+    sync->watch = NULL;
+    inventory_fini(&watch.known);
+    while (watch.lost_count > 0)
+        free(watch.lost[--watch.lost_count]);
+    free(watch.lost);
     if (rc == 0)
         exports_withdraw(&record);
     return rc;

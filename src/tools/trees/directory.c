@@ -270,6 +270,8 @@ static int directory_make(struct repo *repo, const struct repo_entry *entry)
         return check(dir, make_directory(dir, path, mode), entry->key);
     rc = output_symlink(&dir->writing, &dir->side, path, entry->text);
     if (rc == 0)
+        rc = output_set_time(&dir->writing, entry->mtime_ns);
+    if (rc == 0)
         rc = output_publish(&dir->writing, OUTPUT_DURABLE);
     rc = check(dir, rc, entry->key);
     directory_abort(repo);

@@ -231,7 +231,14 @@ int output_set_time(struct output *out, int64_t mtime_ns)
         return capstan_inode_setattr(out->file.side.session,
                                      capstan_file_ino(out->file.remote), &change,
                                      NULL);
-    return futimens(out->file.fd, times) == 0 ? 0 : -errno;
+    if (out->file.fd >= 0)
+        return futimens(out->file.fd, times) == 0 ? 0 : -errno;
+    /* A symbolic link; not every file system can set its time. */
+    if (out->file.side.session != NULL)
+        return capstan_setattr(out->file.side.session, out->temporary,
+                               CAPSTAN_NOFOLLOW, &change);
+    utimensat(AT_FDCWD, out->temporary, times, AT_SYMLINK_NOFOLLOW);
+    return 0;
 }
 
 int output_finish(struct output *out, bool is_durable)

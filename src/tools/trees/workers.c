@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A queue with a bound, a lock and two conditions. A member that cannot open a
+ * A queue with a bound, a lock and three conditions. A member that cannot open a
  * session still empties the queue, so that nobody waits for it; its jobs count
  * as failed.
  */
@@ -23,6 +23,8 @@ struct crew {
     pthread_mutex_t lock; /* over all below */
     pthread_cond_t may_take;
     pthread_cond_t may_add;
+    pthread_cond_t is_idle;
+    size_t unfinished;
     void *jobs[WAITING_MAX];
     size_t first, count;
     bool is_over;
@@ -90,8 +92,13 @@ static void *serve(void *arg)
                    tool_session_open(crew->trade->place, &session) == TOOL_OK;
 
     is_able = is_able && fit(crew, session, &kit) == 0;
-    while ((job = take(crew)) != NULL)
+    while ((job = take(crew)) != NULL) {
         serve_one(crew, session, kit, is_able, job);
+        pthread_mutex_lock(&crew->lock);
+        if (--crew->unfinished == 0)
+            pthread_cond_signal(&crew->is_idle);
+        pthread_mutex_unlock(&crew->lock);
+    }
     unfit(crew, kit);
     capstan_session_close(&session);
     return NULL;
@@ -125,6 +132,7 @@ int crew_start(const struct crew_trade *trade, unsigned jobs,
     pthread_mutex_init(&crew->lock, NULL);
     pthread_cond_init(&crew->may_take, NULL);
     pthread_cond_init(&crew->may_add, NULL);
+    pthread_cond_init(&crew->is_idle, NULL);
     if (jobs == 1)
         rc = fit(crew, session, &crew->kit);
     else
@@ -148,8 +156,22 @@ void crew_add(struct crew *crew, void *job)
     while (crew->count == WAITING_MAX)
         pthread_cond_wait(&crew->may_add, &crew->lock);
     crew->jobs[(crew->first + crew->count++) % WAITING_MAX] = job;
+    crew->unfinished++;
     pthread_cond_signal(&crew->may_take);
     pthread_mutex_unlock(&crew->lock);
+}
+
+int crew_wait(struct crew *crew)
+{
+    int rc;
+
+    pthread_mutex_lock(&crew->lock);
+    while (crew->unfinished > 0)
+        pthread_cond_wait(&crew->is_idle, &crew->lock);
+    rc = crew->is_failed ? -1 : 0;
+    crew->is_failed = false;
+    pthread_mutex_unlock(&crew->lock);
+    return rc;
 }
 
 int crew_end(struct crew **crew_p)

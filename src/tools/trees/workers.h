@@ -45,6 +45,9 @@ int crew_start(const struct crew_trade *trade, unsigned jobs,
 /** Have a job done; waits while too many are waiting. Takes the job. */
 void crew_add(struct crew *crew, void *job);
 
+/** Wait for the jobs so far. @return 0, or -1: one since the last wait failed. */
+int crew_wait(struct crew *crew);
+
 /** Wait for all. *crew_p becomes NULL. @return 0 or -1. */
 int crew_end(struct crew **crew_p);
 

@@ -1,0 +1,432 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Whether a file is copied. Besides the two sides there is what they were when
+ * they last agreed: the origin of an imported file, or a record.
+ *
+ *     source      destination
+ *     as it was   as it was      unchanged
+ *     changed     as it was      copied
+ *     any         changed        a conflict, unless an option says who wins
+ *     imported    changed, gone  skipped: the cluster has nothing new
+ *     no record                  copied if size or time differ, and named
+ *
+ * Times in whole seconds prove nothing of a file that was copied in its first
+ * seconds. Then the bytes are compared, and the record says so next time.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "tools/sync/pass.h"
+#include "tools/tier/origin.h"
+
+#define SECOND ((int64_t)NS_PER_SEC)
+#define EARLY_COPY_NS (60 * SECOND) /* from a copy's last read to its name */
+
+#define CHANGED "has changed since it was last synced"
+#define NEWER "is newer than its source, which was never synced with it"
+
+struct comparison {
+    struct worker *worker;
+    struct sync *sync;
+    struct item *item;
+    bool is_export;
+    struct repo_entry inside, outside; /* of a missing one, `key` is NULL */
+    bool has_times;                    /* S3 was asked for the file's own */
+    struct record record;
+    struct record_marks marks;
+    char path[PASS_PATH_MAX];
+};
+
+/* A file of the cluster keeps the time of its creation as its atime. */
+bool compare_looks_same(const struct pass *pass, const struct item *item)
+{
+    const struct sync *sync = pass->sync;
+    const struct repo_entry *from = &item->entry, *to;
+
+    if (item->there == NULL || sync->options.is_verifying ||
+        sync->from->ops->is_flat || sync->to->ops->is_flat)
+        return false;
+    to = &item->there->entry;
+    if (to->type != REPO_FILE || from->size != to->size)
+        return false;
+    if (from->mtime_ns == to->mtime_ns && from->mtime_ns % SECOND != 0)
+        return true;
+    if (sync->options.is_from_cluster)
+        return file_time_fits(from->mtime_ns, to->mtime_ns) &&
+               to->ctime_ns - EARLY_COPY_NS > from->mtime_ns;
+    return from->mtime_ns == to->mtime_ns &&
+           to->atime_ns - EARLY_COPY_NS > from->mtime_ns;
+}
+
+static int leave_unchanged(struct sync *sync, struct item *item)
+{
+    item->state = ITEM_DONE;
+    item->history.has_exported = item->entry.type == REPO_FILE;
+    item->history.exported = file_version_of(&item->there->entry);
+    if (item->history.exported.etag != 0)
+        item->history.exported.mtime_ns = item->entry.mtime_ns;
+    sync_count(sync, SYNC_UNCHANGED, &item->entry);
+    return 0;
+}
+
+/* @param why  NULL: an option has asked for it. */
+static int skip(struct worker *worker, struct item *item, const char *why)
+{
+    struct sync *sync = worker->pass->sync;
+
+    if (why != NULL && sync->options.shares == 0)
+        sync_tell(sync, worker->to, item->entry.key,
+                  "skipped: has %s since it came into the cluster, where it "
+                  "has not changed",
+                  why);
+    item->state = ITEM_LEFT;
+    sync_count(sync, SYNC_SKIPPED, &item->entry);
+    return 0;
+}
+
+static int copy(struct item *item, const char *loss)
+{
+    item->state = ITEM_COPY;
+    item->loss = loss;
+    return 0;
+}
+
+int compare_conflict(struct worker *worker, struct item *item, const char *what)
+{
+    struct sync *sync = worker->pass->sync;
+
+    item->state = ITEM_FAILED;
+    item->hold = HOLD_MARKERS;
+    if (sync->options.shares > 0)
+        return 0;
+    if (item->history.failures == 0)
+        sync_tell(sync, worker->to, item->entry.key,
+                  "conflict: %s, and is left alone; with --overwrite the "
+                  "source wins%s",
+                  what, item->there != NULL ? ", with --update the newer file" : "");
+    sync_count(sync, SYNC_CONFLICT, &item->entry);
+    return -1;
+}
+
+/* A link has no record, but a copy gets its time. */
+static int compare_link(struct worker *worker, struct item *item)
+{
+    struct sync *sync = worker->pass->sync;
+    const struct sync_options *options = &sync->options;
+    const struct repo_entry *to = item->there != NULL ? &item->there->entry : NULL;
+    bool is_newer = to != NULL && to->mtime_ns > item->entry.mtime_ns;
+
+    if (to != NULL && to->type == REPO_SYMLINK &&
+        strcmp(to->text, item->entry.text) == 0)
+        return leave_unchanged(sync, item);
+    if (to == NULL || sync->import != NULL || options->is_overwriting)
+        return copy(item, NULL);
+    if (options->is_updating)
+        return is_newer ? skip(worker, item, NULL) : copy(item, NULL);
+    if (is_newer && options->is_from_cluster)
+        return compare_conflict(worker, item, "is newer than the cluster's link");
+    return copy(item, to->type != REPO_SYMLINK ? "was no symbolic link"
+                      : is_newer               ? "was newer than its source"
+                                               : NULL);
+}
+
+static struct repo *outside_of(const struct comparison *c)
+{
+    return c->is_export ? c->worker->to : c->worker->from;
+}
+
+/* A listing of S3 has the time of the upload. @return 0 or -1. */
+static int ask_times(struct comparison *c)
+{
+    struct repo *repo = outside_of(c);
+    struct repo_entry entry = c->outside;
+    int rc = 0;
+
+    if (repo->ops->is_flat && !c->has_times &&
+        (rc = repo->ops->stat(repo, &entry)) == 0)
+        c->outside.mtime_ns = entry.mtime_ns;
+    c->has_times = true;
+    return rc == 0 || rc == -ENOENT ? 0 : sync_fail(c->sync, repo);
+}
+
+static bool is_outside(const struct comparison *c, const struct file_version *was)
+{
+    struct file_version now = file_version_of(&c->outside);
+
+    return c->outside.type == REPO_FILE && now.size == was->size &&
+           (was->etag != 0                ? was->etag == now.etag
+            : outside_of(c)->ops->is_flat ? was->mtime_ns == now.mtime_ns
+                                          : file_time_fits(was->mtime_ns, now.mtime_ns));
+}
+
+static bool is_inside_as_recorded(const struct comparison *c)
+{
+    return c->marks.has_record && c->inside.size == c->record.inside.size &&
+           c->inside.mtime_ns == c->record.inside.mtime_ns;
+}
+
+static bool is_outside_as_recorded(const struct comparison *c)
+{
+    return c->marks.has_record && is_outside(c, &c->record.outside);
+}
+
+/* The recorded export may not have taken place. */
+static bool is_outside_as_before(const struct comparison *c)
+{
+    return c->marks.has_record && c->record.has_replaced &&
+           is_outside(c, &c->record.replaced);
+}
+
+/* @return 1: the same bytes, 0: others, or -1. */
+static int compare_bytes(struct comparison *c)
+{
+    struct repo_entry from = c->item->entry, to = c->item->there->entry;
+    uint32_t from_sum = 0, to_sum = 0;
+
+    if (to.type != REPO_FILE || from.size != to.size)
+        return 0;
+    if (repo_stream(c->worker->from, &from, repo_sum_chunk, &from_sum) != 0)
+        return sync_fail(c->sync, c->worker->from);
+    if (repo_stream(c->worker->to, &to, repo_sum_chunk, &to_sum) != 0)
+        return sync_fail(c->sync, c->worker->to);
+    return from_sum == to_sum;
+}
+
+/* @param is_racy  as it was before the two were compared. */
+static int record_agreement(struct comparison *c, bool is_racy)
+{
+    const struct record record = {
+        .is_export = c->marks.has_record ? c->record.is_export : c->is_export,
+        .is_racy = is_racy,
+        .inside = file_version_of(&c->inside),
+        .outside = file_version_of(&c->outside)};
+    int rc = c->sync->options.is_dry
+                 ? 0
+                 : record_write(c->worker->session, c->inside.ino, c->path, &record,
+                                c->marks.is_crowded);
+
+    return rc == 0 ? leave_unchanged(c->sync, c->item)
+                   : pass_fail_inside(c->worker, c->inside.key, rc);
+}
+
+/* The repository of an origin may end at any slash of the path. */
+static enum origin_match match_origin(struct comparison *c,
+                                      const struct capstan_origin *has)
+{
+    struct repo_entry entry = c->outside.key != NULL
+                                  ? c->outside
+                                  : (struct repo_entry){.key = "", .text = ""};
+    enum origin_match match = ORIGIN_OTHER;
+    struct capstan_origin here;
+
+    origin_of(outside_of(c), &entry, &here); /* the version is set in any case */
+    for (const char *slash = c->path;
+         match == ORIGIN_OTHER && (slash = strchr(slash, '/')) != NULL; slash++) {
+        snprintf(here.repository, sizeof(here.repository), "%.*s",
+                 slash > c->path ? (int)(slash - c->path) : 1, c->path);
+        snprintf(here.key, sizeof(here.key), "%s", slash + 1);
+        match = origin_compare(has, &here);
+    }
+    return match == ORIGIN_SAME &&
+                   (c->outside.key == NULL || c->outside.size != c->inside.size)
+               ? ORIGIN_OLDER
+               : match;
+}
+
+static bool is_newer_there(const struct comparison *c)
+{
+    return c->is_export ? c->outside.mtime_ns > c->inside.mtime_ns
+                        : c->inside.mtime_ns > c->outside.mtime_ns;
+}
+
+/* The destination's file is not what the two sides last agreed on. */
+static int settle_conflict(struct comparison *c, const char *what)
+{
+    const struct sync_options *options = &c->sync->options;
+    bool is_stale = c->is_export && is_inside_as_recorded(c);
+    int rc;
+
+    if (options->is_overwriting || (options->is_updating && c->outside.key != NULL))
+        return copy(c->item, c->outside.key != NULL && !options->is_overwriting
+                                 ? "had changed, but was older"
+                                 : NULL);
+    rc = c->outside.key != NULL ? compare_bytes(c) : 0;
+    if (rc != 0)
+        return rc > 0 ? copy(c->item, NULL) : -1;
+    if (is_stale && !c->record.is_export && options->is_watching)
+        return skip(c->worker, c->item,
+                    c->outside.key != NULL ? "changed" : "been removed");
+    rc = compare_conflict(c->worker, c->item, what);
+    if (is_stale) /* it is no part of what the source has written since */
+        c->item->hold = HOLD_NOTHING;
+    return rc;
+}
+
+/* Two files that differ.
+ * @param is_imported  under this name, from what may be this place by another path. */
+static int choose(struct comparison *c, bool is_imported)
+{
+    const struct item_history *history = &c->item->history;
+    bool is_before = is_outside_as_before(c), is_same = is_outside_as_recorded(c);
+
+    if (c->sync->options.is_updating && is_newer_there(c))
+        return skip(c->worker, c->item, NULL);
+    if (history->has_exported && is_outside(c, &history->exported))
+        return copy(c->item, NULL);
+    if (!c->marks.has_record && !history->has_exported) {
+        if (is_imported && c->is_export && is_newer_there(c))
+            return settle_conflict(c, NEWER);
+        if (c->sync->options.is_overwriting || c->sync->options.is_updating)
+            return copy(c->item, NULL);
+        return copy(c->item, is_newer_there(c)
+                                 ? "was newer than its source"
+                                 : "no earlier sync of it is on record");
+    }
+    if (c->is_export && (is_same || is_before))
+        return copy(c->item, is_same ? NULL : "it was as before the last sync");
+    if (!c->is_export && is_inside_as_recorded(c) && (is_same || !is_before))
+        return copy(c->item, NULL);
+    return settle_conflict(c, CHANGED);
+}
+
+/* Sizes and times agree; do they prove it? */
+static bool is_in_doubt(const struct comparison *c, bool is_as_recorded)
+{
+    const struct repo_entry *from = c->is_export ? &c->inside : &c->outside;
+    const struct repo_entry *to = c->is_export ? &c->outside : &c->inside;
+
+    if (is_as_recorded)
+        return c->record.is_racy ||
+               (is_outside_as_before(c) && !outside_of(c)->ops->is_flat);
+    if (c->marks.has_record)
+        return true;
+    if (outside_of(c)->ops->is_flat && from->mtime_ns != to->mtime_ns)
+        return true;
+    return c->outside.mtime_ns % SECOND == 0 && to->ctime_ns != 0 &&
+           to->ctime_ns - EARLY_COPY_NS < from->mtime_ns &&
+           to->ctime_ns + EARLY_COPY_NS > from->mtime_ns;
+}
+
+static int compare_alike(struct comparison *c, bool is_as_recorded)
+{
+    bool is_flat = outside_of(c)->ops->is_flat;
+    bool is_doubted = is_in_doubt(c, is_as_recorded);
+    bool is_racy = !is_flat && file_time_is_racy(c->outside.mtime_ns);
+    int rc = is_doubted || c->sync->options.is_verifying ? compare_bytes(c) : 1;
+
+    if (rc < 0)
+        return -1;
+    if (rc > 0 && (is_doubted || (is_flat && (!is_as_recorded ||
+                                              c->record.outside.etag == 0))))
+        return record_agreement(c, is_racy);
+    if (rc > 0)
+        return leave_unchanged(c->sync, c->item);
+    if (!is_doubted) /* --verify has found damage */
+        return copy(c->item, "had other bytes, with the same size and time");
+    if (!is_as_recorded)
+        return choose(c, false);
+    /* The source of the recorded copy has changed behind its time's back. */
+    return c->record.is_export == c->is_export ? copy(c->item, NULL)
+                                               : settle_conflict(c, CHANGED);
+}
+
+static int compare_imported(struct comparison *c, enum origin_match match)
+{
+    int rc = 1;
+
+    if (match == ORIGIN_SAME && c->sync->options.is_verifying)
+        rc = compare_bytes(c);
+    if (rc < 0)
+        return -1;
+    if (match == ORIGIN_SAME && rc > 0)
+        return leave_unchanged(c->sync, c->item);
+    if (!c->is_export || c->sync->options.is_overwriting)
+        return copy(c->item, NULL);
+    return skip(c->worker, c->item,
+                c->outside.key != NULL ? "changed" : "been removed");
+}
+
+/* What was exported is exported again, and an empty repository is restored. */
+static int compare_missing(struct comparison *c)
+{
+    if (is_inside_as_recorded(c) && !c->record.is_export &&
+        c->worker->pass->there.count > 0)
+        return settle_conflict(c, "has been removed since it was last synced");
+    return copy(c->item, NULL);
+}
+
+static int compare_files(struct comparison *c)
+{
+    struct capstan_tier_stat tier = {.has_origin = false};
+    enum origin_match match = ORIGIN_OTHER;
+    bool is_imported, is_as_recorded;
+    int rc = record_read(c->worker->session, c->inside.ino, c->path, &c->record,
+                         &c->marks);
+
+    c->item->is_open = c->marks.is_open && !publish_is_log(c->inside.key);
+    c->item->is_crowded = c->marks.is_crowded;
+    if (rc == 0 && !is_inside_as_recorded(c))
+        rc = capstan_tier_stat(c->worker->session, c->inside.ino, &tier);
+    if (rc != 0 && rc != -EACCES && rc != -ENOENT && rc != -ESTALE)
+        return pass_fail_inside(c->worker, c->inside.key, rc);
+    is_imported = rc == 0 && tier.has_origin && origin_is_import(&tier.origin);
+    if (is_imported && (match = match_origin(c, &tier.origin)) != ORIGIN_OTHER)
+        return compare_imported(c, match);
+    if (c->outside.key == NULL)
+        return compare_missing(c);
+    is_as_recorded = is_inside_as_recorded(c) && c->record.outside.etag != 0 &&
+                     is_outside_as_recorded(c);
+    if (!is_as_recorded && ask_times(c) != 0)
+        return -1;
+    is_as_recorded = is_inside_as_recorded(c) && is_outside_as_recorded(c);
+    if (is_as_recorded ||
+        (c->outside.type == REPO_FILE && c->inside.size == c->outside.size &&
+         file_time_fits(c->inside.mtime_ns, c->outside.mtime_ns)))
+        return compare_alike(c, is_as_recorded);
+    return choose(c, is_imported && strcmp(basename(tier.origin.key),
+                                           basename(c->inside.key)) == 0);
+}
+
+/* --watch waits for the program instead. */
+static int check_closed(const struct comparison *c)
+{
+    const struct sync_options *options = &c->sync->options;
+    struct item *item = c->item;
+
+    if (item->state != ITEM_COPY || !item->is_open || item->there == NULL ||
+        options->is_watching || options->is_overwriting)
+        return 0;
+    item->state = ITEM_FAILED;
+    repo_fail(c->is_export ? c->worker->from : c->worker->to, -ESTALE,
+              item->entry.key,
+              "a program has emptied it and has not closed it; if that program "
+              "has died, --overwrite copies all the same");
+    return sync_fail(c->sync, c->is_export ? c->worker->from : c->worker->to);
+}
+
+int compare_item(struct worker *worker, void *job)
+{
+    struct item *item = job;
+    struct comparison c = {.worker = worker, .item = item};
+    struct repo_entry there = {.key = NULL, .text = ""};
+
+    item->state = ITEM_FAILED;
+    item->hold = HOLD_MARKERS;
+    if (worker == NULL)
+        return -1;
+    c.sync = worker->pass->sync;
+    if (item->entry.type == REPO_SYMLINK)
+        return compare_link(worker, item);
+    if (compare_looks_same(worker->pass, item))
+        return leave_unchanged(c.sync, item);
+    if (item->there != NULL)
+        there = item->there->entry;
+    c.is_export = c.sync->options.is_from_cluster;
+    if (!c.is_export && there.type != REPO_FILE)
+        return copy(item, "was no regular file");
+    c.inside = c.is_export ? item->entry : there;
+    c.outside = c.is_export ? there : item->entry;
+    pass_outside_path(worker->pass, item->entry.key, c.path);
+    return compare_files(&c) == 0 ? check_closed(&c) : -1;
+}

@@ -1,0 +1,451 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The order in which copies get their names. Programs write the file last that
+ * declares a checkpoint complete, so copies begin in the order of their times.
+ *
+ *   - A marker is the youngest file of its directory, or has a well-known name.
+ *     It waits for all older files at and below that directory, and one of those
+ *     names is not published if any of them has failed.
+ *   - With --watch, every file waits for all older ones.
+ *   - An export that rewrites files under an old marker first stages them, then
+ *     removes the marker, and then publishes them. So old and new files never
+ *     stand together under it, and a failure leaves the old checkpoint whole.
+ *
+ * Workers take the steps in order and wait only for earlier ones: no deadlock.
+ */
+#include <errno.h>
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "tools/sync/pass.h"
+
+#define NONE SIZE_MAX
+#define STAGED_MAX 4096             /* files that wait for a marker's removal */
+#define STAGED_UPLOADS_MAX 256      /* of them in parts, each with a connection */
+#define STAGED_BYTES_MAX (256 << 20) /* their last chunks, for S3 */
+#define PATIENCE 5 /* --watch: failures after which a file holds only markers */
+
+struct step {
+    struct queue *queue;
+    struct item *item;
+    struct transfer *transfer; /* staged ahead */
+    struct step *next_marker;  /* of the same directory */
+    size_t awaited;            /* a marker's older steps that have not ended */
+    bool is_named, is_marker, must_withdraw, is_over;
+};
+
+/* What concerns a directory and all below it; indices are of steps. */
+struct folder {
+    struct step *markers;
+    size_t count, rewrites;        /* so far, while the steps are planned */
+    size_t youngest, last_rewrite; /* in the directory itself */
+    size_t first_failure, first_failed_rewrite;
+    bool is_frozen; /* its marker stays, and so must the files under it */
+};
+
+struct queue {
+    struct pass *pass;
+    struct step *steps;
+    size_t count;
+    struct folder *folders; /* by the indices of the source's items */
+    bool is_strict;
+    pthread_mutex_t lock; /* over what changes in steps and folders, and: */
+    pthread_cond_t has_ended;
+    size_t ended;   /* all before it have */
+    size_t barrier; /* the first failure that holds all */
+    bool is_incomplete;
+};
+
+static bool has_name(const char *key, const char *const *patterns)
+{
+    while (*patterns != NULL && fnmatch(*patterns, basename(key), 0) != 0)
+        patterns++;
+    return *patterns != NULL;
+}
+
+/* Of PyTorch, DeepSpeed, Megatron, Hugging Face, TensorFlow, Orbax and Spark. */
+bool publish_is_marker(const char *key)
+{
+    static const char *const names[] = {
+        ".metadata",  "latest",  "latest_checkpointed_iteration.txt",
+        "*.index.json", "trainer_state.json", "checkpoint",
+        "_CHECKPOINT_METADATA", "commit_success.txt", "_SUCCESS", NULL};
+
+    return has_name(key, names);
+}
+
+bool publish_is_log(const char *key)
+{
+    static const char *const names[] = {"*.log", "*.out", "*.err", "log", "log.txt",
+                                        "events.out.tfevents.*", NULL};
+
+    return has_name(key, names);
+}
+
+bool publish_is_rewrite(const struct item *item)
+{
+    return item->there != NULL && !publish_is_log(item->entry.key);
+}
+
+static size_t index_of(const struct step *step)
+{
+    return (size_t)(step - step->queue->steps);
+}
+
+static struct folder *folder_of(const struct step *step)
+{
+    return &step->queue->folders[step->item->parent];
+}
+
+static struct folder *above(const struct queue *queue, const struct folder *folder)
+{
+    size_t index =
+        inventory_above(queue->pass->source, (size_t)(folder - queue->folders));
+
+    return index != SIZE_MAX ? &queue->folders[index] : NULL;
+}
+
+/* Times may be coarse: then markers come last, the outermost at the end. */
+static int by_age(const void *a_p, const void *b_p)
+{
+    const struct step *a = a_p, *b = b_p;
+    int64_t a_ns = a->item->entry.mtime_ns, b_ns = b->item->entry.mtime_ns;
+    size_t a_len = strlen(a->item->entry.key), b_len = strlen(b->item->entry.key);
+
+    if (a_ns != b_ns)
+        return a_ns < b_ns ? -1 : 1;
+    if (a->is_named != b->is_named)
+        return a->is_named ? 1 : -1;
+    a_len -= strlen(basename(a->item->entry.key));
+    b_len -= strlen(basename(b->item->entry.key));
+    if (a->is_named && a_len != b_len)
+        return a_len > b_len ? -1 : 1;
+    return (a->item > b->item) - (a->item < b->item);
+}
+
+static bool takes_part(const struct item *item)
+{
+    return item->state == ITEM_COPY ||
+           ((item->state == ITEM_FAILED || item->state == ITEM_WAITING) &&
+            item->hold != HOLD_NOTHING);
+}
+
+static void collect(struct queue *queue)
+{
+    const struct inventory *source = queue->pass->source;
+
+    for (size_t i = 0; i <= source->count; i++)
+        queue->folders[i] =
+            (struct folder){.first_failure = NONE, .first_failed_rewrite = NONE};
+    for (size_t i = 0; i < source->count; i++) {
+        struct item *item = &source->items[i];
+
+        if (takes_part(item))
+            queue->steps[queue->count++] =
+                (struct step){.queue = queue,
+                              .item = item,
+                              .is_named = publish_is_marker(item->entry.key)};
+    }
+    qsort(queue->steps, queue->count, sizeof(*queue->steps), by_age);
+    for (size_t i = 0; i < queue->count; i++) {
+        folder_of(&queue->steps[i])->youngest = i;
+        if (publish_is_rewrite(queue->steps[i].item))
+            folder_of(&queue->steps[i])->last_rewrite = i;
+    }
+}
+
+static void plan(struct step *step)
+{
+    const struct sync_options *options = &step->queue->pass->sync->options;
+    bool is_rewrite = publish_is_rewrite(step->item);
+    struct folder *folder = folder_of(step);
+    size_t index = index_of(step);
+
+    step->must_withdraw =
+        options->is_from_cluster && !options->is_dry && is_rewrite &&
+        folder->rewrites > 0 &&
+        (step->is_named || (options->is_watching && folder->last_rewrite == index));
+    step->is_marker =
+        step->is_named || step->must_withdraw || folder->youngest == index;
+    if (step->is_marker) {
+        step->awaited = folder->count;
+        step->next_marker = folder->markers;
+        folder->markers = step;
+    }
+    for (; folder != NULL; folder = above(step->queue, folder)) {
+        folder->count++;
+        folder->rewrites += is_rewrite;
+    }
+}
+
+static void lower(size_t *least, size_t index)
+{
+    if (index < *least)
+        *least = index;
+}
+
+/* An item that is not done holds others back, as its `hold` says. */
+static void end(struct step *step)
+{
+    struct queue *queue = step->queue;
+    const struct item *item = step->item;
+    enum item_hold hold = item->state == ITEM_DONE ? HOLD_NOTHING : item->hold;
+    size_t index = index_of(step);
+
+    pthread_mutex_lock(&queue->lock);
+    for (struct folder *at = folder_of(step); at != NULL; at = above(queue, at)) {
+        for (struct step *marker = at->markers; marker > step;
+             marker = marker->next_marker)
+            marker->awaited--;
+        if (hold != HOLD_NOTHING)
+            lower(&at->first_failure, index);
+        if (hold != HOLD_NOTHING && publish_is_rewrite(item))
+            lower(&at->first_failed_rewrite, index);
+    }
+    if (hold == HOLD_ALL && queue->is_strict)
+        lower(&queue->barrier, index);
+    queue->is_incomplete |= item->state != ITEM_DONE;
+    step->is_over = true;
+    while (queue->ended < queue->count && queue->steps[queue->ended].is_over)
+        queue->ended++;
+    pthread_cond_broadcast(&queue->has_ended);
+    pthread_mutex_unlock(&queue->lock);
+}
+
+static bool is_held(const struct step *step)
+{
+    const struct folder *folder = folder_of(step);
+    size_t index = index_of(step);
+
+    if (step->queue->barrier < index ||
+        (step->is_named && folder->first_failure < index) ||
+        (step->must_withdraw && folder->first_failed_rewrite < index))
+        return true;
+    while (folder != NULL && !folder->is_frozen)
+        folder = above(step->queue, folder);
+    return folder != NULL && publish_is_rewrite(step->item);
+}
+
+/* @param is_waiting  for the older steps. @return false: it is held back. */
+static bool may_go(struct step *step, bool is_waiting)
+{
+    struct queue *queue = step->queue;
+    struct sync *sync = queue->pass->sync;
+    bool is_free;
+
+    pthread_mutex_lock(&queue->lock);
+    while ((is_free = !is_held(step)) && is_waiting &&
+           (queue->is_strict ? queue->ended < index_of(step) : step->awaited > 0))
+        pthread_cond_wait(&queue->has_ended, &queue->lock);
+    pthread_mutex_unlock(&queue->lock);
+    if (is_free)
+        return true;
+    step->item->state = queue->is_strict ? ITEM_WAITING : ITEM_FAILED;
+    if (!queue->is_strict && !tool_interrupted()) {
+        sync_tell(sync, sync->from, step->item->entry.key,
+                  "held back: it may be of one checkpoint with a file that was "
+                  "not copied");
+        sync_count(sync, SYNC_FAILED, &step->item->entry);
+    }
+    return false;
+}
+
+/* A log, or a new file that has gone, is no part of what was written after it.
+ * A file that will fail again must not stop the export for ever. */
+static void judge_failure(struct worker *worker, struct item *item, int code)
+{
+    struct repo_entry now = item->entry;
+
+    if (code == -ESTALE &&
+        (publish_is_log(now.key) ||
+         (worker->pass->sync->options.is_watching && !publish_is_rewrite(item) &&
+          worker->from->ops->stat(worker->from, &now) == -ENOENT)))
+        item->hold = HOLD_NOTHING;
+    else if (code != -EACCES && item->history.failures < PATIENCE)
+        item->hold = HOLD_ALL;
+}
+
+/* @return false: the step is to end. */
+static bool stage(struct worker *worker, struct step *step,
+                  struct transfer *transfer)
+{
+    int rc;
+
+    step->item->state = ITEM_FAILED;
+    step->item->hold = HOLD_MARKERS;
+    if (worker == NULL || !may_go(step, false))
+        return false;
+    if (worker->pass->sync->options.is_dry)
+        return true;
+    if ((rc = transfer_stage(worker, transfer)) != 0)
+        judge_failure(worker, step->item, rc);
+    return rc == 0;
+}
+
+static int finish(struct worker *worker, struct step *step,
+                  struct transfer *transfer)
+{
+    bool is_failed = step->item->state == ITEM_FAILED;
+
+    if (transfer != NULL)
+        transfer_end(worker, transfer);
+    free(step->transfer);
+    step->transfer = NULL;
+    end(step);
+    return is_failed ? -1 : 0;
+}
+
+static int stage_job(struct worker *worker, void *job)
+{
+    struct step *step = job;
+    struct transfer *transfer = mem_calloc(1, sizeof(*transfer));
+
+    if (transfer == NULL) /* it is copied when its turn comes */
+        return 0;
+    transfer->item = step->item;
+    step->transfer = transfer;
+    if (stage(worker, step, transfer) && transfer_park(worker, transfer) == 0)
+        return 0;
+    return finish(worker, step, transfer);
+}
+
+static int copy_job(struct worker *worker, void *job)
+{
+    struct step *step = job;
+    struct transfer own = {.item = step->item};
+    struct transfer *transfer = step->transfer != NULL ? step->transfer : &own;
+
+    if (step->transfer != NULL ? worker != NULL : stage(worker, step, transfer)) {
+        if (!may_go(step, true))
+            return finish(worker, step, transfer);
+        if (step->item->history.failures < PATIENCE)
+            step->item->hold = HOLD_ALL;
+        if (transfer_commit(worker, transfer) == 0)
+            step->item->state = ITEM_DONE;
+    }
+    return finish(worker, step, transfer);
+}
+
+static void run_steps(struct queue *queue, pass_job_fn *job, size_t first,
+                      size_t behind)
+{
+    for (size_t i = first; i < behind; i++)
+        if (!queue->steps[i].is_over)
+            pass_add(queue->pass, job, &queue->steps[i]);
+    pass_wait(queue->pass);
+}
+
+/* @return where staging ends: behind the last marker, or at a limit. */
+static size_t staging_end(const struct queue *queue, size_t first)
+{
+    bool is_flat = queue->pass->sync->to->ops->is_flat;
+    size_t behind = first, uploads = 0, bytes = 0;
+
+    for (size_t i = first; i < queue->count; i++)
+        if (queue->steps[i].must_withdraw)
+            behind = i + 1;
+    for (size_t i = first; i < behind; i++) {
+        uint64_t size = queue->steps[i].item->entry.size;
+        size_t chunk = repo_chunk_size(size);
+
+        uploads += is_flat && size > chunk;
+        bytes += is_flat && size > 0 ? (size - 1) % chunk + 1 : 0;
+        if (i - first == STAGED_MAX || uploads > STAGED_UPLOADS_MAX ||
+            bytes > STAGED_BYTES_MAX)
+            return i > first ? i : i + 1;
+    }
+    return behind;
+}
+
+/* The youngest goes first, as it came last. */
+static void withdraw_markers(struct queue *queue)
+{
+    for (size_t i = 0; i < queue->count; i++) {
+        struct step *step = &queue->steps[i];
+
+        if (step->must_withdraw && (step->is_over || is_held(step)))
+            folder_of(step)->is_frozen = true;
+    }
+    for (size_t i = queue->count; i-- > 0;) {
+        struct step *step = &queue->steps[i];
+
+        if (!step->must_withdraw || step->is_over || is_held(step))
+            continue;
+        if (!sync_is_stopped(queue->pass->sync) &&
+            transfer_withdraw(&queue->pass->self, step->item) == 0)
+            continue;
+        folder_of(step)->is_frozen = true;
+        queue->pass->is_failed = true;
+    }
+}
+
+/* Renames are quick, and no signal is to come between them. */
+static void commit_staged(struct queue *queue, size_t first, size_t behind)
+{
+    for (size_t i = first; i < behind && !queue->pass->sync->to->ops->is_flat; i++) {
+        struct step *step = &queue->steps[i];
+
+        if (step->transfer == NULL && !step->is_over)
+            return;
+        if (!step->is_over && copy_job(&queue->pass->self, step) != 0)
+            queue->pass->is_failed = true;
+    }
+}
+
+static void run(struct queue *queue)
+{
+    size_t first = 0, behind;
+
+    for (size_t i = 0; i < queue->count; i++)
+        plan(&queue->steps[i]);
+    for (size_t i = 0; i < queue->count; i++) {
+        const struct item *item = queue->steps[i].item;
+
+        if (item->state != ITEM_COPY)
+            end(&queue->steps[i]);
+        else if (item->entry.type == REPO_FILE)
+            progress_more(&queue->pass->sync->progress, item->entry.size);
+    }
+    while (first < queue->count && !publish_is_rewrite(queue->steps[first].item))
+        first++;
+    behind = staging_end(queue, first);
+    if (behind > first) {
+        run_steps(queue, copy_job, 0, first);
+        run_steps(queue, stage_job, first, behind);
+        withdraw_markers(queue);
+        commit_staged(queue, first, behind);
+    }
+    run_steps(queue, copy_job, 0, queue->count);
+}
+
+int publish_all(struct pass *pass)
+{
+    const struct inventory *source = pass->source;
+    struct queue queue = {.pass = pass,
+                          .is_strict = sync_is_looking(pass->sync),
+                          .lock = PTHREAD_MUTEX_INITIALIZER,
+                          .has_ended = PTHREAD_COND_INITIALIZER,
+                          .barrier = NONE};
+    size_t count = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < source->count; i++)
+        count += takes_part(&source->items[i]);
+    if (count == 0)
+        return 0;
+    queue.steps = mem_calloc(count, sizeof(*queue.steps));
+    queue.folders = mem_calloc(source->count + 1, sizeof(*queue.folders));
+    if (queue.steps != NULL && queue.folders != NULL) {
+        collect(&queue);
+        run(&queue);
+        pass->is_incomplete |= queue.is_incomplete;
+    } else {
+        tool_error("sync", "%s", strerror(ENOMEM));
+        rc = -1;
+    }
+    free(queue.steps);
+    free(queue.folders);
+    return rc;
+}

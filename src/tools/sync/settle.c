@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Which of the files that have rested --watch exports now. Nobody tells it where a
+ * checkpoint begins and ends, so it keeps the destination's old files while there
+ * is a sign that the program is still at work. A rewritten file waits
+ *
+ *   - while it, or one beside it, is open after it was emptied;
+ *   - while a marker above it has left the source, but not the destination;
+ *   - while another file is being rewritten;
+ *   - for a minute, while a new file grows beside it, or while a marker above it
+ *     is older than it and has not been written anew.
+ *
+ * The first two hold in the last pass too, which then fails. A file that is being
+ * written also holds back all that is younger. Logs, and small files that change
+ * all the time, hold back nothing.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "tools/sync/pass.h"
+#include "tools/sync/watch.h"
+
+#define CHATTER_LOOKS 3
+
+/* Of a directory. */
+struct signs {
+    bool has_open, has_growing, has_lost_marker, has_marker;
+    int64_t marker_ns; /* of one that is exported and has not changed */
+};
+
+struct survey {
+    struct pass *pass;
+    struct signs *signs; /* by the indices of the source's items */
+    bool has_rewrite;    /* under way */
+    bool has_restless;   /* the same, or one that is rewritten all the time */
+};
+
+static bool is_chatter(const struct item *item)
+{
+    return publish_is_log(item->entry.key) ||
+           (item->history.streak >= CHATTER_LOOKS && !item->history.is_growing &&
+            !publish_is_marker(item->entry.key));
+}
+
+static void survey_item(struct survey *survey, struct item *item)
+{
+    struct signs *signs = &survey->signs[item->parent];
+
+    if (repo_is_temporary(item->entry.key)) {
+        signs->has_growing |= item->history.rests < WATCH_PATIENCE_LOOKS;
+    } else if (item->state == ITEM_COPY && item->is_open) {
+        signs->has_open |= item->there != NULL;
+    } else if (item->state == ITEM_WAITING) {
+        survey->has_restless |= publish_is_rewrite(item);
+        if (is_chatter(item))
+            return;
+        item->hold = HOLD_ALL;
+        signs->has_growing = true;
+        survey->has_rewrite |= item->there != NULL;
+    } else if (item->state == ITEM_DONE && item->entry.type != REPO_DIRECTORY &&
+               publish_is_marker(item->entry.key)) {
+        signs->has_marker = true;
+        signs->marker_ns = item->entry.mtime_ns;
+    }
+}
+
+static void survey_lost(struct survey *survey, const char *key)
+{
+    const struct inventory *source = survey->pass->source;
+    size_t length = (size_t)(basename(key) - key);
+    const struct item *directory;
+    char path[PATH_MAX];
+
+    if (inventory_find_kind(&survey->pass->there, key, false) == NULL)
+        return;
+    tool_path(path, "%.*s", length > 0 ? (int)length - 1 : 0, key);
+    directory = inventory_find_kind(source, path, true);
+    if (length == 0 || directory != NULL)
+        survey->signs[length == 0 ? source->count : (size_t)(directory - source->items)]
+            .has_lost_marker = true;
+}
+
+/* @return why a rewritten file has to wait even in the last pass, or NULL. */
+static const char *find_obstacle(const struct survey *survey, const struct item *item)
+{
+    if (item->is_open)
+        return "a program has emptied it and has not closed it";
+    if (survey->signs[item->parent].has_open)
+        return "a program has emptied a file beside it and has not closed that";
+    for (size_t at = item->parent; at != SIZE_MAX;
+         at = inventory_above(survey->pass->source, at))
+        if (survey->signs[at].has_lost_marker)
+            return "the marker of its checkpoint was removed and has not come back";
+    return NULL;
+}
+
+/* The old file was complete before the marker, and the new one is not. */
+static bool awaits_marker(const struct survey *survey, const struct item *item)
+{
+    int64_t old_ns = item->history.has_exported ? item->history.exported.mtime_ns
+                                                : item->there->entry.mtime_ns;
+
+    for (size_t at = item->parent; at != SIZE_MAX;
+         at = inventory_above(survey->pass->source, at)) {
+        const struct signs *signs = &survey->signs[at];
+
+        if (signs->has_marker && signs->marker_ns < item->entry.mtime_ns &&
+            old_ns <= signs->marker_ns)
+            return true;
+    }
+    return false;
+}
+
+static enum item_hold find_hold(const struct survey *survey, const struct item *item)
+{
+    bool is_patient = item->history.rests < WATCH_PATIENCE_LOOKS;
+
+    if (survey->has_rewrite || (item->is_open && is_patient))
+        return HOLD_ALL;
+    if ((is_patient && (survey->signs[item->parent].has_growing ||
+                        awaits_marker(survey, item))) ||
+        (survey->has_restless && item->history.changes > CHATTER_LOOKS))
+        return HOLD_MARKERS;
+    return HOLD_NOTHING;
+}
+
+static void settle(const struct survey *survey, struct item *item)
+{
+    struct sync *sync = survey->pass->sync;
+    const char *why = find_obstacle(survey, item);
+    bool is_last = !sync_is_looking(sync);
+
+    item->hold = is_last ? HOLD_NOTHING : find_hold(survey, item);
+    if (why != NULL && item->hold == HOLD_NOTHING)
+        item->hold = HOLD_MARKERS;
+    if (item->hold == HOLD_NOTHING)
+        return;
+    item->state = ITEM_WAITING;
+    if (why != NULL && is_last) {
+        sync_tell(sync, sync->from, item->entry.key,
+                  "not exported over the old one: %s", why);
+        sync_count(sync, SYNC_FAILED, &item->entry);
+    } else if (why != NULL && item->history.rests == WATCH_PATIENCE_LOOKS) {
+        sync_tell(sync, sync->from, item->entry.key, "not exported yet: %s", why);
+    }
+}
+
+int settle_all(struct pass *pass)
+{
+    const struct watch *watch = pass->sync->watch;
+    const struct inventory *source = pass->source;
+    struct survey survey = {
+        .pass = pass, .signs = mem_calloc(source->count + 1, sizeof(struct signs))};
+
+    if (survey.signs == NULL) {
+        tool_error("--watch", "%s", strerror(ENOMEM));
+        return -1;
+    }
+    for (size_t i = 0; i < source->count; i++)
+        survey_item(&survey, &source->items[i]);
+    for (size_t i = 0; i < watch->lost_count; i++)
+        survey_lost(&survey, watch->lost[i]);
+    for (size_t i = 0; i < source->count; i++)
+        if (source->items[i].state == ITEM_COPY &&
+            publish_is_rewrite(&source->items[i]))
+            settle(&survey, &source->items[i]);
+    /* A name that has just gone may be on its way back. */
+    pass->is_incomplete |= watch->has_lost && !watch->is_last;
+    free(survey.signs);
+    return 0;
+}

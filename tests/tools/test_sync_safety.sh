@@ -1,0 +1,202 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# capstan sync keeps what people have: conflicts, imports that are synced back, times in
+# whole seconds, the guards of --delete; and its options that select files.
+set -eu
+. "$top_srcdir/tests/cluster/lib.sh"
+. "$top_srcdir/tests/tools/tier_lib.sh"
+
+umask 022
+cluster_up
+cd "$work"
+
+put() { # TEXT PATH
+    echo "$1" | cap put - "$2"
+}
+
+has() { # TEXT FILE...: one after the other
+    text=$1
+    shift
+    [ "$(cat "$@" | xargs)" = "$text" ] || fail "$*: '$(cat "$@" | xargs)', not '$text'"
+}
+
+lists() { # DIRECTORY NAMES: all below it
+    names=$(cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs)
+    [ "$names" = "$2" ] || fail "$1 has '$names', not '$2'"
+}
+
+quietly() {
+    (syncs "$@") 2>"$work/said" && [ ! -s "$work/said" ] ||
+        fail "sync $*: $(cat "$work/said")"
+}
+
+# --- conflicts --------------------------------------------------------------------
+mkdir both
+echo 1 | tee both/a both/b both/c >both/gone
+quietly '4 0 0' both capstan:/both
+put 2 /both/a
+quietly '1 3 0' capstan:/both both
+put ours /both/a
+echo theirs | tee both/a >both/b
+rm both/gone
+put new /both/c
+refuses 1 'both/a: conflict: has changed since' sync capstan:/both both
+said 'both/b: conflict: has changed since'
+said 'both/gone: conflict: has been removed'
+has 'theirs theirs new' both/a both/b both/c
+refuses 1 '/both/a: conflict' sync both capstan:/both
+[ "$(cap get /both/a -; cap get /both/b -)" = "$(printf 'ours\ntheirs')" ] || fail "inwards"
+cap rm /both/gone
+quietly '0 2 0' --update capstan:/both both
+quietly '1 2 0' --overwrite capstan:/both both
+has ours both/a
+put renamed /both/next
+cap mv /both/next /both/a
+echo later >both/a
+refuses 0 'both/a: replaced: was newer than its source' sync capstan:/both both
+rm -r both
+quietly '3 0 0' capstan:/both both
+for i in $(seq 9); do cap sync capstan:/both/a "copy-$i" >/dev/null; done
+put more /both/a
+quietly '1 0 0' capstan:/both/a copy-9
+
+# --- an imported tree goes back ---------------------------------------------------
+mkdir -p data/class
+echo old | tee data/labels data/class/withdrawn data/mine >data/ours
+ln -s labels data/current
+imports '5 0 0' --no-mover data /data
+put mine /data/mine
+put ours /data/ours
+put added /data/added
+echo corrected | tee data/labels >data/ours
+ln -sfn ours data/current
+rm -r data/class
+refuses 1 'data/labels: skipped: has changed' sync capstan:/data data
+said 'class/withdrawn: skipped: has been removed'
+said 'data/ours: conflict'
+said 'data/current: conflict'
+lists data 'added current labels mine ours'
+has 'added corrected corrected mine' data/added data/current data/labels data/mine
+
+# --- two versions in one second ---------------------------------------------------
+second=@$(($(date +%s) + 600)) # as a file server's clock may have it
+mkdir coarse
+for version in 1 2; do
+    echo $version >coarse/f
+    touch -d "$second" coarse/f
+    quietly '1 0 0' coarse capstan:/coarse
+done
+quietly '0 1 0' coarse capstan:/coarse
+second=$(date +%s)
+for version in 3 4; do
+    echo $version >fine
+    touch -d "@$second.$version" fine
+    cap cp -p fine capstan:/fine
+    quietly '1 0 0' capstan:/fine lustre
+    touch -d "@$second" lustre/fine
+done
+quietly '0 1 0' capstan:/fine lustre
+has 4 lustre/fine
+
+# --- --delete ---------------------------------------------------------------------
+mkdir -p unmounted/dir
+refuses 1 'nothing is deleted: unmounted has no files' sync --delete unmounted capstan:/both
+mv data mounted
+mkdir data
+refuses 1 'has no files' import --no-mover --delete data /data
+cap mkdir /none
+refuses 1 'has no files' sync --watch --delete capstan:/none both
+lists both 'a b c'
+refuses 1 '3 files would go, and --max-delete allows 2' \
+    sync --delete --max-delete 2 capstan:/coarse both
+quietly '0 1 3' --delete --max-delete 3 capstan:/coarse both
+refuses 1 'belongs to the directories of a cluster' sync --delete capstan:/coarse "$work"
+refuses 1 'lies in the directories of a cluster' sync --delete capstan:/none "$root/s1/t1/objects"
+mkdir -p store/archive
+cap tier archive --to store/archive /coarse >/dev/null
+refuses 1 'belongs to an archive' sync --delete capstan:/coarse store
+refuses 1 'belongs to an archive' sync --delete capstan:/both "$(echo store/archive/*)"
+: >store/extra
+quietly '0 1 1' --delete --exclude /archive capstan:/coarse store
+mkdir -p scratch/mnt
+if "$capstan" mount scratch/mnt >/dev/null 2>&1; then
+    trap '"$capstan" umount "$work/scratch/mnt" || :; sync_end' EXIT
+    refuses 1 'one side lies inside the other' sync --delete capstan:/both scratch
+    refuses 1 'one side lies inside the other' sync --delete scratch/mnt/both capstan:/
+    refuses 1 'one side lies inside the other' sync --watch capstan:/both scratch/mnt/both/sub
+    has more scratch/mnt/both/a
+    [ "$(python3 -c 'import os; print(os.listxattr("scratch/mnt/both/a"))')" = '[]' ] ||
+        fail "a mount lists records"
+else
+    echo "left out: no mount"
+fi
+
+# --- names that are no directories ------------------------------------------------
+for name in s3:/b/run S3://b/run remote:b/run; do
+    refuses 1 'write ./ before' sync capstan:/coarse $name
+done
+quietly '1 0 0' capstan:/coarse ./remote:b
+quietly '0 1 0' capstan:/coarse remote:b
+quietly '0 0 0' --if-exists missing capstan:/made
+cap stat /made >/dev/null
+
+# --- --include and --exclude ------------------------------------------------------
+mkdir -p run/a/tmp run/b run/tmp
+for name in x.pt x.log a/y.pt a/é.bin a/tmp/z.pt b/tmp tmp/t.pt; do echo 1 >"run/$name"; done
+cap sync run capstan:/run >/dev/null
+selects() { # NAMES OPTION...
+    wanted=$1
+    shift
+    rm -rf picked
+    cap sync "$@" capstan:/run picked >/dev/null
+    lists picked "$wanted"
+}
+selects 'a a/y.pt a/é.bin b b/tmp x.pt' --exclude tmp/ --exclude '*.log'
+selects 'a a/tmp a/tmp/z.pt a/y.pt x.pt' --exclude '/tmp/**' --include '*.pt'
+selects 'a a/é.bin x.log' --exclude '*' --include '?.{bin,log}'
+selects 'a a/tmp a/tmp/z.pt x.log x.pt' --include '/[!a-w].*' --include 'a/**/z.pt'
+refuses 2 'wrong [...] or {...}' sync --include '{a' run capstan:/run
+mkdir picked/old
+touch picked/old/keep.log picked/old/go
+cap sync --delete --exclude '*.log' --exclude tmp capstan:/run picked >/dev/null
+lists picked 'a a/tmp a/tmp/z.pt a/y.pt a/é.bin b old old/keep.log x.log x.pt'
+imports '2 0 0' --no-mover --exclude tmp --include '*.pt' run /picked
+
+# --- links that leave the tree ----------------------------------------------------
+mkdir -p hub/blobs hub/snapshot
+echo weights >hub/blobs/1f
+ln -s ../blobs/1f hub/snapshot/model
+ln -s ../blobs hub/snapshot/all
+refuses 0 '2 symbolic links point outside it' sync hub/snapshot capstan:/links
+refuses 0 'no part of the version' clone /links /links-1
+quietly '2 0 0' --copy-links hub/snapshot capstan:/model
+quietly '0 2 0' -L hub/snapshot capstan:/model
+quietly '1 0 0' hub/snapshot/model capstan:/single
+reads /model/all/1f hub/blobs/1f
+reads /single/model hub/blobs/1f
+imports '2 0 0' -L hub/snapshot /imported
+reads /imported/model hub/blobs/1f
+ln -s . hub/snapshot/loop
+rm hub/blobs/1f
+refuses 1 'model: is a symbolic link that leads nowhere' sync -L --delete hub/snapshot capstan:/model
+said 'loop: Too many levels'
+cap stat /model/model >/dev/null
+
+# --- what cannot be read stops nothing else ---------------------------------------
+mkdir -p disk/lost+found
+for i in $(seq 40); do echo 1 >"disk/private-$i"; done
+chmod 0 disk/*
+echo 1 >disk/shard
+printf '#!/bin/sh\nexec setpriv --bounding-set -dac_override,-dac_read_search "%s" "$@"\n' \
+    "$capstan" >limited
+chmod +x limited
+admin=$capstan
+[ "$(id -u)" != 0 ] || capstan=$work/limited
+if "$capstan" --version >/dev/null 2>&1; then
+    refuses 1 'lost+found: Permission denied' sync disk capstan:/disk
+    reads /disk/shard disk/shard
+    quietly '0 1 0' --exclude lost+found --exclude 'private-*' disk capstan:/disk
+    quietly '0 1 0' capstan:/disk disk
+fi
+capstan=$admin
+chmod 700 disk/lost+found
