@@ -89,6 +89,10 @@ for from in archive s3://bucket/archive; do
     cap tier release /back
     reads /back/t/run/latest 'tree/a b/é+1'
     cap rm -r /back
+    imports '2 0 0' --exclude v1/ --include '{big,small}' $from /some
+    has /some/t run
+    has /some/t/run 'big small'
+    cap rm -r /some
 done
 
 # --- later runs, a killed one, and damage -----------------------------------------------
@@ -119,6 +123,8 @@ holds /killed/r/new 3
 flip later/*/.capstan-archive/"$(manifests later | head -n 1)" 30
 refuses 1 'is damaged' import later /damaged
 holds /damaged/r/gone 1
+refuses 1 'is damaged' import --delete later /killed
+holds /killed/r/gone 1
 [ "$(cap find /damaged -name 'shard.*' | wc -l)" = 1 ] || fail "an object has no name"
 rm later/*/r/last.*
 refuses 1 'is gone, so there is no r/last' import later /lost
