@@ -82,7 +82,7 @@ struct repo_ops {
     /** Drop the file that is being written, if any. Keeps `error`. */
     void (*abort)(struct repo *repo);
     /** Make a directory ("": the top and its parents), or replace a link.
-     *  NULL if flat. */
+     *  A directory's size is the number of names that will come. NULL if flat. */
     int (*make)(struct repo *repo, const struct repo_entry *entry);
     /** Remove a file or an empty directory; a missing one is no error. */
     int (*remove)(struct repo *repo, const struct repo_entry *entry);

@@ -59,6 +59,11 @@ void capstan_session_close(struct capstan_session **session_p)
     *session_p = NULL;
 }
 
+void capstan_session_set_stop(struct capstan_session *session,
+                              bool (*is_stopped)(void))
+{
+}
+
 const char *capstan_session_error(const struct capstan_session *session)
 {
     return "timed out";
@@ -78,9 +83,10 @@ int capstan_lstat(struct capstan_session *session, const char *path,
                                      : capstan_stat(session, path, stat_out);
 }
 
-int capstan_mkdir(struct capstan_session *session, const char *path,
-                  uint32_t mode)
+int capstan_mkdir_for(struct capstan_session *session, const char *path,
+                      uint32_t mode, uint64_t count, unsigned flags)
 {
+    CU_ASSERT(count == NAMES || count == NAMES - 2);
     has_begun = true;
     return request();
 }

@@ -52,7 +52,7 @@ static int check_file(const struct place_file *file, int rc)
 
 int place_make(const struct place *place)
 {
-    int rc = side_mkdir(&(struct side){place->session}, place->directory, 0777);
+    int rc = side_mkdir(&(struct side){place->session}, place->directory, 0777, 0);
 
     return check(place->session, place->directory, rc == -EEXIST ? 0 : rc);
 }

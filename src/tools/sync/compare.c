@@ -104,7 +104,8 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
         sync_tell(sync, worker->to, item->entry.key,
                   "conflict: %s, and is left alone; with --overwrite the "
                   "source wins%s",
-                  what, item->there != NULL ? ", with --update the newer file" : "");
+                  what,
+                  item->there != NULL ? ", with --update the newer file" : "");
     sync_count(sync, SYNC_CONFLICT, &item->entry);
     return -1;
 }
@@ -114,7 +115,8 @@ static int compare_link(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
     const struct sync_options *options = &sync->options;
-    const struct repo_entry *to = item->there != NULL ? &item->there->entry : NULL;
+    const struct repo_entry *to =
+        item->there != NULL ? &item->there->entry : NULL;
     bool is_newer = to != NULL && to->mtime_ns > item->entry.mtime_ns;
 
     if (to != NULL && to->type == REPO_SYMLINK &&
@@ -125,7 +127,8 @@ static int compare_link(struct worker *worker, struct item *item)
     if (options->is_updating)
         return is_newer ? skip(worker, item, NULL) : copy(item, NULL);
     if (is_newer && options->is_from_cluster)
-        return compare_conflict(worker, item, "is newer than the cluster's link");
+        return compare_conflict(worker, item,
+                                "is newer than the cluster's link");
     return copy(item, to->type != REPO_SYMLINK ? "was no symbolic link"
                       : is_newer               ? "was newer than its source"
                                                : NULL);
@@ -150,14 +153,16 @@ static int ask_times(struct comparison *c)
     return rc == 0 || rc == -ENOENT ? 0 : sync_fail(c->sync, repo);
 }
 
-static bool is_outside(const struct comparison *c, const struct file_version *was)
+static bool is_outside(const struct comparison *c,
+                       const struct file_version *was)
 {
     struct file_version now = file_version_of(&c->outside);
 
     return c->outside.type == REPO_FILE && now.size == was->size &&
-           (was->etag != 0                ? was->etag == now.etag
-            : outside_of(c)->ops->is_flat ? was->mtime_ns == now.mtime_ns
-                                          : file_time_fits(was->mtime_ns, now.mtime_ns));
+           (was->etag != 0 ? was->etag == now.etag
+            : outside_of(c)->ops->is_flat
+                ? was->mtime_ns == now.mtime_ns
+                : file_time_fits(was->mtime_ns, now.mtime_ns));
 }
 
 static bool is_inside_as_recorded(const struct comparison *c)
@@ -203,8 +208,8 @@ static int record_agreement(struct comparison *c, bool is_racy)
         .outside = file_version_of(&c->outside)};
     int rc = c->sync->options.is_dry
                  ? 0
-                 : record_write(c->worker->session, c->inside.ino, c->path, &record,
-                                c->marks.is_crowded);
+                 : record_write(c->worker->session, c->inside.ino, c->path,
+                                &record, c->marks.is_crowded);
 
     return rc == 0 ? leave_unchanged(c->sync, c->item)
                    : pass_fail_inside(c->worker, c->inside.key, rc);
@@ -220,9 +225,11 @@ static enum origin_match match_origin(struct comparison *c,
     enum origin_match match = ORIGIN_OTHER;
     struct capstan_origin here;
 
-    origin_of(outside_of(c), &entry, &here); /* the version is set in any case */
+    origin_of(outside_of(c), &entry,
+              &here); /* the version is set in any case */
     for (const char *slash = c->path;
-         match == ORIGIN_OTHER && (slash = strchr(slash, '/')) != NULL; slash++) {
+         match == ORIGIN_OTHER && (slash = strchr(slash, '/')) != NULL;
+         slash++) {
         snprintf(here.repository, sizeof(here.repository), "%.*s",
                  slash > c->path ? (int)(slash - c->path) : 1, c->path);
         snprintf(here.key, sizeof(here.key), "%s", slash + 1);
@@ -247,7 +254,8 @@ static int settle_conflict(struct comparison *c, const char *what)
     bool is_stale = c->is_export && is_inside_as_recorded(c);
     int rc;
 
-    if (options->is_overwriting || (options->is_updating && c->outside.key != NULL))
+    if (options->is_overwriting ||
+        (options->is_updating && c->outside.key != NULL))
         return copy(c->item, c->outside.key != NULL && !options->is_overwriting
                                  ? "had changed, but was older"
                                  : NULL);
@@ -264,11 +272,13 @@ static int settle_conflict(struct comparison *c, const char *what)
 }
 
 /* Two files that differ.
- * @param is_imported  under this name, from what may be this place by another path. */
+ * @param is_imported  under this name, from what may be this place by another
+ * path. */
 static int choose(struct comparison *c, bool is_imported)
 {
     const struct item_history *history = &c->item->history;
-    bool is_before = is_outside_as_before(c), is_same = is_outside_as_recorded(c);
+    bool is_before = is_outside_as_before(c),
+         is_same = is_outside_as_recorded(c);
 
     if (c->sync->options.is_updating && is_newer_there(c))
         return skip(c->worker, c->item, NULL);

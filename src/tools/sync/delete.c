@@ -45,7 +45,8 @@ static int may_delete(struct sync *sync, const struct item *there)
                : sync->may_delete(sync, there);
 }
 
-/* Mark what an import did not make, and the directories above all that stays. */
+/* Mark what an import did not make, and the directories above all that stays.
+ */
 static int spare(struct pass *pass)
 {
     for (size_t i = pass->there.count; i-- > 0;) {
@@ -162,10 +163,11 @@ static bool find_objection(struct pass *pass, char *why)
     }
     *why = '\0';
     if (owner != NULL) {
-        snprintf(why, REPO_ERROR_MAX, "%.4000s belongs to %s; --exclude spares it",
-                 path, owner);
+        snprintf(why, REPO_ERROR_MAX,
+                 "%.4000s belongs to %s; --exclude spares it", path, owner);
     } else if (all > 0 && options->is_from_cluster &&
-               !pass->sync->to->ops->is_flat && lies_in_cluster(pass->outside)) {
+               !pass->sync->to->ops->is_flat &&
+               lies_in_cluster(pass->outside)) {
         snprintf(why, REPO_ERROR_MAX, "%s lies in the directories of a cluster",
                  options->destination);
     } else if (all > 0 && delete_sides_overlap(pass)) {
@@ -216,7 +218,8 @@ static int remove_item(struct worker *worker, void *job)
     if (is_directory(item) && worker->to->ops->is_flat) {
         tool_path(key, "%s/", item->entry.key);
         if (!sync->options.is_dry &&
-            worker->to->ops->remove(worker->to, &(struct repo_entry){.key = key}) != 0)
+            worker->to->ops->remove(worker->to,
+                                    &(struct repo_entry){.key = key}) != 0)
             return sync_fail(sync, worker->to);
     } else if (sync_remove(sync, worker->session, worker->to, item) != 0) {
         return -1;
@@ -228,13 +231,14 @@ static int remove_item(struct worker *worker, void *job)
 static int refuse(struct pass *pass, const struct item *there, const char *what,
                   const char *remedy)
 {
-    repo_fail(pass->sync->to, -EINVAL, there->entry.key, "%s; %s", what, remedy);
+    repo_fail(pass->sync->to, -EINVAL, there->entry.key, "%s; %s", what,
+              remedy);
     return sync_fail(pass->sync, pass->sync->to);
 }
 
 /* Markers go first, so that half a checkpoint never looks whole. */
-static int remove_due(struct pass *pass, struct item *first, struct item *behind,
-                      bool has_prefixes)
+static int remove_due(struct pass *pass, struct item *first,
+                      struct item *behind, bool has_prefixes)
 {
     bool was_failed = pass->is_failed;
     int rc;
@@ -301,6 +305,7 @@ int delete_rest(struct pass *pass)
 {
     struct item *items = pass->there.items;
 
-    return items != NULL ? remove_due(pass, items, items + pass->there.count, false)
-                         : 0;
+    return items != NULL
+               ? remove_due(pass, items, items + pass->there.count, false)
+               : 0;
 }

@@ -38,7 +38,8 @@ static void take_over(const char *root, const struct export_record *record)
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
         char other[2 * PATH_MAX] = "";
         int fd = is_record(entry->d_name)
-                     ? openat(dirfd(dir), entry->d_name, O_RDWR | O_NOFOLLOW | O_CLOEXEC)
+                     ? openat(dirfd(dir), entry->d_name,
+                              O_RDWR | O_NOFOLLOW | O_CLOEXEC)
                      : -1;
 
         if (fd < 0)

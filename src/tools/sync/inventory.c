@@ -79,6 +79,19 @@ size_t inventory_above(const struct inventory *all, size_t directory)
     return directory < all->count ? all->items[directory].parent : SIZE_MAX;
 }
 
+size_t inventory_count_in(const struct inventory *all, size_t directory)
+{
+    bool is_top = directory == all->count;
+    size_t count = 0;
+
+    for (size_t i = is_top ? 0 : directory + 1;
+         i < all->count &&
+         (is_top || is_below(&all->items[i], &all->items[directory]));
+         i++)
+        count += all->items[i].parent == directory;
+    return count;
+}
+
 static void find_parents(struct inventory *all)
 {
     size_t parent = all->count;

@@ -94,4 +94,7 @@ struct item *inventory_behind(const struct inventory *inventory,
 /** The directory above one, both as item.parent; above the top: SIZE_MAX. */
 size_t inventory_above(const struct inventory *inventory, size_t directory);
 
+/** The number of names in a directory, which is given as item.parent. */
+size_t inventory_count_in(const struct inventory *inventory, size_t directory);
+
 #endif

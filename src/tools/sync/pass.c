@@ -55,7 +55,8 @@ static int worker_create(void *ctx, struct capstan_session *session,
                                   pass_reopen(pass, sync->to, session)};
         if (sync->import == NULL)
             worker->from = pass_reopen(pass, sync->from, session);
-        if ((worker->from != NULL || sync->import != NULL) && worker->to != NULL)
+        if ((worker->from != NULL || sync->import != NULL) &&
+            worker->to != NULL)
             return 0;
     }
     tool_error("sync", "%s", strerror(ENOMEM));
@@ -73,7 +74,8 @@ static void worker_destroy(void *kit)
     free(worker);
 }
 
-static int work(void *ctx, struct capstan_session *session, void *kit, void *job)
+static int work(void *ctx, struct capstan_session *session, void *kit,
+                void *job)
 {
     struct pass *pass = ctx;
 
@@ -94,8 +96,9 @@ void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
 
     if (pass->work != job_fn)
         pass->work = job_fn;
-    if (pass->crew != NULL || crew_start(&pass->trade, (unsigned)sync->options.jobs,
-                                         sync->session, &pass->crew) == 0) {
+    if (pass->crew != NULL ||
+        crew_start(&pass->trade, (unsigned)sync->options.jobs, sync->session,
+                   &pass->crew) == 0) {
         crew_add(pass->crew, job);
         return;
     }
@@ -117,7 +120,8 @@ void pass_outside_path(const struct pass *pass, const char *key, char *path)
 int pass_fail_inside(struct worker *worker, const char *key, int code)
 {
     struct sync *sync = worker->pass->sync;
-    struct repo *inside = sync->options.is_from_cluster ? worker->from : worker->to;
+    struct repo *inside =
+        sync->options.is_from_cluster ? worker->from : worker->to;
 
     repo_fail(inside, code, key, "%s",
               side_cause(&(struct side){worker->session}, code));
@@ -182,9 +186,11 @@ static void visit(struct pass *pass, struct item *item)
         (is_second(pass, item) || !is_of_share(sync, item))) {
         item->state = ITEM_LEFT;
     } else if (!repo_key_is_valid(entry->key)) {
-        refuse(pass, item, "a key with an empty name, . or .. cannot become a file");
+        refuse(pass, item,
+               "a key with an empty name, . or .. cannot become a file");
     } else if (is_second(pass, item)) {
-        refuse(pass, item, "is an object and a prefix; only the prefix is copied");
+        refuse(pass, item,
+               "is an object and a prefix; only the prefix is copied");
     } else if (!is_copied(sync, item)) {
         sync_tell(sync, sync->from, entry->key, "skipped: %s",
                   entry->type == REPO_SPECIAL
@@ -209,14 +215,15 @@ static void visit_all(struct pass *pass)
 {
     struct item *items = pass->source->items;
 
-    for (size_t i = 0; i < pass->source->count && !sync_is_stopped(pass->sync); i++)
+    for (size_t i = 0; i < pass->source->count && !sync_is_stopped(pass->sync);
+         i++)
         if (items[i].entry.type != REPO_DIRECTORY && items[i].state == ITEM_DUE)
             visit(pass, &items[i]);
     pass_wait(pass);
 }
 
-/* An export makes no directory all of whose files it leaves out: its keeper may have
- * withdrawn it. Nor is an empty one, if only some files are wanted. */
+/* An export makes no directory all of whose files it leaves out: its keeper may
+ * have withdrawn it. Nor is an empty one, if only some files are wanted. */
 static void mark_needed(struct pass *pass)
 {
     struct inventory *source = pass->source;
@@ -228,7 +235,8 @@ static void mark_needed(struct pass *pass)
         bool is_empty = i + 1 == source->count || item[1].parent != i;
 
         if (item->entry.type != REPO_DIRECTORY)
-            item->is_needed = item->state == ITEM_DUE || item->state == ITEM_COPY ||
+            item->is_needed = item->state == ITEM_DUE ||
+                              item->state == ITEM_COPY ||
                               item->state == ITEM_DONE ||
                               !pass->sync->options.is_from_cluster;
         else if (is_empty)
@@ -240,11 +248,16 @@ static void mark_needed(struct pass *pass)
 
 static int make_directory(struct pass *pass, struct item *item)
 {
+    struct repo_entry entry = item->entry;
     struct sync *sync = pass->sync;
 
-    if (item->there == NULL && !sync->to->ops->is_flat && !sync->options.is_dry &&
-        sync->to->ops->make(sync->to, &item->entry) != 0)
-        return sync_fail(sync, sync->to);
+    if (item->there == NULL && !sync->to->ops->is_flat &&
+        !sync->options.is_dry) {
+        entry.size = inventory_count_in(pass->source,
+                                        (size_t)(item - pass->source->items));
+        if (sync->to->ops->make(sync->to, &entry) != 0)
+            return sync_fail(sync, sync->to);
+    }
     item->state = ITEM_DONE;
     return 0;
 }
@@ -260,7 +273,8 @@ static int prepare(struct pass *pass, struct item *item)
         return -1;
     if (pass->sync->import != NULL && item->entry.type == REPO_SYMLINK &&
         item->there != NULL && item->there->entry.type == REPO_FILE)
-        return delete_allows(pass, inventory_find(&pass->there, item->entry.key),
+        return delete_allows(pass,
+                             inventory_find(&pass->there, item->entry.key),
                              "is a symbolic link in the repository");
     return is_directory ? make_directory(pass, item) : 0;
 }
@@ -303,7 +317,8 @@ static int import_item(struct worker *worker, void *item)
 
 static void copy_all(struct pass *pass)
 {
-    for (size_t i = 0; pass->sync->import != NULL && i < pass->source->count; i++) {
+    for (size_t i = 0; pass->sync->import != NULL && i < pass->source->count;
+         i++) {
         struct item *item = &pass->source->items[i];
 
         if (item->state == ITEM_COPY && item->entry.type == REPO_FILE) {
@@ -348,9 +363,10 @@ static int list_destination(struct pass *pass)
         return 0;
     /* A host that does not see the directory must not make one of its own. */
     if (rc == -ENOENT && sync->options.shares == 0) {
-        if (!sync->from->ops->is_flat && sync->only == NULL && !sync->is_missing &&
-            sync->from->ops->stat(sync->from, &top) != 0)
+        if (!sync->from->ops->is_flat && sync->only == NULL &&
+            !sync->is_missing && sync->from->ops->stat(sync->from, &top) != 0)
             return sync_fail(sync, sync->from);
+        top.size = inventory_count_in(pass->source, pass->source->count);
         rc = to->ops->make(to, &top);
     }
     return rc == 0 ? 0 : sync_fail(sync, to);
@@ -359,7 +375,8 @@ static int list_destination(struct pass *pass)
 static void name_outside(struct pass *pass)
 {
     const struct sync *sync = pass->sync;
-    const struct repo *repo = sync->options.is_from_cluster ? sync->to : sync->from;
+    const struct repo *repo =
+        sync->options.is_from_cluster ? sync->to : sync->from;
 
     if (repo->ops->is_flat || realpath(repo->top, pass->outside) == NULL)
         tool_path(pass->outside, "%s", repo->top);
@@ -377,7 +394,8 @@ static void run(struct pass *pass, enum sync_extent extent)
         match(pass, &pass->source->items[i]);
     pass->is_failed |= delete_check(pass) != 0;
     if (extent == SYNC_CHECK && delete_sides_overlap(pass)) {
-        tool_error("--watch", "one side lies inside the other, through a mount");
+        tool_error("--watch",
+                   "one side lies inside the other, through a mount");
         pass->is_failed = true;
     }
     if (extent == SYNC_CHECK)
@@ -398,16 +416,17 @@ static void run(struct pass *pass, enum sync_extent extent)
         pass->is_failed |= delete_rest(pass) != 0;
 }
 
-int sync_pass(struct sync *sync, struct inventory *source, enum sync_extent extent)
+int sync_pass(struct sync *sync, struct inventory *source,
+              enum sync_extent extent)
 {
-    struct pass pass = {
-        .sync = sync,
-        .source = source,
-        .is_deleting = sync->options.is_deleting && sync->unread == 0 &&
-                       sync->options.shares == 0,
-        .self = {&pass, sync->session, sync->from, sync->to},
-        .trade = {&sync->options.place, &pass, worker_create, worker_destroy, work,
-                  drop}};
+    struct pass pass = {.sync = sync,
+                        .source = source,
+                        .is_deleting = sync->options.is_deleting &&
+                                       sync->unread == 0 &&
+                                       sync->options.shares == 0,
+                        .self = {&pass, sync->session, sync->from, sync->to},
+                        .trade = {&sync->options.place, &pass, worker_create,
+                                  worker_destroy, work, drop}};
 
     sync->failures_in_a_row = 0;
     sync->failed_before = sync->counts.failed;
@@ -453,9 +472,11 @@ static void try_single_file(struct sync *sync)
     sync->parent =
         from->ops->is_flat
             ? origin_open(parent, &sync->how, NULL)
-            : directory_open(sync->options.is_from_cluster ? sync->session : NULL,
+            : directory_open(sync->options.is_from_cluster ? sync->session
+                                                           : NULL,
                              name > from->top ? parent : ".", from->is_stopped);
-    if (sync->parent != NULL && sync->parent->ops->stat(sync->parent, &entry) == 0) {
+    if (sync->parent != NULL &&
+        sync->parent->ops->stat(sync->parent, &entry) == 0) {
         sync->only = name;
         sync->from = sync->parent;
     }

@@ -64,7 +64,8 @@ bool compare_looks_same(const struct pass *pass, const struct item *item);
 pass_job_fn compare_item;
 
 /** Say and count a conflict. @return -1. */
-int compare_conflict(struct worker *worker, struct item *item, const char *what);
+int compare_conflict(struct worker *worker, struct item *item,
+                     const char *what);
 
 /** For --watch: set `hold` and ITEM_WAITING, between comparing and publishing.
  *  @return 0 or -1. */

@@ -42,7 +42,8 @@ static const char *write_class(FILE *regex, const char *at)
         if (strncmp(end, "[:", 2) == 0 && strstr(end, ":]") != NULL)
             end = strstr(end, ":]") + 1;
     }
-    fprintf(regex, "[%s%.*s]", is_negated ? "^" : "", (int)(end - first), first);
+    fprintf(regex, "[%s%.*s]", is_negated ? "^" : "", (int)(end - first),
+            first);
     return end;
 }
 
@@ -87,10 +88,12 @@ static int compile(struct pattern *pattern)
 
     if (regex == NULL)
         return -ENOMEM;
-    rc = *pattern->text != '\0' && translate(regex, pattern->text) ? 0 : -EINVAL;
+    rc =
+        *pattern->text != '\0' && translate(regex, pattern->text) ? 0 : -EINVAL;
     if (fclose(regex) != 0)
         rc = -ENOMEM;
-    if (rc == 0 && regcomp(&pattern->regex, text, REG_EXTENDED | REG_NOSUB) != 0)
+    if (rc == 0 &&
+        regcomp(&pattern->regex, text, REG_EXTENDED | REG_NOSUB) != 0)
         rc = -EINVAL;
     free(text);
     return rc;
@@ -99,14 +102,15 @@ static int compile(struct pattern *pattern)
 int patterns_take(struct option_each *each, const char *name, const char *text)
 {
     struct patterns *patterns = (struct patterns *)each;
-    struct pattern *pattern = malloc(sizeof(*pattern)), **end = &patterns->first;
+    struct pattern *pattern = malloc(sizeof(*pattern)),
+                   **end = &patterns->first;
     int rc = -ENOMEM;
 
     if (pattern != NULL) {
-        *pattern = (struct pattern){.text = text,
-                                    .is_include = strcmp(name, "include") == 0,
-                                    .is_everything =
-                                        text[strspn(text, "*")] == '\0'};
+        *pattern =
+            (struct pattern){.text = text,
+                             .is_include = strcmp(name, "include") == 0,
+                             .is_everything = text[strspn(text, "*")] == '\0'};
         rc = compile(pattern);
     }
     if (rc != 0) {
@@ -144,7 +148,8 @@ bool patterns_exclude(const struct patterns *patterns, const char *key,
     if (patterns->first == NULL)
         return false;
     snprintf(path, sizeof(path), "%s%s", key, is_directory ? "/" : "");
-    for (const struct pattern *at = patterns->first; at != NULL; at = at->next) {
+    for (const struct pattern *at = patterns->first; at != NULL;
+         at = at->next) {
         if (at->is_everything && !at->is_include)
             is_default_out |= !patterns->has_include;
         else if (at->is_include && is_directory)

@@ -4,8 +4,8 @@
  * declares a checkpoint complete, so copies begin in the order of their times.
  *
  *   - A marker is the youngest file of its directory, or has a well-known name.
- *     It waits for all older files at and below that directory, and one of those
- *     names is not published if any of them has failed.
+ *     It waits for all older files at and below that directory, and one of
+ * those names is not published if any of them has failed.
  *   - With --watch, every file waits for all older ones.
  *   - An export that rewrites files under an old marker first stages them, then
  *     removes the marker, and then publishes them. So old and new files never
@@ -22,10 +22,11 @@
 #include "tools/sync/pass.h"
 
 #define NONE SIZE_MAX
-#define STAGED_MAX 4096             /* files that wait for a marker's removal */
-#define STAGED_UPLOADS_MAX 256      /* of them in parts, each with a connection */
+#define STAGED_MAX 4096        /* files that wait for a marker's removal */
+#define STAGED_UPLOADS_MAX 256 /* of them in parts, each with a connection */
 #define STAGED_BYTES_MAX (256 << 20) /* their last chunks, for S3 */
-#define PATIENCE 5 /* --watch: failures after which a file holds only markers */
+#define PATIENCE 5 /* --watch: failures after which a file holds only markers  \
+                    */
 
 struct step {
     struct queue *queue;
@@ -65,21 +66,29 @@ static bool has_name(const char *key, const char *const *patterns)
     return *patterns != NULL;
 }
 
-/* Of PyTorch, DeepSpeed, Megatron, Hugging Face, TensorFlow, Orbax and Spark. */
+/* Of PyTorch, DeepSpeed, Megatron, Hugging Face, TensorFlow, Orbax and Spark.
+ */
 bool publish_is_marker(const char *key)
 {
-    static const char *const names[] = {
-        ".metadata",  "latest",  "latest_checkpointed_iteration.txt",
-        "*.index.json", "trainer_state.json", "checkpoint",
-        "_CHECKPOINT_METADATA", "commit_success.txt", "_SUCCESS", NULL};
+    static const char *const names[] = {".metadata",
+                                        "latest",
+                                        "latest_checkpointed_iteration.txt",
+                                        "*.index.json",
+                                        "trainer_state.json",
+                                        "checkpoint",
+                                        "_CHECKPOINT_METADATA",
+                                        "commit_success.txt",
+                                        "_SUCCESS",
+                                        NULL};
 
     return has_name(key, names);
 }
 
 bool publish_is_log(const char *key)
 {
-    static const char *const names[] = {"*.log", "*.out", "*.err", "log", "log.txt",
-                                        "events.out.tfevents.*", NULL};
+    static const char *const names[] = {
+        "*.log", "*.out", "*.err", "log", "log.txt", "events.out.tfevents.*",
+        NULL};
 
     return has_name(key, names);
 }
@@ -99,7 +108,8 @@ static struct folder *folder_of(const struct step *step)
     return &step->queue->folders[step->item->parent];
 }
 
-static struct folder *above(const struct queue *queue, const struct folder *folder)
+static struct folder *above(const struct queue *queue,
+                            const struct folder *folder)
 {
     size_t index =
         inventory_above(queue->pass->source, (size_t)(folder - queue->folders));
@@ -112,7 +122,8 @@ static int by_age(const void *a_p, const void *b_p)
 {
     const struct step *a = a_p, *b = b_p;
     int64_t a_ns = a->item->entry.mtime_ns, b_ns = b->item->entry.mtime_ns;
-    size_t a_len = strlen(a->item->entry.key), b_len = strlen(b->item->entry.key);
+    size_t a_len = strlen(a->item->entry.key),
+           b_len = strlen(b->item->entry.key);
 
     if (a_ns != b_ns)
         return a_ns < b_ns ? -1 : 1;
@@ -137,8 +148,8 @@ static void collect(struct queue *queue)
     const struct inventory *source = queue->pass->source;
 
     for (size_t i = 0; i <= source->count; i++)
-        queue->folders[i] =
-            (struct folder){.first_failure = NONE, .first_failed_rewrite = NONE};
+        queue->folders[i] = (struct folder){.first_failure = NONE,
+                                            .first_failed_rewrite = NONE};
     for (size_t i = 0; i < source->count; i++) {
         struct item *item = &source->items[i];
 
@@ -163,10 +174,10 @@ static void plan(struct step *step)
     struct folder *folder = folder_of(step);
     size_t index = index_of(step);
 
-    step->must_withdraw =
-        options->is_from_cluster && !options->is_dry && is_rewrite &&
-        folder->rewrites > 0 &&
-        (step->is_named || (options->is_watching && folder->last_rewrite == index));
+    step->must_withdraw = options->is_from_cluster && !options->is_dry &&
+                          is_rewrite && folder->rewrites > 0 &&
+                          (step->is_named || (options->is_watching &&
+                                              folder->last_rewrite == index));
     step->is_marker =
         step->is_named || step->must_withdraw || folder->youngest == index;
     if (step->is_marker) {
@@ -195,7 +206,8 @@ static void end(struct step *step)
     size_t index = index_of(step);
 
     pthread_mutex_lock(&queue->lock);
-    for (struct folder *at = folder_of(step); at != NULL; at = above(queue, at)) {
+    for (struct folder *at = folder_of(step); at != NULL;
+         at = above(queue, at)) {
         for (struct step *marker = at->markers; marker > step;
              marker = marker->next_marker)
             marker->awaited--;
@@ -236,8 +248,9 @@ static bool may_go(struct step *step, bool is_waiting)
     bool is_free;
 
     pthread_mutex_lock(&queue->lock);
-    while ((is_free = !is_held(step)) && is_waiting &&
-           (queue->is_strict ? queue->ended < index_of(step) : step->awaited > 0))
+    while (
+        (is_free = !is_held(step)) && is_waiting &&
+        (queue->is_strict ? queue->ended < index_of(step) : step->awaited > 0))
         pthread_cond_wait(&queue->has_ended, &queue->lock);
     pthread_mutex_unlock(&queue->lock);
     if (is_free)
@@ -260,7 +273,8 @@ static void judge_failure(struct worker *worker, struct item *item, int code)
 
     if (code == -ESTALE &&
         (publish_is_log(now.key) ||
-         (worker->pass->sync->options.is_watching && !publish_is_rewrite(item) &&
+         (worker->pass->sync->options.is_watching &&
+          !publish_is_rewrite(item) &&
           worker->from->ops->stat(worker->from, &now) == -ENOENT)))
         item->hold = HOLD_NOTHING;
     else if (code != -EACCES && item->history.failures < PATIENCE)
@@ -317,7 +331,8 @@ static int copy_job(struct worker *worker, void *job)
     struct transfer own = {.item = step->item};
     struct transfer *transfer = step->transfer != NULL ? step->transfer : &own;
 
-    if (step->transfer != NULL ? worker != NULL : stage(worker, step, transfer)) {
+    if (step->transfer != NULL ? worker != NULL
+                               : stage(worker, step, transfer)) {
         if (!may_go(step, true))
             return finish(worker, step, transfer);
         if (step->item->history.failures < PATIENCE)
@@ -384,7 +399,8 @@ static void withdraw_markers(struct queue *queue)
 /* Renames are quick, and no signal is to come between them. */
 static void commit_staged(struct queue *queue, size_t first, size_t behind)
 {
-    for (size_t i = first; i < behind && !queue->pass->sync->to->ops->is_flat; i++) {
+    for (size_t i = first; i < behind && !queue->pass->sync->to->ops->is_flat;
+         i++) {
         struct step *step = &queue->steps[i];
 
         if (step->transfer == NULL && !step->is_over)
@@ -408,7 +424,8 @@ static void run(struct queue *queue)
         else if (item->entry.type == REPO_FILE)
             progress_more(&queue->pass->sync->progress, item->entry.size);
     }
-    while (first < queue->count && !publish_is_rewrite(queue->steps[first].item))
+    while (first < queue->count &&
+           !publish_is_rewrite(queue->steps[first].item))
         first++;
     behind = staging_end(queue, first);
     if (behind > first) {

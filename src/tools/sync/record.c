@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A record is a line: its flags, then size, time and ETag of its three versions.
- * One that cannot be read counts as none; later releases may add to its end.
+ * A record is a line: its flags, then size, time and ETag of its three
+ * versions. One that cannot be read counts as none; later releases may add to
+ * its end.
  */
 #include "tools/sync/record.h"
 
@@ -73,8 +74,8 @@ static bool decode_version(const char **text_p, struct file_version *version)
 {
     int used = 0;
 
-    if (sscanf(*text_p, " %" SCNu64 " %" SCNd64 " %" SCNx64 "%n", &version->size,
-               &version->mtime_ns, &version->etag, &used) != 3)
+    if (sscanf(*text_p, " %" SCNu64 " %" SCNd64 " %" SCNx64 "%n",
+               &version->size, &version->mtime_ns, &version->etag, &used) != 3)
         return false;
     *text_p += used;
     return true;
@@ -123,14 +124,16 @@ static bool is_no_failure(int rc)
 int record_read(struct capstan_session *session, uint64_t ino, const char *path,
                 struct record *record, struct record_marks *marks)
 {
-    char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX + 1], own[NAME_SIZE];
+    char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX + 1],
+        own[NAME_SIZE];
     const char *found = NULL;
     size_t total = 0, others = 0, len;
     int rc = capstan_xattr_list(session, ino, names, sizeof(names), &total);
 
     *marks = (struct record_marks){.has_record = false};
     name_record(path, own);
-    for (const char *name = names; name < names + total; name += strlen(name) + 1) {
+    for (const char *name = names; name < names + total;
+         name += strlen(name) + 1) {
         marks->is_open |= strcmp(name, OWN_XATTR_WRITING) == 0;
         if (strcmp(name, own) == 0)
             found = own;
@@ -140,11 +143,12 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
             others += is_record(name);
     }
     marks->is_crowded = others >= RECORDS_MAX;
-    if (found != NULL && (rc = capstan_xattr_get(session, ino, found, value,
-                                                 sizeof(value) - 1, &len)) == 0) {
+    if (found != NULL &&
+        (rc = capstan_xattr_get(session, ino, found, value, sizeof(value) - 1,
+                                &len)) == 0) {
         value[len] = '\0';
-        marks->has_record =
-            found == own ? decode(value, record) : decode_import(value, path, record);
+        marks->has_record = found == own ? decode(value, record)
+                                         : decode_import(value, path, record);
     }
     return is_no_failure(rc) ? 0 : rc;
 }
@@ -157,13 +161,15 @@ static void make_room(struct capstan_session *session, uint64_t ino,
     size_t total = 0, others = 0;
 
     capstan_xattr_list(session, ino, names, sizeof(names), &total);
-    for (const char *name = names; name < names + total; name += strlen(name) + 1)
-        if (is_record(name) && strcmp(name, own) != 0 && ++others >= RECORDS_MAX)
+    for (const char *name = names; name < names + total;
+         name += strlen(name) + 1)
+        if (is_record(name) && strcmp(name, own) != 0 &&
+            ++others >= RECORDS_MAX)
             capstan_xattr_remove(session, ino, name);
 }
 
-int record_write(struct capstan_session *session, uint64_t ino, const char *path,
-                 const struct record *record, bool is_crowded)
+int record_write(struct capstan_session *session, uint64_t ino,
+                 const char *path, const struct record *record, bool is_crowded)
 {
     const struct file_version *versions[] = {&record->inside, &record->outside,
                                              &record->replaced};

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The third state of a sync: what a file in the cluster and one outside were when
- * one was last copied to the other. It is an extended attribute of the cluster's
- * file, one for each path outside, and at most eight. Commands that replace a
- * file hand them on. A file that may not be written gets none.
+ * The third state of a sync: what a file in the cluster and one outside were
+ * when one was last copied to the other. It is an extended attribute of the
+ * cluster's file, one for each path outside, and at most eight. Commands that
+ * replace a file hand them on. A file that may not be written gets none.
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  as the session.
@@ -43,8 +43,9 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
                 struct record *record_out, struct record_marks *marks_out);
 
 /** @return 0, also where the file cannot have one. */
-int record_write(struct capstan_session *session, uint64_t ino, const char *path,
-                 const struct record *record, bool is_crowded);
+int record_write(struct capstan_session *session, uint64_t ino,
+                 const char *path, const struct record *record,
+                 bool is_crowded);
 
 struct file_version file_version_of(const struct repo_entry *entry);
 

@@ -64,7 +64,8 @@ static bool concerns_all(const struct sync *sync, const struct repo *repo)
 {
     return repo->code != -ESTALE && repo->code != -EINVAL &&
            repo->code != -ENOMEDIUM && repo->code != -ENAMETOOLONG &&
-           (repo->code != -EACCES || (repo->ops->is_flat && sync->to->ops->is_flat));
+           (repo->code != -EACCES ||
+            (repo->ops->is_flat && sync->to->ops->is_flat));
 }
 
 int sync_fail(struct sync *sync, const struct repo *repo)

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which of the files that have rested --watch exports now. Nobody tells it where a
- * checkpoint begins and ends, so it keeps the destination's old files while there
- * is a sign that the program is still at work. A rewritten file waits
+ * Which of the files that have rested --watch exports now. Nobody tells it
+ * where a checkpoint begins and ends, so it keeps the destination's old files
+ * while there is a sign that the program is still at work. A rewritten file
+ * waits
  *
  *   - while it, or one beside it, is open after it was emptied;
  *   - while a marker above it has left the source, but not the destination;
  *   - while another file is being rewritten;
- *   - for a minute, while a new file grows beside it, or while a marker above it
- *     is older than it and has not been written anew.
+ *   - for a minute, while a new file grows beside it, or while a marker above
+ * it is older than it and has not been written anew.
  *
- * The first two hold in the last pass too, which then fails. A file that is being
- * written also holds back all that is younger. Logs, and small files that change
- * all the time, hold back nothing.
+ * The first two hold in the last pass too, which then fails. A file that is
+ * being written also holds back all that is younger. Logs, and small files that
+ * change all the time, hold back nothing.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -40,8 +41,8 @@ struct survey {
 static bool is_chatter(const struct item *item)
 {
     return publish_is_log(item->entry.key) ||
-           (item->history.streak >= CHATTER_LOOKS && !item->history.is_growing &&
-            !publish_is_marker(item->entry.key));
+           (item->history.streak >= CHATTER_LOOKS &&
+            !item->history.is_growing && !publish_is_marker(item->entry.key));
 }
 
 static void survey_item(struct survey *survey, struct item *item)
@@ -78,12 +79,15 @@ static void survey_lost(struct survey *survey, const char *key)
     tool_path(path, "%.*s", length > 0 ? (int)length - 1 : 0, key);
     directory = inventory_find_kind(source, path, true);
     if (length == 0 || directory != NULL)
-        survey->signs[length == 0 ? source->count : (size_t)(directory - source->items)]
+        survey
+            ->signs[length == 0 ? source->count
+                                : (size_t)(directory - source->items)]
             .has_lost_marker = true;
 }
 
 /* @return why a rewritten file has to wait even in the last pass, or NULL. */
-static const char *find_obstacle(const struct survey *survey, const struct item *item)
+static const char *find_obstacle(const struct survey *survey,
+                                 const struct item *item)
 {
     if (item->is_open)
         return "a program has emptied it and has not closed it";
@@ -92,15 +96,17 @@ static const char *find_obstacle(const struct survey *survey, const struct item 
     for (size_t at = item->parent; at != SIZE_MAX;
          at = inventory_above(survey->pass->source, at))
         if (survey->signs[at].has_lost_marker)
-            return "the marker of its checkpoint was removed and has not come back";
+            return "the marker of its checkpoint was removed and has not come "
+                   "back";
     return NULL;
 }
 
 /* The old file was complete before the marker, and the new one is not. */
 static bool awaits_marker(const struct survey *survey, const struct item *item)
 {
-    int64_t old_ns = item->history.has_exported ? item->history.exported.mtime_ns
-                                                : item->there->entry.mtime_ns;
+    int64_t old_ns = item->history.has_exported
+                         ? item->history.exported.mtime_ns
+                         : item->there->entry.mtime_ns;
 
     for (size_t at = item->parent; at != SIZE_MAX;
          at = inventory_above(survey->pass->source, at)) {
@@ -113,7 +119,8 @@ static bool awaits_marker(const struct survey *survey, const struct item *item)
     return false;
 }
 
-static enum item_hold find_hold(const struct survey *survey, const struct item *item)
+static enum item_hold find_hold(const struct survey *survey,
+                                const struct item *item)
 {
     bool is_patient = item->history.rests < WATCH_PATIENCE_LOOKS;
 
@@ -143,7 +150,8 @@ static void settle(const struct survey *survey, struct item *item)
                   "not exported over the old one: %s", why);
         sync_count(sync, SYNC_FAILED, &item->entry);
     } else if (why != NULL && item->history.rests == WATCH_PATIENCE_LOOKS) {
-        sync_tell(sync, sync->from, item->entry.key, "not exported yet: %s", why);
+        sync_tell(sync, sync->from, item->entry.key, "not exported yet: %s",
+                  why);
     }
 }
 
@@ -152,7 +160,8 @@ int settle_all(struct pass *pass)
     const struct watch *watch = pass->sync->watch;
     const struct inventory *source = pass->source;
     struct survey survey = {
-        .pass = pass, .signs = mem_calloc(source->count + 1, sizeof(struct signs))};
+        .pass = pass,
+        .signs = mem_calloc(source->count + 1, sizeof(struct signs))};
 
     if (survey.signs == NULL) {
         tool_error("--watch", "%s", strerror(ENOMEM));

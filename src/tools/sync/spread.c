@@ -78,7 +78,8 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
         write_variables(script);
     fprintf(script, "umask %03o\n", (unsigned)umask_read());
     hosts_write_program(script, "sync");
-    fprintf(script, " --share %u/%u --jobs %" PRIu64, share, shares, options->jobs);
+    fprintf(script, " --share %u/%u --jobs %" PRIu64, share, shares,
+            options->jobs);
     write_options(script, options);
     if (options->place.timeout_sec != 0)
         fprintf(script, " --timeout %" PRIu64, options->place.timeout_sec);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One file's way. Each chunk is read, found to be of the listed version, and only
- * then written, so a copy never mixes two. All is done ahead but the step that
- * shows the copy: the rename, or on S3 the last chunk. That step fails if the
- * destination is no longer what it was found to be.
+ * One file's way. Each chunk is read, found to be of the listed version, and
+ * only then written, so a copy never mixes two. All is done ahead but the step
+ * that shows the copy: the rename, or on S3 the last chunk. That step fails if
+ * the destination is no longer what it was found to be.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,7 +16,8 @@
 #include "tools/sync/pass.h"
 #include "tools/trees/directory.h"
 
-#define TICK_NS 20000000 /* file systems with fractions take them from a tick */
+#define TICK_NS 20000000 /* file systems with fractions take them from a tick  \
+                          */
 
 struct staging {
     struct worker *worker;
@@ -45,7 +46,8 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     if (to->ops->commit == NULL && offset + length == transfer->entry.size) {
         transfer->tail = bytes;
         transfer->tail_length = length;
-    } else if (to->ops->write(to, &transfer->entry, offset, bytes, length) != 0) {
+    } else if (to->ops->write(to, &transfer->entry, offset, bytes, length) !=
+               0) {
         return 1;
     }
     progress_add(&sync->progress, length);
@@ -84,7 +86,8 @@ static int record_ahead(struct worker *worker, struct transfer *transfer)
     if (!record->is_export)
         ino = directory_written_ino(worker->to);
     if (!record->is_export && there != NULL && there->entry.type == REPO_FILE &&
-        (rc = capstan_inherit_xattrs(worker->session, there->entry.ino, ino)) != 0)
+        (rc = capstan_inherit_xattrs(worker->session, there->entry.ino, ino)) !=
+            0)
         return pass_fail_inside(worker, there->entry.key, rc);
     return write_record(worker, transfer, ino);
 }
@@ -197,14 +200,15 @@ int transfer_withdraw(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
     struct repo *to = worker->to;
-    int rc = sync->options.is_overwriting ? 0 : check_there(to, &item->there->entry);
+    int rc =
+        sync->options.is_overwriting ? 0 : check_there(to, &item->there->entry);
 
     if (rc == -EEXIST) {
         compare_conflict(worker, item, "has changed meanwhile");
         return -1;
     }
-    if (rc == 0 && (rc = sync_origin_hold(sync, worker->session, to,
-                                          item->there)) == 0) {
+    if (rc == 0 &&
+        (rc = sync_origin_hold(sync, worker->session, to, item->there)) == 0) {
         tell_loss(sync, item);
         item->loss = NULL;
         rc = to->ops->remove(to, &item->there->entry);
@@ -283,7 +287,8 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
         sync_origin_drop(worker->session, there);
         if (rc != 0)
             return fail_there(worker, transfer, to, rc);
-        if (transfer->entry.type == REPO_FILE && conclude(worker, transfer, to) != 0)
+        if (transfer->entry.type == REPO_FILE &&
+            conclude(worker, transfer, to) != 0)
             return -1;
     }
     sync_count(sync, SYNC_COPIED, &transfer->item->entry);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan sync --watch. The source is listed every two seconds. A file has rested
- * when two listings in a row agree on it; so no clocks are compared. settle.c says
- * which of those are exported. The destination is listed only when there is
- * something to do.
+ * capstan sync --watch. The source is listed every two seconds. A file has
+ * rested when two listings in a row agree on it; so no clocks are compared.
+ * settle.c says which of those are exported. The destination is listed only
+ * when there is something to do.
  */
 #include "tools/sync/watch.h"
 
@@ -19,7 +19,7 @@
 
 #define QUIET_MS 2000
 #define TICK_MS 50
-#define RETRY_LOOKS 5         /* after a failure */
+#define RETRY_LOOKS 5 /* after a failure */
 #define LOST_MAX 1024
 #define FAST_GROWTH (1 << 20) /* bytes a look */
 
@@ -84,7 +84,8 @@ static void carry_over(const struct sync *sync, const struct item *old,
     if (item->entry.type == REPO_DIRECTORY)
         return;
     item->state = ITEM_WAITING;
-    history->changes = old != NULL && !is_over(old) ? one_more(history->changes) : 1;
+    history->changes =
+        old != NULL && !is_over(old) ? one_more(history->changes) : 1;
     history->streak = one_more(history->streak);
     history->rests = history->failures = 0;
     history->is_growing =
@@ -116,7 +117,8 @@ static int note_losses(struct watch *watch, const struct inventory *now)
     for (size_t i = 0; i < watch->known.count; i++) {
         const struct repo_entry *old = &watch->known.items[i].entry;
 
-        if (inventory_find(now, old->key) != NULL || repo_is_temporary(old->key))
+        if (inventory_find(now, old->key) != NULL ||
+            repo_is_temporary(old->key))
             continue;
         watch->has_lost = true;
         if (old->type == REPO_DIRECTORY || !publish_is_marker(old->key))
@@ -162,7 +164,8 @@ static void look(struct sync *sync, struct watch *watch)
         const struct item *item = &watch->known.items[i];
 
         /* What has failed, and what that holds back, waits for the retry. */
-        is_due |= item->state == ITEM_DUE && item->entry.type != REPO_DIRECTORY &&
+        is_due |= item->state == ITEM_DUE &&
+                  item->entry.type != REPO_DIRECTORY &&
                   (is_retry || item->history.rests <= 1);
         watch->is_behind |= item->state == ITEM_DUE;
     }
@@ -170,7 +173,8 @@ static void look(struct sync *sync, struct watch *watch)
     watch->is_unreachable = rc != 0;
     if (rc == 0 && (is_due || (watch->is_behind && is_retry))) {
         rc = sync_pass(sync, &watch->known, SYNC_ALL);
-        watch->is_behind = rc != 0 || (sync->is_behind && sync->options.is_deleting);
+        watch->is_behind =
+            rc != 0 || (sync->is_behind && sync->options.is_deleting);
     }
     if (rc != 0)
         watch->looks_since_failure = 0;
@@ -191,7 +195,8 @@ static int last_pass(struct sync *sync, struct watch *watch)
         watch->known.items[i].history.failures = 0;
     }
     sync->counts.failed += sync->unread;
-    return sync_pass(sync, &watch->known, SYNC_ALL) == 0 && sync->counts.failed == 0
+    return sync_pass(sync, &watch->known, SYNC_ALL) == 0 &&
+                   sync->counts.failed == 0
                ? 0
                : -1;
 }

@@ -172,7 +172,8 @@ static int open_source(struct ring *ring)
     return check(ring, &ring->from, rc);
 }
 
-static int open_destination(struct ring *ring, const struct capstan_stat *source)
+static int open_destination(struct ring *ring,
+                            const struct capstan_stat *source)
 {
     const struct side side = side_of(ring, &ring->to);
     const uint32_t mode = source->mode & 0777;
@@ -185,7 +186,8 @@ static int open_destination(struct ring *ring, const struct capstan_stat *source
     return check(ring, &ring->to,
                  is_stream(&ring->to)
                      ? file_adopt(STDOUT_FILENO, &ring->out.file)
-                     : output_overwrite(&ring->out, &side, ring->to.path, &layout,
+                     : output_overwrite(&ring->out, &side, ring->to.path,
+                                        &layout,
                                         has_size ? source->size : UINT64_MAX));
 }
 

@@ -30,8 +30,8 @@ static int check(struct directory *dir, int rc, const char *key)
                                side_cause(&dir->side, rc));
 }
 
-static struct repo_entry entry_of(const char *key, const struct capstan_stat *st,
-                                  bool is_followed)
+static struct repo_entry
+entry_of(const char *key, const struct capstan_stat *st, bool is_followed)
 {
     return (struct repo_entry){
         .key = key,
@@ -206,11 +206,11 @@ static int directory_commit(struct repo *repo, const struct repo_entry *entry)
     struct directory *dir = (struct directory *)repo;
     bool is_exclusive = entry->if_match != NULL && *entry->if_match == '\0';
 
-    return check(dir,
-                 output_publish(&dir->writing,
-                                OUTPUT_DURABLE |
-                                    (is_exclusive ? OUTPUT_EXCLUSIVE : 0)),
-                 entry->key);
+    return check(
+        dir,
+        output_publish(&dir->writing,
+                       OUTPUT_DURABLE | (is_exclusive ? OUTPUT_EXCLUSIVE : 0)),
+        entry->key);
 }
 
 static int directory_write(struct repo *repo, const struct repo_entry *entry,
@@ -235,22 +235,25 @@ static void directory_abort(struct repo *repo)
     output_discard(&((struct directory *)repo)->writing);
 }
 
-static int make_directory(struct directory *dir, const char *path, uint32_t mode)
+static int make_directory(struct directory *dir, const char *path,
+                          const struct repo_entry *entry)
 {
-    int rc = side_mkdir(&dir->side, path, mode);
+    int rc = side_mkdir(&dir->side, path, entry->mode | 0700, entry->size);
 
     return rc == 0 ? file_sync_name(&dir->side, path) : rc == -EEXIST ? 0 : rc;
 }
 
 /* @param path  ends in a slash. */
-static int make_top(struct directory *dir, char *path, uint32_t mode)
+static int make_top(struct directory *dir, char *path,
+                    const struct repo_entry *top)
 {
+    const struct repo_entry above = {.mode = 0777};
     int rc = 0;
 
     for (char *end = path; rc == 0 && (end = strchr(end + 1, '/')) != NULL;
          *end = '/') {
         *end = '\0';
-        rc = make_directory(dir, path, end[1] == '\0' ? mode : 0777);
+        rc = make_directory(dir, path, end[1] == '\0' ? top : &above);
     }
     return rc;
 }
@@ -258,16 +261,15 @@ static int make_top(struct directory *dir, char *path, uint32_t mode)
 static int directory_make(struct repo *repo, const struct repo_entry *entry)
 {
     struct directory *dir = (struct directory *)repo;
-    uint32_t mode = entry->mode | 0700;
     char path[PATH_MAX];
     int rc = repo_path(repo, entry->key, path);
 
     if (rc != 0)
         return rc;
     if (*entry->key == '\0')
-        return check(dir, make_top(dir, path, mode), "");
+        return check(dir, make_top(dir, path, entry), "");
     if (entry->type != REPO_SYMLINK)
-        return check(dir, make_directory(dir, path, mode), entry->key);
+        return check(dir, make_directory(dir, path, entry), entry->key);
     rc = output_symlink(&dir->writing, &dir->side, path, entry->text);
     if (rc == 0)
         rc = output_set_time(&dir->writing, entry->mtime_ns);

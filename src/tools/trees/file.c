@@ -49,10 +49,10 @@ int file_open(const struct side *side, const char *path, const char *beneath,
 {
     *file = (struct side_file){.side = *side, .fd = -1};
     if (side->session != NULL)
-        return capstan_file_open(side->session, path,
-                                 CAPSTAN_OPEN_READ |
-                                     (beneath != NULL ? CAPSTAN_OPEN_NOFOLLOW : 0),
-                                 NULL, &file->remote);
+        return capstan_file_open(
+            side->session, path,
+            CAPSTAN_OPEN_READ | (beneath != NULL ? CAPSTAN_OPEN_NOFOLLOW : 0),
+            NULL, &file->remote);
     file->fd = beneath != NULL ? open_beneath(path, beneath)
                                : open(path, O_RDONLY | O_CLOEXEC);
     return file->fd >= 0 ? 0 : -errno;
@@ -157,7 +157,8 @@ int file_start(struct side_file *file, struct file_io *io, bool is_write)
 int file_wait(struct file_io *io)
 {
     uint64_t bytes = io->length;
-    int rc = io->request != NULL ? capstan_request_wait(&io->request, &bytes) : 0;
+    int rc =
+        io->request != NULL ? capstan_request_wait(&io->request, &bytes) : 0;
 
     io->length = (size_t)bytes;
     return rc;
@@ -201,16 +202,17 @@ int output_create(struct output *out, const struct side *side, const char *path,
                                    CAPSTAN_OPEN_EXCL,
                                layout, &out->file.remote);
     } else {
-        out->file.fd = open(out->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-                            layout->mode & 0777);
+        out->file.fd =
+            open(out->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                 layout->mode & 0777);
         rc = out->file.fd >= 0 ? 0 : -errno;
     }
     out->is_made = rc == 0;
     return rc;
 }
 
-int output_symlink(struct output *out, const struct side *side, const char *path,
-                   const char *text)
+int output_symlink(struct output *out, const struct side *side,
+                   const char *path, const char *text)
 {
     int rc = begin(out, side, path);
 
@@ -229,8 +231,8 @@ int output_set_time(struct output *out, int64_t mtime_ns)
 
     if (out->file.remote != NULL)
         return capstan_inode_setattr(out->file.side.session,
-                                     capstan_file_ino(out->file.remote), &change,
-                                     NULL);
+                                     capstan_file_ino(out->file.remote),
+                                     &change, NULL);
     if (out->file.fd >= 0)
         return futimens(out->file.fd, times) == 0 ? 0 : -errno;
     /* A symbolic link; not every file system can set its time. */
@@ -257,7 +259,8 @@ int file_sync_name(const struct side *side, const char *path)
 
     if (side->session != NULL)
         return 0;
-    snprintf(parent, sizeof(parent), "%.*s.", (int)(basename(path) - path), path);
+    snprintf(parent, sizeof(parent), "%.*s.", (int)(basename(path) - path),
+             path);
     fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return errno == EACCES ? 0 : -errno;
@@ -303,7 +306,8 @@ int output_publish(struct output *out, unsigned flags)
     if (rc != 0)
         return rc;
     out->is_made = false;
-    return flags & OUTPUT_DURABLE ? file_sync_name(&out->file.side, out->path) : 0;
+    return flags & OUTPUT_DURABLE ? file_sync_name(&out->file.side, out->path)
+                                  : 0;
 }
 
 void output_discard(struct output *out)

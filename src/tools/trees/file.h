@@ -80,8 +80,9 @@ int output_create(struct output *out, const struct side *side, const char *path,
 
 /**
  * Begin a file as cp(1) does: a symbolic link is followed, and a file that is
- * there hands on its mode, owner, layout and extended attributes. Where a rename
- * cannot replace it, this is said on stderr, and it is overwritten in place.
+ * there hands on its mode, owner, layout and extended attributes. Where a
+ * rename cannot replace it, this is said on stderr, and it is overwritten in
+ * place.
  *
  * @param size  of the new file; UINT64_MAX: not known.
  */
@@ -107,8 +108,8 @@ int output_publish(struct output *out, unsigned flags);
 void output_discard(struct output *out);
 
 /** Make a symbolic link, to be published like a file. */
-int output_symlink(struct output *out, const struct side *side, const char *path,
-                   const char *text);
+int output_symlink(struct output *out, const struct side *side,
+                   const char *path, const char *text);
 
 /** Bring a new name to the device, where its directory can be synced. */
 int file_sync_name(const struct side *side, const char *path);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * output_overwrite(): a file that is there gets a successor, which looks like it
- * and takes its name at the end. A free name is written at once: nothing can be
- * lost there, and it saves the rename.
+ * output_overwrite(): a file that is there gets a successor, which looks like
+ * it and takes its name at the end. A free name is written at once: nothing can
+ * be lost there, and it saves the rename.
  *
  * A successor will not do for a file with several names, for one whose owner
  * cannot be kept, in a directory that may not be written, and without room for
@@ -49,16 +49,16 @@ static int open_in_place(struct output *out, const struct side *side,
     *out->temporary = '\0';
     tool_path(out->path, "%s", path);
     if (side->session != NULL) {
-        rc = capstan_file_open(side->session, path,
-                               CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
-                                   (is_new ? CAPSTAN_OPEN_EXCL
-                                           : CAPSTAN_OPEN_TRUNCATE |
-                                                 CAPSTAN_OPEN_ANNOUNCE),
-                               layout, &out->file.remote);
+        rc = capstan_file_open(
+            side->session, path,
+            CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
+                (is_new ? CAPSTAN_OPEN_EXCL
+                        : CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE),
+            layout, &out->file.remote);
     } else {
-        out->file.fd =
-            open(path, O_WRONLY | O_CREAT | O_CLOEXEC | (is_new ? O_EXCL : O_TRUNC),
-                 layout->mode & 0777);
+        out->file.fd = open(
+            path, O_WRONLY | O_CREAT | O_CLOEXEC | (is_new ? O_EXCL : O_TRUNC),
+            layout->mode & 0777);
         rc = out->file.fd >= 0 ? 0 : -errno;
     }
     out->is_made = rc == 0 && is_new;
@@ -114,8 +114,8 @@ static int check_writable(struct old_file *old)
     if (st->nlink == 1 && st->uid == geteuid() && (st->mode & 0200) != 0)
         return 0;
     if (old->side->session != NULL) {
-        rc = capstan_file_open(old->side->session, old->path, CAPSTAN_OPEN_WRITE,
-                               NULL, &file);
+        rc = capstan_file_open(old->side->session, old->path,
+                               CAPSTAN_OPEN_WRITE, NULL, &file);
         if (rc == 0)
             capstan_file_close(&file);
     } else {
@@ -147,7 +147,8 @@ static uint64_t own_bytes(struct capstan_session *session, uint32_t table)
 /* Servers let such a user empty a file, and then refuse the new bytes. */
 static bool is_over_quota(struct capstan_session *session)
 {
-    uint64_t limit = session != NULL ? own_bytes(session, CAPSTAN_TABLE_LIMITS) : 0;
+    uint64_t limit =
+        session != NULL ? own_bytes(session, CAPSTAN_TABLE_LIMITS) : 0;
 
     return limit > 0 && own_bytes(session, CAPSTAN_TABLE_USAGE) >= limit;
 }
@@ -192,7 +193,8 @@ static const char *obstacle(const struct old_file *old, uint64_t size)
         return "has other names";
     if (is_mount_point(old))
         return "is a mount point";
-    return fits_only_alone(old, size) ? "leaves no room for a second file" : NULL;
+    return fits_only_alone(old, size) ? "leaves no room for a second file"
+                                      : NULL;
 }
 
 struct sweep {
@@ -203,10 +205,9 @@ struct sweep {
 
 static int sweep_name(void *ctx, const struct capstan_dirent *found)
 {
-    const struct repo_entry entry = {.key = found->name,
-                                     .mtime_ns = found->has_size
-                                                     ? found->stat.mtime_ns
-                                                     : INT64_MAX};
+    const struct repo_entry entry = {
+        .key = found->name,
+        .mtime_ns = found->has_size ? found->stat.mtime_ns : INT64_MAX};
     struct sweep *sweep = ctx;
     char path[PATH_MAX];
 
@@ -273,8 +274,8 @@ static int inherit_there(const struct old_file *old, uint64_t ino)
 
     if (rc == 0)
         rc = capstan_inode_stat(session, ino, &st);
-    if (rc != 0 ||
-        (st.uid == change.uid && st.gid == change.gid && st.mode == change.mode))
+    if (rc != 0 || (st.uid == change.uid && st.gid == change.gid &&
+                    st.mode == change.mode))
         return rc;
     rc = capstan_inode_setattr(session, ino, &change, NULL);
     change.valid = CAPSTAN_SET_MODE;
@@ -321,7 +322,8 @@ static int replace(struct output *out, const struct old_file *old,
     if (is_over_quota(old->side->session))
         return -EDQUOT;
     tool_error(old->path,
-               "%s, so it is overwritten in place; a failure now loses it", why);
+               "%s, so it is overwritten in place; a failure now loses it",
+               why);
     return open_in_place(out, old->side, old->path, layout, false);
 }
 

@@ -155,10 +155,11 @@ int side_list(const struct side *side, const char *path,
     return rc;
 }
 
-int side_mkdir(const struct side *side, const char *path, uint32_t mode)
+int side_mkdir(const struct side *side, const char *path, uint32_t mode,
+               uint64_t names)
 {
     if (side->session != NULL)
-        return capstan_mkdir(side->session, path, mode);
+        return capstan_mkdir_for(side->session, path, mode, names, 0);
     return result(mkdir(path, mode));
 }
 

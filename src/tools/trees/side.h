@@ -41,7 +41,9 @@ int side_each(const struct side *side, const char *path, side_each_fn *each,
 int side_list(const struct side *side, const char *path,
               struct listing *listing_out);
 
-int side_mkdir(const struct side *side, const char *path, uint32_t mode);
+/** @param names  that it is going to get, as far as is known. */
+int side_mkdir(const struct side *side, const char *path, uint32_t mode,
+               uint64_t names);
 int side_readlink(const struct side *side, const char *path, char *text,
                   size_t room);
 int side_symlink(const struct side *side, const char *text, const char *path);

@@ -188,12 +188,12 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
     return rc;
 }
 
-static int make(struct tree *tree, const char *to,
-                const struct capstan_stat *stat_buf)
+static int make(struct tree *tree, const struct walk_entry *entry, const char *to)
 {
+    const struct capstan_stat *stat_buf = entry->stat;
     uint32_t mode = stat_buf->mode & 01777;
     bool is_kept = tree->wish->is_kept;
-    int rc = side_mkdir(&tree->to, to, is_kept ? 0700 : mode | 0700);
+    int rc = side_mkdir(&tree->to, to, is_kept ? 0700 : mode | 0700, entry->count);
     bool is_new = rc == 0, is_first = is_within(tree) && tree->made == 0;
     bool is_limited = is_new && !is_kept && (mode & 0700) != 0700;
     struct capstan_stat made = {.type = CAPSTAN_DIRECTORY};
@@ -249,7 +249,7 @@ static int copy_entry(struct tree *tree, struct walk_entry entry)
     to = entry.depth > 0 ? listing_join(tree->to_top, key_of(tree, &entry))
                          : strdup(tree->to_top);
     rc = to == NULL                              ? -1
-         : entry.stat->type == CAPSTAN_DIRECTORY ? make(tree, to, entry.stat)
+         : entry.stat->type == CAPSTAN_DIRECTORY ? make(tree, &entry, to)
                                                  : add_file(tree, &entry, to);
     free(to);
     tree->is_failed |= rc != 0;

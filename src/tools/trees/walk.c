@@ -58,8 +58,8 @@ static int complete(const struct level *level, const char *path,
     }
     if (is_link && (rc == -ENOENT || rc == -ENOTDIR))
         return -ENOLINK;
-    if (rc == 0 && walk->is_following && found->stat.type == CAPSTAN_DIRECTORY &&
-        is_above(level, &found->stat))
+    if (rc == 0 && walk->is_following &&
+        found->stat.type == CAPSTAN_DIRECTORY && is_above(level, &found->stat))
         return -ELOOP;
     return rc;
 }
@@ -85,7 +85,8 @@ static int visit_path(struct level *level, const char *path,
         return 0;
     if (listing_add(&level->below, &found) != 0)
         return fail(walk, path, -ENOMEM);
-    level->below.entries[level->below.count - 1].is_followed = entry.is_followed;
+    level->below.entries[level->below.count - 1].is_followed =
+        entry.is_followed;
     return 0;
 }
 
@@ -128,8 +129,9 @@ static bool read_directory(struct level *level)
     if (is_read && walk->is_sorted)
         note_reading(level, side_list(&side, level->entry.path, &listing));
     level->entry.count = listing.count;
-    is_entered = !is_stopped(walk) && (walk->enter == NULL ||
-                                       walk->enter(walk->ctx, &level->entry) == 0);
+    is_entered =
+        !is_stopped(walk) &&
+        (walk->enter == NULL || walk->enter(walk->ctx, &level->entry) == 0);
     if (is_entered && walk->is_sorted)
         visit_sorted(level, &listing);
     else if (is_entered && is_read)
@@ -178,7 +180,8 @@ int walk_from(const struct walk *walk, const char *top,
     if (name == NULL)
         return -1;
     entry.name = *name != '\0' ? name : "/";
-    if (walk->found(walk->ctx, &entry) == 0 && stat_buf->type == CAPSTAN_DIRECTORY)
+    if (walk->found(walk->ctx, &entry) == 0 &&
+        stat_buf->type == CAPSTAN_DIRECTORY)
         rc = enter(walk, NULL, &entry);
     free(name);
     return rc;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A walk over a tree of the cluster or of this machine: every entry once, among
- * the others of its directory; and, if wanted, a directory before and after what
- * is in it. Unless they are sorted, entries are passed on as they are read, so a
- * directory of millions costs no memory for its files.
+ * the others of its directory; and, if wanted, a directory before and after
+ * what is in it. Unless they are sorted, entries are passed on as they are
+ * read, so a directory of millions costs no memory for its files.
  *
  * Units    bytes.
  * Threads  one.
@@ -41,8 +41,8 @@ struct walk {
     walk_fn *enter; /* a directory, now; may be NULL */
     walk_fn *leave; /* may be NULL */
     /** Instead of saying that a path cannot be read; may be NULL.
-     *  @param code  -ELOOP also for a link to a directory above it; -ENOLINK for
-     *               one that leads nowhere. */
+     *  @param code  -ELOOP also for a link to a directory above it; -ENOLINK
+     * for one that leads nowhere. */
     void (*failed)(void *ctx, const char *path, int code);
     /** Ends the walk, as a signal does; may be NULL. */
     bool (*is_stopped)(void *ctx);
