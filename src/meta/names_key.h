@@ -31,6 +31,7 @@ enum names_kind {
     NAMES_SETTLED = 'k',
     NAMES_REPLY = 'r',
     NAMES_SHARED = 'c',
+    NAMES_LEASES = 'l', /* names_upkeep.h */
     NAMES_MEMBERS = 't',
     NAMES_OVER_QUOTA = 'q', /* these two: names_upkeep.h */
     NAMES_UPKEEP = 'w',

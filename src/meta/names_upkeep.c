@@ -12,6 +12,17 @@ static bool note_first(void *ctx, const void *key, size_t key_len,
     return false;
 }
 
+static int load_leases(struct names *names, bool *has_leases_out)
+{
+    struct names_key key = names_key_kind(NAMES_LEASES);
+    unsigned char value[1];
+    size_t len;
+    int rc = names_get(names, &key, value, sizeof(value), &len);
+
+    *has_leases_out = rc == 0;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
 {
     struct names_key key = names_key_kind(NAMES_OVER_QUOTA);
@@ -22,6 +33,8 @@ int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
     rc = names_get(names, &key, upkeep->users, upkeep->room, &upkeep->len);
     if (rc == 0 || rc == -ENOENT)
         rc = names_upkeep_each(names, 0, note_first, &upkeep->has_begun);
+    if (rc == 0)
+        rc = load_leases(names, &upkeep->has_leases);
     kv_rollback(names->kv);
     return rc;
 }
@@ -36,6 +49,11 @@ static int replace(struct names *names, struct names_key key, const void *value,
 int names_over_quota_put(struct names *names, const void *users, size_t len)
 {
     return replace(names, names_key_kind(NAMES_OVER_QUOTA), users, len);
+}
+
+int names_leases_put(struct names *names, bool has_leases)
+{
+    return replace(names, names_key_kind(NAMES_LEASES), "\1", has_leases);
 }
 
 int names_upkeep_put(struct names *names, uint64_t number, const void *value,

@@ -15,15 +15,19 @@ struct names_upkeep {
     size_t room;
     size_t len;
     bool has_begun; /* record 0 is there */
+    bool has_leases; /* mounts may hold some, which the last server gave them */
 };
 
-/** Set users, len and has_begun, in a transaction of its own. */
+/** Set all but `room`, in a transaction of its own. */
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
 
 /** Replace the list of users over quota, or a record; len 0 removes it. */
 int names_over_quota_put(struct names *names, const void *users, size_t len);
 int names_upkeep_put(struct names *names, uint64_t number, const void *value,
                      size_t len);
+
+/** Set or clear the mark that has_leases tells of. */
+int names_leases_put(struct names *names, bool has_leases);
 
 /** Visit the records from a number on; names_key_number_at(key, 1) tells it. */
 int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,

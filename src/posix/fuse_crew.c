@@ -38,6 +38,7 @@
 #include <time.h>
 
 #include <capstan/file.h>
+#include <capstan/mount.h>
 
 #define IDLE_MAX 2u    /* that wait for a request; others rest */
 #define SPIN_NS 50000u /* for a request, before one of them sleeps */
@@ -249,6 +250,8 @@ static int open_session(struct member *member)
     if (rc != 0) {
         free(face->buffer);
         face->buffer = NULL;
+    } else {
+        capstan_session_set_mount(face->session);
     }
     return rc;
 }

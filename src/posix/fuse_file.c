@@ -9,6 +9,7 @@
  * Possible failure modes are the library's; a read beyond the end is short.
  */
 #include "posix/fuse_cold.h"
+#include "posix/fuse_lock.h"
 #include "posix/fuse_open.h"
 
 #include "base/log.h"
@@ -27,6 +28,13 @@
 static struct open_file *opened(const struct fuse_file_info *info)
 {
     return (struct open_file *)(uintptr_t)info->fh;
+}
+
+static int usable_file(struct open_file *open_file, struct capstan_file **file_out)
+{
+    int rc = fs_locks_check(open_file);
+
+    return rc != 0 ? rc : opens_file(open_file, file_out);
 }
 
 static unsigned access_of(int flags)
@@ -57,8 +65,9 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     info->direct_io = !fs->has_pages;
     info->keep_cache = 0;
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
-    /* closing then has nothing to bring to the device */
-    info->noflush = fs->is_lazy || !(open_file->flags & CAPSTAN_OPEN_WRITE);
+    /* closing then has no locks to end, and nothing to bring to the device */
+    info->noflush = fs->has_no_locks &&
+                    (fs->is_lazy || !(open_file->flags & CAPSTAN_OPEN_WRITE));
 #endif
     return 0;
 }
@@ -189,7 +198,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
     struct crew_member *self = crew_self();
     struct capstan_file *file;
     size_t done = 0;
-    int rc = opens_file(opened(info), &file);
+    int rc = usable_file(opened(info), &file);
 
     if (size > CREW_IO_MAX)
         size = CREW_IO_MAX;
@@ -232,7 +241,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     struct open_file *open_file = opened(info);
     struct capstan_file *file;
     size_t done = size;
-    int rc = opens_file(open_file, &file);
+    int rc = usable_file(open_file, &file);
 
     atomic_fetch_add(&fs_of(req)->changes, 1);
     if (rc == 0) {
@@ -258,7 +267,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     struct open_file *open_file = opened(info);
     struct capstan_file *file;
     int rc = (mode & ~FALLOC_FL_KEEP_SIZE) != 0 ? -EOPNOTSUPP
-                                                : opens_file(open_file, &file);
+                                                : usable_file(open_file, &file);
 
     atomic_fetch_add(&fs_of(req)->changes, 1);
     if (rc == 0) {
@@ -277,7 +286,7 @@ int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
 {
     struct capstan_session *session = fs_enter_checked(req);
     struct capstan_file *file;
-    int rc = opens_file(opened(info), &file);
+    int rc = usable_file(opened(info), &file);
 
     if (rc == 0)
         rc = capstan_file_truncate(file, size);
@@ -289,7 +298,7 @@ int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
 static int sync_file(fuse_req_t req, struct open_file *open_file)
 {
     struct capstan_file *file;
-    int rc = opens_file(open_file, &file);
+    int rc = usable_file(open_file, &file);
 
     crew_busy();
     /* what is written from here on is not in it */
@@ -314,12 +323,13 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 
     bool is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
 
-    fs_reply(req, is_due ? sync_file(req, open_file) : 0);
+    fs_locks_close(req, info, is_due ? sync_file(req, open_file) : 0);
 }
 
 static void op_release(fuse_req_t req, fuse_ino_t ino,
                        struct fuse_file_info *info)
 {
+    fs_locks_release(fs_of(req), opened(info));
     if (opened(info)->is_announced) {
         crew_busy();
         fs_enter_writer(req);

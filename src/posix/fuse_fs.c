@@ -90,6 +90,12 @@ struct capstan_session *fs_enter_change(fuse_req_t req)
     return fs_enter(req);
 }
 
+void fs_after_lock(struct fuse_fs *fs, uint64_t ino)
+{
+    if (fs->has_pages || fs->cache_sec > 0)
+        fuse_lowlevel_notify_inval_inode(fs->fuse, ino, 0, 0);
+}
+
 void fs_reply(fuse_req_t req, int rc)
 {
     fuse_reply_err(req, rc == 0 ? 0 : capstan_errno(rc));
@@ -145,4 +151,5 @@ void fs_ops(struct fuse_lowlevel_ops *ops_out)
     fs_xattr_ops(ops_out);
     fs_file_ops(ops_out);
     fs_dir_ops(ops_out);
+    fs_lock_ops(ops_out);
 }

@@ -31,7 +31,10 @@
 #include "posix/fuse_known.h"
 #include "posix/fuse_recent.h"
 
+#define FS_LOCK_SLOTS 1024u
+
 struct cold;
+struct leases;
 struct opens;
 
 struct fuse_fs {
@@ -41,6 +44,10 @@ struct fuse_fs {
     bool has_pages;      /* reads and writes go through the page cache */
     bool is_mmap_direct; /* the kernel can map files that are read past it */
     bool is_started;     /* INIT was answered */
+    struct fuse_session *fuse;
+    struct leases *leases;
+    /* Open files that have asked for locks, by a hash of their inode. */
+    atomic_uint lock_users[FS_LOCK_SLOTS];
     struct opens *opens;
     struct cold *cold;
     struct recent recent;
@@ -76,6 +83,9 @@ struct capstan_session *fs_enter_change(fuse_req_t req);
 /** A directory, or who may search it, was changed: before the answer. */
 void fs_directory_changed(fuse_req_t req);
 
+/** A lock was granted: drop what the kernel has cached of the file. */
+void fs_after_lock(struct fuse_fs *fs, uint64_t ino);
+
 /** The mode of something new: the kernel has applied the program's umask. */
 static inline uint32_t fs_mode(mode_t mode)
 {
@@ -104,11 +114,9 @@ void fs_attr_ops(struct fuse_lowlevel_ops *ops);
 void fs_xattr_ops(struct fuse_lowlevel_ops *ops);
 void fs_file_ops(struct fuse_lowlevel_ops *ops);
 void fs_dir_ops(struct fuse_lowlevel_ops *ops);
+void fs_lock_ops(struct fuse_lowlevel_ops *ops);
 
-void fs_no_lock_ops(
-    struct fuse_lowlevel_ops *ops); /* if there are to be none */
-
-/** The whole table, but that last part. */
+/** The whole table. */
 void fs_ops(struct fuse_lowlevel_ops *ops_out);
 
 #endif

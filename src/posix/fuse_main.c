@@ -15,6 +15,7 @@
  */
 #include "posix/fuse_channel.h"
 #include "posix/fuse_cold.h"
+#include "posix/fuse_leases.h"
 #include "posix/fuse_open.h"
 #include "posix/fuse_point.h"
 
@@ -142,8 +143,6 @@ static struct fuse_session *new_session(const struct wish *wish,
     char *fsname = NULL, *options = NULL, *escaped = NULL;
 
     fs_ops(&ops);
-    if (fs->has_no_locks)
-        fs_no_lock_ops(&ops);
     ops.init = on_init;
     if (asprintf(&fsname, "fsname=" MOUNTINFO_SOURCE "%s", wish->cluster) < 0 ||
         fuse_opt_add_opt_escaped(&escaped, fsname) != 0 ||
@@ -185,7 +184,8 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
         goto end_mount;
     }
     fs->cold = cold_create(&options);
-    if (fs->cold == NULL) {
+    fs->fuse = fuse;
+    if (fs->cold == NULL || leases_start(fs, &options) != 0) {
         fail("mount", strerror(ENOMEM));
         goto end_mount;
     }
@@ -197,6 +197,7 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
     crew_wait(&crew);
     rc = EXIT_SUCCESS;
 end_mount:
+    leases_stop(fs);
     cold_destroy(&fs->cold);
     fuse_session_unmount(fuse);
 end_session:

@@ -9,6 +9,7 @@
  */
 #include "posix/fuse_open.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 
 #include <errno.h>
@@ -31,6 +32,7 @@ struct seen {
 
 struct open_node {
     uint64_t ino; /* key */
+    uint64_t opened_ns;
     struct seen seen;
     struct open_file *files;
     UT_hash_handle hh;
@@ -111,6 +113,7 @@ static struct open_node *need_node(struct opens *opens, uint64_t ino)
     if (node == NULL)
         return NULL;
     node->ino = ino;
+    node->opened_ns = clock_now(clock_real());
     if (seen_slot(opens, ino)->ino == ino)
         node->seen = *seen_slot(opens, ino);
     HASH_ADD(hh, opens->nodes, ino, sizeof(node->ino), node);
@@ -192,6 +195,22 @@ int opens_file(struct open_file *file, struct capstan_file **file_out)
     }
     *file_out = *slot;
     return rc;
+}
+
+uint64_t *opens_list(struct opens *opens, uint64_t before_ns, size_t *count_out)
+{
+    const struct open_node *node;
+    uint64_t *inos;
+
+    *count_out = 0;
+    pthread_mutex_lock(&opens->lock);
+    inos = mem_calloc(HASH_COUNT(opens->nodes) + 1, sizeof(*inos));
+    for (node = opens->nodes; /* the oldest first */
+         inos != NULL && node != NULL && node->opened_ns <= before_ns;
+         node = node->hh.next)
+        inos[(*count_out)++] = node->ino;
+    pthread_mutex_unlock(&opens->lock);
+    return inos;
 }
 
 static void see(struct seen *seen, uint64_t ino, uint64_t dir, const char *name)

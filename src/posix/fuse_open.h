@@ -30,6 +30,7 @@ struct open_file {
     unsigned flags; /* READ, WRITE of enum capstan_open_flags */
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
     bool is_announced; /* its opening has set OWN_XATTR_WRITING */
+    _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
     atomic_bool is_dirty;  /* written, and not brought to the device since */
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */
@@ -57,6 +58,10 @@ void opens_end(struct opens *opens, struct open_file *file);
 
 /** The file in the calling thread's session. @return 0 or -ENOMEM. */
 int opens_file(struct open_file *file, struct capstan_file **file_out);
+
+/** The inodes that have been open since before a time of clock_real().
+ *  @return their numbers, to be freed; none without memory. */
+uint64_t *opens_list(struct opens *opens, uint64_t before_ns, size_t *count_out);
 
 /** An inode was seen under this name. */
 void opens_named(struct opens *opens, uint64_t ino, uint64_t dir,

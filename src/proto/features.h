@@ -16,7 +16,8 @@
 /* X(number, name): numbers are 1 to 63, and are never used again. */
 #define PROTO_FEATURES(X)                                                      \
     X(1, release) /* answers RELEASE */                                        \
-    X(2, level_1) /* knows the formats of that level: wide directories */    \
+    X(2, level_1) /* knows the formats of that level: wide directories */      \
+    X(3, mounts)  /* answers FILE_LOCKS and KEEP_OPEN */                       \
     X(8, goodbye) /* knows GOODBYE, in both directions */
 
 enum proto_feature {
@@ -27,6 +28,9 @@ enum proto_feature {
 
 #define PROTO_FEATURE_BIT(number, name) | 1ull << (number)
 #define PROTO_FEATURES_ALL (0 PROTO_FEATURES(PROTO_FEATURE_BIT))
+
+/* Bit 0 is no feature: the caller is a mount, which tells of open files. */
+#define PROTO_IS_MOUNT 1ull
 
 /* Among the flags of a message: only servers with this feature know it. A call
  * to another server ends with -ENOTSUP. */

@@ -87,6 +87,8 @@
     X(110, release, PROTO_FREE | PROTO_NEEDS(release))                         \
     X(111, raise_level, PROTO_NEEDS(level_1))                                  \
     X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))                      \
+    X(113, file_locks, PROTO_NEEDS(mounts))                                    \
+    X(114, keep_open, PROTO_NEEDS(mounts))                                     \
     X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))
 
 /* Requests. */
@@ -420,6 +422,14 @@
     U64(repository) U64(ahead_bytes)                                           \
     U64(id) /* of the caller: a repeat gets the same file */
 #define PROTO_REQ_tier_summary(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+/* Of mounts, at the home. All locks that the caller is to hold on a file, in
+ * place of those that it holds: proto/file_locks.h. */
+#define PROTO_REQ_file_locks(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(ino) U8(how) /* enum proto_locks_how */                                \
+    BYTES(locks, (PROTO_LOCKS_MAX * PROTO_LOCK_SIZE))
+/* Files that programs have open, u64 each: those without a name stay. */
+#define PROTO_REQ_keep_open(U8, U16, U32, U64, INODE, BYTES)                   \
+    BYTES(inos, PROTO_KEEP_OPEN_MAX * 8)
 /* Upgrades. */
 #define PROTO_REQ_release(U8, U16, U32, U64, INODE, BYTES) U8(wants_clients)
 #define PROTO_REQ_raise_level(U8, U16, U32, U64, INODE, BYTES) U8(level)
@@ -604,6 +614,10 @@
     U8(is_cut) /* there are more clients */                                    \
     BYTES(clients, PROTO_INLINE_MAX) /* oldest release first: u32 release, u32 \
                                         sessions, u8 length, host */
+#define PROTO_REP_file_locks(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(outcome) /* enum proto_locks_outcome */                                 \
+    BYTES(conflict, PROTO_LOCK_SIZE)
+#define PROTO_REP_keep_open(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_raise_level(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_mkdir_wide(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
 #endif

@@ -46,6 +46,9 @@
 #define PROTO_XATTR_MAX 4096u
 #define PROTO_XATTRS_MAX 8192u
 #define PROTO_HOLDS_MAX 512u
+#define PROTO_KEEP_OPEN_MAX 4096u
+#define PROTO_LOCKS_MAX 2048u /* of one mount on one file */
+#define PROTO_LOCK_SIZE 17u
 #define PROTO_SCRUB_BAD_MAX 4096u
 #define PROTO_SCRUB_BUDGET_MAX (64ull << 20)
 #define PROTO_COPIES_MAX 32u      /* bytes: a number for each copy */

@@ -222,6 +222,7 @@ struct rpc {
     struct rpc_request *requests_free;
     struct rpc_message **reserved; /* request i's small message */
     unsigned active;
+    bool is_mount;
     bool is_draining;
     bool is_redirecting;
     bool is_doubted;              /* a caller claims to know of a later term */

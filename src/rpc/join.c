@@ -168,6 +168,11 @@ static int get_credential(struct rpc *rpc, const struct auth_bond *bond,
     return rpc->mute_rc;
 }
 
+void rpc_be_mount(struct rpc *rpc)
+{
+    rpc->is_mount = true;
+}
+
 int join_prove(const struct rpc_link *link, uint8_t *room,
                struct proto_bytes *more_out, char text[AUTH_TEXT_MAX])
 {
@@ -188,7 +193,8 @@ int join_prove(const struct rpc_link *link, uint8_t *room,
         more_put(&out, MORE_CREDENTIAL, bytes, len);
     }
     number_put(&out, MORE_TERM, link->term);
-    number_put(&out, MORE_FEATURES, PROTO_FEATURES_ALL);
+    number_put(&out, MORE_FEATURES,
+               PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0));
     program_put(rpc, &out);
     *more_out = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     return 0;

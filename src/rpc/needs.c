@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "rpc/needs.h"
 
+#include "proto/file_locks.h"
 #include "proto/wire.h"
 
 #define CHANGES_NAMES (PASS_WRITE | PASS_EXEC)
@@ -81,6 +82,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_record_get: /* op_records.c hides other users' records */
     case PROTO_OP_gather: /* op_gather.c admits each file as a READ of it */
     case PROTO_OP_tier_summary:
+    case PROTO_OP_keep_open: /* it gives nothing away, and only delays freeing */
     case PROTO_OP_tier_set: /* these five concern the caller's own files alone */
     case PROTO_OP_tier_list:
     case PROTO_OP_fetch_wait:
@@ -188,6 +190,12 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         break;
     case PROTO_OP_renew:
         add(list, req->renew.ino, 0)->any = MOVES_DATA;
+        break;
+    case PROTO_OP_file_locks: /* the last release may follow the close */
+        if (req->file_locks.how == PROTO_LOCKS_KEEP &&
+            req->file_locks.locks.len == 0)
+            return NEEDS_NOTHING;
+        add(list, req->file_locks.ino, 0)->any = MOVES_DATA;
         break;
     case PROTO_OP_hold:
         return add_hold(list, &req->hold);

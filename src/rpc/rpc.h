@@ -239,6 +239,9 @@ void rpc_call_counts(const struct rpc *rpc, uint64_t *sent_out,
 void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
                const char *text);
 
+/** Tell servers from the next JOIN on that this caller is a mount. */
+void rpc_be_mount(struct rpc *rpc);
+
 /** Does some server take us for one that may act for others? */
 bool rpc_is_trusted(const struct rpc *rpc);
 

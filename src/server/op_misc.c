@@ -58,6 +58,8 @@ static op_fn *const handlers[] = {
     [PROTO_OP_rename] = op_rename,
     [PROTO_OP_link] = op_link,
     [PROTO_OP_dir_state] = op_dir_state,
+    [PROTO_OP_file_locks] = op_file_locks,
+    [PROTO_OP_keep_open] = op_keep_open,
     [PROTO_OP_hold] = op_hold,
     [PROTO_OP_check] = op_check,
     [PROTO_OP_repair] = op_repair,
@@ -99,6 +101,8 @@ void op_dispatch(void *ctx, struct rpc_request *request)
                  ? access_admit(target->access, request, text)
                  : 0;
 
+    if (request->features & PROTO_IS_MOUNT)
+        mounts_see(&target->mounts);
     if (rc == 0)
         rc = level_admit(request, text);
     if (rc == 0 && target->quota.len > 0)

@@ -25,6 +25,7 @@
 #include "server/data/locks.h"
 #include "server/data/space.h"
 #include "server/metrics/inquiry.h"
+#include "server/mounts/mounts.h"
 #include "server/names/exec.h"
 #include "server/names/reply_cache.h"
 #include "server/target_config.h"
@@ -104,6 +105,7 @@ struct srv_target {
     struct reaper *reaper;
     struct scrub *scrub;
     struct locks *locks;
+    struct mounts mounts;
     struct wants *wants;
     struct unreached unreached;
     struct quota quota;
@@ -137,6 +139,7 @@ op_fn op_check, op_repair;                                   /* op_check.c */
 op_fn op_record_get, op_record_put, op_over_quota;           /* op_records.c */
 op_fn op_usage;                                              /* op_usage.c */
 op_fn op_raise_level;                                        /* op_level.c */
+op_fn op_file_locks, op_keep_open;                           /* mounts.c */
 op_fn op_plan;                                               /* op_plan.c */
 op_fn op_hold;                                               /* op_hold.c */
 op_fn op_readdir;                                            /* op_readdir.c */

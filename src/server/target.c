@@ -188,8 +188,8 @@ static unsigned level_of_new_store(const struct srv_target *target)
 static int open_names(struct srv_target *target,
                       const struct cluster_target *self)
 {
-    struct names_upkeep upkeep = {target->quota.users,
-                                  sizeof(target->quota.users), 0, false};
+    struct names_upkeep upkeep = {.users = target->quota.users,
+                                  .room = sizeof(target->quota.users)};
     struct names_exec_config config = {
         .kv = target->config.names,
         .kv_config = {.disk = target->config.kv_disk,
@@ -228,6 +228,7 @@ static int open_names(struct srv_target *target,
     if (rc != 0)
         return rc;
     target->level = target->exec->standing.level;
+    mounts_init(target, upkeep.has_leases);
     target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
     return 0;
 }
@@ -496,6 +497,7 @@ static void close_parts(struct srv_target *target)
     orphans_destroy(&target->orphans);
     check_page_fini(target);
     locks_destroy(&target->locks);
+    mounts_fini(&target->mounts);
     wants_destroy(&target->wants);
     changes_fini(target);
     listings_fini(target);
@@ -604,6 +606,7 @@ static int poll_timers(struct srv_target *target)
     n += reaper_poll(target->reaper, now);
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
+    n += mounts_poll(&target->mounts, now);
     n += wants_poll(target->wants, now);
     return n;
 }
@@ -675,6 +678,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, locks_next_timer(target->locks));
+    next = least(next, mounts_next_timer(&target->mounts));
     next = least(next, wants_next_timer(target->wants));
     return least(next, changes_next_timer(target));
 }

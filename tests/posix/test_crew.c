@@ -67,6 +67,10 @@ int capstan_session_open(const struct capstan_options *options,
     return 0;
 }
 
+void capstan_session_set_mount(struct capstan_session *session)
+{
+}
+
 void capstan_session_close(struct capstan_session **session_p)
 {
     free(*session_p);

@@ -195,7 +195,7 @@ PYTHON
 rm -r "$two/many" || fail "rm -r"
 [ "$(df --output=fstype "$one" | tail -n 1)" = fuse.capstan ] || fail df
 
-# --- locks: between the programs of one mount, or none -----------------------
+# --- locks: between the programs of all mounts, or none ----------------------
 locked() {
     python3 - "$1" "$2" <<'PYTHON'
 import fcntl, os, sys
@@ -218,7 +218,7 @@ print(first, second)
 PYTHON
 }
 [ "$(locked "$one/lock" "$one/lock")" = "0 busy" ] || fail "locks of one mount"
-[ "$(locked "$one/lock" "$two/lock")" = "0 0" ] || fail "locks of two mounts"
+[ "$(locked "$one/lock" "$two/lock")" = "0 busy" ] || fail "locks of two mounts"
 mount_up "$work/three" --no-locks
 [ "$(locked "$one/lock" "$work/three/lock")" = "0 No locks available" ] ||
     fail "locks that were to be refused"

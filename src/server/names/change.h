@@ -67,6 +67,7 @@ struct change_task {
     bool is_second_walk; /* of an exchange */
     bool is_active;
     bool is_recovered;
+    bool keeps_victim; /* for a grace period: replaced.h */
     bool is_over; /* all was done in one transaction */
     uint16_t unreached; /* a target that it needs and has not reached, or 0 */
     int step_rc;  /* of the state we are in: the first failure */

@@ -80,7 +80,8 @@ static int begin_unlink(struct change_task *task, struct names *names)
 {
     struct names_intent *intent = &task->intent;
     struct names_gone gone = {.now_ns = intent->now_ns,
-                              .is_held = (intent->flags & NAMES_IS_HELD) != 0};
+                              .is_held = (intent->flags & NAMES_IS_HELD) != 0,
+                              .is_replaced = task->keeps_victim};
     struct inode inode;
     int rc = names_lookup(names, &intent->name, &inode);
 

@@ -152,6 +152,9 @@ void op_part(struct srv_target *target, struct rpc_request *request)
         .wants_sync = true};
     const union proto_req *body = &request->body;
 
+    if (request->opcode == PROTO_OP_inode_settle &&
+        mounts_are_present(&target->mounts))
+        request->body.inode_settle.is_replaced = true; /* for a grace period */
     if (is_ours(target, request) &&
         take_term(target, body->thaw.leader, body->thaw.term))
         names_task_submit(target, request, &plan);

@@ -296,7 +296,7 @@ static void note_orphan(struct change_task *task)
     if (task->intent.flags & NAMES_IS_HELD)
         orphans_add(target->orphans, task->orphan, task->intent.holder,
                   clock_now(target->clock));
-    if (task->intent.kind == NAMES_RENAME)
+    if (task->keeps_victim)
         reaper_defer(target->reaper, task->orphan);
     else
         reaper_kick(target->reaper, task->orphan);
@@ -383,6 +383,8 @@ static void start(struct srv_target *target, struct rpc_request *request,
     task->request = request;
     task->rename_flags = rename_flags;
     task->wanted = wanted;
+    task->keeps_victim =
+        intent->kind == NAMES_RENAME || mounts_are_present(&target->mounts);
     task->unreached = unreached_part(target, intent);
     task->key = (struct reply_key){request->client, request->number,
                                   request->floor, request->opcode};

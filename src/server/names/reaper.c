@@ -20,6 +20,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "server/data/data.h"
+#include "proto/file_locks.h"
 #include "server/names/orphans.h"
 #include "server/names/replaced.h"
 #include "server/server.h"
@@ -56,6 +57,7 @@ struct reaper {
     uint64_t known[KNOWN_MAX]; /* orphans for sweeps to come */
     unsigned nknown;
     struct replaced replaced; /* not among the known until they expire */
+    struct replaced open;     /* likewise: mounts have them open */
     uint64_t expire_ns;       /* the next look at them; UINT64_MAX: none */
     unsigned nleft;  /* of them, for this sweep */
     unsigned nasked; /* numbers to look up, in reaps */
@@ -92,8 +94,10 @@ int reaper_create(struct srv_target *target, struct reaper **reaper_out)
 
 void reaper_destroy(struct reaper **reaper_p)
 {
-    if (*reaper_p != NULL)
+    if (*reaper_p != NULL) {
         replaced_fini(&(*reaper_p)->replaced);
+        replaced_fini(&(*reaper_p)->open);
+    }
     free(*reaper_p);
     *reaper_p = NULL;
 }
@@ -117,7 +121,8 @@ static void begin_grace(struct reaper *reaper, uint64_t ino)
 {
     uint64_t now = clock_now(reaper->target->clock);
 
-    replaced_add(&reaper->replaced, ino, now);
+    if (!replaced_has(&reaper->open, ino))
+        replaced_add(&reaper->replaced, ino, now + REPLACED_GRACE_NS);
     if (reaper->expire_ns == UINT64_MAX)
         reaper->expire_ns = now;
 }
@@ -129,6 +134,22 @@ void reaper_defer(struct reaper *reaper, uint64_t ino)
         srv_count(reaper->target, COUNTER_orphans, 1);
     else
         reaper_kick(reaper, ino);
+}
+
+void reaper_keep(struct reaper *reaper, uint64_t ino)
+{
+    if (!replaced_remove(&reaper->replaced, ino) &&
+        !replaced_remove(&reaper->open, ino))
+        return;
+    replaced_add(&reaper->open, ino,
+                 clock_now(reaper->target->clock) + PROTO_MOUNT_LEASE_NS);
+    if (!replaced_has(&reaper->open, ino)) /* no memory */
+        reaper_kick(reaper, ino);
+}
+
+static unsigned count_deferred(const struct reaper *reaper)
+{
+    return replaced_count(&reaper->replaced) + replaced_count(&reaper->open);
 }
 
 /* Well before writes are refused: the next version of a file needs the room. */
@@ -152,20 +173,21 @@ static bool is_being_read(const struct reaper *reaper, uint64_t ino, uint64_t no
 
 static void expire_replaced(struct reaper *reaper, uint64_t now)
 {
+    bool is_short = is_short_of_space(reaper->target);
     uint64_t ino;
 
     reaper->expire_ns = now + EXPIRE_NS;
-    if (is_short_of_space(reaper->target))
-        now = UINT64_MAX;
-    while ((ino = replaced_expire(&reaper->replaced, now)) != 0) {
-        if (now != UINT64_MAX && is_being_read(reaper, ino, now))
-            replaced_add(&reaper->replaced, ino, now);
+    while ((ino = replaced_expire(&reaper->replaced,
+                                  is_short ? UINT64_MAX : now)) != 0 ||
+           (ino = replaced_expire(&reaper->open, now)) != 0) {
+        if (!is_short && is_being_read(reaper, ino, now))
+            replaced_add(&reaper->replaced, ino, now + REPLACED_GRACE_NS);
         if (replaced_has(&reaper->replaced, ino))
             continue;
         remember(reaper, ino);
         reaper_wake(reaper);
     }
-    if (replaced_count(&reaper->replaced) == 0)
+    if (count_deferred(reaper) == 0)
         reaper->expire_ns = UINT64_MAX;
 }
 
@@ -241,7 +263,7 @@ static void end_sweep(struct reaper *reaper)
     }
     if (!reaper->must_see_all && !reaper->is_kicked)
         reaper->target->counters.value[COUNTER_orphans] =
-            reaper->nknown + replaced_count(&reaper->replaced);
+            reaper->nknown + count_deferred(reaper);
     reaper->is_sweeping = false;
     reaper->cursor = 0;
     if (reaper->is_kicked)
@@ -281,7 +303,8 @@ static bool is_in_grace(struct reap *reap)
 
     if (!reaper->is_settled && reap->has_inode && !reap->is_held)
         begin_grace(reaper, reap->req.ino);
-    return replaced_has(&reaper->replaced, reap->req.ino);
+    return replaced_has(&reaper->replaced, reap->req.ino) ||
+           replaced_has(&reaper->open, reap->req.ino);
 }
 
 /* What somebody has open is left for another sweep. */

@@ -26,6 +26,10 @@ void reaper_kick(struct reaper *reaper, uint64_t ino);
  *  sooner if the device is short of space. */
 void reaper_defer(struct reaper *reaper, uint64_t ino);
 
+/** A mount has this file open. If it is in its grace period, or was kept by an
+ *  earlier call, it stays for a lease, also on a device that is short of space. */
+void reaper_keep(struct reaper *reaper, uint64_t ino);
+
 /** Somebody holds a removed file no more: look too. */
 void reaper_wake(struct reaper *reaper);
 

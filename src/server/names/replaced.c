@@ -20,7 +20,7 @@ void replaced_fini(struct replaced *replaced)
         ;
 }
 
-void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t now)
+void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t until_ns)
 {
     struct replaced_file *file;
 
@@ -30,7 +30,7 @@ void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t now)
     if (file == NULL)
         return;
     file->ino = ino;
-    file->until_ns = now + REPLACED_GRACE_NS;
+    file->until_ns = until_ns;
     HASH_ADD(hh, replaced->files, ino, sizeof(file->ino), file);
     if (file->hh.tbl == NULL) /* no memory for the table */
         free(file);
@@ -42,6 +42,18 @@ bool replaced_has(const struct replaced *replaced, uint64_t ino)
 
     HASH_FIND(hh, replaced->files, &ino, sizeof(ino), file);
     return file != NULL;
+}
+
+bool replaced_remove(struct replaced *replaced, uint64_t ino)
+{
+    struct replaced_file *file;
+
+    HASH_FIND(hh, replaced->files, &ino, sizeof(ino), file);
+    if (file == NULL)
+        return false;
+    HASH_DELETE(hh, replaced->files, file);
+    free(file);
+    return true;
 }
 
 unsigned replaced_count(const struct replaced *replaced)

@@ -4,7 +4,8 @@
  *
  * Servers do not know who has a file open, and rename is the usual way to save
  * one. So the old inode and its data stay for REPLACED_GRACE_NS, in which a
- * reader on another client gets from its lookup to its close.
+ * reader on another client gets from its lookup to its close. Where mounts are
+ * at work, so does every removed file: in that time they say that it is open.
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.
@@ -28,8 +29,11 @@ struct replaced {
 
 void replaced_fini(struct replaced *replaced);
 
-/** Begin a file's grace period, unless it has begun. */
-void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t now);
+/** Keep a file, unless it is kept. @param until_ns  no earlier than others'. */
+void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t until_ns);
+
+/** @return false if it was not there. */
+bool replaced_remove(struct replaced *replaced, uint64_t ino);
 
 bool replaced_has(const struct replaced *replaced, uint64_t ino);
 unsigned replaced_count(const struct replaced *replaced);

@@ -85,8 +85,8 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          "closing a written file does not wait for the device; fsync does",
          OPTION_FLAG, &wish.is_lazy, 0, 0},
         {0, "no-locks", NULL,
-         "refuse the locks of flock and fcntl, which else hold between the "
-         "programs of this mount only",
+         "refuse the locks of flock and fcntl, which else hold between all "
+         "mounts",
          OPTION_FLAG, &wish.has_no_locks, 0, 0},
         {0, "log", "FILE", "where the daemon's messages go (nowhere)",
          OPTION_TEXT, &wish.log, 0, 0},

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What a mount holds at the servers under leases: the locks of flock(2) and
+ * fcntl(2), and files that stay while programs have them open.
+ *
+ * Both need a cluster whose upgrade to release 0.4 is finished. A session of the
+ * same process must have the file open.
+ *
+ * Units    bytes, milliseconds.
+ * Threads  as the session.
+ * Failure  as the session.
+ */
+#ifndef CAPSTAN_MOUNT_H
+#define CAPSTAN_MOUNT_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include <capstan/session.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Locks may be relied on for so long from the start of the call that was last
+ * granted. Servers keep them, and open files, somewhat longer. */
+#define CAPSTAN_LEASE_MS 15000u
+#define CAPSTAN_LOCKS_MAX 2048u /* of one session on one file */
+
+/** Call this before the session's first request. Servers then keep each removed
+ *  file for 10 s, in which capstan_keep_open_start() can name it. */
+void capstan_session_set_mount(struct capstan_session *session);
+
+/* Flags of a lock. */
+#define CAPSTAN_LOCK_SHARED 1u
+#define CAPSTAN_LOCK_FLOCK 2u   /* meets only other locks with this flag */
+#define CAPSTAN_LOCK_CLOSING 4u /* tells others that it may be about to go */
+
+struct capstan_range_lock {
+    uint64_t first;
+    uint64_t last; /* inclusive */
+    uint32_t flags;
+};
+
+enum capstan_locks_how {
+    CAPSTAN_LOCKS_TAKE, /* more than the session holds */
+    CAPSTAN_LOCKS_KEEP, /* as much or less, within the lease: renew or release */
+    CAPSTAN_LOCKS_TEST, /* change nothing */
+};
+
+/* All locks that a session is to hold on a file, in place of those it holds.
+ * Those of one session never conflict with each other. */
+struct capstan_locks {
+    uint64_t ino;
+    enum capstan_locks_how how;
+    const struct capstan_range_lock *locks; /* copied by the call */
+    size_t count;
+};
+
+struct capstan_lease_call;
+
+/**
+ * Begin to set a file's locks. The call lasts for the session's timeout at most.
+ *
+ * @param call_out  set on success only; ended by capstan_lease_call_test().
+ * @return 0, -ENOLCK (more than CAPSTAN_LOCKS_MAX), -ESTALE, -ENOMEM.
+ */
+int capstan_locks_start(struct capstan_session *session,
+                        const struct capstan_locks *locks,
+                        struct capstan_lease_call **call_out);
+
+/** Begin to tell the homes of these files that they are open.
+ *  @return 0 or -ENOMEM; the call as above. */
+int capstan_keep_open_start(struct capstan_session *session, const uint64_t *inos,
+                            size_t count, struct capstan_lease_call **call_out);
+
+/**
+ * Has a call ended? Then it is freed, and *call_p becomes NULL. The caller moves
+ * the session on.
+ *
+ * @param conflict_out  set with -EAGAIN; may be NULL.
+ * @return -EINPROGRESS: not yet. 0. Of locks, with nothing changed: -EAGAIN
+ *         (another session's is in the way), -EBUSY (ask again: after a takeover
+ *         holders reclaim theirs first), -ENOSPC, -ENOTSUP (the upgrade is not
+ *         finished); -ESTALE (the session's are lost). After -ETIMEDOUT it is not
+ *         known which of them the session holds.
+ */
+int capstan_lease_call_test(struct capstan_lease_call **call_p,
+                            struct capstan_range_lock *conflict_out);
+
+/** Give a call up, before its session closes. A NULL *call_p is allowed. */
+void capstan_lease_call_cancel(struct capstan_lease_call **call_p);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A lock of flock(2) or fcntl(2), as mounts and servers see it.
+ *
+ * Units    bytes.
+ * Threads  pure; any.
+ * Failure  none.
+ */
+#ifndef CAPSTAN_BASE_FILE_LOCK_H
+#define CAPSTAN_BASE_FILE_LOCK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The values travel. */
+enum file_lock_flags {
+    FILE_LOCK_SHARED = 1,
+    FILE_LOCK_FLOCK = 2,   /* never meets a lock of fcntl(2) */
+    FILE_LOCK_CLOSING = 4, /* its file was just closed, so it may be about to go */
+};
+
+struct file_lock {
+    uint64_t first;
+    uint64_t last; /* inclusive */
+    uint32_t flags;
+};
+
+static inline bool file_locks_conflict(const struct file_lock *a,
+                                       const struct file_lock *b)
+{
+    return !((a->flags ^ b->flags) & FILE_LOCK_FLOCK) &&
+           !(a->flags & b->flags & FILE_LOCK_SHARED) && a->first <= b->last &&
+           b->first <= a->last;
+}
+
+#endif

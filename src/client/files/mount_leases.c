@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * FILE_LOCKS and KEEP_OPEN as calls that are started and tested. The caller keeps
+ * the state of its locks, and renews them.
+ */
+#include "client/paths/lookup.h"
+
+#pragma GCC visibility push(default)
+#include "capstan/mount.h"
+#pragma GCC visibility pop
+#include "base/mem.h"
+#include "proto/file_locks.h"
+
+#include <assert.h>
+#include <endian.h>
+#include <stdlib.h>
+
+static_assert(CAPSTAN_LOCKS_MAX == PROTO_LOCKS_MAX &&
+                  CAPSTAN_LOCK_SHARED == FILE_LOCK_SHARED &&
+                  CAPSTAN_LOCK_FLOCK == FILE_LOCK_FLOCK &&
+                  CAPSTAN_LOCK_CLOSING == FILE_LOCK_CLOSING &&
+                  (int)CAPSTAN_LOCKS_KEEP == PROTO_LOCKS_KEEP &&
+                  (int)CAPSTAN_LOCKS_TEST == PROTO_LOCKS_TEST,
+              "the values travel");
+static_assert(CAPSTAN_LEASE_MS * NS_PER_MS < PROTO_MOUNT_LEASE_NS,
+              "a lease ends here first");
+
+struct capstan_lease_call {
+    struct capstan_session *session;
+    struct cli_call *calls;
+    size_t ncalls;
+    struct file_lock conflict;
+    uint64_t bytes[]; /* of the requests' byte fields */
+};
+
+void capstan_session_set_mount(struct capstan_session *session)
+{
+    rpc_be_mount(session->rpc);
+}
+
+static struct capstan_lease_call *call_create(struct capstan_session *session,
+                                              size_t len)
+{
+    struct capstan_lease_call *call = mem_calloc(1, sizeof(*call) + len);
+
+    if (call != NULL)
+        call->session = session;
+    return call;
+}
+
+/* Room for calls, none of which is started. Frees the call if there is none. */
+static bool make_calls(struct capstan_lease_call *call, size_t count)
+{
+    call->calls = mem_calloc(count + 1, sizeof(*call->calls));
+    if (call->calls != NULL)
+        return true;
+    free(call);
+    return false;
+}
+
+void capstan_lease_call_cancel(struct capstan_lease_call **call_p)
+{
+    struct capstan_lease_call *call = *call_p;
+
+    if (call == NULL)
+        return;
+    for (size_t i = 0; i < call->ncalls; i++)
+        cli_call_stop(call->session, &call->calls[i]);
+    free(call->calls);
+    free(call);
+    *call_p = NULL;
+}
+
+int capstan_lease_call_test(struct capstan_lease_call **call_p,
+                            struct capstan_range_lock *conflict_out)
+{
+    struct capstan_lease_call *call = *call_p;
+    int rc = 0;
+
+    for (size_t i = 0; i < call->ncalls; i++)
+        if (!call->calls[i].is_done)
+            return -EINPROGRESS;
+    for (size_t i = 0; rc == 0 && i < call->ncalls; i++)
+        if (call->calls[i].rc != 0)
+            rc = cli_call_fail(call->session, &call->calls[i], "lease");
+    if (rc == -EAGAIN && conflict_out != NULL)
+        *conflict_out = (struct capstan_range_lock){
+            call->conflict.first, call->conflict.last, call->conflict.flags};
+    capstan_lease_call_cancel(call_p);
+    return rc;
+}
+
+static int take_outcome(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *conflict = &rep->file_locks.conflict;
+    struct wire_in in = {conflict->data, conflict->data + conflict->len};
+    struct capstan_lease_call *call = ctx;
+
+    switch (rep->file_locks.outcome) {
+    case PROTO_LOCKS_GRANTED:
+        return 0;
+    case PROTO_LOCKS_CONFLICT:
+        return file_lock_get(&in, &call->conflict) ? -EAGAIN : -ERR_PROTOCOL;
+    default:
+        return -EBUSY;
+    }
+}
+
+static bool has_home(const struct capstan_session *session, uint64_t ino)
+{
+    return cluster_target(session->cluster, cli_home(session, ino)) != NULL;
+}
+
+int capstan_locks_start(struct capstan_session *session,
+                        const struct capstan_locks *locks,
+                        struct capstan_lease_call **call_out)
+{
+    uint32_t len = (uint32_t)locks->count * PROTO_LOCK_SIZE;
+    struct capstan_lease_call *call;
+    struct wire_out out;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    if (locks->count > CAPSTAN_LOCKS_MAX)
+        return cli_fail(session, -ENOLCK, "more than %u locks on one file",
+                        CAPSTAN_LOCKS_MAX);
+    if (!has_home(session, locks->ino))
+        return cli_fail(session, -ESTALE, "locks");
+    call = call_create(session, len);
+    if (call == NULL || !make_calls(call, 1))
+        return cli_fail(session, -ENOMEM, "locks");
+    out = (struct wire_out){(uint8_t *)call->bytes, (uint8_t *)call->bytes + len};
+    for (size_t i = 0; i < locks->count; i++)
+        file_lock_put(&out, &(struct file_lock){locks->locks[i].first,
+                                                locks->locks[i].last,
+                                                locks->locks[i].flags});
+    call->calls[call->ncalls++] = (struct cli_call){
+        .target = cli_home(session, locks->ino),
+        .opcode = PROTO_OP_file_locks,
+        .req.file_locks = {locks->ino,
+                           (uint8_t)locks->how,
+                           {(const uint8_t *)call->bytes, len}},
+        .take = take_outcome,
+        .take_ctx = call};
+    cli_call_start(session, call->calls, cli_deadline(session));
+    *call_out = call;
+    return 0;
+}
+
+static int compare_inos(const void *left, const void *right)
+{
+    uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
+
+    return a < b ? -1 : a > b;
+}
+
+/* How many of the sorted numbers go into one message. */
+static size_t batch_size(const uint64_t *inos, size_t count)
+{
+    size_t n = 1;
+
+    while (n < count && n < PROTO_KEEP_OPEN_MAX &&
+           ino_target(inos[n]) == ino_target(inos[0]))
+        n++;
+    return n;
+}
+
+static void start_batch(struct capstan_lease_call *call, uint64_t *inos, size_t n)
+{
+    struct cli_call *next = &call->calls[call->ncalls++];
+
+    next->target = cli_home(call->session, inos[0]);
+    next->opcode = PROTO_OP_keep_open;
+    next->req.keep_open.inos =
+        (struct proto_bytes){(const uint8_t *)inos, (uint32_t)n * 8};
+    for (size_t i = 0; i < n; i++)
+        inos[i] = htole64(inos[i]);
+    cli_call_start(call->session, next, cli_deadline(call->session));
+}
+
+int capstan_keep_open_start(struct capstan_session *session, const uint64_t *inos,
+                            size_t count, struct capstan_lease_call **call_out)
+{
+    struct capstan_lease_call *call;
+    size_t kept = 0, nbatches = 0;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    call = call_create(session, count * sizeof(*inos));
+    if (call == NULL)
+        return cli_fail(session, -ENOMEM, "open files");
+    for (size_t i = 0; i < count; i++)
+        if (has_home(session, inos[i]))
+            call->bytes[kept++] = inos[i];
+    qsort(call->bytes, kept, sizeof(*inos), compare_inos);
+    for (size_t at = 0; at < kept; nbatches++)
+        at += batch_size(call->bytes + at, kept - at);
+    if (!make_calls(call, nbatches))
+        return cli_fail(session, -ENOMEM, "open files");
+    for (size_t at = 0, n; at < kept; at += n) {
+        n = batch_size(call->bytes + at, kept - at);
+        start_batch(call, call->bytes + at, n);
+    }
+    *call_out = call;
+    return 0;
+}

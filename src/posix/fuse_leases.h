@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The thread that keeps what a mount holds at the servers, over a session of its
+ * own: locks, and files that have been open for a while. It answers requests for
+ * locks itself, so a program that waits for one occupies no thread of the crew.
+ *
+ * Threads  leases_submit() any of the crew's; the rest the main thread.
+ * Failure  an errno for the program, and the cause in the log.
+ */
+#ifndef CAPSTAN_POSIX_FUSE_LEASES_H
+#define CAPSTAN_POSIX_FUSE_LEASES_H
+
+#include "posix/fuse_locked.h"
+
+/** Start the thread, and set fs->leases. @param options  borrowed.
+ *  @return 0, -ENOMEM or -EAGAIN. */
+int leases_start(struct fuse_fs *fs, const struct capstan_options *options);
+
+/** After the crew has ended. Nothing happens if it was not started. */
+void leases_stop(struct fuse_fs *fs);
+
+/** Takes the request, which is from malloc(3). */
+void leases_submit(struct leases *leases, struct lock_request *request);
+
+#endif

@@ -1,0 +1,23 @@
+#!/bin/sh
+# SPDX-License-Identifier: BSD-3-Clause
+# flock(2) and fcntl(2) between two mounts: locks.py says what each check is.
+# SEEDS (5) of the model; FIRST is where they begin.
+set -eu
+[ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+. "$top_srcdir/tests/posix/lib.sh"
+need_fuse
+
+check() {
+    name=$1
+    shift
+    python3 "$top_srcdir/tests/posix/locks.py" "$name" "$work/one" "$work/two" "$@" ||
+        fail "$name: $(cat "$work/mount.log")"
+}
+
+cluster_up --servers 2
+mount_up "$work/one"
+mount_up "$work/two"
+check model "${FIRST:-$(($$ % 10000))}" "${SEEDS:-5}"
+for name in waiters closes signals deadlock limit; do
+    check $name
+done
