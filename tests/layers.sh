@@ -36,10 +36,10 @@ src/meta       base meta
 src/map        base auth map
 src/rpc        base auth map net proto rpc
 src/server     base auth map net proto registry rpc store meta server
-src/client     base auth map net proto rpc client capstan
+src/client     base auth map net proto registry rpc client capstan
 src/tools      base tools capstan
 src/tools/status   base map registry tools tools/status capstan
-src/tools/copies   base auth map registry tools tools/copies tools/deploy capstan
+src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
 src/tools/check    base map registry tools tools/status tools/deploy tools/check capstan
 src/tools/upkeep   base tools tools/copies tools/upkeep capstan

@@ -56,6 +56,14 @@ const char *capstan_session_map(const struct capstan_session *session,
  *  @return 0, -EINVAL (no map of this cluster) or -ENOMEM. */
 int capstan_session_set_map(struct capstan_session *session, const char *text);
 
+/** The same even if it is older: a cluster file may have any version. */
+int capstan_session_take_map(struct capstan_session *session, const char *text);
+
+/** Go by the map that the servers have, though the cluster file's version is higher.
+ *  Waits for three seconds at most.
+ *  @return 0, or -ETIMEDOUT: no server answers. */
+int capstan_session_ask_map(struct capstan_session *session);
+
 struct capstan_map_edit {
     uint16_t target;
     int is_removal;

@@ -55,6 +55,8 @@ struct cli_config {
     void *fabric; /* for net_sim, else NULL */
     const struct clock *clock;
     struct cluster *cluster; /* borrowed unless owns_cluster */
+    struct cli_seek *seek;   /* the map is a file's; else NULL. On success the
+                                session destroys it */
     bool owns_cluster;       /* on success the session destroys it */
     uint64_t client;         /* 0: chosen at random */
     const struct auth_secret *secret; /* of the cluster; copied; NULL: unknown */
@@ -79,6 +81,7 @@ struct capstan_session {
     const struct clock *clock;
     struct cluster *cluster;
     bool owns_cluster;
+    struct cli_seek *seek; /* or NULL */
     struct net *net;
     char why_no_rdma[NET_WHY_MAX]; /* "": it has RDMA, or the cluster has none */
     struct rpc *rpc; /* at a fixed place: the net's receive callback reads it */

@@ -9,6 +9,7 @@
  * is not here (capstan_open_error() says which).
  */
 #include "client/cli.h"
+#include "client/seek.h"
 
 #include "base/env.h"
 #include "base/fd.h"
@@ -126,6 +127,8 @@ static int open_rpc(struct capstan_session *session,
         .follow = cli_follow,
         .follow_ctx = session,
         .descriptors = descriptors_for(config),
+        .seek = config->seek != NULL ? cli_seek : NULL,
+        .seek_ctx = config->seek,
     };
 
     if (config->secret != NULL) {
@@ -210,6 +213,7 @@ int cli_session_create(const struct cli_config *config,
     if (rc != 0)
         goto err_rpc;
     session->owns_cluster = config->owns_cluster;
+    session->seek = config->seek;
     *session_out = session;
     return 0;
 
@@ -272,9 +276,14 @@ int capstan_session_open(const struct capstan_options *options,
             cluster_destroy(&config.cluster);
     }
     if (rc == 0) {
-        rc = cli_session_create(&config, session_out, text);
-        if (rc != 0)
+        config.seek = cli_seek_create(options != NULL ? options->cluster_file : NULL,
+                                      config.secret);
+        rc = config.seek != NULL ? cli_session_create(&config, session_out, text)
+                                 : -ENOMEM;
+        if (rc != 0) {
+            cli_seek_destroy(&config.seek, true);
             cluster_destroy(&config.cluster);
+        }
     }
     if (rc != 0)
         snprintf(open_error, sizeof(open_error), "%s",
@@ -311,6 +320,7 @@ void capstan_session_close(struct capstan_session **session_p)
     if (cli_is_ours(session)) /* a child goes on with its parent's passes */
         passes_put(&session->passes);
     cli_dirs_destroy(&session->dirs);
+    cli_seek_destroy(&session->seek, cli_is_ours(session));
     if (session->owns_cluster)
         cluster_destroy(&session->cluster);
     free_mark(session->mark);

@@ -130,6 +130,22 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
     return rc;
 }
 
+static void read_leaving(struct cluster *cluster)
+{
+    const char *at = cluster->text;
+
+    while ((at = strstr(at, CLUSTER_LEAVING)) != NULL) {
+        size_t len;
+
+        at += strlen(CLUSTER_LEAVING);
+        len = strcspn(at, "\r\n");
+        for (unsigned i = 0; i < cluster->servers_count; i++)
+            if (strlen(cluster->servers[i].name) == len &&
+                memcmp(cluster->servers[i].name, at, len) == 0)
+                cluster->servers[i].is_leaving = true;
+    }
+}
+
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text)
 {
@@ -153,6 +169,7 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
         cluster_destroy(&cluster);
         return rc == -ENOMEM ? refuse_file(name, rc, text) : rc;
     }
+    read_leaving(cluster);
     *cluster_out = cluster;
     return 0;
 }

@@ -2,7 +2,7 @@
 /*
  * The cluster map: who serves what. The one module that reads it: a YAML file,
  * or, once `capstan target` has moved a copy, the same text in the registry
- * (server/map.h), which clients get from servers (rpc/map.c):
+ * (server/process/map.h), which clients get from servers (rpc/map.c):
  *
  *     cluster: 7d3c1a55            # id, hexadecimal, not 0
  *     version: 3                   # optional: the higher one counts
@@ -33,13 +33,13 @@
  *             replaces: 1          # optional: the copy that is to go then
  *             discards: true       # optional: and to be deleted
  *             fill_mib_s: 50       # optional: a limit until that one is gone
- *             service: "40001"     # port or name, one an endpoint
+ *             service: "24001"     # port or name, one an endpoint
  *             directory: /nvme0/capstan
  *             device: /dev/nvme0n1 # optional: mounted there by the server
  *             buffered: false      # optional: past the page cache
  *         copies:                  # optional: of other servers' targets
  *           - id: 2
- *             service: "40002"
+ *             service: "24002"
  *             directory: /nvme1/capstan
  *
  * Servers, and which copies lie where, may differ between two maps of a running
@@ -95,6 +95,7 @@ struct cluster_server {
     bool is_disk_implied; /* disks[0] is not named: it holds the first entry */
     char **discards;      /* directories of copies that were moved away */
     unsigned discards_count;
+    bool is_leaving; /* it takes no copies; a comment says so, which 0.3 skips */
 };
 
 #define CLUSTER_NOBODY UINT32_MAX
@@ -154,6 +155,10 @@ void cluster_path(const char *path, char *found);
 /** As cluster_load(), from memory; `name` stands for the file in texts. */
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text);
+
+/** Replace a file, or make it, durably and in one step. It keeps its owner and
+ *  mode, and a symlink to it stays. @return 0 or -errno. */
+int cluster_save(const char *path, const char *text);
 
 void cluster_destroy(struct cluster **cluster_p);
 
@@ -229,6 +234,8 @@ enum cluster_edit_kind {
     CLUSTER_EDIT_ETCD,      /* one more member, at `node`: HOST:PORT */
     CLUSTER_EDIT_TARGET,    /* as a copy, but the first of a new target */
     CLUSTER_EDIT_GENERATION, /* range; follows new targets */
+    CLUSTER_EDIT_VERSION,    /* another one than the next */
+    CLUSTER_EDIT_LEAVING,    /* server takes no copies; or its removal */
 };
 
 /* A change of the servers, or of where copies lie. */
@@ -247,6 +254,7 @@ struct cluster_edit {
     uint32_t fill_mib_s;   /* while it replaces another; 0: no limit */
     const char *node, *rdma;
     struct members_range range;
+    uint64_t version;
 };
 
 /**
@@ -279,6 +287,37 @@ int cluster_grow(const struct cluster *cluster,
  */
 bool cluster_is_outdated(const struct cluster *ours,
                          const struct cluster *in_etcd);
+
+/** Has `next` every copy of `before`, with its server and directory?
+ *  @param text  CLUSTER_TEXT_MAX bytes: which it lacks. */
+bool cluster_keeps_copies(const struct cluster *before, const struct cluster *next,
+                          char *text);
+
+enum cluster_choice {
+    CLUSTER_FILE,
+    CLUSTER_KNOWN,
+    CLUSTER_CONFLICT, /* the file is newer by its version, but drops copies */
+};
+
+/** Which counts: a cluster file, or the newest map that the cluster is known to
+ *  have had? @param known  NULL: none. @param text  as cluster_keeps_copies(). */
+enum cluster_choice cluster_choose(const struct cluster *file,
+                                   const struct cluster *known, char *text);
+
+/** When the cluster was last restored from a backup, in seconds since 1970; 0:
+ *  never. The version tells, so that all maps from before count as older. */
+uint64_t cluster_incarnation(const struct cluster *cluster);
+
+/** The version with which a cluster begins anew from this map. */
+uint64_t cluster_next_incarnation(const struct cluster *cluster, uint64_t now_sec);
+
+/** Number the machines: servers whose nodes have an address in common get the
+ *  same one. Names are looked up, which may block.
+ *  @param hosts_out  one for each server: the index of the first on its machine. */
+void cluster_hosts(const struct cluster *cluster, unsigned *hosts_out);
+
+/** Do two names or addresses have an address in common? It may block. */
+bool cluster_is_same_node(const char *a, const char *b);
 
 /** The server with this name, or NULL. */
 const struct cluster_server *cluster_server(const struct cluster *cluster,

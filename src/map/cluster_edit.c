@@ -106,6 +106,7 @@ static int write_numbers(const struct editor *editor,
     int rc = 0;
 
     for (unsigned i = 0; i < cluster->servers_count; i++, server++, raw++) {
+        raw->is_leaving = server->is_leaving;
         for (unsigned j = 0; rc == 0 && j < server->targets_count; j++)
             if (server->targets[j].next != NULL || server->targets[j].copy != 0)
                 rc = set_number(&raw->targets[j].copy, server->targets[j].copy);
@@ -527,6 +528,10 @@ static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
         return add_copy(editor, edit);
     if (edit->kind == CLUSTER_EDIT_GENERATION)
         return add_generation(editor, edit);
+    if (edit->kind == CLUSTER_EDIT_VERSION) {
+        editor->version = edit->version;
+        return 0;
+    }
     if (edit->kind == CLUSTER_EDIT_RATE)
         return set_rate(editor, edit);
     if (edit->kind == CLUSTER_EDIT_ETCD)
@@ -538,6 +543,10 @@ static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
         return -EINVAL;
     if (edit->kind == CLUSTER_EDIT_SERVER)
         return remove_server(editor, server);
+    if (edit->kind == CLUSTER_EDIT_LEAVING) {
+        server->is_leaving = !edit->is_removal;
+        return 0;
+    }
     if (edit->kind == CLUSTER_EDIT_DISK && edit->is_removal)
         return remove_disk(editor, server, edit->directory);
     if (edit->kind == CLUSTER_EDIT_DISK)

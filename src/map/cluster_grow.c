@@ -24,6 +24,7 @@ struct grower {
     const struct cluster *cluster;
     struct disk *disks;
     unsigned ndisks;
+    unsigned *hosts; /* of each server */
     bool has_hosts; /* false: all servers are on one */
     struct cluster_edit *edits;
     unsigned nedits;
@@ -48,8 +49,8 @@ static void list_disks(struct grower *grower, bool only_empty)
     for (unsigned i = 0; i < cluster->servers_count; i++) {
         const struct cluster_server *server = &cluster->servers[i];
 
-        grower->has_hosts |= strcmp(server->node, cluster->servers->node) != 0;
-        for (unsigned j = 0; j < server->disks_count; j++) {
+        grower->has_hosts |= grower->hosts[i] != 0;
+        for (unsigned j = 0; j < server->disks_count && !server->is_leaving; j++) {
             struct disk disk = {.server = server, .path = server->disks[j]};
 
             disk.nold =
@@ -81,6 +82,7 @@ static bool is_better(const struct disk *a, const struct disk *b, bool is_first)
 /* @return false: each disk is on a host that has a copy of the target. */
 static bool place(struct grower *grower, uint16_t target, bool is_first)
 {
+    const struct cluster_server *servers = grower->cluster->servers;
     struct disk *best = NULL, *end = grower->disks + grower->ndisks;
 
     for (struct disk *disk = grower->disks; disk < end; disk++)
@@ -92,9 +94,9 @@ static bool place(struct grower *grower, uint16_t target, bool is_first)
     best->nnew++;
     best->nprimaries += is_first;
     for (struct disk *disk = grower->disks; disk < end; disk++)
-        if (grower->has_hosts
-                ? strcmp(disk->server->node, best->server->node) == 0
-                : disk->server == best->server)
+        if (grower->has_hosts ? grower->hosts[disk->server - servers] ==
+                                    grower->hosts[best->server - servers]
+                              : disk->server == best->server)
             disk->target = target;
     grower->edits[grower->nedits++] = (struct cluster_edit){
         .kind = is_first ? CLUSTER_EDIT_TARGET : CLUSTER_EDIT_COPY,
@@ -113,6 +115,7 @@ static int plan(struct grower *grower, const struct cluster_growth *growth,
     unsigned count = growth->total - cluster->ntargets;
     unsigned copies = fewest_copies(cluster);
 
+    cluster_hosts(cluster, grower->hosts);
     list_disks(grower, growth->closes);
     for (unsigned i = 0; i < count * copies; i++) {
         if (place(grower, (uint16_t)(last + 1 + i / copies), i % copies == 0))
@@ -168,14 +171,16 @@ int cluster_grow(const struct cluster *cluster,
     for (unsigned i = 0; i < cluster->servers_count; i++)
         ndisks += cluster->servers[i].disks_count;
     grower.disks = mem_calloc(ndisks, sizeof(*grower.disks));
+    grower.hosts = mem_calloc(cluster->servers_count, sizeof(*grower.hosts));
     grower.edits =
         mem_calloc((size_t)growth->total * COPIES_MAX, sizeof(*grower.edits));
     snprintf(text, CLUSTER_TEXT_MAX, "out of memory");
-    if (grower.disks != NULL && grower.edits != NULL)
+    if (grower.disks != NULL && grower.hosts != NULL && grower.edits != NULL)
         rc = plan(&grower, growth, text);
     if (rc == 0)
         rc = cluster_edit(cluster, grower.edits, grower.nedits, next_out, text);
     free(grower.disks);
+    free(grower.hosts);
     free(grower.edits);
     return rc;
 }

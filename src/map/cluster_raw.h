@@ -17,6 +17,8 @@
 
 #define CLUSTER_PATH_MAX 160 /* "servers[65534].targets[65534].directory" */
 
+#define CLUSTER_LEAVING "# takes no copies: server " /* and its name */
+
 struct cluster;
 struct cluster_auth;
 struct cluster_server;
@@ -48,6 +50,7 @@ struct raw_server {
     unsigned targets_count;
     struct raw_target *copies;
     unsigned copies_count;
+    bool is_leaving; /* for the writer; a comment tells the reader */
 };
 
 struct raw_defaults {

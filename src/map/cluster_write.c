@@ -102,8 +102,12 @@ static void put_comments(FILE *out, const char *old)
     for (; *old != '\0'; old += len) {
         len = strcspn(old, "\n");
         len += old[len] == '\n';
-        if (*old == '#')
-            fwrite(old, 1, len, out);
+        if (*old != '#' ||
+            strncmp(old, CLUSTER_LEAVING, strlen(CLUSTER_LEAVING)) == 0)
+            continue;
+        fwrite(old, 1, len, out);
+        if (old[len - 1] != '\n')
+            putc('\n', out);
     }
 }
 
@@ -119,6 +123,9 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
     if (writer.out == NULL)
         return -ENOMEM;
     put_comments(writer.out, old);
+    for (unsigned i = 0; i < raw->servers_count; i++)
+        if (raw->servers[i].is_leaving)
+            fprintf(writer.out, CLUSTER_LEAVING "%s\n", raw->servers[i].name);
     put_field(&writer, "cluster", raw->cluster);
     put_field(&writer, "version", raw->version);
     put_field(&writer, "auth", raw->auth);

@@ -2,6 +2,7 @@
 #include "map/report.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/hash.h"
@@ -24,6 +25,18 @@ void report_print_place(FILE *out, const struct report_place *place)
     fprintf(out, "%u %u %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 "\n",
             place->target, place->copy, place->device, place->total,
             place->free, place->bytes);
+}
+
+void report_print_host(FILE *out, uint64_t host)
+{
+    fprintf(out, "host %" PRIx64 "\n", host);
+}
+
+uint64_t report_host(const char *text)
+{
+    const char *line = strstr(text, "\nhost ");
+
+    return line != NULL ? strtoull(line + strlen("\nhost "), NULL, 16) : 0;
 }
 
 const char *report_parse(const char *text, struct report *report_out)

@@ -6,6 +6,7 @@
  *
  *     call 17 version 5 tidy 1
  *     TARGET COPY DEVICE TOTAL FREE BYTES      a line for each place
+ *     host NUMBER                              its machine; not from 0.3
  *
  * Units    bytes.
  * Threads  pure; any.
@@ -40,6 +41,10 @@ void report_key(const char *server, char key[REPORT_KEY_MAX]);
 
 void report_print(FILE *out, const struct report *report);
 void report_print_place(FILE *out, const struct report_place *place);
+void report_print_host(FILE *out, uint64_t host);
+
+/** The machine that a whole report names, or 0. */
+uint64_t report_host(const char *text);
 
 /** Read the head, or the next place. @return the rest; NULL: there is none. */
 const char *report_parse(const char *text, struct report *report_out);

@@ -83,6 +83,9 @@ int names_members_check(struct names *names, const struct members *members,
 int names_level_get(struct names *names, unsigned *level_out);
 int names_level_put(struct names *names, unsigned level);
 
+/** A store that begins anew does not know its cluster's: level 0, likewise. */
+int names_level_forget(struct names *names);
+
 /** Keep the list, in the open transaction. */
 int names_members_put(struct names *names, const struct members *members,
                       bool is_older);

@@ -242,6 +242,11 @@ int names_level_put(struct names *names, unsigned level)
     return rc == 0 && level > before ? put_format(names, level) : rc;
 }
 
+int names_level_forget(struct names *names)
+{
+    return put_format(names, LEVEL_0);
+}
+
 int names_begin_generation(struct names *names, unsigned generation)
 {
     uint64_t first = (uint64_t)generation << INO_GENERATION_SHIFT;

@@ -20,6 +20,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "meta/names_upkeep.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -233,6 +234,31 @@ static int check(struct names *names, const struct members *members,
     if (*is_new_out)
         return grow(names, &kept, members, standing->is_older);
     return rc == 0 ? compare(names, &kept, members) : rc;
+}
+
+int names_seed(struct names *names, struct names_seed *seed)
+{
+    struct names_key key = names_key_number(NAMES_UPKEEP, seed->number);
+    struct members kept;
+    bool is_older;
+    size_t len = 0;
+    int rc = kv_begin(names->kv);
+
+    if (rc != 0)
+        return rc;
+    rc = get(names, &kept, &is_older);
+    if (seed->replaces || (rc == 0 && kept.len == 0)) {
+        rc = names_put(names, &key, seed->value, sizeof(seed->value));
+        if (rc == 0 && seed->replaces)
+            rc = names_level_forget(names);
+        if (rc == 0)
+            return kv_commit(names->kv, seed->replaces);
+    } else if (rc == 0 || rc == -ENOENT) {
+        memset(seed->value, 0, sizeof(seed->value));
+        rc = names_get(names, &key, seed->value, sizeof(seed->value), &len);
+    }
+    kv_rollback(names->kv);
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int names_members_check(struct names *names, const struct members *members,

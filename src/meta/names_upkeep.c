@@ -3,6 +3,7 @@
 
 #include "meta/names_private.h"
 
+#include <endian.h>
 #include <errno.h>
 
 static bool note_first(void *ctx, const void *key, size_t key_len,
@@ -23,6 +24,17 @@ static int load_leases(struct names *names, bool *has_leases_out)
     return rc == -ENOENT ? 0 : rc;
 }
 
+static int load_wanted(struct names *names, struct names_wanted *wanted)
+{
+    struct names_key key = names_key_number(NAMES_UPKEEP, wanted->number);
+    size_t len;
+    int rc = names_get(names, &key, wanted->values, sizeof(wanted->values), &len);
+
+    for (size_t i = 0; i < NAMES_SEED_SIZE / 8; i++)
+        wanted->values[i] = rc == 0 ? le64toh(wanted->values[i]) : 0;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
 {
     struct names_key key = names_key_kind(NAMES_OVER_QUOTA);
@@ -35,6 +47,8 @@ int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
         rc = names_upkeep_each(names, 0, note_first, &upkeep->has_begun);
     if (rc == 0)
         rc = load_leases(names, &upkeep->has_leases);
+    for (unsigned i = 0; rc == 0 && i < upkeep->nwanted; i++)
+        rc = load_wanted(names, &upkeep->wanted[i]);
     kv_rollback(names->kv);
     return rc;
 }

@@ -10,15 +10,36 @@
 
 #include "meta/names.h"
 
+#define NAMES_SEED_SIZE 64
+
+/* A record that a target wants from its start. Zeros: there is none. */
+struct names_wanted {
+    uint64_t number;
+    uint64_t values[NAMES_SEED_SIZE / 8];
+};
+
 struct names_upkeep {
     void *users; /* over quota */
     size_t room;
     size_t len;
     bool has_begun; /* record 0 is there */
     bool has_leases; /* mounts may hold some, which the last server gave them */
+    struct names_wanted *wanted;
+    unsigned nwanted;
 };
 
-/** Set all but `room`, in a transaction of its own. */
+/* A record that a store has from its first moment. */
+struct names_seed {
+    uint64_t number;
+    uint8_t value[NAMES_SEED_SIZE];
+    bool replaces; /* a store in use takes it too */
+};
+
+/** Give the record to a new store, before names_members_check(); of another, set
+ *  `value` to the one that it has, or to zeros. In a transaction of its own. */
+int names_seed(struct names *names, struct names_seed *seed);
+
+/** Set all but `room`, and the wanted values, in a transaction of its own. */
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
 
 /** Replace the list of users over quota, or a record; len 0 removes it. */

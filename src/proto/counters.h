@@ -111,7 +111,18 @@
     X(space_wanted, "bytes",                                                   \
       "the smallest write or allocation that waits for movers to free space")    \
     X(sessions_evicted, "sessions", "idle ones that were ended to make room")  \
-    X(sessions_refused, "sessions", "refusals because all were in use")
+    X(sessions_refused, "sessions", "refusals because all were in use")          \
+    X(damaged, "blocks",                                                       \
+      "blocks known to be damaged, until a scrub finds none")                  \
+    X(damaged_sums, "objects",                                                 \
+      "objects whose checksums were damaged, likewise")                        \
+    X(slowest_ms, "ms", "the longest read or write of the last minute")        \
+    X(etcd_silent, "state", "1: etcd did not answer this server last")         \
+    X(etcd_full, "state", "1: etcd is out of space, and takes no changes")     \
+    X(users_over_quota, "users", "users who are at a limit")                   \
+    X(upkeep_paused, "state", "1: repair and scrub are paused; first target")  \
+    X(scrub_ended, "s",                                                        \
+      "when upkeep last ended a scrub, since 1970; first target")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -139,7 +150,15 @@
     X(fill_left)                                                               \
     X(fill_seconds)                                                            \
     X(unreached_target)                                                        \
-    X(unreached_copies)
+    X(unreached_copies)                                                        \
+    X(damaged)                                                                 \
+    X(damaged_sums)                                                            \
+    X(slowest_ms)                                                              \
+    X(etcd_silent)                                                             \
+    X(etcd_full)                                                               \
+    X(users_over_quota)                                                        \
+    X(upkeep_paused)                                                           \
+    X(scrub_ended)
 
 enum counter_index {
 #define X(name, unit, prose) COUNTER_##name,

@@ -15,6 +15,12 @@
 
 #define PROTO_RECORD_SIZE 72u
 #define PROTO_USER_TABLES 2u /* from this table on, the index is a uid */
+#define PROTO_TABLE_WITNESS 0x7769746eu /* servers' own: server/witness.h */
+
+#define PROTO_RECORD_DAMAGE ((uint64_t)0x646d6167u << 32) /* check/damage.h */
+/* Of `capstan upkeep`, for metrics: their first values are times. */
+#define PROTO_RECORD_PAUSED 2u
+#define PROTO_RECORD_SCRUB_ENDED 8u
 
 #define PROTO_OVER_SIZE 5u
 #define PROTO_OVER_MAX (PROTO_ENTRIES_MAX / PROTO_OVER_SIZE)

@@ -40,7 +40,7 @@
 #define RPC_HELLO_TRIES_COPY 1 /* or another copy is asked */
 #define RPC_UNREACHED_NS (4 * NS_PER_SEC) /* longer than a takeover needs */
 #define RPC_SCOUTS 32u     /* more places that are asked for a map at once */
-#define RPC_SCOUTS_FROM 4u /* targets: so few are asked one after the other */
+#define RPC_SCOUTS_FROM 4u /* places: so few are asked one after the other */
 #define RPC_BUSY_NS (10 * NS_PER_MS)
 #define RPC_BUSY_MAX_NS (500 * NS_PER_MS)
 #define RPC_DRAIN_POLLS 4 /* of the net, before timers count */
@@ -185,6 +185,12 @@ struct rpc_map {
     bool is_wanted;  /* a server has told of it */
     bool is_doubted; /* a target is not where our map says */
     uint16_t from;   /* wanted: the target whose server has told */
+    uint8_t place;   /* and its copy, as in a call */
+    bool has_followed; /* ours is no longer that of the start */
+    bool goes_back;    /* the text that comes is older than our file */
+    bool is_seeking;   /* config.seek() has a look under way */
+    uint64_t ntold;
+    uint64_t silent_ns; /* since when the search has had no answer; 0: it has */
     unsigned turn;   /* doubted: whom to ask next */
     uint64_t next_ns;
     char *text; /* its pages so far */
@@ -365,6 +371,8 @@ void link_join_answered(struct rpc_link *link,
 void map_told(struct rpc_link *link, uint64_t version);
 /** A target is not found where our map says: others may know better. */
 void map_doubt(struct rpc *rpc);
+/** May another map come soon, or are there places that were never asked? */
+bool map_has_hope(const struct rpc *rpc);
 /** Ask for a newer map, if there may be one. @return things done. */
 int map_poll(struct rpc *rpc);
 void map_fini(struct rpc *rpc);

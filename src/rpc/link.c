@@ -142,6 +142,7 @@ static void follow(struct rpc_link *link, const struct cluster *next)
 void rpc_follow(struct rpc *rpc, const struct cluster *next)
 {
     rpc->config.cluster = next;
+    rpc->map.has_followed = true;
     for (unsigned i = 0; i < rpc->nlinks; i++)
         follow(&rpc->links[i], next);
 }

@@ -20,6 +20,7 @@
 #include "base/log.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <utlist.h>
@@ -167,6 +168,10 @@ bool link_give_up(struct rpc_link *link, uint64_t now)
         return false;
     if ((link->unreached != -ENXIO || link->first != NULL) && now < until_ns) {
         rpc_timer_at(link->rpc, until_ns);
+        return false;
+    }
+    if (now < link->begun_ns + RPC_FIRST_COPY_NS && map_has_hope(link->rpc)) {
+        rpc_later(link->rpc, RPC_LOOK_NS);
         return false;
     }
     link_say_unreached(link, text, sizeof(text));
@@ -373,6 +378,22 @@ static bool is_turned_away(struct rpc_link *link,
            ++link->nfull >= RPC_FULL_TRIES;
 }
 
+/* The port may have gone to another copy of this cluster since our map was made.
+ * The refusal stands if no other map comes. */
+static bool may_have_moved(const struct rpc_link *link,
+                           const struct proto_header *header, const uint8_t *said)
+{
+    const struct rpc_config *config = &link->rpc->config;
+    char ours[48];
+    int len = snprintf(ours, sizeof(ours), " of cluster %" PRIx64 ", not ",
+                       config->cluster->id);
+
+    return header->opcode == PROTO_OP_hello && config->follow != NULL &&
+           config->cluster->etcd_count > 0 &&
+           clock_now(config->clock) < link->failing_ns + RPC_FIRST_NS &&
+           memmem(said, header->body, ours, (size_t)len) != NULL;
+}
+
 /* Take the answer to an opening message. @return 0, or its failure, which was
  * dealt with; "busy" waits until HELLO is said again. */
 static int take_answer(struct rpc_link *link, const struct proto_header *header,
@@ -384,6 +405,8 @@ static int take_answer(struct rpc_link *link, const struct proto_header *header,
         rc = proto_rep_decode(header->opcode, body, header->body, rep);
     if (rc == -ERR_ELSEWHERE && link->first != NULL)
         link_move(link);
+    else if (rc == -ERR_CLUSTER && may_have_moved(link, header, body))
+        map_doubt(link->rpc);
     else if (rc != 0 && err_action(rc) == ERR_GIVE_UP)
         refused(link, rc, header, body);
     else if (rc == -ERR_BUSY && is_turned_away(link, header))

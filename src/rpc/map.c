@@ -8,7 +8,9 @@
  *
  * A target whose copies have all moved since our map was made answers nothing.
  * Then the servers of others are asked, and the copies that do not serve. Where a
- * cluster has grown most places may be gone, so scouts ask several at once.
+ * cluster has grown most places may be gone, so scouts ask several at once. If all
+ * are silent, the caller's seek function looks elsewhere. What such a search finds
+ * replaces the map of a file, whichever has the higher version.
  *
  * Possible failure modes are: the map changes meanwhile (the text is asked for
  * from its start); a text that is not a map, or one of other targets (said in
@@ -26,6 +28,8 @@
 #define ASK_NS (2 * NS_PER_SEC)
 #define TRY_NS (400 * NS_PER_MS) /* one who may be gone, in the first round */
 #define DOUBT_NS (500 * NS_PER_MS) /* after one who knew nothing new */
+#define SILENT_NS NS_PER_SEC       /* of all, before seek() is called */
+#define SEEK_NS (20 * NS_PER_MS)
 #define TEXT_MAX (32u << 20)
 
 /*
@@ -36,7 +40,7 @@ void map_serve(struct rpc *rpc, struct rpc_request *request)
 {
     const struct cluster *cluster = rpc->config.cluster;
     const struct proto_req_map *req = &request->body.map;
-    size_t len = cluster->version != 0 ? strlen(cluster->text) : 0;
+    size_t len = cluster->text != NULL ? strlen(cluster->text) : 0;
     size_t offset =
         req->version == cluster->version && req->offset < len ? req->offset : 0;
     size_t page = len - offset;
@@ -54,19 +58,21 @@ void map_serve(struct rpc *rpc, struct rpc_request *request)
  * The caller.
  */
 
-static void want(struct rpc *rpc, uint16_t from, uint64_t version)
+static void want(struct rpc *rpc, uint16_t from, unsigned place,
+                 uint64_t version)
 {
     if (rpc->config.follow == NULL || version <= rpc->config.cluster->version ||
         rpc->map.is_wanted)
         return;
     rpc->map.is_wanted = true;
     rpc->map.from = from;
+    rpc->map.place = (uint8_t)place;
     rpc->map.next_ns = 0;
 }
 
 void map_told(struct rpc_link *link, uint64_t version)
 {
-    want(link->rpc, link->target->id, version);
+    want(link->rpc, link->target->id, (unsigned)(link->address >> 16), version);
 }
 
 void map_doubt(struct rpc *rpc)
@@ -75,16 +81,63 @@ void map_doubt(struct rpc *rpc)
         rpc->map.is_doubted = true;
 }
 
+void rpc_ask_map(struct rpc *rpc)
+{
+    map_doubt(rpc);
+}
+
+uint64_t rpc_maps_told(const struct rpc *rpc)
+{
+    return rpc->map.ntold;
+}
+
+bool rpc_awaits_map(const struct rpc *rpc)
+{
+    return rpc->map.is_wanted;
+}
+
+static bool may_go_back(const struct rpc *rpc)
+{
+    return rpc->config.seek != NULL && !rpc->map.has_followed;
+}
+
 static void forget_text(struct rpc_map *map)
 {
     free(map->text);
     map->text = NULL;
     map->len = 0;
+    map->goes_back = false;
 }
 
 void map_fini(struct rpc *rpc)
 {
     forget_text(&rpc->map);
+}
+
+/* A cluster that is about to get an etcd lags behind its file. */
+static bool is_of_use(const struct rpc *rpc, const struct cluster *next)
+{
+    uint64_t ours = rpc->config.cluster->version;
+
+    return next->version > ours ||
+           (next->version < ours && may_go_back(rpc) && next->etcd_count > 0);
+}
+
+/* @param next  taken. */
+static void offer(struct rpc *rpc, struct cluster *next)
+{
+    char text[CLUSTER_TEXT_MAX];
+
+    if (!is_of_use(rpc, next)) {
+        cluster_destroy(&next);
+    } else if (cluster_may_follow(rpc->config.cluster, next, text)) {
+        rpc_follow(rpc, next);
+        rpc->map.turn = 0;
+        rpc->config.follow(rpc->config.follow_ctx, next);
+    } else {
+        log_warn("the cluster has another map, which cannot be used: %s", text);
+        cluster_destroy(&next);
+    }
 }
 
 /* All of it is here. */
@@ -96,14 +149,12 @@ static void take(struct rpc *rpc)
     int rc = cluster_parse(map->text, map->len, "the cluster map", &next, text);
 
     forget_text(map);
-    if (rc == 0 && cluster_may_follow(rpc->config.cluster, next, text)) {
-        rpc_follow(rpc, next);
-        rpc->config.follow(rpc->config.follow_ctx, next);
-        return;
-    }
-    log_warn("a server has a newer cluster map, which cannot be used: %s",
-             text);
-    cluster_destroy(&next);
+    map->ntold++;
+    if (rc == 0)
+        offer(rpc, next);
+    else
+        log_warn("a server has a cluster map that cannot be read: %s", text);
+    map->has_followed = true;
 }
 
 /* @return false: it is no page of a text. */
@@ -125,9 +176,37 @@ static bool add_page(struct rpc_map *map, const struct proto_rep_map *page)
     return true;
 }
 
+/* A round asks each target as often as one has copies. */
+static unsigned count_places(const struct rpc *rpc)
+{
+    unsigned most = 1;
+
+    for (unsigned i = 0; i < rpc->nlinks; i++)
+        if (most < cluster_copies(rpc->config.cluster->targets[i]))
+            most = cluster_copies(rpc->config.cluster->targets[i]);
+    return rpc->nlinks * most;
+}
+
 static bool is_first_round(const struct rpc *rpc)
 {
     return rpc->map.turn < rpc->nlinks * COPIES_MAX;
+}
+
+bool map_has_hope(const struct rpc *rpc)
+{
+    const struct rpc_map *map = &rpc->map;
+
+    return map->is_wanted || map->is_seeking ||
+           (map->silent_ns != 0 && map->turn < count_places(rpc));
+}
+
+static bool is_news(const struct rpc *rpc, const struct proto_rep_map *page)
+{
+    uint64_t ours = rpc->config.cluster->version;
+
+    return page->version > ours ||
+           (page->version < ours && page->length > 0 && may_go_back(rpc) &&
+            (rpc->map.is_search || rpc->map.goes_back));
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -138,12 +217,14 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 
     map->is_asking = false;
     map->has_missed = rc != 0;
-    if (rc == -ETIMEDOUT && map->is_search &&
-        (map->is_wanted || is_first_round(rpc))) {
+    if (rc == 0)
+        map->silent_ns = 0;
+    if (rc != 0 && map->is_search && (map->is_wanted || is_first_round(rpc))) {
         rpc_timer_at(rpc, now);
         return;
     }
-    if (rc != 0 || rep->map.version <= rpc->config.cluster->version) {
+    if (rc != 0 || !is_news(rpc, &rep->map)) {
+        map->ntold += rc == 0;
         map->is_wanted = map->is_doubted = false; /* till one asks again */
         map->next_ns = now + DOUBT_NS;
         forget_text(map);
@@ -154,7 +235,9 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         map->req.version = rep->map.version;
     }
     map->is_wanted = add_page(map, &rep->map);
+    map->goes_back = rep->map.version < rpc->config.cluster->version;
     map->from = call->target;
+    map->place = call->place;
     if (!map->is_wanted) {
         forget_text(map);
         map->next_ns = now + DOUBT_NS;
@@ -197,15 +280,19 @@ static void scout_returns(struct rpc_call *call, int rc,
     struct rpc *rpc = call->ctx;
 
     call->done = NULL;
-    if (rc == 0)
-        want(rpc, call->target, rep->map.version);
+    if (rc != 0)
+        return;
+    rpc->map.silent_ns = 0;
+    rpc->map.ntold += rep->map.version == rpc->config.cluster->version;
+    want(rpc, call->target, call->place, rep->map.version);
 }
 
 static void send_scouts(struct rpc *rpc, uint64_t now)
 {
     static const union proto_req req = {.map = {.version = 0}};
+    unsigned places = count_places(rpc);
 
-    for (unsigned i = 0; i < RPC_SCOUTS && i + RPC_SCOUTS_FROM < rpc->nlinks; i++) {
+    for (unsigned i = 0; i < RPC_SCOUTS && i + RPC_SCOUTS_FROM < places; i++) {
         struct rpc_call *call = &rpc->map.scouts[i];
 
         if (call->done != NULL)
@@ -220,12 +307,30 @@ static void send_scouts(struct rpc *rpc, uint64_t now)
     }
 }
 
+static void seek(struct rpc *rpc, uint64_t now)
+{
+    struct rpc_map *map = &rpc->map;
+    struct cluster *next;
+
+    if (rpc->config.seek == NULL ||
+        (!map->is_seeking &&
+         (map->silent_ns == 0 || now < map->silent_ns + SILENT_NS)))
+        return;
+    map->is_seeking =
+        rpc->config.seek(rpc->config.seek_ctx, rpc->config.cluster, &next);
+    if (map->is_seeking)
+        rpc_timer_at(rpc, now + SEEK_NS);
+    if (next != NULL)
+        offer(rpc, next);
+}
+
 int map_poll(struct rpc *rpc)
 {
     struct rpc_map *map = &rpc->map;
     uint64_t now = clock_now(rpc->config.clock);
 
-    if (map->is_asking)
+    seek(rpc, now);
+    if (map->is_asking || (!map->is_wanted && !map->is_doubted))
         return 0;
     if (now < map->next_ns) {
         rpc_timer_at(rpc, map->next_ns);
@@ -238,8 +343,12 @@ int map_poll(struct rpc *rpc)
                                   .done = answered,
                                   .ctx = rpc};
     map->is_search = !map->is_wanted;
+    if (map->is_search && map->silent_ns == 0)
+        map->silent_ns = now;
     if (map->is_search)
         choose(rpc, &map->call);
+    else
+        map->call.place = map->place;
     map->req.offset = map->len;
     map->is_asking = true;
     rpc_call_start(rpc, &map->call);

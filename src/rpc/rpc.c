@@ -100,7 +100,7 @@ int rpc_poll(struct rpc *rpc)
     if (rpc->held != NULL)
         moved += message_release(rpc);
     moved += links_poll(rpc);
-    if (rpc->map.is_wanted || rpc->map.is_doubted)
+    if (rpc->map.is_wanted || rpc->map.is_doubted || rpc->map.is_seeking)
         moved += map_poll(rpc);
     if (rpc->checker != NULL)
         moved += join_poll(rpc);

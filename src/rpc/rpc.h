@@ -120,6 +120,12 @@ typedef void rpc_follow_fn(void *ctx, struct cluster *next);
 /** A client has said goodbye, and needs no answer below `floor` any more. */
 typedef void rpc_departed_fn(void *ctx, uint64_t client, uint64_t floor);
 
+/** No server answers: look for the map elsewhere, without waiting.
+ *  @param next_out  one that was found, which the caller owns; or NULL.
+ *  @return is a look under way? Then it is called again soon. */
+typedef bool rpc_seek_fn(void *ctx, const struct cluster *ours,
+                         struct cluster **next_out);
+
 /** Take a request: answer it now or later with rpc_reply(), exactly once. */
 typedef void rpc_serve_fn(void *ctx, struct rpc_request *request);
 
@@ -152,6 +158,9 @@ struct rpc_config {
     rpc_show_fn *show;                /* these two may be NULL */
     rpc_keep_fn *keep;
     void *passes_ctx;
+    rpc_seek_fn *seek; /* the map is a file's, which may be of a future that a
+                          restore has abandoned; else NULL */
+    void *seek_ctx;
     rpc_follow_fn *follow; /* NULL: no server is asked for a newer map */
     void *follow_ctx;
     rpc_serve_fn *serve; /* NULL: a pure client */
@@ -207,6 +216,15 @@ int rpc_reach_copies(struct rpc *rpc, uint16_t target);
 /** Go on with another map, for which cluster_may_follow() holds. Calls under
  *  way to places that are gone go to the new ones. @param next  borrowed. */
 void rpc_follow(struct rpc *rpc, const struct cluster *next);
+
+/** Ask servers for their map, as when a target is not found. */
+void rpc_ask_map(struct rpc *rpc);
+
+/** How often a server has told that its map is ours, or has sent all of another. */
+uint64_t rpc_maps_told(const struct rpc *rpc);
+
+/** Is a map being fetched that a server has told of? */
+bool rpc_awaits_map(const struct rpc *rpc);
 
 /** The copy that calls to a target go to; NULL: none is connected, or was
  *  until its idle connection was closed. */

@@ -2,7 +2,7 @@
 /*
  * capstan-server: serves the targets that the cluster file gives to one server.
  *
- * The happy path: options, cluster file, the newer map that etcd may have
+ * The happy path: options, cluster file, the map that counts
  * (process/map.h), one thread a target (process/stations.h); when they are
  * open, a line on stdout says so. One more thread follows the map, and answers
  * for the disks (process/disks.h).
@@ -223,9 +223,11 @@ static bool look(struct follower *follower)
     bool is_called = map->registry != NULL && !map->is_silent &&
                      disks_are_called(&follower->disks, map->registry);
 
-    map_look(map, follower->host->cluster, &next);
-    if (next != NULL)
+    map_look(map, &next);
+    if (next != NULL) {
         stations_follow(follower->host, next);
+        map_store(map); /* before a station acts on it */
+    }
     return is_called || next != NULL;
 }
 
@@ -239,7 +241,12 @@ static void *follow(void *arg)
         eager -= eager > 0;
         if ((eager > 0 || turn % LOOKS == 0) && look(follower))
             eager = EAGER_TURNS;
-        stations_tend(host);
+        if (follower->map.is_superseded) {
+            kill(getpid(), SIGTERM);
+            break;
+        }
+        if (stations_tend(host))
+            map_store(&follower->map);
         atomic_store(&host->map_version, follower->map.seen);
         disks_tend(&follower->disks, host,
                    follower->map.is_silent ? NULL : follower->map.registry);
@@ -299,8 +306,11 @@ static int serve(struct follower *follower, const sigset_t *signals)
     struct host *host = follower->host;
     int rc = stations_start(host);
 
-    if (rc == 0)
+    if (rc == 0) {
+        follower->map.is_running = true;
+        map_store(&follower->map);
         attend(follower, signals);
+    }
     stations_stop(host);
     return rc;
 }
@@ -321,24 +331,12 @@ static void block_signals(sigset_t *signals_out)
     signal(SIGXFSZ, SIG_IGN);
 }
 
-/* @return 0, or it was said what is wrong. */
-static int read_secret(struct host *host)
+static void warn_of_admins(const struct cluster_auth *auth)
 {
-    const struct cluster_auth *auth = &host->cluster->auth;
-    char text[AUTH_TEXT_MAX];
-    int rc = 0;
-
     for (unsigned i = 0; i < auth->admins_count; i++)
         if (auth->admins[i] == CLUSTER_NOBODY)
             log_warn("cluster file: admins[%u]: this host knows no such user",
                      i);
-    if (auth->kind != AUTH_NONE)
-        rc = auth_secret_read(auth->secret, &host->secret, text);
-    if (rc != 0)
-        log_error("%s", text);
-    else if (auth->kind != AUTH_NONE)
-        auth_etcd_password(&host->secret, host->password);
-    return rc;
 }
 
 static void warn_if_open(const struct cluster *cluster,
@@ -350,40 +348,13 @@ static void warn_if_open(const struct cluster *cluster,
                  server->node);
 }
 
-/* The map in etcd may be newer than the file. While etcd is silent the file
- * counts: a target with copies then waits, or goes on with those it knows. */
-static int read_map(struct follower *follower, const char *file)
-{
-    struct host *host = follower->host;
-    struct registry_config config = host_registry(host, host->cluster);
-    struct cluster *next = NULL;
-    bool has_secret = host->cluster->auth.kind != AUTH_NONE;
-    int rc = map_open(&follower->map, &config, file,
-                      has_secret ? &host->secret : NULL);
-
-    if (rc != 0) {
-        log_error("cannot ask etcd: %s", err_text(rc));
-        return rc;
-    }
-    if (map_look(&follower->map, host->cluster, &next) == -EINVAL)
-        return -EINVAL;
-    atomic_store(&host->map_version, follower->map.seen);
-    if (next != NULL) {
-        next->before = host->cluster;
-        host->cluster = next;
-    }
-    return 0;
-}
-
 static int run_host(struct follower *follower, const char *file,
                     const sigset_t *signals)
 {
     struct host *host = follower->host;
     const struct cluster_server *server;
-    int rc = read_secret(host);
+    int rc = map_open(&follower->map, host, file);
 
-    if (rc == 0)
-        rc = read_map(follower, file);
     if (rc != 0)
         return rc;
     server = cluster_server(host->cluster, host->name);
@@ -391,6 +362,7 @@ static int run_host(struct follower *follower, const char *file,
         log_error("the cluster has no server %s", host->name);
         return -EINVAL;
     }
+    warn_of_admins(&host->cluster->auth);
     warn_if_open(host->cluster, server);
     return serve(follower, signals);
 }

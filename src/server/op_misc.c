@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/numa_pin.h"
 #include "base/release.h"
+#include "proto/records.h"
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/copies/copies.h"
@@ -16,6 +17,7 @@
 #include "server/server.h"
 #include "server/target.h"
 #include "server/tiers/wants.h"
+#include "server/witness.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -111,6 +113,8 @@ void op_dispatch(void *ctx, struct rpc_request *request)
         rpc_reply(request, rc, NULL, text);
     else if (target->adopt != NULL && request->opcode != PROTO_OP_origin)
         adopt_refuse(target->adopt, request);
+    else if (witness_refuse(target->witness, request))
+        return;
     else if (request->opcode < sizeof(handlers) / sizeof(handlers[0]) &&
         handlers[request->opcode] != NULL)
         handlers[request->opcode](target, request);
@@ -151,6 +155,9 @@ static void take_sums(struct srv_target *target)
     value[COUNTER_sums_writes] = stats.unit_writes;
     value[COUNTER_objects_dirty] = stats.objects_dirty;
     value[COUNTER_sums_headers] = stats.headers_damaged;
+    damage_look(target);
+    value[COUNTER_damaged] = target->damage.known[DAMAGE_BLOCKS];
+    value[COUNTER_damaged_sums] = target->damage.known[DAMAGE_SUMS];
 }
 
 /* Nodes count from 0; here 0 means that there is none to be told. */
@@ -193,6 +200,12 @@ void srv_target_counters(struct srv_target *target,
         return;
     }
     value[COUNTER_serves] = 1;
+    if (target->config.etcd_state != NULL) {
+        value[COUNTER_etcd_silent] = *target->config.etcd_state == ETCD_IS_SILENT;
+        value[COUNTER_etcd_full] = *target->config.etcd_state == ETCD_IS_FULL;
+    }
+    value[COUNTER_users_over_quota] = target->quota.len / PROTO_OVER_SIZE;
+    value[COUNTER_slowest_ms] = data_slowest_ns(target->data, now) / NS_PER_MS;
     value[COUNTER_names_commits] = target->exec->commits;
     if (obj_space(target->objects, &value[COUNTER_space_total],
                   &value[COUNTER_space_free]) != 0)

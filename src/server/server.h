@@ -21,6 +21,7 @@
 #include "base/spin.h"
 #include "proto/counters.h"
 #include "rpc/rpc.h"
+#include "server/check/damage.h"
 #include "server/copies/record.h"
 #include "server/data/locks.h"
 #include "server/data/space.h"
@@ -54,6 +55,7 @@ struct orphans;
 struct reaper;
 struct scrub;
 struct wants;
+struct witness;
 
 struct srv_target {
     struct srv_target_config config;
@@ -63,6 +65,7 @@ struct srv_target {
     bool was_alone; /* it did, when there was no other */
     bool gives_way; /* it has stopped serving so that another copy does */
     bool was_forced; /* to serve, though it may lack names */
+    uint64_t overruled; /* a generation that it is to outdo (witness.h), or 0 */
     bool has_failed;
     _Atomic(const struct cluster *) next_map; /* to go on with; or NULL */
     atomic_bool is_retired;                   /* it is not to begin to serve */
@@ -96,6 +99,7 @@ struct srv_target {
     struct listing *listings_all, *listings_free;
     struct access *access; /* NULL: all callers may act for others */
     struct adopt *adopt; /* until the store has a list of targets; else NULL */
+    struct witness *witness; /* NULL: the configuration has none */
     struct changes *changes;
     struct change_task *changes_free;
     uint64_t *leader_terms; /* the latest in steps of changes, by target id */
@@ -104,6 +108,7 @@ struct srv_target {
     struct check_page *check_page;
     struct reaper *reaper;
     struct scrub *scrub;
+    struct damage damage;
     struct locks *locks;
     struct mounts mounts;
     struct wants *wants;
@@ -219,6 +224,9 @@ static inline int target_open_view(const struct srv_target *target,
 
 /** Tell the process what this copy means for upkeep. @param sign  UPKEEP_*. */
 void target_sign_upkeep(struct srv_target *target, unsigned sign);
+
+/** A record has this first value: counters show some. */
+void target_count_record(struct srv_target *target, uint64_t number, uint64_t value);
 
 /** Make names durable: is_syncing until that has ended. */
 void target_sync(struct srv_target *target);

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/numa_pin.h"
 #include "base/rng.h"
+#include "proto/records.h"
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/copies/backup.h"
@@ -31,6 +32,7 @@
 #include "server/names/reaper.h"
 #include "server/server.h"
 #include "server/tiers/wants.h"
+#include "server/witness.h"
 #include "store/sums/sums.h"
 
 #include <limits.h>
@@ -168,9 +170,10 @@ static int open_objects(struct srv_target *target,
  * Random, since the lost one may have skipped numbers too. */
 static unsigned take_skipped_opens(struct srv_target *target)
 {
-    if (!target->was_forced)
+    if (!target->was_forced && target->overruled == 0)
         return 0;
     target->was_forced = false;
+    target->overruled = 0;
     return SKIPPED_OPENS +
            (unsigned)(rng_mix(target->config.boot) % SKIPPED_OPENS);
 }
@@ -188,8 +191,14 @@ static unsigned level_of_new_store(const struct srv_target *target)
 static int open_names(struct srv_target *target,
                       const struct cluster_target *self)
 {
+    struct names_wanted wanted[] = {{.number = PROTO_RECORD_DAMAGE},
+                                    {.number = PROTO_RECORD_PAUSED},
+                                    {.number = PROTO_RECORD_SCRUB_ENDED}};
     struct names_upkeep upkeep = {.users = target->quota.users,
-                                  .room = sizeof(target->quota.users)};
+                                  .room = sizeof(target->quota.users),
+                                  .wanted = wanted,
+                                  .nwanted = 3};
+    struct names_seed seed;
     struct names_exec_config config = {
         .kv = target->config.names,
         .kv_config = {.disk = target->config.kv_disk,
@@ -200,11 +209,13 @@ static int open_names(struct srv_target *target,
         .log = target->copies != NULL ? target->copies->log : NULL,
         .upkeep = &upkeep,
         .level_new = level_of_new_store(target),
+        .seed = target->config.has_witnesses ? &seed : NULL,
     };
     struct inode root = {.mode = ROOT_MODE};
     char directory[PATH_MAX];
     int rc;
 
+    witness_seed(target, target->was_forced, &seed);
     config.skipped_opens = take_skipped_opens(target);
     root.atime_ns = root.mtime_ns = root.ctime_ns = clock_wall(target->clock);
     root.uid = geteuid();
@@ -229,8 +240,12 @@ static int open_names(struct srv_target *target,
         return rc;
     target->level = target->exec->standing.level;
     mounts_init(target, upkeep.has_leases);
+    damage_load(&target->damage, wanted[0].values);
+    target_count_record(target, wanted[1].number, wanted[1].values[0]);
+    target_count_record(target, wanted[2].number, wanted[2].values[0]);
     target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
-    return 0;
+    return config.seed != NULL ? witness_create(target, &seed, &target->witness)
+                               : 0;
 }
 
 static int make_tasks(struct srv_target *target)
@@ -492,6 +507,7 @@ static void close_parts(struct srv_target *target)
     record_close(&target->record);
     access_destroy(&target->access);
     adopt_destroy(&target->adopt);
+    witness_destroy(&target->witness);
     reaper_destroy(&target->reaper);
     scrub_destroy(target);
     orphans_destroy(&target->orphans);
@@ -564,6 +580,7 @@ bool target_follow(struct srv_target *target)
         registry->places_count = next->etcd_count;
     }
     rpc_follow(target->rpc, next);
+    witness_follow(target->witness, next);
     if (target->backup != NULL) {
         target->cluster = next;
         backup_follow(target->backup);
@@ -602,6 +619,7 @@ static int poll_timers(struct srv_target *target)
         n += copies_poll(target->copies, now);
     if (target->adopt != NULL)
         return n + adopt_poll(target->adopt, now);
+    n += witness_poll(target->witness, now);
     n += unreached_poll(target, now);
     n += reaper_poll(target->reaper, now);
     n += changes_poll(target, now);
@@ -636,6 +654,8 @@ int srv_target_poll(struct srv_target *target)
         target->has_failed = true;
     else if (must_change(target))
         target_open_again(target, target->backup != NULL);
+    else if (witness_is_overruled(target->witness))
+        target_open_again(target, false);
     if (target->has_failed)
         return 0;
     n = rpc_poll(target->rpc);
@@ -676,6 +696,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, target->sync_due_ns);
     if (target->adopt != NULL)
         return least(next, adopt_next_timer(target->adopt));
+    next = least(next, witness_next_timer(target->witness));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));

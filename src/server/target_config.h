@@ -22,6 +22,9 @@
 /* What the copy that serves the first target adds to a sum of its process. */
 enum { UPKEEP_HERE = 1, UPKEEP_BEGUN = 1 << 8 };
 
+/* How the process has last found the registry. */
+enum { ETCD_IS_WELL, ETCD_IS_SILENT, ETCD_IS_FULL };
+
 struct srv_target_config {
     const struct cluster *cluster; /* borrowed */
     uint16_t target;               /* its id, in that cluster */
@@ -31,6 +34,7 @@ struct srv_target_config {
     struct registry_config registry_config; /* clock, wake: ours to set */
     /* Of the cluster map in the registry, by which the copy goes. */
     const atomic_ullong *map_version;
+    const atomic_uint *etcd_state; /* or NULL */
     atomic_uint *upkeep; /* that sum, or NULL: process/keeper.h */
     const struct clock *clock;     /* borrowed */
     const struct net_driver *net;
@@ -40,6 +44,7 @@ struct srv_target_config {
     void *disk;      /* obj_mem: the disk */
     void *kv_disk;   /* kv_mem: the disk */
     bool is_simulated; /* no directory, no identity file, names run inline */
+    bool has_witnesses; /* server/witness.h; a simulation may do without */
     uint64_t boot;   /* differs at each start, not 0 */
     uint64_t machine; /* differs at each start of the machine; 0: unknown */
     uint64_t client; /* who we are when we call other targets: random, not 0 */

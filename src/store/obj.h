@@ -97,6 +97,7 @@ struct obj_io {
     /* READ: the rest of the first and of the last block may be written to
      * `memory` too, before and behind what is asked for. */
     bool has_margins;
+    bool finds_data;  /* READ, of a driver: set data_out */
     bool wants_state; /* sums.h, STAT: read the header, if that takes it */
     uint8_t mark;     /* MARK: enum obj_mark */
     /* sums.h: enum obj_state. Open also if the header was not read, or if the
@@ -109,6 +110,9 @@ struct obj_io {
     uint64_t size_out;     /* STAT */
     uint64_t mtime_ns_out; /* STAT */
     uint64_t allocated_out; /* STAT, unless is_size_only: bytes of the device */
+    /* finds_data: from the extent's end up to here are holes. A driver that does
+     * not know leaves it alone. */
+    uint64_t data_out;
     struct obj_io *next;   /* the store's */
     void *driver[6];       /* the store's */
 };

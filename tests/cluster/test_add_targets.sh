@@ -95,8 +95,15 @@ gives 0 '"width": 4' stat --json /new/wide
 same /old/moved /new/moved /new/wide /old/f1 /old/more
 gives 0 " 0 problems" fsck
 
-# A server that has missed the new file does not start, and says why.
+# A server that has missed the new file goes by the map that it has stored.
 gives 0 "" down
-CAPSTAN_CLUSTER=$work/old.yaml timeout 100 "$top_builddir/src/server/capstan-server" --name s1 \
-    >"$work/said" 2>&1 && fail "a server starts with the old targets"
-grep "only one side has target 2" "$work/said" || fail "$(cat "$work/said")"
+CAPSTAN_CLUSTER=$work/old.yaml "$top_builddir/src/server/capstan-server" --name s1 \
+    >"$work/said" 2>&1 &
+server=$!
+until grep -q "ready" "$work/said"; do
+    kill -0 $server || fail "$(cat "$work/said")"
+    sleep 0.1
+done
+kill $server
+wait $server
+grep "differs from the cluster map of version" "$work/said" || fail "$(cat "$work/said")"

@@ -100,8 +100,7 @@ whole() {
     done
     admin 0 " 0 problems" fsck
     rm -f "$work/got"
-    # A new program looks for a cluster for some seconds only, also on a busy machine.
-    on h5 0 "" sh -c '"$@" || "$@" || "$@"' sh "$capstan" get --cluster "$1" /before "$work/got"
+    on h5 0 "" "$capstan" get --cluster "$1" /before "$work/got"
     cmp "$work/data" "$work/got" || fail "bytes are lost"
 }
 

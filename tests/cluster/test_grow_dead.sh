@@ -40,7 +40,6 @@ admin 1 "h2: not reached" up --wait 100
 admin 0 "up on 4 hosts" up --wait 100
 admin 0 "2 moves" balance
 
-# A new program looks for a cluster for some seconds only, also on a busy machine.
-on h2 0 "" sh -c '"$@" || "$@" || "$@"' sh "$capstan" get --root "$root" /data "$work/got"
+on h2 0 "" "$capstan" get --root "$root" /data "$work/got"
 cmp "$work/data" "$work/got" || fail "bytes are lost"
 admin 0 "4 servers stopped" down --purge

@@ -38,7 +38,7 @@ END
 
 # The hosts have other names, no user capstan, and their own directories below $disk.
 translate() {
-    sed "s/nvme0/h/g; s, /\(etc\|srv\|mnt\)/, $disk/\1/,g; s/-o capstan //"
+    sed "s/nvme0/h/g; s, /\(etc\|srv\|mnt\)/, $disk/\1/,g; s/-o capstan //; s/192.0.2.1/10.213.8.1/"
 }
 
 # follow HEADING: each command below it runs on the host that its comment names, else on h1
@@ -51,6 +51,8 @@ follow() {
             echo "$host\$ $step"
             on "$host" 0 "" sh -ec "$step"
             cat "$work/said"
+            # Only with the system's cluster file does it call systemctl itself.
+            case $step in *"join "*--directory*) on "$host" 0 "" systemctl enable --now capstan ;; esac
         done
     done <"$work/steps"
 }
@@ -88,6 +90,7 @@ done
 head -c $((24 << 20)) /dev/urandom >"$work/data"
 on h1 0 "" capstan put "$work/data" /data
 
+on h3 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
 follow "A new server"
 has h1 srv 4
 has h3 srv 4

@@ -18,8 +18,7 @@ admin() {
 # whole HOST
 whole() {
     rm -f "$work/got"
-    # A new program looks for a cluster for some seconds only, also on a busy machine.
-    on "$1" 0 "" sh -c '"$@" || "$@" || "$@"' sh "$capstan" get --root "$root" /data "$work/got"
+    on "$1" 0 "" "$capstan" get --root "$root" /data "$work/got"
     cmp "$work/data" "$work/got" || fail "bytes are lost"
 }
 

@@ -58,8 +58,7 @@ admin h5 0 "host h5 has left" server remove h5 --wait 100
 refused h5 "give the command on h1"
 admin h5 0 "on 4 hosts" up --wait 100
 
-# A new program looks for a cluster for some seconds only, also on a busy machine.
-on h1 0 "" sh -c '"$@" || "$@" || "$@"' sh "$capstan" get --root "$root" /data "$work/got"
+on h1 0 "" "$capstan" get --root "$root" /data "$work/got"
 cmp "$work/data" "$work/got" || fail "bytes are lost"
 
 # The remedy. Two of etcd's three hosts suffice, and the third is purged later.

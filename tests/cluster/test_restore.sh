@@ -146,6 +146,7 @@ echo "ok: a restored server"
 "$capstan" target handover 2 s2 >/dev/null || soon "s2           serves" "$capstan" target show 2
 for file in a b c; do "$capstan" put "$work/old" /$file || fail put; done
 stop s3
+has /a "$work/old" # the view drops s3 before s2 answers
 stop s2
 lost=$(find "$top/srv/capstan/2/objects" -type f -size +100k | head -n 1)
 [ -n "$lost" ] && rm "$lost" || fail "target 2 has no object"
@@ -160,6 +161,7 @@ echo "ok: a lost object"
 # --- the same where the other copy is compared in full; then a backup loses it -------
 "$capstan" target handover 2 s2 >/dev/null || soon "s2           serves" "$capstan" target show 2
 stop s3
+has /a "$work/old" # the view drops s3 before s2 answers
 stop s2
 rm "$lost" "$lost.sum" "$top/srv/capstan/c2/copies"
 start s3

@@ -272,6 +272,63 @@ static void test_servers_come_and_go_only_empty(void)
     cluster_destroy(&cluster);
 }
 
+static void test_file_that_drops_a_copy_never_counts(void)
+{
+    const struct cluster_edit move[] = {
+        {.target = 3, .server = "s1", .replaces = COPY_NONE},
+        {.target = 3, .is_removal = true, .copy = 0}};
+    const struct cluster_edit raise = {.kind = CLUSTER_EDIT_VERSION, .version = 100};
+    struct cluster *first = parse(file), *known = parse(file);
+    char text[CLUSTER_TEXT_MAX];
+
+    CU_ASSERT_EQUAL(cluster_choose(first, NULL, text), CLUSTER_FILE);
+    CU_ASSERT_EQUAL(cluster_choose(first, known, text), CLUSTER_FILE);
+    apply(&known, move, 2);
+    CU_ASSERT_EQUAL(cluster_choose(first, known, text), CLUSTER_KNOWN);
+    apply(&first, &raise, 1);
+    CU_ASSERT_EQUAL(cluster_choose(first, known, text), CLUSTER_CONFLICT);
+    CU_ASSERT_PTR_NOT_NULL(strstr(text, "copy 1 of target 3"));
+    cluster_destroy(&first);
+    first = parse(known->text);
+    apply(&first, &raise, 1);
+    CU_ASSERT_EQUAL(cluster_choose(first, known, text), CLUSTER_FILE);
+    cluster_destroy(&first);
+    cluster_destroy(&known);
+}
+
+static void test_each_restore_outdoes_the_last_whatever_the_clock(void)
+{
+    struct cluster_edit edit = {.kind = CLUSTER_EDIT_VERSION};
+    struct cluster *cluster = parse(file);
+    uint64_t before = cluster_incarnation(cluster);
+
+    CU_ASSERT_EQUAL(before, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        edit.version = cluster_next_incarnation(cluster, i == 1 ? 1800000000 : 5);
+        apply(&cluster, &edit, 1);
+        CU_ASSERT(cluster_incarnation(cluster) > before);
+        before = cluster_incarnation(cluster);
+        apply(&cluster, NULL, 0);
+        CU_ASSERT_EQUAL(cluster_incarnation(cluster), before);
+    }
+    cluster_destroy(&cluster);
+}
+
+static void test_leaving_mark_outlasts_other_edits(void)
+{
+    struct cluster_edit mark = {.kind = CLUSTER_EDIT_LEAVING, .server = "s2"};
+    struct cluster *cluster = parse(file);
+
+    apply(&cluster, &mark, 1);
+    apply(&cluster, NULL, 0);
+    CU_ASSERT_FALSE(cluster->servers[0].is_leaving);
+    CU_ASSERT_TRUE(cluster->servers[1].is_leaving);
+    mark.is_removal = true;
+    apply(&cluster, &mark, 1);
+    CU_ASSERT_FALSE(cluster->servers[1].is_leaving);
+    cluster_destroy(&cluster);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -284,6 +341,9 @@ int main(void)
         UNIT_TEST(test_a_copy_moves_within_its_server_and_is_discarded),
         UNIT_TEST(test_servers_come_and_go_only_empty),
         UNIT_TEST(test_of_two_maps_of_one_version_that_in_etcd_counts),
+        UNIT_TEST(test_file_that_drops_a_copy_never_counts),
+        UNIT_TEST(test_each_restore_outdoes_the_last_whatever_the_clock),
+        UNIT_TEST(test_leaving_mark_outlasts_other_edits),
     };
 
     return UNIT_MAIN("cluster_edit", tests);

@@ -77,6 +77,7 @@ static void start_server(struct sim_server *server)
         .disk = server->disk,
         .kv_disk = server->names,
         .is_simulated = true,
+        .has_witnesses = sim->config.has_witnesses,
         .limits = {.requests_max = 24,
                    .sessions_max = 256,
                    .buffers = 16,
@@ -372,6 +373,27 @@ static void free_device(struct sim_server *server)
     obj_mem_disk_destroy(&server->disk);
     kv_mem_disk_destroy(&server->names);
     free(server->record);
+}
+
+void sim_swap_device(struct sim_cluster *sim, unsigned index,
+                     struct sim_device *other)
+{
+    struct sim_server *server = &sim->servers[index];
+    const struct sim_device own = {server->record, server->disk, server->names};
+
+    kill_server(server, sim->clock.now_ns + 100 * NS_PER_MS);
+    server->record = other->record;
+    server->disk = other->disk;
+    server->names = other->names;
+    if (other->record == NULL)
+        make_device(server);
+    *other = own;
+}
+
+void sim_free_device(struct sim_device *device)
+{
+    free_device(&(struct sim_server){
+        .record = device->record, .disk = device->disk, .names = device->names});
 }
 
 void sim_device_loss(struct sim_cluster *sim, unsigned index)

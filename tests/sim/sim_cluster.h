@@ -73,6 +73,7 @@ struct sim_config {
     bool knows_users;  /* `auth: munge': clients are who sim_client_be() says */
     unsigned late_percent; /* of requests to the registry, and of its answers */
     bool is_buffered;      /* as net_sim_config has it */
+    bool has_witnesses;    /* as srv_target_config has it */
     bool pins_memory;      /* the same */
     size_t register_max;   /* the same */
 };
@@ -127,6 +128,18 @@ void sim_power_loss(struct sim_cluster *sim, unsigned index);
 
 /** A device breaks: what it held is gone, and the server gets an empty one. */
 void sim_device_loss(struct sim_cluster *sim, unsigned index);
+
+/* A disk outside a server. Zeroed: an empty one. */
+struct sim_device {
+    struct record_file *record;
+    struct obj_mem_disk *disk;
+    struct kv_mem_disk *names;
+};
+
+/** A server is killed, and starts again with the other disk. */
+void sim_swap_device(struct sim_cluster *sim, unsigned index,
+                     struct sim_device *other);
+void sim_free_device(struct sim_device *device);
 
 /** When another copy can take over, a device fails all operations, and loses
  * what was not synced. A second later it works again. */

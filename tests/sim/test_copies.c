@@ -13,6 +13,7 @@
  * OPERATIONS each does, and nothing else.
  * COPIES_FAULT=N plants a fault (planted.h), which some of 1,000 seeds find.
  */
+#include "sim/disks.h"
 #include "sim/growth.h"
 #include "sim/incidents.h"
 #include "sim/nemesis.h"
@@ -333,6 +334,8 @@ static void play_seed(struct player *p, uint64_t seed, unsigned operations,
     printf("seed %llu\n", (unsigned long long)seed);
     if (operations == 0 || seed % 8 == 4)
         growth_play(p, &nemesis, seed);
+    if (operations == 0 || seed % 8 == 6)
+        disks_play(p, seed);
     if (operations == 0)
         return;
     make_cluster(p, seed);
@@ -363,6 +366,7 @@ int main(int argc, char **argv)
     nemesis_report(&nemesis);
     incidents_report(&incidents);
     growth_report();
+    disks_report();
     puts("all as the model says");
     free(p);
     return 0;

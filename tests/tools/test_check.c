@@ -153,6 +153,14 @@ const char *capstan_open_error(void)
     return "";
 }
 
+const char *capstan_session_map(const struct capstan_session *session,
+                                uint64_t *version_out)
+{
+    (void)session;
+    *version_out = 0;
+    return "the map";
+}
+
 int capstan_errno(int code)
 {
     return -code;

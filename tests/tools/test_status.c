@@ -62,6 +62,14 @@ uint64_t tool_now_ns(void)
     return 0;
 }
 
+const char *capstan_session_map(const struct capstan_session *session,
+                                uint64_t *version_out)
+{
+    (void)session;
+    *version_out = 0;
+    return "the map";
+}
+
 int capstan_errno(int code)
 {
     return -code;

@@ -7,6 +7,8 @@ groups:
       - {alert: Unserved, for: 15s, expr: 'max by (target) (capstan_serves) == 0'}
       - {alert: Degraded, for: 1m, expr: 'capstan_copies_in_sync < capstan_copies'}
       - {alert: Full, expr: 'capstan_space_free_bytes / capstan_space_total_bytes < 0.05'}
-      - {alert: Damaged, expr: 'capstan_sums_mismatches_total > 0'}
+      - {alert: Damaged, expr: 'capstan_damaged > 0'}
+      - {alert: Etcd, for: 1m, expr: 'capstan_etcd_silent + capstan_etcd_full > 0'}
+      - {alert: Paused, for: 1d, expr: 'capstan_upkeep_paused > 0'}
       - alert: Slow
         expr: histogram_quantile(0.99, rate(capstan_read_duration_seconds_bucket[5m])) > 1

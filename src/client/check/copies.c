@@ -330,6 +330,8 @@ int capstan_cluster_copies(struct capstan_session *session,
         if (list[i].count == 0)
             take_answers(&asked[i * COPIES_MAX], &list[i]);
     free(asked);
+    while (rpc_awaits_map(session->rpc) && clock_now(session->clock) <= deadline_ns)
+        cli_turn(session, deadline_ns); /* so that the caller sees its version */
     return 0;
 }
 

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define ASK_NS (3 * NS_PER_SEC)
+
 static_assert(CAPSTAN_COPY_NONE == COPY_NONE, "one number for none");
 
 int capstan_copy_place(const struct capstan_session *session, uint16_t target,
@@ -55,7 +57,8 @@ const char *capstan_session_map(const struct capstan_session *session,
     return session->cluster->text;
 }
 
-int capstan_session_set_map(struct capstan_session *session, const char *text)
+static int go_by(struct capstan_session *session, const char *text,
+                 bool may_go_back)
 {
     char error[CLUSTER_TEXT_MAX];
     struct cluster *next = NULL;
@@ -66,7 +69,9 @@ int capstan_session_set_map(struct capstan_session *session, const char *text)
     rc = cluster_parse(text, strlen(text), "the cluster map", &next, error);
     if (rc != 0)
         return cli_fail_said(session, rc, error, "map");
-    if (!cluster_is_outdated(session->cluster, next)) {
+    if (!cluster_is_outdated(session->cluster, next) &&
+        !(may_go_back && next->version < session->cluster->version)) {
+        rpc_follow(session->rpc, session->cluster); /* it is no file's now */
         cluster_destroy(&next);
         return 0;
     }
@@ -76,6 +81,33 @@ int capstan_session_set_map(struct capstan_session *session, const char *text)
     }
     rpc_follow(session->rpc, next);
     cli_follow(session, next);
+    return 0;
+}
+
+int capstan_session_set_map(struct capstan_session *session, const char *text)
+{
+    return go_by(session, text, false);
+}
+
+int capstan_session_take_map(struct capstan_session *session, const char *text)
+{
+    return go_by(session, text, true);
+}
+
+int capstan_session_ask_map(struct capstan_session *session)
+{
+    uint64_t end_ns = clock_now(session->clock) + ASK_NS, told;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    told = rpc_maps_told(session->rpc);
+    while (rpc_maps_told(session->rpc) == told || rpc_awaits_map(session->rpc)) {
+        if (clock_now(session->clock) > end_ns)
+            return cli_fail_said(session, -ETIMEDOUT, "no server answers", "map");
+        rpc_ask_map(session->rpc);
+        cli_turn(session, end_ns);
+    }
     return 0;
 }
 

@@ -10,6 +10,8 @@
  * at it until the deadline; the place is unchanged then.
  */
 #include "client/session/call.h"
+#include "proto/records.h"
+#include "proto/wire.h"
 
 #include <endian.h>
 #include <string.h>
@@ -91,6 +93,20 @@ static void drop_removed(struct step *step)
     step->n = kept;
 }
 
+/* The target cannot tell: it counts the damage of removed files too. If it does
+ * not hear this, it remembers until the next scrub. */
+static void tell_clean(struct capstan_session *session, uint16_t id)
+{
+    uint8_t record[PROTO_RECORD_SIZE] = {0};
+    struct cli_call call = {.target = id,
+                            .opcode = PROTO_OP_record_put,
+                            .req.record_put.records = {record, sizeof(record)}};
+
+    wire_put_u64(&(struct wire_out){record, record + sizeof(record)},
+                 PROTO_RECORD_DAMAGE);
+    cli_call(session, &call, cli_deadline(session));
+}
+
 int capstan_target_scrub(struct capstan_session *session, uint16_t id,
                          uint64_t budget, struct capstan_scrub *scrub,
                          struct capstan_scrub_bad *bad, size_t room,
@@ -119,6 +135,8 @@ int capstan_target_scrub(struct capstan_session *session, uint16_t id,
         return cli_call_fail(session, &call, "scrub");
     drop_removed(&step);
     scrub->bad += step.n;
+    if (scrub->is_done && scrub->bad == 0)
+        tell_clean(session, id);
     *nbad_out = step.n < room ? step.n : room;
     for (size_t i = 0; i < *nbad_out; i++)
         bad[i] = step.bad[i];

@@ -136,6 +136,7 @@ static void answer(struct scrub *scrub, int rc)
     rep.scrub.mended += rc == 0 ? take_restored(scrub) : 0;
     rep.scrub.bad.data = (const uint8_t *)scrub->bad;
     rep.scrub.bad.len = scrub->nbad * 16;
+    damage_look(scrub->target);
     rpc_reply(request, rc, &rep, NULL);
 }
 
@@ -322,6 +323,8 @@ void op_scrub(struct srv_target *target, struct rpc_request *request)
         rpc_reply(request, -EINVAL, NULL, "place or budget out of range");
         return;
     }
+    if (req->shard == 0 && req->ino == 0)
+        damage_scrub_begins(target);
     scrub->request = request;
     scrub->mended = count_mended(scrub);
     scrub->left = req->budget;

@@ -588,7 +588,7 @@ bool backup_has_left(const struct backup *backup)
 /* The next beacon is refused, if nothing else comes before it. */
 static void refuse_to_stay(struct backup *backup, struct rpc_request *request)
 {
-    refuse(request, -ESTALE, "its server stops");
+    refuse(request, -ESTALE, COPY_STOPS);
     if (request->opcode != PROTO_OP_copy_ask ||
         request->body.copy_ask.is_beacon)
         backup->left_ns = now_of(backup);

@@ -33,9 +33,11 @@
 #include "server/copies/fill.h"
 #include "server/copies/forward.h"
 #include "server/server.h"
+#include "server/witness.h"
 
 #include <string.h>
 
+#define STOP_NS (1500 * NS_PER_MS)
 #define SETTLE_NS (5 * NS_PER_SEC) /* for a copy that lacks little */
 #define FULL_NS (60 * NS_PER_SEC)  /* until a full device may have room */
 
@@ -167,13 +169,22 @@ void peer_restore(struct peer *peer, uint64_t ino)
     peer->copies->settled_ns = now_of(peer->copies) + SETTLE_NS;
 }
 
+/* A copy whose server stops stays in the view for a moment, unless somebody waits.
+ * If the whole cluster stops, any copy can then go on alone. */
 bool peer_take(struct peer *peer, int rc, const char *text)
 {
+    bool was_calm;
+
     if (rc == 0)
         return true;
     if (rc == -ERR_ELSEWHERE)
         copies_depose(peer->copies, "another copy serves the target");
+    was_calm = peer->standing == PEER_SYNCED && peer->copies->look_ns != 0;
     peer_leave(peer, *text != '\0' ? text : err_text(rc));
+    if (was_calm && rc == -ESTALE && strcmp(text, COPY_STOPS) == 0) {
+        peer->copies->look_ns = now_of(peer->copies) + STOP_NS;
+        peer->copies->awaits_stop = true;
+    }
     if (rc == -EIO || rc == -EROFS) /* what was written before may be lost */
         peer->copies->record->lanes->of[peer->self->copy].id = 0;
     if (rc == -ENOSPC)
@@ -662,15 +673,28 @@ static int poll_peer(struct peer *peer, uint64_t now)
     return n;
 }
 
+/* A store that its witnesses doubt must not replace what another copy has. */
+static bool is_asked(const struct copies *copies, unsigned copy)
+{
+    const struct peer *peer = &copies->peers[copy];
+
+    return is_peer(copies, copy) && !peer->is_gone &&
+           (peer->is_listed || witness_admits(copies->target->witness));
+}
+
 int copies_poll(struct copies *copies, uint64_t now)
 {
-    int n = copies_poll_view(copies, now) + copies_poll_map(copies);
+    int n;
 
+    if (copies->awaits_stop && rpc_active(copies->target->rpc) > 0)
+        copies->look_ns = 0;
+    copies->awaits_stop &= now < copies->look_ns;
+    n = copies_poll_view(copies, now) + copies_poll_map(copies);
     copies_poll_yield(copies, now);
     if (rpc_take_doubt(copies->target->rpc))
         copies->look_ns = 0;
     for (unsigned i = 0; i < COPIES_MAX && !copies->is_deposed; i++)
-        if (is_peer(copies, i) && !copies->peers[i].is_gone)
+        if (is_asked(copies, i))
             n += poll_peer(&copies->peers[i], now);
     return copies->is_deposed ? n : n + handover_poll(copies, now);
 }
@@ -692,8 +716,7 @@ uint64_t copies_next_timer(const struct copies *copies)
         next = least(next, copies->handover.until_ns);
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         next = least(next, fill_next_timer(copies->peers[i].fill));
-        if (is_peer(copies, i) && !copies->peers[i].is_asking &&
-            !copies->peers[i].is_gone)
+        if (is_asked(copies, i) && !copies->peers[i].is_asking)
             next = least(next, copies->peers[i].ask_ns);
     }
     return next;

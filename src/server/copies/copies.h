@@ -35,6 +35,7 @@
 #include "server/copies/record.h"
 #include "server/copies/survey.h"
 
+#define COPY_STOPS "its server stops" /* the text of a copy's last answer */
 #define COPY_LEASE_NS (2 * NS_PER_SEC)
 #define COPY_BEACON_NS (500 * NS_PER_MS)
 #define COPY_CALL_NS (30 * NS_PER_SEC) /* a device may take long for a sync */
@@ -107,6 +108,7 @@ struct copies {
     bool has_last_view;    /* that has begun */
     bool is_deposed; /* another copy serves the target: end this one */
     bool has_failed; /* the device of this one */
+    bool awaits_stop; /* a copy's server stops, and perhaps this one too */
     bool is_ending;  /* so do other servers, perhaps: the view stays */
     uint64_t answered_ns; /* when answers were last allowed to leave */
     uint64_t stalled_ns;  /* and when they were not */

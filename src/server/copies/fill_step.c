@@ -6,7 +6,8 @@
  *
  * A copy that was away has most of an object. It is asked for digests of each
  * piece, and gets what differs; its file is never without what it had. An
- * empty file is not asked, and gets no zeros.
+ * empty file is not asked, and gets no zeros; holes are not even read for it. If
+ * the file has storage for all its bytes here, so it gets there.
  *
  * What differs may be damaged here and good there. So the bytes are read
  * through the checksums first, without the lane: these mend what is damaged,
@@ -102,6 +103,8 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 
     (void)rep;
     step->is_sending = false;
+    if (rc == -ENOTSUP && step->req.verb == PROTO_COPY_ALLOCATE)
+        rc = 0; /* its file system reserves nothing */
     if (!peer_take(step->fill->peer, rc, call->text))
         return; /* the fill is no more */
     peer_confirm(step->fill->peer, step->req.mark);
@@ -151,6 +154,13 @@ static void send_end(struct fill_step *step)
     }
     if (is_gone(&step->io)) {
         send(step, PROTO_COPY_DESTROY);
+        return;
+    }
+    if (step->item->part == 0 && step->item->has_skipped &&
+        step->io.allocated_out >= step->io.size_out && step->io.size_out > 0) {
+        step->item->has_skipped = false;
+        step->req.length = step->io.size_out;
+        send(step, PROTO_COPY_ALLOCATE); /* and then the end once more */
         return;
     }
     step->req.offset = step->io.size_out;
@@ -247,6 +257,7 @@ static void compared(struct rpc_call *call, int rc, const union proto_rep *rep)
     found = compare(step, &rep->copy_read.data);
     if (step->io.offset == 0 && rep->copy_read.data.len == 0)
         step->item->is_new = true;
+    step->item->has_skipped |= found.to - found.from < (size_t)step->io.result;
     if (found.to == 0)
         end_step(step);
     else if (!step->item->is_new && !step->is_checked)
@@ -276,16 +287,27 @@ static void ask_for_digests(struct fill_step *step)
     peer_call(fill->peer, &step->call, PROTO_OP_copy_read);
 }
 
+static void skip_holes(struct fill_item *item, uint64_t data)
+{
+    item->offset = data < item->size ? data - data % SUMS_BLOCK : item->size;
+    item->has_skipped = true;
+}
+
 static void take_bytes(struct fill_step *step)
 {
     size_t len = (size_t)step->io.result;
+    struct fill_item *item = step->item;
 
-    if (len == 0 || (step->item->is_new && is_zero(step->buffer, len)))
+    if (item->is_new && item->offset < step->io.data_out)
+        skip_holes(item, step->io.data_out);
+    if (len == 0 || (item->is_new && is_zero(step->buffer, len))) {
+        item->has_skipped = true;
         end_step(step);
-    else if (step->item->is_new)
+    } else if (item->is_new) {
         send_bytes(step, 0, len);
-    else
+    } else {
         ask_for_digests(step);
+    }
 }
 
 /*
@@ -441,6 +463,7 @@ static void take_piece(struct fill_item *item, struct obj_io *io)
 {
     uint64_t left = item->size - item->offset;
 
+    io->finds_data = item->is_new;
     io->offset = item->offset;
     io->length = left < COPY_BYTES_MAX ? left : COPY_BYTES_MAX;
     item->offset += io->length;

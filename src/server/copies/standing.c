@@ -58,6 +58,7 @@ static void count_fill(const struct peer *peer, uint64_t *value)
 void copies_count(const struct copies *copies, struct counters *counters)
 {
     uint64_t *value = counters->value;
+    const struct srv_target *target = copies->target;
     unsigned lacking = 0, n;
 
     value[COUNTER_copies] = value[COUNTER_copies_in_sync] = 1;
@@ -76,5 +77,12 @@ void copies_count(const struct copies *copies, struct counters *counters)
         lacking = n > lacking ? n : lacking;
         count_fill(&copies->peers[i], value);
     }
+    /* A copy that is to replace another is not one more: a move is no fault. */
+    n = cluster_lasting_copies(
+        cluster_target(target->config.cluster, target->config.target));
+    if (value[COUNTER_copies] > n)
+        value[COUNTER_copies] = n;
+    if (value[COUNTER_copies_in_sync] > n)
+        value[COUNTER_copies_in_sync] = n;
     value[COUNTER_copies_lacking] = (uint64_t)lacking * 1000 / LANES;
 }

@@ -75,6 +75,7 @@ static int make_jobs(struct data *data, size_t n)
 {
     size_t i;
 
+    data->njobs_max = n;
     data->jobs_all = mem_calloc(n, sizeof(*data->jobs_all));
     data->lines_all = mem_calloc(n, sizeof(*data->lines_all));
     data->job_sums = mem_pages(n * PROTO_SUMS_MAX * sizeof(*data->job_sums));
@@ -135,6 +136,30 @@ void data_destroy(struct data **data_p)
     *data_p = NULL;
 }
 
+#define SLOWEST_NS (60 * NS_PER_SEC) /* so long it is remembered */
+
+static void note_duration(struct data *data, uint64_t since_ns, uint64_t now)
+{
+    if (now - since_ns > data->slowest_ns || now >= data->slowest_at_ns + SLOWEST_NS) {
+        data->slowest_ns = now - since_ns;
+        data->slowest_at_ns = now;
+    }
+}
+
+/* Over a slow network a read ends at once, in the socket's buffer. That its client
+ * still waits shows only when it asks again. */
+static void note_arrival(struct data *data, const struct rpc_request *request,
+                         uint64_t now)
+{
+    uint64_t mix = request->client + request->number;
+    struct arrival *arrival = &data->arrivals[mix % DATA_ARRIVALS];
+
+    if (arrival->request == mix && now < arrival->ns + SLOWEST_NS)
+        note_duration(data, arrival->ns, now);
+    else
+        *arrival = (struct arrival){mix, now};
+}
+
 struct job *job_take(struct srv_target *target, struct rpc_request *request)
 {
     struct data *data = target->data;
@@ -151,6 +176,7 @@ struct job *job_take(struct srv_target *target, struct rpc_request *request)
         .sums = data->job_sums +
                 (size_t)(job - data->jobs_all) * PROTO_SUMS_MAX,
     };
+    note_arrival(data, request, job->deadline_ns - JOB_TIMEOUT_NS);
     return job;
 }
 
@@ -204,6 +230,19 @@ void job_fail_corrupt(struct job *job, uint64_t object_offset,
     job_fail(job, -ERR_CORRUPT, job->said);
 }
 
+uint64_t data_slowest_ns(const struct data *data, uint64_t now)
+{
+    uint64_t most = now < data->slowest_at_ns + SLOWEST_NS ? data->slowest_ns : 0;
+
+    for (unsigned i = 0; data->njobs > 0 && i < data->njobs_max; i++) {
+        const struct job *job = &data->jobs_all[i];
+
+        if (job->request != NULL && now + JOB_TIMEOUT_NS - job->deadline_ns > most)
+            most = now + JOB_TIMEOUT_NS - job->deadline_ns;
+    }
+    return most;
+}
+
 /* Which of the latency counters: the first that fits, or the last. */
 static void count_latency(const struct job *job)
 {
@@ -213,6 +252,9 @@ static void count_latency(const struct job *job)
     uint64_t took_ns = clock_now(job->target->clock) - started_ns;
     unsigned which = 0;
 
+    note_duration(job->target->data, started_ns, started_ns + took_ns);
+    if (job->rc == -ERR_CORRUPT && !job->target->is_closing)
+        damage_look(job->target);
     while (which < n && took_ns > within_ns[which])
         which++;
     srv_count(job->target,

@@ -143,6 +143,8 @@ struct job {
     struct job *next; /* in the free list or the line */
 };
 
+#define DATA_ARRIVALS 256u
+
 struct data {
     struct pool pool;
     struct leases leases;
@@ -157,6 +159,12 @@ struct data {
     struct line *lines, **lines_end;     /* with jobs, by turn */
     unsigned nlines;
     unsigned njobs; /* not in the free list */
+    unsigned njobs_max;
+    uint64_t slowest_ns, slowest_at_ns; /* of the jobs that have ended lately */
+    struct arrival {
+        uint64_t request; /* client and number, mixed */
+        uint64_t ns;
+    } arrivals[DATA_ARRIVALS]; /* by that mix: when some came first */
 };
 
 /** Make buffers, slots, and jobs for requests_max requests. @return 0, -EINVAL,
@@ -166,6 +174,10 @@ int data_create(unsigned requests_max, unsigned buffers, size_t buffer_size,
 
 /** NULLs; allows NULL. */
 void data_destroy(struct data **data_p);
+
+/** The longest that a request has taken in the last minute, or takes now.
+ *  One that is repeated counts from its first arrival. */
+uint64_t data_slowest_ns(const struct data *data, uint64_t now);
 
 /** A job for a request, with the fields that reads and writes share. */
 struct job *job_take(struct srv_target *target, struct rpc_request *request);

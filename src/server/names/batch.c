@@ -79,8 +79,11 @@ static int open_names(struct names_batch *batch,
 
     if (rc != 0)
         return rc;
-    rc = names_members_check(batch->names, config->members, &role,
-                             standing_out);
+    if (config->seed != NULL)
+        rc = names_seed(batch->names, config->seed);
+    if (rc == 0)
+        rc = names_members_check(batch->names, config->members, &role,
+                                 standing_out);
     if (rc == 0 && config->skipped_opens > 0)
         rc = names_skip_numbers(batch->names, config->skipped_opens);
     if (rc == 0 && config->root != NULL)

@@ -2,12 +2,16 @@
 #include "server/process/disks.h"
 
 #include "base/log.h"
+#include "base/machine.h"
+#include "base/rng.h"
 #include "map/report.h"
+#include "map/stored.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -67,8 +71,9 @@ static bool delete_tree(int parent_fd, const char *name, unsigned depth,
  * @return as delete_tree(). */
 static bool delete_copy(const char *directory, uint64_t until_ns)
 {
-    static const char *const parts[] = {"/objects", "/names", "/names.mark",
-                                        "/copies",  "/target", ".mount"};
+    static const char *const parts[] = {
+        "/objects", "/names",        "/names.mark", "/copies",
+        "/target",  "/" STORED_NAME, ".mount"};
     char path[PATH_MAX];
 
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
@@ -76,9 +81,48 @@ static bool delete_copy(const char *directory, uint64_t until_ns)
         if (!delete_tree(AT_FDCWD, path, 0, until_ns))
             return false;
     }
-    if (rmdir(directory) == 0)
-        log_info("deleted %s, whose copy was moved", directory);
+    rmdir(directory);
+    log_warn("deleted %s, whose copy was moved", directory);
     return true;
+}
+
+/* The target that this server had there, by an earlier map or by the name that
+ * edits give; 0: it is not known. */
+static unsigned former_target(const struct host *host, const char *directory)
+{
+    const char *name = strrchr(directory, '/');
+    unsigned id = 0;
+
+    for (const struct cluster *map = host->cluster; map != NULL; map = map->before)
+        for (unsigned i = 0; i < map->ntargets; i++)
+            for (const struct cluster_target *copy = map->targets[i]; copy != NULL;
+                 copy = copy->next)
+                if (strcmp(copy->directory, directory) == 0 &&
+                    strcmp(copy->server->name, host->name) == 0)
+                    return copy->id;
+    return name != NULL && sscanf(name, "/copy-%u.", &id) == 1 ? id : 0;
+}
+
+/* A path proves nothing: the disk may be another host's. */
+static bool is_discarded_copy(const struct host *host, const char *directory)
+{
+    struct stored_owner owner;
+    bool has_server;
+    unsigned former;
+
+    stored_owner(directory, &owner);
+    has_server = owner.server[0] != '\0';
+    if (!owner.is_used)
+        return strcmp(owner.server, host->name) == 0; /* it is nearly deleted */
+    former = has_server ? owner.target : former_target(host, directory);
+    if (owner.cluster == host->cluster->id && owner.target == former &&
+        (!has_server || strcmp(owner.server, host->name) == 0))
+        return true;
+    log_warn("%s is not deleted: it has target %u of cluster %llx%s%s, and is not "
+             "known as the copy that has moved away from here",
+             directory, owner.target, (unsigned long long)owner.cluster,
+             has_server ? " from server " : "", owner.server);
+    return false;
 }
 
 /* @return are all gone? */
@@ -91,7 +135,8 @@ static bool delete_discards(const struct host *host,
     for (unsigned i = 0; i < server->discards_count; i++)
         if (stations_use(host, server->discards[i]))
             is_tidy = false;
-        else if (!delete_copy(server->discards[i], until_ns))
+        else if (is_discarded_copy(host, server->discards[i]) &&
+                 !delete_copy(server->discards[i], until_ns))
             return false;
     return is_tidy;
 }
@@ -195,6 +240,17 @@ static void print_places(FILE *out, const struct cluster_server *server)
             print_place(out, server->disks[i], 0, i);
 }
 
+/* Servers that share a kernel and a network fail together. 0: not known. */
+static uint64_t own_host(void)
+{
+    uint64_t machine = machine_number(MACHINE_BOOT_ID);
+    struct stat network;
+
+    return machine != 0 && stat("/proc/self/ns/net", &network) == 0
+               ? rng_mix(machine + network.st_ino) | 1
+               : 0;
+}
+
 static void answer(struct disks *disks, const struct cluster *cluster,
                    const struct cluster_server *server,
                    struct registry *registry)
@@ -212,6 +268,7 @@ static void answer(struct disks *disks, const struct cluster *cluster,
     report_key(server->name, key);
     report_print(out, &report);
     print_places(out, server);
+    report_print_host(out, own_host());
     if (fclose(out) == 0 && registry_do(registry, &op, NULL) == 0) {
         op = (struct registry_op){.verb = REGISTRY_PUT,
                                   .key = key,

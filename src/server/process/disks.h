@@ -2,8 +2,8 @@
 /*
  * What a server does for `capstan balance`: it reports its disks when the roll
  * is called (map/report.h), and deletes the copies that the map lists as its
- * `discards`. Only what a target makes is deleted, and then the directory if it
- * is empty.
+ * `discards`, if the directory says that it is this server's (map/stored.h). Only
+ * what a target makes is deleted, and then the directory if it is empty.
  *
  * Threads  the one that follows the map; deleting takes 200 ms a call at most.
  * Failure  logged. A directory that cannot be deleted stays.

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The cluster map in the registry: the key `map` holds the text of the cluster
- * file once a command has changed it (`capstan target`). Until then there is no
- * such key, and the file counts.
+ * Which map a server goes by. There are three: its cluster file, the one that it
+ * has stored (map/stored.h), and the key `map` of the registry, which is there
+ * once a command or a raised `version` has changed the map.
  *
- * Of the text there and the one that a server has read the higher `version`
- * counts. So a file that was changed by hand gets a higher one, and the first
- * server that starts with it puts it there. If a command was faster and both
- * have one version, the text there counts.
- *
- * A map must have the list of targets that the cluster's stores have. Unless the
- * map in the registry shows that, a server publishes its own only after the
- * running targets have confirmed the list (members_probe.h). It then also
- * replaces a map with another list, whatever its version.
+ * - Of the stored one and the registry's, the higher version counts; of one
+ *   version, the registry's. An emptied registry gets the stored one.
+ * - A file with a still higher version counts, and is published, if it keeps
+ *   every copy where it is. Else it is refused, and the server goes on without.
+ * - A map must have the list of targets that the cluster's stores have. Unless the
+ *   registry's shows that, a server publishes its own only after the running
+ *   targets have confirmed the list (members_probe.h). It then also replaces a
+ *   map with another list, whatever its version.
+ * - Copies that are older than the cluster's last restore are not served.
  *
  * A server that began without etcd watches its cluster file instead: a higher
  * version that names an etcd counts as soon as that etcd answers.
@@ -23,42 +23,45 @@
 #ifndef CAPSTAN_SERVER_MAP_H
 #define CAPSTAN_SERVER_MAP_H
 
-#include "auth/auth.h"
-#include "map/cluster.h"
-#include "registry/registry.h"
+#include "server/process/stations.h"
 
 #include <stdbool.h>
 
 struct map {
+    struct host *host;
     struct registry *registry; /* NULL: the cluster has none */
-    struct registry_config config;
     const char *file;          /* what the cluster file is called */
     uint64_t file_ns;          /* its time, when it last named no etcd */
-    const struct auth_secret *secret; /* for other servers; or NULL */
     uint64_t seen;             /* the key's version in the registry */
-    bool is_known;             /* it answered once */
+    bool is_running;           /* the stations have started */
     bool is_silent;            /* it did not answer last */
-    bool is_confirmed;         /* our list of targets is the cluster's */
-    bool is_disputed;          /* the map there has another list */
+    bool is_proposal;  /* ours is the file's, and the registry has not had it */
+    unsigned patience; /* looks in which others may publish before a proposal
+                          that no stored map vouches for */
+    bool is_confirmed; /* our list of targets is the cluster's */
+    bool is_disputed;  /* the map there has another list */
     bool is_refusal_told;
+    bool is_superseded; /* the cluster was restored, but not this server */
+    uint64_t space_ns;  /* when to ask again whether etcd has space */
+    uint64_t entry_ns;  /* when to look at the entry for new hosts again */
 };
 
-/** @param config  all that it points to is borrowed until map_close(), as
- *                 is secret.
- *  @return as registry_open(). */
-int map_open(struct map *map, const struct registry_config *config,
-             const char *file, const struct auth_secret *secret);
+/** Replace the host's map, which is its file's, by the one that counts, and read
+ *  the secret. @return 0, or it was logged why the server cannot start. */
+int map_open(struct map *map, struct host *host, const char *file);
 void map_close(struct map *map);
 
 /**
- * Look for a newer map.
+ * Look for another map than the host's.
  *
- * @param cluster   the one that we have.
- * @param next_out  the newer one, which the caller owns; NULL: there is none.
+ * @param next_out  the one to go on with, which the caller owns; or NULL.
  * @return 0; -EINVAL: there is one that does not fit this cluster, or is none
- * at all, or running targets refuse ours (logged once); or why the registry did not answer (logged once).
+ * at all, or running targets refuse ours (logged once); or why the registry did
+ * not answer (logged once).
  */
-int map_look(struct map *map, const struct cluster *cluster,
-             struct cluster **next_out);
+int map_look(struct map *map, struct cluster **next_out);
+
+/** Store the host's map with its copies, unless the cluster may yet refuse it. */
+void map_store(const struct map *map);
 
 #endif

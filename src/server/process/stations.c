@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/numa_pin.h"
 #include "base/rng.h"
+#include "map/stored.h"
 #include "server/device/mount.h"
 #include "server/device/uncache.h"
 #include "server/target.h"
@@ -58,6 +59,7 @@ struct station {
     struct srv_target *target; /* from STATION_WORKS on */
     int rc;                    /* of opening it */
     uint64_t nfailures;        /* of its device, perhaps */
+    bool has_worked;           /* stations_tend() has told so */
     bool is_gone;              /* from the map */
     uint64_t due_ns;           /* to be started, or to end */
     uint64_t wait_ns;          /* after it could not be opened */
@@ -73,6 +75,21 @@ static uint64_t random_number(void)
             ;
     } while (number == 0);
     return number;
+}
+
+int host_read_secret(struct host *host, const struct cluster *cluster)
+{
+    char text[AUTH_TEXT_MAX];
+    int rc;
+
+    if (cluster->auth.kind == AUTH_NONE)
+        return 0;
+    rc = auth_secret_read(cluster->auth.secret, &host->secret, text);
+    if (rc != 0)
+        log_error("%s", text);
+    else
+        auth_etcd_password(&host->secret, host->password);
+    return rc;
 }
 
 struct registry_config host_registry(const struct host *host,
@@ -94,6 +111,14 @@ struct registry_config host_registry(const struct host *host,
  * A station's thread.
  */
 
+/* `capstan target add` has named it. If it was there before, the target's
+ * witnesses keep it from being served. */
+static bool is_added(const struct cluster_target *self, const struct cluster *cluster)
+{
+    return members_generation(&cluster->members) > 0 && self->copy == 0 &&
+           strstr(self->directory, "/copy-") != NULL;
+}
+
 /* That of a copy may be made, if another can fill it. Its parent must be there,
  * lest it lie where a disk is to be mounted. */
 static int make_directory(const struct cluster_target *self,
@@ -102,7 +127,7 @@ static int make_directory(const struct cluster_target *self,
     int rc;
 
     if (cluster_target(cluster, self->id) == self &&
-        (self->copy == 0 || self->next == NULL))
+        (self->copy == 0 || self->next == NULL) && !is_added(self, cluster))
         return 0;
     rc = mkdir(self->directory, 0700) == 0 ? 0 : -errno;
     if (rc == 0)
@@ -111,6 +136,21 @@ static int make_directory(const struct cluster_target *self,
         log_error("target %u: cannot make %s for a copy: %m", self->id,
                   self->directory);
     return rc == -EEXIST ? 0 : rc;
+}
+
+/* Hosts have the same paths, and may have one target at the same one. */
+static int check_owner(const struct cluster_target *self,
+                       const struct cluster *cluster)
+{
+    struct stored_owner owner;
+
+    stored_owner(self->directory, &owner);
+    if (!stored_is_swapped(cluster, self, &owner))
+        return 0;
+    log_error("target %u: %s is the copy of server %s: put each disk back into "
+              "its host",
+              self->id, self->directory, owner.server);
+    return -EINVAL;
 }
 
 /* What a device held that has failed counts as lost, as if the machine had been
@@ -146,7 +186,9 @@ static int open_target(struct station *station)
         .registry = &registry_etcd,
         .registry_config = host_registry(host, station->map),
         .map_version = &host->map_version,
+        .etcd_state = &host->etcd_state,
         .upkeep = &station->host->upkeep,
+        .has_witnesses = true,
         .boot = random_number(),
         .machine = machine_of(station),
         .client = random_number(),
@@ -160,6 +202,8 @@ static int open_target(struct station *station)
     rc = make_directory(station->self, station->map);
     if (rc == 0)
         rc = srv_mount(station->self, &station->is_mounted);
+    if (rc == 0)
+        rc = check_owner(station->self, station->map);
     if (rc != 0)
         return rc;
     if (station->nfailures > 0)
@@ -274,7 +318,16 @@ static int add_all(struct host *host)
     return rc;
 }
 
-/* Those of the server's own entries that work. */
+/* Of two copies of one target, as in a move between disks, the older one. */
+static bool has_source(const struct host *host, unsigned count, uint16_t id)
+{
+    for (unsigned i = 0; i < count; i++)
+        if (host->sources[i].id == id)
+            return true;
+    return false;
+}
+
+/* Targets and copies that work. */
 static void tell_metrics(struct host *host)
 {
     const struct cluster_server *server =
@@ -284,18 +337,18 @@ static void tell_metrics(struct host *host)
 
     metrics_stop(&host->metrics);
     free(host->sources);
-    host->sources = server != NULL ? mem_calloc(server->targets_count + 1,
-                                                sizeof(*host->sources))
-                                   : NULL;
-    for (unsigned i = 0; host->sources != NULL && i < server->targets_count;
-         i++) {
-        station = find(host, &server->targets[i]);
-        if (station != NULL && atomic_load(&station->state) == STATION_WORKS)
-            host->sources[n++] =
-                (struct metrics_source){server->targets[i].id, station->target};
-    }
-    if (host->sources != NULL)
-        host->metrics = metrics_start(server, host->sources, n);
+    LL_COUNT(host->stations, station, n);
+    host->sources =
+        server != NULL ? mem_calloc(n + 1, sizeof(*host->sources)) : NULL;
+    if (host->sources == NULL)
+        return;
+    n = 0;
+    LL_FOREACH(host->stations, station)
+    if (!station->is_gone && atomic_load(&station->state) == STATION_WORKS &&
+        !has_source(host, n, station->self->id))
+        host->sources[n++] =
+            (struct metrics_source){station->self->id, station->target};
+    host->metrics = metrics_start(server, host->sources, n);
 }
 
 /* Other copies serve the target meanwhile. */
@@ -430,17 +483,25 @@ static bool tend(struct host *host, struct station *station, uint64_t now)
     return false;
 }
 
-void stations_tend(struct host *host)
+bool stations_tend(struct host *host)
 {
     uint64_t now = clock_now(clock_real());
     struct station *station, *next;
-    bool is_settled = true;
+    bool is_settled = true, has_news = false;
 
+    LL_FOREACH(host->stations, station)
+    {
+        bool works = atomic_load(&station->state) == STATION_WORKS;
+
+        has_news |= works && !station->has_worked;
+        station->has_worked = works;
+    }
     LL_FOREACH_SAFE(host->stations, station, next)
     is_settled &= tend(host, station, now);
     if (is_settled && !host->is_settled)
         tell_metrics(host);
     host->is_settled = is_settled;
+    return has_news;
 }
 
 bool stations_use(const struct host *host, const char *directory)

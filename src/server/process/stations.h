@@ -33,6 +33,7 @@ struct host {
     bool needs_ports;                  /* all must be free at the start */
     uint64_t memory;                   /* for all stations together */
     atomic_ullong map_version; /* in etcd, of the map that the stations know */
+    atomic_uint etcd_state;    /* ETCD_IS_* */
     struct station *stations;
     atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */
     bool is_settled; /* all are as the map says */
@@ -40,6 +41,9 @@ struct host {
     struct metrics *metrics;
     struct metrics_source *sources; /* of the metrics */
 };
+
+/** Read the secret that a map names, if any. @return 0, or it was logged. */
+int host_read_secret(struct host *host, const struct cluster *cluster);
 
 /** How to ask the cluster's etcd. */
 struct registry_config host_registry(const struct host *host,
@@ -52,8 +56,9 @@ int stations_start(struct host *host);
 /** Take up another map, which is the host's from now on. */
 void stations_follow(struct host *host, struct cluster *next);
 
-/** Begin and end what is due; to be called a few times a second. */
-void stations_tend(struct host *host);
+/** Begin and end what is due; to be called a few times a second.
+ *  @return has one begun to work since the last call? */
+bool stations_tend(struct host *host);
 
 /** Does one lie in this directory, though it may be gone from the map? */
 bool stations_use(const struct host *host, const char *directory);

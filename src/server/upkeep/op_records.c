@@ -24,6 +24,14 @@ void target_sign_upkeep(struct srv_target *target, unsigned sign)
     target->upkeep_sign = sign;
 }
 
+void target_count_record(struct srv_target *target, uint64_t number, uint64_t value)
+{
+    if (number == PROTO_RECORD_PAUSED)
+        target->counters.value[COUNTER_upkeep_paused] = value != 0;
+    if (number == PROTO_RECORD_SCRUB_ENDED)
+        target->counters.value[COUNTER_scrub_ended] = value;
+}
+
 static bool may_see(const struct rpc_request *request, uint64_t number)
 {
     return request->caller == NULL || number >> 32 < PROTO_USER_TABLES ||
@@ -96,7 +104,19 @@ static void run_put(struct names_op *op, struct names *names)
 static void stored(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
+    const struct proto_bytes *records = &task->request->body.record_put.records;
+    uint64_t number, value;
 
+    for (size_t at = 0; op->rc == 0 && !task->target->is_closing && at < records->len;
+         at += PROTO_RECORD_SIZE) {
+        struct wire_in in = {records->data + at, records->data + records->len};
+
+        if (!wire_get_u64(&in, &number) || !wire_get_u64(&in, &value))
+            break;
+        target_count_record(task->target, number, value);
+        if (number == PROTO_RECORD_DAMAGE)
+            damage_clear(task->target);
+    }
     if (op->rc == 0 && task->is_fresh && !task->target->is_closing)
         target_sign_upkeep(task->target, UPKEEP_BEGUN);
     names_task_finish(op);

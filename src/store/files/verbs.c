@@ -189,10 +189,20 @@ static void send_transfer(struct files_store *store, struct obj_io *io)
     add_task(store, &task);
 }
 
+static void find_data(struct obj_io *io, int fd)
+{
+    off_t at = lseek(fd, (off_t)(io->offset + io->length), SEEK_DATA);
+
+    if (at >= 0 || errno == ENXIO)
+        io->data_out = at >= 0 ? (uint64_t)at : UINT64_MAX;
+}
+
 static void start_transfer(struct files_store *store, struct obj_io *io)
 {
     bool is_read = io->verb == OBJ_READ;
 
+    if (is_read && io->finds_data && op_of(io)->file->fd >= 0)
+        find_data(io, op_of(io)->file->fd);
     if (io->length == 0 || (is_read && op_of(io)->file->fd < 0))
         end_op(store, io, 0);
     else if (is_beyond_any_file(io->offset, io->length))

@@ -5,7 +5,7 @@
  * not run are looked at: could they start? Then etcd's members are asked.
  *
  * Before anything runs, a port where nothing listens is as it should be. Once
- * one target answers, the others should.
+ * one target answers, the others should, and so should a cluster that has run.
  */
 #include "tools/check/check.h"
 
@@ -15,11 +15,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/rdma.h"
 #include "base/release.h"
+#include "map/stored.h"
 #include "tools/deploy/local.h"
 #include "tools/status/copies.h"
 #include "tools/status/health.h"
@@ -162,8 +164,10 @@ static void ask(struct look *look)
                   capstan_session_error(look->session));
     for (size_t i = 0; look->copies != NULL && i < look->check->targets; i++)
         look->targets[i].copies = &look->copies[i];
-    for (size_t i = 0; i < look->check->targets; i++)
+    for (size_t i = 0; i < look->check->targets; i++) {
+        capstan_target_info(look->session, i, &look->targets[i].where);
         look->check->running += is_there(&look->answers[i]);
+    }
 }
 
 /* As `capstan status`, but for targets that have not been started. */
@@ -254,18 +258,61 @@ static void check_targets(const struct look *look)
     }
 }
 
+/* `capstan down` takes the files of processes away. */
+static bool has_died(const struct look *look)
+{
+    char root[PATH_MAX], path[PATH_MAX];
+    bool has_pid = false;
+
+    tool_path(root, "%s", look->check->file);
+    *strrchr(root, '/') = '\0';
+    for (size_t i = 0; i < look->nservers; i++) {
+        tool_path(path, "%s/%s.pid", root, look->servers[i].name);
+        has_pid |= access(path, F_OK) == 0;
+    }
+    return has_pid;
+}
+
+/* Only a host with directories that were never used can tell that. */
+static bool is_yet_to_start(const struct look *look)
+{
+    bool has_any = false, is_used = false;
+    struct stored_owner owner;
+
+    for (size_t i = 0; i < look->check->targets; i++) {
+        stored_owner(look->targets[i].where.directory, &owner);
+        is_used |= owner.is_used;
+        has_any |= access(look->targets[i].where.directory, F_OK) == 0;
+    }
+    return has_any && !is_used;
+}
+
+static void check_silence(const struct look *look)
+{
+    bool is_ups = local_is_cluster_file(look->check->file);
+
+    if (look->check->running == 0 &&
+        (is_ups ? has_died(look) : !is_yet_to_start(look)))
+        check_add(look->check,
+                  is_ups ? "`capstan up` starts them"
+                         : "start them; `journalctl -u capstan` on their hosts "
+                           "tells why they have ended",
+                  "no server runs");
+}
+
 static void look_at_all(struct look *look)
 {
+    ask(look); /* first: the servers may have another map than the file */
     list_servers(look);
     if (look->check->host != NULL) /* others will look, too */
         list_nodes(look);
     if (has_network(look))
         check_names(look->check, look->servers, look->nservers,
                     capstan_session_provider(look->session));
-    ask(look);
     check_rdma(look->check, look->session, look->servers, look->nservers);
     check_health(look);
     check_targets(look);
+    check_silence(look);
     check_etcd(look->check, look->session);
 }
 

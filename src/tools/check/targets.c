@@ -83,7 +83,8 @@ static void check_directory(struct check *check, const char *directory,
 
     if (stat(directory, &at) != 0) {
         if (errno == ENOENT)
-            check_add(check, "make it, or mount its file system",
+            check_add(check, "mount its file system; make it only for a target "
+                             "that is new, or whose data are lost",
                       "directory %s is missing", directory);
         else if (errno != EACCES) /* who may not look cannot tell */
             check_add(check, "correct it, or name another in the cluster file",

@@ -4,7 +4,6 @@
  * --handover other servers serve their targets before it says so.
  */
 #include <errno.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,10 +12,12 @@
 
 #include <capstan/cluster.h>
 
+#include "map/cluster.h"
 #include "registry/etcd_admin.h"
 #include "tools/commands/safe.h"
 #include "tools/json.h"
 #include "tools/options.h"
+#include "tools/status/look.h"
 #include "tools/status/safety.h"
 
 #define TIMEOUT_SEC_DEFAULT 30
@@ -33,6 +34,7 @@ struct question {
     struct safety_member *members;
     size_t nmembers;
     struct safety safety;
+    bool is_etcd_full;
     size_t moved; /* targets that were handed over */
 };
 
@@ -42,36 +44,18 @@ struct question {
 
 static int ask_copies(struct question *question)
 {
-    struct capstan_target target;
+    struct capstan_answer *answers;
+    int rc;
 
     question->count = capstan_target_count(question->session);
-    question->list = calloc(question->count, sizeof(*question->list));
-    if (question->list == NULL)
+    answers = look_create(question->session, question->count);
+    if (answers == NULL)
         return -ENOMEM;
-    for (size_t i = 0; i < question->count; i++) {
-        capstan_target_info(question->session, i, &target);
-        question->list[i].target = target.id;
-    }
-    return capstan_cluster_copies(question->session, question->list,
-                                  question->count);
-}
-
-/* Do two names lead to one host? */
-static bool is_same_host(const char *a, const char *b)
-{
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct addrinfo *x = NULL, *y = NULL;
-    bool is_same = strcmp(a, b) == 0;
-
-    if (!is_same && getaddrinfo(a, NULL, &hints, &x) == 0 &&
-        getaddrinfo(b, NULL, &hints, &y) == 0)
-        is_same = x->ai_addrlen == y->ai_addrlen &&
-                  memcmp(x->ai_addr, y->ai_addr, x->ai_addrlen) == 0;
-    if (x != NULL)
-        freeaddrinfo(x);
-    if (y != NULL)
-        freeaddrinfo(y);
-    return is_same;
+    rc = copies_ask(question->session, answers, question->count, &question->list);
+    for (size_t i = 0; rc == 0 && i < question->count; i++)
+        question->is_etcd_full |= look_value(&answers[i], "etcd_full") != 0;
+    free(answers);
+    return rc;
 }
 
 /* Does the host of a member have servers, all of which stop? */
@@ -86,7 +70,7 @@ static bool stops_with_host(const struct question *question, const char *place)
             node = question->list[i].copies[j].node;
             if (safety_stops(&question->stop,
                              question->list[i].copies[j].server) &&
-                is_same_host(host, node))
+                cluster_is_same_node(host, node))
                 return safety_stops_node(&question->stop, question->list,
                                          question->count, node);
         }
@@ -247,6 +231,9 @@ static int run(struct question *question, bool is_handover, bool is_json)
     }
     safety_judge(&question->stop, question->list, question->count,
                  question->members, question->nmembers, safety);
+    if (question->is_etcd_full && safety->count < SAFETY_REASONS_MAX)
+        snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
+                 COPIES_ETCD_FULL " -> " COPIES_ETCD_ROOM);
     if (safety->count == 0 && is_handover && hand_over(question) != TOOL_OK)
         return TOOL_FAILED;
     if (question->moved > 0 && settle(question) == 0)

@@ -119,8 +119,8 @@ static int add_server(const struct request *request, struct shared_map *map)
         return TOOL_FAILED;
     }
     if (is_new)
-        printf("server %s is in the map: start it with the cluster file that "
-               "`capstan target map` prints\n",
+        printf("server %s is in the map: give it a cluster file by `capstan "
+               "join` there, and start it\n",
                server->server);
     printf("`capstan balance` moves targets to %s on %s\n", server->directory,
            server->server);

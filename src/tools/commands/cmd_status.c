@@ -20,6 +20,7 @@
 #include "tools/options.h"
 #include "tools/status/copies.h"
 #include "tools/status/fetches.h"
+#include "tools/status/layout.h"
 #include "tools/status/look.h"
 #include "tools/status/overview.h"
 #include "tools/status/releases.h"
@@ -82,6 +83,7 @@ static int status_open(struct status *status)
     health_check_etcd(status->targets, count,
                       capstan_session_etcd(status->session, 0), members,
                       &status->troubles);
+    status_check_layout(status->session, &status->troubles);
     redundancy_judge(status->answers, status->copies, count, root,
                      &status->redundancy);
     ask_for_fetches(status);

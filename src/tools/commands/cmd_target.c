@@ -6,10 +6,11 @@
  *     show ID               how each copy is
  *     handover ID [SERVER]  another copy serves it from now on; nothing is lost
  *     promote ID [SERVER]   the same when the one that served it is lost
- *     replace, add-copy, remove-copy, drain, map: tools/copies/orders.h
+ *     replace, add-copy, remove-copy, drain, cancel, map, edit: tools/copies/orders.h
  *     add                   cmd_target_add.c
  */
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,7 @@
 #include <capstan/copies.h>
 
 #include "tools/copies/orders.h"
+#include "tools/deploy/raise.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/copies.h"
@@ -29,6 +31,7 @@ struct options {
     bool is_forced;
     bool is_json;
     struct order order;
+    char file[PATH_MAX]; /* of the cluster */
 };
 
 static void print_copies(uint16_t id, const struct capstan_copy *copies,
@@ -202,6 +205,26 @@ static int promote_only(struct capstan_session *session,
     return TOOL_OK;
 }
 
+/* All its copies came back empty, and the one that serves is refused by the
+ * target's witnesses. */
+static int promote_refused(struct capstan_session *session, uint16_t id,
+                           const struct capstan_copy *leader)
+{
+    struct capstan_answer answer = {.target = id};
+
+    if (capstan_cluster_counters(session, &answer, 1) != 0 || answer.rc == 0 ||
+        !copies_is_refused(&answer))
+        return -1;
+    if (capstan_copy_lead(session, id, leader->copy, 1) != 0) {
+        tool_session_error(session, "target");
+        return TOOL_FAILED;
+    }
+    printf("target %u: the copy on server %s serves it with what it has. Files may "
+           "have lost parts: see `capstan fsck`\n",
+           id, leader->server);
+    return TOOL_OK;
+}
+
 static int change(struct capstan_session *session, uint16_t id,
                   const char *server, bool is_promotion,
                   const struct options *options)
@@ -223,6 +246,9 @@ static int change(struct capstan_session *session, uint16_t id,
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
+    if (is_promotion && options->is_forced && leader_of(copies, count) != NULL &&
+        (rc = promote_refused(session, id, leader_of(copies, count))) >= 0)
+        return rc;
     copy = is_promotion && server == NULL ? furthest
                                           : choose(copies, count, server);
     rc = check_change(id, leader_of(copies, count), copy, is_promotion,
@@ -248,8 +274,12 @@ static int run(struct capstan_session *session, char **operands, int count,
     unsigned long id;
 
     options->order.is_forced = options->is_forced;
-    if (order_is_known(operands[0]))
-        return order_run(session, operands, count, &options->order);
+    if (order_is_known(operands[0])) {
+        int rc = order_run(session, operands, count, &options->order);
+
+        copies_keep_file(session, options->file);
+        return rc;
+    }
     if (count < 2) {
         tool_error(operands[0], "of which target?");
         return TOOL_USAGE;
@@ -266,7 +296,7 @@ static int run(struct capstan_session *session, char **operands, int count,
     if (strcmp(operands[0], "promote") == 0)
         return change(session, (uint16_t)id, server, true, options);
     tool_error(operands[0], "none of show, handover, promote, replace, "
-                            "add-copy, remove-copy, drain, map and add");
+                            "add-copy, remove-copy, drain, cancel, map, edit and add");
     return TOOL_USAGE;
 }
 
@@ -307,7 +337,7 @@ int cmd_target(const struct tool_command *command, int argc, char **argv)
     rc = tool_session_open(&place, &session);
     if (rc != TOOL_OK)
         return rc;
-    tool_cluster_file(&place, options.order.file);
+    tool_cluster_file(&place, options.file);
     rc = run(session, argv + first, argc - first, &options);
     capstan_session_close(&session);
     tool_end_if_interrupted();

@@ -2,24 +2,27 @@
 /*
  * capstan target add: more targets for a cluster that is stopped.
  *
- * Only the cluster file changes, from the map that counts. Stores take the new
- * list of targets when they start, and the servers then put the map into etcd.
+ * The map that counts changes, in etcd and in this host's cluster file. Stores
+ * take the new list of targets when they start.
  * For a cluster of `capstan up` that command does the work, and starts it
  * (tools/deploy/up_targets.c).
  */
 #include <stdlib.h>
-#include <sys/stat.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <capstan/cluster.h>
 
+#include "base/err.h"
 #include "base/mem.h"
-#include "tools/copies/map.h"
+#include "map/stored.h"
+#include "tools/copies/survey.h"
 #include "tools/deploy/up.h"
 #include "tools/options.h"
 
 #define TOTAL_MAX 4096
 #define SILENCE_SEC 3
+#define ROLL_CALL_NS (3 * NS_PER_SEC)
 
 static int check_stopped(struct capstan_session *session, bool is_of_up)
 {
@@ -48,44 +51,63 @@ static int check_stopped(struct capstan_session *session, bool is_of_up)
     return at < count ? -1 : 0;
 }
 
-/* With the old one's owner and mode. */
-static int replace_file(const char *file, const char *text)
+/* A server without copies has no port, and one of copies alone serves nothing. */
+static int check_silent(struct shared_map *map)
 {
-    char real[PATH_MAX], next[PATH_MAX] = "";
-    struct stat old;
-    FILE *out = NULL;
-    bool is_done;
+    struct plan plan = {0};
+    int rc = survey_take(map, NULL, ROLL_CALL_NS, &plan);
 
-    if (realpath(file, real) != NULL && stat(real, &old) == 0) {
-        tool_path(next, "%s.next", real);
-        out = fopen(next, "we");
-    }
-    is_done = out != NULL && fputs(text, out) >= 0 && fflush(out) == 0 &&
-              fchown(fileno(out), old.st_uid, old.st_gid) == 0 &&
-              fchmod(fileno(out), old.st_mode & 0777) == 0 &&
-              fsync(fileno(out)) == 0 && rename(next, real) == 0;
-    if (!is_done)
-        tool_error(file, "cannot be replaced: %m");
-    if (out != NULL) {
-        fclose(out);
-        unlink(next);
-    }
-    return is_done ? 0 : -1;
+    for (unsigned i = 0; rc == 0 && i < plan.cluster->servers_count; i++)
+        if (plan.servers[i].has_answered) {
+            tool_error("target add", "server %s runs: stop all servers",
+                       plan.cluster->servers[i].name);
+            rc = -1;
+        }
+    plan_fini(&plan);
+    return rc;
 }
 
-static int grow_file(const char *file, const struct cluster *cluster,
+/* etcd first: servers take the map from there, whatever their files say. */
+static int grow_file(const char *file, struct shared_map *map,
                      const struct cluster_growth *growth)
 {
     struct cluster *next = NULL;
-    int rc = up_plan_targets(cluster, growth, &next);
+    int rc = up_plan_targets(map->cluster, growth, &next);
 
-    if (next != NULL)
-        rc = replace_file(file, next->text);
-    if (next != NULL && rc == 0)
-        printf("Make these directories for the servers' user, copy %s to all "
-               "hosts, and start all servers.\n",
-               file);
+    if (next == NULL)
+        return rc;
+    if (map->registry != NULL)
+        rc = shared_map_put(map, next->text);
+    if (rc > 0)
+        tool_error("map", "has just changed: give the command again");
+    if (rc == 0 && (rc = cluster_save(file, next->text)) != 0)
+        tool_error(file, "cannot be replaced: %s", err_text(rc));
+    if (rc == 0 && map->registry != NULL)
+        puts("Give `capstan join` on all other hosts, and start all servers.");
+    else if (rc == 0)
+        printf("Give all hosts the new %s, and start all servers.\n", file);
     cluster_destroy(&next);
+    return rc;
+}
+
+/* An emptied etcd is filled by running servers alone. A server of this host may
+ * have stored a newer map than its file. */
+static int check_file(const char *file, const struct cluster *cluster)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < cluster->servers_count; i++) {
+        struct cluster *stored = stored_find(cluster, file, cluster->servers[i].name);
+        char ignored[CLUSTER_TEXT_MAX];
+
+        if (cluster_choose(cluster, stored, ignored) != CLUSTER_FILE &&
+            strcmp(stored->text, cluster->text) != 0) {
+            tool_error(file, "is not the map that the servers had, and etcd has "
+                             "none: start the servers once, which fill it");
+            rc = -1;
+        }
+        cluster_destroy(&stored);
+    }
     return rc;
 }
 
@@ -104,7 +126,13 @@ static int grow_by_file(struct capstan_session *session, const char *file,
             tool_error("map", "%s", error);
     }
     if (rc == 0)
-        rc = grow_file(file, map.cluster, growth);
+        rc = check_stopped(session, false);
+    if (rc == 0 && map.registry != NULL)
+        rc = check_silent(&map);
+    if (rc == 0 && map.seen == 0)
+        rc = check_file(file, map.cluster);
+    if (rc == 0)
+        rc = grow_file(file, &map, growth);
     shared_map_close(&map);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
@@ -156,10 +184,10 @@ int cmd_target_add(int argc, char **argv)
     rc = tool_session_open(&place, &session);
     if (rc != TOOL_OK)
         return rc;
-    if (check_stopped(session, wish.root != NULL) != 0)
-        rc = TOOL_FAILED;
-    else if (wish.root == NULL)
+    if (wish.root == NULL)
         rc = grow_by_file(session, file, &wish.growth);
+    else if (check_stopped(session, true) != 0)
+        rc = TOOL_FAILED;
     capstan_session_close(&session);
     return rc == TOOL_OK && wish.root != NULL ? up_command(&wish) : rc;
 }

@@ -123,7 +123,8 @@ static int survey(struct balance *balance)
     for (unsigned i = 0; i < plan->cluster->servers_count; i++) {
         const char *name = plan->cluster->servers[i].name;
 
-        if (plan->servers[i].has_answered || plan->servers[i].is_leaving)
+        if (plan->servers[i].has_answered || plan->servers[i].is_leaving ||
+            plan->cluster->servers[i].is_leaving)
             continue;
         balance->has_silent = true;
         if (balance->leaves == NULL) {
@@ -256,11 +257,25 @@ int balance_run(struct balance *balance)
                                                            : TOOL_FAILED;
 }
 
+static int mark_leaves(struct balance *balance, bool is_leaving)
+{
+    for (const char *const *name = balance->leaves; *name != NULL; name++)
+        if (shared_map_mark(balance->map, *name, is_leaving) != 0)
+            return -1;
+    return 0;
+}
+
+/* The mark keeps other commands from filling them. It stays after an interrupt. */
 int balance_remove(struct balance *balance)
 {
     struct shared_map *map = balance->map;
-    int rc = balance_run(balance) == TOOL_OK ? 0 : -1;
+    int rc = mark_leaves(balance, true);
 
+    if (rc == 0 && balance_run(balance) != TOOL_OK) {
+        rc = -1;
+        if (!tool_interrupted())
+            mark_leaves(balance, false);
+    }
     for (const char *const *name = balance->leaves; rc >= 0 && *name != NULL;) {
         const struct cluster_edit edit = {
             .kind = CLUSTER_EDIT_SERVER, .is_removal = true, .server = *name};

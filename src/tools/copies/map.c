@@ -18,9 +18,8 @@
 #define PATIENCE_NS (60 * NS_PER_SEC) /* moves take hours: etcd may restart */
 #define PAUSE_NS 200000000
 
-static int read_password(struct shared_map *map)
+static int read_password(struct shared_map *map, const char *file)
 {
-    const char *file = capstan_session_secret(map->session);
     char text[AUTH_TEXT_MAX];
     struct auth_secret secret;
 
@@ -34,27 +33,27 @@ static int read_password(struct shared_map *map)
     return 0;
 }
 
-int shared_map_open(struct shared_map *map, struct capstan_session *session)
+static int add_place(struct shared_map *map, const char *place)
 {
-    struct registry_config config = {
-        .clock = clock_real(), .cluster = capstan_session_cluster_id(session)};
-    const char *place;
+    if (map->nplaces == SHARED_PLACES_MAX)
+        return 0;
+    map->places[map->nplaces] = mem_strdup(place);
+    return map->places[map->nplaces++] != NULL ? 0 : -1;
+}
+
+static int open_registry(struct shared_map *map, uint64_t cluster,
+                         const char *secret)
+{
+    struct registry_config config = {.clock = clock_real(), .cluster = cluster};
     int rc;
 
-    *map = (struct shared_map){.session = session};
-    while (map->nplaces < SHARED_PLACES_MAX &&
-           (place = capstan_session_etcd(session, map->nplaces)) != NULL) {
-        map->places[map->nplaces] = mem_strdup(place);
-        if (map->places[map->nplaces++] == NULL)
-            return -1;
-    }
     if (map->nplaces == 0) {
         tool_error("etcd", "the cluster file names none; copies and moves need "
                            "it: `capstan server add` starts one for a cluster "
                            "of `capstan up`, else see doc/deploy.md");
         return -1;
     }
-    if (read_password(map) != 0)
+    if (read_password(map, secret) != 0)
         return -1;
     config.places = (const char *const *)map->places;
     config.places_count = map->nplaces;
@@ -66,6 +65,27 @@ int shared_map_open(struct shared_map *map, struct capstan_session *session)
     if (rc != 0)
         tool_error("etcd", "%s", err_text(rc));
     return rc != 0 ? -1 : 0;
+}
+
+int shared_map_open(struct shared_map *map, struct capstan_session *session)
+{
+    const char *place;
+
+    *map = (struct shared_map){.session = session};
+    for (size_t i = 0; (place = capstan_session_etcd(session, i)) != NULL; i++)
+        if (add_place(map, place) != 0)
+            return -1;
+    return open_registry(map, capstan_session_cluster_id(session),
+                         capstan_session_secret(session));
+}
+
+int shared_map_open_by(struct shared_map *map, const struct cluster *cluster)
+{
+    *map = (struct shared_map){0};
+    for (unsigned i = 0; i < cluster->etcd_count; i++)
+        if (add_place(map, cluster->etcd[i]) != 0)
+            return -1;
+    return open_registry(map, cluster->id, cluster->auth.secret);
 }
 
 void shared_map_close(struct shared_map *map)
@@ -122,19 +142,28 @@ static int take(struct shared_map *map, const char *value)
     uint64_t version, ours;
     const char *text = capstan_session_map(map->session, &ours);
 
-    if (capstan_session_set_map(map->session, value) != 0) {
+    if ((map->trusts_file ? capstan_session_set_map
+                          : capstan_session_take_map)(map->session, value) != 0) {
         tool_session_error(map->session, "etcd");
         return -1;
     }
-    if (capstan_session_map(map->session, &version) != text &&
-        version == ours && !map->is_quiet)
+    if (capstan_session_map(map->session, &version) == text || version > ours ||
+        map->is_quiet)
+        return 0;
+    if (version == ours)
         tool_error("cluster file",
                    "differs from the map in etcd, though both have version "
                    "%" PRIu64 ": the map in etcd counts; `capstan target map` prints it",
                    version);
+    else
+        tool_error("cluster file",
+                   "has version %" PRIu64 ", which no server has published: the map "
+                   "in etcd counts; `capstan target edit` changes it",
+                   ours);
     return 0;
 }
 
+/* Without a map in etcd, that of the servers counts: it may have been emptied. */
 int shared_map_read(struct shared_map *map)
 {
     struct registry_op op = {.verb = REGISTRY_GET, .key = REGISTRY_MAP};
@@ -146,8 +175,62 @@ int shared_map_read(struct shared_map *map)
     map->seen = op.found.version;
     if (value != NULL)
         rc = take(map, value);
+    else if (!map->trusts_file && !map->has_servers)
+        map->has_servers = capstan_session_ask_map(map->session) == 0;
     free(value);
     return rc == 0 ? follow_session(map) : rc;
+}
+
+bool shared_map_is_known(const struct shared_map *map)
+{
+    if (map->seen == 0 && !map->has_servers)
+        tool_error("map", "etcd has none, and no server tells its own: start the "
+                          "servers, since the cluster file may be out of date");
+    return map->seen != 0 || map->has_servers;
+}
+
+int shared_map_get(struct shared_map *map, const char *name,
+                   struct cluster **cluster_out)
+{
+    struct registry_op op = {.verb = REGISTRY_GET, .key = REGISTRY_MAP};
+    char error[CLUSTER_TEXT_MAX], *value = NULL;
+    int rc = shared_map_ask(map, &op, &value);
+
+    *cluster_out = NULL;
+    if (rc != 0)
+        return -1;
+    map->seen = op.found.version;
+    if (value != NULL)
+        rc = cluster_parse(value, strlen(value), name, cluster_out, error);
+    if (rc != 0)
+        tool_error("etcd", "%s", error);
+    free(value);
+    return rc != 0 ? -1 : 0;
+}
+
+/* @param op  may have a guard. */
+static int put(struct shared_map *map, struct registry_op *op, const char *text)
+{
+    int rc;
+
+    op->verb = REGISTRY_PUT;
+    op->key = REGISTRY_MAP;
+    op->version = map->seen;
+    op->value = text;
+    op->len = strlen(text);
+    if (op->len >= REGISTRY_VALUE_MAX) {
+        tool_error("map", "%zu bytes are more than etcd takes", op->len);
+        return -1;
+    }
+    rc = shared_map_ask(map, op, NULL);
+    if (rc == 0)
+        map->seen = op->found.version;
+    return rc == 0 ? 0 : rc == -ESTALE ? 1 : -1;
+}
+
+int shared_map_put(struct shared_map *map, const char *text)
+{
+    return put(map, &(struct registry_op){0}, text);
 }
 
 /* A copy that serves its target, or begins to meanwhile, must stay.
@@ -174,8 +257,7 @@ static int guard_removal(struct shared_map *map,
 int shared_map_change(struct shared_map *map,
                       const struct cluster_edit *edits, size_t count)
 {
-    struct registry_op op = {
-        .verb = REGISTRY_PUT, .key = REGISTRY_MAP, .version = map->seen};
+    struct registry_op op = {0};
     char *text, key[REGISTRY_KEY_MAX], error[CLUSTER_TEXT_MAX];
     int rc = edits[0].kind == CLUSTER_EDIT_COPY && edits[0].is_removal
                  ? guard_removal(map, &edits[0], key, &op)
@@ -183,24 +265,32 @@ int shared_map_change(struct shared_map *map,
 
     if (rc != 0)
         return rc;
+    if (!shared_map_is_known(map))
+        return -1;
     if (cluster_edit(map->cluster, edits, (unsigned)count, &text, error) != 0) {
         tool_error("map", "%s", error);
         return -1;
     }
-    op.value = text;
-    op.len = strlen(text);
-    if (op.len >= REGISTRY_VALUE_MAX) {
-        tool_error("map", "%zu bytes are more than etcd takes", op.len);
-        free(text);
-        return -1;
-    }
-    rc = shared_map_ask(map, &op, NULL);
-    if (rc == 0)
-        map->seen = op.found.version;
+    rc = put(map, &op, text);
     if (rc == 0 && capstan_session_set_map(map->session, text) != 0) {
         tool_session_error(map->session, "target");
-        rc = -EINVAL;
+        rc = -1;
     }
     free(text);
-    return rc == 0 ? follow_session(map) : rc == -ESTALE ? 1 : -1;
+    return rc == 0 ? follow_session(map) : rc;
+}
+
+int shared_map_mark(struct shared_map *map, const char *name, bool is_leaving)
+{
+    const struct cluster_edit edit = {
+        .kind = CLUSTER_EDIT_LEAVING, .server = name, .is_removal = !is_leaving};
+    int rc = 1;
+
+    while (rc > 0 && (rc = shared_map_read(map)) == 0) {
+        const struct cluster_server *server = cluster_server(map->cluster, name);
+
+        if (server != NULL && server->is_leaving != is_leaving)
+            rc = shared_map_change(map, &edit, 1);
+    }
+    return rc;
 }

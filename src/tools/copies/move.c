@@ -97,13 +97,21 @@ static bool edit(struct moves *moves, struct move *move,
  * Where to.
  */
 
-static void exclude(struct plan *plan, const char *name, bool is_leaving)
+/* Another command may have marked it since it was chosen. */
+static bool is_leaving(const struct moves *moves, const char *name)
+{
+    const struct cluster_server *server = cluster_server(moves->map->cluster, name);
+
+    return server != NULL && server->is_leaving;
+}
+
+static void exclude(struct plan *plan, const char *name, bool is_excluded)
 {
     const struct cluster_server *server =
         name != NULL ? cluster_server(plan->cluster, name) : NULL;
 
     if (server != NULL)
-        plan->servers[server - plan->cluster->servers].is_leaving = is_leaving;
+        plan->servers[server - plan->cluster->servers].is_leaving = is_excluded;
 }
 
 static const struct plan_disk *choose_disk(struct moves *moves,
@@ -128,6 +136,7 @@ static const char *find_silent(const struct moves *moves,
 
     for (unsigned i = 0; i < plan->cluster->servers_count; i++)
         if (!plan->servers[i].has_answered && !plan->servers[i].is_leaving &&
+            !plan->cluster->servers[i].is_leaving &&
             scene_on(scene, plan->cluster->servers[i].name) == NULL)
             return plan->cluster->servers[i].name;
     return NULL;
@@ -142,7 +151,8 @@ static bool choose_server(struct moves *moves, struct move *move,
 
     if (moves->plan.cluster != NULL)
         disk = choose_disk(moves, move);
-    if (disk == NULL || scene_on(scene, disk->server->name) != NULL) {
+    if (disk == NULL || scene_on(scene, disk->server->name) != NULL ||
+        is_leaving(moves, disk->server->name)) {
         if (survey_take(moves->map, NULL, SURVEY_NS, &moves->plan) != 0) {
             plan_fini(&moves->plan);
             move->state = MOVE_FAILED;
@@ -276,6 +286,10 @@ static void add(struct moves *moves, struct move *move, const char *to,
                                      .discards = move->discards,
                                      .replaces = move->from};
 
+    if (is_leaving(moves, to)) {
+        fail(move, "server %s is being emptied; `capstan target cancel` ends that", to);
+        return;
+    }
     if (!edit(moves, move, &one, 1))
         return;
     say(moves, progress, move, "server %s gets a copy", to);
@@ -323,7 +337,9 @@ static void begin_replacement(struct moves *moves, struct move *move,
         move->to != NULL ? scene_on(scene, move->to) : NULL;
     const char *to;
 
-    if (move->is_free && (move->to == NULL || (there != NULL && there != old)) &&
+    if (move->is_free &&
+        (move->to == NULL || (there != NULL && there != old) ||
+         is_leaving(moves, move->to)) &&
         !choose_server(moves, move, scene))
         return;
     to = move->to;
@@ -367,6 +383,27 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
     wait_for(move, false, "another server is chosen");
 }
 
+/* A new copy that serves, or has what the old one lacks, must stay. */
+static bool may_give_up(const struct scene *scene, const struct capstan_copy *old,
+                        const struct capstan_copy *next)
+{
+    return next != scene->leader && (scene_is_synced(old) || !scene_is_synced(next));
+}
+
+static void give_up(struct moves *moves, struct move *move,
+                    const struct capstan_copy *next, struct progress *progress)
+{
+    const struct cluster_edit undo = {.target = move->target,
+                                      .is_removal = true,
+                                      .copy = next->copy,
+                                      .discards = true};
+
+    if (!edit(moves, move, &undo, 1))
+        return;
+    say(moves, progress, move, "its move to server %s is given up", next->server);
+    move->state = MOVE_ENDED;
+}
+
 /* The command that began it may have had another limit.
  * @return false: nothing was to be changed. */
 static bool change_rate(struct moves *moves, struct move *move,
@@ -397,6 +434,11 @@ static void step_replacement(struct moves *moves, struct move *move,
 
     if (scene->leader == NULL)
         wait_for(move, true, "no copy serves it");
+    else if (next == NULL && moves->is_cancel)
+        move->state = MOVE_ENDED;
+    else if (next != NULL && (moves->is_cancel || is_leaving(moves, next->server)) &&
+             may_give_up(scene, old, next))
+        give_up(moves, move, next, progress);
     else if (next == NULL)
         begin_replacement(moves, move, scene, old, progress);
     else if (next->rc != 0 && !scene_is_synced(next) && move->is_free &&

@@ -8,10 +8,12 @@
 #include <capstan/cluster.h>
 
 #include "base/mem.h"
+#include "tools/copies/edit.h"
 #include "tools/copies/move.h"
 #include "tools/copies/survey.h"
-#include "tools/deploy/raise.h"
 #include "tools/tool.h"
+
+#define TAKES_TARGET "takes one target; --copy and --server say the rest"
 
 typedef int order_fn(struct moves *moves, const char *operand,
                      const struct order *order);
@@ -137,6 +139,41 @@ static int drain(struct moves *moves, const char *operand,
     return TOOL_OK;
 }
 
+/* Of one target, or of all. */
+static int cancel(struct moves *moves, const char *operand, const struct order *order)
+{
+    const struct cluster *cluster = moves->map->cluster;
+    const struct cluster_target *copy;
+    int rc = operand != NULL ? begin(moves, operand, order) : TOOL_OK;
+    unsigned only = moves->count > 0 ? moves->list[0].target : 0;
+
+    if (rc != TOOL_OK)
+        return rc;
+    free(moves->list);
+    moves->list = mem_calloc((size_t)cluster->ntargets * COPIES_MAX, sizeof(struct move));
+    moves->count = 0;
+    moves->is_cancel = true;
+    if (moves->list == NULL)
+        return TOOL_FAILED;
+    for (unsigned i = 0; i < cluster->ntargets; i++)
+        for (copy = cluster->targets[i]; copy != NULL; copy = copy->next)
+            if (copy->replaces != COPY_NONE && (only == 0 || copy->id == only))
+                moves->list[moves->count++] =
+                    (struct move){.target = copy->id, .from = copy->replaces};
+    if (moves->count == 0)
+        puts("no move is under way");
+    for (unsigned i = 0; only == 0 && i < cluster->servers_count; i++) {
+        const struct cluster_server *server = &cluster->servers[i];
+
+        if (!server->is_leaving)
+            continue;
+        if (shared_map_mark(moves->map, server->name, false) != 0)
+            return TOOL_FAILED;
+        printf("server %s takes copies again\n", server->name);
+    }
+    return TOOL_OK;
+}
+
 /* A new copy lies beside the server's others, unless these are mounted disks. */
 static void choose_disk(struct moves *moves, const struct order *order)
 {
@@ -169,10 +206,17 @@ static void choose_disk(struct moves *moves, const struct order *order)
 
 static const struct {
     const char *name;
-    order_fn *prepare; /* NULL: map */
+    order_fn *prepare; /* NULL: map and edit, which move nothing */
+    int least, most;   /* operands */
+    const char *takes;
 } orders[] = {
-    {"replace", replace}, {"add-copy", add_copy}, {"remove-copy", remove_copy},
-    {"drain", drain},     {"map", NULL},
+    {"replace", replace, 1, 1, TAKES_TARGET},
+    {"add-copy", add_copy, 1, 1, TAKES_TARGET},
+    {"remove-copy", remove_copy, 1, 1, TAKES_TARGET},
+    {"drain", drain, 1, 1, "takes one server"},
+    {"cancel", cancel, 0, 1, "takes one target at most"},
+    {"map", NULL, 0, 0, "takes no operand"},
+    {"edit", NULL, 0, 1, "takes one file at most"},
 };
 
 #define ORDERS (sizeof(orders) / sizeof(orders[0]))
@@ -194,14 +238,11 @@ bool order_is_known(const char *name)
 static int carry_out(struct moves *moves, order_fn *prepare,
                      const char *operand, const struct order *order)
 {
-    uint64_t version;
     bool has_moved;
     int rc;
 
-    if (prepare == NULL) {
-        fputs(capstan_session_map(moves->map->session, &version), stdout);
-        return TOOL_OK;
-    }
+    if (prepare == drain && shared_map_mark(moves->map, operand, true) != 0)
+        return TOOL_FAILED;
     do { /* another command may have put a copy there meanwhile */
         free(moves->list);
         moves->list = NULL;
@@ -213,6 +254,9 @@ static int carry_out(struct moves *moves, order_fn *prepare,
         if (rc == TOOL_OK)
             rc = moves_run(moves);
     } while (prepare == drain && rc == TOOL_OK && has_moved && !moves->is_left);
+    if (prepare == drain && !tool_interrupted() &&
+        shared_map_mark(moves->map, operand, false) != 0)
+        rc = TOOL_FAILED;
     if (rc == TOOL_OK && prepare == drain && !moves->is_left)
         printf("server %s has no copies\n", operand);
     free(moves->list);
@@ -222,22 +266,23 @@ static int carry_out(struct moves *moves, order_fn *prepare,
 int order_run(struct capstan_session *session, char **operands, int count,
               const struct order *order)
 {
-    order_fn *prepare = orders[find(operands[0])].prepare;
+    size_t at = find(operands[0]);
+    const char *operand = count > 1 ? operands[1] : NULL;
     struct shared_map map;
     struct moves moves = {
         .map = &map, .is_forced = order->is_forced, .is_left = order->is_left};
     int rc = TOOL_FAILED;
 
-    if (count != (prepare != NULL ? 2 : 1))
-        return refuse(operands[0], prepare == NULL ? "takes no operand"
-                                   : prepare == drain
-                                       ? "takes one server"
-                                       : "takes one target; --copy and "
-                                         "--server say the rest");
+    if (count - 1 < orders[at].least || count - 1 > orders[at].most)
+        return refuse(operands[0], orders[at].takes);
     tool_catch_interrupts();
     if (shared_map_open(&map, session) == 0 && shared_map_read(&map) == 0) {
-        rc = carry_out(&moves, prepare, operands[1], order);
-        copies_keep_file(session, order->file);
+        if (orders[at].prepare != NULL)
+            rc = carry_out(&moves, orders[at].prepare, operand, order);
+        else if (orders[at].most > 0)
+            rc = edit_run(&map, operand);
+        else
+            rc = fputs(map.cluster->text, stdout) >= 0 ? TOOL_OK : TOOL_FAILED;
     }
     shared_map_close(&map);
     return rc;

@@ -6,6 +6,8 @@
  *     add-copy ID --server SERVER              one more
  *     remove-copy ID --copy COPY               one less
  *     drain SERVER                             all copies there go elsewhere
+ *     cancel [ID]                              give up moves under way
+ *     edit [FILE]                              change anything else: edit.h
  *     map                                      print where all lie
  *
  * Threads  one.
@@ -14,7 +16,6 @@
 #ifndef CAPSTAN_TOOLS_COPIES_ORDERS_H
 #define CAPSTAN_TOOLS_COPIES_ORDERS_H
 
-#include <limits.h>
 #include <stdbool.h>
 
 #include <capstan/session.h>
@@ -27,7 +28,6 @@ struct order {
     const char *service;
     bool is_forced;
     bool is_left;        /* do not wait */
-    char file[PATH_MAX]; /* the cluster file */
 };
 
 bool order_is_known(const char *name);

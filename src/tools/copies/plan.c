@@ -28,8 +28,14 @@ int plan_init(struct plan *plan, const struct cluster *cluster)
         .servers = mem_calloc(cluster->servers_count, sizeof(*plan->servers)),
         .targets = mem_calloc(cluster->ntargets, sizeof(*plan->targets)),
         .disks = mem_calloc(places, sizeof(*plan->disks))};
-    if (plan->servers == NULL || plan->targets == NULL || plan->disks == NULL)
+    plan->hosts = mem_calloc(cluster->servers_count, sizeof(*plan->hosts));
+    if (plan->servers == NULL || plan->targets == NULL || plan->disks == NULL ||
+        plan->hosts == NULL)
         return -ENOMEM;
+    for (unsigned i = 0; i < cluster->servers_count; i++)
+        while (strcmp(cluster->servers[plan->hosts[i]].node,
+                      cluster->servers[i].node) != 0)
+            plan->hosts[i]++;
     for (unsigned i = 0; i < cluster->ntargets; i++) {
         plan->targets[i].primary = COPY_NONE;
         for (const struct cluster_target *copy = cluster->targets[i];
@@ -41,6 +47,7 @@ int plan_init(struct plan *plan, const struct cluster *cluster)
 
 void plan_fini(struct plan *plan)
 {
+    free(plan->hosts);
     free(plan->servers);
     free(plan->targets);
     free(plan->disks);
@@ -116,11 +123,29 @@ void plan_take(struct plan *plan, unsigned index,
         target->bytes = place->bytes;
 }
 
+static unsigned host_of(const struct plan *plan, const struct cluster_server *server)
+{
+    return plan->hosts[server - plan->cluster->servers];
+}
+
+void plan_take_host(struct plan *plan, unsigned server, uint64_t machine)
+{
+    unsigned n = plan->cluster->servers_count, old = plan->hosts[server], same = 0;
+
+    while (same < n && (machine == 0 || plan->servers[same].machine != machine))
+        same++;
+    plan->servers[server].machine = machine;
+    for (unsigned i = 0; same < n && i < n; i++)
+        if (plan->hosts[i] == old)
+            plan->hosts[i] = plan->hosts[same];
+}
+
 /* Servers of a host may have one file system. */
-static bool is_same_device(const struct plan_disk *a, const struct plan_disk *b)
+static bool is_same_device(const struct plan *plan, const struct plan_disk *a,
+                           const struct plan_disk *b)
 {
     return a->device == b->device &&
-           strcmp(a->server->node, b->server->node) == 0;
+           host_of(plan, a->server) == host_of(plan, b->server);
 }
 
 /* What a copy leaves behind is free only later, so room is never given back at
@@ -135,9 +160,9 @@ static void put(struct plan *plan, const struct plan_target *target,
         struct plan_disk *each = &plan->disks[i];
 
         if (copy->disk != NULL && copy->disk != copy->home &&
-            is_same_device(each, copy->disk))
+            is_same_device(plan, each, copy->disk))
             each->room += target->bytes + TARGET_BYTES;
-        if (is_same_device(each, disk))
+        if (is_same_device(plan, each, disk))
             each->room -= needed < each->room ? needed : each->room;
     }
     if (copy->disk != NULL) {
@@ -157,7 +182,7 @@ static void share_capacity(struct plan *plan, struct plan_disk *first)
     unsigned count = 0;
 
     for (const struct plan_disk *disk = plan->disks; disk < end; disk++) {
-        if (!is_same_device(disk, first))
+        if (!is_same_device(plan, disk, first))
             continue;
         if (disk < first)
             return;
@@ -165,7 +190,7 @@ static void share_capacity(struct plan *plan, struct plan_disk *first)
         count++;
     }
     for (struct plan_disk *disk = first; disk < end; disk++)
-        if (is_same_device(disk, first))
+        if (is_same_device(plan, disk, first))
             disk->capacity = sum / count;
 }
 
@@ -204,20 +229,21 @@ static const struct cluster_server *server_of(const struct plan_copy *copy)
     return copy->disk != NULL ? copy->disk->server : copy->server;
 }
 
-static bool is_at(const struct cluster_server *a, const struct cluster_server *b,
-                  bool by_node)
+static bool is_at(const struct plan *plan, const struct cluster_server *a,
+                  const struct cluster_server *b, bool by_node)
 {
-    return a != NULL && (by_node ? strcmp(a->node, b->node) == 0 : a == b);
+    return a != NULL && (by_node ? host_of(plan, a) == host_of(plan, b) : a == b);
 }
 
 /* Is another copy there, now or as planned? Then moves need no order. */
-static bool meets(const struct plan_target *target, const struct plan_copy *copy,
-                  const struct cluster_server *server, bool by_node)
+static bool meets(const struct plan *plan, const struct plan_target *target,
+                  const struct plan_copy *copy, const struct cluster_server *server,
+                  bool by_node)
 {
     for (const struct plan_copy *other = target->copies;
          other < target->copies + COPIES_MAX; other++)
-        if (other != copy && (is_at(other->server, server, by_node) ||
-                              is_at(server_of(other), server, by_node)))
+        if (other != copy && (is_at(plan, other->server, server, by_node) ||
+                              is_at(plan, server_of(other), server, by_node)))
             return true;
     return false;
 }
@@ -229,8 +255,9 @@ static bool takes(const struct plan *plan, const struct plan_disk *disk,
         disk->total / 3 < RESERVE_BYTES ? disk->total / 3 : RESERVE_BYTES;
 
     return disk->directory != NULL && !state_of(plan, disk->server)->is_leaving &&
+           !disk->server->is_leaving &&
            disk->room >= target->bytes + TARGET_BYTES + reserve &&
-           !meets(target, copy, disk->server, false);
+           !meets(plan, target, copy, disk->server, false);
 }
 
 /* How near the target is to the others of a server, in the ring of ids. Those that
@@ -253,7 +280,7 @@ static double crowding(const struct plan *plan, const struct plan_target *target
             is_there |= server_of(&others[k]) == server;
         for (unsigned k = 0; is_there && k < COPIES_MAX; k++)
             if (others[k].disk != NULL && others[k].disk->server != server &&
-                meets(target, copy, others[k].disk->server, false))
+                meets(plan, target, copy, others[k].disk->server, false))
                 cost += PARTNER_COST;
         sum += is_there ? cost : 0;
     }
@@ -264,9 +291,9 @@ static bool is_better(const struct plan *plan, const struct plan_target *target,
                       const struct plan_copy *copy, const struct plan_disk *disk,
                       const struct plan_disk *best)
 {
-    bool is_shared = meets(target, copy, disk->server, true);
+    bool is_shared = meets(plan, target, copy, disk->server, true);
 
-    if (is_shared != meets(target, copy, best->server, true))
+    if (is_shared != meets(plan, target, copy, best->server, true))
         return !is_shared;
     if (level(disk, target, 1) < EVEN * level(best, target, 1))
         return true;
@@ -316,8 +343,8 @@ static bool is_worth(const struct plan *plan, const struct plan_target *target,
     return level(to, target, 1.25) < level(copy->disk, target, 0) &&
            level(to, target, 0) < EVEN * level(copy->disk, target, 0) &&
            takes(plan, to, target, copy) &&
-           (!meets(target, copy, to->server, true) ||
-            meets(target, copy, copy->disk->server, true));
+           (!meets(plan, target, copy, to->server, true) ||
+            meets(plan, target, copy, copy->disk->server, true));
 }
 
 /* A move between two disks. A copy that moves anyway costs nothing more. */

@@ -24,6 +24,7 @@ struct plan_server {
     bool is_tidy;    /* as in its report */
     bool is_leaving; /* it takes nothing; set by the caller */
     uint64_t disks;  /* a bit for each of its first 64 that it can write to */
+    uint64_t machine; /* as in its report; 0: not known */
     unsigned primaries;
     bool is_visited;
 };
@@ -55,6 +56,7 @@ struct plan_target {
 struct plan {
     const struct cluster *cluster; /* borrowed */
     struct plan_server *servers;
+    unsigned *hosts; /* by server; equal on one machine. At first by spelling */
     struct plan_target *targets;
     struct plan_disk *disks;
     unsigned ndisks;
@@ -67,6 +69,9 @@ void plan_fini(struct plan *plan);
 /** Take a line of a server's report: those of its copies first. */
 void plan_take(struct plan *plan, unsigned server,
                const struct report_place *place);
+
+/** Take the machine that a server has reported. */
+void plan_take_host(struct plan *plan, unsigned server, uint64_t machine);
 
 /** All reports are in. A copy that is being replaced counts as gone. */
 void plan_settle(struct plan *plan);

@@ -43,6 +43,7 @@ static int listen_to(struct shared_map *map, struct plan *plan, unsigned server,
         report.version >= plan->cluster->version) {
         plan->servers[server].has_answered = true;
         plan->servers[server].is_tidy = report.is_tidy;
+        plan_take_host(plan, server, report_host(value));
         while ((rest = report_parse_place(rest, &place)) != NULL)
             plan_take(plan, server, &place);
     }
@@ -61,7 +62,9 @@ static int listen_to_all(struct shared_map *map, struct plan *plan,
 
         if (!server->has_answered && listen_to(map, plan, i, called) != 0)
             return -1;
-        rc |= !server->has_answered && (with_leaving || !server->is_leaving);
+        rc |= !server->has_answered &&
+              (with_leaving ||
+               !(server->is_leaving || plan->cluster->servers[i].is_leaving));
     }
     return rc;
 }
@@ -78,6 +81,7 @@ int survey_take(struct shared_map *map, const char *const *leaves,
         tool_error("plan", "out of memory");
         return -1;
     }
+    cluster_hosts(cluster, plan->hosts);
     for (; leaves != NULL && *leaves != NULL; leaves++) {
         const struct cluster_server *server = cluster_server(cluster, *leaves);
 

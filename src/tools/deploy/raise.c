@@ -44,7 +44,7 @@ static int look(const char *root, bool *is_elsewhere_out)
     if (tool_session_open(&place, &session) != TOOL_OK)
         return -1;
     rc = shared_map_open(&map, session);
-    map.is_quiet = true;
+    map.is_quiet = map.trusts_file = true;
     if (rc == 0)
         rc = shared_map_read(&map);
     if (rc == 0 && is_elsewhere_out != NULL)

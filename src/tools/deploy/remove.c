@@ -7,6 +7,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <string.h>
@@ -72,7 +73,8 @@ int local_etcd_remove(const char *root, unsigned member)
     return 0;
 }
 
-/* Copies that commands have put there: map/cluster_edit.c names them. */
+/* Copies that commands have put there: map/cluster_edit.c names them. And the
+ * server's stored map: map/stored.h. */
 static int remove_moved(const char *root, unsigned server)
 {
     char path[PATH_MAX];
@@ -83,7 +85,8 @@ static int remove_moved(const char *root, unsigned server)
     tool_path(path, "%s/s%u", root, server);
     dir = opendir(path);
     while (dir != NULL && rc == 0 && (entry = readdir(dir)) != NULL) {
-        if (strncmp(entry->d_name, "copy-", 5) != 0)
+        if (strncmp(entry->d_name, "copy-", 5) != 0 &&
+            fnmatch("s[0-9]*-*.map", entry->d_name, 0) != 0)
             continue;
         tool_path(path, "%s/s%u/%s", root, server, entry->d_name);
         rc = remove_tree(path);

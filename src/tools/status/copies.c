@@ -7,7 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <capstan/map.h>
+
 #include "tools/status/look.h"
+
+#define MAPS_MAX 4 /* by which one look asks; a balance brings ever more */
 
 /*
  * One copy.
@@ -49,6 +53,12 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
 /*
  * One target.
  */
+
+bool copies_is_refused(const struct capstan_answer *answer)
+{
+    return capstan_errno(answer->rc) == EPROTO &&
+           strstr(answer->error, "mount the right disk") != NULL;
+}
 
 static bool is_away(const struct capstan_copies *all, unsigned copy)
 {
@@ -97,7 +107,9 @@ static void advise_etcd(const char *error, const char *root,
 {
     char place[96];
 
-    if (root != NULL)
+    if (strstr(error, "space exceeded") != NULL)
+        snprintf(remedy, COPIES_TEXT_MAX, COPIES_ETCD_ROOM);
+    else if (root != NULL)
         snprintf(remedy, COPIES_TEXT_MAX, "capstan up --root '%.400s'", root);
     else if (strstr(error, "whoever reaches it") != NULL &&
              sscanf(error, "etcd %95s", place) == 1)
@@ -273,9 +285,24 @@ static int ask_rest(struct capstan_session *session,
 int copies_ask(struct capstan_session *session, struct capstan_answer *answers,
                size_t count, struct capstan_copies **list_out)
 {
-    struct capstan_copies *list = list_copies(session, answers, count);
-    int rc = list == NULL ? -ENOMEM : ask_rest(session, answers, count, list);
+    struct capstan_copies *list = NULL;
+    const char *map = NULL;
+    uint64_t version;
+    int rc = 0;
 
+    for (unsigned i = 0; rc == 0 && i < MAPS_MAX &&
+                         map != capstan_session_map(session, &version);
+         i++) {
+        map = capstan_session_map(session, &version);
+        for (size_t j = 0; j < count; j++)
+            answers[j] = (struct capstan_answer){.target = answers[j].target};
+        free(list);
+        list = list_copies(session, answers, count);
+        if (list == NULL)
+            rc = -ENOMEM;
+        else if (i + 1 == MAPS_MAX || map == capstan_session_map(session, &version))
+            rc = ask_rest(session, answers, count, list);
+    }
     if (rc != 0) {
         free(list);
         list = NULL;
@@ -380,6 +407,17 @@ static void say_degraded(const struct capstan_answer *answers,
     say_away(list, count, out);
 }
 
+static void say_full(const struct capstan_answer *answers, size_t count,
+                     struct redundancy *out)
+{
+    char text[COPIES_TEXT_MAX];
+
+    copies_fill_sum(answers, count, &out->fill);
+    copies_fill_say(&out->fill, text);
+    snprintf(out->text, sizeof(out->text), "full%s%s",
+             text[0] != '\0' ? "; copies are moving, " : "", text);
+}
+
 /* The first of them, and how many more. */
 static void say_lost(const struct capstan_answer *answers,
                      const struct capstan_copies *list, size_t first,
@@ -429,7 +467,7 @@ void redundancy_judge(const struct capstan_answer *answers,
     else if (degraded > 0)
         say_degraded(answers, list, count, out);
     else
-        snprintf(out->text, sizeof(out->text), "full");
+        say_full(answers, count, out);
     if (lost == 0 && text[0] != '\0')
         extend(out->text, sizeof(out->text), ", no takeover without etcd");
 }

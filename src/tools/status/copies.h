@@ -18,6 +18,13 @@
 #include <capstan/copies.h>
 
 #define COPIES_TEXT_MAX 512
+#define COPIES_ETCD_FULL "etcd is full: no copy can take over, and no move begin"
+#define COPIES_ETCD_ROOM                                                       \
+    "etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm: " \
+    "see \"A full etcd\" in doc/deploy.md"
+
+/** Do the target's witnesses say that its directory is not the one it had? */
+bool copies_is_refused(const struct capstan_answer *answer);
 
 /** "in sync", "waits for server s2": how a copy is. */
 void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
@@ -38,7 +45,8 @@ bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
 
 /**
  * Ask all targets for their counters. One that nobody serves is not waited for:
- * its answer says why not.
+ * its answer says why not. If the servers have another map, they are asked again
+ * by that.
  *
  * @param answers   `target` of each is set.
  * @param list_out  their copies, in the same order; the caller frees it. Set to

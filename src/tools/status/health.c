@@ -17,9 +17,10 @@
 #define SPACE_SLACK ((uint64_t)4 << 20) /* bytes */
 #define NAMED_MAX 6   /* targets in a text */
 #define STARTED_NS 10000000000u
+#define SLOW_MS 5000
 #define SERVERS_MAX 8 /* told one by one */
 /* For SERVERS_MAX, for those beyond, for versions, etcd, links and all kinds. */
-#define TROUBLES_SHARED 32
+#define TROUBLES_SHARED 40
 
 static const struct {
     const char *word;
@@ -35,12 +36,15 @@ static const struct {
                      true},
     [HEALTH_DAMAGED] = {"damaged", "blocks did not fit their checksums",
                         "capstan scrub names the files: restore them from a "
-                        "copy, and look at the device's health (smartctl)",
+                        "copy, scrub again, and look at the device's health "
+                        "(smartctl)",
                         true},
     [HEALTH_SUMS] = {"damaged",
                      "checksums of objects were damaged and made anew, so "
                      "older damage to these may go unseen",
-                     "look at the device's health (smartctl)", true},
+                     "look at the device's health (smartctl); a clean capstan "
+                     "scrub ends this",
+                     true},
     [HEALTH_COPIES] = {"degraded", "a copy is lost, or is being filled",
                        "capstan target show ID tells which, and how far it is",
                        true},
@@ -50,6 +54,11 @@ static const struct {
                        false},
     [HEALTH_NETWORK] = {"up", "data came damaged, and were sent again",
                         "look at the network's cards and cables", false},
+    [HEALTH_SLOW] = {"slow", "slow: reads or writes have taken more than 5 s",
+                     "look at that server's network and device, or else at the "
+                     "clients'; with copies, capstan safe-to-stop --handover SERVER "
+                     "has others serve",
+                     false},
     [HEALTH_NEARLY_FULL] = {"nearly full", "nearly full",
                             "make room before files are refused: capstan du "
                             "-h shows the largest",
@@ -70,6 +79,16 @@ static bool is_nearly_full(const struct capstan_answer *answer)
            (double)total * NEARLY_FULL_PERCENT / 100;
 }
 
+/* A server of 0.3 has only the counter of what it found since its start. */
+static uint64_t value_or(const struct capstan_answer *answer, const char *name,
+                         const char *older)
+{
+    for (size_t i = 0; i < answer->count; i++)
+        if (strcmp(answer->counters[i].name, name) == 0)
+            return answer->counters[i].value;
+    return look_value(answer, older);
+}
+
 static bool has(const struct capstan_answer *answer, enum health health)
 {
     if (answer->rc != 0)
@@ -81,9 +100,9 @@ static bool has(const struct capstan_answer *answer, enum health health)
     case HEALTH_FULL:
         return look_value(answer, "is_full") != 0;
     case HEALTH_DAMAGED:
-        return look_value(answer, "sums_mismatches") != 0;
+        return value_or(answer, "damaged", "sums_mismatches") != 0;
     case HEALTH_SUMS:
-        return look_value(answer, "sums_headers") != 0;
+        return value_or(answer, "damaged_sums", "sums_headers") != 0;
     case HEALTH_COPIES:
         return look_value(answer, "copies_in_sync") <
                look_value(answer, "copies");
@@ -91,6 +110,8 @@ static bool has(const struct capstan_answer *answer, enum health health)
         return look_value(answer, "sums_mended") != 0;
     case HEALTH_NETWORK:
         return look_value(answer, "sums_on_the_way") != 0;
+    case HEALTH_SLOW:
+        return look_value(answer, "slowest_ms") > SLOW_MS;
     case HEALTH_NEARLY_FULL:
         return look_value(answer, "is_full") == 0 && is_nearly_full(answer);
     default:
@@ -114,7 +135,7 @@ int troubles_init(struct troubles *troubles, size_t ntargets)
     return troubles->list != NULL ? 0 : -ENOMEM;
 }
 
-static struct trouble *add(struct troubles *troubles, bool is_fault)
+struct trouble *troubles_add(struct troubles *troubles, bool is_fault)
 {
     struct trouble *trouble;
 
@@ -219,7 +240,7 @@ static void check_full_copies(const struct health_target *targets, size_t count,
     }
     if (names.count == 0)
         return;
-    trouble = add(troubles, true);
+    trouble = troubles_add(troubles, true);
     print_names(who, sizeof(who), &names);
     snprintf(trouble->text, sizeof(trouble->text),
              "%s: the copy there is not in sync: " CAPSTAN_COPY_FULL, who);
@@ -251,7 +272,7 @@ static void check_kind(const struct health_target *targets, size_t count,
     }
     if (names.count == 0)
         return;
-    trouble = add(troubles, kinds[health].is_fault);
+    trouble = troubles_add(troubles, kinds[health].is_fault);
     print_names(who, sizeof(who), &names);
     snprintf(trouble->text, sizeof(trouble->text), "%s: %s", who, what);
     snprintf(trouble->remedy, sizeof(trouble->remedy), "%s",
@@ -262,7 +283,14 @@ static void advise_start(struct trouble *trouble,
                          const struct health_target *target, const char *root)
 {
     /* The server is there, and has refused us: the text says why. */
-    if (capstan_errno(target->answer->rc) == EPROTO)
+    if (copies_is_refused(target->answer))
+        snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "on %.200s: mount its disk and restart the server; if its data "
+                 "are lost: capstan target promote --force %u",
+                 target->where.node, target->where.id);
+    else if (strstr(target->answer->error, "must tell whether") != NULL)
+        snprintf(trouble->remedy, sizeof(trouble->remedy), "start all servers");
+    else if (capstan_errno(target->answer->rc) == EPROTO)
         snprintf(trouble->remedy, sizeof(trouble->remedy),
                  "install one version and one cluster file on all hosts, and "
                  "start all servers anew");
@@ -292,8 +320,8 @@ static bool may_need_promote(const struct health_target *target)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
 
-    return waits(target, NULL, text, remedy) &&
-           strstr(remedy, "promote") != NULL;
+    return copies_is_refused(target->answer) ||
+           (waits(target, NULL, text, remedy) && strstr(remedy, "promote") != NULL);
 }
 
 /* Are both down for one cause? */
@@ -322,7 +350,7 @@ static void tell_server(const struct health_target *targets, size_t count,
                         size_t first, const char *root,
                         struct troubles *troubles)
 {
-    struct trouble *trouble = add(troubles, true);
+    struct trouble *trouble = troubles_add(troubles, true);
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
     struct names names = {.count = 0};
     char who[400];
@@ -353,7 +381,7 @@ static void check_down(const struct health_target *targets, size_t count,
     }
     if (servers <= SERVERS_MAX)
         return;
-    trouble = add(troubles, true);
+    trouble = troubles_add(troubles, true);
     snprintf(trouble->text, sizeof(trouble->text),
              "%zu more servers have targets that are down",
              servers - SERVERS_MAX);
@@ -372,12 +400,27 @@ static void check_takeover(const struct health_target *targets, size_t count,
         if (targets[i].copies == NULL ||
             !copies_say_unguarded(targets[i].copies, root, text, remedy))
             continue;
-        trouble = add(troubles, true);
+        trouble = troubles_add(troubles, true);
         snprintf(trouble->text, sizeof(trouble->text), "server %.80s: %s",
                  targets[i].where.server, text);
         snprintf(trouble->remedy, sizeof(trouble->remedy), "%s", remedy);
         return;
     }
+}
+
+static void check_etcd_space(const struct health_target *targets, size_t count,
+                             struct troubles *troubles)
+{
+    struct trouble *trouble;
+    size_t i = 0;
+
+    while (i < count && look_value(targets[i].answer, "etcd_full") == 0)
+        i++;
+    if (i == count)
+        return;
+    trouble = troubles_add(troubles, true);
+    snprintf(trouble->text, sizeof(trouble->text), COPIES_ETCD_FULL);
+    snprintf(trouble->remedy, sizeof(trouble->remedy), COPIES_ETCD_ROOM);
 }
 
 /* A server that answers here and that this target does not reach, or NULL. One
@@ -411,7 +454,7 @@ static void check_links(const struct health_target *targets, size_t count,
         if (other == NULL)
             continue;
         if (trouble == NULL) {
-            trouble = add(troubles, true);
+            trouble = troubles_add(troubles, true);
             trouble->text[0] = '\0';
         }
         snprintf(text, sizeof(text),
@@ -432,6 +475,7 @@ void health_check(const struct health_target *targets, size_t count,
     troubles_out->count = troubles_out->faults = 0;
     check_down(targets, count, root, troubles_out);
     check_takeover(targets, count, root, troubles_out);
+    check_etcd_space(targets, count, troubles_out);
     check_links(targets, count, troubles_out);
     check_full_copies(targets, count, troubles_out);
     for (enum health health = HEALTH_REFUSED; health < HEALTH_UP; health++)
@@ -457,7 +501,7 @@ void health_check_etcd(const struct health_target *targets, size_t count,
         is_spread |= spans_hosts(targets[i].copies);
     if (!is_spread || members == 0 || members > 2)
         return;
-    trouble = add(troubles, false);
+    trouble = troubles_add(troubles, false);
     if (members == 1)
         snprintf(trouble->text, sizeof(trouble->text),
                  "etcd has one member, %.200s: while that host is down no copy "

@@ -30,6 +30,7 @@ enum health {
     HEALTH_COPIES,  /* not all copies are in sync */
     HEALTH_MENDED,  /* blocks were mended from another copy */
     HEALTH_NETWORK, /* data came damaged, and were sent again */
+    HEALTH_SLOW,
     HEALTH_NEARLY_FULL,
     HEALTH_UP,
 };
@@ -56,6 +57,9 @@ struct health_target {
 
 /** Make room for all troubles of so many targets. @return 0 or -ENOMEM. */
 int troubles_init(struct troubles *troubles, size_t ntargets);
+
+/** Append one, whose texts the caller writes. */
+struct trouble *troubles_add(struct troubles *troubles, bool is_fault);
 
 enum health health_of(const struct capstan_answer *answer);
 

@@ -91,6 +91,7 @@ static int scrub_step(struct keeper *keeper, struct capstan_record *record)
 {
     uint64_t *at = record->values;
     struct capstan_scrub scrub = {.shard = (uint32_t)at[SCRUB_SHARD],
+                                  .bad = at[SCRUB_DAMAGED],
                                   .ino = at[SCRUB_INO],
                                   .offset = at[SCRUB_OFFSET]};
     struct capstan_scrub_bad bad[BAD_MAX];
@@ -107,7 +108,7 @@ static int scrub_step(struct keeper *keeper, struct capstan_record *record)
                        record->index, bad[i].ino);
     at[SCRUB_OBJECTS] += scrub.objects;
     at[SCRUB_BYTES] += scrub.bytes;
-    at[SCRUB_DAMAGED] += scrub.bad;
+    at[SCRUB_DAMAGED] = scrub.bad;
     at[SCRUB_MENDED] += capstan_scrub_mended(keeper->session);
     at[SCRUB_SHARD] = scrub.is_done ? UINT64_MAX : scrub.shard;
     at[SCRUB_INO] = scrub.ino;

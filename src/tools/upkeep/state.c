@@ -6,10 +6,14 @@
 
 #include "tools/progress.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+
+static_assert(UPKEEP_PAUSED == 2 && UPKEEP_SCRUB_ENDED == 8,
+              "servers read these for their metrics: proto/records.h");
 
 static const uint64_t defaults[UPKEEP_RECORDS] = {
     [UPKEEP_REPAIR_AFTER] = 30 * 60,

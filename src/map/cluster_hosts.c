@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A host is a machine, however its servers spell its address.
+ */
+#include "map/cluster.h"
+
+#include "base/mem.h"
+
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* @return NULL: it has no address. */
+static struct addrinfo *look_up(const char *node)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct addrinfo *list;
+
+    return getaddrinfo(node, NULL, &hints, &list) == 0 ? list : NULL;
+}
+
+static void forget(struct addrinfo *list)
+{
+    if (list != NULL)
+        freeaddrinfo(list);
+}
+
+static bool overlap(const struct addrinfo *a, const struct addrinfo *list)
+{
+    for (; a != NULL; a = a->ai_next)
+        for (const struct addrinfo *b = list; b != NULL; b = b->ai_next)
+            if (a->ai_addrlen == b->ai_addrlen &&
+                memcmp(a->ai_addr, b->ai_addr, a->ai_addrlen) == 0)
+                return true;
+    return false;
+}
+
+bool cluster_is_same_node(const char *a, const char *b)
+{
+    struct addrinfo *as, *bs;
+    bool is_same;
+
+    if (strcmp(a, b) == 0)
+        return true;
+    as = look_up(a);
+    bs = look_up(b);
+    is_same = overlap(as, bs);
+    forget(as);
+    forget(bs);
+    return is_same;
+}
+
+/* Without memory, and for a name without an address, the spelling decides. */
+void cluster_hosts(const struct cluster *cluster, unsigned *hosts_out)
+{
+    const struct cluster_server *servers = cluster->servers;
+    struct addrinfo **lists = NULL;
+
+    for (unsigned i = 1; lists == NULL && i < cluster->servers_count; i++)
+        if (strcmp(servers[i].node, servers[0].node) != 0)
+            lists = mem_calloc(cluster->servers_count, sizeof(*lists));
+    for (unsigned i = 0; i < cluster->servers_count; i++) {
+        unsigned j = 0;
+
+        while (strcmp(servers[j].node, servers[i].node) != 0)
+            j++;
+        if (j == i && lists != NULL) {
+            lists[i] = look_up(servers[i].node);
+            for (j = 0; j < i && !overlap(lists[i], lists[j]); j++)
+                ;
+        }
+        hosts_out[i] = j < i ? hosts_out[j] : i;
+    }
+    for (unsigned i = 0; lists != NULL && i < cluster->servers_count; i++)
+        forget(lists[i]);
+    free(lists);
+}

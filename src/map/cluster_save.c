@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Replace a cluster file: written beside its name, synced, renamed.
+ */
+#include "map/cluster.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static int write_all(int fd, const char *text)
+{
+    size_t left = strlen(text);
+
+    while (left > 0) {
+        ssize_t n = write(fd, text, left);
+
+        if (n < 0)
+            return -errno;
+        text += n;
+        left -= (size_t)n;
+    }
+    return fsync(fd) == 0 ? 0 : -errno;
+}
+
+static int write_next(const char *next, const char *path, const char *text)
+{
+    int fd = open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0666);
+    struct stat old;
+    int rc = 0;
+
+    if (fd < 0)
+        return -errno;
+    if (stat(path, &old) == 0 &&
+        ((fchown(fd, old.st_uid, old.st_gid) != 0 && errno != EPERM) ||
+         fchmod(fd, old.st_mode & 0777) != 0))
+        rc = -errno;
+    if (rc == 0)
+        rc = write_all(fd, text);
+    close(fd);
+    return rc;
+}
+
+static int sync_parent(char *path)
+{
+    char *slash = strrchr(path, '/');
+    int fd, rc;
+
+    if (slash != NULL)
+        slash[1] = '\0';
+    fd = open(slash != NULL ? path : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    rc = fsync(fd) == 0 ? 0 : -errno;
+    close(fd);
+    return rc;
+}
+
+int cluster_save(const char *path, const char *text)
+{
+    char real[PATH_MAX], next[PATH_MAX];
+    int rc;
+
+    if (realpath(path, real) == NULL)
+        snprintf(real, sizeof(real), "%s", path);
+    if (snprintf(next, sizeof(next), "%s.new", real) >= (int)sizeof(next))
+        return -ENAMETOOLONG;
+    rc = write_next(next, real, text);
+    if (rc == 0 && rename(next, real) != 0)
+        rc = -errno;
+    if (rc != 0)
+        unlink(next);
+    return rc != 0 ? rc : sync_parent(real);
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The way in for a host that has no cluster file. Servers list their cluster in
+ * the key `clusters` of cluster 0, which no cluster has for its id. Until there is
+ * a key `map`, they offer their cluster file as `entry`.
+ *
+ * Threads  any; calls block for some seconds at most.
+ * Failure  said at each call.
+ */
+#ifndef CAPSTAN_REGISTRY_ENTRY_H
+#define CAPSTAN_REGISTRY_ENTRY_H
+
+#include "registry/registry.h"
+
+/** List the cluster. Failures are silent: the caller offers it again later.
+ *  @param file  its text; NULL: there is a map. */
+void entry_offer(const struct registry_driver *driver,
+                 const struct registry_config *config, const char *file);
+
+/**
+ * The map of a cluster, or else its file.
+ *
+ * @param config    with cluster 0: of the only one that is listed.
+ * @param text_out  set on success; the caller frees it.
+ * @param why       REGISTRY_TEXT_MAX bytes.
+ * @return 0, -ENOENT (no such cluster, or several), or as an operation.
+ */
+int entry_find(const struct registry_driver *driver,
+               const struct registry_config *config, char **text_out, char *why);
+
+#endif

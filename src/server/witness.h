@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Witnesses: other targets remember that a target has held data, so that an
+ * empty directory in its place, as below a missing mount, is never served.
+ *
+ * The names of a target have a lineage: a generation and a random id, made with
+ * the store and copied with it. A few other targets keep it as a record in their
+ * own names (RECORD_PUT, which servers of 0.3 take too).
+ *
+ * - A new store serves once all its witnesses have said that they know no other
+ *   lineage, and have taken its own.
+ * - A store in use serves at once, and renews the records meanwhile. Without
+ *   copies it first gives its witnesses a moment to object.
+ * - A store that a witness objects to serves nothing and fills no copy, until
+ *   an administrator promotes it by force. That begins a later generation, to
+ *   which the data that were given up then yield.
+ *
+ * The only target of a cluster has no witness.
+ *
+ * Threads  the target's reactor.
+ * Failure  requests are refused with the reason and the remedy.
+ */
+#ifndef CAPSTAN_SERVER_WITNESS_H
+#define CAPSTAN_SERVER_WITNESS_H
+
+#include "meta/names_upkeep.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct cluster;
+struct rpc_request;
+struct srv_target;
+struct witness;
+
+/** The record that a new store gets, or one that begins a later generation.
+ *  @param is_forced  an administrator has told this copy to serve. */
+void witness_seed(const struct srv_target *target, bool is_forced,
+                  struct names_seed *seed_out);
+
+/** @param seed  as the names have left it. @return 0 or -ENOMEM. */
+int witness_create(struct srv_target *target, const struct names_seed *seed,
+                   struct witness **witness_out);
+void witness_destroy(struct witness **witness_p);
+
+/** May the target serve, and fill copies? A NULL one says yes. */
+bool witness_admits(const struct witness *witness);
+
+/** Answer a request that it does not admit. @return false: it is to be served. */
+bool witness_refuse(struct witness *witness, struct rpc_request *request);
+
+/** The map has changed, and perhaps the witnesses with it. */
+void witness_follow(struct witness *witness, const struct cluster *next);
+
+/** Is the target to be opened again, with a later generation? */
+bool witness_is_overruled(const struct witness *witness);
+
+/** Ask, and ask again. @return things done. */
+int witness_poll(struct witness *witness, uint64_t now);
+uint64_t witness_next_timer(const struct witness *witness);
+
+#endif
