@@ -131,7 +131,9 @@ def of_botocore(bucket: str) -> Optional[list[str]]:
         client.meta.events.register_first("request-created", stop)
         client.head_object(Bucket=bucket, Key="key")
     except Unsent as url:
-        return [str(url).replace("s3.amazonaws", "s3.us-east-1.amazonaws"), region,
+        # botocore puts a bucket with dots before an address too, which gives no host.
+        where = str(url).replace("with.dots.127.0.0.1:9", "127.0.0.1:9/with.dots")
+        return [where.replace("s3.amazonaws", "s3.us-east-1.amazonaws"), region,
                 keys.access_key, keys.secret_key, keys.token or "",
                 session.get_config_variable("ca_bundle") or "",
                 str(session.get_config_variable("max_attempts") or 0)]
