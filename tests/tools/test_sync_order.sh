@@ -71,7 +71,7 @@ refuses 1 'latest: conflict' sync capstan:/run s3://bucket/run
 syncs '1 0 0' s3://bucket/run/latest capstan:/one
 
 # --- --watch ----------------------------------------------------------------------
-cap mkdir /job /next /dcp /open
+cap mkdir /job /next /dcp /open /busy
 cap put big /next/model
 write 1 /next/optimizer /next/state
 cap mv /next /job/last
@@ -83,6 +83,7 @@ watch capstan:/open open
 others="$others $watcher"
 trap 'kill -9 $others 2>/dev/null || :; "$capstan" umount "$work/mnt" 2>/dev/null || :; sync_end' EXIT
 watch capstan:/job s3://bucket/job
+first=$watcher
 soon 'the first checkpoint' has_changed 'last/model last/optimizer last/state'
 soon 'the first marker' has_text 1 dcp/.metadata
 soon 'the first file' has_text 1 open/last.ckpt
@@ -93,6 +94,23 @@ sentinel() { # NAME
     touch -d 2001-02-03 "sentinel-$1"
     cap cp -p "sentinel-$1" "capstan:/$1"
 }
+
+# A table grows all the time, beside a file that is rewritten for a while.
+watch capstan:/busy busy
+others="$others $watcher"
+write 0 /busy/last.ckpt /busy/table
+soon 'the first table' has_text 0 busy/table
+(
+    trap - EXIT
+    for step in $(seq 1000); do
+        [ "$step" -gt 9 ] || write "$step" /busy/last.ckpt
+        write "$step" /busy/table
+        [ ! -e rested ] || exit 0
+        sleep 1
+    done
+) &
+writer=$!
+others="$others $writer"
 
 # The marker is removed first, as PyTorch's are; a writer pauses; a directory is swapped.
 cap rm /dcp/.metadata
@@ -124,9 +142,12 @@ if [ -e sentinel-open ]; then
 fi
 soon 'the second marker' has_text 2 dcp/.metadata
 has_text 2 dcp/shard || fail "the marker came before its shard"
+soon 'a file beside a restless one' has_text 9 busy/last.ckpt
+: >rested
+wait "$writer"
 
 # A watcher takes over from one that was killed.
-kill -9 "$watcher"
+kill -9 "$first"
 watch capstan:/job s3://bucket/job
 cap down --purge --root "$root"
 watcher='' others=''

@@ -146,62 +146,70 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
     return set(session, name, &call);
 }
 
-/* Write OWN_XATTR_IMPORTED into a room; nothing if the file was not imported. */
-static int take_import(void *ctx, const union proto_rep *rep)
+struct predecessor {
+    bool has_xattrs;
+    char import[CAPSTAN_XATTR_MAX]; /* as OWN_XATTR_IMPORTED has it, or "" */
+};
+
+static int take_predecessor(void *ctx, const union proto_rep *rep)
 {
     const struct proto_rep_tier_get *got = &rep->tier_get;
-    struct room *room = ctx;
+    struct predecessor *old = ctx;
     struct origin origin;
 
+    old->has_xattrs = got->inode.special != 0;
     if (got->origin.len == 0)
         return 0;
     if (origin_decode(got->origin.data, got->origin.len, &origin) != 0)
         return -ERR_PROTOCOL;
     if (!(origin.flags & ORIGIN_IS_ARCHIVE))
-        room->len = (size_t)snprintf(
-            room->bytes, room->size, "%" PRIu64 " %" PRId64 " %s\n%s/%s",
-            got->inode.size, got->inode.mtime_ns, origin.version,
-            strcmp(origin.repository, "/") == 0 ? "" : origin.repository, origin.key);
+        snprintf(old->import, sizeof(old->import),
+                 "%" PRIu64 " %" PRId64 " %s\n%s/%s", got->inode.size,
+                 got->inode.mtime_ns, origin.version,
+                 strcmp(origin.repository, "/") == 0 ? "" : origin.repository,
+                 origin.key);
     return 0;
 }
 
-static int inherit_origin(struct capstan_session *session, uint64_t from_ino,
-                          uint64_t to_ino)
-{
-    char value[CAPSTAN_XATTR_MAX];
-    struct room room = {value, sizeof(value), 0};
-    struct cli_call call = {.opcode = PROTO_OP_tier_get,
-                            .req.tier_get = {from_ino, false, cli_cred(session)},
-                            .take = take_import,
-                            .take_ctx = &room};
-    int rc = call_home(session, &call, from_ino);
-
-    if (rc != 0 || room.len == 0)
-        return rc;
-    return capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, value, room.len, 0);
-}
-
-int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
-                           uint64_t to_ino)
+static int copy_all(struct capstan_session *session, uint64_t from_ino,
+                    uint64_t to_ino)
 {
     char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX];
     size_t total = 0, len;
-    int rc = capstan_xattr_list(session, from_ino, names, sizeof(names), &total);
+    int rc = get(session, from_ino, "", names, sizeof(names), &total);
 
     for (const char *name = names; rc == 0 && name < names + total;
          name += strlen(name) + 1) {
         if (strcmp(name, OWN_XATTR_WRITING) == 0)
             continue;
-        rc = capstan_xattr_get(session, from_ino, name, value, sizeof(value), &len);
+        rc = get(session, from_ino, name, value, sizeof(value), &len);
         if (rc == 0)
             rc = capstan_xattr_set(session, to_ino, name, value, len, 0);
         if (rc == -EPERM || rc == -EACCES || rc == -ENODATA)
             rc = 0;
     }
-    if (rc == 0)
-        rc = inherit_origin(session, from_ino, to_ino);
-    /* A file that has gone has nothing to hand on. */
-    if (rc == -ESTALE || rc == -ENOENT || rc == -EACCES || rc == -ENOSPC)
-        return 0;
     return rc;
+}
+
+/* A file that has gone, or may not be read, has nothing to hand on. */
+int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
+                           uint64_t to_ino)
+{
+    struct predecessor old = {.has_xattrs = false};
+    struct cli_call call = {.opcode = PROTO_OP_tier_get,
+                            .req.tier_get = {from_ino, false, cli_cred(session)},
+                            .take = take_predecessor,
+                            .take_ctx = &old};
+    int rc = cli_enter(session);
+
+    if (rc == 0)
+        rc = call_home(session, &call, from_ino);
+    if (rc == 0 && old.has_xattrs)
+        rc = copy_all(session, from_ino, to_ino);
+    if (rc != 0)
+        return rc == -ESTALE || rc == -ENOENT || rc == -EACCES ? 0 : rc;
+    if (*old.import != '\0')
+        rc = capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, old.import,
+                               strlen(old.import), 0);
+    return rc == -ENOSPC || rc == -EACCES ? 0 : rc;
 }

@@ -128,7 +128,8 @@ static enum item_hold find_hold(const struct survey *survey,
         return HOLD_ALL;
     if ((is_patient && (survey->signs[item->parent].has_growing ||
                         awaits_marker(survey, item))) ||
-        (survey->has_restless && item->history.changes > CHATTER_LOOKS))
+        (survey->has_restless && item->history.changes > CHATTER_LOOKS &&
+         item->history.rests < CHATTER_LOOKS))
         return HOLD_MARKERS;
     return HOLD_NOTHING;
 }

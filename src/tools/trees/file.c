@@ -166,7 +166,8 @@ int file_wait(struct file_io *io)
 
 /* In a cluster, a name that the final name's target keeps: the rename then
  * concerns no other. */
-static int begin(struct output *out, const struct side *side, const char *path)
+static int begin(struct output *out, const struct side *side, const char *path,
+                 uint64_t *parent_out)
 {
     struct capstan_session *session = side->session;
     char name[NAME_MAX + 1];
@@ -186,21 +187,22 @@ static int begin(struct output *out, const struct side *side, const char *path)
                 capstan_name_target(session, parent, name))
             break;
     }
+    *parent_out = parent;
     return rc;
 }
 
 int output_create(struct output *out, const struct side *side, const char *path,
                   const struct capstan_layout *layout)
 {
-    int rc = begin(out, side, path);
+    uint64_t parent;
+    int rc = begin(out, side, path, &parent);
 
     if (rc != 0)
         return rc;
     if (side->session != NULL) {
-        rc = capstan_file_open(side->session, out->temporary,
-                               CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
-                                   CAPSTAN_OPEN_EXCL,
-                               layout, &out->file.remote);
+        rc = capstan_create_at(side->session, parent, basename(out->temporary),
+                               CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_EXCL, layout,
+                               &out->file.remote, &out->stat);
     } else {
         out->file.fd =
             open(out->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
@@ -214,7 +216,8 @@ int output_create(struct output *out, const struct side *side, const char *path,
 int output_symlink(struct output *out, const struct side *side,
                    const char *path, const char *text)
 {
-    int rc = begin(out, side, path);
+    uint64_t parent;
+    int rc = begin(out, side, path, &parent);
 
     if (rc == 0)
         rc = side_symlink(side, text, out->temporary);

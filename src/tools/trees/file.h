@@ -69,6 +69,7 @@ int file_wait(struct file_io *io);
 struct output {
     struct side_file file;
     bool is_made;             /* output_discard() removes it */
+    struct capstan_stat stat; /* in a cluster: as output_create() has made it */
     char path[PATH_MAX];      /* the name that it gets */
     char temporary[PATH_MAX]; /* "": it is written under that name */
 };

@@ -261,21 +261,20 @@ static int inherit_here(const struct old_file *old, int fd)
 }
 
 /* As inherit_here(). */
-static int inherit_there(const struct old_file *old, uint64_t ino)
+static int inherit_there(const struct old_file *old,
+                         const struct capstan_stat *made)
 {
+    uint64_t ino = made->ino;
     struct capstan_session *session = old->side->session;
     struct capstan_change change = {.valid = CAPSTAN_SET_UID | CAPSTAN_SET_GID |
                                              CAPSTAN_SET_MODE,
                                     .mode = old->stat.mode & 0777,
                                     .uid = old->stat.uid,
                                     .gid = old->stat.gid};
-    struct capstan_stat st;
     int rc = capstan_inherit_xattrs(session, old->stat.ino, ino);
 
-    if (rc == 0)
-        rc = capstan_inode_stat(session, ino, &st);
-    if (rc != 0 || (st.uid == change.uid && st.gid == change.gid &&
-                    st.mode == change.mode))
+    if (rc != 0 || (made->uid == change.uid && made->gid == change.gid &&
+                    made->mode == change.mode))
         return rc;
     rc = capstan_inode_setattr(session, ino, &change, NULL);
     change.valid = CAPSTAN_SET_MODE;
@@ -299,7 +298,7 @@ static int create_successor(struct output *out, const struct old_file *old,
     rc = output_create(out, old->side, old->path, &layout);
     if (rc != 0)
         return rc;
-    return is_remote ? inherit_there(old, capstan_file_ino(out->file.remote))
+    return is_remote ? inherit_there(old, &out->stat)
                      : inherit_here(old, out->file.fd);
 }
 
