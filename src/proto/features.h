@@ -18,7 +18,8 @@
     X(1, release) /* answers RELEASE */                                        \
     X(2, level_1) /* knows the formats of that level: wide directories */      \
     X(3, mounts)  /* answers FILE_LOCKS and KEEP_OPEN */                       \
-    X(8, goodbye) /* knows GOODBYE, in both directions */
+    X(8, goodbye) /* knows GOODBYE, in both directions */                      \
+    X(9, versions) /* answers OBJ_VERSION */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

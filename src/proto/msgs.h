@@ -89,7 +89,8 @@
     X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))                      \
     X(113, file_locks, PROTO_NEEDS(mounts))                                    \
     X(114, keep_open, PROTO_NEEDS(mounts))                                     \
-    X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))
+    X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))                         \
+    X(145, obj_version, PROTO_NEEDS(versions))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -191,6 +192,8 @@
 #define PROTO_REQ_obj_stat(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REQ_obj_truncate(U8, U16, U32, U64, INODE, BYTES)                \
     U64(ino) U64(size) U8(how) /* enum proto_resize */
+/* The object's change counter: server/data/versions.h. */
+#define PROTO_REQ_obj_version(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REQ_obj_sync(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 #define PROTO_REQ_obj_destroy(U8, U16, U32, U64, INODE, BYTES) U64(ino)
 /* Counters of open files (shared file pointers), at column 0's target. */
@@ -478,6 +481,7 @@
 #define PROTO_REP_obj_stat(U8, U16, U32, U64, INODE, BYTES)                    \
     U64(size) U64(mtime_ns)
 #define PROTO_REP_obj_truncate(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_obj_version(U8, U16, U32, U64, INODE, BYTES) U64(version)
 #define PROTO_REP_obj_sync(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_obj_destroy(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_counter_step(U8, U16, U32, U64, INODE, BYTES) U64(before)

@@ -125,6 +125,7 @@ void data_destroy(struct data **data_p)
     if (data == NULL)
         return;
     uses_fini(&data->uses);
+    versions_fini(&data->versions);
     free(data->job_sums);
     free(data->lines_all);
     free(data->jobs_all);

@@ -29,6 +29,7 @@
 #include "server/data/leases.h"
 #include "server/data/pieces.h"
 #include "server/data/uses.h"
+#include "server/data/versions.h"
 #include "store/obj.h"
 
 #include <stdbool.h>
@@ -149,6 +150,7 @@ struct data {
     struct pool pool;
     struct leases leases;
     struct uses uses;
+    struct versions versions;
     struct slot *slots_all, *slots_free;
     uint32_t *slot_sums, *job_sums;
     unsigned nslots_free;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on one object: obj_stat, obj_truncate, obj_allocate, obj_sync,
- * obj_destroy, obj_state.
+ * obj_destroy, obj_state, obj_version.
  *
  * The happy path: one operation of the object store, then the answer. A sync
  * is one of the names too, at the same time, for a file that is durable has a
@@ -22,6 +22,7 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
+#include "base/rng.h"
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/tiers/wants.h"
@@ -82,6 +83,8 @@ static void answer(struct object_task *task, int rc,
 {
     struct srv_target *target = task->target;
 
+    if (task->io.verb == OBJ_TRUNCATE)
+        versions_drop(&target->data->versions, task->io.ino);
     if (!target->is_closing)
         srv_reply(task->request, rc, rep, NULL);
     task->next = target->objects_free;
@@ -115,6 +118,16 @@ void op_obj_stat(struct srv_target *target, struct rpc_request *request)
         target, request, OBJ_STAT, request->body.obj_stat.ino, stat_done);
 
     obj_submit(target->objects, &task->io);
+}
+
+void op_obj_version(struct srv_target *target, struct rpc_request *request)
+{
+    uint64_t seed = rng_mix(target->config.boot) ^ clock_wall(target->clock);
+    union proto_rep rep = {
+        .obj_version = {versions_get(&target->data->versions,
+                                     request->body.obj_version.ino, seed)}};
+
+    rpc_reply(request, 0, &rep, NULL);
 }
 
 void op_obj_destroy(struct srv_target *target, struct rpc_request *request)

@@ -207,6 +207,8 @@ static void extent_done(struct obj_io *io)
     struct slot *slot = ((struct slot_extent *)io)->slot;
     struct job *job = slot->job;
 
+    if (io->verb == OBJ_WRITE)
+        versions_drop(&job->target->data->versions, io->ino);
     if (io->state_out == OBJ_SEALED && io->result > 0)
         uses_note(&job->target->data->uses, io->ino, (uint64_t)io->result,
                   clock_now(job->target->clock));

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A set-associative table; a full set forgets its oldest version. A target whose
+ * objects nobody caches has none, and its writes pay one comparison.
+ */
+#include "server/data/versions.h"
+
+#include "base/mem.h"
+#include "base/rng.h"
+
+#include <stdlib.h>
+
+#define SETS 131072u
+#define WAYS 8u
+
+struct version {
+    uint64_t ino;
+    uint64_t number; /* 0: free */
+};
+
+void versions_fini(struct versions *versions)
+{
+    free(versions->table);
+}
+
+/* The object's place, or the one that it would take. */
+static struct version *place_of(const struct versions *versions, uint64_t ino)
+{
+    struct version *set = &versions->table[rng_mix(ino) % SETS * WAYS];
+    struct version *oldest = set;
+
+    for (unsigned i = 0; i < WAYS; i++) {
+        if (set[i].ino == ino)
+            return &set[i];
+        if (set[i].number < oldest->number)
+            oldest = &set[i];
+    }
+    return oldest;
+}
+
+uint64_t versions_get(struct versions *versions, uint64_t ino, uint64_t seed)
+{
+    struct version *version;
+
+    if (versions->count == 0)
+        versions->base = rng_mix(seed);
+    if (versions->table == NULL)
+        versions->table = mem_calloc(SETS * WAYS, sizeof(*versions->table));
+    if (versions->table == NULL)
+        return versions->base + ++versions->count;
+    version = place_of(versions, ino);
+    if (version->ino != ino || version->number == 0)
+        *version = (struct version){ino, ++versions->count};
+    return versions->base + version->number;
+}
+
+void versions_drop(struct versions *versions, uint64_t ino)
+{
+    struct version *version;
+
+    if (versions->table == NULL)
+        return;
+    version = place_of(versions, ino);
+    if (version->ino == ino)
+        version->number = 0;
+}

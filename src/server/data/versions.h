@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Change counters of the objects that clients cache.
+ *
+ * An object gets a version when a client asks for one, and loses it when a
+ * change has ended, before the writer is answered. No version is given twice. So
+ * a client that gets the same one again knows that the bytes which it has read
+ * in between are still the object's.
+ *
+ * They are kept in memory, for a million objects. A version that is forgotten,
+ * as after a restart or a takeover, only makes clients read again.
+ *
+ * Units    none.
+ * Threads  the target's reactor.
+ * Failure  without memory every answer is a new version.
+ */
+#ifndef CAPSTAN_SERVER_VERSIONS_H
+#define CAPSTAN_SERVER_VERSIONS_H
+
+#include <stdint.h>
+
+/* Zero it. */
+struct versions {
+    struct version *table; /* made at the first question */
+    uint64_t count;        /* of versions given */
+    uint64_t base;         /* tells them from those of other runs and copies */
+};
+
+void versions_fini(struct versions *versions);
+
+/** @param seed  differs between all runs of all copies of the target; counts in
+ *               the first call only. */
+uint64_t versions_get(struct versions *versions, uint64_t ino, uint64_t seed);
+
+/** A change of the object has ended, well or not. */
+void versions_drop(struct versions *versions, uint64_t ino);
+
+#endif
