@@ -62,6 +62,8 @@ static const struct tool_command commands[] = {
      cmd_sync},
     {"clone", "SOURCE DEST", "make a version of a tree that shares its files", 2,
      2, cmd_clone},
+    {"seal", "PATH...", "make files unchangeable, so that mounts cache them", 1,
+     -1, cmd_seal},
     {"unseal", "PATH...", "replace sealed files by copies that can be written",
      1, -1, cmd_unseal},
     {"import", "REPOSITORY DIR",

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan seal: a walk hands the files to threads, since each seal waits for
+ * the devices.
+ */
+#include <errno.h>
+#include <limits.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <capstan/tier.h>
+
+#include "base/clock.h"
+#include "tools/options.h"
+#include "tools/trees/walk.h"
+#include "tools/trees/workers.h"
+
+#define JOBS 8
+
+struct sealing {
+    struct capstan_session *session;
+    struct crew *crew;
+    bool is_recursive;
+    bool has_failed;
+    uint64_t shown_ns; /* of the last line of progress; 0: no terminal */
+    atomic_uint_fast64_t sealed;
+    atomic_bool is_cut_off; /* a server does not answer */
+};
+
+struct job {
+    uint64_t ino;
+    char path[];
+};
+
+static int seal_file(void *ctx, struct capstan_session *session, void *kit,
+                     void *job_p)
+{
+    struct sealing *all = ctx;
+    struct job *job = job_p;
+    int rc = all->is_cut_off ? -ECANCELED : capstan_seal(session, job->ino);
+
+    if (rc == 0)
+        all->sealed++;
+    else if (rc != -ECANCELED)
+        tool_session_error(session, job->path);
+    if (rc == -ETIMEDOUT)
+        all->is_cut_off = true;
+    free(job);
+    return rc == 0 ? 0 : -1;
+}
+
+static void drop_job(void *ctx, void *job)
+{
+    free(job);
+}
+
+static bool is_stopped(void *ctx)
+{
+    return ((struct sealing *)ctx)->is_cut_off;
+}
+
+static int refuse(struct sealing *all, const char *path, const char *cause)
+{
+    tool_error(path, "%s", cause);
+    all->has_failed = true;
+    return -1;
+}
+
+static void show_progress(struct sealing *all)
+{
+    if (all->shown_ns == 0 || tool_now_ns() - all->shown_ns < NS_PER_SEC)
+        return;
+    all->shown_ns = tool_now_ns();
+    fprintf(stderr, "%llu files\r", (unsigned long long)all->sealed);
+}
+
+static int on_entry(void *ctx, const struct walk_entry *entry)
+{
+    size_t size = strlen(entry->path) + 1;
+    struct sealing *all = ctx;
+    struct job *job;
+
+    if (entry->stat->type == CAPSTAN_DIRECTORY)
+        return all->is_recursive
+                   ? 0
+                   : refuse(all, entry->path,
+                            "is a directory; -r seals the files in it");
+    if (entry->stat->type != CAPSTAN_FILE)
+        return entry->depth > 0
+                   ? 0
+                   : refuse(all, entry->path, "is not a regular file");
+    job = malloc(sizeof(*job) + size);
+    if (job == NULL)
+        return refuse(all, entry->path, strerror(ENOMEM));
+    job->ino = entry->stat->ino;
+    memcpy(job->path, entry->path, size);
+    crew_add(all->crew, job);
+    show_progress(all);
+    return 0;
+}
+
+/* A symbolic link is followed if it is the operand. */
+static void seal_operand(struct sealing *all, const char *path)
+{
+    const struct walk walk = {.session = all->session,
+                              .depth_max = UINT_MAX,
+                              .found = on_entry,
+                              .is_stopped = is_stopped,
+                              .ctx = all};
+    struct capstan_stat stat;
+    int rc = capstan_stat(all->session, path, &stat);
+
+    if (rc != 0)
+        tool_session_error(all->session, path);
+    if (rc == -ETIMEDOUT)
+        all->is_cut_off = true;
+    if (rc != 0 || walk_from(&walk, path, &stat) != 0)
+        all->has_failed = true;
+}
+
+int cmd_seal(const struct tool_command *command, int argc, char **argv)
+{
+    struct sealing all = {.shown_ns =
+                              isatty(STDERR_FILENO) ? tool_now_ns() : 0};
+    struct tool_place place = {0};
+    uint64_t jobs = JOBS;
+    const struct crew_trade trade = {
+        .place = &place, .ctx = &all, .work = seal_file, .drop = drop_job};
+    const struct option_row rows[] = {
+        {'r', "recursive", NULL, "seal all files below directories",
+         OPTION_FLAG, &all.is_recursive, 0, 0},
+        {'j', "jobs", "N", "files to seal at once (8)", OPTION_SIZE, &jobs, 1,
+         CREW_JOBS_MAX},
+        TOOL_PLACE_OPTIONS(&place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    rc = tool_session_open(&place, &all.session);
+    if (rc != TOOL_OK)
+        return rc;
+    tool_catch_interrupts();
+    rc = crew_start(&trade, all.is_recursive ? (unsigned)jobs : 1, all.session,
+                    &all.crew);
+    if (rc == 0) {
+        for (int i = first; i < argc && !all.is_cut_off && !tool_interrupted();
+             i++)
+            seal_operand(&all, tool_remote(argv[i]));
+        rc = crew_end(&all.crew);
+    }
+    if (all.shown_ns != 0)
+        fputs("\033[K", stderr);
+    capstan_session_close(&all.session);
+    tool_end_if_interrupted();
+    return rc != 0 || all.has_failed ? TOOL_FAILED : TOOL_OK;
+}
