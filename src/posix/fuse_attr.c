@@ -2,27 +2,54 @@
 /*
  * Attributes on a mount: stat, chmod, chown, utimens, truncate, access, statfs.
  */
-#include "posix/fuse_fs.h"
+#include "posix/fuse_open.h"
 
 #include "base/clock.h"
 #include "posix/attr.h"
 
 #include <errno.h>
 
+/* The kernel asks before each read from its page cache, unless it may keep the
+ * answer. Only that question names an open file, and fstat(2) does not. */
+static bool is_for_sealed_read(const struct fuse_file_info *info)
+{
+    return info != NULL &&
+           ((struct open_file *)(uintptr_t)info->fh)->pages.is_sealed;
+}
+
+/* From the opening or lookup just before. */
+static bool take_stat(fuse_req_t req, fuse_ino_t ino,
+                      const struct fuse_file_info *info,
+                      struct capstan_stat *stat_out)
+{
+    struct fuse_fs *fs = fs_of(req);
+
+    if (fs->is_close_to_open || is_for_sealed_read(info))
+        return pages_take_stat(fs, ino, stat_out);
+    return info == NULL &&
+           recent_take(&fs->recent, fuse_req_ctx(req)->pid,
+                       atomic_load(&fs->changes), ino, stat_out, NULL);
+}
+
 static void op_getattr(fuse_req_t req, fuse_ino_t ino,
                        struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(req);
     struct capstan_stat stat;
+    struct stat attr;
     int rc = 0;
 
-    if (info != NULL ||
-        !recent_take(&fs->recent, fuse_req_ctx(req)->pid,
-                     atomic_load(&fs->changes), ino, &stat, NULL))
+    behind_drain(fs->behind, ino);
+    if (!take_stat(req, ino, info, &stat))
         rc = capstan_inode_stat(fs_enter(req), ino, &stat);
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;
-    fs_reply_attr(req, rc, &stat);
+    if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {
+        fs_reply_attr(req, rc, &stat);
+        return;
+    }
+    attr_set(&attr, &stat);
+    fuse_reply_attr(req, &attr, PAGES_ATTR_SEC);
 }
 
 static void change_of(const struct stat *attr, int to_set,
@@ -63,17 +90,20 @@ static void change_of(const struct stat *attr, int to_set,
 static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
                        int to_set, struct fuse_file_info *info)
 {
-    struct capstan_session *session = fs_enter_change(req);
+    struct capstan_session *session;
     struct capstan_change change;
     struct capstan_stat stat;
     int rc;
 
+    behind_drain(fs_of(req)->behind, ino);
+    session = fs_enter_change(req);
     change_of(attr, to_set, &change);
     if (info != NULL && change.valid == CAPSTAN_SET_SIZE)
         rc = fs_file_resize(req, info, change.size, &stat);
     else
         rc = capstan_inode_setattr(session, ino, &change, &stat);
     known_forget(&fs_of(req)->known, ino);
+    fs_of(req)->changes++; /* attributes that were asked for meanwhile are old */
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY) {
         fs_directory_changed(req);
         if (keep_see(&fs_of(req)->keep, &stat))

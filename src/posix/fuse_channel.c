@@ -3,9 +3,14 @@
 
 #include "posix/fuse_direct_mmap.h"
 
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
 /* Read-ahead of absent files counts while it waits, though it takes no thread.
  * At this limit the kernel holds back that of all other files. */
 #define MAX_BACKGROUND 512u
+#define READ_AHEAD_KB 4096 /* four reads at once, on as many targets */
 
 int channel_mount(struct fuse_session *fuse, const char *point)
 {
@@ -26,6 +31,12 @@ void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn)
     /* without a cache the attributes of a listing would be thrown away */
     if (fs->cache_sec > 0)
         want |= FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
+    /* Openings judge the pages, not times; listings always bring attributes. */
+    if (fs->is_close_to_open) {
+        refuse |= FUSE_CAP_AUTO_INVAL_DATA;
+        want &= ~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_READDIRPLUS_AUTO);
+        want |= FUSE_CAP_CACHE_SYMLINKS;
+    }
     conn->want &= ~refuse;
     conn->want |= want & conn->capable;
     conn->max_write = CREW_IO_MAX;
@@ -34,4 +45,21 @@ void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn)
     conn->time_gran = 1;
     if (!fs->is_mmap_direct)
         fs->has_pages = true;
+}
+
+/* INIT can only lower the kernel's 128 KiB, and undoes what was set before. */
+void channel_read_ahead(const struct fuse_fs *fs)
+{
+    static atomic_bool is_set;
+    char path[64];
+    int fd;
+
+    if (!fs->is_close_to_open || atomic_exchange(&is_set, true))
+        return;
+    snprintf(path, sizeof(path), "/sys/class/bdi/%s/read_ahead_kb", fs->device);
+    fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    dprintf(fd, "%d", READ_AHEAD_KB);
+    close(fd);
 }

@@ -9,14 +9,18 @@
  *
  * With "plus" an entry carries its attributes, which the kernel may use for as
  * long as cache_sec says; without a cache there is no use in them and the
- * kernel is not offered the operation.
+ * kernel is not offered the operation. Attributes that may be wrong are left out:
+ * the kernel would cut the file's pages to their size.
  *
  * Possible failure modes are: entries that come and go (seen or not); a target
  * that does not answer (an error, never a silent part).
  */
 #include "posix/fuse_fs.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
+#include "posix/fuse_behind.h"
+#include "posix/fuse_pages.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -27,6 +31,7 @@
 #define BATCH 512u
 #define NAMES_ROOM (64u << 10) /* of the names of a batch */
 #define NAME_ROOM 256u
+#define FRESH_NS (NS_PER_SEC / 10) /* so long a batch's attributes are told */
 
 /* The two that the library does not list. */
 enum { AT_START, AT_DOT, AT_DOTDOT };
@@ -43,6 +48,7 @@ struct open_dir {
     uint64_t parent;
     pthread_mutex_t lock; /* guards what follows */
     bool is_end;          /* nothing follows the batch */
+    uint64_t fetched_ns, changes, mark; /* of before the batch was asked for */
     size_t count;
     size_t next; /* the item behind the one that was last told */
     size_t names_len;
@@ -112,6 +118,9 @@ static int fetch(fuse_req_t req, struct open_dir *dir, uint64_t cookie)
 
     if (rc != 0)
         return rc;
+    dir->fetched_ns = clock_now(clock_real());
+    dir->changes = fs_of(req)->changes;
+    dir->mark = behind_mark(fs_of(req)->behind);
     dir->count = dir->names_len = dir->next = 0;
     if (cookie > AT_DOTDOT)
         capstan_dir_seek(listing, cookie);
@@ -148,6 +157,7 @@ static int find(fuse_req_t req, struct open_dir *dir, uint64_t cookie,
 
 struct out {
     fuse_req_t req;
+    uint64_t dir;
     char *buffer;
     size_t room;
     size_t len;
@@ -161,9 +171,9 @@ static bool put(struct out *out, const char *name,
     struct fuse_entry_param entry;
     size_t len;
 
-    fs_entry_set(fs_of(out->req), &entry, stat);
+    fs_entry_set(fs_of(out->req), &entry, out->dir, stat);
     if (!is_node)
-        entry.ino = 0; /* "." and "..": the kernel is given no node for them */
+        entry.ino = 0; /* the kernel is given no node for it */
     len = out->is_plus
               ? fuse_add_direntry_plus(out->req, out->buffer + out->len,
                                        out->room - out->len, name, &entry,
@@ -174,7 +184,19 @@ static bool put(struct out *out, const char *name,
     if (len > out->room - out->len)
         return false;
     out->len += len;
+    if (out->is_plus && is_node && stat->type == CAPSTAN_FILE)
+        pages_named(fs_of(out->req), stat->ino, out->dir, name);
     return true;
+}
+
+static bool is_current(const struct out *out, const struct open_dir *dir,
+                       const struct capstan_stat *stat)
+{
+    struct fuse_fs *fs = fs_of(out->req);
+
+    return out->is_plus && !stat->is_partial && dir->changes == fs->changes &&
+           clock_now(clock_real()) - dir->fetched_ns < FRESH_NS &&
+           !behind_is_newer(fs->behind, stat->ino, dir->mark);
 }
 
 /* "." and ".." first. @return the cookie to go on from. */
@@ -210,7 +232,8 @@ static int fill(struct out *out, struct open_dir *dir, uint64_t cookie)
         if (rc != 0 || i == dir->count)
             break;
         item = &dir->items[i];
-        if (!put(out, dir->names + item->name, &item->stat, item->cookie, true))
+        if (!put(out, dir->names + item->name, &item->stat, item->cookie,
+                 is_current(out, dir, &item->stat)))
             break;
         cookie = item->cookie;
         dir->next = ++i;
@@ -222,9 +245,11 @@ static void list(fuse_req_t req, size_t room, off_t offset,
                  struct fuse_file_info *info, bool is_plus)
 {
     struct open_dir *dir = opened(info);
-    struct out out = {.req = req, .is_plus = is_plus};
+    struct out out = {.req = req, .dir = dir->ino, .is_plus = is_plus};
     int rc;
 
+    if (fs_of(req)->is_close_to_open && fs_of(req)->is_shared)
+        fs_know_dir(req, dir->ino);
     out.room = room > CREW_IO_MAX ? CREW_IO_MAX : room;
     out.buffer = crew_self()->buffer;
     pthread_mutex_lock(&dir->lock);

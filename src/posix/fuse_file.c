@@ -4,16 +4,19 @@
  *
  * A read or write of the kernel (up to 1 MiB) is one call of the library: read
  * into the thread's own buffer, written from where the request lies. close(2)
- * of a written file brings it to the device, as the library's close does.
+ * of a written file brings it to the device, as the library's close does. With
+ * --close-to-open most writes are buffered instead (fuse_behind.h).
  *
  * Possible failure modes are the library's; a read beyond the end is short.
  */
+#include "posix/fuse_channel.h"
 #include "posix/fuse_cold.h"
 #include "posix/fuse_lock.h"
 #include "posix/fuse_open.h"
 
 #include "base/log.h"
 
+#include <capstan/cache.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
@@ -49,9 +52,18 @@ static unsigned access_of(int flags)
     }
 }
 
-/* Remember an opened file. @return 0 or -ENOMEM; the file is then closed. */
+/* @param was_open  the kernel has taken the answer to its opening. */
+static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
+{
+    behind_close(fs->behind, file);
+    pages_close(fs, file, was_open);
+    opens_end(fs->opens, file);
+}
+
+/* Remember an opened file. @return as pages_open(); the file is then closed. */
 static int keep(fuse_req_t req, struct capstan_file *file,
-                const struct capstan_stat *stat, struct fuse_file_info *info)
+                const struct capstan_stat *stat, bool is_fresh,
+                struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(req);
     struct open_file *open_file;
@@ -62,12 +74,18 @@ static int keep(fuse_req_t req, struct capstan_file *file,
         return rc;
     open_file->is_set_id = (stat->mode & (SET_UID | SET_GID)) != 0;
     info->fh = (uintptr_t)open_file;
-    info->direct_io = !fs->has_pages;
-    info->keep_cache = 0;
+    rc = pages_open(req, open_file, stat, is_fresh, info);
+    if (rc != 0) {
+        end_open(fs, open_file, false);
+        return rc;
+    }
+    if (open_file->flags & CAPSTAN_OPEN_WRITE)
+        behind_open(fs->behind, open_file);
+    channel_read_ahead(fs);
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
     /* closing then has no locks to end, and nothing to bring to the device */
-    info->noflush = fs->has_no_locks &&
-                    (fs->is_lazy || !(open_file->flags & CAPSTAN_OPEN_WRITE));
+    info->noflush = fs->has_no_locks && ((fs->is_lazy && fs->behind == NULL) ||
+                                         !(open_file->flags & CAPSTAN_OPEN_WRITE));
 #endif
     return 0;
 }
@@ -97,7 +115,7 @@ static int open_ino(fuse_req_t req, struct capstan_session *session,
 {
     int rc = -ENOENT;
 
-    stat->ino = ino;
+    *stat = (struct capstan_stat){.ino = ino};
     if (!(flags & CAPSTAN_OPEN_TRUNCATE)) {
         rc = known_open(&fs_of(req)->known, session, ino, flags, file,
                         &stat->mode);
@@ -110,31 +128,53 @@ static int open_ino(fuse_req_t req, struct capstan_session *session,
     return capstan_inode_open(session, ino, flags, file, stat);
 }
 
+/* @return false: the program was interrupted. Movers hear of an opening whose
+ * reads they will not see, but the program does not wait for that. */
+static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
+{
+    struct open_file *file = opened(info);
+    struct fuse_fs *fs = fs_of(req);
+    bool is_use = file->pages.is_use;
+    uint64_t ino = file->ino;
+
+    if (fuse_reply_open(req, info) != 0) {
+        end_open(fs, file, false);
+        return false;
+    }
+    if (is_use) {
+        crew_busy();
+        capstan_inode_used(crew_self()->session, ino);
+    }
+    return true;
+}
+
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
 {
     static const struct capstan_change to_nothing = {.valid = CAPSTAN_SET_SIZE};
     unsigned flags = access_of(info->flags) | CAPSTAN_OPEN_NOSYNC;
     bool is_cut = (info->flags & O_TRUNC) != 0, is_announced = false;
-    struct capstan_session *session =
-        is_cut ? fs_enter_change(req) : fs_enter_short(req);
-    struct opens *opens = fs_of(req)->opens;
+    struct capstan_session *session;
     struct capstan_file *file;
     struct capstan_stat stat;
-    int rc = 0;
+    int rc = is_cut || (flags & CAPSTAN_OPEN_WRITE) ? pages_check_name(req, ino)
+                                                    : 0;
 
-    if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
+    behind_drain(fs_of(req)->behind, ino);
+    session = is_cut ? fs_enter_change(req) : fs_enter_short(req);
+    if (rc == 0 && is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
         flags |= CAPSTAN_OPEN_TRUNCATE;
         /* Not CAPSTAN_OPEN_ANNOUNCE: this thread may close its file late. */
         rc = capstan_xattr_set(session, ino, OWN_XATTR_WRITING, "", 0, 0);
         is_announced = rc == 0;
         rc = rc == -ETIMEDOUT ? rc : 0;
-    } else if (is_cut) { /* O_RDONLY | O_TRUNC is what Linux allows to a writer */
+    } else if (rc == 0 && is_cut) { /* Linux allows a writer O_RDONLY | O_TRUNC */
         rc = capstan_inode_setattr(session, ino, &to_nothing, NULL);
     }
     if (rc == 0)
         rc = open_ino(req, session, ino, flags, &file, &stat);
     if (rc == 0)
-        rc = keep(req, file, &stat, info);
+        rc = keep(req, file, &stat, is_cut, info);
+    pages_answered(req, rc);
     if (rc == -EPERM)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
@@ -142,9 +182,7 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         opened(info)->is_announced = is_announced;
     if (rc != 0)
         fs_reply(req, rc);
-    else if (fuse_reply_open(req, info) != 0) /* the program was interrupted */
-        opens_end(opens, opened(info));
-    else
+    else if (reply_open(req, info))
         return;
     if (is_announced && rc != -ETIMEDOUT)
         capstan_xattr_remove(session, ino, OWN_XATTR_WRITING);
@@ -168,6 +206,8 @@ static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
     unsigned flags =
         access_of(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
     struct capstan_layout layout = {.mode = fs_mode(mode)};
+    struct fuse_fs *fs = fs_of(req);
+    uint64_t mark = behind_mark(fs->behind);
     struct fuse_entry_param entry;
     struct capstan_file *file;
     struct capstan_stat stat;
@@ -179,17 +219,21 @@ static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
         flags |= CAPSTAN_OPEN_TRUNCATE;
     rc = capstan_create_at(fs_enter_change(req), dir, name, flags, &layout,
                            &file, &stat);
+    if (rc == 0 && (rc = fs_settle(req, mark, &stat)) != 0)
+        capstan_file_close(&file);
     if (rc == 0)
-        rc = keep(req, file, &stat, info);
+        rc = keep(req, file, &stat, true, info);
+    pages_answered(req, rc);
     if (rc != 0) {
         fs_reply(req, rc);
         return;
     }
     opens_named(fs_of(req)->opens, stat.ino, dir, name);
     keep_known(req, opened(info), &stat);
-    fs_entry_set(fs_of(req), &entry, &stat);
+    pages_named(fs, stat.ino, dir, name);
+    fs_entry_set(fs, &entry, dir, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
-        opens_end(fs_of(req)->opens, opened(info));
+        end_open(fs, opened(info), false);
 }
 
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
@@ -202,6 +246,8 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 
     if (size > CREW_IO_MAX)
         size = CREW_IO_MAX;
+    behind_drain(fs_of(req)->behind, ino);
+    pages_read(req, opened(info), info);
     capstan_session_set_nowait(self->session, true);
     if (rc == 0)
         rc = capstan_file_read(file, (uint64_t)offset, self->buffer, size,
@@ -235,6 +281,14 @@ static void drop_set_id(fuse_req_t req, struct open_file *file)
         file->is_set_id = false;
 }
 
+/* No close follows the write of a mapped page, to tell of its error. */
+static bool may_wait(const struct open_file *file,
+                     const struct fuse_file_info *info)
+{
+    return !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) && !info->writepage &&
+           !file->is_set_id;
+}
+
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
                      size_t size, off_t offset, struct fuse_file_info *info)
 {
@@ -244,7 +298,15 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     int rc = usable_file(open_file, &file);
 
     atomic_fetch_add(&fs_of(req)->changes, 1);
+    if (rc == 0)
+        rc = behind_error(open_file);
+    if (rc == 0 && open_file->behind.file != NULL && may_wait(open_file, info)) {
+        open_file->is_dirty = true;
+        if (behind_write(req, open_file, data, size, (uint64_t)offset))
+            return;
+    }
     if (rc == 0) {
+        behind_drain(fs_of(req)->behind, ino);
         drop_set_id(req, open_file);
         fs_enter_writer(req);
         open_file->is_dirty = true;
@@ -253,10 +315,12 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         else
             rc = capstan_file_write(file, (uint64_t)offset, data, size, &done);
     }
-    if (rc != 0)
+    if (rc != 0) {
+        pages_spoil(fs_of(req), ino);
         fs_reply(req, rc);
-    else
+    } else {
         fuse_reply_write(req, done);
+    }
 }
 
 /* The kernel has looked at offset and length, and whether it may be written. */
@@ -271,6 +335,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 
     atomic_fetch_add(&fs_of(req)->changes, 1);
     if (rc == 0) {
+        behind_drain(fs_of(req)->behind, ino);
         drop_set_id(req, open_file);
         fs_enter_writer(req);
         open_file->is_dirty = true;
@@ -303,10 +368,13 @@ static int sync_file(fuse_req_t req, struct open_file *open_file)
     crew_busy();
     /* what is written from here on is not in it */
     open_file->is_dirty = false;
+    behind_drain(fs_of(req)->behind, open_file->ino);
     if (rc == 0)
         rc = capstan_file_sync(file);
     if (rc != 0 && rc != -ESTALE)
         open_file->is_dirty = true;
+    if (behind_error(open_file) != 0)
+        return behind_error(open_file);
     return rc == -ESTALE ? 0 : rc; /* removed: there is nothing to keep */
 }
 
@@ -323,7 +391,10 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 
     bool is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
 
-    fs_locks_close(req, info, is_due ? sync_file(req, open_file) : 0);
+    if (!is_due && open_file->behind.file != NULL)
+        behind_drain(fs_of(req)->behind, ino);
+    fs_locks_close(req, info,
+                   is_due ? sync_file(req, open_file) : behind_error(open_file));
 }
 
 static void op_release(fuse_req_t req, fuse_ino_t ino,
@@ -335,7 +406,7 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
         fs_enter_writer(req);
         capstan_xattr_remove(crew_self()->session, ino, OWN_XATTR_WRITING);
     }
-    opens_end(fs_of(req)->opens, opened(info));
+    end_open(fs_of(req), opened(info), true);
     fs_reply(req, 0);
 }
 

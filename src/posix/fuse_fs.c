@@ -8,6 +8,8 @@
 #include "posix/fuse_fs.h"
 
 #include "posix/attr.h"
+#include "posix/fuse_behind.h"
+#include "posix/fuse_pages.h"
 
 #include <unistd.h>
 
@@ -68,13 +70,18 @@ struct capstan_session *fs_enter_checked(fuse_req_t req)
 
 /* The kernel writes mapped pages as user 0, for whom a user's mount may not
  * act. */
-void fs_enter_writer(fuse_req_t req)
+struct capstan_cred fs_writer(fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    const struct capstan_cred cred = {
-        .uid = ctx->uid != 0 ? ctx->uid : geteuid(),
-        .gid = ctx->uid != 0 ? ctx->gid : getegid(),
-        .is_checked = true};
+
+    return (struct capstan_cred){.uid = ctx->uid != 0 ? ctx->uid : geteuid(),
+                                 .gid = ctx->uid != 0 ? ctx->gid : getegid(),
+                                 .is_checked = true};
+}
+
+void fs_enter_writer(fuse_req_t req)
+{
+    const struct capstan_cred cred = fs_writer(req);
 
     capstan_session_set_cred(crew_self()->session, &cred);
 }
@@ -93,7 +100,7 @@ struct capstan_session *fs_enter_change(fuse_req_t req)
 void fs_after_lock(struct fuse_fs *fs, uint64_t ino)
 {
     if (fs->has_pages || fs->cache_sec > 0)
-        fuse_lowlevel_notify_inval_inode(fs->fuse, ino, 0, 0);
+        pages_drop(fs, ino);
 }
 
 void fs_reply(fuse_req_t req, int rc)
@@ -101,13 +108,41 @@ void fs_reply(fuse_req_t req, int rc)
     fuse_reply_err(req, rc == 0 ? 0 : capstan_errno(rc));
 }
 
-void fs_entry_set(const struct fuse_fs *fs, struct fuse_entry_param *entry_out,
-                  const struct capstan_stat *stat)
+void fs_know_dir(fuse_req_t req, uint64_t dir)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct capstan_stat stat;
+
+    if (!keep_knows(&fs->keep, dir) &&
+        capstan_inode_stat(fs_enter(req), dir, &stat) == 0)
+        keep_see(&fs->keep, &stat);
+}
+
+/* The kernel lets every user through a name that it has kept. */
+double fs_name_time(struct fuse_fs *fs, uint64_t dir)
+{
+    return fs->is_close_to_open && fs->is_shared && !keep_is_open(&fs->keep, dir)
+               ? 0
+               : fs->cache_sec;
+}
+
+int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
+{
+    struct behind *behind = fs_of(req)->behind;
+
+    if (stat->type != CAPSTAN_FILE || !behind_is_newer(behind, stat->ino, mark))
+        return 0;
+    behind_drain(behind, stat->ino);
+    return capstan_inode_stat(fs_enter(req), stat->ino, stat);
+}
+
+void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
+                  uint64_t dir, const struct capstan_stat *stat)
 {
     *entry_out = (struct fuse_entry_param){
         .ino = stat->ino,
         .attr_timeout = stat->is_partial ? 0 : fs->cache_sec,
-        .entry_timeout = fs->cache_sec,
+        .entry_timeout = fs_name_time(fs, dir),
     };
     attr_set(&entry_out->attr, stat);
 }
@@ -123,7 +158,7 @@ void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
         fs_reply(req, rc);
         return;
     }
-    fs_entry_set(fs, &entry, stat);
+    fs_entry_set(fs, &entry, dir, stat);
     keep_see(&fs->keep, stat);
     kept_sec = keep_time(&fs->keep, dir, stat);
     if (kept_sec > entry.entry_timeout)
@@ -152,4 +187,5 @@ void fs_ops(struct fuse_lowlevel_ops *ops_out)
     fs_file_ops(ops_out);
     fs_dir_ops(ops_out);
     fs_lock_ops(ops_out);
+    fs_pages_ops(ops_out);
 }

@@ -8,6 +8,7 @@
  * the caller's (fs_enter), makes its call and answers. The kernel is told to
  * keep neither names nor attributes (unless the mount has cache_sec), and files
  * are read past its page cache: what another client has done is seen at once.
+ * Sealed files and --close-to-open differ: fuse_pages.h, fuse_behind.h.
  *
  * Threads  the crew's: everything here is either the caller's own or locked.
  * Failure  an error is answered to the program as an errno.
@@ -33,9 +34,11 @@
 
 #define FS_LOCK_SLOTS 1024u
 
+struct behind;
 struct cold;
 struct leases;
 struct opens;
+struct pages;
 
 struct fuse_fs {
     double cache_sec;    /* how long the kernel may keep names and attributes */
@@ -50,6 +53,11 @@ struct fuse_fs {
     atomic_uint lock_users[FS_LOCK_SLOTS];
     struct opens *opens;
     struct cold *cold;
+    bool is_close_to_open;
+    bool is_shared;     /* other users may use the mount */
+    const char *device; /* its number, as "0:52" */
+    struct pages *pages;
+    struct behind *behind; /* NULL unless is_close_to_open */
     struct recent recent;
     struct keep keep;
     struct known known;
@@ -76,6 +84,7 @@ struct capstan_session *fs_enter_checked(fuse_req_t req);
 
 /** Name the caller of a write or allocation to the servers, for quotas. */
 void fs_enter_writer(fuse_req_t req);
+struct capstan_cred fs_writer(fuse_req_t req);
 
 /** As fs_enter(), for an operation that changes something. */
 struct capstan_session *fs_enter_change(fuse_req_t req);
@@ -100,9 +109,19 @@ void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
                     const struct capstan_stat *stat);
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);
 
-/** An inode in the kernel's words. */
-void fs_entry_set(const struct fuse_fs *fs, struct fuse_entry_param *entry_out,
-                  const struct capstan_stat *stat);
+/** An inode in the kernel's words, as an entry of `dir`. */
+void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
+                  uint64_t dir, const struct capstan_stat *stat);
+
+/** How long the kernel may keep the names of a directory, and its misses. */
+double fs_name_time(struct fuse_fs *fs, uint64_t dir);
+
+/** Find out who may search a directory, unless that is known: once a second. */
+void fs_know_dir(fuse_req_t req, uint64_t dir);
+
+/** Ask again if attributes may lack a write of this mount.
+ *  @param mark  behind_mark(), of before they were asked for. */
+int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
 
 /** ftruncate(2): through the open file, whose sync has to know of it. */
 int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,

@@ -77,6 +77,17 @@ bool keep_knows(struct keep *keep, uint64_t dir)
     return is_known;
 }
 
+bool keep_is_open(struct keep *keep, uint64_t dir)
+{
+    struct keep_slot *slot = slot_of(keep, dir);
+    bool is_open;
+
+    pthread_mutex_lock(&keep->lock);
+    is_open = slot->ino == dir && slot->is_open && now() < slot->until_ns;
+    pthread_mutex_unlock(&keep->lock);
+    return is_open;
+}
+
 double keep_time(struct keep *keep, uint64_t dir,
                  const struct capstan_stat *stat)
 {

@@ -58,6 +58,9 @@ void keep_wait(struct keep *keep);
 /** Is it known whether everyone may search it? */
 bool keep_knows(struct keep *keep, uint64_t dir);
 
+/** Is it known that everyone may search it? */
+bool keep_is_open(struct keep *keep, uint64_t dir);
+
 /** How long the kernel may keep an entry of a directory. */
 double keep_time(struct keep *keep, uint64_t dir,
                  const struct capstan_stat *stat);

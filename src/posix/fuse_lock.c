@@ -46,6 +46,7 @@ static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
     return other;
 }
 
+/* Buffered writes go first: the next holder must find them. */
 static void submit(const struct lock_request *filled,
                    const struct fuse_file_info *info)
 {
@@ -60,6 +61,7 @@ static void submit(const struct lock_request *filled,
         fs_reply(filled->req, -ENOLCK);
         return;
     }
+    behind_drain(fs->behind, opened(info)->ino);
     *request = *filled;
     request->ino = opened(info)->ino;
     request->lock.owner = info->lock_owner;
@@ -147,6 +149,7 @@ void fs_locks_release(struct fuse_fs *fs, struct open_file *file)
 
     if (user == NULL)
         return;
+    behind_drain(fs->behind, file->ino);
     user->release = (struct lock_request){
         .verb = LOCK_RELEASE, .ino = file->ino, .lock.user = user};
     leases_submit(fs->leases, &user->release);

@@ -34,6 +34,7 @@
 #include <unistd.h>
 
 #define USAGE 2
+#define CLOSE_TO_OPEN_SEC 1.0 /* for names and attributes */
 #define WAIT_SEC 60u /* for a daemon to end */
 
 struct wish {
@@ -45,6 +46,7 @@ struct wish {
     bool has_pages;
     bool is_lazy;
     bool has_no_locks;
+    bool is_close_to_open;
     bool is_umount;
     char point[PATH_MAX];
     char device[POINT_DEVICE_MAX]; /* of the mount */
@@ -179,13 +181,19 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
     if (channel_mount(fuse, wish->point) != 0)
         goto end_session;
     point_device(wish->point, wish->device);
+    fs->device = wish->device;
+    fs->fuse = fuse;
     if (start_watch(wish) != 0) {
         fail("mount", "no thread for signals");
         goto end_mount;
     }
     fs->cold = cold_create(&options);
-    fs->fuse = fuse;
-    if (fs->cold == NULL || leases_start(fs, &options) != 0) {
+    fs->pages = pages_create();
+    if (fs->is_close_to_open)
+        fs->behind = behind_create(fs, &options);
+    if (fs->cold == NULL || fs->pages == NULL ||
+        (fs->is_close_to_open && fs->behind == NULL) ||
+        leases_start(fs, &options) != 0) {
         fail("mount", strerror(ENOMEM));
         goto end_mount;
     }
@@ -197,6 +205,7 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
     crew_wait(&crew);
     rc = EXIT_SUCCESS;
 end_mount:
+    behind_destroy(&fs->behind);
     leases_stop(fs);
     cold_destroy(&fs->cold);
     fuse_session_unmount(fuse);
@@ -219,8 +228,12 @@ static int serve_all(struct wish *wish, int ready)
     static struct fuse_fs fs;
     int rc;
 
+    if (wish->is_close_to_open && wish->cache_sec == 0)
+        wish->cache_sec = CLOSE_TO_OPEN_SEC;
     fs.cache_sec = wish->cache_sec;
-    fs.has_pages = wish->has_pages;
+    fs.is_close_to_open = wish->is_close_to_open;
+    fs.is_shared = geteuid() == 0;
+    fs.has_pages = wish->has_pages || wish->is_close_to_open;
     fs.is_lazy = wish->is_lazy;
     fs.has_no_locks = wish->has_no_locks;
     be_frugal();
@@ -231,6 +244,7 @@ static int serve_all(struct wish *wish, int ready)
     known_init(&fs.known, wish->cache_sec);
     rc = serve(wish, &fs, ready);
     opens_destroy(&fs.opens);
+    pages_destroy(&fs.pages);
     known_fini(&fs.known);
     recent_fini(&fs.recent);
     return rc;
@@ -294,7 +308,8 @@ static int usage(void)
     fputs("Usage: capstan-fuse --cluster FILE [--timeout SECONDS] "
           "[--cache SECONDS]\n"
           "           [--pages] [--lazy] [--no-locks] [--log FILE] "
-          "[--foreground] DIR\n"
+          "[--foreground]\n"
+          "           [--close-to-open] DIR\n"
           "       capstan-fuse --umount DIR\n"
           "'capstan mount --help' says more.\n",
           stderr);
@@ -322,6 +337,9 @@ static bool take_option(struct wish *wish, int option)
     case 'p':
         wish->has_pages = true;
         return true;
+    case 'o':
+        wish->is_close_to_open = true;
+        return true;
     case 'z':
         wish->is_lazy = true;
         return true;
@@ -345,6 +363,7 @@ int main(int argc, char **argv)
         {"cache", required_argument, NULL, 'k'},
         {"foreground", no_argument, NULL, 'f'},
         {"pages", no_argument, NULL, 'p'},
+        {"close-to-open", no_argument, NULL, 'o'},
         {"lazy", no_argument, NULL, 'z'},
         {"no-locks", no_argument, NULL, 'n'},
         {"umount", no_argument, NULL, 'u'},

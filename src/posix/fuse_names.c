@@ -55,35 +55,45 @@ static void remember(fuse_req_t req, uint64_t changes,
                 is_kept ? NULL : opened);
 }
 
-/* The root is looked up by nobody, so it is asked about once a second. */
-static void know_root(fuse_req_t req)
+/* With --close-to-open the kernel keeps that there is no such name. */
+static void reply_miss(fuse_req_t req, fuse_ino_t dir)
 {
-    struct fuse_fs *fs = fs_of(req);
-    struct capstan_stat stat;
+    const struct fuse_entry_param miss = {
+        .entry_timeout = fs_name_time(fs_of(req), dir)};
 
-    if (!keep_knows(&fs->keep, CAPSTAN_ROOT) &&
-        capstan_inode_stat(fs_enter(req), CAPSTAN_ROOT, &stat) == 0)
-        keep_see(&fs->keep, &stat);
+    pages_answered(req, -ENOENT);
+    fuse_reply_entry(req, &miss);
 }
 
 static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
 {
     struct fuse_fs *fs = fs_of(req);
     uint64_t changes = atomic_load(&fs->changes);
+    uint64_t mark = behind_mark(fs->behind);
     struct capstan_opened *opened = NULL;
     struct capstan_stat stat;
     int rc = look_up(req, dir, name, &stat, &opened);
 
+    if (rc == 0 && (rc = gone(fs_settle(req, mark, &stat))) != 0)
+        capstan_opened_free(&opened);
+    if (fs->is_close_to_open && fs->is_shared && (rc == 0 || rc == -ENOENT))
+        fs_know_dir(req, dir);
+    if (fs->is_close_to_open && rc == -ENOENT) {
+        reply_miss(req, dir);
+        return;
+    }
     if (rc == -ESTALE && !keep_is_stale(&fs->keep, fuse_req_ctx(req)->pid, dir))
         rc = -ENOENT;
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
-        know_root(req);
+        fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
         remember(req, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)
             keep_named(&fs->keep, &stat, dir, name);
         else
             opens_named(fs->opens, stat.ino, dir, name);
+        if (stat.type == CAPSTAN_FILE)
+            pages_named(fs, stat.ino, dir, name);
     }
     fs_reply_entry(req, rc, dir, &stat);
 }
@@ -123,8 +133,10 @@ static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t dir,
                     const char *name)
 {
     struct capstan_stat stat;
-    int rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
+    int rc;
 
+    behind_drain(fs_of(req)->behind, ino);
+    rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
     fs_reply_entry(req, rc, dir, &stat);
 }
 

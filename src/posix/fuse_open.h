@@ -18,7 +18,8 @@
 
 #include <stdatomic.h>
 
-#include "posix/fuse_fs.h"
+#include "posix/fuse_behind.h"
+#include "posix/fuse_pages.h"
 
 #include <capstan/unsynced.h>
 
@@ -31,6 +32,8 @@ struct open_file {
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
     bool is_announced; /* its opening has set OWN_XATTR_WRITING */
     _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
+    struct pages_open pages;
+    struct behind_open behind;
     atomic_bool is_dirty;  /* written, and not brought to the device since */
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
     struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */

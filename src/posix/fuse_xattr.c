@@ -6,22 +6,28 @@
 
 #include "base/mem.h"
 #include "base/own_xattrs.h"
+#include "posix/fuse_pages.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/xattr.h>
+
+#define CAPS "security.capability"
 
 static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
                         const char *value, size_t len, int flags)
 {
     unsigned ours = 0;
+    int rc;
 
     if (flags & XATTR_CREATE)
         ours |= CAPSTAN_XATTR_CREATE;
     if (flags & XATTR_REPLACE)
         ours |= CAPSTAN_XATTR_REPLACE;
-    fs_reply(req, capstan_xattr_set(fs_enter_change(req), ino, name, value, len,
-                                    ours));
+    rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
+    pages_set_lacks_caps(fs_of(req), ino, false);
+    fs_reply(req, rc);
 }
 
 /* name NULL: the list of names. Room 0: its length alone is wanted. */
@@ -39,6 +45,8 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
         rc = capstan_xattr_get(session, ino, name, value, room, &len);
     else
         rc = capstan_xattr_list(session, ino, value, room, &len);
+    if (rc == -ENODATA && name != NULL && strcmp(name, CAPS) == 0)
+        pages_set_lacks_caps(fs_of(req), ino, true);
     if (rc == 0 && name == NULL && room > 0)
         len = own_xattrs_hide(value, len);
     if (rc != 0)
@@ -53,7 +61,10 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
                         size_t room)
 {
-    answer(req, ino, name, room);
+    if (strcmp(name, CAPS) == 0 && pages_lacks_caps(fs_of(req), ino))
+        fs_reply(req, -ENODATA);
+    else
+        answer(req, ino, name, room);
 }
 
 static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t room)

@@ -19,6 +19,13 @@ refuses() {
     grep -qF "$words" "$work/said" || fail "$*: $(cat "$work/said")"
 }
 
+# The mount keeps the pages of sealed files, also of those that have been released.
+drop_pages() {
+    for file in "$mnt"/cold/*; do
+        dd if="$file" iflag=nocache count=0 status=none || fail "dd $file"
+    done
+}
+
 # --- without a mover ---------------------------------------------------------------
 [ "$(stat -c %s "$mnt/cold/00")" = 100000 ] && : <"$mnt/cold/00" || fail "stat and open"
 cat "$mnt/cold/00" >"$work/cat" 2>&1 &
@@ -29,8 +36,10 @@ grep -q 'capstan mover' "$work/mount.log" || fail "the log names no remedy"
 
 # --- readers of other files are not held up; a killed one ends at once -------------
 read_beside plain "$mnt"
+drop_pages
 read_beside mapped "$mnt"
 read_beside plain /capstan LD_PRELOAD="$preload"
+drop_pages
 exec 3<"$mnt/cold/01"
 hold_up # releases a file that is open
 cat "$mnt/cold/00" >/dev/null &

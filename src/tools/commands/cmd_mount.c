@@ -12,11 +12,12 @@
 #include "tools/deploy/local.h"
 #include "tools/options.h"
 
-#define ARGS_MAX 16
+#define ARGS_MAX 20
 
 struct wish {
     struct tool_place place;
     bool is_foreground;
+    bool is_close_to_open;
     bool has_pages;
     bool is_lazy;
     bool has_no_locks;
@@ -73,13 +74,17 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {'f', "foreground", NULL, "stay until it is unmounted", OPTION_FLAG,
          &wish.is_foreground, 0, 0},
+        {0, "close-to-open", NULL,
+         "cache pages and names and write behind, as NFS does: an open sees what "
+         "was written before a close",
+         OPTION_FLAG, &wish.is_close_to_open, 0, 0},
         {0, "cache", "SECONDS",
          "let the kernel keep names and attributes so long; what others change "
          "is then seen later (0)",
          OPTION_SIZE, &wish.cache_sec, 0, 86400},
         {0, "pages", NULL,
-         "read and write through the page cache, which is emptied when a file "
-         "is opened or seen to be changed",
+         "read and write through the page cache while a file is open; "
+         "--close-to-open does more",
          OPTION_FLAG, &wish.has_pages, 0, 0},
         {0, "lazy", NULL,
          "closing a written file does not wait for the device; fsync does",
@@ -110,6 +115,8 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
     add(&args, "--cache", cache);
     if (wish.log != NULL)
         add(&args, "--log", wish.log);
+    if (wish.is_close_to_open)
+        add(&args, "--close-to-open", NULL);
     if (wish.has_pages)
         add(&args, "--pages", NULL);
     if (wish.is_lazy)

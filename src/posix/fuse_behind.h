@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Write-behind, for --close-to-open.
+ *
+ * A write is copied to its file's buffer and answered. The thread that fills a
+ * buffer, or writes elsewhere in the file, then sends it over its own session
+ * while other threads take the next writes. A further thread sends buffers that
+ * have waited for 100 ms. Writes to the same bytes reach the servers in order.
+ *
+ * Every operation that reads a file's bytes or size, or changes them in another
+ * way, drains the file first. So programs of this mount see all its writes.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  any of the crew's; create and destroy the main thread. `behind` may be
+ *          NULL in all calls: nothing is buffered then.
+ * Failure  a write that fails after its answer is logged. Its error stays with
+ *          all openings for writing that the file has at that time: each later
+ *          write, fsync and close of theirs returns it.
+ */
+#ifndef CAPSTAN_POSIX_FUSE_BEHIND_H
+#define CAPSTAN_POSIX_FUSE_BEHIND_H
+
+#include "posix/fuse_fs.h"
+
+struct open_file;
+
+/* Part of an open file. Zero: its writes are not buffered. */
+struct behind_open {
+    struct behind_file *file;
+    uint64_t failures; /* of the file, before this opening */
+};
+
+/** @param options  borrowed. @return NULL without memory or a thread. */
+struct behind *behind_create(struct fuse_fs *fs,
+                             const struct capstan_options *options);
+
+/** After the crew has ended: sends what is left. */
+void behind_destroy(struct behind **behind_p);
+
+/** A file was opened for writing. Without memory its writes are not buffered. */
+void behind_open(struct behind *behind, struct open_file *file);
+
+/** Drain the file, and end what behind_open() began. */
+void behind_close(struct behind *behind, struct open_file *file);
+
+/** Buffer a write of at most CREW_IO_MAX, and answer the request.
+ *  @return false: there is no buffer; the caller drains, writes and answers. */
+bool behind_write(fuse_req_t req, struct open_file *file, const char *data,
+                  size_t size, uint64_t offset);
+
+/** Return when all writes to the inode that were answered have ended. This
+ *  changes the identity of the thread's session: call it before fs_enter(). */
+void behind_drain(struct behind *behind, uint64_t ino);
+
+/** @return 0, or the error of a write since this opening began. */
+int behind_error(const struct open_file *file);
+
+/** For callers that learn of the inode from the servers: take a mark before. */
+uint64_t behind_mark(struct behind *behind);
+
+/** May attributes that were asked for after the mark lack an answered write? */
+bool behind_is_newer(struct behind *behind, uint64_t ino, uint64_t mark);
+
+#endif

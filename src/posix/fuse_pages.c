@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A node lives while its file is open. If the kernel may keep pages or a name of
+ * the file, it lives on until the kernel forgets the inode. Losing a node only
+ * costs the pages.
+ *
+ * The rule is that all pages were read after the node's version was taken. An
+ * opening that finds another version tells the kernel to drop the pages, which
+ * it does some time after the answer. So the node takes that version only when a
+ * request comes through this opening; until then other openings drop the pages
+ * too.
+ *
+ * With --close-to-open a lone opening that only writes goes past the page cache,
+ * which saves a copy and leaves the memory to readers. So do all openings that
+ * come while it lasts, since not every kernel keeps pages right beside it.
+ */
+#include "posix/fuse_pages.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "posix/fuse_open.h"
+
+#include <capstan/cache.h>
+#include <capstan/tier.h>
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#define STAT_NS (NS_PER_SEC / 100) /* an opening's attributes serve so long */
+#define USE_NS NS_PER_SEC          /* between two notes to movers, for a file */
+#define THREADS 1024u              /* by their number modulo this */
+#define NAME_ROOM 256
+
+/* What an opening has seen, for the GETATTR that follows. */
+struct seen_stat {
+    uint64_t until_ns;
+    uint64_t changes; /* of the mount, before it asked */
+    struct capstan_stat stat;
+};
+
+struct pages_node {
+    uint64_t ino; /* key */
+    UT_hash_handle hh;
+    uint64_t version;
+    uint64_t spoils;
+    unsigned opens, writers, direct_writers;
+    bool has_pages;   /* perhaps; if not, `version` says nothing */
+    bool is_kept;     /* beyond the last close */
+    uint64_t used_ns; /* when servers last heard of a read; 0: never */
+    uint64_t lacks_caps_ns; /* until then */
+    struct seen_stat *seen;
+    uint64_t dir;
+    char *name;
+};
+
+struct pages {
+    pthread_mutex_t lock; /* no server is asked under it */
+    struct pages_node *nodes;
+    _Atomic pid_t retrying[THREADS]; /* whose last opening got ESTALE, plus 1 */
+};
+
+static uint64_t now(void)
+{
+    return clock_now(clock_real());
+}
+
+/*
+ * Nodes. All with the lock.
+ */
+
+static struct pages_node *find(struct pages *pages, uint64_t ino)
+{
+    struct pages_node *node;
+
+    HASH_FIND(hh, pages->nodes, &ino, sizeof(ino), node);
+    return node;
+}
+
+static struct pages_node *need(struct pages *pages, uint64_t ino)
+{
+    struct pages_node *node = find(pages, ino);
+
+    if (node != NULL || (node = mem_calloc(1, sizeof(*node))) == NULL)
+        return node;
+    node->ino = ino;
+    HASH_ADD(hh, pages->nodes, ino, sizeof(node->ino), node);
+    if (node->hh.tbl != NULL)
+        return node;
+    free(node);
+    return NULL;
+}
+
+static void forget_stat(struct pages_node *node)
+{
+    free(node->seen);
+    node->seen = NULL;
+}
+
+static void drop(struct pages *pages, struct pages_node *node)
+{
+    HASH_DEL(pages->nodes, node);
+    forget_stat(node);
+    free(node->name);
+    free(node);
+}
+
+struct pages *pages_create(void)
+{
+    struct pages *pages = mem_calloc(1, sizeof(*pages));
+
+    if (pages != NULL)
+        pthread_mutex_init(&pages->lock, NULL);
+    return pages;
+}
+
+void pages_destroy(struct pages **pages_p)
+{
+    struct pages *pages = *pages_p;
+    struct pages_node *node, *next;
+
+    if (pages == NULL)
+        return;
+    HASH_ITER(hh, pages->nodes, node, next)
+    drop(pages, node);
+    free(pages);
+    *pages_p = NULL;
+}
+
+/* The kernel also forgets a lookup that it could not use: it may still have the
+ * inode then, but an open one keeps its node. */
+static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
+{
+    struct pages *pages = fs_of(req)->pages;
+    struct pages_node *node;
+
+    pthread_mutex_lock(&pages->lock);
+    node = find(pages, ino);
+    if (node != NULL && node->opens == 0)
+        drop(pages, node);
+    else if (node != NULL) /* or its RELEASE is still being served */
+        node->is_kept = false;
+    pthread_mutex_unlock(&pages->lock);
+    fuse_reply_none(req);
+}
+
+void fs_pages_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->forget = op_forget;
+}
+
+/*
+ * Names.
+ */
+
+static _Atomic pid_t *retrying_slot(fuse_req_t req)
+{
+    return &fs_of(req)->pages->retrying[(unsigned)fuse_req_ctx(req)->pid % THREADS];
+}
+
+static bool is_retry(fuse_req_t req)
+{
+    return *retrying_slot(req) == fuse_req_ctx(req)->pid + 1;
+}
+
+void pages_answered(fuse_req_t req, int rc)
+{
+    pid_t thread = fuse_req_ctx(req)->pid + 1;
+
+    if (rc == -ESTALE)
+        *retrying_slot(req) = thread;
+    else
+        atomic_compare_exchange_strong(retrying_slot(req), &thread, 0);
+}
+
+void pages_named(struct fuse_fs *fs, uint64_t ino, uint64_t dir,
+                 const char *name)
+{
+    struct pages_node *node;
+
+    if (!fs->is_close_to_open)
+        return;
+    pthread_mutex_lock(&fs->pages->lock);
+    node = need(fs->pages, ino);
+    if (node != NULL) {
+        free(node->name);
+        node->name = strdup(name);
+        node->dir = dir;
+        node->is_kept = true;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+}
+
+int pages_check_name(fuse_req_t req, uint64_t ino)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct capstan_opened *opened;
+    const struct pages_node *node;
+    struct capstan_stat stat;
+    char name[NAME_ROOM];
+    uint64_t dir = 0;
+    int rc;
+
+    if (!fs->is_close_to_open || is_retry(req))
+        return 0;
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    if (node != NULL && node->name != NULL) {
+        snprintf(name, sizeof(name), "%s", node->name);
+        dir = node->dir;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (dir == 0)
+        return -ESTALE;
+    rc = capstan_lookup_opened(fs_enter_checked(req), dir, name,
+                               CAPSTAN_LOOKUP_QUICK, &stat, &opened);
+    if (rc == 0) /* the opening then knows of a new mode, or a seal */
+        known_keep(&fs->known, &stat, opened);
+    if (rc == -ETIMEDOUT)
+        return rc;
+    return rc == 0 && stat.ino == ino ? 0 : -ESTALE;
+}
+
+/*
+ * Opening.
+ */
+
+struct opening {
+    struct open_file *file;
+    struct capstan_file *handle; /* of this thread */
+    struct capstan_stat stat;
+    uint64_t changes;
+    bool is_cached; /* read(2) and write(2) go through the page cache */
+    bool is_fresh;
+    bool had_pages;
+};
+
+static bool is_writer(const struct open_file *file)
+{
+    return (file->flags & CAPSTAN_OPEN_WRITE) != 0;
+}
+
+/* With the lock: count the opening, and choose its way. */
+static void join(const struct fuse_fs *fs, struct pages_node *node,
+                 struct opening *opening)
+{
+    struct pages_open *ours = &opening->file->pages;
+    bool is_direct =
+        !fs->has_pages ||
+        (fs->is_close_to_open && fs->is_mmap_direct &&
+         (node->direct_writers > 0 ||
+          (node->opens == 0 && opening->file->flags == CAPSTAN_OPEN_WRITE)));
+
+    opening->is_cached = ours->is_sealed || !is_direct;
+    opening->had_pages = node->has_pages;
+    ours->node = node;
+    ours->spoils = node->spoils;
+    ours->is_direct_writer = !opening->is_cached && is_writer(opening->file);
+    node->opens++;
+    node->writers += is_writer(opening->file);
+    node->direct_writers += ours->is_direct_writer;
+    node->is_kept |= ours->is_sealed || fs->is_close_to_open;
+    node->has_pages |= opening->is_cached && is_writer(opening->file);
+    forget_stat(node);
+}
+
+static int ask_version(fuse_req_t req, struct opening *opening)
+{
+    struct pages_open *ours = &opening->file->pages;
+    bool is_close_to_open = fs_of(req)->is_close_to_open;
+    int rc;
+
+    if (ours->is_sealed) {
+        ours->version = CAPSTAN_VERSION_SEALED;
+        return 0;
+    }
+    if (opening->is_fresh ||
+        !(opening->had_pages || (is_close_to_open && opening->is_cached)))
+        return 0;
+    crew_busy();
+    rc = capstan_file_version(opening->handle, &ours->version, &opening->stat);
+    if (rc == 0 && is_close_to_open && opening->stat.nlink == 0 && !is_retry(req))
+        return -ESTALE;
+    return rc;
+}
+
+/* With the lock. A writer may have changed the file since it was asked. */
+static void keep_stat(struct pages_node *node, const struct opening *opening)
+{
+    if (opening->stat.type != CAPSTAN_FILE || opening->stat.is_partial ||
+        !opening->is_cached || node->writers > 0 || node->seen != NULL)
+        return;
+    node->seen = mem_calloc(1, sizeof(*node->seen));
+    if (node->seen != NULL)
+        *node->seen = (struct seen_stat){now() + STAT_NS, opening->changes,
+                                         opening->stat};
+}
+
+/* With the lock. @return true: the pages stay. */
+static bool judge(struct pages_node *node, const struct opening *opening)
+{
+    struct pages_open *ours = &opening->file->pages;
+    bool is_known = ours->version != CAPSTAN_VERSION_UNKNOWN;
+    bool stays = is_known && node->has_pages && node->version == ours->version;
+
+    ours->is_due = is_known && !stays;
+    ours->is_use = stays && node->used_ns != 0 &&
+                   now() - node->used_ns >= USE_NS &&
+                   capstan_file_state(opening->handle) == CAPSTAN_SEALED;
+    if (ours->is_use)
+        node->used_ns = now();
+    keep_stat(node, opening);
+    return stays;
+}
+
+int pages_open(fuse_req_t req, struct open_file *file,
+               const struct capstan_stat *stat, bool is_fresh,
+               struct fuse_file_info *info)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct opening opening = {.file = file,
+                              .handle = file->files[crew_self()->index],
+                              .stat = *stat,
+                              .changes = fs->changes,
+                              .is_fresh = is_fresh};
+    struct pages_node *node;
+    int rc;
+
+    file->pages.is_sealed = capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
+    pthread_mutex_lock(&fs->pages->lock);
+    node = need(fs->pages, file->ino);
+    if (node != NULL)
+        join(fs, node, &opening);
+    pthread_mutex_unlock(&fs->pages->lock);
+    rc = node != NULL ? ask_version(req, &opening) : -ENOMEM;
+    if (rc != 0)
+        return rc;
+    pthread_mutex_lock(&fs->pages->lock);
+    info->keep_cache = judge(node, &opening);
+    pthread_mutex_unlock(&fs->pages->lock);
+    info->direct_io = !opening.is_cached;
+    /* The size that the kernel has kept may be of before the last close. */
+    if (fs->is_close_to_open && !is_fresh &&
+        !(file->pages.is_sealed && info->keep_cache))
+        fuse_lowlevel_notify_inval_inode(fs->fuse, file->ino, -1, 0);
+    return 0;
+}
+
+/* With the lock: the kernel has dropped the pages of before this opening. */
+static void commit(struct pages_open *ours)
+{
+    if (!atomic_exchange(&ours->is_due, false))
+        return;
+    ours->node->has_pages = true;
+    if (ours->node->spoils == ours->spoils)
+        ours->node->version = ours->version;
+}
+
+/* Each thread that finds no pages asks, so that none reads before an answer. */
+static void before_first_page(struct pages *pages, struct open_file *file)
+{
+    struct pages_node *node = file->pages.node;
+    uint64_t version = CAPSTAN_VERSION_UNKNOWN;
+    struct capstan_file *handle;
+    struct capstan_stat stat;
+
+    if (opens_file(file, &handle) == 0)
+        capstan_file_version(handle, &version, &stat);
+    pthread_mutex_lock(&pages->lock);
+    if (!node->has_pages)
+        node->version = version;
+    node->has_pages = true;
+    pthread_mutex_unlock(&pages->lock);
+}
+
+/* Only a read past the page cache has a lock owner. */
+void pages_read(fuse_req_t req, struct open_file *file,
+                const struct fuse_file_info *info)
+{
+    struct pages *pages = fs_of(req)->pages;
+    struct pages_node *node = file->pages.node;
+    bool is_first;
+
+    if (info->lock_owner != 0)
+        return;
+    pthread_mutex_lock(&pages->lock);
+    commit(&file->pages);
+    node->used_ns = now();
+    is_first = !node->has_pages;
+    pthread_mutex_unlock(&pages->lock);
+    if (!is_first)
+        return;
+    fs_enter_checked(req);
+    before_first_page(pages, file);
+}
+
+void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
+{
+    struct pages_node *node = file->pages.node;
+
+    if (node == NULL)
+        return;
+    pthread_mutex_lock(&fs->pages->lock);
+    if (was_open)
+        commit(&file->pages);
+    node->writers -= is_writer(file);
+    node->direct_writers -= file->pages.is_direct_writer;
+    if (--node->opens == 0)
+        forget_stat(node);
+    if (node->opens == 0 && !node->is_kept)
+        drop(fs->pages, node);
+    pthread_mutex_unlock(&fs->pages->lock);
+}
+
+/*
+ * While it is open.
+ */
+
+bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
+                     struct capstan_stat *stat_out)
+{
+    struct pages_node *node;
+    bool is_good = false;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    if (node != NULL && node->seen != NULL) {
+        is_good = now() < node->seen->until_ns &&
+                  node->seen->changes == fs->changes;
+        *stat_out = node->seen->stat;
+        forget_stat(node);
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+    return is_good;
+}
+
+void pages_spoil(struct fuse_fs *fs, uint64_t ino)
+{
+    struct pages_node *node;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    if (node != NULL) {
+        node->version = CAPSTAN_VERSION_UNKNOWN;
+        node->spoils++;
+    }
+    pthread_mutex_unlock(&fs->pages->lock);
+}
+
+void pages_drop(struct fuse_fs *fs, uint64_t ino)
+{
+    struct pages_node *node;
+    bool is_sealed;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    is_sealed = node != NULL && node->version == CAPSTAN_VERSION_SEALED;
+    if (node != NULL)
+        forget_stat(node);
+    pthread_mutex_unlock(&fs->pages->lock);
+    if (!is_sealed)
+        fuse_lowlevel_notify_inval_inode(fs->fuse, ino, 0, 0);
+}
+
+bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino)
+{
+    const struct pages_node *node;
+    bool lacks;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    lacks = node != NULL && now() < node->lacks_caps_ns;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return lacks;
+}
+
+void pages_set_lacks_caps(struct fuse_fs *fs, uint64_t ino, bool lacks)
+{
+    uint64_t keep_ns = (uint64_t)(fs->cache_sec * (double)NS_PER_SEC);
+    struct pages_node *node;
+
+    if (!fs->is_close_to_open)
+        return;
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    if (node != NULL)
+        node->lacks_caps_ns = lacks ? now() + keep_ns : 0;
+    pthread_mutex_unlock(&fs->pages->lock);
+}
