@@ -61,6 +61,9 @@ for how in running restarted killed; do
     name=$("$capstan" find -inum "0x$(sed -n 's/.*inode \([^:]*\):.*/\1/p' "$work/scrub")")
     [ "$name" = /data ] || [ "$name" = /other ] || fail "find names '$name'"
     gets_neither_wrong
+    "$capstan" status >"$work/status" && fail "a damaged file passes for health"
+    grep -q '^target 1 (s1): blocks did not fit' "$work/status" ||
+        fail "status: $(cat "$work/status")"
     flip "$object" 1050000
     scrub_says 0 " 0 damaged blocks"
 done
@@ -72,9 +75,7 @@ assert report["damaged"] == 0 and report["bytes"] >= 6 << 20, report' ||
 
 "$capstan" top --rounds 1 | tee "$work/top"
 grep -q '^ *1 s1 ' "$work/top" || fail "top"
-"$capstan" status >"$work/status" && fail "a damaged file passes for health"
-grep -q '^target 1 (s1): blocks did not fit' "$work/status" ||
-    fail "status: $(cat "$work/status")"
+"$capstan" status >"$work/status" || fail "damage outlasts a clean scrub: $(cat "$work/status")"
 "$capstan" status --json | python3 -c '
 import json, sys
 target = json.load(sys.stdin)["targets"][0]

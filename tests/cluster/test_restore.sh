@@ -148,7 +148,9 @@ for file in a b c; do "$capstan" put "$work/old" /$file || fail put; done
 stop s3
 has /a "$work/old" # the view drops s3 before s2 answers
 stop s2
-lost=$(find "$top/srv/capstan/2/objects" -type f -size +100k | head -n 1)
+# The newest: files that put has replaced keep their objects for some seconds.
+lost=$(find "$top/srv/capstan/2/objects" -type f -size +100k -printf '%T@ %p\n' |
+    sort -n | sed -n '$s/^[^ ]* //p')
 [ -n "$lost" ] && rm "$lost" || fail "target 2 has no object"
 start s3
 start s2

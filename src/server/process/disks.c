@@ -73,7 +73,7 @@ static bool delete_copy(const char *directory, uint64_t until_ns)
 {
     static const char *const parts[] = {
         "/objects", "/names",        "/names.mark", "/copies",
-        "/target",  "/" STORED_NAME, ".mount"};
+        "/target",  ("/" STORED_NAME), ".mount"};
     char path[PATH_MAX];
 
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
