@@ -47,6 +47,7 @@
     X(client_piece_ns, 0)                                                      \
     X(client_kib_ns, 0)                                                        \
     X(wire_ns, 2000)                                                           \
+    X(link_ns, 0) /* share: more, on each node's link, as links --delay */     \
     X(card_gbit, 100)                                                          \
     X(card_message_ns, 50)                                                     \
     X(device_iops, 1000000)                                                    \

@@ -69,6 +69,20 @@ static struct coll_context *create(MPI_Comm comm)
     return context;
 }
 
+/* The ranks have just met. An Allreduce crosses the network once for each
+ * doubling of the nodes, so two of them take that many round trips. */
+static double time_round_trip(const struct coll_context *context)
+{
+    double begin_s = PMPI_Wtime();
+    int doublings = 1;
+
+    all_have(context->comm, true);
+    all_have(context->comm, true);
+    while (context->nodes.nnodes >> doublings > 1)
+        doublings++;
+    return (PMPI_Wtime() - begin_s) / doublings;
+}
+
 /* Who aggregates depends on a hint of the file. */
 static int find_nodes(struct coll_context *context, const char *list)
 {
@@ -86,6 +100,8 @@ static int find_nodes(struct coll_context *context, const char *list)
     snprintf(context->list, sizeof(context->list), "%s", list);
     if (is_first && context->nodes.nnodes == 1)
         context->ring = coll_ring_create(context->comm);
+    else if (is_first)
+        context->round_trip_s = time_round_trip(context);
     return 0;
 }
 
@@ -138,6 +154,7 @@ void coll_rest(struct adio_file *file)
     coll_exchange_forget(context);
     coll_op_free_rested(context);
     PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
+    context->windows = (struct coll_windows){0};
     context->plan.is_set = false;
     context->read.is_set = false;
 }

@@ -739,6 +739,7 @@ int main(int argc, char **argv)
     test_random(test.seed, atoi(argv[2]));
     test_routes(test.seed);
     test_share(test.seed, atoi(argv[2]));
+    test_windows(test.seed);
     test_faults(test.seed);
     if (test.driver == ad_posix())
         test_mapped(test.seed);

@@ -118,6 +118,7 @@ uint64_t united(unsigned char *map, uint64_t size);
 void test_random(uint64_t seed, int rounds); /* test_coll_random.c */
 void test_routes(uint64_t seed);             /* test_coll_route.c */
 void test_share(uint64_t seed, int rounds);  /* test_coll_share.c */
+void test_windows(uint64_t seed);            /* test_coll_window.c */
 void test_faults(uint64_t seed);             /* test_coll_fault.c */
 void test_mapped(uint64_t seed);             /* test_coll_mapped.c */
 

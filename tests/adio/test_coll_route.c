@@ -14,6 +14,7 @@ struct machine {
     int nnodes;
     int node_of[RANKS_MAX];
     struct coll_route routes[RANKS_MAX];
+    uint32_t onward[RANKS_MAX];
 };
 
 /* Nodes of uneven sizes, whose ranks are in no order. */
@@ -75,8 +76,10 @@ static void route_members(struct machine *machine,
     coll_members_sort(members, n);
     CHECK(coll_route_nodes(members, n) == (size_t)machine->nnodes);
     coll_route_members(members, n, traffic);
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
         machine->routes[members[i].rank] = members[i].route;
+        machine->onward[members[i].rank] = members[i].onward;
+    }
 }
 
 /* As each rank finds its own. @return the lane's aggregator. */
@@ -100,6 +103,7 @@ static int route_all(struct machine *machine,
         nodes.ranks_here = all[nodes.here].ranks;
         nodes.locals = locals[nodes.here];
         machine->routes[rank] = coll_route_all(&nodes, rank, n, traffic);
+        machine->onward[rank] = coll_route_all_onward(&nodes, traffic);
     }
     return coll_nodes_rank(&nodes, traffic->lane, n);
 }
@@ -120,6 +124,13 @@ static void test_long_reads_leave_each_node_once(struct machine *machine,
         CHECK(!is_all || root == aggregator);
         for (int node = 0; node < machine->nnodes; node++)
             CHECK(copies[node] <= 1);
+        CHECK(machine->onward[root] == (uint32_t)machine->nnodes - 1);
+        for (int rank = 0; rank < machine->n; rank++) {
+            int next = machine->routes[rank].to[0];
+
+            CHECK(next == COLL_NO_RANK ||
+                  machine->onward[next] + 1 == machine->onward[rank]);
+        }
     }
 }
 

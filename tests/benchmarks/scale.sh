@@ -22,6 +22,10 @@ for wrong in servers=0 no_such_setting=1; do
     "$sim" $wrong 2>/dev/null || status=$?
     [ $status = 2 ] || { echo "$wrong: status $status"; exit 1; }
 done
+for delay in 0 15e6 1e9; do
+    "$sim" share servers=2 ranks=4 ranks_per_node=1 file_mib=16 card_gbit=0.04 \
+        link_ns=$delay >"$dir/share-$delay"
+done
 
 python3 - "$dir/costs" <<'END'
 import json, sys
@@ -61,6 +65,11 @@ for row in result["collective"]:
 assert result["share"]
 for row in result["share"]:
     assert 0.9 < row["share"] <= 1, row
+near, far, beyond = (json.load(open(f"{sys.argv[1]}/share-{delay}"))
+                     for delay in ("0", "15e6", "1e9"))
+assert near["window"] == 2 and near["share"] > 0.95, near
+assert 6 <= far["window"] < 24 and far["share"] > 0.9, far
+assert beyond["share"] < 0.3, beyond
 device = json.load(open(sys.argv[1] + "/device"))
 assert 0.9 * 40000 < device["pieces_per_s"] <= 1.05 * 40000, device
 assert device["busiest"] == "device", device

@@ -11,6 +11,7 @@
  * else they are on one and share memory.
  */
 #include "adio/coll/coll.h"
+#include "adio/coll/core/window.h"
 #include "adio/common/hints.h"
 #include "adio/file/file.h"
 #include "costs/counting.h"
@@ -36,6 +37,14 @@ static void must(bool is_so, const char *what)
         return;
     fprintf(stderr, "FAIL: %s\n", what);
     MPI_Abort(MPI_COMM_WORLD, 1);
+}
+
+/* Windows follow the time that transfers take, and counts must not. */
+unsigned __wrap_coll_window_size(const struct coll_window *window);
+
+unsigned __wrap_coll_window_size(const struct coll_window *window)
+{
+    return window->limits.least;
 }
 
 /* --- The storage: a local file that says that it is striped --- */

@@ -2,8 +2,8 @@
 /*
  * Combining a few words of all ranks, as an Allreduce does. Open MPI's
  * nonblocking one is a reduction followed by a broadcast: twice the latency of
- * the network. A few ranks get each other's words at once and combine them
- * themselves.
+ * the network. Up to COLL_FEW_RANKS get each other's words at once and combine
+ * them themselves.
  *
  * Units    words of 64 bits.
  * Threads  as coll.h; one operation of a file at a time.

@@ -8,7 +8,7 @@
 
 void coll_buffers_free(struct coll_context *context)
 {
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < COLL_BUFFERS_MAX; i++) {
         free(context->buffers[i]);
         context->buffers[i] = NULL;
     }

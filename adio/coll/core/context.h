@@ -13,6 +13,7 @@
 #include "adio/coll/core/realm.h"
 #include "adio/coll/core/summary.h"
 #include "adio/coll/core/trace.h"
+#include "adio/coll/core/window.h"
 #include "adio/common/adio.h"
 
 struct coll_exchange; /* twophase/exchange.h */
@@ -62,7 +63,15 @@ struct coll_read {
     uint64_t hash;
 };
 
-#define COLL_FEW_RANKS 4 /* combine.h */
+/* What the file's operations have measured of links and storage. */
+struct coll_windows {
+    struct coll_window sends;     /* share: chunks for other nodes */
+    struct coll_window reads;     /* share */
+    struct coll_window rounds[2]; /* two-phase, by coll_verb */
+};
+
+#define COLL_FEW_RANKS 16              /* combine.h */
+#define COLL_BUFFERS_MAX TRACE_BUFFERS /* rounds of an aggregator under way */
 
 struct coll_context {
     MPI_Comm comm; /* so that nobody else's messages can meet ours */
@@ -78,8 +87,10 @@ struct coll_context {
     bool is_at_ring;  /* the last step ended waiting for an event there */
     bool is_near;     /* which will not take long */
     struct coll_summary told[COLL_FEW_RANKS]; /* combine.c: of each rank */
-    char *buffers[2]; /* of an aggregator, kept from operation to operation */
+    char *buffers[COLL_BUFFERS_MAX]; /* of an aggregator, kept for the next */
     uint64_t buffer_size;
+    double round_trip_s; /* between nodes, on idle links; roughly */
+    struct coll_windows windows;
     struct coll_plan plan;
     struct coll_asked asked;
     struct coll_read read;
@@ -90,7 +101,7 @@ struct coll_context {
     struct coll_op *spare; /* so that a start cannot fail for want of memory */
 };
 
-/** One of a file's two collective buffers, or NULL: only one operation moves at
+/** One of a file's collective buffers, or NULL: only one operation moves at
  *  a time. It stays the file's; a larger size ends the earlier buffers. */
 char *coll_buffer(struct coll_context *context, int i, uint64_t size);
 void coll_buffers_free(struct coll_context *context);

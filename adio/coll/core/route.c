@@ -54,13 +54,25 @@ static size_t vertex_at(const struct tree *tree, size_t number)
            tree->n;
 }
 
-static struct links links_of(const struct tree *tree, size_t vertex)
+static size_t number_of(const struct tree *tree, size_t vertex)
 {
     size_t number = (vertex + tree->n - tree->root) % tree->n;
+
+    return tree->is_mirrored ? (tree->n - number) % tree->n : number;
+}
+
+/* In trees a node that favoured some lanes would starve the subtrees of others. */
+static uint32_t onward_of(const struct tree *tree, size_t vertex)
+{
+    return tree->arity > 1 ? 0
+                           : (uint32_t)(tree->n - 1 - number_of(tree, vertex));
+}
+
+static struct links links_of(const struct tree *tree, size_t vertex)
+{
+    size_t number = number_of(tree, vertex);
     struct links links = {NONE, {NONE, NONE}};
 
-    if (tree->is_mirrored)
-        number = (tree->n - number) % tree->n;
     if (number > 0)
         links.parent = vertex_at(tree, (number - 1) / tree->arity);
     for (size_t i = 0; i < tree->arity; i++)
@@ -164,6 +176,7 @@ void coll_route_members(struct coll_member *members, size_t n,
             struct coll_route *route = &locals[i].route;
 
             *route = no_route;
+            locals[i].onward = onward_of(&between, node);
             join(route, route->to + COLL_ROUTE_WITHIN, links_of(&within, i),
                  member_rank, locals);
             if (i == within.root)
@@ -224,4 +237,14 @@ struct coll_route coll_route_all(const struct coll_nodes *nodes, int rank,
         join(&route, route.to, links_of(&between, (size_t)nodes->here),
              node_head, &all);
     return route;
+}
+
+uint32_t coll_route_all_onward(const struct coll_nodes *nodes,
+                               const struct coll_traffic *traffic)
+{
+    struct tree between =
+        tree_of_nodes((size_t)nodes->nnodes,
+                      (size_t)coll_nodes_node(nodes, traffic->lane), traffic);
+
+    return onward_of(&between, (size_t)nodes->here);
 }

@@ -47,6 +47,7 @@ struct coll_member {
     size_t index;      /* the caller's */
     size_t node_begin; /* scratch: in member i, where the i-th node begins */
     struct coll_route route;
+    uint32_t onward; /* nodes of a chain behind this one; 0 in a tree */
 };
 
 /** The size of a message that keeps the start of a chain of so many nodes
@@ -69,5 +70,9 @@ void coll_route_members(struct coll_member *members, size_t n,
 struct coll_route coll_route_all(const struct coll_nodes *nodes, int rank,
                                  uint32_t n,
                                  const struct coll_traffic *traffic);
+
+/** coll_member.onward of this rank in that route. */
+uint32_t coll_route_all_onward(const struct coll_nodes *nodes,
+                               const struct coll_traffic *traffic);
 
 #endif

@@ -50,10 +50,6 @@ static const char *const words[] = {
 #undef X
 };
 
-static const char *const tracks[TRACE_TRACKS] = {
-    "phase", "storage, buffer 0", "storage, buffer 1", "ranks, buffer 0",
-    "ranks, buffer 1"};
-
 static uint64_t clock_now(void)
 {
     struct timespec now;
@@ -152,11 +148,6 @@ static void print_names(FILE *file, int rank, const char *display,
             "\n{\"ph\":\"M\",\"pid\":%d,\"name\":\"process_name\","
             "\"args\":{\"name\":\"rank %d\"}}",
             rank, rank);
-    for (int i = 0; i < TRACE_TRACKS; i++)
-        fprintf(file,
-                ",\n{\"ph\":\"M\",\"pid\":%d,\"tid\":%d,"
-                "\"name\":\"thread_name\",\"args\":{\"name\":\"%s\"}}",
-                rank, i, tracks[i]);
     if (rank == 0 && start > 0) {
         fprintf(file,
                 ",\n{\"ph\":\"i\",\"pid\":0,\"tid\":0,\"ts\":%" PRIu64 ","
@@ -165,6 +156,21 @@ static void print_names(FILE *file, int rank, const char *display,
         utf8_print_json(file, display);
         fprintf(file, "\"}");
     }
+}
+
+static void print_track(FILE *file, int rank, uint32_t track)
+{
+    fprintf(file,
+            ",\n{\"ph\":\"M\",\"pid\":%d,\"tid\":%" PRIu32 ","
+            "\"name\":\"thread_name\",\"args\":{\"name\":\"",
+            rank, track);
+    if (track == TRACE_TRACK_PHASE)
+        fprintf(file, "phase");
+    else
+        fprintf(file, "%s, buffer %" PRIu32,
+                track < TRACE_TRACK_RANKS ? "storage" : "ranks",
+                (track - TRACE_TRACK_STORAGE) % TRACE_BUFFERS);
+    fprintf(file, "\"}}");
 }
 
 static void print_event(FILE *file, int rank, const struct event *event)
@@ -187,13 +193,19 @@ static void print_event(FILE *file, int rank, const struct event *event)
 static void print_rank(FILE *file, int rank, const char *display,
                        const struct event *events, size_t n)
 {
+    bool is_named[TRACE_TRACKS] = {false};
+
     if (file == NULL)
         return;
     if (rank > 0)
         fprintf(file, ",");
     print_names(file, rank, display, n > 0 ? events[0].since : 0);
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
+        if (!is_named[events[i].track])
+            print_track(file, rank, events[i].track);
+        is_named[events[i].track] = true;
         print_event(file, rank, &events[i]);
+    }
 }
 
 /* Rank 0: take a rank's events and print them. */

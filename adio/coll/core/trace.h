@@ -45,12 +45,14 @@ enum trace_name {
 #undef X
 };
 
-/* A rank's lines in the picture: two of each, for there are two buffers. */
+#define TRACE_BUFFERS 16
+
+/* A rank's lines in the picture: one of the last two for each buffer. */
 enum trace_track {
     TRACE_TRACK_PHASE,
     TRACE_TRACK_STORAGE,
-    TRACE_TRACK_RANKS = TRACE_TRACK_STORAGE + 2,
-    TRACE_TRACKS = TRACE_TRACK_RANKS + 2,
+    TRACE_TRACK_RANKS = TRACE_TRACK_STORAGE + TRACE_BUFFERS,
+    TRACE_TRACKS = TRACE_TRACK_RANKS + TRACE_BUFFERS,
 };
 
 struct coll_trace;

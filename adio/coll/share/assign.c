@@ -72,10 +72,9 @@ static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t owner,
     for (size_t i = 0; i < set->n; i++) {
         struct coll_wish *wish =
             &op->exchange->wishes.all[set->members[i].index];
-        struct flow_spec spec = {set->members[i].route, tag,
-                                 (uint32_t)traffic.chunk_bytes,
-                                 (uint32_t)runs_told(set, bytes, wish)};
+        struct flow_spec spec = flow_spec_make(&set->members[i], &traffic, tag);
 
+        spec.nruns = (uint32_t)runs_told(set, bytes, wish);
         memcpy(&wish->wire[wish->count++], &spec, sizeof(spec));
         if (spec.nruns > 0)
             coll_list_encode(&set->list, &wish->wire[wish->count]);

@@ -21,15 +21,30 @@
 #include "adio/coll/core/op.h"
 #include "adio/coll/core/route.h"
 
-#define FLOW_WINDOW 4 /* chunks of a flow under way, in each direction */
-#define FLOW_SENDS 2  /* chunks of a rank on their way to other nodes */
-#define FLOW_READS 4  /* reads of a rank under way */
+/* A rank's windows (window.h): of chunks on their way to other nodes, and of
+ * reads. The answer to a send queues behind the receiver's own sends. If the
+ * window shrank quickly for that, the next rank of the chain would starve. A
+ * send needs two round trips if MPI asks the receiver first. */
+#define FLOW_SENDS_MAX 64
+#define FLOW_READS_MAX 32
+#define FLOW_SEND_LIMITS(chunk_bytes, round_trip_s)                            \
+    ((struct coll_window_limits){chunk_bytes, 2, FLOW_SENDS_MAX, 32,           \
+                                 3 * (round_trip_s)})
+#define FLOW_READ_LIMITS(chunk_bytes)                                          \
+    ((struct coll_window_limits){chunk_bytes, 4, FLOW_READS_MAX, 1, 0})
+
+/* Chunks under way in each direction: of one flow, and of all together. */
+#define FLOW_DEPTH_MIN 4
+#define FLOW_DEPTHS (2 * FLOW_SENDS_MAX)
+
+#define FLOW_ONWARD_MAX 2047u
 
 /* A flow as a rank is told it. It travels in the place of a coll_wire_run. */
 struct flow_spec {
     struct coll_route route;
     int32_t tag;
-    uint32_t chunk_bytes;
+    uint32_t chunk_bytes : 21;
+    uint32_t onward : 11; /* as in a coll_member, or FLOW_ONWARD_MAX */
     uint32_t
         nruns; /* that follow it; 0: all that the rank asked this owner for */
 };
@@ -38,9 +53,11 @@ struct flow_spec {
 struct flow_transfer {
     struct flow *flow;
     struct coll_memory memory;
-    uint64_t bytes; /* that have come in */
-    int npending;   /* requests */
+    struct coll_stamp start; /* of a chunk that leaves the node */
+    uint32_t bytes;          /* that go out, or have come in */
+    uint8_t npending;        /* requests */
     bool is_out;
+    bool is_timed; /* it leaves the node, and ends when it is received */
 };
 
 struct flow {
@@ -54,13 +71,15 @@ struct flow {
     uint64_t nsent;
     struct coll_cursor asked; /* of storage, or of the rank before */
     struct coll_cursor sent;
-    struct flow_transfer in[FLOW_WINDOW];
-    struct flow_transfer out[FLOW_WINDOW];
+    size_t depth;             /* of the next two; chunks take turns in them */
+    struct flow_transfer *in; /* in flows.transfers; NULL: none come, or go */
+    struct flow_transfer *out;
 };
 
 struct flow_read {
     struct coll_list list;
     struct adio_io *io; /* NULL: it had nothing to read, or did not start */
+    struct coll_stamp start;
 };
 
 /* Reads the flows that begin here in steps, the same share of each in a step.
@@ -70,15 +89,15 @@ struct flow_reader {
     uint64_t nstarted;
     uint64_t nended;
     uint64_t since; /* the oldest read has been waited for: for the trace */
-    struct flow_read reads[FLOW_READS];
+    struct flow_read reads[FLOW_READS_MAX]; /* the oldest first */
 };
 
 /* The requests under way, packed: polling costs nothing for idle flows. */
 struct flow_requests {
     MPI_Request *all;
     struct flow_transfer **transfers;
+    MPI_Status *statuses; /* owns the memory of the next */
     int *indices;
-    MPI_Status *statuses;
     int n;
 };
 
@@ -86,8 +105,12 @@ struct flows {
     struct flow *all;
     size_t n;
     size_t room;
-    unsigned nsending; /* at most FLOW_SENDS */
-    size_t turn;       /* the flow that sends next */
+    unsigned nsending; /* chunks on their way to other nodes */
+    uint64_t nleaving; /* all chunks for other nodes */
+    uint64_t nsent;    /* of these */
+    bool is_passing_on; /* some of these come from another rank */
+    size_t turn;       /* of flows that go equally far, this one is next */
+    struct flow_transfer *transfers;
     struct flow_reader reader;
     struct flow_requests requests;
     struct coll_scratch scratch;
@@ -97,13 +120,23 @@ struct flows {
 struct coll_traffic flow_traffic(const struct coll_op *op, size_t nnodes,
                                  uint32_t lane);
 
+/** A rank's part in such a flow, without runs. */
+struct flow_spec flow_spec_make(const struct coll_member *member,
+                                const struct coll_traffic *traffic, int tag);
+
 /** Add a flow. Takes the list, also on failure. @return 0 or -ENOMEM. */
 int flows_add(struct flows *flows, const struct flow_spec *spec,
               struct coll_list *list);
 
-/** Take the memory that messages need; no flow is added after it.
- *  @return 0 or -ENOMEM. */
-int flows_reserve(struct flows *flows);
+/** Take the memory that messages need, and open the window of sends; no flow is
+ *  added after it. @return 0 or -ENOMEM. */
+int flows_reserve(struct coll_op *op, struct flows *flows);
+
+/** Does the flow go on to another node from here? */
+static inline bool flow_is_leaving(const struct flow *flow)
+{
+    return flow->spec.route.to[0] != COLL_NO_RANK;
+}
 
 /** Free all, and leave no flows. */
 void flows_fini(struct flows *flows);
@@ -112,11 +145,30 @@ void flows_fini(struct flows *flows);
  */
 void flow_relay(struct coll_op *op, struct flows *flows, struct flow *flow);
 
+/** The same for each flow. */
+void flows_relay_all(struct coll_op *op, struct flows *flows);
+
 /** Move all messages on. @return true when none is under way. */
 bool flows_relay_step(struct coll_op *op, struct flows *flows);
 
-/** Count the steps in which the flows that begin here are read. */
+/**
+ * How many of its steps a reader may have started when it has sent so many of
+ * its chunks for other nodes. Reads that run far ahead take the link from the
+ * chunks that come in. Reads that only keep pace leave the chain to drain at the
+ * end. The rank that has read the least can always go on, because all that it
+ * has to send of so much has been read.
+ *
+ * @param nleaving  0 if it passes on no chunks of others: then it reads freely.
+ */
+uint64_t flow_steps_due(uint64_t nsteps, uint64_t nsent, uint64_t nleaving,
+                        const struct coll_window *reads);
+
+/** Start the first reads of the flows that begin here. No message is sent. */
 void flows_read_start(struct coll_op *op, struct flows *flows);
+
+/** The flows will not move: await the reads that were started, and forget their
+ *  failures. @return true when none is under way. */
+bool flows_read_drain(struct coll_op *op, struct flows *flows);
 
 /** Move the reads on. @return true when all have ended. */
 bool flows_read_step(struct coll_op *op, struct flows *flows);

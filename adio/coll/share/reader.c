@@ -2,7 +2,8 @@
 /*
  * The reads of the flows that begin at this rank. A step is one list with the
  * same share of each flow, in whole chunks, so all flows end together and short
- * ones leave in the first step.
+ * ones leave in the first step. Steps start as the window and flow_steps_due()
+ * allow.
  *
  * Possible failure modes: a read that is short cuts the flows that reach past
  * the file's end. One that fails, or finds no memory, cuts all: the reads under
@@ -36,28 +37,20 @@ static uint64_t bytes_before(const struct flows *flows, const struct flow *flow,
     return bytes < flow->bytes ? bytes : flow->bytes;
 }
 
-void flows_read_start(struct coll_op *op, struct flows *flows)
+/* Nothing more is read, and the chunks that are left are empty. */
+static void cut_all(struct flows *flows)
 {
-    flows->reader.since = coll_trace_now(op->context->trace);
+    flows->reader.nsteps = flows->reader.nstarted;
     for (size_t i = 0; i < flows->n; i++)
-        if (is_being_read(&flows->all[i]) &&
-            flows->all[i].nchunks > flows->reader.nsteps)
-            flows->reader.nsteps = flows->all[i].nchunks;
+        if (is_being_read(&flows->all[i]))
+            flows->all[i].narrived = flows->all[i].nchunks;
 }
 
 static void fail(struct coll_op *op, struct flows *flows,
                  const struct adio_error *error)
 {
     coll_fail_owner(op, error);
-    flows->reader.nsteps = flows->reader.nstarted;
-    for (size_t i = 0; i < flows->n; i++) {
-        struct flow *flow = &flows->all[i];
-
-        if (!is_being_read(flow))
-            continue;
-        flow->narrived = flow->nchunks;
-        flow_relay(op, flows, flow);
-    }
+    cut_all(flows);
 }
 
 static int list_step(struct flows *flows, uint64_t step, struct coll_list *list)
@@ -82,10 +75,11 @@ static int list_step(struct flows *flows, uint64_t step, struct coll_list *list)
 static void start_read(struct coll_op *op, struct flows *flows)
 {
     uint64_t step = flows->reader.nstarted++;
-    struct flow_read *read = &flows->reader.reads[step % FLOW_READS];
+    struct flow_read *read = &flows->reader.reads[step - flows->reader.nended];
     struct adio_error error = {0};
     int rc = list_step(flows, step, &read->list);
 
+    read->start = coll_window_stamp(&op->context->windows.reads, PMPI_Wtime());
     if (rc != 0)
         adio_error_set(&error, rc, "%s: sharing a read", op->file->display);
     else if (read->list.n > 0)
@@ -93,6 +87,39 @@ static void start_read(struct coll_op *op, struct flows *flows)
                                          read->list.n, &read->io, &error);
     if (rc != 0)
         fail(op, flows, &error);
+}
+
+static void start_reads(struct coll_op *op, struct flows *flows)
+{
+    const struct coll_window *window = &op->context->windows.reads;
+    const struct flow_reader *reader = &flows->reader;
+    uint64_t nleaving = flows->is_passing_on ? flows->nleaving : 0;
+
+    while (reader->nstarted - reader->nended < coll_window_size(window) &&
+           reader->nstarted <
+               flow_steps_due(reader->nsteps, flows->nsent, nleaving, window))
+        start_read(op, flows);
+}
+
+void flows_read_start(struct coll_op *op, struct flows *flows)
+{
+    struct coll_window_limits limits = FLOW_READ_LIMITS(0);
+    struct flow_reader *reader = &flows->reader;
+
+    reader->since = coll_trace_now(op->context->trace);
+    for (size_t i = 0; i < flows->n; i++) {
+        const struct flow *flow = &flows->all[i];
+
+        if (!is_being_read(flow))
+            continue;
+        if (flow->nchunks > reader->nsteps) {
+            reader->nsteps = flow->nchunks;
+            limits.unit_bytes = flow->spec.chunk_bytes;
+        }
+    }
+    if (reader->nsteps > 0)
+        coll_window_open(&op->context->windows.reads, &limits);
+    start_reads(op, flows);
 }
 
 /* An offset below which a list has so many bytes. Its runs may interleave. */
@@ -130,11 +157,23 @@ static void deliver(struct coll_op *op, struct flows *flows, struct flow *flow,
     flow_relay(op, flows, flow);
 }
 
+/* The next read to start gets the list's memory. */
+static void drop_oldest(struct flow_reader *reader)
+{
+    for (uint64_t i = 0; i < reader->nstarted - reader->nended; i++) {
+        struct flow_read oldest = reader->reads[i];
+
+        reader->reads[i] = reader->reads[i + 1];
+        reader->reads[i + 1] = oldest;
+    }
+}
+
 /* @return true when the oldest read has ended. */
 static bool end_read(struct coll_op *op, struct flows *flows)
 {
     struct flow_reader *reader = &flows->reader;
-    struct flow_read *read = &reader->reads[reader->nended % FLOW_READS];
+    struct coll_window *window = &op->context->windows.reads;
+    struct flow_read *read = &reader->reads[0];
     struct adio_error error = {0};
     uint64_t bytes = 0, end = UINT64_MAX;
     bool is_done = true;
@@ -149,6 +188,12 @@ static bool end_read(struct coll_op *op, struct flows *flows)
                     reader->nended++, reader->since);
     reader->since = coll_trace_now(op->context->trace);
     op->explain.bytes_storage += bytes;
+    /* Steps count alike, however many flows they have a chunk of. */
+    coll_window_measure(window, &read->start,
+                        bytes < window->limits.unit_bytes
+                            ? bytes
+                            : window->limits.unit_bytes,
+                        PMPI_Wtime());
     if (rc != 0)
         fail(op, flows, &error);
     if (bytes < runs_bytes(read->list.runs, read->list.n))
@@ -156,18 +201,32 @@ static bool end_read(struct coll_op *op, struct flows *flows)
     for (size_t i = 0; i < flows->n; i++)
         if (is_being_read(&flows->all[i]))
             deliver(op, flows, &flows->all[i], end);
+    drop_oldest(reader);
     return true;
 }
 
 bool flows_read_step(struct coll_op *op, struct flows *flows)
 {
     struct flow_reader *reader = &flows->reader;
+    bool had_failed = op->failed.code != 0;
 
     while (reader->nended < reader->nstarted && end_read(op, flows))
         continue;
-    while (reader->nstarted < reader->nsteps &&
-           reader->nstarted - reader->nended < FLOW_READS)
-        start_read(op, flows);
-    op->io = reader->reads[reader->nended % FLOW_READS].io;
+    start_reads(op, flows);
+    if (!had_failed && op->failed.code != 0)
+        flows_relay_all(op, flows);
+    op->io = reader->reads[0].io;
     return reader->nended == reader->nsteps;
+}
+
+bool flows_read_drain(struct coll_op *op, struct flows *flows)
+{
+    struct flow_reader *reader = &flows->reader;
+
+    cut_all(flows);
+    while (reader->nended < reader->nstarted && end_read(op, flows))
+        continue;
+    op->failed = (struct adio_error){0};
+    op->io = reader->reads[0].io;
+    return reader->nended == reader->nstarted;
 }

@@ -4,8 +4,10 @@
  * never waits for sending, and chains that close a circle cannot block each
  * other.
  *
- * Sends are synchronous, and few leave a rank at a time. More would only queue
- * at the next node's link, and starve the reads that it makes for the others.
+ * Sends are synchronous, and a window limits those that leave the node. More
+ * would only queue at the next node's link, and starve the reads that it makes
+ * for the others. The last sends make room for none, so they are not
+ * synchronous: the operation ends half a round trip sooner.
  *
  * Possible failure modes: none. flows_reserve() has taken the memory.
  */
@@ -36,7 +38,7 @@ static MPI_Request *add_request(struct flows *flows,
 
 static void receive(struct coll_op *op, struct flows *flows, struct flow *flow)
 {
-    struct flow_transfer *in = &flow->in[flow->nposted++ % FLOW_WINDOW];
+    struct flow_transfer *in = &flow->in[flow->nposted++ % flow->depth];
 
     *in = (struct flow_transfer){.flow = flow};
     describe(flows, in, &flow->asked, flow->spec.chunk_bytes);
@@ -45,34 +47,41 @@ static void receive(struct coll_op *op, struct flows *flows, struct flow *flow)
                add_request(flows, in));
 }
 
-static bool is_leaving(const struct flow *flow)
-{
-    return flow->spec.route.to[0] != COLL_NO_RANK;
-}
-
 static bool has_chunk(const struct flow *flow)
 {
     return flow->nsent < flow->narrived &&
-           flow->out[flow->nsent % FLOW_WINDOW].npending == 0;
+           flow->out[flow->nsent % flow->depth].npending == 0;
 }
 
 static void send(struct coll_op *op, struct flows *flows, struct flow *flow)
 {
-    struct flow_transfer *out = &flow->out[flow->nsent % FLOW_WINDOW];
+    struct flow_transfer *out = &flow->out[flow->nsent % flow->depth];
+    const struct coll_window *window = &op->context->windows.sends;
+    bool is_leaving = flow_is_leaving(flow);
+    bool is_last = is_leaving &&
+                   flows->nleaving - flows->nsent <= coll_window_size(window);
     uint64_t begin = flow->nsent++ * flow->spec.chunk_bytes;
     uint64_t bytes = flow->valid > begin ? flow->valid - begin : 0;
 
     if (bytes > flow->spec.chunk_bytes)
         bytes = flow->spec.chunk_bytes;
-    *out = (struct flow_transfer){.flow = flow, .is_out = true};
-    flows->nsending += is_leaving(flow);
+    *out = (struct flow_transfer){
+        .flow = flow,
+        .start = coll_window_stamp(window, PMPI_Wtime()),
+        .bytes = (uint32_t)bytes,
+        .is_out = true,
+        .is_timed = is_leaving && !is_last,
+    };
+    flows->nsending += is_leaving;
+    flows->nsent += is_leaving;
     describe(flows, out, &flow->sent, bytes);
     for (int i = 0; i < COLL_ROUTE_MAX; i++) {
         if (flow->spec.route.to[i] == COLL_NO_RANK)
             continue;
-        PMPI_Issend(out->memory.base, out->memory.count, out->memory.type,
-                    flow->spec.route.to[i], flow->spec.tag, op->context->comm,
-                    add_request(flows, out));
+        (is_last ? PMPI_Isend : PMPI_Issend)(
+            out->memory.base, out->memory.count, out->memory.type,
+            flow->spec.route.to[i], flow->spec.tag, op->context->comm,
+            add_request(flows, out));
         coll_count_message(op, bytes, i < COLL_ROUTE_WITHIN);
     }
 }
@@ -81,7 +90,7 @@ static void take_arrived(struct coll_op *op, struct flow *flow)
 {
     for (; flow->narrived < flow->nposted; flow->narrived++) {
         const struct flow_transfer *in =
-            &flow->in[flow->narrived % FLOW_WINDOW];
+            &flow->in[flow->narrived % flow->depth];
 
         if (in->npending > 0)
             return;
@@ -96,38 +105,62 @@ void flow_relay(struct coll_op *op, struct flows *flows, struct flow *flow)
 
     take_arrived(op, flow);
     while (route->from != COLL_NO_RANK && flow->nposted < flow->nchunks &&
-           flow->nposted - flow->narrived < FLOW_WINDOW)
+           flow->nposted - flow->narrived < flow->depth)
         receive(op, flows, flow);
-    while (!is_leaving(flow) && route->to[COLL_ROUTE_WITHIN] != COLL_NO_RANK &&
-           has_chunk(flow))
+    while (!flow_is_leaving(flow) &&
+           route->to[COLL_ROUTE_WITHIN] != COLL_NO_RANK && has_chunk(flow))
         send(op, flows, flow);
 }
 
-/* The flows that leave the node take turns, a chunk each. */
-static void send_in_turn(struct coll_op *op, struct flows *flows)
+void flows_relay_all(struct coll_op *op, struct flows *flows)
 {
-    for (size_t nidle = 0; nidle < flows->n && flows->nsending < FLOW_SENDS;) {
-        struct flow *flow = &flows->all[flows->turn++ % flows->n];
-        bool is_due = is_leaving(flow) && has_chunk(flow);
+    for (size_t i = 0; i < flows->n; i++)
+        flow_relay(op, flows, &flows->all[i]);
+}
 
-        if (is_due)
-            send(op, flows, flow);
-        nidle = is_due ? 0 : nidle + 1;
+/* Chunks with the farthest to go leave first. Then a link that falls behind holds
+ * up only those that end at the next node, and not the rest of the chain. */
+static struct flow *next_to_leave(struct flows *flows)
+{
+    struct flow *next = NULL;
+
+    for (size_t i = 0, at = flows->turn; i < flows->n; i++, at++) {
+        struct flow *flow = &flows->all[at < flows->n ? at : at - flows->n];
+
+        if (flow_is_leaving(flow) && has_chunk(flow) &&
+            (next == NULL || flow->spec.onward > next->spec.onward))
+            next = flow;
+    }
+    return next;
+}
+
+static void fill_window(struct coll_op *op, struct flows *flows)
+{
+    unsigned most = coll_window_size(&op->context->windows.sends);
+    struct flow *flow;
+
+    while (flows->nsending < most && (flow = next_to_leave(flows)) != NULL) {
+        flows->turn = (size_t)(flow - flows->all) + 1;
+        send(op, flows, flow);
     }
 }
 
-static void end_request(struct flows *flows, struct flow_transfer *transfer,
-                        MPI_Status *status)
+static void end_request(struct coll_op *op, struct flows *flows,
+                        struct flow_transfer *transfer, MPI_Status *status)
 {
     int bytes = 0;
 
     if (--transfer->npending > 0)
         return;
-    if (transfer->is_out)
-        flows->nsending -= is_leaving(transfer->flow);
-    else
+    if (transfer->is_timed)
+        coll_window_measure(&op->context->windows.sends, &transfer->start,
+                            transfer->bytes, PMPI_Wtime());
+    if (transfer->is_out) {
+        flows->nsending -= flow_is_leaving(transfer->flow);
+    } else {
         PMPI_Get_elements(status, transfer->memory.type, &bytes);
-    transfer->bytes = (uint64_t)bytes;
+        transfer->bytes = (uint32_t)bytes;
+    }
     coll_memory_end(&transfer->memory, transfer->bytes);
 }
 
@@ -149,7 +182,7 @@ bool flows_relay_step(struct coll_op *op, struct flows *flows)
     struct flow_requests *requests = &flows->requests;
     int n = 1;
 
-    send_in_turn(op, flows);
+    fill_window(op, flows);
     while (requests->n > 0 && n > 0) {
         PMPI_Testsome(requests->n, requests->all, &n, requests->indices,
                       requests->statuses);
@@ -157,7 +190,7 @@ bool flows_relay_step(struct coll_op *op, struct flows *flows)
             struct flow_transfer *transfer =
                 requests->transfers[requests->indices[i]];
 
-            end_request(flows, transfer, &requests->statuses[i]);
+            end_request(op, flows, transfer, &requests->statuses[i]);
             /* From here on: which flow may move on. */
             requests->indices[i] = (int)(transfer->flow - flows->all);
         }
@@ -165,7 +198,7 @@ bool flows_relay_step(struct coll_op *op, struct flows *flows)
             drop_ended(requests);
         for (int i = 0; i < n; i++)
             flow_relay(op, flows, &flows->all[requests->indices[i]]);
-        send_in_turn(op, flows);
+        fill_window(op, flows);
     }
     return requests->n == 0;
 }

@@ -6,7 +6,7 @@
  * makes them itself: one for each aggregator's realm. Else the aggregators
  * assign them (assign.c) and move no data;
  *   2. READY  one Allreduce tells that every rank has its flows and their
- * memory;
+ * memory. A rank that passes bytes on starts to read meanwhile;
  *   3. SHARE  all flows move at once.
  *
  * Possible failure modes: a rank without memory, or an aggregator that finds
@@ -39,12 +39,13 @@ static int flow_to_all(struct coll_op *op)
         uint32_t owner = parts.parts[i].owner;
         struct coll_traffic traffic =
             flow_traffic(op, (size_t)nodes->nnodes, owner);
-        struct flow_spec spec = {
+        struct coll_member self = {
             .route = coll_route_all(nodes, op->file->rank, op->realm.owners,
                                     &traffic),
-            .tag = COLL_TAG_PASS + (int)owner,
-            .chunk_bytes = (uint32_t)traffic.chunk_bytes,
+            .onward = coll_route_all_onward(nodes, &traffic),
         };
+        struct flow_spec spec =
+            flow_spec_make(&self, &traffic, COLL_TAG_PASS + (int)owner);
 
         rc = flows_add(&op->share->flows, &spec, &parts.parts[i].list);
     }
@@ -56,12 +57,17 @@ static void prepare(struct coll_op *op)
 {
     struct coll_share *share = op->share;
 
+    share->is_combined = false;
     if (!op->is_assigned) {
         share->local[SHARE_OVERLAP] = true;
         share->local[SHARE_REFUSED] = flow_to_all(op) != 0;
     }
     if (!share->local[SHARE_REFUSED])
-        share->local[SHARE_REFUSED] = flows_reserve(&share->flows) != 0;
+        share->local[SHARE_REFUSED] = flows_reserve(op, &share->flows) != 0;
+    share->is_reading =
+        !share->local[SHARE_REFUSED] && share->flows.nleaving > 0;
+    if (share->is_reading)
+        flows_read_start(op, &share->flows);
 }
 
 enum coll_state coll_ready_step(struct coll_op *op)
@@ -70,11 +76,15 @@ enum coll_state coll_ready_step(struct coll_op *op)
 
     if (!op->is_entered)
         prepare(op);
-    if (!coll_combine(op,
-                      &(struct coll_words){share->local, share->all,
-                                           SHARE_WORDS, MPI_INT64_T, MPI_MAX}))
+    if (!share->is_combined)
+        share->is_combined = coll_combine(
+            op, &(struct coll_words){share->local, share->all, SHARE_WORDS,
+                                     MPI_INT64_T, MPI_MAX});
+    if (!share->is_combined)
         return COLL_READY;
     if (share->all[SHARE_REFUSED]) {
+        if (!flows_read_drain(op, &share->flows))
+            return COLL_READY;
         flows_fini(&share->flows);
         coll_explain(
             op, ADIO_STRATEGY_TWO_PHASE,
@@ -91,10 +101,10 @@ enum coll_state coll_ready_step(struct coll_op *op)
 static void start(struct coll_op *op, struct flows *flows)
 {
     op->is_shared = true;
-    flows_read_start(op, flows);
+    if (!op->share->is_reading)
+        flows_read_start(op, flows);
     op->explain.rounds = op->passes.rounds + (uint32_t)flows->reader.nsteps;
-    for (size_t i = 0; i < flows->n; i++)
-        flow_relay(op, flows, &flows->all[i]);
+    flows_relay_all(op, flows);
 }
 
 enum coll_state coll_share_step(struct coll_op *op)

@@ -20,6 +20,8 @@ struct coll_share {
     struct flows flows;
     int64_t local[SHARE_WORDS];
     int64_t all[SHARE_WORDS];
+    bool is_combined; /* `all` is set */
+    bool is_reading;  /* flows_read_start() has been called */
     /* assign.c: the answers of the owners that this rank has asked. */
     size_t nanswered;
     struct coll_wire_run *answer;

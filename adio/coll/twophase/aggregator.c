@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * An aggregator's rounds. The happy path of a read, for each of two slots:
+ * An aggregator's rounds. The happy path of a read, for each slot:
  *
  *   1. begin the next round, unite what is wanted, start to read it (STORAGE);
  *   2. when it is there (LOADED) and all earlier rounds are out, send each
  *      client the round and its data (RANKS);
- *   3. when all is sent the slot is free for the round after next.
+ *   3. when all is sent the slot is free for another round.
  *
  * So round i + 1 is read while round i is delivered. A write is the mirror:
  * tell each client the round and receive its data (RANKS), then write the union
- * (STORAGE), while the other slot receives.
+ * (STORAGE), while other slots receive.
  *
  * Possible failure modes: once anything fails no round is begun; what is under
  * way in the slots is finished (a client that was told a round has its data
@@ -25,8 +25,9 @@
 
 #include <errno.h>
 
-#define ROUNDS_WANTED 32
+#define ROUNDS_WANTED 64
 #define ROUND_MIN (128u << 10)
+#define SLOTS_MIN 2
 
 int coll_agg_create(struct coll_agg **agg_out)
 {
@@ -101,19 +102,45 @@ static int lay_space(struct coll_agg *agg)
     return rc;
 }
 
-static int make_slot(struct coll_op *op, int i)
+static int add_slot(struct coll_op *op)
 {
-    const struct coll_agg *agg = op->agg;
-    struct agg_slot *slot = &op->agg->slots[i];
+    struct coll_agg *agg = op->agg;
+    struct agg_slot *slot = &agg->slots[agg->nslots];
 
-    slot->buffer = coll_buffer(op->context, i, agg->buffer_size);
+    slot->buffer = coll_buffer(op->context, (int)agg->nslots, agg->buffer_size);
     slot->requests = mem_calloc(2 * agg->nclients, sizeof(MPI_Request));
     slot->memories = mem_calloc(agg->nclients, sizeof(*slot->memories));
     slot->wants = mem_calloc(agg->nclients, sizeof(*slot->wants));
-    return slot->buffer == NULL || slot->requests == NULL ||
-                   slot->memories == NULL || slot->wants == NULL
-               ? -ENOMEM
-               : 0;
+    if (slot->buffer == NULL || slot->requests == NULL ||
+        slot->memories == NULL || slot->wants == NULL)
+        return -ENOMEM;
+    agg->nslots++;
+    return 0;
+}
+
+static struct coll_window *window_of(const struct coll_op *op)
+{
+    return &op->context->windows.rounds[op->verb];
+}
+
+/* More slots take no more memory than two of the largest size. The buffers that
+ * the file has kept may be larger than this operation needs. */
+static void open_window(struct coll_op *op)
+{
+    struct coll_agg *agg = op->agg;
+    uint64_t client_bytes = 2 * sizeof(MPI_Request) +
+                            sizeof(struct coll_memory) + sizeof(struct agg_want);
+    uint64_t n = SLOTS_MIN * op->all.buffer_size /
+                 (op->context->buffer_size + agg->nclients * client_bytes);
+
+    if (n < SLOTS_MIN || op->context->nodes.nnodes == 1)
+        n = SLOTS_MIN;
+    agg->nslots_most = n < COLL_BUFFERS_MAX ? (unsigned)n : COLL_BUFFERS_MAX;
+    coll_window_open(window_of(op),
+                     &(struct coll_window_limits){.unit_bytes = agg->buffer_size,
+                                                  .least = SLOTS_MIN,
+                                                  .most = agg->nslots_most,
+                                                  .patience = 1});
 }
 
 /* Between nodes storage and ranks take turns on one link, unless rounds overlap. */
@@ -139,9 +166,11 @@ static int make_buffers(struct coll_op *op)
     rc = coll_union_init(&agg->set, agg->buffer_size);
     agg->members = mem_calloc(agg->nclients, sizeof(*agg->members));
     if (rc == 0)
-        rc = agg->members != NULL ? make_slot(op, 0) : -ENOMEM;
+        rc = agg->members != NULL ? add_slot(op) : -ENOMEM;
     if (rc == 0 && agg->nrounds > 1)
-        rc = make_slot(op, 1);
+        rc = add_slot(op);
+    if (rc == 0)
+        open_window(op);
     return rc;
 }
 
@@ -227,9 +256,7 @@ static void begin(struct coll_op *op, struct agg_slot *slot)
 {
     struct coll_agg *agg = op->agg;
 
-    if (agg->is_failed || agg->next_round == agg->nrounds ||
-        slot->buffer == NULL)
-        return;
+    slot->start = coll_window_stamp(window_of(op), PMPI_Wtime());
     if (coll_round_begin(agg, slot) != 0) {
         lose(agg, slot);
         fail_memory(op);
@@ -237,6 +264,17 @@ static void begin(struct coll_op *op, struct agg_slot *slot)
         unite_and_start_io(op, slot);
     else
         post(op, slot);
+}
+
+/* A round has passed both storage and ranks. */
+static void measure(struct coll_op *op, const struct agg_slot *slot)
+{
+    const struct coll_agg *agg = op->agg;
+    uint64_t left = agg->space.bytes - slot->origin;
+
+    coll_window_measure(window_of(op), &slot->start,
+                        left < agg->buffer_size ? left : agg->buffer_size,
+                        PMPI_Wtime());
 }
 
 /* Storage has ended a slot's io. */
@@ -260,6 +298,8 @@ static void stored(struct coll_op *op, struct agg_slot *slot, int rc,
     } else if (is_short) {
         slot->round.valid =
             coll_offset_at(slot->list.runs, slot->list.n, bytes);
+    } else if (op->verb == COLL_WRITE) {
+        measure(op, slot);
     }
 }
 
@@ -299,9 +339,11 @@ static void test_ranks(struct coll_op *op, struct agg_slot *slot)
     for (int i = 0; i < slot->nmemories; i++)
         coll_memory_free(&slot->memories[i]);
     slot->state = AGG_FREE;
-    if (op->verb == COLL_WRITE && op->agg->is_failed)
+    if (op->verb == COLL_READ)
+        measure(op, slot);
+    else if (op->agg->is_failed)
         lose(op->agg, slot);
-    else if (op->verb == COLL_WRITE)
+    else
         unite_and_start_io(op, slot);
 }
 
@@ -309,7 +351,6 @@ static void move_slot(struct coll_op *op, struct agg_slot *slot)
 {
     switch (slot->state) {
     case AGG_FREE:
-        begin(op, slot);
         break;
     case AGG_STORAGE:
         test_io(op, slot);
@@ -320,6 +361,43 @@ static void move_slot(struct coll_op *op, struct agg_slot *slot)
     case AGG_RANKS:
         test_ranks(op, slot);
         break;
+    }
+}
+
+static unsigned count_busy(const struct coll_agg *agg)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < agg->nslots; i++)
+        n += agg->slots[i].state != AGG_FREE;
+    return n;
+}
+
+/* @return NULL: all are busy, and there is no memory for another. */
+static struct agg_slot *find_slot(struct coll_op *op)
+{
+    struct coll_agg *agg = op->agg;
+
+    for (unsigned i = 0; i < agg->nslots; i++)
+        if (agg->slots[i].state == AGG_FREE)
+            return &agg->slots[i];
+    if (agg->nslots < agg->nslots_most && add_slot(op) == 0)
+        return &agg->slots[agg->nslots - 1];
+    agg->nslots_most = agg->nslots;
+    return NULL;
+}
+
+static void begin_rounds(struct coll_op *op)
+{
+    struct coll_agg *agg = op->agg;
+
+    while (!agg->is_failed && agg->next_round < agg->nrounds &&
+           count_busy(agg) < coll_window_size(window_of(op))) {
+        struct agg_slot *slot = find_slot(op);
+
+        if (slot == NULL)
+            return;
+        begin(op, slot);
     }
 }
 
@@ -338,19 +416,18 @@ static void send_last(struct coll_op *op)
 bool coll_agg_step(struct coll_op *op)
 {
     struct coll_agg *agg = op->agg;
-    int i;
 
     if (agg->nclients == 0)
         return true;
-    op->io = NULL;
-    for (i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < agg->nslots; i++)
         move_slot(op, &agg->slots[i]);
+    begin_rounds(op);
+    op->io = NULL;
+    for (unsigned i = 0; i < agg->nslots; i++)
         if (agg->slots[i].state == AGG_STORAGE)
             op->io = agg->slots[i].io;
-    }
-    for (i = 0; i < 2; i++)
-        if (agg->slots[i].state != AGG_FREE)
-            return false;
+    if (count_busy(agg) > 0)
+        return false;
     if (!agg->is_failed)
         return agg->next_round == agg->nrounds;
     if (!agg->is_last_sent)
@@ -360,7 +437,7 @@ bool coll_agg_step(struct coll_op *op)
 
 static void reset(struct coll_agg *agg)
 {
-    for (int i = 0; i < 2; i++) {
+    for (int i = 0; i < COLL_BUFFERS_MAX; i++) {
         free(agg->slots[i].requests);
         free(agg->slots[i].memories);
         coll_list_fini(&agg->slots[i].placed);

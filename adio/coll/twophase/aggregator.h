@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Two-phase, the side of an aggregator: moves its file realm between storage
- * and the ranks that asked, in rounds, with two buffers.
+ * and the ranks that asked, in rounds. A window (window.h) tells how many are
+ * under way, each in a slot with a buffer.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -23,7 +24,8 @@ struct agg_want {
     uint32_t first; /* in `placed` */
     uint32_t nruns;
     uint64_t bytes;
-    uint64_t hash; /* of its place in the file */
+    uint64_t hash;           /* of its place in the file */
+    struct coll_round round; /* as the client is told it */
 };
 
 struct agg_slot {
@@ -35,6 +37,7 @@ struct agg_slot {
     struct coll_list placed; /* their runs, as they lie in the buffer */
     struct coll_list list;   /* what storage is asked for */
     struct adio_io *io;
+    struct coll_stamp start; /* of the round */
     uint64_t since;        /* what the slot does, for the trace */
     MPI_Request *requests; /* two a client */
     int nrequests;
@@ -51,7 +54,9 @@ struct coll_agg {
     uint64_t nrounds;
     uint64_t next_round; /* to begin */
     uint64_t next_out;   /* READ: to deliver */
-    struct agg_slot slots[2];
+    struct agg_slot slots[COLL_BUFFERS_MAX];
+    unsigned nslots; /* that have their memory */
+    unsigned nslots_most;
     struct coll_scratch scratch;
     struct coll_list clip;
     struct coll_member *members; /* the clients of a round, by group */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * One peer an aggregator, each with a request for the next round's header and
- * two places for the data of a round, for an aggregator has two buffers. A
- * place has a request for the data and, of a read that other ranks want too,
- * some for passing it on. Everything is tested by one Testsome.
+ * some places for the data of rounds: the fewer peers, the more each has under
+ * way. A place has a request for the data and, of a read that other ranks want
+ * too, some for passing it on. Everything is tested by one Testsome.
  *
  * Possible failure modes: a header with a code ends that peer, data under way
  * is still awaited. Memory for the largest round is taken before the first
@@ -17,8 +17,10 @@
 #include <errno.h>
 
 #define PLACE_REQS (1 + COLL_ROUTE_MAX)
+#define PLACES_MIN 2   /* of a peer */
+#define PLACES_IN_ALL 32 /* between nodes, if that is more */
 
-enum { REQ_HEADER, REQ_PLACES, REQS = REQ_PLACES + 2 * PLACE_REQS };
+enum { REQ_HEADER, REQ_PLACES }; /* the requests of a peer */
 
 /* The data of a round, from its message on until it has come and gone. */
 struct place {
@@ -38,13 +40,15 @@ struct peer {
     struct coll_round round;
     bool has_round; /* arrived, data not yet posted */
     uint32_t owner;
-    struct place places[2];
+    struct place *places;
 };
 
 struct coll_client {
-    struct peer *peers;
+    struct peer *peers; /* owns the memory of their places */
     size_t npeers;
-    MPI_Request *requests; /* REQS a peer */
+    size_t nplaces; /* of a peer */
+    size_t nreqs;   /* likewise */
+    MPI_Request *requests;
     int *indices;
     struct coll_scratch scratch;
 };
@@ -53,6 +57,15 @@ int coll_client_create(struct coll_client **client_out)
 {
     *client_out = mem_calloc(1, sizeof(**client_out));
     return *client_out == NULL ? -ENOMEM : 0;
+}
+
+static size_t count_places(const struct coll_op *op, size_t npeers)
+{
+    size_t n = op->context->nodes.nnodes > 1 ? PLACES_IN_ALL / npeers : 0;
+
+    if (n < PLACES_MIN)
+        return PLACES_MIN;
+    return n < COLL_BUFFERS_MAX ? n : COLL_BUFFERS_MAX;
 }
 
 int coll_client_reserve(struct coll_op *op)
@@ -66,9 +79,12 @@ int coll_client_reserve(struct coll_op *op)
     for (i = 0; i < parts->n; i++)
         if (parts->parts[i].list.n > most)
             most = parts->parts[i].list.n;
-    client->peers = mem_calloc(parts->n, sizeof(*client->peers));
-    client->requests = mem_calloc(parts->n * REQS, sizeof(MPI_Request));
-    client->indices = mem_calloc(parts->n * REQS, sizeof(int));
+    client->nplaces = count_places(op, parts->n);
+    client->nreqs = REQ_PLACES + client->nplaces * PLACE_REQS;
+    client->peers = mem_calloc(
+        parts->n, sizeof(struct peer) + client->nplaces * sizeof(struct place));
+    client->requests = mem_calloc(parts->n * client->nreqs, sizeof(MPI_Request));
+    client->indices = mem_calloc(parts->n * client->nreqs, sizeof(int));
     if (client->peers == NULL || client->requests == NULL ||
         client->indices == NULL)
         return -ENOMEM;
@@ -81,7 +97,7 @@ static void await_round(struct coll_op *op, size_t i)
 
     PMPI_Irecv(&peer->round, COLL_ROUND_BYTES, MPI_BYTE, peer->rank,
                COLL_TAG_ROUND, op->context->comm,
-               &op->client->requests[i * REQS + REQ_HEADER]);
+               &op->client->requests[i * op->client->nreqs + REQ_HEADER]);
 }
 
 void coll_client_start(struct coll_op *op)
@@ -89,7 +105,7 @@ void coll_client_start(struct coll_op *op)
     struct coll_client *client = op->client;
     const struct coll_parts *parts = &op->exchange->parts;
 
-    for (size_t i = 0; i < parts->n * REQS; i++)
+    for (size_t i = 0; i < parts->n * client->nreqs; i++)
         client->requests[i] = MPI_REQUEST_NULL;
     for (size_t i = 0; i < parts->n; i++) {
         const struct coll_part *part = &parts->parts[i];
@@ -98,6 +114,8 @@ void coll_client_start(struct coll_op *op)
             .rank = coll_owner_rank(op, part->owner),
             .owner = part->owner,
             .list = &part->list,
+            .places = (struct place *)(client->peers + parts->n) +
+                      i * client->nplaces,
             .left = runs_bytes(part->list.runs, part->list.n),
         };
         await_round(op, i);
@@ -117,10 +135,14 @@ static uint64_t cut(struct coll_client *client, struct peer *peer, uint64_t to)
     return runs_bytes(list->runs, list->n);
 }
 
-static MPI_Request *requests_of(struct coll_op *op, size_t i, int which)
+static MPI_Request *requests_of(struct coll_op *op, size_t i,
+                                const struct place *place)
 {
-    return &op->client->requests[i * REQS + REQ_PLACES +
-                                 (size_t)(which * PLACE_REQS)];
+    struct coll_client *client = op->client;
+    size_t which = (size_t)(place - client->peers[i].places);
+
+    return &client->requests[i * client->nreqs + REQ_PLACES +
+                             which * PLACE_REQS];
 }
 
 static int pass_tag(const struct peer *peer)
@@ -168,16 +190,16 @@ static void pass_on(struct coll_op *op, const struct peer *peer,
     }
 }
 
-/* Post the data of a round that has come, when one of two places is free. */
+/* Post the data of a round that has come, when a place is free. */
 static void take_round(struct coll_op *op, size_t i)
 {
     struct coll_client *client = op->client;
     struct peer *peer = &client->peers[i];
-    int which = peer->places[0].nunder_way == 0 ? 0 : 1;
-    struct place *place = &peer->places[which];
+    struct place *place = peer->places;
 
-    if (place->nunder_way > 0)
-        return;
+    while (place->nunder_way > 0)
+        if (++place == peer->places + client->nplaces)
+            return;
     peer->has_round = false;
     if (peer->round.code != 0)
         return;
@@ -191,7 +213,7 @@ static void take_round(struct coll_op *op, size_t i)
                          op->verb == COLL_READ ? COLL_RECEIVE : COLL_SEND,
                          &place->memory);
         (op->verb == COLL_READ ? receive : send)(op, peer, place,
-                                                 requests_of(op, i, which));
+                                                 requests_of(op, i, place));
         place->is_held = op->verb == COLL_READ;
         place->nunder_way = 1 + place->is_held;
     }
@@ -208,21 +230,25 @@ static void release(struct place *place)
         coll_memory_free(&place->memory);
 }
 
+static struct place *oldest_held(const struct coll_client *client, size_t i)
+{
+    struct place *places = client->peers[i].places, *oldest = NULL;
+
+    for (size_t k = 0; k < client->nplaces; k++)
+        if (places[k].is_held &&
+            (oldest == NULL || places[k].round.number < oldest->round.number))
+            oldest = &places[k];
+    return oldest;
+}
+
 /* The rounds of an owner have one tag, so they are passed on in their order. */
 static void pass_in_order(struct coll_op *op, size_t i)
 {
-    struct peer *peer = &op->client->peers[i];
-    int older = peer->places[1].round.number < peer->places[0].round.number;
+    struct place *place;
 
-    for (int k = 0; k < 2; k++) {
-        struct place *place = &peer->places[older ^ k];
-        MPI_Request *requests = requests_of(op, i, older ^ k);
-
-        if (!place->is_held)
-            continue;
-        if (place->nunder_way > 1)
-            return;
-        pass_on(op, peer, place, requests);
+    while ((place = oldest_held(op->client, i)) != NULL &&
+           place->nunder_way == 1) {
+        pass_on(op, &op->client->peers[i], place, requests_of(op, i, place));
         place->is_held = false;
         release(place);
     }
@@ -231,14 +257,15 @@ static void pass_in_order(struct coll_op *op, size_t i)
 /* Request `index` is over. */
 static void end_request(struct coll_op *op, int index)
 {
-    size_t i = (size_t)index / REQS;
+    size_t i = (size_t)index / op->client->nreqs;
+    size_t which = (size_t)index % op->client->nreqs;
     struct peer *peer = &op->client->peers[i];
 
-    if (index % REQS == REQ_HEADER) {
+    if (which == REQ_HEADER) {
         peer->has_round = true;
         return;
     }
-    release(&peer->places[(index % REQS - REQ_PLACES) / PLACE_REQS]);
+    release(&peer->places[(which - REQ_PLACES) / PLACE_REQS]);
     pass_in_order(op, i);
 }
 
@@ -250,14 +277,14 @@ bool coll_client_step(struct coll_op *op)
 
     if (client->npeers == 0)
         return true;
-    PMPI_Testsome((int)(client->npeers * REQS), client->requests, &n,
+    PMPI_Testsome((int)(client->npeers * client->nreqs), client->requests, &n,
                   client->indices, MPI_STATUSES_IGNORE);
     for (int k = 0; n != MPI_UNDEFINED && k < n; k++)
         end_request(op, client->indices[k]);
     for (i = 0; i < client->npeers; i++)
         if (client->peers[i].has_round)
             take_round(op, i);
-    for (i = 0; i < client->npeers * REQS; i++)
+    for (i = 0; i < client->npeers * client->nreqs; i++)
         if (client->requests[i] != MPI_REQUEST_NULL)
             return false;
     for (i = 0; i < client->npeers; i++)

@@ -47,8 +47,7 @@ struct coll_wish {
     int count;
     MPI_Request request; /* its arrival, later the last round's */
     struct coll_list list;
-    uint64_t node;               /* of the rank */
-    struct coll_round rounds[2]; /* as this rank is told them, by buffer */
+    uint64_t node;     /* of the rank */
     uint64_t hash;     /* of the list, while it is assigned */
     bool is_lost;      /* no memory for the list: the rank must be told */
     size_t first;      /* runs before it end before every round to come */

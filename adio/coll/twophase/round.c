@@ -21,11 +21,11 @@
 /* Runs that end before every round under way need not be looked at again. */
 static void pass_over(struct coll_agg *agg, const struct agg_slot *slot)
 {
-    const struct agg_slot *other = &agg->slots[slot == agg->slots];
     uint64_t lo = slot->round.lo;
 
-    if (other->state != AGG_FREE && other->round.lo < lo)
-        lo = other->round.lo;
+    for (unsigned i = 0; i < agg->nslots; i++)
+        if (agg->slots[i].state != AGG_FREE && agg->slots[i].round.lo < lo)
+            lo = agg->slots[i].round.lo;
     for (size_t i = 0; i < agg->nclients; i++) {
         struct coll_wish *client = &agg->clients[i];
 
@@ -117,7 +117,7 @@ static void announce(struct coll_op *op, struct agg_slot *slot,
                      const struct coll_member *member)
 {
     struct coll_wish *client = &op->agg->clients[member->index];
-    struct coll_round *round = &client->rounds[slot - op->agg->slots];
+    struct coll_round *round = &slot->wants[member->index].round;
 
     *round = slot->round;
     round->route = member->route;

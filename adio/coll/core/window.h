@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A window: how many transfers of one kind a rank keeps under way.
+ *
+ * Too few leave a link idle for part of each round trip. Too many only queue,
+ * and starve the other traffic of that link. So the window is a multiple of the
+ * measured rate times the shortest time that a transfer has taken, like the
+ * congestion window of TCP BBR. It doubles with each round trip until the link
+ * is full.
+ *
+ * Units    bytes; seconds of any one clock.
+ * Threads  pure; any.
+ * Failure  none. Where times mislead, the window stays within its limits.
+ */
+#ifndef CAPSTAN_ADIO_COLL_WINDOW_H
+#define CAPSTAN_ADIO_COLL_WINDOW_H
+
+#include <stdint.h>
+
+/* What holds for a series of transfers. */
+struct coll_window_limits {
+    uint64_t unit_bytes; /* of a usual transfer */
+    unsigned least;      /* transfers */
+    unsigned most;
+    unsigned patience; /* round trips that the window takes to shrink */
+    double longest_s;  /* a transfer that takes longer has queued; 0: unknown */
+};
+
+/* Zero it to start. */
+struct coll_window {
+    struct coll_window_limits limits;
+    double size;       /* transfers */
+    double shortest_s; /* 0: not known */
+    uint64_t ended_bytes;
+};
+
+/* The start of a transfer. */
+struct coll_stamp {
+    double at_s;
+    uint64_t ended_bytes;
+};
+
+/** Begin a series of transfers. What earlier series have measured stays if
+ *  their unit was the same. */
+void coll_window_open(struct coll_window *window,
+                      const struct coll_window_limits *limits);
+
+/** How many transfers may be under way now. */
+unsigned coll_window_size(const struct coll_window *window);
+
+/** A transfer starts. */
+struct coll_stamp coll_window_stamp(const struct coll_window *window,
+                                    double now_s);
+
+/** A transfer of so many bytes has ended. */
+void coll_window_measure(struct coll_window *window,
+                         const struct coll_stamp *start, uint64_t bytes,
+                         double now_s);
+
+#endif
