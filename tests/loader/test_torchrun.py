@@ -282,6 +282,7 @@ def save() -> None:
     from capstan import _gloo
 
     _gloo._node_name = lambda: RANK // 2
+    _gloo._RADIX = 2  # so that an allgather of three ranks takes two steps
     make_models()
     interface = os.environ.pop("GLOO_SOCKET_IFNAME")  # MASTER_ADDR is enough
     check_readme()

@@ -40,6 +40,8 @@ PATIENCE = 20.0  # seconds; $CAPSTAN_JOIN_SECONDS
 SAVE_PATIENCE = 30  # times as long for a save, which cannot go on alone
 _TIMEOUT = datetime.timedelta(minutes=30)  # of one transfer, as in PyTorch
 _INLINE = 248  # bytes of a value that travel with its length
+_RADIX = 8  # ranks whose values meet in one step of an allgather
+_TAG_ALLGATHER = 1  # send() and receive() have 0
 
 
 @contextlib.contextmanager
@@ -109,10 +111,23 @@ class GlooGroup(Group):
                        for i, name in enumerate(self.allgather(_node_name()))]
 
     def _allgather_bytes(self, data: bytes, length: int) -> numpy.ndarray:
-        own = torch.frombuffer(bytearray(data.ljust(length, b"\0")), dtype=torch.uint8)
-        rows = numpy.empty((self.size, length), numpy.uint8)
-        _wait(self._gloo.allgather([list(map(torch.from_numpy, rows))], [own]))
-        return rows
+        """Bruck's algorithm. gloo's own goes round a ring: a round trip for each rank."""
+        rows = numpy.zeros((self.size, length), numpy.uint8)  # row i: of rank + i
+        rows[0, :len(data)] = numpy.frombuffer(data, numpy.uint8)
+        tensor, known = torch.from_numpy(rows), 1
+        while known < self.size:
+            works = []
+            with _as_error():
+                for far in range(known, min(known * _RADIX, self.size), known):
+                    count = min(known, self.size - far)
+                    works += [self._gloo.recv([tensor[far:far + count]],
+                                              (self.rank + far) % self.size, _TAG_ALLGATHER),
+                              self._gloo.send([tensor[:count]],
+                                              (self.rank - far) % self.size, _TAG_ALLGATHER)]
+            for work in works:
+                _wait(work)
+            known *= _RADIX
+        return numpy.roll(rows, self.rank, axis=0)
 
     def allgather(self, value: Any) -> list[Any]:
         data = pickle.dumps(value)

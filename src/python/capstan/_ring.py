@@ -8,7 +8,8 @@ each node that wants it at most once.
        then travels along the ring of the set's ranks, node by node.
     3. A rank handles a chunk one step after the rank before it. In a step it passes on what
        has come. Receives are posted, and a thread reads, _AHEAD steps early, so reading
-       and passing on overlap.
+       and passing on overlap. If round trips to the storage hold the thread up, it reads
+       all steps that wait in one call.
 
 A rank waits only for what another does in an earlier step, so there is no deadlock. Sender
 and receiver order their chunks alike, so messages need no tags.
@@ -155,6 +156,7 @@ class _Transfer:
                  read_boxes: Callable[[str, list[_boxes.Box]], None]):
         self._group, self._wants, self._read_boxes = group, wants, read_boxes
         self._reader = concurrent.futures.ThreadPoolExecutor(1, "capstan-ring")
+        self._unread: collections.deque = collections.deque()  # own chunks, by step
         self._started: collections.deque = collections.deque()
         self._sent: collections.deque = collections.deque()
         self.error: Exception | None = None
@@ -168,7 +170,10 @@ class _Transfer:
             return views[0], views[1:]
         return numpy.empty(views[0].shape, numpy.uint8), views
 
-    def _read(self, own: list[tuple[_Chunk, numpy.ndarray]]) -> None:
+    def _read(self, step: list[tuple[_Chunk, numpy.ndarray]]) -> None:
+        if not self._unread or self._unread[0] is not step:
+            return  # it was read with an earlier one
+        own = [pair for _ in range(len(self._unread)) for pair in self._unread.popleft()]
         try:
             for file, some in itertools.groupby(own, lambda pair: pair[0].tensor.file):
                 if self.error is None:
@@ -183,7 +188,10 @@ class _Transfer:
         """Those of one step."""
         places = [(chunk, *self._memory(chunk)) for chunk in chunks]
         own = [(chunk, data) for chunk, data, _ in places if chunk.source is None]
-        reading: Any = self._reader.submit(self._read, own) if own else None
+        reading: Any = None
+        if own:
+            self._unread.append(own)
+            reading = self._reader.submit(self._read, own)
         for chunk, data, copies in places:
             self._started.append((chunk, data, copies, reading.result if chunk.source is None
                                   else self._group.receive(data.reshape(-1), chunk.source)))
