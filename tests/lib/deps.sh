@@ -45,6 +45,8 @@ DEPS_TESTS=(
     munge etcd-server nftables
     # how AWS's files are read
     python3-botocore
+    # delayed links
+    vde-switch vde-wirefilter
     # tests/lint.sh
     cppcheck shellcheck flake8 mypy
     # instructions of operations

@@ -7,6 +7,8 @@
 #                    the first; ARG goes to `capstan up`. From here on `capstan` runs on
 #                    a client, and mpi_run puts RANKS ranks on each. Status 77: no hosts
 #   links_limit MBIT   slow each link, in each direction; 0: do not
+#   links_delay MS   hold each frame so long on a client's link; 0: do not. Status 77: no
+#                    wirefilter
 #   links_rate MBIT    print the bytes a second that TCP carries on such a link
 #   links_each COMMAND...  run it on each client; without hosts, on this machine
 #   links_mount DIR, links_umount DIR    the cluster, likewise
@@ -54,6 +56,10 @@ links_up() {
 
 links_limit() {
     [ "$1" = 0 ] || "$links_hosts" limit "$1"
+}
+
+links_delay() {
+    [ "$1" = 0 ] || "$links_hosts" delay "$1" "${links_clients[@]}"
 }
 
 # Of a frame of 1514 bytes, 1448 are TCP's payload.
