@@ -12,6 +12,7 @@
 #include "proto/records.h"
 #include "server/access.h"
 #include "server/adopt.h"
+#include "server/check/damage.h"
 #include "server/copies/copies.h"
 #include "server/data/data.h"
 #include "server/server.h"

@@ -21,7 +21,7 @@
 #include "base/spin.h"
 #include "proto/counters.h"
 #include "rpc/rpc.h"
-#include "server/check/damage.h"
+#include "server/check/damage_state.h"
 #include "server/copies/record.h"
 #include "server/data/locks.h"
 #include "server/data/space.h"

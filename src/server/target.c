@@ -23,6 +23,7 @@
 #include "proto/records.h"
 #include "server/access.h"
 #include "server/adopt.h"
+#include "server/check/damage.h"
 #include "server/copies/backup.h"
 #include "server/copies/copies.h"
 #include "server/copies/forward.h"

@@ -28,6 +28,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "server/check/census.h"
+#include "server/check/damage.h"
 #include "server/check/mender.h"
 #include "server/server.h"
 

@@ -40,6 +40,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "server/check/damage.h"
 #include "server/server.h"
 
 #include <assert.h>

@@ -9,6 +9,7 @@
  */
 #include "meta/names_key.h"
 #include "proto/wire.h"
+#include "server/check/damage.h"
 #include "server/names/task.h"
 
 #include <string.h>
