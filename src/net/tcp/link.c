@@ -102,18 +102,27 @@ static bool is_allowed(const struct tcp_net *net, int fd)
             peer.uid == getuid());
 }
 
+/* Before a bind to any port, this has the kernel search a quarter of its range
+ * first: a millisecond each time once 7,000 sessions have filled that. */
+static void allow_reuse(int fd)
+{
+    int on = 1;
+
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+}
+
 int tcp_listen(struct tcp_net *net)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = NULL};
     struct tcp_name at = net->name;
-    int on = 1;
 
     net->listen_fd =
         fd_keep(socket(at.address.any.sa_family,
                        SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
     if (net->listen_fd < 0)
         return -errno;
-    setsockopt(net->listen_fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+    if (net->is_server)
+        allow_reuse(net->listen_fd);
     look_for_pacing(net);
     if (net->pacing[0] != '\0')
         unpace(net->listen_fd);
@@ -124,6 +133,8 @@ int tcp_listen(struct tcp_net *net)
         getsockname(net->listen_fd, &at.address.any, &at.len) != 0 ||
         epoll_ctl(net->epoll_fd, EPOLL_CTL_ADD, net->listen_fd, &event) != 0)
         return -errno;
+    if (!net->is_server)
+        allow_reuse(net->listen_fd);
     if (net->is_everywhere)
         at.address.in.sin_addr = net->name.address.in.sin_addr;
     net->name = at;
