@@ -66,7 +66,8 @@ static bool describe(const struct rpc *rpc, const struct rpc_session *session,
 {
     char service[NI_MAXSERV];
 
-    if (!session->is_joined || session->is_lost || session->is_server)
+    if (!session->is_joined || session->is_lost || session->has_ended ||
+        session->is_server)
         return false;
     client_out->release = session->release;
     memcpy(client_out->host, session->host, sizeof(client_out->host));
