@@ -66,8 +66,8 @@ static void open_all(struct crowd *crowd, const char *path)
     for (unsigned i = 0; i < crowd->count; i++)
         if (capstan_session_open(NULL, &first[i].session) != 0)
             die(capstan_open_error());
-    check(first, capstan_file_open(first->session, path, CAPSTAN_OPEN_READ, NULL,
-                                   &first->file));
+    check(first, capstan_file_open(first->session, path, CAPSTAN_OPEN_READ,
+                                   NULL, &first->file));
     capstan_file_layout(first->file, &crowd->layout);
     if (capstan_file_opened(first->file, &opened) != 0)
         die("out of memory");
