@@ -272,9 +272,7 @@ export OMPI_MCA_io_capstan_cluster="$CAPSTAN_CLUSTER"
 whole "after they were switched on"
 
 for host in h5 h6; do
-    way=--close-to-open
-    [ $host = h6 ] || way=
-    on $host 0 "" "$capstan" mount $way --log "$logs/mount.$host" "$work/mount"
+    on $host 0 "" "$capstan" mount --log "$logs/mount.$host" "$work/mount"
 done
 # shellcheck disable=SC2086
 "$hosts" run h5 $mpirun_on h5:$each,h6:$each "$top_builddir/tests/cluster/shared_file" capstan:/shared \
