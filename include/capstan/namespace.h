@@ -85,7 +85,8 @@ int capstan_mkdir(struct capstan_session *session, const char *path,
  * all. Clients of release 0.3 cannot enter a wide directory.
  *
  * The extended attribute CAPSTAN_XATTR_DIR_NAMES of the parent, a decimal number,
- * replaces `names`, also for capstan_mkdir(). New directories inherit it.
+ * replaces `names`, also for capstan_mkdir(). New directories inherit it. Where
+ * `names` would make a wide one, that of any ancestor replaces it.
  *
  * @param flags  CAPSTAN_MKDIR_STRICT: `names` wins over the attribute, and the
  *               call fails where the directory would have to stay narrow.
@@ -97,6 +98,9 @@ int capstan_mkdir(struct capstan_session *session, const char *path,
 #define CAPSTAN_MKDIR_STRICT 1u
 int capstan_mkdir_for(struct capstan_session *session, const char *path,
                       uint32_t mode, uint64_t names, unsigned flags);
+
+/** How many targets hold the names of a directory. Asks no server. */
+unsigned capstan_dir_width(const struct capstan_session *session, uint64_t ino);
 
 /** Remove an empty directory. @return 0, -ENOTEMPTY, -EBUSY (the root), -EPERM
  *  (sticky), -EACCES, -EINVAL (the path ends in "."). */

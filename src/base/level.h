@@ -16,4 +16,10 @@ enum level {
     LEVEL_MAX = LEVEL_1,
 };
 
+/** The first release that knows a level, as in base/release.h. */
+static inline unsigned level_release(unsigned level)
+{
+    return level >= LEVEL_1 ? 4000 : 3000;
+}
+
 #endif

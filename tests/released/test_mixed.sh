@@ -88,6 +88,8 @@ echo "--- old clients, new servers"
 servers new
 gives 0 '"level": 1' upgrade --root "$root" --json
 gives 0 "" mkdir --root "$root" --names 100000 /wide
+gives 0 "width        10" stat --root "$root" /wide
+gives 1 "is narrow" mkdir --root "$root" -p --names 100000 /
 gives 0 "" put --root "$root" "$work"/tree/* /wide
 clients old
 for command in "ls /wide" "stat /wide/1.bin" "stat /wide/none" "mkdir /wide/new" \

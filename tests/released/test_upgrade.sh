@@ -130,8 +130,12 @@ upgrade 0 '"is_upgrading": false' --json
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 goes_on "after the finish"
 
+upgrade 1 "the cluster needs 0.4.0 or later" servers --program "$old_server" s2
+upgrade 1 "is no capstan-server" servers --program /bin/true
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
-    upgrade 1 "" servers --wait 5 --program "$old_server" s2
+    on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2
+    on h2 0 "" "$capstan" part --root "$root" --restart 2 --program "$old_server"
+    upgrade 0 "too old for the cluster's level"
     goes_on "beside a server that is too old"
     upgrade 0 "Servers of release $release: s1, s2, s3" servers
 fi

@@ -44,6 +44,20 @@ static int read_hint(struct capstan_session *session,
     return 0;
 }
 
+/* A directory lacks the attribute if it is older than its ancestor's, or if a
+ * client of release 0.3 made it. Only a caller's own count is worth this walk. */
+static void find_hint_above(struct capstan_session *session,
+                            const struct inode *parent, uint64_t deadline_ns,
+                            struct hint *hint)
+{
+    struct inode dir = *parent;
+
+    for (unsigned i = 0; i < PATH_LEN_MAX && dir.ino != INO_ROOT; i++)
+        if (cli_dir_attrs(session, dir.parent, deadline_ns, "mkdir", &dir) != 0 ||
+            read_hint(session, &dir, hint) != 0 || hint->text[0] != '\0')
+            return;
+}
+
 /* @return 0 for a narrow directory. */
 static uint16_t width_for(const struct cluster *cluster, uint64_t names)
 {
@@ -83,6 +97,9 @@ int cli_mkdir_call(struct capstan_session *session, const struct cli_make *make,
 
     if (rc != 0)
         return rc;
+    if (hint.text[0] == '\0' && !make->needs_width &&
+        width_for(session->cluster, make->names) != 0)
+        find_hint_above(session, parent, deadline_ns, &hint);
     width = width_for(session->cluster,
                       hint.text[0] != '\0' && !make->needs_width ? hint.names
                                                                  : make->names);
@@ -96,4 +113,9 @@ int cli_mkdir_call(struct capstan_session *session, const struct cli_make *make,
                           CAPSTAN_XATTR_DIR_NAMES, hint.text, strlen(hint.text),
                           0);
     return 0;
+}
+
+unsigned capstan_dir_width(const struct capstan_session *session, uint64_t ino)
+{
+    return cluster_fanout(session->cluster, ino).count;
 }

@@ -172,6 +172,9 @@ static int stat_one(struct list *list, const char *path)
         json_end(&list->json);
     } else {
         print_stat(path, &stat_buf);
+        if (stat_buf.type == CAPSTAN_DIRECTORY)
+            printf("  %-12s %u\n", "width",
+                   capstan_dir_width(list->session, stat_buf.ino));
     }
     return TOOL_OK;
 }

@@ -9,9 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <capstan/cluster.h>
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
+#include "base/inode.h"
 #include "base/umask.h"
 #include "tools/options.h"
 #include "tools/trees/removal.h"
@@ -44,6 +46,20 @@ struct names_hint {
 
 #define NO_HINT UINT64_MAX
 
+/* Of a directory that exists. @return true, which is said. */
+static bool is_too_narrow(struct capstan_session *session, const char *path,
+                          uint64_t names)
+{
+    uint64_t ino;
+
+    if (names <= CAPSTAN_DIR_NAMES_NARROW ||
+        capstan_target_count(session) <= FANOUT_MAX ||
+        capstan_resolve(session, path, 0, &ino) != 0 || ino_is_wide(ino))
+        return false;
+    tool_error(path, "is narrow, and its width cannot change");
+    return true;
+}
+
 static int make_last(struct capstan_session *session, const char *path,
                      const struct names_hint *hint, bool may_exist)
 {
@@ -52,8 +68,11 @@ static int make_last(struct capstan_session *session, const char *path,
     int rc = capstan_mkdir_for(session, path, 0, hint->own,
                                hint->own != 0 ? CAPSTAN_MKDIR_STRICT : 0);
 
-    if (rc == -EEXIST && may_exist && is_directory(session, path))
+    if (rc == -EEXIST && may_exist && is_directory(session, path)) {
         rc = 0;
+        if (is_too_narrow(session, path, hint->own))
+            return -1;
+    }
     if (rc == 0 && hint->below != NO_HINT) {
         snprintf(text, sizeof(text), "%" PRIu64, hint->below);
         rc = capstan_resolve(session, path, 0, &ino);

@@ -420,11 +420,9 @@ static int find_etcd(void)
 }
 
 /* In a step of Slurm it stays, as after a start. */
-static int restart_part(struct part *part, unsigned server, const char *program)
+static int restart_part(const struct restart *restart, unsigned server)
 {
-    struct restart restart = {part->root, program, part->wait_sec};
-
-    if (restart_here(&restart, server) != 0 || !say("restarted"))
+    if (restart_here(restart, server) != 0 || !say("restarted"))
         return TOOL_FAILED;
     while (getenv("SLURM_STEP_ID") != NULL && chdir("/") == 0 &&
            (wait(NULL) > 0 || errno == EINTR))
@@ -463,7 +461,7 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
 {
     static struct part part = {.wait_sec = 30};
     const char *checked = NULL, *provider = NULL;
-    const char *program = NULL;
+    struct restart restart = {0};
     uint64_t restarted = 0;
     bool is_for_etcd = false;
     const struct option_row rows[] = {
@@ -505,8 +503,12 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          &is_for_etcd, 0, 0},
         {0, "restart", "N", "only restart server sN", OPTION_SIZE, &restarted, 1,
          LOCAL_SERVERS_MAX},
-        {0, "program", "FILE", "with this capstan-server", OPTION_TEXT, &program,
-         0, 0},
+        {0, "program", "FILE", "with this capstan-server", OPTION_TEXT,
+         &restart.program, 0, 0},
+        {0, "release-min", "N", "if it has this release, or a later one",
+         OPTION_SIZE, &restart.release_min, 0, UINT32_MAX},
+        {0, "dry-run", NULL, "only look for it", OPTION_FLAG, &restart.is_dry, 0,
+         0},
         OPTIONS_END};
     int first, rc;
 
@@ -517,8 +519,10 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         return check_part(checked, part.wait_sec);
     if (is_for_etcd)
         return find_etcd();
+    restart.root = part.root;
+    restart.wait_sec = part.wait_sec;
     if (restarted != 0 && part.root != NULL)
-        return restart_part(&part, (unsigned)restarted, program);
+        return restart_part(&restart, (unsigned)restarted);
     if (provider != NULL) {
         print_cards(&part, provider);
         return say("has looked") ? TOOL_OK : TOOL_FAILED;

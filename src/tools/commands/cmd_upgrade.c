@@ -18,6 +18,7 @@
 #include <capstan/cluster.h>
 #include <capstan/copies.h>
 
+#include "base/level.h"
 #include "base/release.h"
 #include "tools/commands/safe.h"
 #include "tools/deploy/local.h"
@@ -203,14 +204,13 @@ static int wait_until(const struct upgrade *upgrade, look_fn *look,
     return rc;
 }
 
-static int restart(const struct upgrade *upgrade, unsigned number,
-                   const char *server)
+static int restart(const struct upgrade *upgrade, const struct restart *how,
+                   unsigned number, const char *server)
 {
-    const struct restart how = {upgrade->root, upgrade->program, RESTART_SEC};
     struct capstan_copies *before = ask_copies(upgrade->session);
     bool is_done = before != NULL &&
                    wait_until(upgrade, safe_to_restart, server) == 0 &&
-                   !tool_interrupted() && restart_server(&how, number) == 0 &&
+                   !tool_interrupted() && restart_server(how, number) == 0 &&
                    wait_until(upgrade, is_back, server) == 0 &&
                    hand_back(upgrade->session, before, server) == 0;
 
@@ -218,6 +218,9 @@ static int restart(const struct upgrade *upgrade, unsigned number,
     if (is_done && !upgrade->is_json)
         printf("%s: restarted\n", server);
     fflush(stdout);
+    if (!is_done && capstan_session_etcd(upgrade->session, 0) != NULL)
+        tool_error(server, "others may serve its targets now: when all servers "
+                           "run, `capstan balance` evens that out");
     return is_done ? 0 : -1;
 }
 
@@ -268,7 +271,7 @@ static int check_names(const struct local_shape *shape, char **names)
 }
 
 /* @param names  NULL-terminated; none: those of another release. */
-static int restart_all(const struct upgrade *upgrade,
+static int restart_all(const struct upgrade *upgrade, const struct restart *how,
                        const struct capstan_releases *releases, char **names)
 {
     static struct local_shape shape;
@@ -278,17 +281,39 @@ static int restart_all(const struct upgrade *upgrade,
         check_names(&shape, names) != 0)
         return TOOL_FAILED;
     for (unsigned i = 0; i < 2 * shape.servers; i++) {
-        snprintf(name, sizeof(name), "s%u", i % shape.servers + 1);
-        if (local_has(&shape, i % shape.servers + 1) &&
+        unsigned number = i % shape.servers + 1;
+
+        snprintf(name, sizeof(name), "s%u", number);
+        if (local_has(&shape, number) &&
             is_due(upgrade, find_server(releases, name), name, names,
                    i < shape.servers) &&
-            restart(upgrade, i % shape.servers + 1, name) != 0)
+            (how->is_dry ? restart_server(how, number)
+                         : restart(upgrade, how, number, name)) != 0)
             return TOOL_FAILED;
     }
     return TOOL_OK;
 }
 
-static int servers(const struct upgrade *upgrade, char **names)
+/* No server stops before every host is known to have a program that fits. */
+static int check_and_restart(const struct upgrade *upgrade,
+                             const struct capstan_releases *releases,
+                             char **names)
+{
+    struct restart how = {
+        .root = upgrade->root,
+        .program = upgrade->program,
+        .wait_sec = RESTART_SEC,
+        .release_min = upgrade->program != NULL
+                           ? level_release(releases->level_most)
+                           : release_number(),
+        .is_dry = true};
+    int rc = restart_all(upgrade, &how, releases, names);
+
+    how.is_dry = false;
+    return rc == TOOL_OK ? restart_all(upgrade, &how, releases, names) : rc;
+}
+
+static int servers(struct upgrade *upgrade, char **names)
 {
     struct capstan_releases *releases;
     int rc, lock_fd;
@@ -306,11 +331,15 @@ static int servers(const struct upgrade *upgrade, char **names)
     tool_catch_interrupts();
     rc = ask(upgrade, 0, &releases);
     if (rc == TOOL_OK) {
-        rc = restart_all(upgrade, releases, names);
+        rc = check_and_restart(upgrade, releases, names);
         capstan_releases_free(&releases);
     }
     close(lock_fd);
     tool_end_if_interrupted();
+    /* The old session may still wait before it asks a restarted server again. */
+    capstan_session_close(&upgrade->session);
+    if (rc == TOOL_OK)
+        rc = tool_session_open(&upgrade->place, &upgrade->session);
     return rc == TOOL_OK ? show(upgrade) : rc;
 }
 

@@ -10,10 +10,14 @@
  */
 #include "tools/deploy/restart.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
+#include <spawn.h>
 #include <stdlib.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/release.h"
 #include "tools/deploy/agents.h"
 #include "tools/deploy/hosts.h"
 #include "tools/tool.h"
@@ -31,6 +35,49 @@ static int find_program(const struct restart *restart, char *program)
     return -1;
 }
 
+/* @return what `PROGRAM --version` says; 0: it is no capstan-server. */
+static uint32_t release_of(char *program)
+{
+    char option[] = "--version", *words[] = {program, option, NULL}, said[64] = "";
+    unsigned major, minor, patch;
+    posix_spawn_file_actions_t actions;
+    int ends[2];
+    pid_t pid = 0;
+
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return 0;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
+    if (posix_spawn(&pid, program, &actions, NULL, words, environ) != 0)
+        pid = 0;
+    posix_spawn_file_actions_destroy(&actions);
+    close(ends[1]);
+    if (read(ends[0], said, sizeof(said) - 1) < 0)
+        said[0] = '\0';
+    close(ends[0]);
+    if (pid != 0)
+        waitpid(pid, NULL, 0);
+    return sscanf(said, "capstan-server %u.%u.%u", &major, &minor, &patch) == 3
+               ? major * 1000000 + minor * 1000 + patch
+               : 0;
+}
+
+static int check_program(const struct restart *restart, char *program)
+{
+    uint32_t release = release_of(program);
+    char texts[2][RELEASE_TEXT_MAX];
+
+    if (release != 0 && release >= restart->release_min)
+        return 0;
+    if (release == 0)
+        tool_error(program, "is no capstan-server that runs here");
+    else
+        tool_error(program, "is of release %s, and the cluster needs %s or later",
+                   release_text(release, texts[0]),
+                   release_text((uint32_t)restart->release_min, texts[1]));
+    return -1;
+}
+
 int restart_here(const struct restart *restart, unsigned server)
 {
     char program[PATH_MAX], name[LOCAL_NAME_MAX];
@@ -39,7 +86,11 @@ int restart_here(const struct restart *restart, unsigned server)
 
     snprintf(name, sizeof(name), "s%u", server);
     if (find_program(restart, program) != 0 ||
-        local_process_stop(restart->root, name, restart->wait_sec) != 0)
+        check_program(restart, program) != 0)
+        return -1;
+    if (restart->is_dry)
+        return 0;
+    if (local_process_stop(restart->root, name, restart->wait_sec) != 0)
         return -1;
     pid = local_start(restart->root, server, program);
     if (pid < 0)
@@ -67,8 +118,9 @@ static int restart_there(const struct restart *restart,
         return -1;
     hosts_write_program(agent.script, "part --root ");
     agent_quote(agent.script, hosts->root);
-    fprintf(agent.script, " --wait %" PRIu64 " --restart %u", restart->wait_sec,
-            server);
+    fprintf(agent.script, " --wait %" PRIu64 " --restart %u --release-min %" PRIu64 "%s",
+            restart->wait_sec, server, restart->release_min,
+            restart->is_dry ? " --dry-run" : "");
     if (restart->program != NULL) {
         fputs(" --program ", agent.script);
         agent_quote(agent.script, restart->program);
@@ -77,6 +129,9 @@ static int restart_there(const struct restart *restart,
     rc = agents_run(hosts_agent(hosts), &agent, 1,
                     tool_now_ns() + seconds * 1000000000u,
                     "hosts have restarted", false);
+    if (rc != 0 && agent.is_reached && WIFEXITED(agent.status) &&
+        WEXITSTATUS(agent.status) == TOOL_USAGE)
+        tool_error(agent.host, "has an older `capstan`: install this release there");
     agent_fini(&agent);
     return rc;
 }

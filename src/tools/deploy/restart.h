@@ -10,12 +10,15 @@
 #ifndef CAPSTAN_TOOLS_DEPLOY_RESTART_H
 #define CAPSTAN_TOOLS_DEPLOY_RESTART_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct restart {
     const char *root;
     const char *program; /* on the server's host; NULL: as `capstan up` finds it */
     uint64_t wait_sec;   /* for the end, and again for the start */
+    uint64_t release_min; /* that the program must have: base/release.h */
+    bool is_dry;          /* only look for the program */
 };
 
 /** Until the server says that it is ready. @param server  N of sN.

@@ -80,6 +80,14 @@ static bool has_server_below(const struct capstan_releases *releases,
     return false;
 }
 
+static bool has_silent_server(const struct capstan_releases *releases)
+{
+    for (size_t i = 0; i < releases->nservers; i++)
+        if (releases->servers[i].is_silent)
+            return true;
+    return false;
+}
+
 static bool is_unfinished(const struct capstan_releases *releases)
 {
     for (size_t i = 0; i < releases->nservers; i++)
@@ -103,7 +111,8 @@ static void print_next_step(const struct capstan_releases *releases,
         puts("The upgrade is not finished, so the previous release can still "
              "come back:");
     if (!has_server_below(releases, releases->level_known))
-        puts("  -> capstan upgrade finish");
+        printf("  -> capstan upgrade finish%s\n",
+               has_silent_server(releases) ? ", when all servers answer" : "");
     else if (root != NULL)
         printf("  -> capstan upgrade servers --root '%s'\n", root);
     else
