@@ -15,6 +15,7 @@
 #include "server/check/damage.h"
 #include "server/copies/copies.h"
 #include "server/data/data.h"
+#include "server/mounts/mounts.h"
 #include "server/server.h"
 #include "server/target.h"
 #include "server/tiers/wants.h"

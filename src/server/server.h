@@ -26,7 +26,7 @@
 #include "server/data/locks.h"
 #include "server/data/space.h"
 #include "server/metrics/inquiry.h"
-#include "server/mounts/mounts.h"
+#include "server/mounts/mounts_state.h"
 #include "server/names/exec.h"
 #include "server/names/reply_cache.h"
 #include "server/target_config.h"

@@ -29,6 +29,7 @@
 #include "server/copies/forward.h"
 #include "server/data/data.h"
 #include "server/device/identity.h"
+#include "server/mounts/mounts.h"
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/server.h"

@@ -10,6 +10,7 @@
  * Possible failure modes are those of names.h, told to the leader.
  */
 #include "base/err.h"
+#include "server/mounts/mounts.h"
 #include "server/names/change.h"
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"

@@ -46,6 +46,7 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
+#include "server/mounts/mounts.h"
 #include "server/names/change.h"
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
