@@ -21,6 +21,9 @@ static struct troubles troubles = {.list = trouble_list,
 static char servers[MANY][8];
 
 /* What the library would have said. */
+/* The functions below stand in for the library's, and do not look into it. */
+static struct capstan_session *const no_session = (void *)answers;
+
 size_t capstan_target_count(const struct capstan_session *session)
 {
     (void)session;
@@ -353,7 +356,7 @@ static void test_a_target_that_nobody_serves_says_what_it_waits_for(void)
     lose_target_3(CAPSTAN_COPY_WAITS_NEWER);
     copies_say(copies[2].copies, 2, 1, text);
     CU_ASSERT_STRING_EQUAL(text, "waits for the copy on server s2");
-    CU_ASSERT_EQUAL(copies_ask(NULL, answers, 6, &list), 0);
+    CU_ASSERT_EQUAL(copies_ask(no_session, answers, 6, &list), 0);
     free(list);
     CU_ASSERT_EQUAL(nasked, 5);
     CU_ASSERT_EQUAL(answers[2].rc, -ETIMEDOUT);
@@ -465,7 +468,7 @@ static void test_targets_that_were_not_started_are_not_waited_for(void)
             copies[i].copies[j].state = CAPSTAN_COPY_AWAY;
             copies[i].copies[j].rc = -ECONNREFUSED;
         }
-    CU_ASSERT_EQUAL(copies_ask(NULL, answers, 4, &list), 0);
+    CU_ASSERT_EQUAL(copies_ask(no_session, answers, 4, &list), 0);
     free(list);
     CU_ASSERT_EQUAL(nasked, 0);
     CU_ASSERT_EQUAL(answers[3].rc, -ECONNREFUSED);
