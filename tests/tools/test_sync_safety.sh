@@ -182,6 +182,50 @@ refuses 1 'model: is a symbolic link that leads nowhere' sync -L --delete hub/sn
 said 'loop: Too many levels'
 cap stat /model/model >/dev/null
 
+# --- a link takes the place of a changed file --------------------------------------
+mkdir linked
+echo 1 | tee linked/changed >linked/kept
+quietly '2 0 0' linked capstan:/linked
+put edited /linked/changed
+ln -sf elsewhere linked/changed
+ln -sf elsewhere linked/kept
+refuses 1 '/linked/changed: conflict: has changed since' sync linked capstan:/linked
+said '/linked/kept: replaced'
+[ "$(cap get /linked/changed -)" = edited ] || fail "the edited file is lost"
+quietly '1 1 0' --overwrite linked capstan:/linked
+
+# --- a file is renamed over one of its size and time ------------------------------
+for tree in unpacked-1 unpacked-2; do
+    mkdir $tree
+    for name in A B C; do echo $name >$tree/$name; done
+    touch -d '2020-01-01 12:00:00.5' $tree/*
+done
+imports '3 0 0' unpacked-1 /unpacked-1
+cap mv /unpacked-1/B /unpacked-1/A
+cap sync --delete capstan:/unpacked-1 unpacked-1 >/dev/null
+has 'B C' unpacked-1/*
+quietly '3 0 0' unpacked-2 capstan:/unpacked-2
+mv unpacked-2/B unpacked-2/A
+quietly '1 1 1' --delete unpacked-2 capstan:/unpacked-2
+reads /unpacked-2/A unpacked-2/A
+
+# --- --delete, and what is reached through links, patterns or the cluster ---------
+mkdir -p cache/blobs cache/snapshot
+echo weights | tee cache/blobs/1f >weights
+ln -s ../blobs/1f cache/snapshot/model
+imports '1 0 0' -L cache/snapshot /cached
+quietly '1 0 1' --delete capstan:/single cache/blobs
+reads /cached/model weights
+refuses 2 'are unsupported' sync --delete --exclude '{{.*\.bin}}' cache capstan:/cached
+refuses 2 'are unsupported' sync --delete --exclude '[\d]*' cache capstan:/cached
+mkdir -p selected/empty
+cap sync --delete --include model capstan:/single selected >/dev/null
+lists selected 'empty model'
+mkdir shelf
+cap tier archive --no-mover --to shelf /unpacked-2 >/dev/null
+cap sync shelf capstan:/shelf >/dev/null
+refuses 1 'belongs to an archive' sync --delete selected capstan:/shelf
+
 # --- what cannot be read stops nothing else ---------------------------------------
 mkdir -p disk/lost+found
 for i in $(seq 40); do echo 1 >"disk/private-$i"; done

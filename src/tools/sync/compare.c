@@ -11,7 +11,8 @@
  *     no record                  copied if size or time differ, and named
  *
  * Times in whole seconds prove nothing of a file that was copied in its first
- * seconds. Then the bytes are compared, and the record says so next time.
+ * seconds. Then the bytes are compared, and the record says so next time. So
+ * they are where a file may have been renamed over one of its size and time.
  */
 #include <errno.h>
 #include <string.h>
@@ -44,7 +45,8 @@ bool compare_looks_same(const struct pass *pass, const struct item *item)
     const struct sync *sync = pass->sync;
     const struct repo_entry *from = &item->entry, *to;
 
-    if (item->there == NULL || sync->options.is_verifying ||
+    if (item->there == NULL || item->may_be_renamed ||
+        sync->options.is_verifying ||
         sync->from->ops->is_flat || sync->to->ops->is_flat)
         return false;
     to = &item->there->entry;
@@ -110,6 +112,23 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
     return -1;
 }
 
+/* Of a file in the cluster. @return 1, 0 also without a record, or -1. */
+static int has_changed_inside(struct worker *worker,
+                              const struct repo_entry *inside)
+{
+    char path[PASS_PATH_MAX];
+    struct record_marks marks;
+    struct record record;
+    int rc;
+
+    pass_outside_path(worker->pass, inside->key, path);
+    rc = record_read(worker->session, inside->ino, path, &record, &marks);
+    if (rc != 0)
+        return pass_fail_inside(worker, inside->key, rc);
+    return marks.has_record && (inside->size != record.inside.size ||
+                                inside->mtime_ns != record.inside.mtime_ns);
+}
+
 /* A link has no record, but a copy gets its time. */
 static int compare_link(struct worker *worker, struct item *item)
 {
@@ -129,6 +148,12 @@ static int compare_link(struct worker *worker, struct item *item)
     if (is_newer && options->is_from_cluster)
         return compare_conflict(worker, item,
                                 "is newer than the cluster's link");
+    if (!options->is_from_cluster && to->type == REPO_FILE) {
+        int rc = has_changed_inside(worker, to);
+
+        if (rc != 0)
+            return rc > 0 ? compare_conflict(worker, item, CHANGED) : -1;
+    }
     return copy(item, to->type != REPO_SYMLINK ? "was no symbolic link"
                       : is_newer               ? "was newer than its source"
                                                : NULL);
@@ -306,6 +331,9 @@ static bool is_in_doubt(const struct comparison *c, bool is_as_recorded)
     const struct repo_entry *from = c->is_export ? &c->inside : &c->outside;
     const struct repo_entry *to = c->is_export ? &c->outside : &c->inside;
 
+    /* A record follows the cluster's file through a rename. */
+    if (c->item->may_be_renamed && !(is_as_recorded && c->is_export))
+        return true;
     if (is_as_recorded)
         return c->record.is_racy ||
                (is_outside_as_before(c) && !outside_of(c)->ops->is_flat);

@@ -6,9 +6,11 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "tools/sync/pass.h"
 
 #define NOT_IMPORTED "is in the way, and is no file of this import"
@@ -45,13 +47,22 @@ static int may_delete(struct sync *sync, const struct item *there)
                : sync->may_delete(sync, there);
 }
 
+/* --include selects files, so it selects no empty directory. */
+static bool is_unselected(const struct pass *pass, size_t index)
+{
+    const struct item *item = &pass->there.items[index];
+
+    return pass->sync->options.patterns.has_include && is_directory(item) &&
+           (index + 1 == pass->there.count || item[1].parent != index);
+}
+
 /* Mark what an import did not make, and the directories above all that stays.
  */
 static int spare(struct pass *pass)
 {
     for (size_t i = pass->there.count; i-- > 0;) {
         struct item *item = &pass->there.items[i];
-        int may = may_delete(pass->sync, item);
+        int may = is_unselected(pass, i) ? 0 : may_delete(pass->sync, item);
 
         if (may < 0 || tool_interrupted())
             return -1;
@@ -158,8 +169,14 @@ static bool find_objection(struct pass *pass, char *why)
             continue;
         all++;
         files += !is_directory(item);
-        pass_outside_path(pass, item->entry.key, path);
-        owner = options->is_from_cluster ? owner_of(pass, path) : NULL;
+        if (options->is_from_cluster) {
+            pass_outside_path(pass, item->entry.key, path);
+            owner = owner_of(pass, path);
+        } else if (pass->sync->import == NULL) {
+            snprintf(path, sizeof(path), "%s/%s", pass->sync->to->top,
+                     item->entry.key);
+            owner = repo_key_is_archive(path) ? "an archive" : NULL;
+        }
     }
     *why = '\0';
     if (owner != NULL) {
@@ -186,6 +203,50 @@ static bool find_objection(struct pass *pass, char *why)
     return true;
 }
 
+static int by_version(const void *a_p, const void *b_p)
+{
+    const struct file_version *a = a_p, *b = b_p;
+
+    if (a->size != b->size)
+        return a->size > b->size ? 1 : -1;
+    return (a->mtime_ns > b->mtime_ns) - (a->mtime_ns < b->mtime_ns);
+}
+
+/* Unpacked files often have one time, and labels one size. If the source has
+ * renamed such a file over another, the listings show only a deletion. */
+static int mark_renamed(struct pass *pass)
+{
+    struct file_version *going = NULL;
+    size_t count = 0, room = 0;
+
+    for (size_t i = 0; i < pass->there.count; i++) {
+        const struct item *item = &pass->there.items[i];
+
+        if (item->state != ITEM_DUE || item->entry.type != REPO_FILE)
+            continue;
+        if (mem_reserve(&going, &room, count + 1, sizeof(*going)) != 0) {
+            free(going);
+            tool_error("--delete", "%s", strerror(ENOMEM));
+            return -1;
+        }
+        going[count++] = file_version_of(&item->entry);
+    }
+    if (count > 0)
+        qsort(going, count, sizeof(*going), by_version);
+    for (size_t i = 0; count > 0 && i < pass->source->count; i++) {
+        struct item *item = &pass->source->items[i];
+        struct file_version there;
+
+        if (item->there == NULL || item->there->entry.type != REPO_FILE)
+            continue;
+        there = file_version_of(&item->there->entry);
+        item->may_be_renamed =
+            bsearch(&there, going, count, sizeof(*going), by_version) != NULL;
+    }
+    free(going);
+    return 0;
+}
+
 int delete_check(struct pass *pass)
 {
     struct sync *sync = pass->sync;
@@ -194,7 +255,7 @@ int delete_check(struct pass *pass)
 
     if (!pass->is_deleting)
         return 0;
-    if (spare(pass) != 0) {
+    if (spare(pass) != 0 || mark_renamed(pass) != 0) {
         pass->is_deleting = false;
         return -1;
     }

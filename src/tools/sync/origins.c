@@ -60,20 +60,26 @@ static struct item *find_origin(const struct inventory *there, struct repo *to,
                                 const char *top,
                                 const struct capstan_tier_stat *file)
 {
-    char path[CAPSTAN_REPOSITORY_MAX + CAPSTAN_KEY_MAX];
-    const char *repository = file->origin.repository;
+    char named[CAPSTAN_REPOSITORY_MAX + CAPSTAN_KEY_MAX], real[PATH_MAX];
+    const char *repository = file->origin.repository, *path = named;
     size_t len = strcmp(top, "/") == 0 ? 0 : strlen(top);
     struct capstan_origin now;
+    struct repo_entry entry;
     struct item *item;
 
-    snprintf(path, sizeof(path), "%s/%s",
+    snprintf(named, sizeof(named), "%s/%s",
              strcmp(repository, "/") == 0 ? "" : repository, file->origin.key);
+    /* After --copy-links the bytes are where the links lead. */
+    if (*named == '/' && realpath(named, real) != NULL)
+        path = real;
     if (strncmp(path, top, len) != 0 || path[len] != '/')
         return NULL;
     item = inventory_find(there, path + len + 1);
     if (item == NULL || item->entry.size != file->size)
         return NULL;
-    origin_of(to, &item->entry, &now); /* the version is set in any case */
+    entry = item->entry;
+    entry.is_followed = origin_is_followed(&file->origin);
+    origin_of(to, &entry, &now); /* the version is set in any case */
     return file->origin.is_archive ||
                    strcmp(now.version, file->origin.version) == 0
                ? item

@@ -171,6 +171,7 @@ static void match(struct pass *pass, struct item *item)
     item->obstacle = inventory_find_kind(&pass->there, key, !is_directory);
     item->hold = HOLD_NOTHING;
     item->loss = NULL;
+    item->may_be_renamed = false;
     if (there != NULL && !is_second(pass, item))
         there->state = ITEM_DONE;
     if (repo_is_temporary(key))

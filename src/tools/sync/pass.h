@@ -112,7 +112,8 @@ void transfer_end(struct worker *worker, struct transfer *transfer);
 /** Mark what stays, remove what killed runs have left. */
 void delete_sweep(struct pass *pass);
 
-/** Once the listings are matched: clear `is_deleting` unless it is safe.
+/** Once the listings are matched: clear `is_deleting` unless it is safe, and
+ *  set `may_be_renamed`.
  *  @return 0 or -1. */
 int delete_check(struct pass *pass);
 

@@ -37,7 +37,7 @@ static const char *write_class(FILE *regex, const char *at)
     const char *first = at + 1 + is_negated, *end = first + (*first == ']');
 
     for (; *end != ']'; end++) {
-        if (*end == '\0')
+        if (*end == '\0' || *end == '\\')
             return NULL;
         if (strncmp(end, "[:", 2) == 0 && strstr(end, ":]") != NULL)
             end = strstr(end, ":]") + 1;
@@ -47,7 +47,8 @@ static const char *write_class(FILE *regex, const char *at)
     return end;
 }
 
-/* @return false: a bracket or a brace is not closed. */
+/* @return false: a bracket or a brace is not closed, or is one of rclone's
+ * with a regular expression in it: {{.*}} or [\d]. */
 static bool translate(FILE *regex, const char *at)
 {
     unsigned braces = 0;
@@ -63,6 +64,8 @@ static bool translate(FILE *regex, const char *at)
             at++;
         } else if (*at == '*' || *at == '?') {
             fputs(*at == '*' ? "[^/]*" : ONE_CHARACTER, regex);
+        } else if (strncmp(at, "{{", 2) == 0) {
+            return false;
         } else if (*at == '[') {
             if ((at = write_class(regex, at)) == NULL)
                 return false;
@@ -116,7 +119,8 @@ int patterns_take(struct option_each *each, const char *name, const char *text)
     if (rc != 0) {
         fprintf(stderr, "capstan: --%s: '%s': %s\n", name, text,
                 rc == -ENOMEM ? strerror(ENOMEM)
-                              : "is empty, or has a wrong [...] or {...}");
+                              : "is empty, or has a wrong [...] or {...}; "
+                                "{{...}} and a \\ in [...] are unsupported");
         free(pattern);
         return -1;
     }

@@ -117,6 +117,11 @@ void origin_keep_import(struct capstan_origin *archived,
                  IMPORT_MARK, import);
 }
 
+bool origin_is_followed(const struct capstan_origin *origin)
+{
+    return !origin->is_archive && *origin->version == 'L';
+}
+
 bool origin_is_import(const struct capstan_origin *origin)
 {
     return *origin->repository != '\0' &&
@@ -150,8 +155,7 @@ int origin_find(struct repo *repo, const struct capstan_origin *origin,
     *entry = (struct repo_entry){.key = origin->key,
                                  .text = origin->version,
                                  .type = REPO_FILE,
-                                 .is_followed = !origin->is_archive &&
-                                                *origin->version == 'L',
+                                 .is_followed = origin_is_followed(origin),
                                  .size = size};
     if (!repo_key_is_valid(origin->key))
         return repo_fail(repo, -EINVAL, origin->key, "leaves the repository");

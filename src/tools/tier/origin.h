@@ -48,6 +48,9 @@ int origin_of(struct repo *repo, const struct repo_entry *entry,
 void origin_keep_import(struct capstan_origin *archived,
                         const struct capstan_origin *old);
 
+/** Was it imported through a symbolic link of a directory? */
+bool origin_is_followed(const struct capstan_origin *origin);
+
 /** Was the file imported, whether it was archived since or not? */
 bool origin_is_import(const struct capstan_origin *origin);
 
