@@ -21,8 +21,8 @@ static struct capstan_stat file = {
  */
 static int match(const char *line)
 {
-    const struct walk_entry entry = {"/d/Name.txt", "Name.txt", 3, &file,
-                                     false};
+    const struct walk_entry entry = {
+        .path = "/d/Name.txt", .name = "Name.txt", .depth = 3, .stat = &file};
     struct find_expr expr;
     char *words[16], *copy = strdup(line), *rest = copy;
     int count = 0, rc;

@@ -94,13 +94,13 @@ must_be absent /data/big
 # Two files that fit only one at a time, and are read side by side
 if [ -n "$mounts" ]; then
     mkdir "$work/pair"
-    cp "$repo/big" "$work/pair/a"
-    cp "$repo/big" "$work/pair/b"
-    imports '2 0 0' --space $((big * 3 / 2)) "$work/pair" /pair
-    for name in a b a b a b; do reads /pair/$name "$repo/big"; done
+    # So large that what a mount reads ahead is a small part of them
+    cat "$repo/big" "$repo/big" "$repo/big" "$repo/big" | tee "$work/pair/a" >"$work/pair/b"
+    imports '2 0 0' --space $((big * 6)) "$work/pair" /pair
+    for name in a b a b a b; do reads /pair/$name "$work/pair/a"; done
     ! cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "the files have fitted"
     refuses 0 'displace each other' status
-    cap mover --background --space $((big * 3)) "$work/pair"
+    cap mover --background --space $((big * 12)) "$work/pair"
     cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "more space has not helped"
     cap mover --stop "$work/pair"
     cap rm -r /pair
