@@ -35,7 +35,9 @@ src/store      base store
 src/meta       base meta
 src/map        base auth map
 src/rpc        base auth map net proto rpc
-src/server     base auth map net proto registry rpc store meta server
+src/server     base auth map net proto registry rpc store meta server server/copies/record server/copies/names
+src/server/copies/record base map proto registry store server/copies/record
+src/server/copies/names  base meta server server/copies/names
 src/client     base auth map net proto registry rpc client capstan
 src/tools      base tools capstan
 src/tools/status   base map registry tools tools/status capstan
@@ -123,15 +125,20 @@ check_layers() {
                 if (m > 0) { is_layer[word[1]] = 1; layer[++count] = word[1] }
             }
         }
-        # The layer a file lies in: as many of its directories as the table
-        # has, below src two; else the first.
+        # The deepest of the directories above a file that has a row; or "".
+        function row_of(file) {
+            while (sub(/\/[^\/]*$/, "", file))
+                if (file in is_layer)
+                    return file
+            return ""
+        }
+        # The layer a file lies in: that row; else its first directory, or
+        # below src the first two.
         function layer_of(file,    part) {
+            if (row_of(file) != "")
+                return row_of(file)
             split(file, part, "/")
-            if ((part[1] "/" part[2] "/" part[3]) in is_layer)
-                return part[1] "/" part[2] "/" part[3]
-            if (part[1] == "src" || (part[1] "/" part[2]) in is_layer)
-                return part[1] "/" part[2]
-            return part[1]
+            return part[1] == "src" ? part[1] "/" part[2] : part[1]
         }
         # What a header belongs to, in the words of the table; "" if not ours.
         function home_of(name,    part, k) {
@@ -146,9 +153,7 @@ check_layers() {
                 return part[2]
             if (part[1] == "capstan" || part[1] == "benchmarks")
                 return part[1]
-            if (("src/" part[1] "/" part[2]) in is_layer)
-                return part[1] "/" part[2]
-            return (("src/" part[1]) in is_layer) ? part[1] : ""
+            return substr(row_of("src/" name), 5)
         }
         {
             from = layer_of($1)

@@ -18,7 +18,7 @@
  */
 #include "base/err.h"
 #include "base/log.h"
-#include "server/copies/backup.h"
+#include "server/copies/secondary.h"
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/target.h"

@@ -22,7 +22,7 @@
 #include "proto/counters.h"
 #include "rpc/rpc.h"
 #include "server/check/damage_state.h"
-#include "server/copies/record.h"
+#include "server/copies/record/record.h"
 #include "server/data/locks.h"
 #include "server/data/space.h"
 #include "server/metrics/inquiry.h"

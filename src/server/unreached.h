@@ -7,7 +7,7 @@
  * `capstan status`. Its copies are asked to serve it (COPY_LEAD as a plea): one
  * that is reached tells its primary, which gives way. If none is, this target
  * moves instead: its beacons name the other one, its copies ping that, and one
- * that gets an answer takes over (yield.c).
+ * that gets an answer takes over (copies/election/step_down.c).
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/nemesis.h"
 
-#include "server/copies/backup.h"
 #include "server/copies/copies.h"
-#include "server/copies/election.h"
+#include "server/copies/election/election.h"
+#include "server/copies/secondary.h"
 #include "server/server.h"
 
 #include <stdio.h>

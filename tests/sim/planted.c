@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/planted.h"
 
-#include "server/copies/backup.h"
-#include "server/copies/others.h"
-#include "server/copies/size_check.h"
+#include "server/copies/data/peer_io.h"
+#include "server/copies/data/size_check.h"
+#include "server/copies/secondary.h"
 #include "server/server.h"
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */

@@ -16,7 +16,7 @@
 #include "client/cli.h"
 #include "net/sim/sim.h"
 #include "registry/sim.h"
-#include "server/copies/record.h"
+#include "server/copies/record/record.h"
 #include "server/target.h"
 
 #include <stdbool.h>

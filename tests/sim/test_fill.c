@@ -8,7 +8,7 @@
 #include "sim/sim_cluster.h"
 
 #include "capstan/file.h"
-#include "server/copies/fill_private.h"
+#include "server/copies/fills/fill_private.h"
 #include "server/server.h"
 
 #include <stdio.h>

@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_SERVER_MENDER_H
 #define CAPSTAN_SERVER_MENDER_H
 
-#include "server/copies/compare.h"
+#include "server/copies/data/compare.h"
 
 /* Belongs to the caller until done() runs. */
 struct mender {

@@ -15,7 +15,7 @@
  */
 #include "base/err.h"
 #include "server/check/page.h"
-#include "server/copies/forward.h"
+#include "server/copies/data/forward.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -13,7 +13,7 @@
  * leaves.
  *
  * - The device here fails, or has lost an object: this one stops, so that a
- * copy in sync takes over (yield.c).
+ * copy in sync takes over (election/step_down.c).
  *
  * - A copy, or the view, knows of a later term: another copy serves the target,
  * and this one stops.
@@ -30,8 +30,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "proto/wire.h"
-#include "server/copies/fill.h"
-#include "server/copies/forward.h"
+#include "server/copies/data/forward.h"
+#include "server/copies/fills/fill.h"
 #include "server/server.h"
 #include "server/witness.h"
 
@@ -768,7 +768,7 @@ int copies_create(struct srv_target *target, struct record *record,
     copies->settled_ns = now_of(copies) + SETTLE_NS;
     for (; self != NULL; self = self->next)
         peer_take_up(copies, self);
-    for (unsigned i = 0; i < COPIES_MAX; i++) /* see follow.c */
+    for (unsigned i = 0; i < COPIES_MAX; i++) /* see map_change.c */
         if (!is_peer(copies, i))
             record->lanes->of[i].id = record->marks->unproven[i] = 0;
     *copies_out = copies;

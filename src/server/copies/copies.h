@@ -3,37 +3,37 @@
  * The copies of a target, seen by the one that serves it: the primary.
  *
  * Results are copied, not operations. Every change of an object goes to the
- * other copies before its operation ends (forward.h); so does every committed
- * batch of names, before any result of it leaves (names_log.h). Clients know
+ * other copies before its operation ends (data/forward.h); so does every committed
+ * batch of names, before any result of it leaves (names/log.h). Clients know
  * the primary only.
  *
- * A copy joins when it answers: it is filled with what it may lack (fill.h),
- * while the target serves, and then is listed in the view (view.h) as in sync.
+ * A copy joins when it answers: it is filled with what it may lack (fills/fill.h),
+ * while the target serves, and then is listed in the view (record/view.h) as in sync.
  * A copy that is silent for COPY_LEASE_NS, or that fails, leaves: what changes
  * from then on is noted in the record's lanes, and the view lists it no more.
  *
- * A listed copy may begin to serve by itself (election.h). So nothing is
+ * A listed copy may begin to serve by itself (election/election.h). So nothing is
  * answered to anybody (copies_may_answer()) unless all listed copies have
  * everything, and have answered a beacon that was sent COPY_LEASE_NS ago at
  * most. While the registry is away, all goes on until a listed copy fails.
  *
  * Each time that a copy begins to serve the target a new term begins. Copies
  * refuse messages of an older term; a primary that is refused so, or hears of a
- * later term, stops serving. So does one that a copy proves stale (marks.h).
+ * later term, stops serving. So does one that a copy proves stale (record/marks.h).
  *
  * Units    nanoseconds, bytes.
  * Threads  the target's reactor.
  * Failure  a failed copy never fails an operation.
  */
-#ifndef CAPSTAN_SERVER_COPIES_H
-#define CAPSTAN_SERVER_COPIES_H
+#ifndef CAPSTAN_SERVER_COPIES_COPIES_H
+#define CAPSTAN_SERVER_COPIES_COPIES_H
 
 #include "proto/counters.h"
 #include "rpc/rpc.h"
-#include "server/copies/handover.h"
-#include "server/copies/names_log.h"
-#include "server/copies/record.h"
-#include "server/copies/survey.h"
+#include "server/copies/election/handover.h"
+#include "server/copies/fills/fill_progress.h"
+#include "server/copies/names/log.h"
+#include "server/copies/record/record.h"
 
 #define COPY_STOPS "its server stops" /* the text of a copy's last answer */
 #define COPY_LEASE_NS (2 * NS_PER_SEC)
@@ -167,7 +167,7 @@ void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders);
 /** Is a copy in sync to take over, for one of these reasons? */
 bool copies_must_yield(const struct copies *copies);
 
-/** Stop serving if another copy is to, and can (yield.c). */
+/** Stop serving if another copy is to, and can (election/step_down.c). */
 void copies_poll_yield(struct copies *copies, uint64_t now);
 
 /** Has a copy answered just after the start of this one, and is about to join?
@@ -197,7 +197,7 @@ static inline bool peer_has_joined(const struct peer *peer)
     return peer->standing != PEER_AWAY;
 }
 
-/** The floor of changes that it may be told (flights.h); 0: none. */
+/** The floor of changes that it may be told (record/in_flight.h); 0: none. */
 uint64_t peer_floor(const struct peer *peer);
 
 /** Is a copy that had everything still to come, after this one has started? */
@@ -249,7 +249,7 @@ bool peer_lacks_names(const struct peer *peer);
 /** The names log is to wait for it no more. */
 void peer_drop_log(struct peer *peer);
 
-/** Keep the view in the registry up to date (view_update.c).
+/** Keep the view in the registry up to date (election/view_update.c).
  *  @return things done. */
 int copies_poll_view(struct copies *copies, uint64_t now);
 

@@ -17,7 +17,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "server/copies/names_log_private.h"
+#include "server/copies/names/log_private.h"
 
 void names_queue_init(struct names_queue *queue)
 {

@@ -5,7 +5,7 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
-#include "server/copies/names_gate.h"
+#include "server/copies/names/gate.h"
 
 struct inline_exec {
     struct names_exec exec; /* first */

@@ -27,7 +27,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "server/copies/names_gate.h"
+#include "server/copies/names/gate.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * How the copies of a target are, as `capstan status` and `capstan target show`
+ * tell.
+ */
+#include "server/copies/copies.h"
+#include "server/copies/fills/fill.h"
+#include "server/server.h"
+
+#define FAILED_LOOKS 3 /* in a row; fewer happen when etcd elects a leader */
+
+/* Before the registry lists it, it could not take over. */
+static enum proto_copy_standing standing_of(const struct copies *copies,
+                                            unsigned copy)
+{
+    const struct peer *peer = &copies->peers[copy];
+
+    if (peer->standing == PEER_AWAY)
+        return clock_now(copies->target->clock) < peer->full_ns
+                   ? PROTO_COPY_FULL
+                   : PROTO_COPY_AWAY;
+    return peer->standing == PEER_SYNCED &&
+                   copies->record->state.view.synced[copy] == peer->id
+               ? PROTO_COPY_SYNCED
+               : PROTO_COPY_FILLING;
+}
+
+void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX])
+{
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        at[i] = (uint8_t)standing_of(copies, i);
+    at[copies->self] = PROTO_COPY_SYNCED;
+}
+
+const char *copies_lack(const struct copies *copies)
+{
+    return copies_may_answer(copies) && copies->nfailed_looks < FAILED_LOOKS
+               ? ""
+               : copies->store.error;
+}
+
+static void count_fill(const struct peer *peer, uint64_t *value)
+{
+    uint64_t brought = fill_brought(peer->fill), left, seconds;
+
+    if (peer->fill == NULL)
+        return;
+    left = survey_left(&peer->survey, brought);
+    value[COUNTER_fill_done] += brought;
+    value[COUNTER_fill_left] += left;
+    if (peer->survey.rate == 0)
+        return;
+    seconds = left / peer->survey.rate + 1;
+    if (seconds > value[COUNTER_fill_seconds])
+        value[COUNTER_fill_seconds] = seconds;
+}
+
+void copies_count(const struct copies *copies, struct counters *counters)
+{
+    uint64_t *value = counters->value;
+    const struct srv_target *target = copies->target;
+    unsigned lacking = 0, n;
+
+    value[COUNTER_copies] = value[COUNTER_copies_in_sync] = 1;
+    value[COUNTER_fill_done] = value[COUNTER_fill_left] = 0;
+    value[COUNTER_fill_seconds] = value[COUNTER_unreached_copies] = 0;
+    for (unsigned i = 0; i < COPIES_MAX; i++) {
+        if (!is_peer(copies, i))
+            continue;
+        value[COUNTER_copies]++;
+        if (rpc_is_unreached(copies->target->rpc, copies->peers[i].self->id,
+                             i + 1))
+            value[COUNTER_unreached_copies] |= 1u << i;
+        value[COUNTER_copies_in_sync] +=
+            standing_of(copies, i) == PROTO_COPY_SYNCED;
+        n = (unsigned)copies->record->lanes->of[i].missing.count;
+        lacking = n > lacking ? n : lacking;
+        count_fill(&copies->peers[i], value);
+    }
+    /* A copy that is to replace another is not one more: a move is no fault. */
+    n = cluster_lasting_copies(
+        cluster_target(target->config.cluster, target->config.target));
+    if (value[COUNTER_copies] > n)
+        value[COUNTER_copies] = n;
+    if (value[COUNTER_copies_in_sync] > n)
+        value[COUNTER_copies_in_sync] = n;
+    value[COUNTER_copies_lacking] = (uint64_t)lacking * 1000 / LANES;
+}

@@ -1,0 +1,711 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path of a write: it enters its lane, goes to the engine, then to
+ * each copy that has joined; when all have answered it leaves the lane and its
+ * caller is called back in the next poll. A sync goes to the engine and the
+ * copies at once. A repair asks for the object's time first, and keeps it.
+ *
+ * Possible failure modes are: the engine fails (nothing is sent, the lane
+ * counts as missing on the other copies); a copy fails or is silent (it
+ * leaves); no memory (the operation fails with -ENOMEM, as the device's).
+ */
+#include "server/copies/data/forward.h"
+
+#include "base/crc32c.h"
+#include "base/err.h"
+#include "base/mem.h"
+#include "server/copies/data/peer_io.h"
+#include "server/copies/data/size_check.h"
+#include "server/copies/fills/fill.h"
+#include "server/data/data.h"
+#include "server/server.h"
+#include "store/obj_line.h"
+#include "store/sums/format.h"
+
+#include <assert.h>
+#include <string.h>
+#include <utlist.h>
+
+#define RMA_FROM 8192u /* bytes; shorter writes ride in the message */
+#define QUEUES 8192u   /* of lanes, by number */
+#define EMPTIES 8192u  /* remembered */
+
+struct relay;
+
+/* A change on its way to one copy. */
+struct forward {
+    struct rpc_call call;
+    struct proto_req_copy_object req;
+    struct relay *change;
+    bool is_sent;
+};
+
+/* An operation that uses a lane. */
+struct relay {
+    struct lane_hold hold; /* first */
+    struct obj_io io;      /* the engine's */
+    struct forwarder *store;
+    struct obj_io *user;
+    uint64_t number;  /* among all changes */
+    unsigned waiting; /* for the engine and for copies */
+    struct relay *prev, *next;
+    struct forward to[COPIES_MAX]; /* by number of the copy */
+    uint32_t sums[SUMS_UNIT_BLOCKS];
+    enum size_use sizes; /* of a STAT */
+    struct size_check check;
+};
+
+/* The users of some lanes. */
+struct queue {
+    struct lane_hold *head, **end; /* that wait */
+    unsigned running;
+    enum lane_use use; /* of those that run */
+};
+
+struct forwarder {
+    struct obj_store store; /* first */
+    struct obj_store *below;
+    struct srv_target *target;
+    struct copies *copies; /* NULL: there are none yet */
+    struct queue queues[QUEUES];
+    struct relay *changes, *changes_free; /* by number */
+    uint64_t number;                      /* the last one's */
+    unsigned nchanges;
+    struct obj_line ended;
+    struct others others;
+    uint64_t empties[EMPTIES]; /* objects that no copy has, by hash */
+    bool is_abandoned;
+};
+
+static const struct obj_driver forward_driver;
+
+static struct forwarder *store_of(const struct obj_store *base)
+{
+    assert(base->driver == &forward_driver);
+    return (struct forwarder *)base;
+}
+
+/*
+ * Lanes.
+ */
+
+static struct queue *queue_of(struct forwarder *self,
+                              const struct lane_hold *hold)
+{
+    return &self->queues[hold->lane % QUEUES];
+}
+
+static bool may_begin(const struct queue *queue, const struct lane_hold *hold)
+{
+    return queue->running == 0 ||
+           (hold->use == queue->use &&
+            (hold->use == LANE_CHANGE || hold->use == LANE_LOOK));
+}
+
+static void begin(struct queue *queue, struct lane_hold *hold)
+{
+    queue->running++;
+    queue->use = hold->use;
+    hold->begin(hold);
+}
+
+void lane_enter(struct obj_store *store, struct lane_hold *hold)
+{
+    struct queue *queue = queue_of(store_of(store), hold);
+
+    hold->next = NULL;
+    if (queue->head == NULL && may_begin(queue, hold)) {
+        begin(queue, hold);
+        return;
+    }
+    if (queue->head == NULL)
+        queue->end = &queue->head;
+    *queue->end = hold;
+    queue->end = &hold->next;
+}
+
+static void advance(struct queue *queue)
+{
+    struct lane_hold *next;
+
+    while ((next = queue->head) != NULL && may_begin(queue, next)) {
+        queue->head = next->next;
+        begin(queue, next);
+    }
+}
+
+void lane_leave(struct obj_store *store, struct lane_hold *hold)
+{
+    struct queue *queue = queue_of(store_of(store), hold);
+
+    queue->running--;
+    advance(queue);
+}
+
+void lane_cancel(struct obj_store *store, struct lane_hold *hold)
+{
+    struct queue *queue = queue_of(store_of(store), hold);
+    struct lane_hold **at = &queue->head;
+
+    while (*at != hold)
+        at = &(*at)->next;
+    *at = hold->next;
+    if (hold->next == NULL)
+        queue->end = at;
+    advance(queue);
+}
+
+/*
+ * Changes.
+ */
+
+static enum lane_use use_of(const struct obj_io *io)
+{
+    if (io->is_repair)
+        return LANE_REPAIR;
+    if (io->verb == OBJ_WRITE || io->verb == OBJ_ALLOCATE)
+        return LANE_CHANGE;
+    return io->verb == OBJ_STAT ? LANE_LOOK : LANE_ALONE;
+}
+
+static void answer(struct relay *change)
+{
+    struct obj_io *user = change->user;
+
+    user->result = change->io.result;
+    user->size_out = change->io.size_out;
+    user->mtime_ns_out = change->io.mtime_ns_out;
+    user->allocated_out = change->io.allocated_out;
+    obj_line_add(&change->store->ended, user);
+}
+
+/* All changes before the first that is under way have ended, on all copies. */
+static void move_floor(struct forwarder *self)
+{
+    if (self->copies != NULL && !self->is_abandoned &&
+        copies_are_together(self->copies))
+        flights_end(&self->copies->record->lanes->flights,
+                    self->changes != NULL ? self->changes->number
+                                          : self->number + 1);
+}
+
+void forward_move_floor(struct obj_store *store)
+{
+    move_floor(store_of(store));
+}
+
+static void end_change(struct relay *change)
+{
+    struct forwarder *self = change->store;
+
+    answer(change);
+    DL_DELETE(self->changes, change);
+    self->nchanges--;
+    move_floor(self);
+    lane_leave(&self->store, &change->hold);
+    change->next = self->changes_free;
+    self->changes_free = change;
+}
+
+static void part_ended(struct relay *change)
+{
+    if (--change->waiting == 0)
+        end_change(change);
+}
+
+static void forwarded(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct forward *forward = call->ctx;
+    struct relay *change = forward->change;
+    struct peer *peer = &change->store->copies->peers[forward - change->to];
+
+    forward->is_sent = false;
+    if (rc == 0) {
+        peer->space_free = rep->copy_object.space_free;
+        peer_confirm(peer, forward->req.mark);
+    }
+    if (rc == -ENOSPC && change->io.verb == OBJ_ALLOCATE)
+        change->io.result = rc; /* no byte differs */
+    else
+        peer_take(peer, rc, call->text);
+    part_ended(change);
+}
+
+static enum proto_copy_verb verb_of(enum obj_verb verb)
+{
+    switch (verb) {
+    case OBJ_WRITE:
+        return PROTO_COPY_WRITE;
+    case OBJ_TRUNCATE:
+        return PROTO_COPY_TRUNCATE;
+    case OBJ_SYNC:
+        return PROTO_COPY_SYNC;
+    case OBJ_DESTROY:
+        return PROTO_COPY_DESTROY;
+    default:
+        assert(verb == OBJ_ALLOCATE);
+        return PROTO_COPY_ALLOCATE;
+    }
+}
+
+/* Is it in the memory that copies can read? */
+static bool is_in_pool(const struct srv_target *target, const void *memory)
+{
+    const struct pool *pool = &target->data->pool;
+    const char *at = memory;
+
+    return at >= pool->base &&
+           at < pool->base + pool->nbuffers * pool->buffer_size;
+}
+
+static void give_bytes(const struct srv_target *target, const struct obj_io *io,
+                       struct forward *forward)
+{
+    struct proto_req_copy_object *req = &forward->req;
+    struct net_remote remote;
+
+    if (io->length < RMA_FROM || !is_in_pool(target, io->memory)) {
+        assert(io->length <= PROTO_WRITE_INLINE_MAX);
+        req->data = (struct proto_bytes){io->memory, (uint32_t)io->length};
+        return;
+    }
+    net_mr_remote(target->net, target->mr, &remote);
+    req->key = remote.key;
+    req->addr =
+        remote.addr + (uint64_t)((char *)io->memory - target->data->pool.base);
+    req->check = crc32c(0, io->memory, io->length);
+    forward->call.offer.key = req->key;
+    forward->call.offer.addr = req->addr;
+    forward->call.offer.len = io->length;
+}
+
+static void forward(struct relay *change, struct peer *peer)
+{
+    const struct obj_io *io = &change->io;
+    struct forward *forward = &change->to[peer->self->copy];
+
+    forward->change = change;
+    forward->is_sent = true;
+    forward->call = (struct rpc_call){.done = forwarded, .ctx = forward};
+    forward->req = (struct proto_req_copy_object){
+        .term = peer->copies->record->state.view.term,
+        .number = change->number,
+        .floor = peer_floor(peer),
+        .verb = verb_of(io->verb),
+        .part = io->part,
+        .is_durable = io->is_durable,
+        .makes_file = io->makes_file,
+        .ino = io->ino,
+        .offset = io->offset,
+        .length = io->length,
+        .mtime_ns = io->mtime_ns,
+    };
+    peer_stamp(peer, &forward->req.mark, &forward->req.confirmed);
+    if (io->verb == OBJ_WRITE)
+        give_bytes(change->store->target, io, forward);
+    forward->call.req = (const union proto_req *)&forward->req;
+    change->waiting++;
+    srv_count(change->store->target, COUNTER_copied_bytes,
+              io->verb == OBJ_WRITE ? io->length : 0);
+    peer_call(peer, &forward->call, PROTO_OP_copy_object);
+}
+
+static void forward_to_all(struct relay *change)
+{
+    struct copies *copies = change->store->copies;
+
+    if (copies == NULL || change->store->is_abandoned ||
+        change->io.verb == OBJ_STAT)
+        return;
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (is_peer(copies, i) && peer_has_joined(&copies->peers[i]))
+            forward(change, &copies->peers[i]);
+}
+
+static bool changes_nothing(const struct obj_io *failed)
+{
+    return failed->verb == OBJ_ALLOCATE ||
+           (failed->verb == OBJ_TRUNCATE && failed->result == -EFBIG);
+}
+
+/* The others lack it: those that are away, or all if it failed here. */
+static void note_missing(struct relay *change, bool is_failed)
+{
+    struct copies *copies = change->store->copies;
+
+    if (copies == NULL || change->io.verb == OBJ_STAT ||
+        change->io.verb == OBJ_SYNC || change->io.is_repair)
+        return;
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (is_peer(copies, i) &&
+            (is_failed || !peer_has_joined(&copies->peers[i])))
+            peer_miss(&copies->peers[i], change->hold.lane);
+}
+
+static uint64_t *empty_slot(struct forwarder *self, uint64_t ino)
+{
+    return &self->empties[hash_ino(ino) % EMPTIES];
+}
+
+/* Might this STAT be that of an object that is lost here? */
+static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
+{
+    return io->verb == OBJ_STAT && io->part == 0 && self->copies != NULL &&
+           *empty_slot(self, io->ino) != io->ino;
+}
+
+void forward_doubt_empty(struct obj_store *store)
+{
+    memset(store_of(store)->empties, 0, sizeof(store_of(store)->empties));
+}
+
+static void size_checked(struct size_check *check)
+{
+    struct relay *change =
+        (struct relay *)((char *)check - offsetof(struct relay, check));
+
+    if (change->sizes == SIZES_COMPARE)
+        change->io.result = (check->longer | check->shorter) != 0;
+    else if (check->longer != 0 && change->sizes == SIZES_RESTORE &&
+             !copies_are_settling(check->copies))
+        change->io.result = -ERR_CORRUPT;
+    else if (check->longer != 0 || check->is_undecided)
+        change->io.result = -ERR_BUSY;
+    else if (check->size == 0 && check->compared != 0)
+        *empty_slot(change->store, check->ino) = check->ino;
+    part_ended(change);
+}
+
+static void check_size(struct relay *change)
+{
+    const struct obj_io *io = &change->io;
+
+    change->check = (struct size_check){
+        .copies = change->store->copies,
+        .ino = io->ino,
+        .size = io->size_out,
+        .is_gone = io->size_out == 0 && io->mtime_ns_out == 0,
+        .only_compares = change->sizes == SIZES_COMPARE,
+        .done = size_checked};
+    size_check_start(&change->check);
+}
+
+static void made_here(struct obj_io *io)
+{
+    struct relay *change =
+        (struct relay *)((char *)io - offsetof(struct relay, io));
+
+    if (io->result >= 0 &&
+        (change->sizes != SIZES_IF_EMPTY ||
+         (io->size_out == 0 && may_find_loss(change->store, io)))) {
+        check_size(change);
+        return;
+    }
+    if (io->result < 0 && change->store->copies != NULL)
+        copies_note_failure(change->store->copies, (int)io->result);
+    if (io->result < 0 && !changes_nothing(io))
+        note_missing(change, true);
+    else if (io->result >= 0 && io->verb != OBJ_SYNC)
+        forward_to_all(change);
+    part_ended(change);
+}
+
+static void take_time(struct obj_io *io)
+{
+    struct relay *change =
+        (struct relay *)((char *)io - offsetof(struct relay, io));
+    uint64_t mtime_ns = io->mtime_ns_out;
+
+    if (io->result < 0) {
+        part_ended(change);
+        return;
+    }
+    *io = *change->user;
+    io->done = made_here;
+    io->mtime_ns = mtime_ns;
+    obj_submit(change->store->below, io);
+}
+
+static void begin_repair(struct relay *change)
+{
+    change->io.verb = OBJ_STAT;
+    change->io.done = take_time;
+    change->waiting = 1;
+    obj_submit(change->store->below, &change->io);
+}
+
+/* Sums may change in memory while they are written. All copies are to have the
+ * same. */
+static void keep_sums(struct relay *change)
+{
+    struct obj_io *io = &change->io;
+
+    if (io->verb != OBJ_WRITE || io->part != 1 ||
+        io->length > sizeof(change->sums))
+        return;
+    memcpy(change->sums, io->memory, io->length);
+    io->memory = change->sums;
+}
+
+static void begin_change(struct lane_hold *hold)
+{
+    struct relay *change = (struct relay *)hold;
+    struct obj_io *io = &change->io;
+
+    if (io->is_repair) {
+        begin_repair(change);
+        return;
+    }
+    note_missing(change, false);
+    if (obj_changes(io->verb) && *empty_slot(change->store, io->ino) == io->ino)
+        *empty_slot(change->store, io->ino) = 0;
+    if (change->store->copies != NULL)
+        keep_sums(change);
+    /* Else old bytes would count as lost here: those of a copy that misses this,
+     * or that is put back from a backup. */
+    io->makes_file = io->verb == OBJ_TRUNCATE && io->part == 0 &&
+                     change->store->copies != NULL;
+    if (io->part == 0 && (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE))
+        io->mtime_ns = clock_wall(change->store->target->clock);
+    change->waiting = 1;
+    if (io->verb == OBJ_SYNC)
+        forward_to_all(change);
+    obj_submit(change->store->below, io);
+}
+
+static struct relay *take_change(struct forwarder *self)
+{
+    struct relay *change = self->changes_free;
+
+    if (change == NULL)
+        return mem_calloc(1, sizeof(*change));
+    self->changes_free = change->next;
+    return change;
+}
+
+/* A size that nobody changes just now is asked for without a lane. */
+static bool goes_through(struct forwarder *self, const struct obj_io *io)
+{
+    const struct queue *queue = &self->queues[lane_of(io->ino) % QUEUES];
+
+    return io->verb == OBJ_READ || io->verb == OBJ_ADVISE ||
+           io->verb == OBJ_INSPECT ||
+           (io->verb == OBJ_STAT && queue->running == 0 &&
+            !may_find_loss(self, io));
+}
+
+static void relay(struct forwarder *self, struct obj_io *io,
+                  enum size_use sizes)
+{
+    struct relay *change = take_change(self);
+
+    if (change == NULL) {
+        io->result = -ENOMEM;
+        obj_line_add(&self->ended, io);
+        return;
+    }
+    change->store = self;
+    change->user = io;
+    change->sizes = sizes;
+    change->io = *io;
+    change->io.done = made_here;
+    change->io.is_size_only =
+        false; /* the time tells whether there is a file */
+    change->hold = (struct lane_hold){
+        .lane = lane_of(io->ino), .use = use_of(io), .begin = begin_change};
+    change->number = ++self->number;
+    if (self->copies != NULL && io->verb != OBJ_STAT && io->verb != OBJ_SYNC &&
+        !io->is_repair)
+        flights_add(&self->copies->record->lanes->flights, change->number,
+                    io->ino);
+    DL_APPEND(self->changes, change);
+    self->nchanges++;
+    lane_enter(&self->store, &change->hold);
+}
+
+static void forward_submit(struct obj_store *base, struct obj_io *io)
+{
+    struct forwarder *self = store_of(base);
+
+    if (goes_through(self, io))
+        obj_submit(self->below, io);
+    else
+        relay(self, io, SIZES_IF_EMPTY);
+}
+
+void forward_check_size(struct obj_store *store, struct obj_io *io,
+                        enum size_use sizes)
+{
+    relay(store_of(store), io, sizes);
+}
+
+/*
+ * Copies that are waited for no more.
+ */
+
+static void cancel(struct forwarder *self, struct relay *change, unsigned copy)
+{
+    struct forward *forward = &change->to[copy];
+
+    if (!forward->is_sent)
+        return;
+    forward->is_sent = false;
+    rpc_call_cancel(self->target->rpc, &forward->call);
+    part_ended(change);
+}
+
+/* What begins in a lane that gets free is sent to who is still there, and
+ * stands at the end of the list. */
+void forward_drop(struct obj_store *store, struct peer *peer)
+{
+    struct forwarder *self = store_of(store);
+    struct relay *change, *next;
+
+    DL_FOREACH_SAFE(self->changes, change, next)
+    {
+        lane_remove(&peer->nearly, change->hold.lane);
+        cancel(self, change, peer->self->copy);
+    }
+}
+
+void forward_abandon(struct obj_store *store)
+{
+    struct forwarder *self = store_of(store);
+    struct relay *change, *next;
+
+    self->is_abandoned = true;
+    others_stop(&self->others);
+    if (self->copies == NULL)
+        return;
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        DL_FOREACH_SAFE(self->changes, change, next)
+    cancel(self, change, i);
+}
+
+struct sums_others forward_others(struct obj_store *store)
+{
+    return (struct sums_others){.ctx = &store_of(store)->others,
+                                .read = others_read,
+                                .is_current = others_is_current,
+                                .await = others_await,
+                                .note_failure = others_note_failure};
+}
+
+void forward_attach(struct obj_store *store, struct copies *copies)
+{
+    struct forwarder *self = store_of(store);
+
+    self->copies = copies;
+    if (copies != NULL)
+        self->number = flights_start(copies->record->state.view.term);
+}
+
+struct obj_store *forward_below(struct obj_store *store)
+{
+    return store_of(store)->below;
+}
+
+/*
+ * The driver.
+ */
+
+static int forward_poll(struct obj_store *base)
+{
+    struct forwarder *self = store_of(base);
+
+    return obj_poll(self->below) + others_poll(&self->others) +
+           obj_line_call(&self->ended);
+}
+
+static unsigned forward_pending(const struct obj_store *base)
+{
+    const struct forwarder *self = store_of(base);
+
+    return self->nchanges + self->ended.n + obj_pending(self->below) +
+           !others_are_idle(&self->others);
+}
+
+static void forward_close(struct obj_store *base)
+{
+    struct forwarder *self = store_of(base);
+    struct relay *change;
+
+    while (forward_pending(base) > 0)
+        forward_poll(base);
+    obj_close(self->below);
+    while ((change = self->changes_free) != NULL) {
+        self->changes_free = change->next;
+        free(change);
+    }
+    free(self);
+}
+
+static int forward_open(const struct obj_config *config,
+                        struct obj_store **store_out)
+{
+    (void)config;
+    (void)store_out;
+    return -ENOTSUP;
+}
+
+static int forward_wait_fd(struct obj_store *base)
+{
+    return obj_wait_fd(store_of(base)->below);
+}
+
+/* As much as the fullest copy has. */
+static int forward_space(struct obj_store *base, uint64_t *total_out,
+                         uint64_t *free_out)
+{
+    struct forwarder *self = store_of(base);
+    int rc = obj_space(self->below, total_out, free_out);
+
+    for (unsigned i = 0; self->copies != NULL && i < COPIES_MAX; i++)
+        if (self->copies->peers[i].standing == PEER_SYNCED &&
+            self->copies->peers[i].space_free < *free_out)
+            *free_out = self->copies->peers[i].space_free;
+    return rc;
+}
+
+static int forward_list(struct obj_store *base, unsigned shard, bool with_sums,
+                        uint64_t after, uint64_t *inos, unsigned room,
+                        unsigned *count_out)
+{
+    return obj_list(store_of(base)->below, shard, with_sums, after, inos, room,
+                    count_out);
+}
+
+static void forward_fresh(struct obj_store *base, uint64_t ino)
+{
+    *empty_slot(store_of(base), ino) = ino;
+    obj_fresh(store_of(base)->below, ino);
+}
+
+static const struct obj_driver forward_driver = {
+    .name = "forward",
+    .open = forward_open,
+    .close = forward_close,
+    .submit = forward_submit,
+    .poll = forward_poll,
+    .pending = forward_pending,
+    .wait_fd = forward_wait_fd,
+    .space = forward_space,
+    .list = forward_list,
+    .fresh = forward_fresh,
+};
+
+int forward_create(struct obj_store *below, struct srv_target *target,
+                   struct obj_store **store_out)
+{
+    struct forwarder *self = mem_calloc(1, sizeof(*self));
+
+    if (self == NULL)
+        return -ENOMEM;
+    self->store.driver = &forward_driver;
+    self->below = below;
+    self->target = target;
+    obj_line_init(&self->ended);
+    others_init(&self->others, target);
+    *store_out = &self->store;
+    return 0;
+}

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Forwarding store: a store over the device's engine that sends each change to
+ * the other copies of the target, and ends it when all that have joined have
+ * it. The checksums lie above it, so their files are copied like the bytes.
+ *
+ * Objects share lanes by hash (record/record.h). Within a lane, changes run together,
+ * as the checked store above keeps conflicting ones apart; a sync, a cut, a
+ * removal or a step of a fill waits for what came before it and holds up what
+ * comes after. So copies need not order anything.
+ *
+ * A change is made here first: one that fails here is sent to nobody. Its
+ * object may differ then, and is filled again.
+ *
+ * An object that is empty here may have been lost: STAT asks the other copies,
+ * and fails with -ERR_BUSY if one has bytes of it, until that one has taken over
+ * (size_check.h).
+ *
+ * Threads  the target's reactor.
+ * Failure  as obj.h; a copy that fails leaves, and the change ends without it.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_DATA_FORWARD_H
+#define CAPSTAN_SERVER_COPIES_DATA_FORWARD_H
+
+#include "server/copies/copies.h"
+#include "store/obj.h"
+#include "store/sums/sums.h"
+
+/* How a user of a lane gets on with others. */
+enum lane_use {
+    LANE_CHANGE, /* with other changes */
+    LANE_LOOK,   /* with others that only look */
+    LANE_ALONE,
+    LANE_REPAIR, /* alone; copies lack nothing if it does not end */
+};
+
+/* A place in a lane. Belongs to the caller until lane_leave(). */
+struct lane_hold {
+    unsigned lane;
+    enum lane_use use;
+    void (*begin)(struct lane_hold *hold); /* may run within lane_enter() */
+    struct lane_hold *next;
+};
+
+/** Put it over the engine. @param below  taken on success. @return 0, -ENOMEM.
+ */
+int forward_create(struct obj_store *below, struct srv_target *target,
+                   struct obj_store **store_out);
+
+/** For the checksums: what the other copies hold. */
+struct sums_others forward_others(struct obj_store *store);
+
+/** From now on changes are sent; before, and with NULL, to nobody. */
+void forward_attach(struct obj_store *store, struct copies *copies);
+
+void lane_enter(struct obj_store *store, struct lane_hold *hold);
+void lane_leave(struct obj_store *store, struct lane_hold *hold);
+/** Wait no longer for a lane that has not begun. */
+void lane_cancel(struct obj_store *store, struct lane_hold *hold);
+
+/* What a STAT does about the sizes on the other copies. */
+enum size_use {
+    SIZES_IF_EMPTY, /* as obj_submit() */
+    SIZES_RESTORE,  /* whatever the size is; -ERR_CORRUPT: a copy has more, and
+                       will not take over soon */
+    SIZES_COMPARE,  /* nothing is restored; result 1: they differ */
+};
+
+void forward_check_size(struct obj_store *store, struct obj_io *io,
+                        enum size_use sizes);
+
+/** A copy has joined, which may have objects that count as empty so far. */
+void forward_doubt_empty(struct obj_store *store);
+
+/** A copy has got in sync: changes that ended without it are under way no more.
+ */
+void forward_move_floor(struct obj_store *store);
+
+/** Wait for this copy no more. */
+void forward_drop(struct obj_store *store, struct peer *peer);
+
+/** The end of the process part is near: wait for no copy, and note what was
+ * under way as if the process had been killed. */
+void forward_abandon(struct obj_store *store);
+
+/** The engine below, for reads of a fill. */
+struct obj_store *forward_below(struct obj_store *store);
+
+#endif

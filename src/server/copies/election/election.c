@@ -1,0 +1,703 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "server/copies/election/election.h"
+
+#include "base/err.h"
+#include "base/log.h"
+#include "base/rng.h"
+#include "server/copies/secondary.h"
+#include "server/server.h"
+
+#include <string.h>
+
+#define ASK_NS (200 * NS_PER_MS)
+#define STEP_NS (500 * NS_PER_MS) /* between looks at the clock */
+#define WARN_NS (10 * NS_PER_SEC)
+/* Silence after which the others are asked: their answers cost no time then. */
+#define VOTE_AFTER_NS (ELECTION_SILENCE_NS - VOTE_NS - ASK_NS)
+/* Terms that a forced claim skips if the registry has lost the view: a silent
+ * copy may have used them. */
+#define TERMS_SKIPPED 256
+
+static unsigned self_of(const struct election *election)
+{
+    return election->target->config.copy;
+}
+
+static bool is_only_copy(const struct election *election)
+{
+    return election->votes.count == 0;
+}
+
+void election_follow(struct election *election)
+{
+    votes_close(&election->votes);
+    votes_open(&election->votes, election->target);
+}
+
+int election_open(struct election *election, struct srv_target *target,
+                  struct record *record)
+{
+    const struct copy_state *state = &record->state;
+    uint64_t now = clock_now(target->clock);
+
+    *election = (struct election){.target = target,
+                                  .record = record,
+                                  .seen_ns = now,
+                                  .warn_ns = now + WARN_NS};
+    /* One that did not serve may have answered a beacon just before it ended.
+     */
+    if (!state->leads && state->id != 0)
+        election->heard_ns = now;
+    if (target->gives_way) /* the others come first */
+        election->heard_ns = now + ELECTION_SILENCE_NS;
+    target->gives_way = false;
+    votes_open(&election->votes, target);
+    return target_open_view(target, &election->store, election);
+}
+
+void election_close(struct election *election)
+{
+    votes_close(&election->votes);
+    view_store_close(&election->store);
+}
+
+/*
+ * Votes.
+ */
+
+/* The copy whose vote makes the answer no, or NULL. */
+typedef bool opposes_fn(const struct election *election,
+                        const struct vote *vote);
+
+static const struct vote *opponent(const struct election *election,
+                                   opposes_fn *opposes)
+{
+    for (unsigned i = 0; i < election->votes.count; i++)
+        if (opposes(election, &election->votes.list[i]))
+            return &election->votes.list[i];
+    return NULL;
+}
+
+/* Nobody may have served the target. */
+static bool opposes_founding(const struct election *election,
+                             const struct vote *vote)
+{
+    const struct copy_state *state = &election->record->state;
+
+    return !vote->has_answered || vote->said.leads ||
+           vote->said.term > state->view.term ||
+           (state->id == 0 && vote->said.id != 0);
+}
+
+/* After loss of power a copy that has been told of changes since may have
+ * checksums of bytes that it lacks. The leader has been told nothing. */
+static bool may_go_on(const struct election *election, unsigned copy,
+                      bool is_whole)
+{
+    return is_whole || election->store.now.leader == copy;
+}
+
+/* Of equals the leader comes first, then the lower number. */
+static bool is_further(const struct election *election, const struct vote *vote)
+{
+    uint64_t own = marks_progress(election->record->marks);
+    unsigned leader = election->store.now.leader, copy = vote->self->copy;
+
+    if (vote->said.is_stale || vote->said.progress != own)
+        return !vote->said.is_stale && vote->said.progress > own;
+    return copy == leader ||
+           (self_of(election) != leader && copy < self_of(election));
+}
+
+/* All copies in sync must have lost power, and none may be further. */
+static bool opposes_loss(const struct election *election,
+                         const struct vote *vote)
+{
+    const struct proto_rep_copy_ask *said = &vote->said;
+    uint64_t id = election->store.now.synced[vote->self->copy];
+
+    if (id == 0 || !vote->has_answered || said->leads)
+        return id != 0;
+    if (said->id != id || said->is_stale)
+        return false;
+    return (said->has_memory && said->is_whole) ||
+           (may_go_on(election, vote->self->copy, said->is_whole) &&
+            is_further(election, vote));
+}
+
+/* The registry has lost a view that this copy knows. */
+static bool knows_newer_view(const struct election *election,
+                             const struct vote *vote)
+{
+    return vote->has_answered &&
+           vote->said.view_age > view_age(&election->store);
+}
+
+/* Without the registry's word, any silent copy may have served last. */
+static bool opposes_recall(const struct election *election,
+                           const struct vote *vote)
+{
+    return !vote->has_answered || vote->said.leads ||
+           (!vote->said.is_stale &&
+            vote->said.view_age > record_view_age(election->record));
+}
+
+/* The leader that this copy knows goes first, unless it was put back. */
+static bool opposes_standing_in(const struct election *election,
+                                const struct vote *vote)
+{
+    const struct proto_rep_copy_ask *said = &vote->said;
+
+    if (vote->self->copy != election->record->state.view.leader)
+        return !said->has_gaps && is_further(election, vote);
+    return said->id == 0 ||
+           (!said->is_stale &&
+            said->view_age >= record_view_age(election->record));
+}
+
+static bool may_fill_this(const struct election *election,
+                          const struct vote *vote)
+{
+    uint64_t id = election->store.now.synced[vote->self->copy];
+
+    return id != 0 && (!vote->has_answered ||
+                       (vote->said.id == id && !vote->said.is_stale));
+}
+
+static bool serves(const struct election *election, const struct vote *vote)
+{
+    (void)election;
+    return vote->has_answered && vote->said.leads;
+}
+
+/*
+ * Claims.
+ */
+
+bool election_is_listed(const struct election *election)
+{
+    uint64_t id = election->record->state.id;
+
+    return id != 0 && election->store.now.synced[self_of(election)] == id;
+}
+
+/* Was the registry emptied, or put back from a backup? */
+static bool is_forgotten(const struct election *election)
+{
+    return view_age(&election->store) < record_view_age(election->record);
+}
+
+/* Has it everything, by the view and by its record? */
+static bool is_ready(const struct election *election)
+{
+    return election_is_listed(election) && !is_forgotten(election) &&
+           record_is_sound(election->record);
+}
+
+/* Has this copy served last, by its record and by this view? */
+static bool served_last(const struct election *election,
+                        const struct view *view)
+{
+    const struct copy_state *state = &election->record->state;
+
+    return state->leads && view->leader == self_of(election) &&
+           state->view.leader == self_of(election);
+}
+
+static void end_order(struct election *election, int rc, const char *text)
+{
+    union proto_rep rep = {
+        .copy_lead = {.term = election->record->state.view.term}};
+
+    if (election->order != NULL)
+        rpc_reply(election->order, rc, rc == 0 ? &rep : NULL, text);
+    election->order = NULL;
+}
+
+/* Changes that were under way may be on some copies only. What the others may
+ * lack beside is known to the one that served last; another one goes by the
+ * view, in which they had everything. */
+static void take_over_lanes(struct election *election)
+{
+    struct copy_lanes *lanes = election->record->lanes;
+    const struct copy_state *state = &election->record->state;
+    bool was_leader = served_last(election, &state->view);
+
+    for (unsigned i = 0; i < COPIES_MAX; i++) {
+        if (!was_leader) {
+            lanes_clear(&lanes->of[i].missing);
+            lanes->of[i].id = election->before.synced[i];
+            lanes->of[i].is_by_view = 1;
+        }
+        if (!election->has_all)
+            lanes->of[i].id = 0;
+        flights_lanes(&lanes->flights, &lanes->of[i].missing);
+    }
+}
+
+/* Copies that were silent may yet prove this one stale. One that may lack
+ * something goes on by the rules for that, or by force: it has nothing to
+ * prove.
+ */
+static void take_over_marks(struct election *election)
+{
+    struct copy_marks *marks = election->record->marks;
+
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (!election->has_all)
+            marks->unproven[i] = 0;
+        else if (marks->unproven[i] == 0 ||
+                 !served_last(election, &election->before))
+            marks->unproven[i] = marks->own;
+    marks_set_whole(marks);
+    marks->own = mark_of_term(election->store.now.term);
+}
+
+static void begin_to_serve(struct election *election)
+{
+    struct record *record = election->record;
+    struct copy_state *state = &record->state;
+
+    take_over_lanes(election);
+    take_over_marks(election);
+    state->view = election->store.now;
+    flights_end(&record->lanes->flights, flights_start(state->view.term));
+    state->machine = record->machine;
+    state->is_whole = state->leads = 1;
+    if (record_keep(record) != 0) {
+        end_order(election, -EIO, "its record cannot be written");
+        return;
+    }
+    election->is_won = true;
+    election->target->was_forced = election->order != NULL && !election->has_all;
+    log_info("target %u: this copy serves it, in term %llu",
+             election->target->config.target,
+             (unsigned long long)state->view.term);
+    end_order(election, 0, NULL);
+}
+
+static void claimed(struct view_store *store, int rc)
+{
+    struct election *election = store->ctx;
+
+    election->is_claiming = false;
+    if (rc == 0)
+        begin_to_serve(election);
+}
+
+static uint64_t next_term(const struct election *election)
+{
+    uint64_t term = election->store.now.term;
+
+    mark_raise(&term, election->record->state.view.term);
+    mark_raise(&term, votes_latest_term(&election->votes));
+    if (election->order != NULL && is_forgotten(election))
+        term += TERMS_SKIPPED;
+    return term + 1;
+}
+
+/* @param epoch   0: unsynced data may be lost.
+ * @param synced  ids of the others that are in sync, by number; NULL: none. */
+static void claim(struct election *election, uint64_t epoch,
+                  const uint64_t *synced)
+{
+    const struct copy_state *state = &election->record->state;
+    const struct view *now = &election->store.now;
+    struct view wanted = {.leader = self_of(election), .epoch = epoch};
+    uint64_t map = atomic_load(election->target->config.map_version);
+    uint64_t marks[COPIES_MAX];
+
+    /* In this order: a newer map may have come just now, without this copy. */
+    if (atomic_load(&election->target->is_retired))
+        return;
+    wanted.term = next_term(election);
+    if (epoch == 0)
+        wanted.epoch = rng_mix(election->target->config.boot + 1) | 1;
+    if (synced != NULL)
+        memcpy(wanted.synced, synced, sizeof(wanted.synced));
+    for (unsigned i = 0; i < COPIES_MAX; i++) /* it may be gone from the map */
+        if (cluster_copy(election->target->cluster,
+                         election->target->config.target, i) == NULL)
+            wanted.synced[i] = 0;
+    wanted.synced[wanted.leader] = state->id;
+    memcpy(marks, election->store.marks, sizeof(marks));
+    marks[wanted.leader] = election->record->marks->kept;
+    election->is_claiming = true;
+    election->before = *now;
+    election->has_all = is_ready(election);
+    view_store_claim(&election->store, &wanted, marks, map, claimed);
+}
+
+/*
+ * Decisions.
+ */
+
+/* Its data, if there are any, are those of a target without copies. It gets its
+ * id first: a claim may take effect that is never answered. */
+static int begin_record(struct record *record, uint64_t boot)
+{
+    struct copy_state *state = &record->state;
+
+    state->id = rng_mix(boot) | 1;
+    state->machine = state->view.epoch = record->machine;
+    state->is_whole = state->leads = 1;
+    return record_keep(record);
+}
+
+/* Nobody else can have served: this copy has done so alone until now, or has
+ * begun its record then, and no term since. */
+static bool is_founder(const struct election *election)
+{
+    const struct copy_state *state = &election->record->state;
+
+    return state->id == 0 ? election->target->was_alone
+                          : state->leads && state->view.term == 0;
+}
+
+static void wait_for(struct election *election, enum proto_copy_wait wait,
+                     unsigned copy)
+{
+    election->wait = wait;
+    election->awaited = copy;
+}
+
+/* @return does a copy oppose? Then this one waits for it. */
+static bool is_opposed(struct election *election, opposes_fn *opposes)
+{
+    const struct vote *other = opponent(election, opposes);
+
+    if (other != NULL)
+        wait_for(election,
+                 other->has_answered ? PROTO_COPY_NEWER : PROTO_COPY_SILENT,
+                 other->self->copy);
+    return other != NULL;
+}
+
+static void found(struct election *election)
+{
+    struct record *record = election->record;
+    const struct cluster_target *own = cluster_target(
+        election->target->cluster, election->target->config.target);
+
+    if (!is_founder(election)) {
+        if (record->state.id != 0 && !record->state.leads) {
+            wait_for(election, PROTO_COPY_NEWER, record->state.view.leader);
+            return;
+        }
+        if (record->state.id == 0 && self_of(election) != own->copy) {
+            wait_for(election, PROTO_COPY_SILENT, own->copy);
+            return;
+        }
+        if (!votes_count(&election->votes) ||
+            is_opposed(election, opposes_founding))
+            return;
+    }
+    if (record->state.id == 0 &&
+        begin_record(record, election->target->config.boot) != 0)
+        return;
+    claim(election, record_is_sound(record) ? record->state.view.epoch : 0,
+          NULL);
+}
+
+/* The others stay in sync, but for the one that is silent, and unless changes
+ * were under way. */
+static void succeed(struct election *election, bool is_released)
+{
+    struct flights *flights = &election->record->lanes->flights;
+    const struct view *now = &election->store.now;
+    struct view next = *now;
+
+    if (!is_released && now->leader != self_of(election))
+        next.synced[now->leader] = 0;
+    claim(election, now->epoch, flights_any(flights) ? NULL : next.synced);
+}
+
+static void obey(struct election *election)
+{
+    const struct proto_req_copy_lead *req = &election->order->body.copy_lead;
+    struct record *record = election->record;
+    bool has_all = is_ready(election);
+    const struct vote *other;
+
+    if (has_all &&
+        (req->is_released ||
+         !election_is_heard(election, clock_now(election->target->clock)))) {
+        flights_end(&record->lanes->flights, req->floor);
+        succeed(election, req->is_released);
+        return;
+    }
+    if (!req->is_forced && !has_all) {
+        end_order(election, -EINVAL, "this copy is not in sync");
+        return;
+    }
+    if (record->state.id == 0 && is_only_copy(election)) {
+        /* It was emptied, and nothing can fill it. */
+        if (begin_record(record, election->target->config.boot) != 0)
+            end_order(election, -EIO, "its record cannot be written");
+        else
+            claim(election, 0, NULL);
+        return;
+    }
+    if (record->state.id == 0 || !backup_has_names(election->target->backup)) {
+        end_order(election, -EINVAL,
+                  "this copy was never filled: it has not all names");
+        return;
+    }
+    if (!votes_count(&election->votes))
+        return;
+    other = opponent(election, serves);
+    if (other != NULL)
+        end_order(election, -EINVAL, "another copy serves the target");
+    else if (!election_is_heard(election, clock_now(election->target->clock)))
+        claim(election, has_all ? election->store.now.epoch : 0, NULL);
+}
+
+/* Another copy has just begun a term. It opens the target, and will send
+ * beacons then. @return is it new to this one? */
+static bool has_begun(struct election *election, uint64_t now)
+{
+    const struct view *view = &election->store.now;
+
+    if (view->leader == self_of(election) || view->term <= election->begun ||
+        view->term <= election->record->state.view.term)
+        return false;
+    election->begun = view->term;
+    election->heard_ns = now;
+    votes_forget(&election->votes);
+    return true;
+}
+
+/* Compare this copy with its mark in the view. */
+static void verify_by_view(struct election *election)
+{
+    const struct view_store *store = &election->store;
+    uint64_t mark = store->marks[self_of(election)];
+
+    if (!election_is_listed(election))
+        return;
+    record_verify(election->record, mark, COPIES_MAX);
+    record_verify_kept(election->record,
+                       store->now.leader == self_of(election)
+                           ? mark
+                           : mark_of_term(mark >> MARK_TERM_SHIFT));
+}
+
+/* Ask the others, and compare this copy with the marks that they remember.
+ * @return is the round over? */
+static bool verify_by_votes(struct election *election)
+{
+    bool was_leader =
+        served_last(election, &election->store.now) && !is_forgotten(election);
+    const struct vote *vote = election->votes.list;
+
+    if (!votes_count(&election->votes))
+        return false;
+    for (unsigned i = 0; i < election->votes.count; i++, vote++)
+        if (vote->has_answered)
+            record_verify(election->record, vote->confirmed,
+                          was_leader ? vote->self->copy : COPIES_MAX);
+    return true;
+}
+
+static void recalled(struct view_store *store, int rc)
+{
+    struct election *election = store->ctx;
+
+    if (rc != 0)
+        return;
+    log_warn("target %u: etcd had lost its view, and has it again",
+             election->target->config.target);
+    election->next_ns = 0;
+}
+
+/* Put the view of the record back into the registry; the usual rules follow. */
+static void put_back(struct election *election)
+{
+    const struct record *record = election->record;
+    uint64_t marks[COPIES_MAX];
+
+    memcpy(marks, record->marks->confirmed, sizeof(marks));
+    marks[self_of(election)] = record->marks->published;
+    view_store_change(&election->store, &record->state.view, marks, recalled);
+}
+
+/* The registry has lost the view. If the leader was put back with it, as on one
+ * host, another copy has the newest data that there are. */
+static void recall(struct election *election)
+{
+    const struct record *record = election->record;
+    const struct view *view = &record->state.view;
+
+    if (!verify_by_votes(election) || is_opposed(election, opposes_recall))
+        return;
+    if (record->marks->is_stale)
+        wait_for(election, PROTO_COPY_STALE, self_of(election));
+    else if (view->leader == self_of(election))
+        put_back(election);
+    else if (!record->state.is_whole || record->marks->has_gaps)
+        wait_for(election, PROTO_COPY_NEWER, view->leader);
+    else if (!is_opposed(election, opposes_standing_in))
+        claim(election, 0, NULL);
+}
+
+static void stand_back(struct election *election)
+{
+    const struct vote *other = opponent(election, may_fill_this);
+
+    if (other != NULL)
+        wait_for(election, PROTO_COPY_NEWER, other->self->copy);
+    else
+        wait_for(election, PROTO_COPY_STALE, self_of(election));
+}
+
+/* The view lists this copy, and nobody is heard to serve. */
+static void stand(struct election *election)
+{
+    const struct record *record = election->record;
+
+    if (!verify_by_votes(election))
+        return;
+    if (record->marks->is_stale)
+        stand_back(election);
+    else if (is_opposed(election, knows_newer_view))
+        return;
+    else if (record_is_sound(record))
+        succeed(election, false);
+    else if (!may_go_on(election, self_of(election), record->state.is_whole))
+        wait_for(election, PROTO_COPY_NEWER, election->store.now.leader);
+    else if (!is_opposed(election, opposes_loss))
+        claim(election, 0, NULL);
+}
+
+static void was_read(struct view_store *store, int rc)
+{
+    struct election *election = store->ctx;
+    uint64_t now = clock_now(election->target->clock);
+
+    if (rc != 0)
+        return;
+    verify_by_view(election);
+    if (election->order != NULL)
+        obey(election);
+    else if (election_is_heard(election, now) || has_begun(election, now))
+        return;
+    else if (is_forgotten(election))
+        recall(election);
+    else if (store->now.term == 0)
+        found(election);
+    else if (election_is_listed(election))
+        stand(election);
+    else if (is_only_copy(election))
+        wait_for(election, PROTO_COPY_STALE, self_of(election));
+    else
+        wait_for(election, PROTO_COPY_NEWER, store->now.leader);
+}
+
+/*
+ * A turn.
+ */
+
+enum proto_copy_wait election_wait(const struct election *election,
+                                   unsigned *awaited_out)
+{
+    *awaited_out = election->awaited;
+    if (election->order != NULL || election->is_claiming || election->is_won ||
+        election_is_heard(election, clock_now(election->target->clock)))
+        return PROTO_COPY_READY;
+    return election->store.error[0] != '\0' ? PROTO_COPY_ETCD : election->wait;
+}
+
+static void warn(struct election *election, uint64_t now)
+{
+    unsigned id = election->target->config.target, awaited;
+    enum proto_copy_wait wait = election_wait(election, &awaited);
+    const struct cluster_target *other =
+        cluster_copy(election->target->cluster, (uint16_t)id, awaited);
+
+    if (now < election->warn_ns)
+        return;
+    election->warn_ns = now + WARN_NS;
+    if (wait == PROTO_COPY_ETCD)
+        log_warn("target %u waits: %s", id, election->store.error);
+    else if (wait == PROTO_COPY_STALE)
+        log_warn("target %u waits: this copy lacks data that it had, and no "
+                 "other one is in sync. `capstan target promote --force %u` "
+                 "goes on with the copy that is furthest",
+                 id, id);
+    else if (wait != PROTO_COPY_READY)
+        log_warn("target %u waits for the copy on server %s, which %s newer "
+                 "data. Start that server, or, if it is lost, use `capstan "
+                 "target promote --force %u`",
+                 id, other != NULL ? other->server->name : "that it had",
+                 wait == PROTO_COPY_NEWER ? "has" : "may have", id);
+}
+
+bool election_hear(struct election *election, uint64_t now)
+{
+    if (election->is_claiming || election->is_won || election->order != NULL)
+        return false;
+    election->heard_ns = election->seen_ns = now;
+    votes_forget(&election->votes);
+    return true;
+}
+
+void election_take_order(struct election *election, struct rpc_request *request)
+{
+    if (election->order != NULL || election->is_won) {
+        rpc_reply(request, -ERR_BUSY, NULL, "this copy is about to serve");
+        return;
+    }
+    election->order = request;
+    election->next_ns = 0;
+}
+
+/* Silence is what this copy has witnessed. A clock that jumps, as after a
+ * sleep, says nothing about the others: a jump counts for a step. */
+static void note_time(struct election *election, uint64_t now)
+{
+    if (election->heard_ns != 0 && now > election->seen_ns + STEP_NS)
+        election->heard_ns += now - election->seen_ns - STEP_NS;
+    election->seen_ns = now;
+}
+
+int election_poll(struct election *election, uint64_t now)
+{
+    int n;
+
+    note_time(election, now);
+    n = view_store_poll(&election->store);
+    if (election_is_heard(election, now) &&
+        now >= election->heard_ns + VOTE_AFTER_NS)
+        votes_begin(&election->votes);
+    if (votes_take_news(&election->votes))
+        election->next_ns = 0;
+    /* The copy that hands over serves nobody until it has an answer. */
+    if (atomic_load(&election->target->is_retired) && !election->is_claiming)
+        end_order(election, -EINVAL, "this copy is not in the cluster map");
+    if (election->is_won || election->store.is_busy ||
+        atomic_load(&election->target->is_retired) || now < election->next_ns ||
+        (election->order == NULL && election_is_heard(election, now)))
+        return n;
+    election->next_ns = now + ASK_NS;
+    warn(election, now);
+    view_store_read(&election->store, was_read);
+    return n + 1;
+}
+
+uint64_t election_next_timer(const struct election *election)
+{
+    uint64_t next = election->next_ns, heard;
+    uint64_t store = view_store_next_timer(&election->store);
+
+    if (election->is_won || election->store.is_busy ||
+        atomic_load(&election->target->is_retired))
+        return store;
+    heard = election->heard_ns + VOTE_AFTER_NS;
+    if (heard <= election->seen_ns)
+        heard = election->heard_ns + ELECTION_SILENCE_NS;
+    if (election->order == NULL && election->heard_ns != 0 && heard > next)
+        next = heard < election->seen_ns + STEP_NS
+                   ? heard
+                   : election->seen_ns + STEP_NS;
+    return next < store ? next : store;
+}

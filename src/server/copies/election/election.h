@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * When a copy is to serve the target. It looks at the view in the registry, and
+ * claims the next term there, which only one copy can get:
+ *
+ * - The copy that served last does so again after its restart.
+ *
+ * - A copy in sync does so when it has heard nothing from the one that serves
+ * for ELECTION_SILENCE_NS. That one has ended by then: its answers count on a
+ * beacon that was answered COPY_LEASE_NS ago at most (copies.h). Nothing is
+ * lost.
+ *
+ * - If all copies in sync have lost power, the one that is furthest goes on. A
+ * new epoch tells clients that unsynced data may be lost.
+ *
+ * - Each of them first compares its mark with the view's and with those that
+ * the other copies remember (record/marks.h). A stale copy claims nothing.
+ *
+ * - If the registry has no view, or an older one than a copy knows, the copy
+ * that served last puts its own there, once all others have answered.
+ *
+ * - A target that nobody has served yet is served by its own entry in the
+ * cluster file. So is one that has had no other copy until now.
+ *
+ * - An administrator, or the copy that serves, may tell it to (COPY_LEAD).
+ *
+ * Possible failure modes are: the registry does not answer (it is asked for
+ * ever; the log says so), another copy is faster, a copy that may know better
+ * does not answer (the same).
+ *
+ * Threads  the target's reactor.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_ELECTION_ELECTION_H
+#define CAPSTAN_SERVER_COPIES_ELECTION_ELECTION_H
+
+#include "rpc/rpc.h"
+#include "server/copies/election/votes.h"
+#include "server/copies/record/record.h"
+
+#define ELECTION_SILENCE_NS (3 * NS_PER_SEC)
+
+struct srv_target;
+
+struct election {
+    struct srv_target *target;
+    struct record *record;
+    struct view_store store;
+    struct votes votes;
+    uint64_t seen_ns;  /* when this copy last looked at the clock */
+    uint64_t heard_ns; /* the last beacon that was answered, or our start; 0:
+                          there is none to wait for */
+    uint64_t begun;    /* the latest term that another copy was seen to begin */
+    enum proto_copy_wait
+        wait;         /* why this copy does not serve, by the last look */
+    unsigned awaited; /* copy */
+    uint64_t next_ns;
+    uint64_t warn_ns;
+    struct rpc_request *order; /* COPY_LEAD, until it is answered */
+    struct view before;        /* the claim; this copy was in sync then: */
+    bool has_all;
+    bool is_claiming; /* beacons must not be answered meanwhile */
+    bool is_won;
+};
+
+/** @return as view_store_open(). */
+int election_open(struct election *election, struct srv_target *target,
+                  struct record *record);
+/** The target's map has changed: ask the copies that it has now. */
+void election_follow(struct election *election);
+/** A zeroed one is allowed. */
+void election_close(struct election *election);
+
+/** Must this copy reckon with another that serves? */
+static inline bool election_is_heard(const struct election *election,
+                                     uint64_t now)
+{
+    return election->heard_ns != 0 &&
+           now < election->heard_ns + ELECTION_SILENCE_NS;
+}
+
+/** Does the view that was read last list this copy? */
+bool election_is_listed(const struct election *election);
+
+/** Why does neither this copy serve the target nor another one that it hears?
+ *  @param awaited_out  set with PROTO_COPY_NEWER and PROTO_COPY_SILENT. */
+enum proto_copy_wait election_wait(const struct election *election,
+                                   unsigned *awaited_out);
+
+int election_poll(struct election *election, uint64_t now);
+uint64_t election_next_timer(const struct election *election);
+
+/** A beacon of the one that serves. @return may it be answered? */
+bool election_hear(struct election *election, uint64_t now);
+
+/** Take a COPY_LEAD: it is answered when this copy serves, or cannot. */
+void election_take_order(struct election *election,
+                         struct rpc_request *request);
+
+#endif

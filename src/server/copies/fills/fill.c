@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path, for each shard with lanes that the copy may lack: list the
+ * copy's objects there, remove those that were removed here and cut the others
+ * to their size here; then list ours and copy each (fill_step.c). The walk goes
+ * on to the next shard while objects of earlier ones are on their way, for a
+ * shard may have few. A lane is marked as done when all of its shard is.
+ *
+ * The pace: users go first. While they ask this target for anything, one step
+ * is under way at a time, and then the fill rests for twice as long. So it
+ * takes the same part of a device, a network and a processor, however fast they
+ * are. The cluster's fill_mib_s is a limit beside that.
+ */
+#include "server/copies/fills/fill_private.h"
+
+#include "base/mem.h"
+#include "proto/wire.h"
+#include "server/server.h"
+
+#define USERS_NS (100 * NS_PER_MS) /* they are there so long after a request */
+#define RESTS 2                    /* times as long as a step */
+
+static struct lane_set *missing(const struct fill *fill)
+{
+    const struct peer *peer = fill->peer;
+
+    return &peer->copies->record->lanes->of[peer->self->copy].missing;
+}
+
+/*
+ * The walk: lists.
+ */
+
+static void listed(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct fill *fill = call->ctx;
+    struct wire_in in;
+
+    fill->is_listing = false;
+    if (!peer_take(fill->peer, rc, call->text))
+        return;
+    in = (struct wire_in){rep->copy_list.inos.data,
+                          rep->copy_list.inos.data + rep->copy_list.inos.len};
+    fill->ninos = fill->next = 0;
+    while (fill->ninos < PROTO_COPY_INOS_MAX &&
+           wire_get_u64(&in, &fill->inos[fill->ninos]))
+        fill->ninos++;
+    fill->is_last_page = rep->copy_list.is_end || fill->ninos == 0;
+    fill->empty_until = rep->copy_list.empty_until;
+}
+
+static void list_there(struct fill *fill)
+{
+    fill->is_listing = true;
+    fill->list_req = (struct proto_req_copy_list){
+        .term = fill->peer->copies->record->state.view.term,
+        .shard = fill->shard,
+        .after = fill->after};
+    fill->list =
+        (struct rpc_call){.req = (const union proto_req *)&fill->list_req,
+                          .done = listed,
+                          .ctx = fill};
+    peer_call(fill->peer, &fill->list, PROTO_OP_copy_list);
+}
+
+/* @return false: the copy left, and the fill is no more. */
+static bool list_here(struct fill *fill)
+{
+    int rc =
+        obj_list(forward_below(fill->target->copied), fill->shard, true,
+                 fill->after, fill->inos, PROTO_COPY_INOS_MAX, &fill->ninos);
+
+    if (rc != 0) {
+        peer_leave(fill->peer, "the objects here cannot be listed");
+        return false;
+    }
+    fill->next = 0;
+    fill->is_last_page = fill->ninos < PROTO_COPY_INOS_MAX;
+    return true;
+}
+
+static void begin_list(struct fill *fill, bool is_copying)
+{
+    fill->is_copying = is_copying;
+    fill->after = 0;
+    fill->ninos = fill->next = 0;
+    fill->is_last_page = false;
+}
+
+static void next_shard(struct fill *fill)
+{
+    while (fill->shard < OBJ_SHARDS &&
+           !lanes_add_shard(&fill->wanted, missing(fill), fill->shard))
+        fill->shard++;
+    begin_list(fill, fill->shard < fill->empty_until && !fill->has_missed);
+}
+
+/* Get the next page when this one is over. @return false: the fill is no more.
+ */
+static bool walk(struct fill *fill)
+{
+    while (!fill->is_listing && fill->next == fill->ninos &&
+           fill->shard < OBJ_SHARDS) {
+        if (!fill->is_last_page && !fill->is_copying) {
+            list_there(fill);
+        } else if (!fill->is_last_page) {
+            if (!list_here(fill))
+                return false;
+        } else if (!fill->is_copying) {
+            begin_list(fill, true);
+        } else {
+            fill->shard++;
+            next_shard(fill);
+        }
+    }
+    return true;
+}
+
+/*
+ * The walk: objects.
+ */
+
+static bool is_under_way(const struct fill *fill, unsigned shard)
+{
+    for (unsigned i = 0; i < ITEMS; i++)
+        if (fill->items[i].ino != 0 &&
+            lane_of(fill->items[i].ino) / LANES_IN_SHARD == shard)
+            return true;
+    return false;
+}
+
+/* Mark what the copy has by now. @return shards. */
+static int settle(struct fill *fill)
+{
+    unsigned before = fill->settled;
+
+    for (; fill->settled < fill->shard; fill->settled++) {
+        if (is_under_way(fill, fill->settled))
+            break;
+        lanes_remove_shard(missing(fill), &fill->wanted, fill->settled);
+    }
+    return (int)(fill->settled - before);
+}
+
+void fill_again(struct fill *fill, unsigned lane)
+{
+    if (fill == NULL)
+        return;
+    lane_remove(&fill->wanted, lane);
+    fill->has_missed = true;
+}
+
+/* Take the next file of a lane that is to be filled into an idle item. */
+static struct fill_item *next_item(struct fill *fill, struct fill_item *idle)
+{
+    uint64_t ino;
+
+    while (idle != NULL && fill->next < fill->ninos) {
+        ino = fill->inos[fill->next];
+        if (!lane_has(&fill->wanted, lane_of(ino))) {
+            fill->part = 0; /* fill_again() may have come between two parts */
+            fill->after = fill->inos[fill->next++];
+            continue;
+        }
+        *idle = (struct fill_item){
+            .ino = ino, .part = fill->part, .is_removal = !fill->is_copying};
+        fill->part = (fill->part + 1) % ITEM_PARTS;
+        if (fill->part == 0)
+            fill->after = fill->inos[fill->next++];
+        return idle;
+    }
+    return NULL;
+}
+
+/* The first piece goes alone: it tells whether the copy's file is empty. */
+static bool has_more_bytes(const struct fill_item *item)
+{
+    return item->stage == FILL_BYTES && item->offset < item->size &&
+           (item->nsteps == 0 || item->offset > COPY_BYTES_MAX);
+}
+
+/* @return an item that can do with another step, or NULL. */
+static struct fill_item *find_work(struct fill *fill)
+{
+    struct fill_item *idle = NULL;
+
+    for (unsigned i = 0; i < ITEMS; i++) {
+        struct fill_item *item = &fill->items[i];
+
+        if (item->ino == 0) {
+            idle = item;
+            continue;
+        }
+        if (has_more_bytes(item))
+            return item;
+        if (item->nsteps > 0)
+            continue;
+        if (item->stage == FILL_BYTES)
+            item->stage = FILL_END;
+        return item;
+    }
+    return next_item(fill, idle);
+}
+
+/*
+ * The pace.
+ */
+
+static bool has_users(const struct fill *fill, uint64_t now)
+{
+    return fill->users_ns != 0 && now - fill->users_ns < USERS_NS;
+}
+
+static uint64_t requests_of_users(const struct fill *fill)
+{
+    const uint64_t *value = fill->target->counters.value;
+
+    return value[COUNTER_reads] + value[COUNTER_writes] +
+           value[COUNTER_names_ops];
+}
+
+static bool may_begin(struct fill *fill, uint64_t now)
+{
+    uint64_t users = requests_of_users(fill);
+
+    if (users != fill->users)
+        fill->users_ns = now;
+    fill->users = users;
+    fill->is_resting = now < fill->rest_ns;
+    return !fill->is_resting && (fill->nsteps == 0 || !has_users(fill, now));
+}
+
+/* So many bytes are on their way. */
+static void keep_to_limit(struct fill *fill, uint64_t bytes, uint64_t now)
+{
+    uint64_t limit = (uint64_t)fill->target->cluster->fill_mib_s << 20;
+    uint64_t own =
+        fill->peer != NULL ? (uint64_t)fill->peer->self->fill_mib_s << 20 : 0;
+
+    if (own != 0 && (limit == 0 || own < limit))
+        limit = own;
+    if (limit == 0 || bytes == 0)
+        return;
+    if (fill->rest_ns < now)
+        fill->rest_ns = now;
+    fill->rest_ns += bytes * NS_PER_SEC / limit;
+}
+
+void fill_yield(struct fill *fill, const struct fill_step *step)
+{
+    uint64_t now = clock_now(fill->target->clock);
+    uint64_t until_ns = now + RESTS * (now - step->began_ns);
+
+    if (has_users(fill, now) && fill->rest_ns < until_ns)
+        fill->rest_ns = until_ns;
+}
+
+uint64_t fill_next_timer(const struct fill *fill)
+{
+    return fill != NULL && fill->is_resting ? fill->rest_ns : UINT64_MAX;
+}
+
+/*
+ * A turn.
+ */
+
+static struct fill_step *idle_step(struct fill *fill)
+{
+    for (unsigned i = 0; i < STEPS; i++)
+        if (fill->steps[i].item == NULL)
+            return &fill->steps[i];
+    return NULL;
+}
+
+int fill_poll(struct fill *fill)
+{
+    uint64_t now = clock_now(fill->target->clock);
+    struct fill_step *step;
+    struct fill_item *item;
+    uint64_t bytes;
+    int n = 0;
+
+    while ((step = idle_step(fill)) != NULL && may_begin(fill, now)) {
+        if (!walk(fill))
+            return 1;
+        item = find_work(fill);
+        if (item == NULL)
+            break;
+        bytes = fill_step_start(step, item);
+        fill->brought += bytes;
+        keep_to_limit(fill, bytes, now);
+        n++;
+    }
+    return n + settle(fill);
+}
+
+uint64_t fill_brought(const struct fill *fill)
+{
+    return fill != NULL ? fill->brought : 0;
+}
+
+bool fill_is_over(const struct fill *fill)
+{
+    return fill->settled == OBJ_SHARDS;
+}
+
+/*
+ * Start and stop.
+ */
+
+void fill_start(struct peer *peer, struct fill **fill_out)
+{
+    struct srv_target *target = peer->copies->target;
+    struct fill *fill = mem_calloc(1, sizeof(*fill));
+
+    if (fill == NULL)
+        return;
+    fill->peer = peer;
+    fill->target = target;
+    fill->buffers = mem_pages((size_t)STEPS * COPY_BYTES_MAX);
+    if (fill->buffers == NULL ||
+        net_mr_reg(target->net, fill->buffers, (size_t)STEPS * COPY_BYTES_MAX,
+                   NET_MEM_HOST, NET_REMOTE_READ, &fill->mr) != 0) {
+        fill_free(fill);
+        return;
+    }
+    for (unsigned i = 0; i < STEPS; i++) {
+        fill->steps[i].fill = fill;
+        fill->steps[i].buffer = fill->buffers + (size_t)i * COPY_BYTES_MAX;
+    }
+    fill->users = requests_of_users(fill);
+    next_shard(fill);
+    *fill_out = fill;
+}
+
+void fill_free(struct fill *fill)
+{
+    if (fill->mr != NULL)
+        net_mr_dereg(fill->target->net, fill->mr);
+    free(fill->buffers);
+    free(fill);
+}
+
+void fill_stop(struct fill **fill_p)
+{
+    struct fill *fill = *fill_p;
+    bool is_reading = false;
+
+    if (fill == NULL)
+        return;
+    *fill_p = NULL;
+    if (fill->is_listing)
+        rpc_call_cancel(fill->target->rpc, &fill->list);
+    for (unsigned i = 0; i < STEPS; i++) {
+        fill_step_cancel(&fill->steps[i]);
+        is_reading |= fill->steps[i].is_reading;
+    }
+    fill->peer = NULL;
+    if (!is_reading)
+        fill_free(fill);
+}

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the two halves of a fill share: fill.c walks over the objects and says
+ * when something may be done, fill_step.c does it.
+ *
+ * An object has two files, its bytes and its sums. Each is an item of its own,
+ * which goes through the stages below. A step is one operation of a stage, with
+ * a buffer; several steps may bring the bytes of one item.
+ *
+ * Threads  the target's reactor.
+ * Failure  as fill.h.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_FILLS_FILL_PRIVATE_H
+#define CAPSTAN_SERVER_COPIES_FILLS_FILL_PRIVATE_H
+
+#include "server/copies/data/forward.h"
+#include "server/copies/data/size_check.h"
+#include "server/copies/fills/fill.h"
+#include "store/obj.h"
+
+#define STEPS 8u      /* under way at once */
+#define ITEMS STEPS   /* so that each step may have one of its own */
+#define ITEM_PARTS 2u /* of an object */
+
+enum fill_stage {
+    FILL_VERIFY, /* leave the object alone, if it is lost here */
+    FILL_BEGIN, /* remove the copy's file, if there is none here */
+    FILL_BYTES,
+    FILL_END, /* set size and time */
+    FILL_SYNC,
+};
+
+struct fill_item {
+    uint64_t ino; /* 0: idle */
+    uint8_t part;
+    bool is_removal; /* or a cut, if it is still there */
+    enum fill_stage stage;
+    uint64_t offset; /* of the next piece */
+    uint64_t size;   /* at the beginning: later changes reach the copy anyway */
+    uint64_t unsynced; /* bytes sent since the last sync began */
+    unsigned nsteps;   /* under way */
+    bool is_new;       /* the copy's file was found empty */
+    bool has_skipped;  /* some bytes were not sent, so may have no storage there */
+};
+
+struct fill_step {
+    struct lane_hold hold; /* first */
+    struct fill *fill;
+    struct fill_item *item; /* NULL: idle */
+    struct obj_io io;
+    struct rpc_call call;
+    struct proto_req_copy_object req;
+    struct proto_req_copy_read question;
+    char *buffer;
+    uint64_t began_ns;
+    bool is_waiting; /* for the lane */
+    bool has_lane;
+    bool is_reading;
+    bool is_sending;
+    /* What a piece holds or has the sums of is read through the checksums. */
+    struct obj_io piece;
+    uint64_t check_end;
+    bool is_checking;
+    bool is_checked;
+    struct size_check sizes; /* is_reading is set meanwhile */
+};
+
+struct fill {
+    struct peer *peer; /* NULL: it was stopped, and waits for the device */
+    struct srv_target *target;
+    struct net_mr *mr;
+    char *buffers;
+    struct fill_item items[ITEMS];
+    struct fill_step steps[STEPS];
+    unsigned nsteps;  /* under way */
+    uint64_t brought; /* bytes, or found to be there */
+
+    /* The walk. */
+    unsigned shard;         /* OBJ_SHARDS: all were listed */
+    unsigned settled;       /* the copy has all of the shards below this */
+    unsigned empty_until;   /* the copy had no objects from `shard` to this */
+    bool has_missed;        /* a change since: it may have stale ones there */
+    struct lane_set wanted; /* those that the copy may lack */
+    bool is_copying; /* ours are listed; else the copy's, to be removed */
+    uint64_t after;  /* the last object listed */
+    uint64_t inos[PROTO_COPY_INOS_MAX];
+    unsigned ninos, next;
+    uint8_t part; /* of the next object */
+    bool is_last_page;
+    struct rpc_call list;
+    struct proto_req_copy_list list_req;
+    bool is_listing;
+
+    /* The pace. */
+    uint64_t users;    /* requests of users until the last look */
+    uint64_t users_ns; /* when there were new ones; 0: never */
+    uint64_t rest_ns;  /* nothing begins before this */
+    bool is_resting;   /* something would begin now */
+};
+
+/** Begin the next step of an item. @return the bytes that it brings. */
+uint64_t fill_step_start(struct fill_step *step, struct fill_item *item);
+
+/** Let go of the lane and the call, if it waits for one. */
+void fill_step_cancel(struct fill_step *step);
+
+/** A step has ended: let users go first. */
+void fill_yield(struct fill *fill, const struct fill_step *step);
+
+/** It was stopped, and nothing is read any more. */
+void fill_free(struct fill *fill);
+
+#endif

@@ -1,0 +1,518 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path of a step: it enters the object's lane, looks at the engine
+ * here (the file's size, or some of its bytes), tells the copy, and leaves the
+ * lane when that has answered. Between steps, changes go on.
+ *
+ * A copy that was away has most of an object. It is asked for digests of each
+ * piece, and gets what differs; its file is never without what it had. An
+ * empty file is not asked, and gets no zeros; holes are not even read for it. If
+ * the file has storage for all its bytes here, so it gets there.
+ *
+ * What differs may be damaged here and good there. So the bytes are read
+ * through the checksums first, without the lane: these mend what is damaged,
+ * bytes and sums.
+ *
+ * An object that has no file here is removed there only if its file has no name
+ * (data/size_check.h). Else it is lost here: the copy keeps its bytes and its sums.
+ *
+ * A large file is synced as it comes. So the copy's device works beside the
+ * network, its time counts for the pace, and no sync outlasts COPY_CALL_NS.
+ */
+#include "server/copies/fills/fill_private.h"
+
+#include "base/crc32c.h"
+#include "base/digest.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "proto/wire.h"
+#include "server/server.h"
+#include "store/sums/format.h"
+
+#include <string.h>
+
+#define CHECK_MAX (64u << 20)  /* bytes, for one piece */
+#define SYNC_EVERY (32u << 20) /* bytes */
+#define REFILL_NS NS_PER_SEC   /* after an object that could not be judged */
+
+typedef void take_fn(struct fill_step *step);
+
+static take_fn take_presence, take_beginning, take_bytes, send_end;
+
+/* What a stage looks at here, and with whom it shares the lane meanwhile. */
+static const struct stage {
+    enum lane_use use;
+    enum obj_verb verb;
+    take_fn *take;
+} stages[] = {
+    [FILL_VERIFY] = {LANE_ALONE, OBJ_STAT, take_presence},
+    [FILL_BEGIN] = {LANE_ALONE, OBJ_STAT, take_beginning},
+    [FILL_BYTES] = {LANE_LOOK, OBJ_READ, take_bytes},
+    [FILL_END] = {LANE_ALONE, OBJ_STAT, send_end},
+};
+
+static struct obj_store *engine(const struct fill *fill)
+{
+    return forward_below(fill->target->copied);
+}
+
+static void look(struct fill_step *step)
+{
+    step->is_waiting = true;
+    lane_enter(step->fill->target->copied, &step->hold);
+}
+
+static void leave(struct fill_step *step)
+{
+    if (step->has_lane)
+        lane_leave(step->fill->target->copied, &step->hold);
+    step->has_lane = false;
+}
+
+static void end_step(struct fill_step *step)
+{
+    struct fill *fill = step->fill;
+
+    leave(step);
+    step->item->nsteps--;
+    step->item = NULL;
+    fill->nsteps--;
+    fill_yield(fill, step);
+}
+
+/* The item needs nothing more, or goes on with the next stage. */
+static void end_item(struct fill_step *step)
+{
+    step->item->ino = 0;
+    end_step(step);
+}
+
+static void end_stage(struct fill_step *step)
+{
+    step->item->stage++;
+    end_step(step);
+}
+
+/*
+ * Tell the copy.
+ */
+
+static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct fill_step *step = call->ctx;
+
+    (void)rep;
+    step->is_sending = false;
+    if (rc == -ENOTSUP && step->req.verb == PROTO_COPY_ALLOCATE)
+        rc = 0; /* its file system reserves nothing */
+    if (!peer_take(step->fill->peer, rc, call->text))
+        return; /* the fill is no more */
+    peer_confirm(step->fill->peer, step->req.mark);
+    if (step->req.verb == PROTO_COPY_DESTROY && step->item->part == 1 &&
+        !step->item->is_removal) {
+        /* Old sums must not come back with the power, beside new bytes. */
+        step->item->stage = FILL_SYNC;
+        end_step(step);
+    } else if (step->req.verb == PROTO_COPY_DESTROY ||
+               step->item->stage == FILL_SYNC || step->item->is_removal)
+        end_item(step);
+    else if (step->req.verb == PROTO_COPY_TRUNCATE)
+        end_stage(step);
+    else
+        end_step(step);
+}
+
+/* The rest of the request is set. */
+static void send(struct fill_step *step, enum proto_copy_verb verb)
+{
+    struct fill *fill = step->fill;
+
+    step->is_sending = true;
+    step->req.term = fill->peer->copies->record->state.view.term;
+    step->req.verb = (uint8_t)verb;
+    step->req.part = step->item->part;
+    step->req.ino = step->item->ino;
+    peer_stamp(fill->peer, &step->req.mark, &step->req.confirmed);
+    step->call.req = (const union proto_req *)&step->req;
+    step->call.done = answered;
+    step->call.ctx = step;
+    peer_call(fill->peer, &step->call, PROTO_OP_copy_object);
+}
+
+static bool is_gone(const struct obj_io *io)
+{
+    return io->size_out == 0 && io->mtime_ns_out == 0;
+}
+
+/* Its size and time, or that it is gone. */
+static void send_end(struct fill_step *step)
+{
+    if (is_gone(&step->io) && step->item->stage == FILL_END &&
+        step->item->part == 0) { /* a removal since has reached the copy too */
+        end_item(step);
+        return;
+    }
+    if (is_gone(&step->io)) {
+        send(step, PROTO_COPY_DESTROY);
+        return;
+    }
+    if (step->item->part == 0 && step->item->has_skipped &&
+        step->io.allocated_out >= step->io.size_out && step->io.size_out > 0) {
+        step->item->has_skipped = false;
+        step->req.length = step->io.size_out;
+        send(step, PROTO_COPY_ALLOCATE); /* and then the end once more */
+        return;
+    }
+    step->req.offset = step->io.size_out;
+    step->req.mtime_ns = step->io.mtime_ns_out;
+    step->req.makes_file = true;
+    send(step, PROTO_COPY_TRUNCATE);
+}
+
+/* What was cut here while the copy was away may grow again while it is filled,
+ * with a gap that nobody writes: so what it has is cut first. */
+static void take_beginning(struct fill_step *step)
+{
+    struct fill_item *item = step->item;
+
+    if (item->is_removal || is_gone(&step->io)) {
+        send_end(step);
+    } else {
+        item->size = step->io.size_out;
+        end_stage(step);
+    }
+}
+
+static bool is_zero(const char *at, size_t len)
+{
+    return at[0] == 0 && memcmp(at, at + 1, len - 1) == 0;
+}
+
+/* Bytes [from, to) of the piece. */
+static void send_bytes(struct fill_step *step, size_t from, size_t to)
+{
+    struct fill *fill = step->fill;
+    char *at = step->buffer + from;
+    size_t len = to - from;
+    struct net_remote remote;
+
+    step->call = (struct rpc_call){0};
+    step->req.offset = step->io.offset + from;
+    step->req.length = len;
+    step->item->unsynced += len;
+    srv_count(fill->target, COUNTER_copied_bytes, len);
+    if (len <= PROTO_WRITE_INLINE_MAX) {
+        step->req.data = (struct proto_bytes){(uint8_t *)at, (uint32_t)len};
+    } else {
+        net_mr_remote(fill->target->net, fill->mr, &remote);
+        step->req.key = remote.key;
+        step->req.addr = remote.addr + (uint64_t)(at - fill->buffers);
+        step->req.check = crc32c(0, at, len);
+        step->call.offer.key = step->req.key;
+        step->call.offer.addr = step->req.addr;
+        step->call.offer.len = len;
+    }
+    send(step, PROTO_COPY_WRITE);
+}
+
+/* What differs in a piece, in bytes; to 0: nothing. */
+struct difference {
+    size_t from, to;
+};
+
+/* Where the copy's object ends before, zeros are there. */
+static struct difference compare(const struct fill_step *step,
+                                 const struct proto_bytes *digests)
+{
+    static const char zeros[SUMS_BLOCK];
+    struct wire_in in = {digests->data, digests->data + digests->len};
+    struct difference found = {0, 0};
+    size_t len = (size_t)step->io.result, at;
+    struct digest here, there;
+
+    memset(step->buffer + len, 0, (SUMS_BLOCK - len % SUMS_BLOCK) % SUMS_BLOCK);
+    for (at = 0; at < len; at += SUMS_BLOCK) {
+        if (!wire_get_u64(&in, &there.low) || !wire_get_u64(&in, &there.high))
+            there = digest_of(zeros, SUMS_BLOCK);
+        here = digest_of(step->buffer + at, SUMS_BLOCK);
+        if (digest_is_same(&here, &there))
+            continue;
+        if (found.to == 0)
+            found.from = at;
+        found.to = len - at < SUMS_BLOCK ? len : at + SUMS_BLOCK;
+    }
+    return found;
+}
+
+static void check(struct fill_step *step, const struct difference *found);
+
+static void compared(struct rpc_call *call, int rc, const union proto_rep *rep)
+{
+    struct fill_step *step = call->ctx;
+    struct difference found;
+
+    step->is_sending = false;
+    if (!peer_take(step->fill->peer, rc, call->text))
+        return; /* the fill is no more */
+    found = compare(step, &rep->copy_read.data);
+    if (step->io.offset == 0 && rep->copy_read.data.len == 0)
+        step->item->is_new = true;
+    step->item->has_skipped |= found.to - found.from < (size_t)step->io.result;
+    if (found.to == 0)
+        end_step(step);
+    else if (!step->item->is_new && !step->is_checked)
+        check(step, &found);
+    else
+        send_bytes(step, found.from, found.to);
+}
+
+static void ask_for_digests(struct fill_step *step)
+{
+    struct fill *fill = step->fill;
+
+    step->is_sending = true;
+    step->question = (struct proto_req_copy_read){
+        .term = fill->peer->copies->record->state.view.term,
+        .confirmed =
+            fill->target->record.marks->confirmed[fill->peer->self->copy],
+        .part = step->item->part,
+        .what = PROTO_COPY_DIGESTS,
+        .ino = step->item->ino,
+        .offset = step->io.offset,
+        .length = (uint32_t)step->io.result};
+    step->call =
+        (struct rpc_call){.req = (const union proto_req *)&step->question,
+                          .done = compared,
+                          .ctx = step};
+    peer_call(fill->peer, &step->call, PROTO_OP_copy_read);
+}
+
+static void skip_holes(struct fill_item *item, uint64_t data)
+{
+    item->offset = data < item->size ? data - data % SUMS_BLOCK : item->size;
+    item->has_skipped = true;
+}
+
+static void take_bytes(struct fill_step *step)
+{
+    size_t len = (size_t)step->io.result;
+    struct fill_item *item = step->item;
+
+    if (item->is_new && item->offset < step->io.data_out)
+        skip_holes(item, step->io.data_out);
+    if (len == 0 || (item->is_new && is_zero(step->buffer, len))) {
+        item->has_skipped = true;
+        end_step(step);
+    } else if (item->is_new) {
+        send_bytes(step, 0, len);
+    } else {
+        ask_for_digests(step);
+    }
+}
+
+/*
+ * Look here.
+ */
+
+static bool is_reading(const struct fill *fill)
+{
+    for (unsigned i = 0; i < STEPS; i++)
+        if (fill->steps[i].is_reading)
+            return true;
+    return false;
+}
+
+/* @return false: the fill was stopped meanwhile, and may be freed now. */
+static bool end_reading(struct fill_step *step)
+{
+    struct fill *fill = step->fill;
+
+    step->is_reading = false;
+    if (fill->peer != NULL)
+        return true;
+    leave(step);
+    if (!is_reading(fill))
+        fill_free(fill);
+    return false;
+}
+
+/* The object is not lost. The step goes on in the lane, with its own part. */
+static void begin_part(struct fill_step *step)
+{
+    step->item->stage = FILL_BEGIN;
+    if (step->item->part == 0) {
+        take_beginning(step);
+        return;
+    }
+    step->io.part = step->item->part;
+    step->is_reading = true;
+    obj_submit(engine(step->fill), &step->io);
+}
+
+static void sizes_checked(struct size_check *check)
+{
+    struct fill_step *step =
+        (struct fill_step *)((char *)check - offsetof(struct fill_step, sizes));
+    struct peer *peer = step->fill->peer;
+
+    if (!end_reading(step))
+        return;
+    if (check->is_undecided || !(check->compared >> peer->self->copy & 1)) {
+        peer_miss(peer, step->hold.lane);
+        peer->refill_ns = clock_now(step->fill->target->clock) + REFILL_NS;
+        end_item(step);
+    } else if (check->longer != 0) {
+        end_item(step);
+    } else {
+        begin_part(step);
+    }
+}
+
+static void take_presence(struct fill_step *step)
+{
+    if (!is_gone(&step->io)) {
+        begin_part(step);
+        return;
+    }
+    step->sizes = (struct size_check){.copies = step->fill->peer->copies,
+                                      .ino = step->item->ino,
+                                      .is_gone = true,
+                                      .done = sizes_checked};
+    step->is_reading = true;
+    size_check_start(&step->sizes);
+}
+
+/* Damage that nothing mends is copied as it is: its checksum tells of it. */
+static void check_next(struct fill_step *step)
+{
+    struct obj_io *io = &step->io;
+    uint64_t left;
+
+    io->offset += io->length;
+    left = step->check_end > io->offset ? step->check_end - io->offset : 0;
+    step->is_checking = left > 0;
+    if (left == 0) {
+        step->is_checked = true;
+        *io = step->piece;
+        look(step);
+        return;
+    }
+    io->length = left < COPY_BYTES_MAX ? left : COPY_BYTES_MAX;
+    step->is_reading = true;
+    obj_submit(step->fill->target->objects, io);
+}
+
+/* The bytes that a place in the file of sums stands for. */
+static uint64_t data_of(uint64_t offset)
+{
+    return offset < SUMS_FIRST
+               ? 0
+               : (offset - SUMS_FIRST) / sizeof(uint32_t) * SUMS_BLOCK;
+}
+
+static void check(struct fill_step *step, const struct difference *found)
+{
+    uint64_t from = step->io.offset + found->from;
+    uint64_t to = step->io.offset + found->to;
+
+    leave(step);
+    step->piece = step->io;
+    if (step->item->part == 1) {
+        from = data_of(from);
+        to = data_of(to) + SUMS_UNIT_DATA;
+    }
+    step->check_end = to - from < CHECK_MAX ? to : from + CHECK_MAX;
+    step->io.part = 0;
+    step->io.offset = from;
+    step->io.length = 0;
+    check_next(step);
+}
+
+static void looked(struct obj_io *io)
+{
+    struct fill_step *step =
+        (struct fill_step *)((char *)io - offsetof(struct fill_step, io));
+    struct fill *fill = step->fill;
+
+    if (!end_reading(step))
+        return;
+    if (step->is_checking) {
+        check_next(step);
+        return;
+    }
+    if (io->result < 0) {
+        log_error("object %016llx cannot be copied: %s",
+                  (unsigned long long)io->ino, err_text((int)io->result));
+        peer_leave(fill->peer, "an object cannot be read here");
+        return;
+    }
+    stages[step->item->stage].take(step);
+}
+
+static void begin(struct lane_hold *hold)
+{
+    struct fill_step *step = (struct fill_step *)hold;
+
+    step->is_waiting = false;
+    step->has_lane = true;
+    step->is_reading = true;
+    obj_submit(engine(step->fill), &step->io);
+}
+
+static void take_piece(struct fill_item *item, struct obj_io *io)
+{
+    uint64_t left = item->size - item->offset;
+
+    io->finds_data = item->is_new;
+    io->offset = item->offset;
+    io->length = left < COPY_BYTES_MAX ? left : COPY_BYTES_MAX;
+    item->offset += io->length;
+}
+
+uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
+{
+    const struct stage *stage = &stages[item->stage];
+    struct fill *fill = step->fill;
+    uint8_t part = item->stage == FILL_VERIFY ? 0 : item->part;
+    uint64_t bytes;
+
+    step->item = item;
+    item->nsteps++;
+    fill->nsteps++;
+    step->began_ns = clock_now(fill->target->clock);
+    step->call = (struct rpc_call){0};
+    step->req = (struct proto_req_copy_object){0};
+    if (item->stage == FILL_SYNC || item->unsynced >= SYNC_EVERY) {
+        item->unsynced = 0;
+        send(step, PROTO_COPY_SYNC);
+        return 0;
+    }
+    step->io = (struct obj_io){.verb = stage->verb,
+                               .ino = item->ino,
+                               .part = part,
+                               .memory = step->buffer,
+                               .done = looked};
+    if (item->stage == FILL_BYTES)
+        take_piece(item, &step->io);
+    bytes = step->io.length;
+    step->hold.lane = lane_of(item->ino);
+    step->hold.use = stage->use;
+    step->hold.begin = begin;
+    step->is_checked = false;
+    look(step);
+    return bytes;
+}
+
+void fill_step_cancel(struct fill_step *step)
+{
+    struct fill *fill = step->fill;
+
+    if (step->is_sending)
+        rpc_call_cancel(fill->target->rpc, &step->call);
+    step->is_sending = false;
+    if (step->is_waiting)
+        lane_cancel(fill->target->copied, &step->hold);
+    step->is_waiting = false;
+    if (!step->is_reading)
+        leave(step);
+}

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the files of the names log share, and what the executor's gate asks.
+ *
+ * Threads  the reactor, except what log_entry.h says.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_NAMES_LOG_PRIVATE_H
+#define CAPSTAN_SERVER_COPIES_NAMES_LOG_PRIVATE_H
+
+#include "server/copies/names/log_entry.h"
+#include "server/names/exec.h"
+
+struct names_copy {
+    bool is_joined;
+    bool has_answered;  /* to a part, since it joined */
+    bool is_filling;    /* some ranges are yet to be read */
+    uint64_t join;      /* differs at each names_log_join() */
+    uint64_t fill_end;  /* the batch that came with the last range; 0: none */
+    uint64_t caught_at; /* the last batch when it came back */
+    bool counts;        /* results wait for it */
+    uint64_t whole_at;  /* the last batch that a result may have told of without
+ this copy */
+    struct names_position at; /* of its store, as it acknowledged */
+    uint64_t synced;          /* the last batch that is durable there */
+    struct names_entry *next; /* the first that is in no part yet */
+    uint64_t behind;          /* bytes */
+    uint64_t filling;         /* of them, steps of its fill */
+
+    struct names_part part;   /* under way, unless its bytes are NULL */
+    struct names_position to; /* where that takes its store */
+    size_t part_filling;
+
+    uint8_t from[KV_KEY_MAX]; /* it has all keys up to this one */
+    size_t from_len;
+    int failure;
+};
+
+/* A step of a fill, in the executor. */
+struct names_step {
+    struct names_op op; /* first */
+    struct names_log *log;
+    struct names_exec *exec;
+    bool is_under_way;
+    uint64_t join; /* of the copy */
+    uint8_t from[KV_KEY_MAX + 1];
+    size_t from_len;
+};
+
+struct names_log {
+    struct names_feed feed;
+    bool is_open;
+    struct names_position last;   /* batch that came from the feed */
+    struct names_entries entries; /* that a copy has yet to get, or may */
+    size_t kept;                  /* bytes of them */
+    size_t keep_max;              /* of those that no copy has yet to get */
+    uint64_t forgotten;           /* the last batch that went */
+    struct names_copy copies[NAMES_LOG_COPIES];
+    uint64_t njoins;
+    uint64_t nparts;
+    uint64_t sync_wanted; /* this batch, and all before it */
+    struct names_step step;
+};
+
+/** Take what the executor committed. */
+void names_log_gather(struct names_log *log);
+
+/** Results of batches up to this one may go; or those that want a sync. */
+uint64_t names_log_passed(struct names_log *log, bool is_synced);
+
+/** See that this batch becomes durable at the copies. */
+void names_log_want_sync(struct names_log *log, uint64_t number);
+
+/** An operation is to be begun that wants a sync: let copies begin theirs. */
+void names_log_expect_sync(struct names_log *log);
+
+/** Submit the next step of a fill, if a copy can take it. */
+void names_log_fill(struct names_log *log, struct names_exec *exec);
+
+#endif

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The copy record: what a copy of a target keeps about itself and the others,
+ * in the file DIR/copies.
+ *
+ * It has three parts. The state (the last view that it knew) changes rarely and
+ * is durable when record_keep() returns. The lanes say which objects another
+ * copy may lack; they change with every write, so they are plain memory that
+ * the file maps: they survive the end of the process, but not of the machine.
+ * The marks (marks.h) say how far the copies are.
+ *
+ * Objects are spread over LANES lanes by hash, so that the lanes have a fixed
+ * size.
+ *
+ * Threads  the target's reactor.
+ * Failure  said at each call.
+ */
+#ifndef CAPSTAN_SERVER_COPIES_RECORD_RECORD_H
+#define CAPSTAN_SERVER_COPIES_RECORD_RECORD_H
+
+#include "base/hash.h"
+#include "proto/proto.h"
+#include "map/cluster.h"
+#include "server/copies/record/view.h"
+#include "server/copies/record/dirty_map.h"
+#include "server/copies/record/in_flight.h"
+#include "server/copies/record/marks.h"
+#include "store/obj.h"
+
+#include <assert.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+static_assert(LANE_SHARDS == OBJ_SHARDS, "a lane belongs to one shard");
+
+struct copy_state {
+    uint64_t id;       /* of this copy, random; 0: it holds nothing yet */
+    uint64_t machine;  /* start of the machine since which it lost nothing */
+    uint64_t is_whole; /* 1: it has been in sync, and lost nothing since */
+    uint64_t leads;    /* 1: it serves the target */
+    struct view view;  /* the latest that it knows */
+};
+
+struct copy_lanes {
+    uint64_t machine;       /* start of the machine on which these hold */
+    struct flights flights; /* changes that may be on some copies only */
+    struct {
+        uint64_t id;             /* of the copy; 0: it may lack anything */
+        uint64_t is_by_view;     /* it must have lost nothing, for what follows
+                                    to hold: the view alone says so */
+        struct lane_set missing; /* objects that it may lack */
+    } of[COPIES_MAX];            /* by number of the copy */
+};
+
+/* The file, and what stands for it in a simulation. */
+struct record_file {
+    struct record_slot {
+        uint64_t magic;
+        uint64_t version; /* the slot with the higher one counts */
+        struct copy_state state;
+        uint32_t check; /* CRC32C of all before it */
+        uint8_t unused[4096 - 2 * 8 - sizeof(struct copy_state) - 4];
+    } slots[2];
+    struct copy_lanes lanes;
+    struct copy_marks marks; /* the file of release 0.2 ends before: zeros */
+};
+
+struct record {
+    struct record_file *file;
+    bool is_mapped;
+    int guard; /* of the mapping (base/guarded.h), or -1 */
+    uint64_t machine;
+    const char *directory;   /* for messages; borrowed */
+    struct copy_state state; /* change it, then record_keep() */
+    struct copy_lanes *lanes;
+    struct copy_marks *marks;
+};
+
+/**
+ * Open the record of a copy.
+ *
+ * @param directory  NULL: `memory` is the file.
+ * @param machine    differs at each start of the machine; 0: unknown.
+ * @return 0, -EINVAL (damaged or of another format; logged), -errno (logged).
+ */
+int record_open(struct record *record, const char *directory,
+                struct record_file *memory, uint64_t machine);
+
+/** Has there been another copy? */
+bool record_is_there(const char *directory);
+
+/**
+ * The cluster file lists one copy of a target, which this one is, and no etcd
+ * to tell who served it last: note that it goes on alone, so that others count
+ * for nothing should they be listed again.
+ *
+ * @return 0, also if there is no record; -EINVAL: another copy served the
+ * target last, or may serve it (logged); or as record_open() and record_keep().
+ */
+int record_go_alone(const char *directory, uint64_t machine);
+
+/** A zeroed record is allowed. */
+void record_close(struct record *record);
+
+/** Make state and marks durable. @return 0 or -errno (logged). */
+int record_keep(struct record *record);
+
+/** The device failed. What it said it had may be lost, so this copy counts as
+ *  one that has lost power. */
+void record_distrust(struct record *record);
+
+/**
+ * Compare this copy with a mark that it has confirmed. If it is behind, it is
+ * stale from now on (logged), and counts as one that has lost power. A copy
+ * that has lost power may be behind, and passes.
+ *
+ * @param witness  number of the copy that remembers the mark, if this one has
+ *                 served since; else COPIES_MAX.
+ * @return false: it was found stale just now.
+ */
+bool record_verify(struct record *record, uint64_t confirmed, unsigned witness);
+
+/** The same for a mark that was durable here, and so outlasts loss of power. */
+bool record_verify_kept(struct record *record, uint64_t confirmed);
+
+/** A message with this mark has come from the leader of the state's view. */
+void record_receive(struct record *record, uint64_t mark);
+
+/** The age (view_age()) of the newest view that this copy knows. */
+uint64_t record_view_age(const struct record *record);
+
+/** Set what a copy says of its record in the answer to COPY_ASK. */
+void record_describe(const struct record *record, unsigned self,
+                     struct proto_rep_copy_ask *rep,
+                     uint8_t marks[PROTO_COPIES_MAX]);
+
+/**
+ * The process ends in order: write all that the copy has to the device, so that
+ * it has lost nothing should the machine be restarted.
+ *
+ * @param fd  of a file in its directory.
+ */
+void record_end(struct record *record, int fd);
+
+/** Has the machine run without a break since this copy last lost anything? */
+static inline bool record_has_memory(const struct record *record)
+{
+    return record->machine != 0 && record->state.machine == record->machine;
+}
+
+/** Does it have all that a client was told, if the view lists it? */
+static inline bool record_is_sound(const struct record *record)
+{
+    return record->state.is_whole != 0 && record_has_memory(record) &&
+           !record->marks->is_stale;
+}
+
+/** The copies in sync, by number, as messages list them. @return bytes at `at`.
+ */
+struct proto_bytes record_synced(const struct view *view,
+                                 uint8_t at[PROTO_COPIES_MAX]);
+
+#endif

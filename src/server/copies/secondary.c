@@ -1,0 +1,789 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path of a change: it comes with a term that this copy was told of,
+ * its bytes ride in the message or are read from the primary's memory, and it
+ * goes to the engine. The primary keeps what conflicts apart, so nothing is
+ * ordered here.
+ *
+ * Possible failure modes are:
+ *
+ * - An older term: refused, which ends the old primary.
+ *
+ * - A later term, or one from before this machine lost its memory: "busy",
+ * until the primary has told of it (COPY_TELL).
+ *
+ * - This copy is behind a mark that it has confirmed: it is stale, takes no
+ * change, and says so at the next beacon.
+ *
+ * - Bytes that do not fit their CRC32C, or that could not be read: "busy", and
+ * the primary sends them again.
+ *
+ * - The engine fails: its code is the answer.
+ */
+#include "server/copies/secondary.h"
+
+#include "base/crc32c.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/pool.h"
+#include "base/rng.h"
+#include "proto/wire.h"
+#include "server/copies/copies.h"
+#include "server/copies/data/secondary_read.h"
+#include "server/copies/election/election.h"
+#include "server/copies/names/apply.h"
+#include "server/server.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+#define BUFFERS 32u
+#define FILL_SPARE ((uint64_t)16 << 20) /* bytes */
+#define LEAD_AFTER_NS (20 * NS_PER_MS)  /* the answer goes out first */
+#define PLEA_NS (2 * COPY_BEACON_NS)
+#define LEAVE_NS (COPY_BEACON_NS + 100 * NS_PER_MS)
+
+/* One COPY_OBJECT. */
+struct job {
+    struct obj_io io; /* first */
+    struct net_op read;
+    struct backup *backup;
+    struct rpc_request *request;
+    void *buffer;   /* or NULL */
+    struct job *next;
+};
+
+struct backup {
+    struct srv_target *target;
+    bool has_failed; /* the device */
+    struct record *record;
+    struct election election;
+    struct pool pool;
+    struct net_mr *mr;
+    struct obj_store *objects;
+    struct names_apply *names;
+    struct job *jobs_all, *jobs_free;
+    struct job *lacking, **lacking_end; /* wait for a buffer or the net */
+    unsigned njobs;
+    struct names_apply_op names_op;
+    struct rpc_request *names_request; /* of the part that is applied */
+    uint8_t *part;
+    size_t part_len, part_room;
+    uint64_t part_number;
+    uint64_t lead_ns; /* UINT64_MAX: not yet */
+    uint64_t wanted_ns; /* until then a plea to serve counts */
+    uint64_t left_ns; /* it leaves, until then; 0: it does not */
+};
+
+static uint64_t now_of(const struct backup *backup)
+{
+    return clock_now(backup->target->clock);
+}
+
+static void refuse(struct rpc_request *request, int rc, const char *text)
+{
+    rpc_reply(request, rc, NULL, text);
+}
+
+/* Is it from the copy that serves? Else it was answered. */
+static bool is_ours(struct backup *backup, struct rpc_request *request,
+                    uint64_t term)
+{
+    uint64_t ours = backup->record->state.view.term;
+
+    if (term < ours) {
+        refuse(request, -ERR_ELSEWHERE, "this copy knows of a later term");
+        return false;
+    }
+    if (term > ours || !record_has_memory(backup->record)) {
+        refuse(request, -ERR_BUSY, "this copy was not told of the term");
+        return false;
+    }
+    return true;
+}
+
+/* Take the marks of a change. @return false: the request was answered. */
+static bool take_marks(struct backup *backup, struct rpc_request *request,
+                       uint64_t mark, uint64_t confirmed)
+{
+    if (!record_verify(backup->record, confirmed, COPIES_MAX)) {
+        refuse(request, -ESTALE, "it was put back to an earlier state");
+        return false;
+    }
+    record_receive(backup->record, mark);
+    return true;
+}
+
+/*
+ * Objects.
+ */
+
+static void end_job(struct job *job, int rc, const char *text)
+{
+    struct backup *backup = job->backup;
+    union proto_rep rep = {.copy_object = {.bytes = (uint64_t)job->io.result}};
+    uint64_t total;
+
+    obj_space(backup->objects, &total, &rep.copy_object.space_free);
+    if (job->buffer != NULL)
+        pool_put(&backup->pool, job->buffer);
+    job->buffer = NULL;
+    if (!backup->target->is_closing)
+        rpc_reply(job->request, rc, &rep, text);
+    backup->njobs--;
+    job->next = backup->jobs_free;
+    backup->jobs_free = job;
+}
+
+static void note_failure(struct backup *backup, int rc)
+{
+    if (backup->has_failed || (rc != -EIO && rc != -EROFS))
+        return;
+    log_error("target %u: the device of this copy fails: %s",
+              backup->target->config.target, err_text(rc));
+    backup->has_failed = true;
+    record_distrust(backup->record);
+}
+
+bool backup_has_failed(const struct backup *backup)
+{
+    return backup->has_failed;
+}
+
+static void applied(struct obj_io *io)
+{
+    struct job *job = (struct job *)io;
+
+    if (io->result < 0)
+        note_failure(job->backup, (int)io->result);
+    end_job(job, io->result < 0 ? (int)io->result : 0, NULL);
+}
+
+static void apply(struct job *job)
+{
+    obj_submit(job->backup->objects, &job->io);
+}
+
+static void read_ended(struct net_op *op, int rc)
+{
+    struct job *job = (struct job *)((char *)op - offsetof(struct job, read));
+    const struct proto_req_copy_object *req = &job->request->body.copy_object;
+
+    if (rc != 0)
+        end_job(job, -ERR_BUSY, "the bytes could not be read");
+    else if (crc32c(0, job->buffer, req->length) != req->check)
+        end_job(job, -ERR_BUSY, "the bytes do not fit their checksum");
+    else
+        apply(job);
+}
+
+/* @return false: there is no buffer, or the net is full. */
+static bool read_bytes(struct job *job)
+{
+    struct backup *backup = job->backup;
+    const struct proto_req_copy_object *req = &job->request->body.copy_object;
+    int rc;
+
+    if (job->buffer == NULL)
+        job->buffer = pool_get(&backup->pool);
+    if (job->buffer == NULL)
+        return false;
+    job->io.memory = job->buffer;
+    job->read.done = read_ended;
+    rc = net_read(backup->target->net, &job->read,
+                  rpc_request_peer(job->request), job->buffer, req->length,
+                  backup->mr, req->addr, req->key);
+    if (rc != 0 && rc != -EAGAIN)
+        end_job(job, -ERR_BUSY, "the bytes could not be read");
+    return rc != -EAGAIN;
+}
+
+static void wait_for_more(struct backup *backup, struct job *job)
+{
+    job->next = NULL;
+    *backup->lacking_end = job;
+    backup->lacking_end = &job->next;
+}
+
+static int poll_lacking(struct backup *backup)
+{
+    struct job *job;
+    int n = 0;
+
+    while ((job = backup->lacking) != NULL) {
+        backup->lacking = job->next;
+        if (backup->lacking == NULL)
+            backup->lacking_end = &backup->lacking;
+        if (!read_bytes(job)) { /* it goes back to where it stood */
+            job->next = backup->lacking;
+            if (backup->lacking == NULL)
+                backup->lacking_end = &job->next;
+            backup->lacking = job;
+            break;
+        }
+        n++;
+    }
+    return n;
+}
+
+static const enum obj_verb verbs[] = {
+    [PROTO_COPY_WRITE] = OBJ_WRITE,       [PROTO_COPY_TRUNCATE] = OBJ_TRUNCATE,
+    [PROTO_COPY_SYNC] = OBJ_SYNC,         [PROTO_COPY_DESTROY] = OBJ_DESTROY,
+    [PROTO_COPY_ALLOCATE] = OBJ_ALLOCATE,
+};
+
+static bool is_sound(const struct proto_req_copy_object *req)
+{
+    bool has_data = req->data.len > 0;
+
+    if (req->verb >= sizeof(verbs) / sizeof(verbs[0]) || req->part > 1)
+        return false;
+    if (req->verb != PROTO_COPY_WRITE)
+        return !has_data;
+    return has_data ? req->data.len == req->length
+                    : req->length > 0 && req->length <= COPY_BYTES_MAX;
+}
+
+/* A fill leaves something to the names, which could not be opened again on a
+ * device without any space. */
+static bool is_full(const struct backup *backup)
+{
+    uint64_t total, left;
+
+    return obj_space(backup->objects, &total, &left) == 0 && total > 0 &&
+           left < FILL_SPARE && left < total / 3;
+}
+
+static void op_object(struct backup *backup, struct rpc_request *request)
+{
+    const struct proto_req_copy_object *req = &request->body.copy_object;
+    struct job *job = backup->jobs_free;
+
+    if (!is_ours(backup, request, req->term) ||
+        !take_marks(backup, request, req->mark, req->confirmed))
+        return;
+    if (req->number == 0 && req->verb == PROTO_COPY_WRITE && is_full(backup)) {
+        refuse(request, -ENOSPC, "its device is full");
+        return;
+    }
+    if (!is_sound(req)) {
+        refuse(request, -ERR_PROTOCOL, NULL);
+        return;
+    }
+    flights_end(&backup->record->lanes->flights, req->floor);
+    if (req->number != 0 && req->verb != PROTO_COPY_SYNC)
+        flights_add(&backup->record->lanes->flights, req->number, req->ino);
+    backup->jobs_free = job->next; /* rpc admits no more requests than jobs */
+    backup->njobs++;
+    job->request = request;
+    job->io = (struct obj_io){.verb = verbs[req->verb],
+                              .part = req->part,
+                              .is_durable = req->is_durable,
+                              .makes_file = req->makes_file,
+                              .ino = req->ino,
+                              .offset = req->offset,
+                              .length = req->length,
+                              .mtime_ns = req->mtime_ns,
+                              .memory = (void *)req->data.data,
+                              .done = applied};
+    if (req->verb != PROTO_COPY_WRITE || req->data.len > 0)
+        apply(job);
+    else if (backup->lacking != NULL || !read_bytes(job))
+        wait_for_more(backup, job);
+}
+
+/* The first shard after this one that may have objects, or OBJ_SHARDS. */
+static unsigned next_in_use(struct obj_store *objects, unsigned shard)
+{
+    unsigned count;
+    uint64_t ino;
+
+    while (++shard < OBJ_SHARDS)
+        if (obj_list(objects, shard, true, 0, &ino, 1, &count) != 0 ||
+            count > 0)
+            break;
+    return shard;
+}
+
+static void op_list(struct backup *backup, struct rpc_request *request)
+{
+    const struct proto_req_copy_list *req = &request->body.copy_list;
+    uint64_t inos[PROTO_COPY_INOS_MAX];
+    uint8_t bytes[sizeof(inos)];
+    struct wire_out out = {bytes, bytes + sizeof(bytes)};
+    union proto_rep rep = {0};
+    unsigned count = 0;
+    int rc;
+
+    if (!is_ours(backup, request, req->term))
+        return;
+    rc = obj_list(backup->objects, req->shard % OBJ_SHARDS, true, req->after,
+                  inos, PROTO_COPY_INOS_MAX, &count);
+    for (unsigned i = 0; i < count; i++)
+        wire_put_u64(&out, inos[i]);
+    rep.copy_list.is_end = count < PROTO_COPY_INOS_MAX;
+    if (count == 0 && req->after == 0)
+        rep.copy_list.empty_until =
+            next_in_use(backup->objects, req->shard % OBJ_SHARDS);
+    rep.copy_list.inos =
+        (struct proto_bytes){bytes, (uint32_t)(out.at - bytes)};
+    rpc_reply(request, rc, &rep, NULL);
+}
+
+/*
+ * Names.
+ */
+
+static void names_applied(struct names_apply_op *op)
+{
+    struct backup *backup =
+        (struct backup *)((char *)op - offsetof(struct backup, names_op));
+    struct rpc_request *request = backup->names_request;
+    union proto_rep rep = {.copy_names = {.is_refused = op->rc == -ESTALE,
+                                          .is_partial = op->at.is_partial,
+                                          .run = op->at.run,
+                                          .batch = op->at.number}};
+    int rc = op->rc == -ERR_CORRUPT ? -ERR_BUSY : op->rc;
+
+    note_failure(backup, op->rc);
+    backup->names_request = NULL;
+    backup->part_len = 0;
+    rpc_reply(request, rep.copy_names.is_refused ? 0 : rc, &rep, NULL);
+}
+
+/* Add a piece to its part. @return 0, -ENOMEM, -ESTALE (a piece is missing) or
+ * -ERR_PROTOCOL (no part is so long). */
+static int take_piece(struct backup *backup,
+                      const struct proto_req_copy_names *req)
+{
+    size_t end = (size_t)req->offset + req->data.len;
+    uint8_t *grown;
+
+    if (end > NAMES_PART_MAX + PROTO_WRITE_INLINE_MAX)
+        return -ERR_PROTOCOL;
+    if (req->offset == 0)
+        backup->part_number = req->number;
+    else if (req->number != backup->part_number ||
+             req->offset > backup->part_len)
+        return -ESTALE;
+    if (end > backup->part_room) {
+        grown = mem_grow(backup->part, 1, 2 * end);
+        if (grown == NULL)
+            return -ENOMEM;
+        backup->part = grown;
+        backup->part_room = 2 * end;
+    }
+    memcpy(backup->part + req->offset, req->data.data, req->data.len);
+    backup->part_len = end;
+    return 0;
+}
+
+static void op_names(struct backup *backup, struct rpc_request *request)
+{
+    const struct proto_req_copy_names *req = &request->body.copy_names;
+    union proto_rep rep = {0};
+    int rc;
+
+    if (!is_ours(backup, request, req->term) ||
+        !take_marks(backup, request, req->mark, req->confirmed))
+        return;
+    rc = backup->names_request != NULL ? -ERR_BUSY : take_piece(backup, req);
+    if (rc != 0 || !req->is_end) {
+        rpc_reply(request, rc, &rep, NULL);
+        return;
+    }
+    backup->names_request = request;
+    backup->names_op = (struct names_apply_op){
+        .bytes = backup->part, .len = backup->part_len, .done = names_applied};
+    names_apply_submit(backup->names, &backup->names_op);
+}
+
+/*
+ * Who serves.
+ */
+
+/* @return false: this copy is about to serve. */
+static bool take_beacon(struct backup *backup,
+                        const struct proto_req_copy_ask *req)
+{
+    struct record *record = backup->record;
+
+    record_verify(record, req->confirmed, COPIES_MAX);
+    if (req->term != record->state.view.term)
+        return true;
+    if (!election_hear(&backup->election, now_of(backup)))
+        return false;
+    flights_end(&record->lanes->flights, req->floor);
+    if (req->mark == 0 || !record_has_memory(record))
+        return true;
+    record_receive(record, req->mark);
+    record->marks->contact_wall_ns = clock_wall(backup->target->clock);
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        mark_raise(&record->marks->confirmed[i], marks_decode(&req->marks, i));
+    return true;
+}
+
+/* By the wall clock, for it must outlast restarts. 0: unknown. */
+static uint64_t since_contact(const struct backup *backup)
+{
+    uint64_t then = backup->record->marks->contact_wall_ns;
+    uint64_t now = clock_wall(backup->target->clock);
+
+    return then != 0 && now >= then ? now - then + 1 : 0;
+}
+
+static void op_ask(struct backup *backup, struct rpc_request *request)
+{
+    const struct proto_req_copy_ask *req = &request->body.copy_ask;
+    const struct copy_state *state = &backup->record->state;
+    const char *why = backup->election.store.error;
+    uint8_t ids[PROTO_COPIES_MAX], marks[PROTO_COPIES_MAX];
+    union proto_rep rep = {.copy_ask = {0}};
+    unsigned awaited;
+    uint64_t total;
+
+    if (req->is_beacon && !take_beacon(backup, req)) {
+        refuse(request, -ERR_BUSY, "this copy is about to serve");
+        return;
+    }
+    record_describe(backup->record, backup->target->config.copy, &rep.copy_ask,
+                    marks);
+    rep.copy_ask.has_memory = record_has_memory(backup->record);
+    rep.copy_ask.is_whole = state->is_whole != 0;
+    rep.copy_ask.is_listed = election_is_listed(&backup->election);
+    rep.copy_ask.is_wanted = now_of(backup) < backup->wanted_ns;
+    if (req->is_beacon)
+        rep.copy_ask.reached = unreached_try(backup->target, req->unreached);
+    rep.copy_ask.heard_ns = since_contact(backup);
+    rep.copy_ask.synced = record_synced(&state->view, ids);
+    rep.copy_ask.waits = (uint8_t)election_wait(&backup->election, &awaited);
+    rep.copy_ask.awaited = (uint8_t)awaited;
+    rep.copy_ask.why =
+        (struct proto_bytes){(const uint8_t *)why, (uint32_t)strlen(why)};
+    if (obj_space(backup->objects, &total, &rep.copy_ask.space_free) != 0)
+        rep.copy_ask.space_free = 0;
+    rpc_reply(request, 0, &rep, NULL);
+}
+
+static void take_view(const struct proto_req_copy_tell *req, struct view *view)
+{
+    struct wire_in in = {req->synced.data, req->synced.data + req->synced.len};
+
+    *view = (struct view){
+        .term = req->term, .epoch = req->epoch, .leader = req->leader};
+    for (unsigned i = 0; i < COPIES_MAX && wire_get_u64(&in, &view->synced[i]);
+         i++)
+        ;
+}
+
+/* The lanes of changes that this copy may have, and the sender not. */
+static void put_flights(const struct backup *backup,
+                        struct proto_rep_copy_tell *rep,
+                        uint8_t at[4 * PROTO_COPY_LANES_MAX])
+{
+    struct wire_out out = {at, at + 4 * PROTO_COPY_LANES_MAX};
+    struct lane_set lanes = {0};
+
+    flights_lanes(&backup->record->lanes->flights, &lanes);
+    rep->is_crowded = lanes.count > PROTO_COPY_LANES_MAX;
+    for (unsigned i = 0, lane = 0; !rep->is_crowded && i < lanes.count; i++) {
+        lane = lanes_next(&lanes, lane);
+        wire_put_u32(&out, lane++);
+    }
+    rep->lanes = (struct proto_bytes){at, (uint32_t)(out.at - at)};
+}
+
+static void op_tell(struct backup *backup, struct rpc_request *request)
+{
+    const struct proto_req_copy_tell *req = &request->body.copy_tell;
+    struct record *record = backup->record;
+    struct copy_state *state = &record->state;
+    uint8_t lanes[4 * PROTO_COPY_LANES_MAX];
+    union proto_rep rep = {0};
+    int rc;
+
+    if (req->term < state->view.term) {
+        refuse(request, -ERR_ELSEWHERE, "this copy knows of a later term");
+        return;
+    }
+    record_verify(record, req->confirmed, COPIES_MAX);
+    if (req->is_whole && !record_has_memory(record)) {
+        refuse(request, -ESTALE, "this copy lost power, and what was unsynced");
+        return;
+    }
+    /* What was sent before the copy left must not end after it has joined anew.
+     */
+    if (!req->is_whole &&
+        (backup->njobs > 0 || backup->names_request != NULL)) {
+        refuse(request, -ERR_BUSY, "earlier changes have not ended");
+        return;
+    }
+    if (!election_hear(&backup->election, now_of(backup))) {
+        refuse(request, -ERR_BUSY, "this copy is about to serve");
+        return;
+    }
+    if (state->id == 0)
+        state->id = rng_mix(backup->target->config.boot) | 1;
+    if (!record_has_memory(record)) { /* perhaps only since it was asked */
+        state->is_whole = 0;
+        flights_doubt_all(&record->lanes->flights);
+    }
+    if (req->is_whole) {
+        state->is_whole = 1;
+        marks_set_whole(record->marks);
+    } else {
+        marks_set_gaps(record->marks, record->marks->own);
+    }
+    take_view(req, &state->view);
+    record_receive(record, req->mark);
+    state->machine = record->machine;
+    state->leads = 0;
+    rc = record_keep(record);
+    note_failure(backup, rc);
+    rep.copy_tell.id = state->id;
+    put_flights(backup, &rep.copy_tell, lanes);
+    rpc_reply(request, rc, &rep, NULL);
+}
+
+static void op_lead(struct backup *backup, struct rpc_request *request)
+{
+    const struct proto_req_copy_lead *req = &request->body.copy_lead;
+    union proto_rep rep = {.copy_lead.term = backup->record->state.view.term};
+
+    if (req->to != backup->target->config.copy) {
+        refuse(request, -ERR_ELSEWHERE, "this copy does not serve the target");
+    } else if (req->is_plea) {
+        backup->wanted_ns = now_of(backup) + PLEA_NS;
+        rpc_reply(request, 0, &rep, NULL);
+    } else {
+        election_take_order(&backup->election, request);
+    }
+}
+
+bool backup_has_names(const struct backup *backup)
+{
+    return names_apply_is_whole(backup->names);
+}
+
+bool backup_is_taking_over(const struct backup *backup)
+{
+    return backup->election.is_claiming || backup->election.is_won;
+}
+
+void backup_leave(struct backup *backup)
+{
+    uint64_t now = now_of(backup);
+
+    backup->left_ns =
+        election_is_heard(&backup->election, now) ? now + LEAVE_NS : now;
+}
+
+bool backup_has_left(const struct backup *backup)
+{
+    return now_of(backup) >= backup->left_ns;
+}
+
+/* The next beacon is refused, if nothing else comes before it. */
+static void refuse_to_stay(struct backup *backup, struct rpc_request *request)
+{
+    refuse(request, -ESTALE, COPY_STOPS);
+    if (request->opcode != PROTO_OP_copy_ask ||
+        request->body.copy_ask.is_beacon)
+        backup->left_ns = now_of(backup);
+}
+
+void backup_dispatch(void *ctx, struct rpc_request *request)
+{
+    struct srv_target *target = ctx;
+    struct backup *backup = target->backup;
+
+    if (request->caller != NULL) {
+        refuse(request, -EACCES, "only servers and administrators may do that");
+        return;
+    }
+    if (backup->left_ns != 0) {
+        refuse_to_stay(backup, request);
+        return;
+    }
+    switch (request->opcode) {
+    case PROTO_OP_copy_ask:
+        op_ask(backup, request);
+        break;
+    case PROTO_OP_copy_tell:
+        op_tell(backup, request);
+        break;
+    case PROTO_OP_copy_object:
+        op_object(backup, request);
+        break;
+    case PROTO_OP_copy_names:
+        op_names(backup, request);
+        break;
+    case PROTO_OP_copy_list:
+        op_list(backup, request);
+        break;
+    case PROTO_OP_copy_lead:
+        op_lead(backup, request);
+        break;
+    case PROTO_OP_copy_read:
+        backup_read(target, backup->objects, request);
+        break;
+    default:
+        refuse(request, -ENOTSUP, NULL);
+    }
+}
+
+/*
+ * A turn.
+ */
+
+int backup_poll(struct backup *backup, uint64_t now)
+{
+    int n = backup->left_ns == 0 ? election_poll(&backup->election, now) : 0;
+
+    if (backup->election.is_won && backup->lead_ns == UINT64_MAX)
+        backup->lead_ns = now + LEAD_AFTER_NS;
+    n += poll_lacking(backup);
+    n += names_apply_poll(backup->names);
+    return n + obj_poll(backup->objects);
+}
+
+uint64_t backup_next_timer(const struct backup *backup)
+{
+    uint64_t next = UINT64_MAX;
+
+    if (backup->left_ns == 0)
+        next = election_next_timer(&backup->election);
+    else if (!backup_has_left(backup))
+        next = backup->left_ns;
+    return backup->lead_ns < next ? backup->lead_ns : next;
+}
+
+unsigned backup_pending(const struct backup *backup)
+{
+    return backup->njobs + names_apply_pending(backup->names) +
+           obj_pending(backup->objects);
+}
+
+bool backup_is_over(const struct backup *backup)
+{
+    return now_of(backup) >= backup->lead_ns;
+}
+
+/*
+ * Create.
+ */
+
+static int open_objects(struct backup *backup,
+                        const struct cluster_target *self)
+{
+    const struct srv_target_config *config = &backup->target->config;
+    struct obj_config objects = {.directory = self->directory,
+                                 .queue_depth = config->limits.queue_depth,
+                                 .open_max = config->limits.open_objects,
+                                 .is_direct = !self->is_buffered,
+                                 .disk = config->disk};
+    int rc = pool_init(&backup->pool, BUFFERS, COPY_BYTES_MAX);
+
+    if (rc != 0)
+        return rc;
+    objects.pool = backup->pool.base;
+    objects.pool_size = (size_t)BUFFERS * COPY_BYTES_MAX;
+    rc = net_mr_reg(backup->target->net, objects.pool, objects.pool_size,
+                    NET_MEM_HOST, NET_LOCAL, &backup->mr);
+    return rc != 0 ? rc : obj_open(config->objects, &objects, &backup->objects);
+}
+
+static int open_names(struct backup *backup, const struct cluster_target *self)
+{
+    const struct srv_target_config *config = &backup->target->config;
+    char directory[PATH_MAX];
+    struct kv_config names = {.disk = config->kv_disk,
+                              .cache_bytes = config->limits.names_cache,
+                              .machine = config->machine};
+
+    if (!config->is_simulated) {
+        if (snprintf(directory, sizeof(directory), "%s/names",
+                     self->directory) >= (int)sizeof(directory))
+            return -ENAMETOOLONG;
+        names.directory = directory;
+    }
+    return names_apply_open(config->names, &names, config->is_simulated,
+                            &backup->names);
+}
+
+static int make_jobs(struct backup *backup)
+{
+    unsigned n = backup->target->config.limits.requests_max;
+
+    backup->jobs_all = mem_calloc(n, sizeof(*backup->jobs_all));
+    if (backup->jobs_all == NULL)
+        return -ENOMEM;
+    for (unsigned i = 0; i < n; i++) {
+        backup->jobs_all[i].backup = backup;
+        backup->jobs_all[i].next = backup->jobs_free;
+        backup->jobs_free = &backup->jobs_all[i];
+    }
+    return 0;
+}
+
+int backup_create(struct srv_target *target, struct record *record,
+                  struct backup **backup_out)
+{
+    const struct cluster_target *self = cluster_copy(
+        target->cluster, target->config.target, target->config.copy);
+    struct backup *backup = mem_calloc(1, sizeof(*backup));
+    int rc;
+
+    if (backup == NULL)
+        return -ENOMEM;
+    backup->target = target;
+    backup->record = record;
+    backup->lacking_end = &backup->lacking;
+    backup->lead_ns = UINT64_MAX;
+    rc = make_jobs(backup);
+    if (rc == 0)
+        rc = open_objects(backup, self);
+    if (rc == 0)
+        rc = open_names(backup, self);
+    if (rc == 0)
+        rc = election_open(&backup->election, target, record);
+    *backup_out = backup;
+    return rc;
+}
+
+void backup_follow(struct backup *backup)
+{
+    election_follow(&backup->election);
+}
+
+int backup_wait_fds(const struct backup *backup, int fds[2])
+{
+    fds[0] = obj_wait_fd(backup->objects);
+    fds[1] = names_apply_wait_fd(backup->names);
+    return 2;
+}
+
+void backup_stop(struct backup *backup)
+{
+    election_close(&backup->election);
+    names_apply_close(&backup->names);
+    if (backup->objects != NULL)
+        obj_close(backup->objects);
+    if (backup->mr != NULL)
+        net_mr_dereg(backup->target->net, backup->mr);
+}
+
+void backup_destroy(struct backup **backup_p)
+{
+    struct backup *backup = *backup_p;
+
+    if (backup == NULL)
+        return;
+    pool_fini(&backup->pool);
+    free(backup->jobs_all);
+    free(backup->part);
+    free(backup);
+    *backup_p = NULL;
+}
