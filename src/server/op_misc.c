@@ -198,7 +198,7 @@ void srv_target_counters(struct srv_target *target,
     uint64_t now = clock_now(target->clock);
 
     value[COUNTER_uptime_ns] = now - target->started_ns;
-    if (target->backup != NULL) { /* what is told is the one's that serves */
+    if (target->secondary != NULL) { /* what is told is the one's that serves */
         *counters_out = target->counters;
         return;
     }

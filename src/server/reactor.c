@@ -50,8 +50,8 @@ int reactor_open(struct srv_target *target)
     int rc = watch(target, target->wake_fd);
     int fds[2];
 
-    if (target->backup != NULL) {
-        backup_wait_fds(target->backup, fds);
+    if (target->secondary != NULL) {
+        secondary_wait_fds(target->secondary, fds);
     } else {
         fds[0] = obj_wait_fd(target->objects);
         fds[1] = names_exec_wait_fd(target->exec);
@@ -67,16 +67,16 @@ int reactor_open(struct srv_target *target)
 /* Does something wait for the device? */
 static bool is_working(const struct srv_target *target)
 {
-    return target->backup != NULL
-               ? backup_pending(target->backup) > 0
+    return target->secondary != NULL
+               ? secondary_pending(target->secondary) > 0
                : obj_pending(target->objects) > 0 || target->exec->pending > 0;
 }
 
 /* Is there something that nothing will tell of? */
 static bool has_put_off(const struct srv_target *target)
 {
-    return target->backup != NULL ? backup_pending(target->backup) > 0
-                                  : target->data->put_off != NULL;
+    return target->secondary != NULL ? secondary_pending(target->secondary) > 0
+                                     : target->data->put_off != NULL;
 }
 
 static uint64_t rest_max(const struct srv_target *target)
@@ -207,7 +207,7 @@ static void settle(struct srv_target *target)
     if (!srv_target_is_idle(target))
         log_warn("target %u: %u requests did not end in time",
                  target->config.target, rpc_active(target->rpc));
-    if (target->backup == NULL) {
+    if (target->secondary == NULL) {
         obj_flush(target->objects);
         target_sync(target);
         turn_until(target, is_synced, NULL,

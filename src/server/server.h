@@ -40,7 +40,7 @@
 #define SYNC_EVERY_NS NS_PER_SEC         /* names are durable after this */
 
 struct access;
-struct backup;
+struct secondary;
 struct copies;
 struct adopt;
 struct data;
@@ -82,7 +82,7 @@ struct srv_target {
     struct record record;     /* this and below: of a target with copies */
     struct obj_store *copied; /* the forwarding store below the sums */
     struct copies *copies;    /* the others, if this one serves */
-    struct backup *backup;    /* if another one does: then it is all there is */
+    struct secondary *secondary; /* if another one does; then nothing else is */
     struct names_exec *exec;
     unsigned level; /* base/level.h: formats of higher ones are not written */
     struct reply_cache *replies; /* names thread */

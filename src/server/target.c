@@ -319,16 +319,16 @@ static int start_rpc(struct srv_target *target)
         .client = target->config.client,
         .secret = target->config.secret,
         .auth = target->config.auth,
-        .serve = target->backup != NULL ? backup_dispatch : op_dispatch,
+        .serve = target->secondary != NULL ? secondary_dispatch : op_dispatch,
         .serve_ctx = target,
         .issue = target->access != NULL ? access_issue : NULL,
         .may_answer = target->copies != NULL ? may_answer : NULL,
-        .departed = target->backup == NULL ? departed : NULL,
+        .departed = target->secondary == NULL ? departed : NULL,
         .wake = wake,
         .is_repeatable = target->config.is_simulated,
         .target = target->config.target,
         .copy = target->config.copy,
-        .is_backup = target->backup != NULL,
+        .is_backup = target->secondary != NULL,
         .term = target->record.state.view.term,
         .boot = target->config.boot,
         .epoch = epoch_of(target),
@@ -336,7 +336,7 @@ static int start_rpc(struct srv_target *target)
         .sessions_max = target->config.limits.sessions_max,
         .replies_bytes = target->config.limits.replies_bytes,
         .descriptors = target->config.limits.descriptors,
-        .level = target->backup == NULL ? &target->level : NULL,
+        .level = target->secondary == NULL ? &target->level : NULL,
         .counters = &target->counters,
     };
 
@@ -344,9 +344,9 @@ static int start_rpc(struct srv_target *target)
 }
 
 /* Does another copy serve the target? Then there is nothing but this. */
-static int open_backup(struct srv_target *target)
+static int open_secondary(struct srv_target *target)
 {
-    int rc = backup_create(target, &target->record, &target->backup);
+    int rc = secondary_create(target, &target->record, &target->secondary);
 
     if (rc == 0)
         rc = start_rpc(target);
@@ -413,7 +413,7 @@ static int open_all(struct srv_target *target,
     if (rc == 0)
         rc = open_record(target, self);
     if (rc == 0 && target->record.file != NULL && !target->leads)
-        return open_backup(target);
+        return open_secondary(target);
     if (rc == 0)
         rc = open_objects(target, self);
     if (rc == 0)
@@ -442,7 +442,7 @@ static int open_parts(struct srv_target *target)
     space_init(&target->space, -1);
     rc = open_all(target,
                   cluster_copy(config->cluster, config->target, config->copy));
-    if (rc == 0 && target->adopt == NULL && target->backup == NULL)
+    if (rc == 0 && target->adopt == NULL && target->secondary == NULL)
         changes_recover(target);
     return rc;
 }
@@ -493,8 +493,8 @@ static void close_parts(struct srv_target *target)
     target_sign_upkeep(target, 0);
     if (target->copies != NULL && target->rpc != NULL)
         copies_stop(target->copies);
-    if (target->backup != NULL)
-        backup_stop(target->backup);
+    if (target->secondary != NULL)
+        secondary_stop(target->secondary);
     names_exec_destroy(&target->exec);
     if (target->objects != NULL)
         obj_close(target->objects);
@@ -505,7 +505,7 @@ static void close_parts(struct srv_target *target)
     if (target->net != NULL)
         net_close(target->net);
     copies_destroy(&target->copies);
-    backup_destroy(&target->backup);
+    secondary_destroy(&target->secondary);
     record_close(&target->record);
     access_destroy(&target->access);
     adopt_destroy(&target->adopt);
@@ -547,8 +547,8 @@ void srv_target_destroy(struct srv_target **target_p)
 /* Is this copy to serve the target from now on, or another one? */
 static bool must_change(const struct srv_target *target)
 {
-    return target->backup != NULL
-               ? backup_is_over(target->backup)
+    return target->secondary != NULL
+               ? secondary_is_over(target->secondary)
                : target->copies != NULL && target->copies->is_deposed;
 }
 
@@ -583,16 +583,16 @@ bool target_follow(struct srv_target *target)
     }
     rpc_follow(target->rpc, next);
     witness_follow(target->witness, next);
-    if (target->backup != NULL) {
+    if (target->secondary != NULL) {
         target->cluster = next;
-        backup_follow(target->backup);
+        secondary_follow(target->secondary);
     } else if (target->copies != NULL) {
         copies_follow(target->copies, next);
     } else {
         target->was_alone =
             cluster_target(next, target->config.target)->next != NULL;
     }
-    return target->backup == NULL && target->copies == NULL &&
+    return target->secondary == NULL && target->copies == NULL &&
            target->was_alone;
 }
 
@@ -655,7 +655,7 @@ int srv_target_poll(struct srv_target *target)
         copies_lack_device(target->copies))
         target->has_failed = true;
     else if (must_change(target))
-        target_open_again(target, target->backup != NULL);
+        target_open_again(target, target->secondary != NULL);
     else if (witness_is_overruled(target->witness))
         target_open_again(target, false);
     if (target->has_failed)
@@ -667,9 +667,9 @@ int srv_target_poll(struct srv_target *target)
         return n + 1;
     if (inquiry_is_open(&target->inquiry))
         srv_answer_inquiry(target);
-    if (target->backup != NULL) {
-        n += backup_poll(target->backup, clock_now(target->clock));
-        target->has_failed = backup_has_failed(target->backup);
+    if (target->secondary != NULL) {
+        n += secondary_poll(target->secondary, clock_now(target->clock));
+        target->has_failed = secondary_has_failed(target->secondary);
         return n;
     }
     target->exec->is_moving =
@@ -691,8 +691,8 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
 {
     uint64_t next = rpc_next_timer(target->rpc);
 
-    if (target->backup != NULL)
-        return least(next, backup_next_timer(target->backup));
+    if (target->secondary != NULL)
+        return least(next, secondary_next_timer(target->secondary));
     if (target->copies != NULL)
         next = least(next, copies_next_timer(target->copies));
     next = least(next, target->sync_due_ns);
@@ -708,8 +708,8 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
 
 void srv_target_drain(struct srv_target *target)
 {
-    if (target->backup != NULL) {
-        backup_leave(target->backup);
+    if (target->secondary != NULL) {
+        secondary_leave(target->secondary);
         return;
     }
     if (target->copies != NULL)
@@ -721,10 +721,10 @@ void srv_target_drain(struct srv_target *target)
 
 bool srv_target_is_idle(const struct srv_target *target)
 {
-    if (target->backup != NULL)
-        return backup_has_left(target->backup) &&
+    if (target->secondary != NULL)
+        return secondary_has_left(target->secondary) &&
                rpc_active(target->rpc) == 0 &&
-               backup_pending(target->backup) == 0;
+               secondary_pending(target->secondary) == 0;
     if (target->copies != NULL && !copies_have_ended(target->copies))
         return false;
     return rpc_active(target->rpc) == 0 && names_exec_is_idle(target->exec) &&

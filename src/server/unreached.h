@@ -25,7 +25,7 @@ struct srv_target;
 /* A zeroed one is ready; its calls end with the target's rpc. */
 struct unreached {
     uint16_t target;  /* whose copies are asked now; 0: all are reached */
-    uint16_t reached; /* of a backup: the one that has answered its last ping */
+    uint16_t reached; /* of a secondary: the one that has answered its last ping */
     uint64_t next_ns;
     unsigned ncalls; /* under way */
     struct rpc_call calls[UNREACHED_PINGS + COPIES_MAX];
@@ -36,7 +36,7 @@ struct unreached {
 /** @return things done. */
 int unreached_poll(struct srv_target *target, uint64_t now);
 
-/** For a backup: ping the target that a beacon names, if that is not 0.
+/** For a secondary: ping the target that a beacon names, if that is not 0.
  *  @return the target that has answered the last ping, or 0. */
 uint16_t unreached_try(struct srv_target *target, uint16_t id);
 

@@ -47,7 +47,7 @@ static void watch_unserved(struct player *p, uint16_t id)
             const struct srv_target *target = sim->servers[i].target;
 
             if (sim->servers[i].id == id && target != NULL &&
-                target->backup == NULL && witness_admits(target->witness))
+                target->secondary == NULL && witness_admits(target->witness))
                 player_fail(p, "serves", id, 0);
         }
     }

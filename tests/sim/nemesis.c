@@ -223,11 +223,11 @@ static enum nemesis_phase phase_of(const struct srv_target *target)
 {
     const struct copies *copies = target->copies;
 
-    if (copies == NULL && target->backup == NULL) /* it never had another */
+    if (copies == NULL && target->secondary == NULL) /* it never had another */
         return NEMESIS_OPERATION;
     if (copies == NULL)
-        return backup_is_taking_over(target->backup) ? NEMESIS_TAKEOVER
-                                                     : NEMESIS_OPERATION;
+        return secondary_is_taking_over(target->secondary) ? NEMESIS_TAKEOVER
+                                                           : NEMESIS_OPERATION;
     if (copies->handover.stage != HANDOVER_NONE ||
         clock_now(target->clock) < target->started_ns + NS_PER_MS)
         return NEMESIS_TAKEOVER;

@@ -9,16 +9,16 @@
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
 
-WRAP(backup_dispatch);
+WRAP(secondary_dispatch);
 WRAP(copies_may_answer);
-WRAP(others_ask_home);
+WRAP(peer_io_ask_home);
 WRAP(record_verify);
 WRAP(record_verify_kept);
 WRAP(size_check_start);
 
 enum copies_fault copies_fault;
 
-void __wrap_backup_dispatch(void *ctx, struct rpc_request *request)
+void __wrap_secondary_dispatch(void *ctx, struct rpc_request *request)
 {
     struct proto_req_copy_object *req = &request->body.copy_object;
     const struct srv_target *target = ctx;
@@ -35,7 +35,7 @@ void __wrap_backup_dispatch(void *ctx, struct rpc_request *request)
             return;
         }
     }
-    __real_backup_dispatch(ctx, request);
+    __real_secondary_dispatch(ctx, request);
 }
 
 bool __wrap_copies_may_answer(const struct copies *copies)
@@ -66,9 +66,9 @@ void __wrap_size_check_start(struct size_check *check)
     check->done(check);
 }
 
-void __wrap_others_ask_home(struct others *others, struct obj_io *io)
+void __wrap_peer_io_ask_home(struct peer_io *peer_io, struct obj_io *io)
 {
     if (copies_fault == COPIES_NO_NAMES)
         io->ino = 0; /* which has no home, as if the file were removed */
-    __real_others_ask_home(others, io);
+    __real_peer_io_ask_home(peer_io, io);
 }

@@ -54,7 +54,8 @@ static void test_a_fill_does_not_remove_what_the_primary_has_lost(void)
     sim_kill(&sim, 1);
     sim_freeze(&sim, 1, 4 * NS_PER_SEC);
     sim_run(&sim, 3900 * NS_PER_MS);
-    CU_ASSERT(lane_has(&copy_of(0)->record->lanes.of[1].missing, lane_of(ino)));
+    CU_ASSERT(
+        dirty_map_has(&copy_of(0)->record->lanes.of[1].missing, lane_of(ino)));
     CU_ASSERT(sim_lose_object(copy_of(0), ino, 0, true));
     await_copies();
     CU_ASSERT_EQUAL(count_wrong('b'), 0);

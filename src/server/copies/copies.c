@@ -79,7 +79,7 @@ static struct copy_state *state_of(const struct copies *copies)
     return &copies->record->state;
 }
 
-static struct lane_set *missing_of(const struct peer *peer)
+static struct dirty_map *missing_of(const struct peer *peer)
 {
     return &peer->copies->record->lanes->of[peer->self->copy].missing;
 }
@@ -94,14 +94,15 @@ static void begin_fill(struct peer *peer)
 
     fill_start(peer, &peer->fill); /* without memory: the next time */
     if (peer->fill != NULL)
-        survey_start(&peer->survey, forward_below(copies->target->copied),
-                     missing_of(peer), now_of(copies));
+        fill_progress_start(&peer->progress,
+                            forward_below(copies->target->copied),
+                            missing_of(peer), now_of(copies));
 }
 
 static void end_fill(struct peer *peer)
 {
     fill_stop(&peer->fill);
-    survey_stop(&peer->survey);
+    fill_progress_stop(&peer->progress);
 }
 
 /*
@@ -144,7 +145,7 @@ void peer_leave(struct peer *peer, const char *why)
     peer->is_wanted = peer->holds_lost = false;
     peer->ask_ns = now_of(copies) + (peer->is_stale ? 0 : COPY_BEACON_NS);
     /* What was under way to it may or may not have arrived. */
-    flights_lanes(&copies->record->lanes->flights, missing_of(peer));
+    in_flight_lanes(&copies->record->lanes->in_flight, missing_of(peer));
     if (peer->has_part)
         rpc_call_cancel(copies->target->rpc, &peer->names);
     peer->has_part = false;
@@ -156,8 +157,8 @@ void peer_leave(struct peer *peer, const char *why)
 
 void peer_miss(struct peer *peer, unsigned lane)
 {
-    lane_add(missing_of(peer), lane);
-    lane_remove(&peer->nearly, lane);
+    dirty_map_add(missing_of(peer), lane);
+    dirty_map_remove(&peer->nearly, lane);
     fill_again(peer->fill, lane);
 }
 
@@ -245,15 +246,15 @@ static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
 
     if (lanes->of[copy].id != rep->id || rep->is_crowded ||
         (lanes->of[copy].is_by_view && !peer->was_whole)) {
-        lanes_fill(missing_of(peer));
-        lanes_clear(&peer->nearly);
+        dirty_map_fill(missing_of(peer));
+        dirty_map_clear(&peer->nearly);
     }
     lanes->of[copy].id = rep->id;
     lanes->of[copy].is_by_view = 0;
     while (wire_get_u32(&in, &lane) && lane < LANES) {
-        if (!lane_has(missing_of(peer), lane) && !peer->has_lost_object)
-            lane_add(&peer->nearly, lane);
-        lane_add(missing_of(peer), lane);
+        if (!dirty_map_has(missing_of(peer), lane) && !peer->has_lost_object)
+            dirty_map_add(&peer->nearly, lane);
+        dirty_map_add(missing_of(peer), lane);
     }
 }
 
@@ -319,7 +320,7 @@ static void unlist(struct peer *peer)
 
 bool peer_lacks_objects(const struct peer *peer)
 {
-    return lanes_any(missing_of(peer));
+    return dirty_map_any(missing_of(peer));
 }
 
 /* A listed copy that lacks a change must not get later ones: it might begin to
@@ -412,7 +413,7 @@ uint64_t peer_floor(const struct peer *peer)
     if (peer->standing == PEER_AWAY ||
         (peer->standing == PEER_FILLING && peer->is_listed))
         return 0;
-    return peer->copies->record->lanes->flights.floor;
+    return peer->copies->record->lanes->in_flight.floor;
 }
 
 static void ask(struct peer *peer)
@@ -619,13 +620,14 @@ static int poll_names(struct peer *peer)
  */
 
 /* It would keep a handover waiting. */
-static int poll_survey(struct peer *peer)
+static int poll_progress(struct peer *peer)
 {
     const struct copies *copies = peer->copies;
 
     if (copies->handover.stage != HANDOVER_NONE || copies->is_ending)
         return 0;
-    return survey_poll(&peer->survey, fill_brought(peer->fill), now_of(copies));
+    return fill_progress_poll(&peer->progress, fill_brought(peer->fill),
+                              now_of(copies));
 }
 
 static int poll_filling(struct peer *peer)
@@ -640,7 +642,7 @@ static int poll_filling(struct peer *peer)
         now_of(copies) >= peer->refill_ns)
         begin_fill(peer);
     if (peer->fill != NULL && !fill_is_over(peer->fill))
-        return fill_poll(peer->fill) + poll_survey(peer);
+        return fill_poll(peer->fill) + poll_progress(peer);
     end_fill(peer);
     if (peer->is_whole || peer_lacks_objects(peer) ||
         !names_log_is_whole(copies->log, peer->self->copy))

@@ -89,8 +89,8 @@ struct peer {
     uint64_t refill_ns; /* no further fill begins before */
     /* Of the lanes that it may lack: there it has every change that has ended,
      * and differs by those that were under way when this copy began to serve. */
-    struct lane_set nearly;
-    struct survey survey; /* of what the fill brings */
+    struct dirty_map nearly;
+    struct fill_progress progress; /* of what the fill brings */
 };
 
 struct copies {

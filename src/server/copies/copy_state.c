@@ -45,12 +45,12 @@ static void count_fill(const struct peer *peer, uint64_t *value)
 
     if (peer->fill == NULL)
         return;
-    left = survey_left(&peer->survey, brought);
+    left = fill_progress_left(&peer->progress, brought);
     value[COUNTER_fill_done] += brought;
     value[COUNTER_fill_left] += left;
-    if (peer->survey.rate == 0)
+    if (peer->progress.rate == 0)
         return;
-    seconds = left / peer->survey.rate + 1;
+    seconds = left / peer->progress.rate + 1;
     if (seconds > value[COUNTER_fill_seconds])
         value[COUNTER_fill_seconds] = seconds;
 }

@@ -25,7 +25,7 @@ static bool let_go(struct peer *peer)
         peer_leave(peer, "the cluster map has it no more");
         copies->look_ns = 0;
     }
-    if (peer->is_listed || peer->survey.is_asking)
+    if (peer->is_listed || peer->progress.is_asking)
         return false;
     /* What changes from now on is noted nowhere, and its number may come back
      * with what it had. */

@@ -49,13 +49,13 @@
 struct job {
     struct obj_io io; /* first */
     struct net_op read;
-    struct backup *backup;
+    struct secondary *secondary;
     struct rpc_request *request;
     void *buffer;   /* or NULL */
     struct job *next;
 };
 
-struct backup {
+struct secondary {
     struct srv_target *target;
     bool has_failed; /* the device */
     struct record *record;
@@ -77,9 +77,9 @@ struct backup {
     uint64_t left_ns; /* it leaves, until then; 0: it does not */
 };
 
-static uint64_t now_of(const struct backup *backup)
+static uint64_t now_of(const struct secondary *secondary)
 {
-    return clock_now(backup->target->clock);
+    return clock_now(secondary->target->clock);
 }
 
 static void refuse(struct rpc_request *request, int rc, const char *text)
@@ -88,16 +88,16 @@ static void refuse(struct rpc_request *request, int rc, const char *text)
 }
 
 /* Is it from the copy that serves? Else it was answered. */
-static bool is_ours(struct backup *backup, struct rpc_request *request,
+static bool is_ours(struct secondary *secondary, struct rpc_request *request,
                     uint64_t term)
 {
-    uint64_t ours = backup->record->state.view.term;
+    uint64_t ours = secondary->record->state.view.term;
 
     if (term < ours) {
         refuse(request, -ERR_ELSEWHERE, "this copy knows of a later term");
         return false;
     }
-    if (term > ours || !record_has_memory(backup->record)) {
+    if (term > ours || !record_has_memory(secondary->record)) {
         refuse(request, -ERR_BUSY, "this copy was not told of the term");
         return false;
     }
@@ -105,14 +105,14 @@ static bool is_ours(struct backup *backup, struct rpc_request *request,
 }
 
 /* Take the marks of a change. @return false: the request was answered. */
-static bool take_marks(struct backup *backup, struct rpc_request *request,
+static bool take_marks(struct secondary *secondary, struct rpc_request *request,
                        uint64_t mark, uint64_t confirmed)
 {
-    if (!record_verify(backup->record, confirmed, COPIES_MAX)) {
+    if (!record_verify(secondary->record, confirmed, COPIES_MAX)) {
         refuse(request, -ESTALE, "it was put back to an earlier state");
         return false;
     }
-    record_receive(backup->record, mark);
+    record_receive(secondary->record, mark);
     return true;
 }
 
@@ -122,34 +122,34 @@ static bool take_marks(struct backup *backup, struct rpc_request *request,
 
 static void end_job(struct job *job, int rc, const char *text)
 {
-    struct backup *backup = job->backup;
+    struct secondary *secondary = job->secondary;
     union proto_rep rep = {.copy_object = {.bytes = (uint64_t)job->io.result}};
     uint64_t total;
 
-    obj_space(backup->objects, &total, &rep.copy_object.space_free);
+    obj_space(secondary->objects, &total, &rep.copy_object.space_free);
     if (job->buffer != NULL)
-        pool_put(&backup->pool, job->buffer);
+        pool_put(&secondary->pool, job->buffer);
     job->buffer = NULL;
-    if (!backup->target->is_closing)
+    if (!secondary->target->is_closing)
         rpc_reply(job->request, rc, &rep, text);
-    backup->njobs--;
-    job->next = backup->jobs_free;
-    backup->jobs_free = job;
+    secondary->njobs--;
+    job->next = secondary->jobs_free;
+    secondary->jobs_free = job;
 }
 
-static void note_failure(struct backup *backup, int rc)
+static void note_failure(struct secondary *secondary, int rc)
 {
-    if (backup->has_failed || (rc != -EIO && rc != -EROFS))
+    if (secondary->has_failed || (rc != -EIO && rc != -EROFS))
         return;
     log_error("target %u: the device of this copy fails: %s",
-              backup->target->config.target, err_text(rc));
-    backup->has_failed = true;
-    record_distrust(backup->record);
+              secondary->target->config.target, err_text(rc));
+    secondary->has_failed = true;
+    record_distrust(secondary->record);
 }
 
-bool backup_has_failed(const struct backup *backup)
+bool secondary_has_failed(const struct secondary *secondary)
 {
-    return backup->has_failed;
+    return secondary->has_failed;
 }
 
 static void applied(struct obj_io *io)
@@ -157,13 +157,13 @@ static void applied(struct obj_io *io)
     struct job *job = (struct job *)io;
 
     if (io->result < 0)
-        note_failure(job->backup, (int)io->result);
+        note_failure(job->secondary, (int)io->result);
     end_job(job, io->result < 0 ? (int)io->result : 0, NULL);
 }
 
 static void apply(struct job *job)
 {
-    obj_submit(job->backup->objects, &job->io);
+    obj_submit(job->secondary->objects, &job->io);
 }
 
 static void read_ended(struct net_op *op, int rc)
@@ -182,45 +182,45 @@ static void read_ended(struct net_op *op, int rc)
 /* @return false: there is no buffer, or the net is full. */
 static bool read_bytes(struct job *job)
 {
-    struct backup *backup = job->backup;
+    struct secondary *secondary = job->secondary;
     const struct proto_req_copy_object *req = &job->request->body.copy_object;
     int rc;
 
     if (job->buffer == NULL)
-        job->buffer = pool_get(&backup->pool);
+        job->buffer = pool_get(&secondary->pool);
     if (job->buffer == NULL)
         return false;
     job->io.memory = job->buffer;
     job->read.done = read_ended;
-    rc = net_read(backup->target->net, &job->read,
+    rc = net_read(secondary->target->net, &job->read,
                   rpc_request_peer(job->request), job->buffer, req->length,
-                  backup->mr, req->addr, req->key);
+                  secondary->mr, req->addr, req->key);
     if (rc != 0 && rc != -EAGAIN)
         end_job(job, -ERR_BUSY, "the bytes could not be read");
     return rc != -EAGAIN;
 }
 
-static void wait_for_more(struct backup *backup, struct job *job)
+static void wait_for_more(struct secondary *secondary, struct job *job)
 {
     job->next = NULL;
-    *backup->lacking_end = job;
-    backup->lacking_end = &job->next;
+    *secondary->lacking_end = job;
+    secondary->lacking_end = &job->next;
 }
 
-static int poll_lacking(struct backup *backup)
+static int poll_lacking(struct secondary *secondary)
 {
     struct job *job;
     int n = 0;
 
-    while ((job = backup->lacking) != NULL) {
-        backup->lacking = job->next;
-        if (backup->lacking == NULL)
-            backup->lacking_end = &backup->lacking;
+    while ((job = secondary->lacking) != NULL) {
+        secondary->lacking = job->next;
+        if (secondary->lacking == NULL)
+            secondary->lacking_end = &secondary->lacking;
         if (!read_bytes(job)) { /* it goes back to where it stood */
-            job->next = backup->lacking;
-            if (backup->lacking == NULL)
-                backup->lacking_end = &job->next;
-            backup->lacking = job;
+            job->next = secondary->lacking;
+            if (secondary->lacking == NULL)
+                secondary->lacking_end = &job->next;
+            secondary->lacking = job;
             break;
         }
         n++;
@@ -248,23 +248,24 @@ static bool is_sound(const struct proto_req_copy_object *req)
 
 /* A fill leaves something to the names, which could not be opened again on a
  * device without any space. */
-static bool is_full(const struct backup *backup)
+static bool is_full(const struct secondary *secondary)
 {
     uint64_t total, left;
 
-    return obj_space(backup->objects, &total, &left) == 0 && total > 0 &&
+    return obj_space(secondary->objects, &total, &left) == 0 && total > 0 &&
            left < FILL_SPARE && left < total / 3;
 }
 
-static void op_object(struct backup *backup, struct rpc_request *request)
+static void op_object(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_object *req = &request->body.copy_object;
-    struct job *job = backup->jobs_free;
+    struct job *job = secondary->jobs_free;
 
-    if (!is_ours(backup, request, req->term) ||
-        !take_marks(backup, request, req->mark, req->confirmed))
+    if (!is_ours(secondary, request, req->term) ||
+        !take_marks(secondary, request, req->mark, req->confirmed))
         return;
-    if (req->number == 0 && req->verb == PROTO_COPY_WRITE && is_full(backup)) {
+    if (req->number == 0 && req->verb == PROTO_COPY_WRITE &&
+        is_full(secondary)) {
         refuse(request, -ENOSPC, "its device is full");
         return;
     }
@@ -272,11 +273,13 @@ static void op_object(struct backup *backup, struct rpc_request *request)
         refuse(request, -ERR_PROTOCOL, NULL);
         return;
     }
-    flights_end(&backup->record->lanes->flights, req->floor);
+    in_flight_end(&secondary->record->lanes->in_flight, req->floor);
     if (req->number != 0 && req->verb != PROTO_COPY_SYNC)
-        flights_add(&backup->record->lanes->flights, req->number, req->ino);
-    backup->jobs_free = job->next; /* rpc admits no more requests than jobs */
-    backup->njobs++;
+        in_flight_add(&secondary->record->lanes->in_flight, req->number,
+                      req->ino);
+    secondary->jobs_free =
+        job->next; /* rpc admits no more requests than jobs */
+    secondary->njobs++;
     job->request = request;
     job->io = (struct obj_io){.verb = verbs[req->verb],
                               .part = req->part,
@@ -290,8 +293,8 @@ static void op_object(struct backup *backup, struct rpc_request *request)
                               .done = applied};
     if (req->verb != PROTO_COPY_WRITE || req->data.len > 0)
         apply(job);
-    else if (backup->lacking != NULL || !read_bytes(job))
-        wait_for_more(backup, job);
+    else if (secondary->lacking != NULL || !read_bytes(job))
+        wait_for_more(secondary, job);
 }
 
 /* The first shard after this one that may have objects, or OBJ_SHARDS. */
@@ -307,7 +310,7 @@ static unsigned next_in_use(struct obj_store *objects, unsigned shard)
     return shard;
 }
 
-static void op_list(struct backup *backup, struct rpc_request *request)
+static void op_list(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_list *req = &request->body.copy_list;
     uint64_t inos[PROTO_COPY_INOS_MAX];
@@ -317,16 +320,16 @@ static void op_list(struct backup *backup, struct rpc_request *request)
     unsigned count = 0;
     int rc;
 
-    if (!is_ours(backup, request, req->term))
+    if (!is_ours(secondary, request, req->term))
         return;
-    rc = obj_list(backup->objects, req->shard % OBJ_SHARDS, true, req->after,
+    rc = obj_list(secondary->objects, req->shard % OBJ_SHARDS, true, req->after,
                   inos, PROTO_COPY_INOS_MAX, &count);
     for (unsigned i = 0; i < count; i++)
         wire_put_u64(&out, inos[i]);
     rep.copy_list.is_end = count < PROTO_COPY_INOS_MAX;
     if (count == 0 && req->after == 0)
         rep.copy_list.empty_until =
-            next_in_use(backup->objects, req->shard % OBJ_SHARDS);
+            next_in_use(secondary->objects, req->shard % OBJ_SHARDS);
     rep.copy_list.inos =
         (struct proto_bytes){bytes, (uint32_t)(out.at - bytes)};
     rpc_reply(request, rc, &rep, NULL);
@@ -338,24 +341,24 @@ static void op_list(struct backup *backup, struct rpc_request *request)
 
 static void names_applied(struct names_apply_op *op)
 {
-    struct backup *backup =
-        (struct backup *)((char *)op - offsetof(struct backup, names_op));
-    struct rpc_request *request = backup->names_request;
+    struct secondary *secondary =
+        (struct secondary *)((char *)op - offsetof(struct secondary, names_op));
+    struct rpc_request *request = secondary->names_request;
     union proto_rep rep = {.copy_names = {.is_refused = op->rc == -ESTALE,
                                           .is_partial = op->at.is_partial,
                                           .run = op->at.run,
                                           .batch = op->at.number}};
     int rc = op->rc == -ERR_CORRUPT ? -ERR_BUSY : op->rc;
 
-    note_failure(backup, op->rc);
-    backup->names_request = NULL;
-    backup->part_len = 0;
+    note_failure(secondary, op->rc);
+    secondary->names_request = NULL;
+    secondary->part_len = 0;
     rpc_reply(request, rep.copy_names.is_refused ? 0 : rc, &rep, NULL);
 }
 
 /* Add a piece to its part. @return 0, -ENOMEM, -ESTALE (a piece is missing) or
  * -ERR_PROTOCOL (no part is so long). */
-static int take_piece(struct backup *backup,
+static int take_piece(struct secondary *secondary,
                       const struct proto_req_copy_names *req)
 {
     size_t end = (size_t)req->offset + req->data.len;
@@ -364,40 +367,42 @@ static int take_piece(struct backup *backup,
     if (end > NAMES_PART_MAX + PROTO_WRITE_INLINE_MAX)
         return -ERR_PROTOCOL;
     if (req->offset == 0)
-        backup->part_number = req->number;
-    else if (req->number != backup->part_number ||
-             req->offset > backup->part_len)
+        secondary->part_number = req->number;
+    else if (req->number != secondary->part_number ||
+             req->offset > secondary->part_len)
         return -ESTALE;
-    if (end > backup->part_room) {
-        grown = mem_grow(backup->part, 1, 2 * end);
+    if (end > secondary->part_room) {
+        grown = mem_grow(secondary->part, 1, 2 * end);
         if (grown == NULL)
             return -ENOMEM;
-        backup->part = grown;
-        backup->part_room = 2 * end;
+        secondary->part = grown;
+        secondary->part_room = 2 * end;
     }
-    memcpy(backup->part + req->offset, req->data.data, req->data.len);
-    backup->part_len = end;
+    memcpy(secondary->part + req->offset, req->data.data, req->data.len);
+    secondary->part_len = end;
     return 0;
 }
 
-static void op_names(struct backup *backup, struct rpc_request *request)
+static void op_names(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_names *req = &request->body.copy_names;
     union proto_rep rep = {0};
     int rc;
 
-    if (!is_ours(backup, request, req->term) ||
-        !take_marks(backup, request, req->mark, req->confirmed))
+    if (!is_ours(secondary, request, req->term) ||
+        !take_marks(secondary, request, req->mark, req->confirmed))
         return;
-    rc = backup->names_request != NULL ? -ERR_BUSY : take_piece(backup, req);
+    rc = secondary->names_request != NULL ? -ERR_BUSY
+                                          : take_piece(secondary, req);
     if (rc != 0 || !req->is_end) {
         rpc_reply(request, rc, &rep, NULL);
         return;
     }
-    backup->names_request = request;
-    backup->names_op = (struct names_apply_op){
-        .bytes = backup->part, .len = backup->part_len, .done = names_applied};
-    names_apply_submit(backup->names, &backup->names_op);
+    secondary->names_request = request;
+    secondary->names_op = (struct names_apply_op){.bytes = secondary->part,
+                                                  .len = secondary->part_len,
+                                                  .done = names_applied};
+    names_apply_submit(secondary->names, &secondary->names_op);
 }
 
 /*
@@ -405,64 +410,64 @@ static void op_names(struct backup *backup, struct rpc_request *request)
  */
 
 /* @return false: this copy is about to serve. */
-static bool take_beacon(struct backup *backup,
+static bool take_beacon(struct secondary *secondary,
                         const struct proto_req_copy_ask *req)
 {
-    struct record *record = backup->record;
+    struct record *record = secondary->record;
 
     record_verify(record, req->confirmed, COPIES_MAX);
     if (req->term != record->state.view.term)
         return true;
-    if (!election_hear(&backup->election, now_of(backup)))
+    if (!election_hear(&secondary->election, now_of(secondary)))
         return false;
-    flights_end(&record->lanes->flights, req->floor);
+    in_flight_end(&record->lanes->in_flight, req->floor);
     if (req->mark == 0 || !record_has_memory(record))
         return true;
     record_receive(record, req->mark);
-    record->marks->contact_wall_ns = clock_wall(backup->target->clock);
+    record->marks->contact_wall_ns = clock_wall(secondary->target->clock);
     for (unsigned i = 0; i < COPIES_MAX; i++)
         mark_raise(&record->marks->confirmed[i], marks_decode(&req->marks, i));
     return true;
 }
 
 /* By the wall clock, for it must outlast restarts. 0: unknown. */
-static uint64_t since_contact(const struct backup *backup)
+static uint64_t since_contact(const struct secondary *secondary)
 {
-    uint64_t then = backup->record->marks->contact_wall_ns;
-    uint64_t now = clock_wall(backup->target->clock);
+    uint64_t then = secondary->record->marks->contact_wall_ns;
+    uint64_t now = clock_wall(secondary->target->clock);
 
     return then != 0 && now >= then ? now - then + 1 : 0;
 }
 
-static void op_ask(struct backup *backup, struct rpc_request *request)
+static void op_ask(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_ask *req = &request->body.copy_ask;
-    const struct copy_state *state = &backup->record->state;
-    const char *why = backup->election.store.error;
+    const struct copy_state *state = &secondary->record->state;
+    const char *why = secondary->election.store.error;
     uint8_t ids[PROTO_COPIES_MAX], marks[PROTO_COPIES_MAX];
     union proto_rep rep = {.copy_ask = {0}};
     unsigned awaited;
     uint64_t total;
 
-    if (req->is_beacon && !take_beacon(backup, req)) {
+    if (req->is_beacon && !take_beacon(secondary, req)) {
         refuse(request, -ERR_BUSY, "this copy is about to serve");
         return;
     }
-    record_describe(backup->record, backup->target->config.copy, &rep.copy_ask,
-                    marks);
-    rep.copy_ask.has_memory = record_has_memory(backup->record);
+    record_describe(secondary->record, secondary->target->config.copy,
+                    &rep.copy_ask, marks);
+    rep.copy_ask.has_memory = record_has_memory(secondary->record);
     rep.copy_ask.is_whole = state->is_whole != 0;
-    rep.copy_ask.is_listed = election_is_listed(&backup->election);
-    rep.copy_ask.is_wanted = now_of(backup) < backup->wanted_ns;
+    rep.copy_ask.is_listed = election_is_listed(&secondary->election);
+    rep.copy_ask.is_wanted = now_of(secondary) < secondary->wanted_ns;
     if (req->is_beacon)
-        rep.copy_ask.reached = unreached_try(backup->target, req->unreached);
-    rep.copy_ask.heard_ns = since_contact(backup);
+        rep.copy_ask.reached = unreached_try(secondary->target, req->unreached);
+    rep.copy_ask.heard_ns = since_contact(secondary);
     rep.copy_ask.synced = record_synced(&state->view, ids);
-    rep.copy_ask.waits = (uint8_t)election_wait(&backup->election, &awaited);
+    rep.copy_ask.waits = (uint8_t)election_wait(&secondary->election, &awaited);
     rep.copy_ask.awaited = (uint8_t)awaited;
     rep.copy_ask.why =
         (struct proto_bytes){(const uint8_t *)why, (uint32_t)strlen(why)};
-    if (obj_space(backup->objects, &total, &rep.copy_ask.space_free) != 0)
+    if (obj_space(secondary->objects, &total, &rep.copy_ask.space_free) != 0)
         rep.copy_ask.space_free = 0;
     rpc_reply(request, 0, &rep, NULL);
 }
@@ -479,26 +484,26 @@ static void take_view(const struct proto_req_copy_tell *req, struct view *view)
 }
 
 /* The lanes of changes that this copy may have, and the sender not. */
-static void put_flights(const struct backup *backup,
-                        struct proto_rep_copy_tell *rep,
-                        uint8_t at[4 * PROTO_COPY_LANES_MAX])
+static void put_in_flight(const struct secondary *secondary,
+                          struct proto_rep_copy_tell *rep,
+                          uint8_t at[4 * PROTO_COPY_LANES_MAX])
 {
     struct wire_out out = {at, at + 4 * PROTO_COPY_LANES_MAX};
-    struct lane_set lanes = {0};
+    struct dirty_map lanes = {0};
 
-    flights_lanes(&backup->record->lanes->flights, &lanes);
+    in_flight_lanes(&secondary->record->lanes->in_flight, &lanes);
     rep->is_crowded = lanes.count > PROTO_COPY_LANES_MAX;
     for (unsigned i = 0, lane = 0; !rep->is_crowded && i < lanes.count; i++) {
-        lane = lanes_next(&lanes, lane);
+        lane = dirty_map_next(&lanes, lane);
         wire_put_u32(&out, lane++);
     }
     rep->lanes = (struct proto_bytes){at, (uint32_t)(out.at - at)};
 }
 
-static void op_tell(struct backup *backup, struct rpc_request *request)
+static void op_tell(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_tell *req = &request->body.copy_tell;
-    struct record *record = backup->record;
+    struct record *record = secondary->record;
     struct copy_state *state = &record->state;
     uint8_t lanes[4 * PROTO_COPY_LANES_MAX];
     union proto_rep rep = {0};
@@ -516,19 +521,19 @@ static void op_tell(struct backup *backup, struct rpc_request *request)
     /* What was sent before the copy left must not end after it has joined anew.
      */
     if (!req->is_whole &&
-        (backup->njobs > 0 || backup->names_request != NULL)) {
+        (secondary->njobs > 0 || secondary->names_request != NULL)) {
         refuse(request, -ERR_BUSY, "earlier changes have not ended");
         return;
     }
-    if (!election_hear(&backup->election, now_of(backup))) {
+    if (!election_hear(&secondary->election, now_of(secondary))) {
         refuse(request, -ERR_BUSY, "this copy is about to serve");
         return;
     }
     if (state->id == 0)
-        state->id = rng_mix(backup->target->config.boot) | 1;
+        state->id = rng_mix(secondary->target->config.boot) | 1;
     if (!record_has_memory(record)) { /* perhaps only since it was asked */
         state->is_whole = 0;
-        flights_doubt_all(&record->lanes->flights);
+        in_flight_doubt_all(&record->lanes->in_flight);
     }
     if (req->is_whole) {
         state->is_whole = 1;
@@ -541,93 +546,95 @@ static void op_tell(struct backup *backup, struct rpc_request *request)
     state->machine = record->machine;
     state->leads = 0;
     rc = record_keep(record);
-    note_failure(backup, rc);
+    note_failure(secondary, rc);
     rep.copy_tell.id = state->id;
-    put_flights(backup, &rep.copy_tell, lanes);
+    put_in_flight(secondary, &rep.copy_tell, lanes);
     rpc_reply(request, rc, &rep, NULL);
 }
 
-static void op_lead(struct backup *backup, struct rpc_request *request)
+static void op_lead(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_lead *req = &request->body.copy_lead;
-    union proto_rep rep = {.copy_lead.term = backup->record->state.view.term};
+    union proto_rep rep = {.copy_lead.term =
+                               secondary->record->state.view.term};
 
-    if (req->to != backup->target->config.copy) {
+    if (req->to != secondary->target->config.copy) {
         refuse(request, -ERR_ELSEWHERE, "this copy does not serve the target");
     } else if (req->is_plea) {
-        backup->wanted_ns = now_of(backup) + PLEA_NS;
+        secondary->wanted_ns = now_of(secondary) + PLEA_NS;
         rpc_reply(request, 0, &rep, NULL);
     } else {
-        election_take_order(&backup->election, request);
+        election_take_order(&secondary->election, request);
     }
 }
 
-bool backup_has_names(const struct backup *backup)
+bool secondary_has_names(const struct secondary *secondary)
 {
-    return names_apply_is_whole(backup->names);
+    return names_apply_is_whole(secondary->names);
 }
 
-bool backup_is_taking_over(const struct backup *backup)
+bool secondary_is_taking_over(const struct secondary *secondary)
 {
-    return backup->election.is_claiming || backup->election.is_won;
+    return secondary->election.is_claiming || secondary->election.is_won;
 }
 
-void backup_leave(struct backup *backup)
+void secondary_leave(struct secondary *secondary)
 {
-    uint64_t now = now_of(backup);
+    uint64_t now = now_of(secondary);
 
-    backup->left_ns =
-        election_is_heard(&backup->election, now) ? now + LEAVE_NS : now;
+    secondary->left_ns =
+        election_is_heard(&secondary->election, now) ? now + LEAVE_NS : now;
 }
 
-bool backup_has_left(const struct backup *backup)
+bool secondary_has_left(const struct secondary *secondary)
 {
-    return now_of(backup) >= backup->left_ns;
+    return now_of(secondary) >= secondary->left_ns;
 }
 
 /* The next beacon is refused, if nothing else comes before it. */
-static void refuse_to_stay(struct backup *backup, struct rpc_request *request)
+static void refuse_to_stay(struct secondary *secondary,
+                           struct rpc_request *request)
 {
     refuse(request, -ESTALE, COPY_STOPS);
     if (request->opcode != PROTO_OP_copy_ask ||
         request->body.copy_ask.is_beacon)
-        backup->left_ns = now_of(backup);
+        secondary->left_ns = now_of(secondary);
 }
 
-void backup_dispatch(void *ctx, struct rpc_request *request)
+void secondary_dispatch(void *ctx, struct rpc_request *request)
 {
     struct srv_target *target = ctx;
-    struct backup *backup = target->backup;
+    struct secondary *secondary = target->secondary;
 
     if (request->caller != NULL) {
         refuse(request, -EACCES, "only servers and administrators may do that");
         return;
     }
-    if (backup->left_ns != 0) {
-        refuse_to_stay(backup, request);
+    if (secondary->left_ns != 0) {
+        refuse_to_stay(secondary, request);
         return;
     }
     switch (request->opcode) {
     case PROTO_OP_copy_ask:
-        op_ask(backup, request);
+        op_ask(secondary, request);
         break;
     case PROTO_OP_copy_tell:
-        op_tell(backup, request);
+        op_tell(secondary, request);
         break;
     case PROTO_OP_copy_object:
-        op_object(backup, request);
+        op_object(secondary, request);
         break;
     case PROTO_OP_copy_names:
-        op_names(backup, request);
+        op_names(secondary, request);
         break;
     case PROTO_OP_copy_list:
-        op_list(backup, request);
+        op_list(secondary, request);
         break;
     case PROTO_OP_copy_lead:
-        op_lead(backup, request);
+        op_lead(secondary, request);
         break;
     case PROTO_OP_copy_read:
-        backup_read(target, backup->objects, request);
+        secondary_read(target, secondary->objects, request);
         break;
     default:
         refuse(request, -ENOTSUP, NULL);
@@ -638,66 +645,69 @@ void backup_dispatch(void *ctx, struct rpc_request *request)
  * A turn.
  */
 
-int backup_poll(struct backup *backup, uint64_t now)
+int secondary_poll(struct secondary *secondary, uint64_t now)
 {
-    int n = backup->left_ns == 0 ? election_poll(&backup->election, now) : 0;
+    int n =
+        secondary->left_ns == 0 ? election_poll(&secondary->election, now) : 0;
 
-    if (backup->election.is_won && backup->lead_ns == UINT64_MAX)
-        backup->lead_ns = now + LEAD_AFTER_NS;
-    n += poll_lacking(backup);
-    n += names_apply_poll(backup->names);
-    return n + obj_poll(backup->objects);
+    if (secondary->election.is_won && secondary->lead_ns == UINT64_MAX)
+        secondary->lead_ns = now + LEAD_AFTER_NS;
+    n += poll_lacking(secondary);
+    n += names_apply_poll(secondary->names);
+    return n + obj_poll(secondary->objects);
 }
 
-uint64_t backup_next_timer(const struct backup *backup)
+uint64_t secondary_next_timer(const struct secondary *secondary)
 {
     uint64_t next = UINT64_MAX;
 
-    if (backup->left_ns == 0)
-        next = election_next_timer(&backup->election);
-    else if (!backup_has_left(backup))
-        next = backup->left_ns;
-    return backup->lead_ns < next ? backup->lead_ns : next;
+    if (secondary->left_ns == 0)
+        next = election_next_timer(&secondary->election);
+    else if (!secondary_has_left(secondary))
+        next = secondary->left_ns;
+    return secondary->lead_ns < next ? secondary->lead_ns : next;
 }
 
-unsigned backup_pending(const struct backup *backup)
+unsigned secondary_pending(const struct secondary *secondary)
 {
-    return backup->njobs + names_apply_pending(backup->names) +
-           obj_pending(backup->objects);
+    return secondary->njobs + names_apply_pending(secondary->names) +
+           obj_pending(secondary->objects);
 }
 
-bool backup_is_over(const struct backup *backup)
+bool secondary_is_over(const struct secondary *secondary)
 {
-    return now_of(backup) >= backup->lead_ns;
+    return now_of(secondary) >= secondary->lead_ns;
 }
 
 /*
  * Create.
  */
 
-static int open_objects(struct backup *backup,
+static int open_objects(struct secondary *secondary,
                         const struct cluster_target *self)
 {
-    const struct srv_target_config *config = &backup->target->config;
+    const struct srv_target_config *config = &secondary->target->config;
     struct obj_config objects = {.directory = self->directory,
                                  .queue_depth = config->limits.queue_depth,
                                  .open_max = config->limits.open_objects,
                                  .is_direct = !self->is_buffered,
                                  .disk = config->disk};
-    int rc = pool_init(&backup->pool, BUFFERS, COPY_BYTES_MAX);
+    int rc = pool_init(&secondary->pool, BUFFERS, COPY_BYTES_MAX);
 
     if (rc != 0)
         return rc;
-    objects.pool = backup->pool.base;
+    objects.pool = secondary->pool.base;
     objects.pool_size = (size_t)BUFFERS * COPY_BYTES_MAX;
-    rc = net_mr_reg(backup->target->net, objects.pool, objects.pool_size,
-                    NET_MEM_HOST, NET_LOCAL, &backup->mr);
-    return rc != 0 ? rc : obj_open(config->objects, &objects, &backup->objects);
+    rc = net_mr_reg(secondary->target->net, objects.pool, objects.pool_size,
+                    NET_MEM_HOST, NET_LOCAL, &secondary->mr);
+    return rc != 0 ? rc
+                   : obj_open(config->objects, &objects, &secondary->objects);
 }
 
-static int open_names(struct backup *backup, const struct cluster_target *self)
+static int open_names(struct secondary *secondary,
+                      const struct cluster_target *self)
 {
-    const struct srv_target_config *config = &backup->target->config;
+    const struct srv_target_config *config = &secondary->target->config;
     char directory[PATH_MAX];
     struct kv_config names = {.disk = config->kv_disk,
                               .cache_bytes = config->limits.names_cache,
@@ -710,80 +720,80 @@ static int open_names(struct backup *backup, const struct cluster_target *self)
         names.directory = directory;
     }
     return names_apply_open(config->names, &names, config->is_simulated,
-                            &backup->names);
+                            &secondary->names);
 }
 
-static int make_jobs(struct backup *backup)
+static int make_jobs(struct secondary *secondary)
 {
-    unsigned n = backup->target->config.limits.requests_max;
+    unsigned n = secondary->target->config.limits.requests_max;
 
-    backup->jobs_all = mem_calloc(n, sizeof(*backup->jobs_all));
-    if (backup->jobs_all == NULL)
+    secondary->jobs_all = mem_calloc(n, sizeof(*secondary->jobs_all));
+    if (secondary->jobs_all == NULL)
         return -ENOMEM;
     for (unsigned i = 0; i < n; i++) {
-        backup->jobs_all[i].backup = backup;
-        backup->jobs_all[i].next = backup->jobs_free;
-        backup->jobs_free = &backup->jobs_all[i];
+        secondary->jobs_all[i].secondary = secondary;
+        secondary->jobs_all[i].next = secondary->jobs_free;
+        secondary->jobs_free = &secondary->jobs_all[i];
     }
     return 0;
 }
 
-int backup_create(struct srv_target *target, struct record *record,
-                  struct backup **backup_out)
+int secondary_create(struct srv_target *target, struct record *record,
+                     struct secondary **secondary_out)
 {
     const struct cluster_target *self = cluster_copy(
         target->cluster, target->config.target, target->config.copy);
-    struct backup *backup = mem_calloc(1, sizeof(*backup));
+    struct secondary *secondary = mem_calloc(1, sizeof(*secondary));
     int rc;
 
-    if (backup == NULL)
+    if (secondary == NULL)
         return -ENOMEM;
-    backup->target = target;
-    backup->record = record;
-    backup->lacking_end = &backup->lacking;
-    backup->lead_ns = UINT64_MAX;
-    rc = make_jobs(backup);
+    secondary->target = target;
+    secondary->record = record;
+    secondary->lacking_end = &secondary->lacking;
+    secondary->lead_ns = UINT64_MAX;
+    rc = make_jobs(secondary);
     if (rc == 0)
-        rc = open_objects(backup, self);
+        rc = open_objects(secondary, self);
     if (rc == 0)
-        rc = open_names(backup, self);
+        rc = open_names(secondary, self);
     if (rc == 0)
-        rc = election_open(&backup->election, target, record);
-    *backup_out = backup;
+        rc = election_open(&secondary->election, target, record);
+    *secondary_out = secondary;
     return rc;
 }
 
-void backup_follow(struct backup *backup)
+void secondary_follow(struct secondary *secondary)
 {
-    election_follow(&backup->election);
+    election_follow(&secondary->election);
 }
 
-int backup_wait_fds(const struct backup *backup, int fds[2])
+int secondary_wait_fds(const struct secondary *secondary, int fds[2])
 {
-    fds[0] = obj_wait_fd(backup->objects);
-    fds[1] = names_apply_wait_fd(backup->names);
+    fds[0] = obj_wait_fd(secondary->objects);
+    fds[1] = names_apply_wait_fd(secondary->names);
     return 2;
 }
 
-void backup_stop(struct backup *backup)
+void secondary_stop(struct secondary *secondary)
 {
-    election_close(&backup->election);
-    names_apply_close(&backup->names);
-    if (backup->objects != NULL)
-        obj_close(backup->objects);
-    if (backup->mr != NULL)
-        net_mr_dereg(backup->target->net, backup->mr);
+    election_close(&secondary->election);
+    names_apply_close(&secondary->names);
+    if (secondary->objects != NULL)
+        obj_close(secondary->objects);
+    if (secondary->mr != NULL)
+        net_mr_dereg(secondary->target->net, secondary->mr);
 }
 
-void backup_destroy(struct backup **backup_p)
+void secondary_destroy(struct secondary **secondary_p)
 {
-    struct backup *backup = *backup_p;
+    struct secondary *secondary = *secondary_p;
 
-    if (backup == NULL)
+    if (secondary == NULL)
         return;
-    pool_fini(&backup->pool);
-    free(backup->jobs_all);
-    free(backup->part);
-    free(backup);
-    *backup_p = NULL;
+    pool_fini(&secondary->pool);
+    free(secondary->jobs_all);
+    free(secondary->part);
+    free(secondary);
+    *secondary_p = NULL;
 }

@@ -32,7 +32,7 @@ static void make_record(void)
                                        .leads = 1,
                                        .view = {.term = 3, .synced = {21}}};
     CU_ASSERT_EQUAL_FATAL(record_keep(&record), 0);
-    lane_add(&record.lanes->of[1].missing, LANE);
+    dirty_map_add(&record.lanes->of[1].missing, LANE);
 }
 
 static void damage(off_t offset)
@@ -54,7 +54,7 @@ static void test_a_process_that_was_killed_loses_nothing(void)
     open_on(MACHINE);
     CU_ASSERT_TRUE(record_is_sound(&record));
     CU_ASSERT_EQUAL(record.state.view.term, 3);
-    CU_ASSERT_TRUE(lane_has(&record.lanes->of[1].missing, LANE));
+    CU_ASSERT_TRUE(dirty_map_has(&record.lanes->of[1].missing, LANE));
     record_close(&record);
     unit_tempdir_remove(dir);
 }
@@ -65,7 +65,7 @@ static void test_a_machine_that_restarts_may_have_lost_writes(void)
     record_close(&record);
     open_on(RESTARTED);
     CU_ASSERT_FALSE(record_is_sound(&record));
-    CU_ASSERT_FALSE(lane_has(&record.lanes->of[1].missing, LANE));
+    CU_ASSERT_FALSE(dirty_map_has(&record.lanes->of[1].missing, LANE));
     CU_ASSERT_EQUAL(record.state.id, 21);
     record_close(&record);
     unit_tempdir_remove(dir);
@@ -82,7 +82,7 @@ static void test_an_orderly_end_outlives_a_restart_once(void)
     record_close(&record);
     open_on(RESTARTED);
     CU_ASSERT_TRUE(record_is_sound(&record));
-    CU_ASSERT_TRUE(lane_has(&record.lanes->of[1].missing, LANE));
+    CU_ASSERT_TRUE(dirty_map_has(&record.lanes->of[1].missing, LANE));
     record_close(&record);
     open_on(RESTARTED + 1);
     CU_ASSERT_FALSE(record_is_sound(&record));
@@ -113,7 +113,7 @@ static void test_a_device_that_failed_is_not_trusted(void)
     open_on(MACHINE);
     CU_ASSERT_FALSE(record_has_memory(&record));
     CU_ASSERT_FALSE(record_is_sound(&record));
-    CU_ASSERT_FALSE(lane_has(&record.lanes->of[1].missing, LANE));
+    CU_ASSERT_FALSE(dirty_map_has(&record.lanes->of[1].missing, LANE));
     CU_ASSERT_EQUAL(record.state.id, 21);
     record_close(&record);
     unit_tempdir_remove(dir);
@@ -129,9 +129,9 @@ static void test_a_device_that_fails_leaves_the_process(void)
     record.lanes->of[1].id = 22;
     snprintf(path, sizeof(path), "%s/copies", dir);
     CU_ASSERT_EQUAL(truncate(path, 0), 0);
-    CU_ASSERT_FALSE(lane_has(&record.lanes->of[1].missing, LANE));
+    CU_ASSERT_FALSE(dirty_map_has(&record.lanes->of[1].missing, LANE));
     CU_ASSERT_EQUAL(record.lanes->of[1].id, 0);
-    lane_add(&record.lanes->of[1].missing, LANE);
+    dirty_map_add(&record.lanes->of[1].missing, LANE);
     CU_ASSERT_EQUAL(record_keep(&record), -EIO);
     record_close(&record);
     unit_tempdir_remove(dir);

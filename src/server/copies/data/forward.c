@@ -72,7 +72,7 @@ struct forwarder {
     uint64_t number;                      /* the last one's */
     unsigned nchanges;
     struct obj_line ended;
-    struct others others;
+    struct peer_io peer_io;
     uint64_t empties[EMPTIES]; /* objects that no copy has, by hash */
     bool is_abandoned;
 };
@@ -184,9 +184,9 @@ static void move_floor(struct forwarder *self)
 {
     if (self->copies != NULL && !self->is_abandoned &&
         copies_are_together(self->copies))
-        flights_end(&self->copies->record->lanes->flights,
-                    self->changes != NULL ? self->changes->number
-                                          : self->number + 1);
+        in_flight_end(&self->copies->record->lanes->in_flight,
+                      self->changes != NULL ? self->changes->number
+                                            : self->number + 1);
 }
 
 void forward_move_floor(struct obj_store *store)
@@ -516,8 +516,8 @@ static void relay(struct forwarder *self, struct obj_io *io,
     change->number = ++self->number;
     if (self->copies != NULL && io->verb != OBJ_STAT && io->verb != OBJ_SYNC &&
         !io->is_repair)
-        flights_add(&self->copies->record->lanes->flights, change->number,
-                    io->ino);
+        in_flight_add(&self->copies->record->lanes->in_flight, change->number,
+                      io->ino);
     DL_APPEND(self->changes, change);
     self->nchanges++;
     lane_enter(&self->store, &change->hold);
@@ -563,7 +563,7 @@ void forward_drop(struct obj_store *store, struct peer *peer)
 
     DL_FOREACH_SAFE(self->changes, change, next)
     {
-        lane_remove(&peer->nearly, change->hold.lane);
+        dirty_map_remove(&peer->nearly, change->hold.lane);
         cancel(self, change, peer->self->copy);
     }
 }
@@ -574,7 +574,7 @@ void forward_abandon(struct obj_store *store)
     struct relay *change, *next;
 
     self->is_abandoned = true;
-    others_stop(&self->others);
+    peer_io_stop(&self->peer_io);
     if (self->copies == NULL)
         return;
     for (unsigned i = 0; i < COPIES_MAX; i++)
@@ -584,11 +584,11 @@ void forward_abandon(struct obj_store *store)
 
 struct sums_others forward_others(struct obj_store *store)
 {
-    return (struct sums_others){.ctx = &store_of(store)->others,
-                                .read = others_read,
-                                .is_current = others_is_current,
-                                .await = others_await,
-                                .note_failure = others_note_failure};
+    return (struct sums_others){.ctx = &store_of(store)->peer_io,
+                                .read = peer_io_read,
+                                .is_current = peer_io_is_current,
+                                .await = peer_io_await,
+                                .note_failure = peer_io_note_failure};
 }
 
 void forward_attach(struct obj_store *store, struct copies *copies)
@@ -597,7 +597,7 @@ void forward_attach(struct obj_store *store, struct copies *copies)
 
     self->copies = copies;
     if (copies != NULL)
-        self->number = flights_start(copies->record->state.view.term);
+        self->number = in_flight_start(copies->record->state.view.term);
 }
 
 struct obj_store *forward_below(struct obj_store *store)
@@ -613,7 +613,7 @@ static int forward_poll(struct obj_store *base)
 {
     struct forwarder *self = store_of(base);
 
-    return obj_poll(self->below) + others_poll(&self->others) +
+    return obj_poll(self->below) + peer_io_poll(&self->peer_io) +
            obj_line_call(&self->ended);
 }
 
@@ -622,7 +622,7 @@ static unsigned forward_pending(const struct obj_store *base)
     const struct forwarder *self = store_of(base);
 
     return self->nchanges + self->ended.n + obj_pending(self->below) +
-           !others_are_idle(&self->others);
+           !peer_io_is_idle(&self->peer_io);
 }
 
 static void forward_close(struct obj_store *base)
@@ -705,7 +705,7 @@ int forward_create(struct obj_store *below, struct srv_target *target,
     self->below = below;
     self->target = target;
     obj_line_init(&self->ended);
-    others_init(&self->others, target);
+    peer_io_init(&self->peer_io, target);
     *store_out = &self->store;
     return 0;
 }

@@ -13,59 +13,59 @@
 #include <string.h>
 #include <utlist.h>
 
-struct other_read {
+struct peer_read {
     struct names_op op; /* first; if the inode's home is this target */
     struct rpc_call call;
     struct proto_req_copy_read req;
     struct proto_req_is_linked question;
     bool is_linked;
-    struct others *others;
+    struct peer_io *peer_io;
     struct obj_io *io;
     unsigned nth;
-    bool was_current; /* others_is_current() when it began */
-    struct other_read *prev, *next;
+    bool was_current; /* peer_io_is_current() when it began */
+    struct peer_read *prev, *next;
 };
 
-void others_init(struct others *others, struct srv_target *target)
+void peer_io_init(struct peer_io *peer_io, struct srv_target *target)
 {
-    *others = (struct others){.target = target};
-    obj_line_init(&others->ended);
-    obj_line_init(&others->waiting);
+    *peer_io = (struct peer_io){.target = target};
+    obj_line_init(&peer_io->ended);
+    obj_line_init(&peer_io->waiting);
 }
 
-static struct peer *peer_at(const struct others *others, unsigned nth)
+static struct peer *peer_at(const struct peer_io *peer_io, unsigned nth)
 {
-    struct copies *copies = others->target->copies;
+    struct copies *copies = peer_io->target->copies;
 
-    if (copies == NULL || others->target->rpc == NULL || others->is_stopped)
+    if (copies == NULL || peer_io->target->rpc == NULL || peer_io->is_stopped)
         return NULL;
     return copies_nth_peer(copies, nth);
 }
 
-bool others_is_current(void *ctx, unsigned nth, uint64_t ino)
+bool peer_io_is_current(void *ctx, unsigned nth, uint64_t ino)
 {
     const struct peer *peer = peer_at(ctx, nth);
-    const struct lane_set *missing;
+    const struct dirty_map *missing;
 
     if (peer == NULL || !peer_has_joined(peer))
         return false;
     missing = &peer->copies->record->lanes->of[peer->self->copy].missing;
-    return !lane_has(missing, lane_of(ino)) ||
-           lane_has(&peer->nearly, lane_of(ino));
+    return !dirty_map_has(missing, lane_of(ino)) ||
+           dirty_map_has(&peer->nearly, lane_of(ino));
 }
 
-static void end(struct others *others, struct obj_io *io, int64_t result)
+static void end(struct peer_io *peer_io, struct obj_io *io, int64_t result)
 {
     io->result = result;
-    obj_line_add(&others->ended, io);
+    obj_line_add(&peer_io->ended, io);
 }
 
-static void end_read(struct other_read *read, int64_t result)
+static void end_read(struct peer_read *read, int64_t result)
 {
-    struct others *others = read->others;
+    struct peer_io *peer_io = read->peer_io;
 
-    DL_DELETE(others->reads, read);
-    end(others, read->io, result);
+    DL_DELETE(peer_io->reads, read);
+    end(peer_io, read->io, result);
     free(read);
 }
 
@@ -88,23 +88,23 @@ static int64_t take_bytes(struct obj_io *io, const struct proto_bytes *data)
     return data->len;
 }
 
-static uint64_t now_of(const struct others *others)
+static uint64_t now_of(const struct peer_io *peer_io)
 {
-    return clock_now(others->target->clock);
+    return clock_now(peer_io->target->clock);
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
-    struct other_read *read = call->ctx;
+    struct peer_read *read = call->ctx;
     struct obj_io *io = read->io;
 
     /* The copy may have lost everything meanwhile, and have come back. */
     if (rc == 0 && read->was_current &&
-        !others_is_current(read->others, read->nth, io->ino))
+        !peer_io_is_current(read->peer_io, read->nth, io->ino))
         rc = -ESTALE;
     if (rc == -ETIMEDOUT)
-        read->others->silent_until_ns[call->place - 1] =
-            now_of(read->others) + OTHERS_REST_NS;
+        read->peer_io->silent_until_ns[call->place - 1] =
+            now_of(read->peer_io) + PEER_IO_REST_NS;
     if (rc != 0) /* -ENOENT would say that there is no such copy */
         end_read(read, rc == -ENOENT ? -EIO : rc);
     else if (io->memory == NULL)
@@ -113,32 +113,32 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         end_read(read, take_bytes(io, &rep->copy_read.data));
 }
 
-void others_read(void *ctx, unsigned nth, struct obj_io *io)
+void peer_io_read(void *ctx, unsigned nth, struct obj_io *io)
 {
-    struct others *others = ctx;
-    struct peer *peer = peer_at(others, nth);
-    struct other_read *read;
+    struct peer_io *peer_io = ctx;
+    struct peer *peer = peer_at(peer_io, nth);
+    struct peer_read *read;
 
     assert(io->length <=
            (io->memory == NULL ? COPY_BYTES_MAX : PROTO_INLINE_MAX));
     if (peer == NULL) {
-        end(others, io, -ENOENT);
+        end(peer_io, io, -ENOENT);
         return;
     }
     if (!peer_has_joined(peer) &&
-        now_of(others) < others->silent_until_ns[peer->self->copy]) {
-        end(others, io, -ETIMEDOUT);
+        now_of(peer_io) < peer_io->silent_until_ns[peer->self->copy]) {
+        end(peer_io, io, -ETIMEDOUT);
         return;
     }
     read = mem_calloc(1, sizeof(*read));
     if (read == NULL) {
-        end(others, io, -ENOMEM);
+        end(peer_io, io, -ENOMEM);
         return;
     }
-    read->others = others;
+    read->peer_io = peer_io;
     read->io = io;
     read->nth = nth;
-    read->was_current = others_is_current(others, nth, io->ino);
+    read->was_current = peer_io_is_current(peer_io, nth, io->ino);
     read->req = (struct proto_req_copy_read){
         .term =
             peer_has_joined(peer) ? peer->copies->record->state.view.term : 0,
@@ -154,16 +154,16 @@ void others_read(void *ctx, unsigned nth, struct obj_io *io)
         .place = peer->self->copy + 1,
         .opcode = PROTO_OP_copy_read,
         .req = (const union proto_req *)&read->req,
-        .deadline_ns = now_of(others) + OTHERS_WAIT_NS,
+        .deadline_ns = now_of(peer_io) + PEER_IO_WAIT_NS,
         .done = answered,
         .ctx = read,
     };
-    DL_APPEND(others->reads, read);
-    rpc_call_start(others->target->rpc, &read->call);
+    DL_APPEND(peer_io->reads, read);
+    rpc_call_start(peer_io->target->rpc, &read->call);
 }
 
 /* What cannot be told to be removed stays. */
-static void end_question(struct other_read *read, int rc)
+static void end_question(struct peer_read *read, int rc)
 {
     if (rc == -EIO)
         end_read(read, 1);
@@ -174,7 +174,7 @@ static void end_question(struct other_read *read, int rc)
 static void home_answered(struct rpc_call *call, int rc,
                           const union proto_rep *rep)
 {
-    struct other_read *read = call->ctx;
+    struct peer_read *read = call->ctx;
 
     read->is_linked = rc == 0 && rep->is_linked.is_linked;
     end_question(read, rc);
@@ -182,19 +182,19 @@ static void home_answered(struct rpc_call *call, int rc,
 
 static void run_question(struct names_op *op, struct names *names)
 {
-    struct other_read *read = (struct other_read *)op;
+    struct peer_read *read = (struct peer_read *)op;
 
     op->rc = names_is_linked(names, read->question.ino, &read->is_linked);
 }
 
 static void question_done(struct names_op *op)
 {
-    end_question((struct other_read *)op, op->rc);
+    end_question((struct peer_read *)op, op->rc);
 }
 
-static void put_question(struct other_read *read, uint16_t home)
+static void put_question(struct peer_read *read, uint16_t home)
 {
-    struct srv_target *target = read->others->target;
+    struct srv_target *target = read->peer_io->target;
 
     if (home == target->config.target) {
         read->op = (struct names_op){
@@ -206,82 +206,82 @@ static void put_question(struct other_read *read, uint16_t home)
         .target = home,
         .opcode = PROTO_OP_is_linked,
         .req = (const union proto_req *)&read->question,
-        .deadline_ns = now_of(read->others) + OTHERS_WAIT_NS,
+        .deadline_ns = now_of(read->peer_io) + PEER_IO_WAIT_NS,
         .done = home_answered,
         .ctx = read,
     };
     rpc_call_start(target->rpc, &read->call);
 }
 
-void others_ask_home(struct others *others, struct obj_io *io)
+void peer_io_ask_home(struct peer_io *peer_io, struct obj_io *io)
 {
-    const struct srv_target *target = others->target;
+    const struct srv_target *target = peer_io->target;
     uint16_t home = ino_home(io->ino, target->cluster->target_ids);
-    struct other_read *read;
+    struct peer_read *read;
 
     if (cluster_target(target->cluster, home) == NULL) {
-        end(others, io, 0);
+        end(peer_io, io, 0);
         return;
     }
-    if (others->is_stopped || rpc_is_unreached(target->rpc, home, 0)) {
-        end(others, io, -ETIMEDOUT);
+    if (peer_io->is_stopped || rpc_is_unreached(target->rpc, home, 0)) {
+        end(peer_io, io, -ETIMEDOUT);
         return;
     }
     read = mem_calloc(1, sizeof(*read));
     if (read == NULL) {
-        end(others, io, -ENOMEM);
+        end(peer_io, io, -ENOMEM);
         return;
     }
-    read->others = others;
+    read->peer_io = peer_io;
     read->io = io;
     read->question.ino = io->ino;
-    DL_APPEND(others->reads, read);
+    DL_APPEND(peer_io->reads, read);
     put_question(read, home);
 }
 
-void others_await(void *ctx, struct obj_io *io)
+void peer_io_await(void *ctx, struct obj_io *io)
 {
-    struct others *others = ctx;
+    struct peer_io *peer_io = ctx;
 
-    obj_line_add(&others->waiting, io);
+    obj_line_add(&peer_io->waiting, io);
 }
 
-void others_note_failure(void *ctx, int rc)
+void peer_io_note_failure(void *ctx, int rc)
 {
-    const struct others *others = ctx;
+    const struct peer_io *peer_io = ctx;
 
-    if (others->target->copies != NULL)
-        copies_note_failure(others->target->copies, rc);
+    if (peer_io->target->copies != NULL)
+        copies_note_failure(peer_io->target->copies, rc);
 }
 
-void others_stop(struct others *others)
+void peer_io_stop(struct peer_io *peer_io)
 {
-    struct other_read *read;
+    struct peer_read *read;
 
-    others->is_stopped = true;
-    DL_FOREACH(others->reads, read)
-    rpc_call_cancel(others->target->rpc, &read->call);
+    peer_io->is_stopped = true;
+    DL_FOREACH(peer_io->reads, read)
+    rpc_call_cancel(peer_io->target->rpc, &read->call);
 }
 
-static bool may_wait(const struct others *others)
+static bool may_wait(const struct peer_io *peer_io)
 {
-    const struct copies *copies = others->target->copies;
+    const struct copies *copies = peer_io->target->copies;
 
-    return !others->is_stopped && copies != NULL &&
+    return !peer_io->is_stopped && copies != NULL &&
            (copies_are_expected(copies) || copies_are_coming(copies));
 }
 
-int others_poll(struct others *others)
+int peer_io_poll(struct peer_io *peer_io)
 {
-    while (others->is_stopped && others->reads != NULL)
-        end_read(others->reads, -ENOENT);
-    while (others->waiting.n > 0 && !may_wait(others))
-        end(others, obj_line_take(&others->waiting), 0);
-    return obj_line_call(&others->ended);
+    while (peer_io->is_stopped && peer_io->reads != NULL)
+        end_read(peer_io->reads, -ENOENT);
+    while (peer_io->waiting.n > 0 && !may_wait(peer_io))
+        end(peer_io, obj_line_take(&peer_io->waiting), 0);
+    return obj_line_call(&peer_io->ended);
 }
 
-bool others_are_idle(const struct others *others)
+bool peer_io_is_idle(const struct peer_io *peer_io)
 {
-    return others->reads == NULL && others->ended.n == 0 &&
-           others->waiting.n == 0;
+    return peer_io->reads == NULL && peer_io->ended.n == 0 &&
+           peer_io->waiting.n == 0;
 }

@@ -90,8 +90,8 @@ static bool is_sound(const struct proto_req_copy_read *req)
                                                          : COPY_BYTES_MAX);
 }
 
-void backup_read(struct srv_target *target, struct obj_store *objects,
-                 struct rpc_request *request)
+void secondary_read(struct srv_target *target, struct obj_store *objects,
+                    struct rpc_request *request)
 {
     const struct proto_req_copy_read *req = &request->body.copy_read;
     struct reading *reading;

@@ -16,7 +16,7 @@
 struct srv_target;
 
 /** Answer the request, in a later poll of the objects. */
-void backup_read(struct srv_target *target, struct obj_store *objects,
-                 struct rpc_request *request);
+void secondary_read(struct srv_target *target, struct obj_store *objects,
+                    struct rpc_request *request);
 
 #endif

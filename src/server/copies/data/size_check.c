@@ -17,8 +17,9 @@ static struct size_check *of_io(struct obj_io *io)
 
 static bool is_current(const struct size_check *check, const struct peer *peer)
 {
-    return !lane_has(&check->copies->record->lanes->of[peer->self->copy].missing,
-                     lane_of(check->ino));
+    return !dirty_map_has(
+        &check->copies->record->lanes->of[peer->self->copy].missing,
+        lane_of(check->ino));
 }
 
 /* Would its size tell? */
@@ -80,8 +81,8 @@ static void all_answered(struct size_check *check)
         return;
     }
     check->io = (struct obj_io){.ino = check->ino, .done = home_answered};
-    others_ask_home(forward_others(check->copies->target->copied).ctx,
-                    &check->io);
+    peer_io_ask_home(forward_others(check->copies->target->copied).ctx,
+                     &check->io);
 }
 
 static void ask_next(struct size_check *check);

@@ -225,13 +225,13 @@ static void take_over_lanes(struct election *election)
 
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         if (!was_leader) {
-            lanes_clear(&lanes->of[i].missing);
+            dirty_map_clear(&lanes->of[i].missing);
             lanes->of[i].id = election->before.synced[i];
             lanes->of[i].is_by_view = 1;
         }
         if (!election->has_all)
             lanes->of[i].id = 0;
-        flights_lanes(&lanes->flights, &lanes->of[i].missing);
+        in_flight_lanes(&lanes->in_flight, &lanes->of[i].missing);
     }
 }
 
@@ -261,7 +261,7 @@ static void begin_to_serve(struct election *election)
     take_over_lanes(election);
     take_over_marks(election);
     state->view = election->store.now;
-    flights_end(&record->lanes->flights, flights_start(state->view.term));
+    in_flight_end(&record->lanes->in_flight, in_flight_start(state->view.term));
     state->machine = record->machine;
     state->is_whole = state->leads = 1;
     if (record_keep(record) != 0) {
@@ -403,13 +403,13 @@ static void found(struct election *election)
  * were under way. */
 static void succeed(struct election *election, bool is_released)
 {
-    struct flights *flights = &election->record->lanes->flights;
+    struct in_flight *in_flight = &election->record->lanes->in_flight;
     const struct view *now = &election->store.now;
     struct view next = *now;
 
     if (!is_released && now->leader != self_of(election))
         next.synced[now->leader] = 0;
-    claim(election, now->epoch, flights_any(flights) ? NULL : next.synced);
+    claim(election, now->epoch, in_flight_any(in_flight) ? NULL : next.synced);
 }
 
 static void obey(struct election *election)
@@ -422,7 +422,7 @@ static void obey(struct election *election)
     if (has_all &&
         (req->is_released ||
          !election_is_heard(election, clock_now(election->target->clock)))) {
-        flights_end(&record->lanes->flights, req->floor);
+        in_flight_end(&record->lanes->in_flight, req->floor);
         succeed(election, req->is_released);
         return;
     }
@@ -438,7 +438,8 @@ static void obey(struct election *election)
             claim(election, 0, NULL);
         return;
     }
-    if (record->state.id == 0 || !backup_has_names(election->target->backup)) {
+    if (record->state.id == 0 ||
+        !secondary_has_names(election->target->secondary)) {
         end_order(election, -EINVAL,
                   "this copy was never filled: it has not all names");
         return;

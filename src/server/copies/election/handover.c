@@ -101,7 +101,7 @@ static void tell(struct copies *copies)
     handover->req.copy_lead = (struct proto_req_copy_lead){
         .to = handover->heir->self->copy,
         .is_released = 1,
-        .floor = copies->record->lanes->flights.floor};
+        .floor = copies->record->lanes->in_flight.floor};
     handover->call = (struct rpc_call){
         .req = &handover->req, .done = answered, .ctx = copies};
     peer_call(handover->heir, &handover->call, PROTO_OP_copy_lead);

@@ -43,7 +43,7 @@ void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders)
 {
     struct record *record = copies->record;
 
-    flights_doubt(&record->lanes->flights, ino, record->state.view.term);
+    in_flight_doubt(&record->lanes->in_flight, ino, record->state.view.term);
     for (unsigned i = 0; i < COPIES_MAX; i++) {
         struct peer *peer = &copies->peers[i];
 

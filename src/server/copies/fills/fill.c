@@ -20,7 +20,7 @@
 #define USERS_NS (100 * NS_PER_MS) /* they are there so long after a request */
 #define RESTS 2                    /* times as long as a step */
 
-static struct lane_set *missing(const struct fill *fill)
+static struct dirty_map *missing(const struct fill *fill)
 {
     const struct peer *peer = fill->peer;
 
@@ -90,7 +90,7 @@ static void begin_list(struct fill *fill, bool is_copying)
 static void next_shard(struct fill *fill)
 {
     while (fill->shard < OBJ_SHARDS &&
-           !lanes_add_shard(&fill->wanted, missing(fill), fill->shard))
+           !dirty_map_merge_shard(&fill->wanted, missing(fill), fill->shard))
         fill->shard++;
     begin_list(fill, fill->shard < fill->empty_until && !fill->has_missed);
 }
@@ -137,7 +137,7 @@ static int settle(struct fill *fill)
     for (; fill->settled < fill->shard; fill->settled++) {
         if (is_under_way(fill, fill->settled))
             break;
-        lanes_remove_shard(missing(fill), &fill->wanted, fill->settled);
+        dirty_map_remove_shard(missing(fill), &fill->wanted, fill->settled);
     }
     return (int)(fill->settled - before);
 }
@@ -146,7 +146,7 @@ void fill_again(struct fill *fill, unsigned lane)
 {
     if (fill == NULL)
         return;
-    lane_remove(&fill->wanted, lane);
+    dirty_map_remove(&fill->wanted, lane);
     fill->has_missed = true;
 }
 
@@ -157,7 +157,7 @@ static struct fill_item *next_item(struct fill *fill, struct fill_item *idle)
 
     while (idle != NULL && fill->next < fill->ninos) {
         ino = fill->inos[fill->next];
-        if (!lane_has(&fill->wanted, lane_of(ino))) {
+        if (!dirty_map_has(&fill->wanted, lane_of(ino))) {
             fill->part = 0; /* fill_again() may have come between two parts */
             fill->after = fill->inos[fill->next++];
             continue;

@@ -80,7 +80,7 @@ struct fill {
     unsigned settled;       /* the copy has all of the shards below this */
     unsigned empty_until;   /* the copy had no objects from `shard` to this */
     bool has_missed;        /* a change since: it may have stale ones there */
-    struct lane_set wanted; /* those that the copy may lack */
+    struct dirty_map wanted; /* those that the copy may lack */
     bool is_copying; /* ours are listed; else the copy's, to be removed */
     uint64_t after;  /* the last object listed */
     uint64_t inos[PROTO_COPY_INOS_MAX];

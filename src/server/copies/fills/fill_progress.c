@@ -8,103 +8,109 @@
 #define MARK_NS (2 * NS_PER_SEC) /* between looks at the speed */
 
 /* The first shard from this one on that has lanes to be filled. */
-static unsigned shard_from(const struct survey *survey, unsigned shard)
+static unsigned shard_from(const struct fill_progress *progress, unsigned shard)
 {
-    return lanes_next(&survey->lanes, shard * LANES_IN_SHARD) / LANES_IN_SHARD;
+    return dirty_map_next(&progress->lanes, shard * LANES_IN_SHARD) /
+           LANES_IN_SHARD;
 }
 
-void survey_start(struct survey *survey, struct obj_store *objects,
-                  const struct lane_set *lanes, uint64_t now)
+void fill_progress_start(struct fill_progress *progress,
+                         struct obj_store *objects,
+                         const struct dirty_map *lanes, uint64_t now)
 {
-    survey->objects = objects;
-    survey->lanes = *lanes;
-    survey->shard = shard_from(survey, 0);
-    survey->ninos = survey->next = 0;
-    survey->is_last_page = false;
-    survey->is_stale = survey->is_asking;
-    survey->found = survey->mark_filled = survey->rate = 0;
-    survey->mark_ns = now;
+    progress->objects = objects;
+    progress->lanes = *lanes;
+    progress->shard = shard_from(progress, 0);
+    progress->ninos = progress->next = 0;
+    progress->is_last_page = false;
+    progress->is_stale = progress->is_asking;
+    progress->found = progress->mark_filled = progress->rate = 0;
+    progress->mark_ns = now;
 }
 
-void survey_stop(struct survey *survey)
+void fill_progress_stop(struct fill_progress *progress)
 {
-    survey->objects = NULL;
+    progress->objects = NULL;
 }
 
 static void looked(struct obj_io *io)
 {
-    struct survey *survey =
-        (struct survey *)((char *)io - offsetof(struct survey, io));
+    struct fill_progress *progress =
+        (struct fill_progress *)((char *)io -
+                                 offsetof(struct fill_progress, io));
 
-    survey->is_asking = false;
-    if (!survey->is_stale && io->result >= 0)
-        survey->found += io->size_out;
-    survey->is_stale = false;
+    progress->is_asking = false;
+    if (!progress->is_stale && io->result >= 0)
+        progress->found += io->size_out;
+    progress->is_stale = false;
 }
 
-static void look(struct survey *survey, uint64_t ino)
+static void look(struct fill_progress *progress, uint64_t ino)
 {
-    survey->io = (struct obj_io){
+    progress->io = (struct obj_io){
         .verb = OBJ_STAT, .ino = ino, .is_size_only = true, .done = looked};
-    survey->is_asking = true;
-    obj_submit(survey->objects, &survey->io);
+    progress->is_asking = true;
+    obj_submit(progress->objects, &progress->io);
 }
 
-static void next_page(struct survey *survey)
+static void next_page(struct fill_progress *progress)
 {
-    uint64_t after = survey->ninos > 0 ? survey->inos[survey->ninos - 1] : 0;
+    uint64_t after =
+        progress->ninos > 0 ? progress->inos[progress->ninos - 1] : 0;
 
-    if (survey->is_last_page) {
-        survey->shard = shard_from(survey, survey->shard + 1);
+    if (progress->is_last_page) {
+        progress->shard = shard_from(progress, progress->shard + 1);
         after = 0;
     }
-    survey->ninos = survey->next = 0;
-    survey->is_last_page = true;
-    if (survey->shard < OBJ_SHARDS &&
-        obj_list(survey->objects, survey->shard, false, after, survey->inos,
-                 PROTO_COPY_INOS_MAX, &survey->ninos) == 0)
-        survey->is_last_page = survey->ninos < PROTO_COPY_INOS_MAX;
+    progress->ninos = progress->next = 0;
+    progress->is_last_page = true;
+    if (progress->shard < OBJ_SHARDS &&
+        obj_list(progress->objects, progress->shard, false, after,
+                 progress->inos, PROTO_COPY_INOS_MAX, &progress->ninos) == 0)
+        progress->is_last_page = progress->ninos < PROTO_COPY_INOS_MAX;
 }
 
 /* Half of it is what was, so that one slow object does not count for all. */
-static void mark(struct survey *survey, uint64_t filled, uint64_t now)
+static void mark(struct fill_progress *progress, uint64_t filled, uint64_t now)
 {
-    uint64_t ms = (now - survey->mark_ns) / NS_PER_MS;
-    uint64_t rate = (filled - survey->mark_filled) * 1000 / ms;
+    uint64_t ms = (now - progress->mark_ns) / NS_PER_MS;
+    uint64_t rate = (filled - progress->mark_filled) * 1000 / ms;
 
-    survey->rate = survey->rate == 0 ? rate : (survey->rate + rate) / 2;
-    survey->mark_ns = now;
-    survey->mark_filled = filled;
+    progress->rate = progress->rate == 0 ? rate : (progress->rate + rate) / 2;
+    progress->mark_ns = now;
+    progress->mark_filled = filled;
 }
 
-int survey_poll(struct survey *survey, uint64_t filled, uint64_t now)
+int fill_progress_poll(struct fill_progress *progress, uint64_t filled,
+                       uint64_t now)
 {
     uint64_t ino;
 
-    if (survey->objects == NULL)
+    if (progress->objects == NULL)
         return 0;
-    if (now >= survey->mark_ns + MARK_NS)
-        mark(survey, filled, now);
-    if (survey->is_asking || survey->shard == OBJ_SHARDS)
+    if (now >= progress->mark_ns + MARK_NS)
+        mark(progress, filled, now);
+    if (progress->is_asking || progress->shard == OBJ_SHARDS)
         return 0;
-    while (survey->next < survey->ninos) {
-        ino = survey->inos[survey->next++];
-        if (lane_has(&survey->lanes, lane_of(ino))) {
-            look(survey, ino);
+    while (progress->next < progress->ninos) {
+        ino = progress->inos[progress->next++];
+        if (dirty_map_has(&progress->lanes, lane_of(ino))) {
+            look(progress, ino);
             return 1;
         }
     }
     do
-        next_page(survey);
-    while (survey->ninos == 0 && survey->shard < OBJ_SHARDS);
+        next_page(progress);
+    while (progress->ninos == 0 && progress->shard < OBJ_SHARDS);
     return 1;
 }
 
-uint64_t survey_left(const struct survey *survey, uint64_t filled)
+uint64_t fill_progress_left(const struct fill_progress *progress,
+                            uint64_t filled)
 {
-    uint64_t all = survey->found;
+    uint64_t all = progress->found;
 
-    if (survey->shard > 0)
-        all = all / survey->shard * OBJ_SHARDS;
+    if (progress->shard > 0)
+        all = all / progress->shard * OBJ_SHARDS;
     return all > filled ? all - filled : 0;
 }

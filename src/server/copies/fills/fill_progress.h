@@ -16,9 +16,9 @@
 #include "server/copies/record/dirty_map.h"
 #include "store/obj.h"
 
-struct survey {
+struct fill_progress {
     struct obj_store *objects; /* the engine; NULL: it does not run */
-    struct lane_set lanes;     /* that the copy may lack, at the beginning */
+    struct dirty_map lanes;    /* that the copy may lack, at the beginning */
     unsigned shard;            /* OBJ_SHARDS: all are known */
     uint64_t inos[PROTO_COPY_INOS_MAX];
     unsigned ninos, next;
@@ -35,17 +35,20 @@ struct survey {
 };
 
 /** Begin anew. */
-void survey_start(struct survey *survey, struct obj_store *objects,
-                  const struct lane_set *lanes, uint64_t now);
+void fill_progress_start(struct fill_progress *progress,
+                         struct obj_store *objects,
+                         const struct dirty_map *lanes, uint64_t now);
 
 /** Let go. A look that is under way ends by itself, while the survey lives. */
-void survey_stop(struct survey *survey);
+void fill_progress_stop(struct fill_progress *progress);
 
 /** @param filled  so many bytes the copy has got, or has had all along.
  *  @return things done. */
-int survey_poll(struct survey *survey, uint64_t filled, uint64_t now);
+int fill_progress_poll(struct fill_progress *progress, uint64_t filled,
+                       uint64_t now);
 
 /** @return bytes that the copy is still to get. */
-uint64_t survey_left(const struct survey *survey, uint64_t filled);
+uint64_t fill_progress_left(const struct fill_progress *progress,
+                            uint64_t filled);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-void lanes_recount(struct lane_set *set)
+void dirty_map_recount(struct dirty_map *set)
 {
     set->count = 0;
     for (unsigned i = 0; i < LANES / 64; i++)
@@ -11,28 +11,28 @@ void lanes_recount(struct lane_set *set)
             set->count += (unsigned)__builtin_popcountll(set->word[i]);
 }
 
-void lanes_fill(struct lane_set *set)
+void dirty_map_fill(struct dirty_map *set)
 {
     memset(set->word, 0xff, sizeof(set->word));
     set->count = LANES;
 }
 
-void lanes_clear(struct lane_set *set)
+void dirty_map_clear(struct dirty_map *set)
 {
     if (set->count > 0)
         memset(set, 0, sizeof(*set));
 }
 
-void lanes_add(struct lane_set *set, const struct lane_set *more)
+void dirty_map_merge(struct dirty_map *set, const struct dirty_map *more)
 {
     if (more->count == 0)
         return;
     for (unsigned i = 0; i < LANES / 64; i++)
         set->word[i] |= more->word[i];
-    lanes_recount(set);
+    dirty_map_recount(set);
 }
 
-unsigned lanes_next(const struct lane_set *set, unsigned from)
+unsigned dirty_map_next(const struct dirty_map *set, unsigned from)
 {
     for (; from < LANES; from += 64 - from % 64) {
         uint64_t word = set->word[from / 64] >> from % 64;
@@ -45,15 +45,15 @@ unsigned lanes_next(const struct lane_set *set, unsigned from)
 
 #define SHARD_WORDS (LANES_IN_SHARD / 64)
 
-static void set_word(struct lane_set *set, unsigned i, uint64_t word)
+static void set_word(struct dirty_map *set, unsigned i, uint64_t word)
 {
     set->count += (uint64_t)__builtin_popcountll(word) -
                   (uint64_t)__builtin_popcountll(set->word[i]);
     set->word[i] = word;
 }
 
-bool lanes_add_shard(struct lane_set *set, const struct lane_set *more,
-                     unsigned shard)
+bool dirty_map_merge_shard(struct dirty_map *set, const struct dirty_map *more,
+                           unsigned shard)
 {
     uint64_t any = 0;
 
@@ -65,8 +65,8 @@ bool lanes_add_shard(struct lane_set *set, const struct lane_set *more,
     return any != 0;
 }
 
-void lanes_remove_shard(struct lane_set *set, const struct lane_set *less,
-                        unsigned shard)
+void dirty_map_remove_shard(struct dirty_map *set, const struct dirty_map *less,
+                            unsigned shard)
 {
     for (unsigned i = shard * SHARD_WORDS; i < (shard + 1) * SHARD_WORDS; i++)
         if ((set->word[i] & less->word[i]) != 0)

@@ -18,7 +18,7 @@
 #define LANE_SHARDS 256u
 #define LANES_IN_SHARD (LANES / LANE_SHARDS)
 
-struct lane_set {
+struct dirty_map {
     uint64_t count;
     uint64_t word[LANES / 64];
 };
@@ -31,43 +31,43 @@ static inline unsigned lane_of(uint64_t ino)
                       hash / LANE_SHARDS % LANES_IN_SHARD);
 }
 
-static inline bool lane_has(const struct lane_set *set, unsigned lane)
+static inline bool dirty_map_has(const struct dirty_map *set, unsigned lane)
 {
     return set->word[lane / 64] >> lane % 64 & 1;
 }
 
-static inline void lane_add(struct lane_set *set, unsigned lane)
+static inline void dirty_map_add(struct dirty_map *set, unsigned lane)
 {
-    set->count += !lane_has(set, lane);
+    set->count += !dirty_map_has(set, lane);
     set->word[lane / 64] |= (uint64_t)1 << lane % 64;
 }
 
-static inline void lane_remove(struct lane_set *set, unsigned lane)
+static inline void dirty_map_remove(struct dirty_map *set, unsigned lane)
 {
-    set->count -= lane_has(set, lane);
+    set->count -= dirty_map_has(set, lane);
     set->word[lane / 64] &= ~((uint64_t)1 << lane % 64);
 }
 
-static inline bool lanes_any(const struct lane_set *set)
+static inline bool dirty_map_any(const struct dirty_map *set)
 {
     return set->count > 0;
 }
 
-void lanes_fill(struct lane_set *set);
-void lanes_clear(struct lane_set *set);
-void lanes_add(struct lane_set *set, const struct lane_set *more);
+void dirty_map_fill(struct dirty_map *set);
+void dirty_map_clear(struct dirty_map *set);
+void dirty_map_merge(struct dirty_map *set, const struct dirty_map *more);
 
 /** @return the first lane of the set that is not below `from`, or LANES. */
-unsigned lanes_next(const struct lane_set *set, unsigned from);
+unsigned dirty_map_next(const struct dirty_map *set, unsigned from);
 
 /** Add those of one shard. @return were there any? */
-bool lanes_add_shard(struct lane_set *set, const struct lane_set *more,
-                     unsigned shard);
+bool dirty_map_merge_shard(struct dirty_map *set, const struct dirty_map *more,
+                           unsigned shard);
 /** Take away those of one shard that are in `less`. */
-void lanes_remove_shard(struct lane_set *set, const struct lane_set *less,
-                        unsigned shard);
+void dirty_map_remove_shard(struct dirty_map *set, const struct dirty_map *less,
+                            unsigned shard);
 
 /** Count anew: a process may have been killed between bit and count. */
-void lanes_recount(struct lane_set *set);
+void dirty_map_recount(struct dirty_map *set);
 
 #endif

@@ -1,58 +1,59 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "server/copies/record/in_flight.h"
 
-void flights_add(struct flights *flights, uint64_t number, uint64_t ino)
+void in_flight_add(struct in_flight *in_flight, uint64_t number, uint64_t ino)
 {
-    unsigned slot = (unsigned)(number % FLIGHTS);
+    unsigned slot = (unsigned)(number % IN_FLIGHT_MAX);
 
-    if (number < flights->floor)
+    if (number < in_flight->floor)
         return;
-    if (flights->at[slot].number >= flights->floor &&
-        flights->at[slot].number != number && flights->at[slot].number != 0) {
-        lane_add(&flights->crowd, lane_of(ino));
-        if (number > flights->crowd_end)
-            flights->crowd_end = number;
+    if (in_flight->at[slot].number >= in_flight->floor &&
+        in_flight->at[slot].number != number &&
+        in_flight->at[slot].number != 0) {
+        dirty_map_add(&in_flight->crowd, lane_of(ino));
+        if (number > in_flight->crowd_end)
+            in_flight->crowd_end = number;
         return;
     }
-    flights->at[slot].ino = ino;
-    __atomic_store_n(&flights->at[slot].number, number, __ATOMIC_RELEASE);
+    in_flight->at[slot].ino = ino;
+    __atomic_store_n(&in_flight->at[slot].number, number, __ATOMIC_RELEASE);
 }
 
-void flights_end(struct flights *flights, uint64_t floor)
+void in_flight_end(struct in_flight *in_flight, uint64_t floor)
 {
-    if (floor <= flights->floor)
+    if (floor <= in_flight->floor)
         return;
-    flights->floor = floor;
-    if (flights->crowd.count > 0 && flights->crowd_end < floor)
-        lanes_clear(&flights->crowd);
+    in_flight->floor = floor;
+    if (in_flight->crowd.count > 0 && in_flight->crowd_end < floor)
+        dirty_map_clear(&in_flight->crowd);
 }
 
-void flights_doubt_all(struct flights *flights)
+void in_flight_doubt_all(struct in_flight *in_flight)
 {
-    flights->floor = flights->crowd_end = 0;
-    lanes_fill(&flights->crowd);
+    in_flight->floor = in_flight->crowd_end = 0;
+    dirty_map_fill(&in_flight->crowd);
 }
 
-void flights_doubt(struct flights *flights, uint64_t ino, uint64_t term)
+void in_flight_doubt(struct in_flight *in_flight, uint64_t ino, uint64_t term)
 {
-    flights->crowd_end = flights_start(term + 1) - 1;
-    lane_add(&flights->crowd, lane_of(ino));
+    in_flight->crowd_end = in_flight_start(term + 1) - 1;
+    dirty_map_add(&in_flight->crowd, lane_of(ino));
 }
 
-void flights_lanes(const struct flights *flights, struct lane_set *lanes)
+void in_flight_lanes(const struct in_flight *in_flight, struct dirty_map *lanes)
 {
-    for (unsigned i = 0; i < FLIGHTS; i++)
-        if (flights->at[i].number != 0 &&
-            flights->at[i].number >= flights->floor)
-            lane_add(lanes, lane_of(flights->at[i].ino));
-    lanes_add(lanes, &flights->crowd);
+    for (unsigned i = 0; i < IN_FLIGHT_MAX; i++)
+        if (in_flight->at[i].number != 0 &&
+            in_flight->at[i].number >= in_flight->floor)
+            dirty_map_add(lanes, lane_of(in_flight->at[i].ino));
+    dirty_map_merge(lanes, &in_flight->crowd);
 }
 
-bool flights_any(const struct flights *flights)
+bool in_flight_any(const struct in_flight *in_flight)
 {
-    for (unsigned i = 0; i < FLIGHTS; i++)
-        if (flights->at[i].number != 0 &&
-            flights->at[i].number >= flights->floor)
+    for (unsigned i = 0; i < IN_FLIGHT_MAX; i++)
+        if (in_flight->at[i].number != 0 &&
+            in_flight->at[i].number >= in_flight->floor)
             return true;
-    return flights->crowd.count > 0;
+    return in_flight->crowd.count > 0;
 }

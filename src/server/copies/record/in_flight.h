@@ -16,38 +16,39 @@
 
 #include "server/copies/record/dirty_map.h"
 
-#define FLIGHTS 2048u
+#define IN_FLIGHT_MAX 2048u
 
-struct flights {
+struct in_flight {
     uint64_t floor; /* all changes below have ended */
     struct {
         uint64_t number; /* set last; below the floor: free */
         uint64_t ino;
-    } at[FLIGHTS];      /* by number */
+    } at[IN_FLIGHT_MAX]; /* by number */
     uint64_t crowd_end; /* the last of those that found no room: */
-    struct lane_set crowd;
+    struct dirty_map crowd;
 };
 
 /** Below all numbers of a term. */
-static inline uint64_t flights_start(uint64_t term)
+static inline uint64_t in_flight_start(uint64_t term)
 {
     return term << 44;
 }
 
-void flights_add(struct flights *flights, uint64_t number, uint64_t ino);
+void in_flight_add(struct in_flight *in_flight, uint64_t number, uint64_t ino);
 
 /** All changes below have ended everywhere. A lower floor changes nothing. */
-void flights_end(struct flights *flights, uint64_t floor);
+void in_flight_end(struct in_flight *in_flight, uint64_t floor);
 
 /** Any object may differ, until a floor comes: a primary has taken note then. */
-void flights_doubt_all(struct flights *flights);
+void in_flight_doubt_all(struct in_flight *in_flight);
 
 /** This object differs, until a floor of a later term comes. */
-void flights_doubt(struct flights *flights, uint64_t ino, uint64_t term);
+void in_flight_doubt(struct in_flight *in_flight, uint64_t ino, uint64_t term);
 
 /** The lanes of all that have not ended. */
-void flights_lanes(const struct flights *flights, struct lane_set *lanes);
+void in_flight_lanes(const struct in_flight *in_flight,
+                     struct dirty_map *lanes);
 
-bool flights_any(const struct flights *flights);
+bool in_flight_any(const struct in_flight *in_flight);
 
 #endif

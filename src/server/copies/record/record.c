@@ -126,8 +126,8 @@ int record_open(struct record *record, const char *directory,
         record->lanes->machine = machine;
     }
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        lanes_recount(&record->lanes->of[i].missing);
-    lanes_recount(&record->lanes->flights.crowd);
+        dirty_map_recount(&record->lanes->of[i].missing);
+    dirty_map_recount(&record->lanes->in_flight.crowd);
     return rc;
 }
 

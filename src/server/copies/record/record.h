@@ -43,12 +43,12 @@ struct copy_state {
 
 struct copy_lanes {
     uint64_t machine;       /* start of the machine on which these hold */
-    struct flights flights; /* changes that may be on some copies only */
+    struct in_flight in_flight; /* changes that may be on some copies only */
     struct {
         uint64_t id;             /* of the copy; 0: it may lack anything */
         uint64_t is_by_view;     /* it must have lost nothing, for what follows
                                     to hold: the view alone says so */
-        struct lane_set missing; /* objects that it may lack */
+        struct dirty_map missing; /* objects that it may lack */
     } of[COPIES_MAX];            /* by number of the copy */
 };
 
