@@ -35,6 +35,7 @@ struct srv_target_config {
     /* Of the cluster map in the registry, by which the copy goes. */
     const atomic_ullong *map_version;
     const atomic_uint *etcd_state; /* or NULL */
+    const atomic_uint *etcd_outages; /* as in struct host; or NULL */
     atomic_uint *upkeep; /* that sum, or NULL: process/keeper.h */
     const struct clock *clock;     /* borrowed */
     const struct net_driver *net;

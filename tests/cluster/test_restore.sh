@@ -183,7 +183,11 @@ for file in a b c; do has /$file "$work/old"; done
 echo "ok: a full comparison, and fsck"
 
 # --- etcd comes back empty, and so without its users ----------------------------------
+for n in 1 2 3; do wc -l <"$root/s$n.log" >"$work/s$n.lines"; done
 stop etcd KILL
+for n in 1 2 3; do # this etcd would be back sooner than any real one
+    soon "map may be out of date" tail -n "+$(($(cat "$work/s$n.lines") + 1))" "$root/s$n.log"
+done
 rm -rf "$top/var/lib/etcd/capstan"
 start etcd
 soon "capstan secret --etcd 127.0.0.1:$port" "$capstan" status
@@ -191,6 +195,11 @@ grep -q "redundancy: degraded.*no takeover without etcd" "$work/said" || fail "$
 has /a "$work/old"
 capstan secret --etcd "127.0.0.1:$port" || fail "etcd is not locked"
 soon "" "$capstan" status
+# Once status is content, any server may be lost: the views are back in etcd.
+for n in 1 2 3; do
+    grep -q "target $n: etcd has lost its view, and gets it again" "$root"/s?.log ||
+        fail "status is content while etcd lacks the view of target $n"
+done
 soon "" "$capstan" target map
 echo "ok: an empty etcd"
 

@@ -102,6 +102,9 @@ struct copies {
     struct view_store store;
     uint64_t look_ns; /* when to look at the view, or to change it, again */
     unsigned nfailed_looks; /* in a row */
+    /* The server's count of etcd's outages when the last look began, and when
+     * the last successful one did. */
+    unsigned asked_outages, confirmed_outages;
     uint64_t warn_ns;
     uint64_t last_view_ns; /* is_ending: the last marks are being written to the
                               view, until then at most; 0: they are not */
@@ -225,8 +228,11 @@ void copies_depose(struct copies *copies, const char *why);
 /** How each copy is, by number: enum proto_copy_standing. */
 void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX]);
 
-/** What is wrong with the registry, if answers wait for it or it keeps failing;
- *  else "". */
+/** True if the registry has the view, as read after its last known outage. */
+bool copies_view_is_confirmed(const struct copies *copies);
+
+/** Why no other copy could take over: the registry keeps failing, answers wait
+ *  for it, or it may lack the view; else "". */
 const char *copies_lack(const struct copies *copies);
 
 /** Tell how the copies are. */

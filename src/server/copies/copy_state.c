@@ -34,9 +34,13 @@ void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX])
 
 const char *copies_lack(const struct copies *copies)
 {
-    return copies_may_answer(copies) && copies->nfailed_looks < FAILED_LOOKS
+    if (copies->store.error[0] != '\0' &&
+        (!copies_may_answer(copies) || copies->nfailed_looks >= FAILED_LOOKS ||
+         !copies_view_is_confirmed(copies)))
+        return copies->store.error;
+    return copies_view_is_confirmed(copies)
                ? ""
-               : copies->store.error;
+               : "etcd has yet to confirm which copies are in sync";
 }
 
 static void count_fill(const struct peer *peer, uint64_t *value)

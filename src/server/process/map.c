@@ -333,6 +333,8 @@ int map_look(struct map *map, struct cluster **next_out)
         return 0;
     }
     rc = ask(map, &op, NULL);
+    if (rc != 0 || op.found.version < map->seen)
+        atomic_fetch_add(&map->host->etcd_outages, 1);
     if (rc != 0) {
         atomic_store(&map->host->etcd_state, ETCD_IS_SILENT);
         map->entry_ns = map->space_ns = 0; /* it may come back empty */

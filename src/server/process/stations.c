@@ -187,6 +187,7 @@ static int open_target(struct station *station)
         .registry_config = host_registry(host, station->map),
         .map_version = &host->map_version,
         .etcd_state = &host->etcd_state,
+        .etcd_outages = &host->etcd_outages,
         .upkeep = &station->host->upkeep,
         .has_witnesses = true,
         .boot = random_number(),

@@ -34,6 +34,7 @@ struct host {
     uint64_t memory;                   /* for all stations together */
     atomic_ullong map_version; /* in etcd, of the map that the stations know */
     atomic_uint etcd_state;    /* ETCD_IS_* */
+    atomic_uint etcd_outages;  /* times that etcd failed, or had lost the map */
     struct station *stations;
     atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */
     bool is_settled; /* all are as the map says */

@@ -109,6 +109,8 @@ static void advise_etcd(const char *error, const char *root,
 
     if (strstr(error, "space exceeded") != NULL)
         snprintf(remedy, COPIES_TEXT_MAX, COPIES_ETCD_ROOM);
+    else if (strstr(error, "has yet to confirm") != NULL)
+        snprintf(remedy, COPIES_TEXT_MAX, "ask again in a few seconds");
     else if (root != NULL)
         snprintf(remedy, COPIES_TEXT_MAX, "capstan up --root '%.400s'", root);
     else if (strstr(error, "whoever reaches it") != NULL &&

@@ -172,6 +172,7 @@ void safety_judge(const struct safety_stop *stop,
                   const struct safety_member *members, size_t nmembers,
                   struct safety *out)
 {
+    char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
     bool has_copies = false;
 
     out->count = 0;
@@ -188,4 +189,9 @@ void safety_judge(const struct safety_stop *stop,
             safety_heir(stop, list, count, i) == NULL)
             judge_target(stop, &list[i], out);
     judge_etcd(members, nmembers, out);
+    for (size_t i = 0; i < count && out->count == 0; i++)
+        if (is_touched(stop, &list[i]) &&
+            copies_say_unguarded(&list[i], NULL, text, remedy))
+            add_reason(out, "target %u: %.300s; %.150s", list[i].target, text,
+                       remedy);
 }

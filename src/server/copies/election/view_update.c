@@ -40,6 +40,19 @@ static bool is_forgotten(const struct copies *copies)
     return view_age(&copies->store) < record_view_age(copies->record);
 }
 
+static unsigned outages(const struct copies *copies)
+{
+    const atomic_uint *count = copies->target->config.etcd_outages;
+
+    return count != NULL ? atomic_load(count) : 0;
+}
+
+bool copies_view_is_confirmed(const struct copies *copies)
+{
+    return copies->confirmed_outages == outages(copies) &&
+           !(copies->store.is_known && is_forgotten(copies));
+}
+
 /*
  * Answers of the registry.
  */
@@ -57,7 +70,7 @@ static void warn(struct copies *copies, uint64_t now)
     unsigned id = copies->target->config.target;
     const char *why = copies_lack(copies);
 
-    if (now < copies->warn_ns || *why == '\0')
+    if (now < copies->warn_ns || why != copies->store.error || *why == '\0')
         return;
     if (copies_may_answer(copies))
         log_warn("target %u: no other copy can take over: %s", id, why);
@@ -100,6 +113,7 @@ static void looked(struct view_store *store, int rc)
         return;
     }
     copies->nfailed_looks = 0;
+    copies->confirmed_outages = copies->asked_outages;
     if (is_forgotten(copies))
         copies->look_ns = 0;
     else if (store->now.term != copies->record->state.view.term ||
@@ -212,8 +226,10 @@ int copies_poll_view(struct copies *copies, uint64_t now)
         return n;
     if (copies->is_ending)
         return n + poll_ending(copies);
-    if (now < copies->look_ns)
+    if (now < copies->look_ns &&
+        (copies->asked_outages == outages(copies) || copies->awaits_stop))
         return n;
+    copies->asked_outages = outages(copies);
     wanted = wanted_view(copies, now);
     copies->look_ns = UINT64_MAX;
     if (store->is_known && is_forgotten(copies))
