@@ -23,9 +23,12 @@ die() {
     exit 1
 }
 
+# shellcheck source=tests/lib/example.sh
+. "$top/tests/lib/example.sh"
+
 # The indented lines before README's first section.
 readme_commands() {
-    sed -n '/^---/q; s/^    //p' "$top/README" |
+    top_srcdir=$top example README "" all |
         sed '/^tests\/run /d; s|^\(benchmarks/demo\) .*|cd .. \&\& \1|'
 }
 

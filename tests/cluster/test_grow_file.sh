@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The commands of "Growing" in doc/deploy.md, as they stand there, on test hosts that have
-# the example's cluster file and an etcd. Small scripts stand in for sudo, ssh and systemctl.
+# The first commands of doc/deploy.md and those of "Growing" in doc/operations.md, as they
+# stand there, on test hosts with an etcd. Small scripts stand in for sudo, ssh, systemctl and
+# the editor, and for apt: tests/packages.sh installs the real packages.
 . "$top_srcdir/tests/cluster/hosts.sh"
+# shellcheck source=tests/lib/example.sh
+. "$top_srcdir/tests/lib/example.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 
 disk=$HOSTS_STATE/disk
@@ -21,6 +24,7 @@ script() {
     chmod +x "$work/bin/$1"
 }
 echo 'exec "$@"' | script sudo
+echo 'exit 0' | script apt
 echo "exec '$capstan' \"\$@\"" | script capstan
 echo "exec '$hosts' run \"\$@\"" | script ssh
 script systemctl <<END
@@ -43,7 +47,7 @@ translate() {
 
 # follow HEADING: each command below it runs on the host that its comment names, else on h1
 follow() {
-    sed -n "/^### $1\$/,/^#/s/^    //p" "$top_srcdir/doc/deploy.md" | translate >"$work/steps"
+    example doc/operations.md "$1" | translate >"$work/steps"
     [ -s "$work/steps" ] || fail "no steps under '$1'"
     while read -r step; do
         where=$(echo "$step" | sed -n 's/.*# on \(h[0-9]\).*/\1/p; s/.*# on all .*/h1 h3/p')
@@ -65,38 +69,40 @@ has() {
 
 hosts_up 3
 cd "$work" || exit 1
-translate <"$top_srcdir/src/build/install/cluster.yaml" >"$work/first.yaml"
 on h1 0 "" capstan secret "$work/secret"
-printf 'auth: secret\nsecret: %s\netcd: ["10.213.8.1:2379"]\n' "$disk/etc/capstan/secret" \
-    >>"$work/first.yaml"
+script nano <<END
+printf 'auth: secret\\nsecret: %s\\netcd: ["10.213.8.1:2379"]\\n' '$disk/etc/capstan/secret' >>"\$1"
+END
+translate <"$top_srcdir/src/build/install/cluster.yaml" >"$work/cluster.yaml"
 for host in h1 h2 h3; do
     mkdir -p "$HOSTS_STATE/$host.disk/etc/capstan" "$HOSTS_STATE/$host.disk/mnt/nvme1"
 done
 on h1 0 "" mount -t tmpfs -o size="$(df -k --output=avail "$work" | tail -n 1 | tr -d ' ')k" \
     disk "$disk/mnt/nvme1"
 for host in h1 h2; do
-    on $host 0 "" cp "$work/first.yaml" "$CAPSTAN_CLUSTER"
     on $host 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
 done
 "$hosts" run h1 env ETCD_UNSUPPORTED_ARCH=arm64 etcd --bcrypt-cost=4 --data-dir "$disk/etcd" \
     --listen-client-urls http://10.213.8.1:2379 --advertise-client-urls http://10.213.8.1:2379 \
     >"$work/etcd.log" 2>&1 </dev/null &
 on h1 0 "" sh -c 'until capstan secret --etcd 10.213.8.1:2379 "$0"; do sleep 0.5; done' "$work/secret"
+install=$(example doc/deploy.md | translate | sed "s,/usr/share/doc/capstan/examples,$work,")
 for host in h1 h2; do
-    on $host 0 "" sh -c "$(grep '^    sudo install -d.*capstan/' "$top_srcdir/doc/deploy.md" |
-        head -n 1 | translate | sed 's/^/exec bash -c "/; s/$/"/')"
-    on $host 0 "" systemctl enable --now capstan
+    on $host 0 "" bash -ec "$install"
 done
 head -c $((24 << 20)) /dev/urandom >"$work/data"
 on h1 0 "" capstan put "$work/data" /data
+on h1 0 "is well" sh -ec "$(example doc/deploy.md "" 2 | sed 's, /data, /home,; s/alice/nobody/')"
 
+# Servers enter a new cluster in etcd some two seconds after their start.
+on h1 0 "" sh -c 'until capstan join --cluster "$0" 10.213.8.1; do sleep 0.2; done' "$work/probe.yaml"
 on h3 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
 follow "A new server"
 has h1 srv 4
 has h3 srv 4
 follow "A new disk"
 on h1 0 "" sh -c "[ \$(find '$disk/mnt/nvme1' -name target | wc -l) = 3 ]"
-follow "A server less"
+follow "Removing a server"
 has h2 srv 0
 until [ -z "$("$hosts" pids h2)" ]; do
     sleep 0.2

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # An installed cluster under its administrator: backup and restore by the lines of
-# doc/deploy.md, one server put back from a backup, a lost object, an etcd that comes back
+# doc/operations.md, one server put back from a backup, a lost object, an etcd that comes back
 # empty, and promote. Three servers and etcd run on this machine, below $top instead of /.
 . "$top_srcdir/tests/cluster/lib.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
@@ -76,13 +76,13 @@ systemctl() {
         esac
     done
 }
+# shellcheck source=tests/lib/example.sh
+. "$top_srcdir/tests/lib/example.sh"
 # follow N: the Nth block of commands under the heading
 follow() {
-    awk -v n="$1" '/^## / { is_ours = /Backup and restore/ }
-        is_ours && /^    / { blocks += !was_code; if (blocks == n) print }
-        { was_code = /^    / }' "$top_srcdir/doc/deploy.md" |
+    example doc/operations.md "Backup and restore" "$1" |
         sed -E "s, /(etc|srv|var|backup)/, $top/\\1/,g; s/192.0.2.1:2379/127.0.0.1:$port/" >"$work/lines"
-    [ -s "$work/lines" ] || fail "doc/deploy.md has no block $1"
+    [ -s "$work/lines" ] || fail "doc/operations.md has no block $1"
     before=$PWD
     cd "$work" || exit 1
     while read -r line <&3; do

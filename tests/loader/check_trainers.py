@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""README's line for weights and the recipes of doc/recipes.md, with transformers and Lightning.
+"""The manual's line for weights and the recipes of doc/pytorch.md, with transformers and Lightning.
 test_frameworks.sh has put their lines into files."""
 from __future__ import annotations
 

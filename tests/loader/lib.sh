@@ -5,14 +5,16 @@
 #   make_tree          $work/tree, and $work/list of its files as they are sorted
 #   make_records       $work/flat/records, 1000 records of 96 bytes
 #   make_pictures N    $work/images in 10 classes, and $work/model for their 64 grey values
-#   example TITLE [PAGE]   the indented lines of README, or of the page, behind the line
-#                      that begins with TITLE
+#   example PAGE ...   a block of the manual: tests/lib/example.sh
 #   load N DATASET K=V...   check_load with N ranks
 #   background_load DATASET K=V...   with 4 ranks, until it has begun to load
 #   kill_rank               one of those, and the run has to end
 #   find_python MODULE...   a Python that has them, mpi4py and numpy: $python; sets
 #                           what it needs to find our module in the build tree
 #   hdf5_have               is there HDF5? builds $work/make_hdf5; sets hdf5_index
+
+# shellcheck source=tests/lib/example.sh
+. "$top_srcdir/tests/lib/example.sh"
 
 capstan=$top_builddir/src/tools/capstan
 python=python3
@@ -72,14 +74,6 @@ header = json.dumps({
 with open("model", "wb") as file:
     file.write(struct.pack("<Q", len(header)) + header.encode() + data)
 END
-}
-
-example() {
-    awk -v title="$1" '
-        index($0, title) == 1 { has_title = 1; next }
-        has_title && /^[^ ]/ { if (has_lines) exit; next }
-        has_title && /^    / { has_lines = 1 }
-        has_lines { print substr($0, 5) }' "$top_srcdir/${2:-README}"
 }
 
 load() {

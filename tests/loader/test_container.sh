@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The recipe for a container in doc/recipes.md. The image has the wheel, and of this machine
+# The recipe for a container in doc/pytorch.md. The image has the wheel, and of this machine
 # only Python, NumPy and the libraries that those load.
 # shellcheck disable=SC2154
 # shellcheck source=tests/cluster/lib.sh
@@ -37,7 +37,7 @@ subprocess.run([sys.executable, "-m", "pip", "install", "--quiet", "--no-index",
                 "--target", image + os.path.dirname(os.path.dirname(numpy.__file__)), wheel],
                check=True)
 END
-example "## A client in a container" doc/recipes.md >lines.sh
+example doc/pytorch.md Containers >lines.sh
 [ "$(sh -e lines.sh)" = 96 ] || fail "the container does not see the dataset"
 sed 's/len(capstan.Dataset(\("[^"]*"\)))/sum(map(len, capstan.Dataset(\1)))/' lines.sh >read.sh
 ! cmp -s lines.sh read.sh && [ "$(sh -e read.sh)" = 96 ] || fail "it does not read the samples"

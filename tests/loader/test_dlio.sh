@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The recipe for DLIO in doc/recipes.md. CAPSTAN_TEST_DLIO names DLIO's sources, and
+# The recipe for DLIO in doc/pytorch.md. CAPSTAN_TEST_DLIO names DLIO's sources, and
 # CAPSTAN_TEST_CONDA an environment that also has Hydra, h5py, pandas and TensorFlow.
 # shellcheck disable=SC2154
 [ -n "${CAPSTAN_TEST_DLIO-}" ] || { echo "skipped: CAPSTAN_TEST_DLIO names no DLIO"; exit 77; }
@@ -9,8 +9,8 @@
 mkdir mnt
 "$capstan" mount mnt || skip "no mount"
 trap '"$capstan" umount "$work/mnt"; end' EXIT
-example "\`capstan_dlio.py\`" doc/recipes.md >capstan_dlio.py
-example "With the cluster mounted" doc/recipes.md >lines.sh
+example doc/pytorch.md DLIO 1 >capstan_dlio.py
+example doc/pytorch.md DLIO 2 >lines.sh
 export PYTHONPATH="$work:$PYTHONPATH:$CAPSTAN_TEST_DLIO" OMP_NUM_THREADS=1
 export PATH="$conda_prefix/bin:${capstan%/*}:$PATH"
 export PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe

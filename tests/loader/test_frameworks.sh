@@ -5,9 +5,9 @@
 # shellcheck source=tests/loader/torch2.sh
 . "$top_srcdir/tests/loader/torch2.sh"
 
-example "After \`capstan index --tokens" doc/recipes.md >trainer_lines.py
-example "## Lightning" doc/recipes.md >lightning_lines.py
-example "And in Python" | grep load_safetensors >weights_line.py
+example doc/pytorch.md "Hugging Face's Trainer" >trainer_lines.py
+example doc/pytorch.md Lightning >lightning_lines.py
+example doc/checkpoints.md Weights >weights_line.py
 PATH=${capstan%/*}:$PATH
 export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1
 # shellcheck disable=SC2086

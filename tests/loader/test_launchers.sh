@@ -3,7 +3,7 @@
 # mpi4py's, and by torchrun that mpirun has started. test_launchers_more.sh has the rest.
 . "$top_srcdir/tests/loader/torch2.sh"
 
-example "And in Python" >lines.py
+example README Programs 2 >lines.py
 test=$top_srcdir/tests/loader/test_launchers.py
 quiet "mpirun" "$MPIRUN" --oversubscribe --bind-to none -n 2 "$python" "$test" lines.py 2 spawn
 quiet "torchrun under mpirun" "$MPIRUN" --bind-to none -n 1 "$conda_prefix/bin/torchrun" \

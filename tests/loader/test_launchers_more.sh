@@ -6,7 +6,7 @@ conda_env mpich || { echo "skipped: $conda_lacks"; exit 77; }
 mpich=$conda_prefix/bin
 . "$top_srcdir/tests/loader/torch2.sh"
 
-example "And in Python" >lines.py
+example README Programs 2 >lines.py
 test=$top_srcdir/tests/loader/test_launchers.py
 quiet "alone" "$python" "$test" lines.py 1
 quiet "torchrun" "$conda_prefix/bin/torchrun" --master-addr 127.0.0.1 --nproc-per-node 3 \

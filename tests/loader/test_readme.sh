@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# README's training loops run exactly as they stand there: each is taken out of
-# it, put behind what it says it needs, and run by 2 ranks on a cluster; that in Python
+# The training loops of README (Python) and doc/datasets.md (C) run as they stand there:
+# each is put behind what it says it needs, and run by 2 ranks on a cluster; that in Python
 # also by ranks that MPI did not start.
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 
-example "A training loop in C" >"$work/loop.c"
-example "And in Python" >"$work/loop.py"
+example doc/datasets.md "Loading in C" >"$work/loop.c"
+example README Programs 2 >"$work/loop.py"
 for file in loop.c loop.py; do
-    [ "$(grep -c . "$work/$file")" -ge 8 ] || fail "README has no $file"
+    [ "$(grep -c . "$work/$file")" -ge 8 ] || fail "the manual has no $file"
 done
 
 make_pictures 600 || fail "no data" # two batches of 256 are an epoch
@@ -47,11 +47,11 @@ libs=$top_builddir/src/loader/.libs
 [ -e "$libs/libcapstan_loader.so" ] || skip "the loader is built without sharing"
 "$MPICC" -std=gnu11 -Wall -Werror -I"$top_srcdir/include" -I"$work" \
     "$work/readme.c" -o "$work/readme" -L"$libs" -Wl,-rpath,"$libs" \
-    -lcapstan_loader || fail "README's C does not compile"
-mpi 2 "$work/readme" || fail "README's C does not run"
+    -lcapstan_loader || fail "the loop in C does not compile"
+mpi 2 "$work/readme" || fail "the loop in C does not run"
 echo "ok: C"
 
-find_python torch PIL || skip "README's Python: $python_lacks; its C is good"
+find_python torch PIL || skip "README's Python: $python_lacks; the loop in C is good"
 cat >"$work/readme.py" <<'END'
 import os, sys, warnings
 import numpy

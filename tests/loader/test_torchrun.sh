@@ -18,7 +18,7 @@ test=$top_srcdir/tests/loader/test_torchrun.py
 cluster_up --servers 2 --targets 2 --stripe-size 65536
 tar -C "$work" -xJf "$top_srcdir/tests/released/checkpoints.tar.xz" || fail "tar"
 "$capstan" put -r "$work/released" /released || fail "put"
-grep 'load_safetensors' "$top_srcdir/README" | sed -n '1s/^ *//p' >"$work/line.py"
+example doc/checkpoints.md Weights >"$work/line.py"
 # Ranks of a busy machine may be far apart.
 export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1
 

@@ -8,15 +8,15 @@
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 . "$top_srcdir/tests/rdma/lib.sh"
 . "$top_srcdir/tests/rdma/hosts.sh"
+# shellcheck source=tests/lib/example.sh
+. "$top_srcdir/tests/lib/example.sh"
 
 share=${GUEST_SHARE:-}
 outage_s=25 # soft RoCE gives a connection up sooner
 
 # page HEADING N: the Nth block of indented lines there
 page() {
-    awk -v heading="## $1" -v n="$2" '/^## / { is_ours = $0 == heading }
-        is_ours && /^    / { blocks += !was_code; if (blocks == n) print substr($0, 5) }
-        { was_code = /^    / }' "$top_srcdir/doc/deploy.md"
+    example doc/deploy.md "$1" "$2"
 }
 
 # on_both COMMANDS: at once
@@ -143,7 +143,7 @@ page_says() {
 # The cluster holds data before it gets RDMA.
 case_cluster_file() {
     on_both "sudo ip address add 198.51.100.\${GUEST_ADDRESS##*.}/24 dev card0" &&
-        on_both "$(page 'One file' 2 | grep -v systemctl)" &&
+        on_both "$(page '' 1 | grep 'install -d')" &&
         use_file "$(page RDMA 2 | grep -v ' rdma: ')" &&
         sudo env PATH="$PATH" LD_LIBRARY_PATH="$LD_LIBRARY_PATH" \
             CAPSTAN_CLUSTER=/etc/capstan/cluster.yaml capstan chown alice / &&

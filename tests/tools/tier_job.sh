@@ -3,8 +3,10 @@
 # tier_job.sh SOURCE BUILD FILE BYTES: write the first example of doc/tiers.md to ./job,
 # and a ./train that reads FILE of the dataset by MPI_File and leaves a checkpoint.
 set -eu
-awk '/^    / { print substr($0, 5); has_lines = 1; next } has_lines { exit }' \
-    "$1/doc/tiers.md" >job
+top_srcdir=$1
+# shellcheck source=tests/lib/example.sh
+. "$top_srcdir/tests/lib/example.sh"
+example doc/tiers.md >job
 cat >train <<END
 #!/bin/sh -e
 "$2/tests/cluster/read_shared" "\$1/$3" $4 1

@@ -173,7 +173,7 @@ static void spread(const struct nodes *nodes, struct block *block,
 }
 
 /* Open MPI's own implementation walks its list of requests while another thread
- * changes it, and the heap is broken then (doc/loader.md). Capstan's says its
+ * changes it, and the heap is broken then (capstan_loader(3)). Capstan's says its
  * hints; of others there we do not know. */
 static int bears_thread(MPI_File file)
 {

@@ -409,7 +409,7 @@ class Dataset:
         is_able = _mpi.has_capstan() if _client.is_remote(os.fsdecode(self.path)) else \
             _mpi.loader() is not None
         # Needed anyway: mpi4py duplicates the communicator at its first allreduce() of
-        # objects. Among batches that may hang with Open MPI: doc/loader.md.
+        # objects. Among batches that may hang with Open MPI: capstan_loader(3).
         if comm.allreduce(int(not is_able)) > 0:
             return False
         info = _mpi.loaded().INFO_NULL if self._info is None else self._info

@@ -21,7 +21,7 @@
 #define COPIES_ETCD_FULL "etcd is full: no copy can take over, and no move begin"
 #define COPIES_ETCD_ROOM                                                       \
     "etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm: " \
-    "see \"A full etcd\" in doc/deploy.md"
+    "see \"A full etcd\" in doc/operations.md"
 
 /** Do the target's witnesses say that its directory is not the one it had? */
 bool copies_is_refused(const struct capstan_answer *answer);

@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The first examples of the manual's pages, as they stand there. doc/testing.md says where
+# those of the other pages run.
+# shellcheck disable=SC2154
+# shellcheck source=tests/cluster/lib.sh
+. "$top_srcdir/tests/cluster/lib.sh"
+# shellcheck source=tests/loader/lib.sh
+. "$top_srcdir/tests/loader/lib.sh"
+# shellcheck source=tests/loader/manual.sh
+. "$top_srcdir/tests/loader/manual.sh"
+
+make_pictures 20 || fail "no pictures"
+cat >train <<'END'
+#!/bin/sh -e
+[ "${OMPI_COMM_WORLD_RANK:-$PMI_RANK}" = 0 ] || exit 0
+capstan mkdir /results
+capstan ls "$1" | capstan put - /results/classes
+END
+chmod +x train
+follow doc/jobs.md
+grep -q class9 results/classes || fail "the job has no results"
+[ ! -e "$root/cluster.yaml" ] || fail "the job has left its cluster"
+
+cluster_up
+follow doc/operations.md
+grep -qi "all is well" said || fail "the cluster is not well"
+
+example doc/mpi-io.md >hello.c || exit 1
+follow doc/mpi-io.md "" 2
+grep -Eqx ' *0 +1' said || fail "the ranks have not written their numbers"
+
+lacks=
+if [ -c /dev/fuse ] && mkdir probe && "$capstan" mount probe; then
+    "$capstan" umount probe || fail "umount"
+    trap '"$capstan" umount "$work/mnt" 2>/dev/null; end' EXIT
+    follow doc/mounts.md
+    [ "$("$capstan" get /greeting -)" = hello ] || fail "the mount has not written the file"
+else
+    lacks="no mount"
+fi
+
+if find_python numpy && [ -e "$CAPSTAN_LOADER_LIBRARY" ]; then
+    stand_in python3 "$python"
+    mv images photos
+    follow doc/datasets.md
+    [ "$(grep -Ec '^class([0-9])/[0-9]{4} \1$' said)" = 20 ] || fail "not every sample was read"
+else
+    lacks=$python_lacks
+fi
+[ -z "$lacks" ] || skip "$lacks; the other examples are good"
