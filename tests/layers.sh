@@ -7,6 +7,8 @@
 #   licence   each source file and script begins with its SPDX line
 #   words     no call that cannot know the size of what it writes (`banned`);
 #             tests may, for they run under AddressSanitizer
+#   map       only src/map opens the cluster file, searches a map's text, or
+#             spells its lines
 #   headers   each header compiles alone. The build shows it of one that a source
 #             file includes first; the others are compiled here
 #
@@ -219,6 +221,20 @@ check_words() {
         report words
 }
 
+check_map() {
+    sources -name '*.[ch]' \( -path 'src/*' -o -path 'adio/*' \) ! -path 'src/map/*' |
+        xargs awk '
+            FNR == 1 { named = -9 }
+            /^[ \t]*\/?[*]/ { next }
+            /cluster[.]yaml"|tool_cluster_file *[(]|cluster_path *[(]/ { named = FNR }
+            (FNR - named < 4 && /(^|[^a-z_])(f?open(at)?|creat|rename) *[(]/) ||
+            /(str(str|chr|cspn|tok_r)|sscanf|memmem) *[(][^,]*(cluster|map)->text/ ||
+            /"[^"]*(- name:|- id:|servers:.n|# capstan up)/ ||
+            /include "map.cluster_raw[.]h/ {
+                print FILENAME ":" FNR ": the cluster file is for src/map"
+            }' | report map
+}
+
 compile_alone() {
     flags=$LAYERS_CFLAGS
     case $1 in
@@ -270,7 +286,7 @@ check_headers() {
 }
 
 violations=$(check_layers; check_vendors; check_licence; check_words
-    check_headers)
+    check_map; check_headers)
 if [ -n "$violations" ]; then
     printf '%s\n' "$violations"
     exit 1

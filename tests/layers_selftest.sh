@@ -86,6 +86,11 @@ printf '#!/bin/sh\necho\n' | finds licence tests/x.sh
 printf '%s\nvoid f(char *a) { strcpy(a, "b"); }\n' "$spdx" |
     finds words src/base/words.c
 printf '%s\n    sprintf (a, "b");\n' "$spdx" | finds words adio/common/words.c
+printf '%s\ntool_path(p, "/r/cluster.yaml");\nf = fopen(p, "r");\n' "$spdx" |
+    finds map src/tools/opens.c
+printf '%s\nat = strstr(map->text, "x");\n' "$spdx" | finds map src/tools/searches.c
+printf '%s\nfputs("  - name: s1", f);\n' "$spdx" | finds map src/server/spells.c
+include '"map/cluster_raw.h"' | finds map src/server/raw.c
 # One that nobody includes, one that only others shield.
 printf '%s\nextern size_t x;\n' "$spdx" | finds headers src/base/x.h
 printf '%s\nextern size_t y;\n' "$spdx" | finds headers src/base/y.h

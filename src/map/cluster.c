@@ -87,20 +87,42 @@ static void find_file(char *path)
         snprintf(path, PATH_MAX, "%s", CLUSTER_FILE_SYSTEM);
 }
 
+/* The text ends with a zero: read_all() leaves a chunk of room. */
+static int read_file(const char *path, char **yaml_out, size_t *len_out, char *text)
+{
+    int rc, fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+
+    if (fd < 0)
+        return refuse_file(path, -errno, text);
+    rc = read_all(fd, yaml_out, len_out);
+    close(fd);
+    if (rc != 0)
+        return refuse_file(path, rc, text);
+    (*yaml_out)[*len_out] = '\0';
+    return 0;
+}
+
 static int load(const char *path, struct cluster **cluster_out, char *text)
 {
     char *yaml = NULL;
     size_t len = 0;
-    int fd, rc;
+    int rc = read_file(path, &yaml, &len, text);
 
-    fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    if (fd < 0)
-        return refuse_file(path, -errno, text);
-    rc = read_all(fd, &yaml, &len);
-    close(fd);
-    if (rc != 0)
-        return refuse_file(path, rc, text);
-    rc = cluster_parse(yaml, len, path, cluster_out, text);
+    if (rc == 0)
+        rc = cluster_parse(yaml, len, path, cluster_out, text);
+    free(yaml);
+    return rc;
+}
+
+int cluster_deployment_load(const char *path, struct cluster_deployment *record_out,
+                            char *text)
+{
+    char *yaml = NULL;
+    size_t len = 0;
+    int rc = read_file(path, &yaml, &len, text);
+
+    if (rc == 0)
+        cluster_deployment_read(yaml, record_out);
     free(yaml);
     return rc;
 }
@@ -130,22 +152,6 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
     return rc;
 }
 
-static void read_leaving(struct cluster *cluster)
-{
-    const char *at = cluster->text;
-
-    while ((at = strstr(at, CLUSTER_LEAVING)) != NULL) {
-        size_t len;
-
-        at += strlen(CLUSTER_LEAVING);
-        len = strcspn(at, "\r\n");
-        for (unsigned i = 0; i < cluster->servers_count; i++)
-            if (strlen(cluster->servers[i].name) == len &&
-                memcmp(cluster->servers[i].name, at, len) == 0)
-                cluster->servers[i].is_leaving = true;
-    }
-}
-
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text)
 {
@@ -169,7 +175,7 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
         cluster_destroy(&cluster);
         return rc == -ENOMEM ? refuse_file(name, rc, text) : rc;
     }
-    read_leaving(cluster);
+    cluster_notes_read(cluster);
     *cluster_out = cluster;
     return 0;
 }

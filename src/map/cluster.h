@@ -115,12 +115,32 @@ struct cluster_generation {
     unsigned count;
 };
 
+#define DEPLOYMENT_ETCD_MAX 3
+#define DEPLOYMENT_PROVIDER_MAX 64
+
+/* The record of `capstan up` (tools/deploy): what it was asked for at first, and how
+ * its members of etcd find each other. It travels with the map, so that one rename or
+ * one write to etcd replaces both. */
+struct cluster_deployment {
+    uint64_t cluster; /* the id; 0: `up` has not made this cluster */
+    unsigned servers;
+    unsigned targets; /* of each server */
+    unsigned copies;  /* of each target */
+    bool is_round_robin;
+    uint32_t stripe_size;
+    char provider[DEPLOYMENT_PROVIDER_MAX];
+    unsigned etcd_port; /* between members; 0: there is one at most */
+    unsigned etcd_hosts[DEPLOYMENT_ETCD_MAX]; /* their hosts' numbers */
+};
+
 struct cluster {
     uint64_t id;
     uint64_t version;       /* 0: nobody has changed it since it was written */
     char *text;             /* as it was read */
     struct cluster *before; /* the map that this one has replaced, while
                                anything may point to it; destroyed with it */
+    uint64_t restored_from; /* version of the last restore's backup */
+    struct cluster_deployment deployment;
     struct cluster_auth auth;
     char *provider;
     char *rdma_provider; /* NULL: servers have no `rdma` */
@@ -156,9 +176,17 @@ void cluster_path(const char *path, char *found);
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text);
 
+/** Read only the record of `capstan up`; the rest of the file may be damaged.
+ *  @return as cluster_load(). */
+int cluster_deployment_load(const char *path, struct cluster_deployment *record_out,
+                            char *text);
+
 /** Replace a file, or make it, durably and in one step. It keeps its owner and
  *  mode, and a symlink to it stays. @return 0 or -errno. */
 int cluster_save(const char *path, const char *text);
+
+/** The same by way of PATH.SUFFIX, for writers that may share the directory. */
+int cluster_save_via(const char *path, const char *suffix, const char *text);
 
 void cluster_destroy(struct cluster **cluster_p);
 
@@ -231,11 +259,15 @@ enum cluster_edit_kind {
     CLUSTER_EDIT_SERVER,    /* server, node, rdma, directory; or its removal */
     CLUSTER_EDIT_DISK,      /* another directory for copies, or its removal */
     CLUSTER_EDIT_DISCARDED, /* server has deleted its discards */
-    CLUSTER_EDIT_ETCD,      /* one more member, at `node`: HOST:PORT */
+    CLUSTER_EDIT_ETCD,      /* one more member, at `node`: HOST:PORT; or none */
     CLUSTER_EDIT_TARGET,    /* as a copy, but the first of a new target */
     CLUSTER_EDIT_GENERATION, /* range; follows new targets */
     CLUSTER_EDIT_VERSION,    /* another one than the next */
     CLUSTER_EDIT_LEAVING,    /* server takes no copies; or its removal */
+    CLUSTER_EDIT_ADDRESS,    /* node, rdma and ports of a server */
+    CLUSTER_EDIT_AUTH,       /* auth, secret */
+    CLUSTER_EDIT_DEPLOYMENT, /* a first map also takes id and defaults from it */
+    CLUSTER_EDIT_RESTORED,   /* from a backup of this version */
 };
 
 /* A change of the servers, or of where copies lie. */
@@ -255,6 +287,10 @@ struct cluster_edit {
     const char *node, *rdma;
     struct members_range range;
     uint64_t version;
+    const unsigned *ports; /* one for each target, then each copy; names stay */
+    enum auth_kind auth;
+    const char *secret;
+    const struct cluster_deployment *deployment;
 };
 
 /**
@@ -269,6 +305,24 @@ struct cluster_edit {
 int cluster_edit(const struct cluster *cluster,
                  const struct cluster_edit *edits, unsigned count,
                  char **next_out, char *text);
+
+/* cluster_edit(), one edit at a time. After a failure further edits do nothing. */
+struct cluster_editor {
+    char text[CLUSTER_TEXT_MAX]; /* why it has failed; the rest is private */
+    int rc;
+    const struct cluster *before;
+    struct raw_cluster *raw;
+    uint64_t version; /* the next one */
+    unsigned removed; /* numbers of copies that these edits remove: bits */
+};
+
+/** @param cluster  borrowed until the end; NULL: a first map, of version 0. */
+void cluster_editor_init(struct cluster_editor *editor, const struct cluster *cluster);
+void cluster_editor_apply(struct cluster_editor *editor,
+                          const struct cluster_edit *edit);
+
+/** End an editor. @return as cluster_edit(). */
+int cluster_editor_finish(struct cluster_editor *editor, char **next_out);
 
 struct cluster_growth {
     unsigned total; /* targets that there are to be */

@@ -26,14 +26,6 @@
 #define PORT_MIN 1024u
 #define ENTRY_TEXT_MAX 4200 /* of a directory */
 
-struct editor {
-    struct raw_cluster *raw;
-    uint64_t version; /* the next one */
-    unsigned removed; /* numbers of copies that these edits remove: bits */
-    char *text;       /* CLUSTER_TEXT_MAX bytes */
-    struct members_range first_range;
-};
-
 /* Where an entry stands. */
 struct spot {
     struct raw_server *server;
@@ -42,7 +34,7 @@ struct spot {
 };
 
 static int __attribute__((format(printf, 2, 3)))
-refuse(struct editor *editor, const char *format, ...)
+refuse(struct cluster_editor *editor, const char *format, ...)
 {
     va_list args;
 
@@ -63,6 +55,16 @@ static int set_text(char **at, const char *text)
     return 0;
 }
 
+/* NULL takes the field away. */
+static int set_optional(char **at, const char *text)
+{
+    if (text != NULL)
+        return set_text(at, text);
+    free(*at);
+    *at = NULL;
+    return 0;
+}
+
 static int set_number(char **at, uint64_t number)
 {
     char text[24];
@@ -78,7 +80,7 @@ static struct raw_target *entry_at(const struct spot *spot)
 }
 
 /* All copies of a target, its own entry first. @return how many. */
-static unsigned find_all(const struct editor *editor, uint16_t target,
+static unsigned find_all(const struct cluster_editor *editor, uint16_t target,
                          struct spot spots[COPIES_MAX + 1])
 {
     unsigned n = 0;
@@ -98,7 +100,7 @@ static unsigned find_all(const struct editor *editor, uint16_t target,
 }
 
 /* The numbers that follow from the order must outlive a change of it. */
-static int write_numbers(const struct editor *editor,
+static int write_numbers(const struct cluster_editor *editor,
                          const struct cluster *cluster)
 {
     const struct cluster_server *server = cluster->servers;
@@ -191,7 +193,7 @@ static char *find_parent(const struct raw_server *server)
 }
 
 /* Its number may be given to another copy. */
-static void forget_replaced(const struct editor *editor,
+static void forget_replaced(const struct cluster_editor *editor,
                             const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
@@ -210,7 +212,7 @@ static void forget_replaced(const struct editor *editor,
     }
 }
 
-static int remove_copy(struct editor *editor, const struct cluster_edit *edit)
+static int remove_copy(struct cluster_editor *editor, const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots), at = 0;
@@ -254,7 +256,7 @@ static int remove_copy(struct editor *editor, const struct cluster_edit *edit)
 }
 
 /* After the highest one: a number is used again as late as can be. */
-static unsigned choose_number(const struct editor *editor,
+static unsigned choose_number(const struct cluster_editor *editor,
                               const struct spot *spots, unsigned n)
 {
     unsigned taken = 0, highest = 0, number;
@@ -274,7 +276,7 @@ static unsigned choose_number(const struct editor *editor,
 }
 
 /* With a name that is never used again. */
-static int choose_directory(struct editor *editor,
+static int choose_directory(struct cluster_editor *editor,
                             const struct raw_server *server,
                             const struct cluster_edit *edit,
                             char path[ENTRY_TEXT_MAX])
@@ -334,7 +336,7 @@ static unsigned highest_port(const struct raw_target *list, unsigned count,
     return highest;
 }
 
-static void choose_service(const struct editor *editor,
+static void choose_service(const struct cluster_editor *editor,
                            const struct raw_server *server,
                            const struct cluster_edit *edit, char service[64])
 {
@@ -360,7 +362,7 @@ static void choose_service(const struct editor *editor,
 }
 
 /* @return NULL: refused. */
-static struct raw_server *find_server(struct editor *editor, const char *name)
+static struct raw_server *find_server(struct cluster_editor *editor, const char *name)
 {
     for (unsigned i = 0; i < editor->raw->servers_count; i++)
         if (strcmp(editor->raw->servers[i].name, name) == 0)
@@ -369,7 +371,7 @@ static struct raw_server *find_server(struct editor *editor, const char *name)
     return NULL;
 }
 
-static int add_copy(struct editor *editor, const struct cluster_edit *edit)
+static int add_copy(struct cluster_editor *editor, const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
@@ -390,12 +392,13 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
         rc = choose_directory(editor, server, edit, directory);
     if (rc != 0)
         return rc;
-    choose_service(editor, server, edit, service);
+    if (edit->service == NULL)
+        choose_service(editor, server, edit, service);
     if (edit->replaces != COPY_NONE && entry_at(&spots[0])->copy == NULL)
         rc = set_number(&entry_at(&spots[0])->copy, 0);
     if (rc == 0)
         rc = set_number(&entry.id, edit->target);
-    if (rc == 0)
+    if (rc == 0 && editor->before != NULL) /* in a first map, by their order */
         rc = set_number(&entry.copy, n > 0 ? choose_number(editor, spots, n) : 0);
     if (rc == 0 && edit->replaces != COPY_NONE)
         rc = set_number(&entry.replaces, edit->replaces);
@@ -417,7 +420,7 @@ static int add_copy(struct editor *editor, const struct cluster_edit *edit)
     return rc;
 }
 
-static int set_rate(struct editor *editor, const struct cluster_edit *edit)
+static int set_rate(struct cluster_editor *editor, const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
@@ -443,7 +446,7 @@ static void clear_list(char ***list, unsigned *count)
     *list = NULL;
 }
 
-static int add_server(struct editor *editor, const struct cluster_edit *edit)
+static int add_server(struct cluster_editor *editor, const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
     struct raw_server *server =
@@ -458,12 +461,38 @@ static int add_server(struct editor *editor, const struct cluster_edit *edit)
     rc = set_text(&server->name, edit->server);
     if (rc == 0)
         rc = set_text(&server->node, edit->node);
-    if (rc == 0 && edit->rdma != NULL)
-        rc = set_text(&server->rdma, edit->rdma);
-    return rc == 0 ? set_text(&server->directory, edit->directory) : rc;
+    if (rc == 0)
+        rc = set_optional(&server->rdma, edit->rdma);
+    return rc == 0 ? set_optional(&server->directory, edit->directory) : rc;
 }
 
-static int remove_server(struct editor *editor, struct raw_server *server)
+static int set_ports(struct raw_target *list, unsigned count, const unsigned *ports)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < count; i++)
+        if (strtoul(list[i].service, NULL, 10) != 0)
+            rc = set_number(&list[i].service, ports[i]);
+    return rc;
+}
+
+static int set_address(struct raw_cluster *raw, struct raw_server *server,
+                       const struct cluster_edit *edit)
+{
+    int rc = set_text(&server->node, edit->node);
+
+    if (rc == 0)
+        rc = set_optional(&server->rdma, edit->rdma);
+    if (rc == 0 && edit->rdma == NULL)
+        rc = set_optional(&raw->rdma_provider, NULL);
+    if (rc == 0)
+        rc = set_ports(server->targets, server->targets_count, edit->ports);
+    return rc != 0 ? rc
+                   : set_ports(server->copies, server->copies_count,
+                               edit->ports + server->targets_count);
+}
+
+static int remove_server(struct cluster_editor *editor, struct raw_server *server)
 {
     struct raw_cluster *raw = editor->raw;
     size_t after = (size_t)(raw->servers + raw->servers_count - server) - 1;
@@ -484,7 +513,7 @@ static int remove_server(struct editor *editor, struct raw_server *server)
     return 0;
 }
 
-static int remove_disk(struct editor *editor, struct raw_server *server,
+static int remove_disk(struct cluster_editor *editor, struct raw_server *server,
                        const char *directory)
 {
     for (unsigned i = 0; i < server->disks_count; i++) {
@@ -507,66 +536,116 @@ static int add_range(struct raw_cluster *raw, struct members_range range)
 }
 
 /* A file names its first generation only when there is a second one. */
-static int add_generation(struct editor *editor, const struct cluster_edit *edit)
+static int add_generation(struct cluster_editor *editor, const struct cluster_edit *edit)
 {
     int rc = editor->raw->generations_count == 0
-                 ? add_range(editor->raw, editor->first_range)
+                 ? add_range(editor->raw, editor->before->members.ranges[0])
                  : 0;
 
     return rc != 0 ? rc : add_range(editor->raw, edit->range);
 }
 
-static int apply_edit(struct editor *editor, const struct cluster_edit *edit)
-{
-    struct raw_cluster *raw = editor->raw;
-    struct raw_server *server;
+/*
+ * The whole.
+ */
 
-    if (edit->kind == CLUSTER_EDIT_COPY)
-        return edit->is_removal ? remove_copy(editor, edit)
-                                : add_copy(editor, edit);
-    if (edit->kind == CLUSTER_EDIT_TARGET)
-        return add_copy(editor, edit);
-    if (edit->kind == CLUSTER_EDIT_GENERATION)
-        return add_generation(editor, edit);
-    if (edit->kind == CLUSTER_EDIT_VERSION) {
-        editor->version = edit->version;
-        return 0;
-    }
-    if (edit->kind == CLUSTER_EDIT_RATE)
-        return set_rate(editor, edit);
-    if (edit->kind == CLUSTER_EDIT_ETCD)
-        return cluster_list_add(&raw->etcd, &raw->etcd_count, edit->node);
-    if (edit->kind == CLUSTER_EDIT_SERVER && !edit->is_removal)
-        return add_server(editor, edit);
-    server = find_server(editor, edit->server);
-    if (server == NULL)
-        return -EINVAL;
-    if (edit->kind == CLUSTER_EDIT_SERVER)
-        return remove_server(editor, server);
-    if (edit->kind == CLUSTER_EDIT_LEAVING) {
-        server->is_leaving = !edit->is_removal;
-        return 0;
-    }
-    if (edit->kind == CLUSTER_EDIT_DISK && edit->is_removal)
-        return remove_disk(editor, server, edit->directory);
-    if (edit->kind == CLUSTER_EDIT_DISK)
-        return cluster_list_add(&server->disks, &server->disks_count,
-                                edit->directory);
-    clear_list(&server->discards, &server->discards_count);
-    return 0;
+static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
+{
+    int rc = set_text(&raw->auth, auth_kind_name(edit->auth));
+
+    return rc != 0 ? rc
+                   : set_optional(&raw->secret,
+                                  edit->auth != AUTH_NONE ? edit->secret : NULL);
 }
 
-static int write_next(const struct editor *editor,
-                      const struct cluster *cluster, char **next_out)
+static int set_deployment(struct cluster_editor *editor,
+                          const struct cluster_deployment *record)
+{
+    struct raw_cluster *raw = editor->raw;
+    char id[24];
+    int rc;
+
+    raw->deployment = *record;
+    if (editor->before != NULL)
+        return 0;
+    snprintf(id, sizeof(id), "%" PRIx64, record->cluster);
+    rc = set_text(&raw->cluster, id);
+    if (rc == 0)
+        rc = set_text(&raw->provider, record->provider);
+    return rc != 0 ? rc : set_number(&raw->defaults.stripe_size, record->stripe_size);
+}
+
+static int edit_server(struct cluster_editor *editor, const struct cluster_edit *edit)
+{
+    struct raw_server *server = find_server(editor, edit->server);
+
+    if (server == NULL)
+        return -EINVAL;
+    switch (edit->kind) {
+    case CLUSTER_EDIT_SERVER:
+        return remove_server(editor, server);
+    case CLUSTER_EDIT_ADDRESS:
+        return set_address(editor->raw, server, edit);
+    case CLUSTER_EDIT_LEAVING:
+        server->is_leaving = !edit->is_removal;
+        return 0;
+    case CLUSTER_EDIT_DISK:
+        return edit->is_removal ? remove_disk(editor, server, edit->directory)
+                                : cluster_list_add(&server->disks, &server->disks_count,
+                                                   edit->directory);
+    default:
+        clear_list(&server->discards, &server->discards_count);
+        return 0;
+    }
+}
+
+static int apply_edit(struct cluster_editor *editor, const struct cluster_edit *edit)
+{
+    struct raw_cluster *raw = editor->raw;
+
+    switch (edit->kind) {
+    case CLUSTER_EDIT_COPY:
+        return edit->is_removal ? remove_copy(editor, edit) : add_copy(editor, edit);
+    case CLUSTER_EDIT_TARGET:
+        return add_copy(editor, edit);
+    case CLUSTER_EDIT_GENERATION:
+        return add_generation(editor, edit);
+    case CLUSTER_EDIT_RATE:
+        return set_rate(editor, edit);
+    case CLUSTER_EDIT_AUTH:
+        return set_auth(raw, edit);
+    case CLUSTER_EDIT_DEPLOYMENT:
+        return set_deployment(editor, edit->deployment);
+    case CLUSTER_EDIT_VERSION:
+        editor->version = edit->version;
+        return 0;
+    case CLUSTER_EDIT_RESTORED:
+        raw->restored_from = edit->version;
+        return 0;
+    case CLUSTER_EDIT_ETCD:
+        if (!edit->is_removal)
+            return cluster_list_add(&raw->etcd, &raw->etcd_count, edit->node);
+        clear_list(&raw->etcd, &raw->etcd_count);
+        return 0;
+    case CLUSTER_EDIT_SERVER:
+        return edit->is_removal ? edit_server(editor, edit) : add_server(editor, edit);
+    default:
+        return edit_server(editor, edit);
+    }
+}
+
+static int write_next(struct cluster_editor *editor, char **next_out)
 {
     struct cluster *next = NULL;
     char *text;
-    int rc = set_number(&editor->raw->version, editor->version);
+    int rc = editor->version != 0 ? set_number(&editor->raw->version, editor->version)
+                                  : set_optional(&editor->raw->version, NULL);
 
     if (rc == 0)
-        rc = cluster_raw_write(editor->raw, cluster->text, &text);
+        rc = cluster_raw_write(editor->raw,
+                               editor->before != NULL ? editor->before->text : "", &text);
     if (rc != 0)
-        return rc;
+        return rc == -EINVAL ? refuse(editor, "a name has a control character") : rc;
     rc = cluster_parse(text, strlen(text), "the changed map", &next,
                        editor->text);
     cluster_destroy(&next);
@@ -577,26 +656,56 @@ static int write_next(const struct editor *editor,
     return rc;
 }
 
+void cluster_editor_init(struct cluster_editor *editor, const struct cluster *cluster)
+{
+    *editor = (struct cluster_editor){.before = cluster};
+    if (cluster == NULL) {
+        editor->raw = mem_calloc(1, sizeof(*editor->raw));
+        editor->rc = editor->raw != NULL ? 0 : -ENOMEM;
+        return;
+    }
+    editor->version = cluster->version + 1;
+    editor->rc = cluster_raw_load(&(struct cluster_source){"the map", cluster->text,
+                                                           strlen(cluster->text),
+                                                           editor->text},
+                                  &editor->raw);
+    if (editor->rc != 0)
+        return;
+    editor->raw->deployment = cluster->deployment;
+    editor->raw->restored_from = cluster->restored_from;
+    editor->rc = write_numbers(editor, cluster);
+}
+
+void cluster_editor_apply(struct cluster_editor *editor,
+                          const struct cluster_edit *edit)
+{
+    if (editor->rc == 0)
+        editor->rc = apply_edit(editor, edit);
+}
+
+int cluster_editor_finish(struct cluster_editor *editor, char **next_out)
+{
+    int rc = editor->rc != 0 ? editor->rc : write_next(editor, next_out);
+
+    cluster_raw_destroy(&editor->raw);
+    if (rc == -ENOMEM)
+        snprintf(editor->text, CLUSTER_TEXT_MAX, "out of memory");
+    return rc;
+}
+
 int cluster_edit(const struct cluster *cluster,
                  const struct cluster_edit *edits, unsigned count,
                  char **next_out, char *text)
 {
-    struct cluster_source source = {"the map", cluster->text,
-                                    strlen(cluster->text), text};
-    struct editor editor = {.version = cluster->version + 1,
-                            .text = text,
-                            .first_range = cluster->members.ranges[0]};
-    int rc = cluster_raw_load(&source, &editor.raw);
+    struct cluster_editor editor;
+    int rc;
 
-    if (rc == 0)
-        rc = write_numbers(&editor, cluster);
-    for (unsigned i = 0; rc == 0 && i < count; i++)
-        rc = apply_edit(&editor, &edits[i]);
-    if (rc == 0)
-        rc = write_next(&editor, cluster, next_out);
-    cluster_raw_destroy(&editor.raw);
-    if (rc == -ENOMEM)
-        snprintf(text, CLUSTER_TEXT_MAX, "out of memory");
+    cluster_editor_init(&editor, cluster);
+    for (unsigned i = 0; i < count; i++)
+        cluster_editor_apply(&editor, &edits[i]);
+    rc = cluster_editor_finish(&editor, next_out);
+    if (rc != 0)
+        memcpy(text, editor.text, CLUSTER_TEXT_MAX);
     return rc;
 }
 

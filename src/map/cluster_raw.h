@@ -14,14 +14,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+
+#include "map/cluster.h"
 
 #define CLUSTER_PATH_MAX 160 /* "servers[65534].targets[65534].directory" */
-
-#define CLUSTER_LEAVING "# takes no copies: server " /* and its name */
-
-struct cluster;
-struct cluster_auth;
-struct cluster_server;
 
 struct raw_target {
     char *id;
@@ -77,6 +74,8 @@ struct raw_cluster {
     struct raw_defaults defaults;
     struct raw_server *servers;
     unsigned servers_count;
+    struct cluster_deployment deployment; /* for the writer: cluster_notes.c */
+    uint64_t restored_from;               /* the same */
 };
 
 /* The text being read and where to say why it is refused. */
@@ -133,6 +132,13 @@ int cluster_list_add(char ***list, unsigned *count, const char *text);
  *  first. @return 0; -EINVAL: some text has a control character; -ENOMEM. */
 int cluster_raw_write(const struct raw_cluster *raw, const char *old,
                       char **text_out);
+
+/** Read what the comments of a map's text say. Its servers are known. */
+void cluster_notes_read(struct cluster *cluster);
+void cluster_deployment_read(const char *text, struct cluster_deployment *out);
+
+/** Write these comments, and people's own of `old`. */
+void cluster_notes_write(FILE *out, const struct raw_cluster *raw, const char *old);
 
 /** The part of cluster_check() that is about who may do what. */
 int cluster_check_auth(const struct cluster_source *source,

@@ -63,12 +63,17 @@ static int sync_parent(char *path)
 
 int cluster_save(const char *path, const char *text)
 {
+    return cluster_save_via(path, "new", text);
+}
+
+int cluster_save_via(const char *path, const char *suffix, const char *text)
+{
     char real[PATH_MAX], next[PATH_MAX];
     int rc;
 
     if (realpath(path, real) == NULL)
         snprintf(real, sizeof(real), "%s", path);
-    if (snprintf(next, sizeof(next), "%s.new", real) >= (int)sizeof(next))
+    if (snprintf(next, sizeof(next), "%s.%s", real, suffix) >= (int)sizeof(next))
         return -ENAMETOOLONG;
     rc = write_next(next, real, text);
     if (rc == 0 && rename(next, real) != 0)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster file from its strings, each in single quotes. `capstan up` reads
- * some lines of it (tools/deploy), so their form stays.
+ * A cluster file from its strings, each in single quotes; a map of version 0 has
+ * some without, as people write it. `capstan up` of release 0.3 reads the file by
+ * lines, so their form stays.
  */
 #include "map/cluster_raw.h"
 
@@ -12,6 +13,7 @@
 
 struct writer {
     FILE *out;
+    bool is_first; /* version 0 */
     bool is_bad; /* a text that cannot be told in one line */
 };
 
@@ -37,6 +39,17 @@ static void put_field(struct writer *writer, const char *head, const char *text)
     putc('\n', writer->out);
 }
 
+/* In a first map, letters and digits stand between these marks. */
+static void put_word(struct writer *writer, const char *head, const char *text,
+                     const char *mark)
+{
+    if (writer->is_first && text != NULL && *text != '\0' &&
+        text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789")] == '\0')
+        fprintf(writer->out, "%s: %s%s%s\n", head, mark, text, mark);
+    else
+        put_field(writer, head, text);
+}
+
 static void put_list(struct writer *writer, const char *head, char *const *list,
                      unsigned count)
 {
@@ -55,12 +68,12 @@ static void put_targets(struct writer *writer, const char *name,
 {
     fprintf(writer->out, "    %s:%s\n", name, count == 0 ? " []" : "");
     for (unsigned i = 0; i < count; i++) {
-        put_field(writer, "      - id", list[i].id);
+        put_word(writer, "      - id", list[i].id, "");
         put_field(writer, "        copy", list[i].copy);
         put_field(writer, "        replaces", list[i].replaces);
         put_field(writer, "        discards", list[i].discards);
         put_field(writer, "        fill_mib_s", list[i].fill_mib_s);
-        put_field(writer, "        service", list[i].service);
+        put_word(writer, "        service", list[i].service, "\"");
         put_field(writer, "        directory", list[i].directory);
         put_field(writer, "        device", list[i].device);
         put_field(writer, "        buffered", list[i].buffered);
@@ -70,7 +83,7 @@ static void put_targets(struct writer *writer, const char *name,
 
 static void put_server(struct writer *writer, const struct raw_server *server)
 {
-    put_field(writer, "  - name", server->name);
+    put_word(writer, "  - name", server->name, "");
     put_field(writer, "    node", server->node);
     put_field(writer, "    rdma", server->rdma);
     put_field(writer, "    metrics", server->metrics);
@@ -89,32 +102,16 @@ static void put_defaults(struct writer *writer,
         defaults->replicas == NULL && defaults->fill_mib_s == NULL)
         return;
     fputs("defaults:\n", writer->out);
-    put_field(writer, "  stripe_size", defaults->stripe_size);
+    put_word(writer, "  stripe_size", defaults->stripe_size, "");
     put_field(writer, "  width", defaults->width);
     put_field(writer, "  replicas", defaults->replicas);
     put_field(writer, "  fill_mib_s", defaults->fill_mib_s);
 }
 
-static void put_comments(FILE *out, const char *old)
-{
-    size_t len;
-
-    for (; *old != '\0'; old += len) {
-        len = strcspn(old, "\n");
-        len += old[len] == '\n';
-        if (*old != '#' ||
-            strncmp(old, CLUSTER_LEAVING, strlen(CLUSTER_LEAVING)) == 0)
-            continue;
-        fwrite(old, 1, len, out);
-        if (old[len - 1] != '\n')
-            putc('\n', out);
-    }
-}
-
 int cluster_raw_write(const struct raw_cluster *raw, const char *old,
                       char **text_out)
 {
-    struct writer writer = {0};
+    struct writer writer = {.is_first = raw->version == NULL};
     char *text = NULL;
     size_t len;
     int rc = 0;
@@ -122,13 +119,10 @@ int cluster_raw_write(const struct raw_cluster *raw, const char *old,
     writer.out = open_memstream(&text, &len);
     if (writer.out == NULL)
         return -ENOMEM;
-    put_comments(writer.out, old);
-    for (unsigned i = 0; i < raw->servers_count; i++)
-        if (raw->servers[i].is_leaving)
-            fprintf(writer.out, CLUSTER_LEAVING "%s\n", raw->servers[i].name);
-    put_field(&writer, "cluster", raw->cluster);
+    cluster_notes_write(writer.out, raw, old);
+    put_word(&writer, "cluster", raw->cluster, "\"");
     put_field(&writer, "version", raw->version);
-    put_field(&writer, "auth", raw->auth);
+    put_word(&writer, "auth", raw->auth, "");
     put_field(&writer, "secret", raw->secret);
     put_list(&writer, "admins", raw->admins, raw->admins_count);
     put_field(&writer, "root_squash", raw->root_squash);

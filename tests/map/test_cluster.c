@@ -4,6 +4,7 @@
 #include "map/cluster_check.c"
 #include "map/cluster_copies.c"
 #include "map/cluster_generations.c"
+#include "map/cluster_notes.c"
 #include "map/cluster_where.c"
 #include "map/cluster_yaml.c"
 

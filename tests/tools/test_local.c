@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #define TOOLS_SBINDIR "/nowhere"
+#include "tools/deploy/cluster_file.c"
 #include "tools/deploy/copies.c"
 #include "tools/deploy/etcd.c"
 #include "tools/deploy/local.c"
@@ -265,6 +266,90 @@ static void write_text(const char *name, const char *text)
     fclose(file);
 }
 
+/* Release 0.3 finds these lines by their form. */
+static void test_the_record_is_written_as_the_previous_release_reads_it(void)
+{
+    static const char head[] =
+        "# capstan up: cluster abcdef servers 3 targets 2 stripe_size 8192 "
+        "provider tcp;ofi_rxm\n"
+        "# `capstan up` may write this file anew; do not edit it.\n"
+        "# copies of each target: 2\n"
+        "# ids of targets go round the servers\n"
+        "# members of etcd reach each other at port ";
+    struct hosts_host list[] = {
+        {"a", "10.0.0.1", "", 0}, {"b", "10.0.0.2", "", 0}, {"c", "10.0.0.3", "", 0}};
+    struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
+    struct local_shape copied = shape;
+
+    root_make("root");
+    copied.copies = 2;
+    copied.is_round_robin = true;
+    copied.hosts = &hosts;
+    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, &copied), 0);
+    for (unsigned version = 0; version < 2; version++) {
+        struct cluster *cluster = load();
+
+        CU_ASSERT_EQUAL(cluster->version, version);
+        CU_ASSERT_EQUAL(strncmp(cluster->text, head, strlen(head)), 0);
+        CU_ASSERT_PTR_NULL(strstr(cluster->text + 1, "# capstan up"));
+        CU_ASSERT_PTR_NOT_NULL(
+            strstr(cluster->text, "\n# members of etcd run on hosts 1 2 3\n"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "\netcd:\n  - '10.0.0.1:"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "\n    node: '10.0.0.2'\n"));
+        cluster_destroy(&cluster);
+        edit_file();
+    }
+    root_remove();
+}
+
+#define RECORD                                                                 \
+    "# capstan up: cluster 7 servers 2 targets 1 stripe_size 4096 provider "   \
+    "capstan-tcp\n"
+
+/* s2 has left, s3 came later, and x was put there by hand. */
+static void test_any_form_of_yaml_is_read_and_edited(void)
+{
+    struct local_shape read;
+    struct cluster *cluster;
+
+    root_make("root");
+    write_text("cluster.yaml", RECORD
+               "# a remark\n"
+               "{cluster: 7, version: 4, auth: munge, servers: [\n"
+               " {node: a, name: s1, targets: [{id: 1, service: 1, directory: /r/1}]},\n"
+               " {name: x, node: b, targets: [{id: 2, service: 2, directory: /x}]},\n"
+               " {name: s3, node: a, directory: /r/s3, targets: []}]}\n");
+    CU_ASSERT_EQUAL_FATAL(local_shape_read(root, &read), 0);
+    CU_ASSERT(local_has(&read, 1) && !local_has(&read, 2) && local_has(&read, 3));
+    CU_ASSERT_EQUAL(read.added, 1);
+    CU_ASSERT_EQUAL(read.auth, AUTH_MUNGE);
+    CU_ASSERT_EQUAL(local_map_renumber(root, &read, true), 0);
+    CU_ASSERT_EQUAL(local_auth_change(root, &read, AUTH_NONE), 0);
+    cluster = load();
+    CU_ASSERT_EQUAL(cluster->version, 6);
+    CU_ASSERT_EQUAL(cluster->auth.kind, AUTH_NONE);
+    CU_ASSERT_STRING_NOT_EQUAL(cluster->targets[0]->service, "1");
+    CU_ASSERT_STRING_EQUAL(cluster->targets[1]->service, "2");
+    CU_ASSERT_STRING_EQUAL(cluster->targets[1]->server->node, "b");
+    CU_ASSERT_PTR_NOT_NULL(strstr(cluster->text, "\n# a remark\n"));
+    cluster_destroy(&cluster);
+    root_remove();
+}
+
+static void test_a_cluster_with_a_damaged_map_can_be_stopped(void)
+{
+    struct local_shape read;
+
+    root_make("root");
+    write_text("cluster.yaml", RECORD "cluster: 7\nservrs:\n");
+    CU_ASSERT_EQUAL(local_shape_read(root, &read), -1);
+    CU_ASSERT_PTR_NOT_NULL(strstr(last_error, "line 3: servrs"));
+    CU_ASSERT_EQUAL_FATAL(local_shape_salvage(root, &read), 0);
+    CU_ASSERT_EQUAL(read.cluster_id, 7);
+    CU_ASSERT(local_has(&read, LOCAL_HERE_MAX));
+    root_remove();
+}
+
 static void test_a_file_of_someone_else_is_refused(void)
 {
     static const char *const bad[] = {
@@ -424,6 +509,9 @@ int main(void)
         UNIT_TEST(test_copies_lie_on_other_servers),
         UNIT_TEST(test_members_of_etcd_keep_the_port_between_them),
         UNIT_TEST(test_members_that_move_get_a_port_in_an_edited_file_too),
+        UNIT_TEST(test_the_record_is_written_as_the_previous_release_reads_it),
+        UNIT_TEST(test_any_form_of_yaml_is_read_and_edited),
+        UNIT_TEST(test_a_cluster_with_a_damaged_map_can_be_stopped),
         UNIT_TEST(test_a_file_of_someone_else_is_refused),
         UNIT_TEST(test_free_ports_differ),
         UNIT_TEST(test_only_the_right_command_line_is_ours),

@@ -22,7 +22,7 @@
 #include "base/rdma.h"
 #include "base/release.h"
 #include "map/stored.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/status/copies.h"
 #include "tools/status/health.h"
 #include "tools/status/look.h"

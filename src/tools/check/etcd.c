@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "registry/etcd_admin.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 
 #define LOOK_MS 2000
 

@@ -11,6 +11,7 @@
 
 #include "base/rdma.h"
 #include "tools/deploy/cards.h"
+#include "tools/deploy/cluster_file.h"
 
 static bool add(struct check *check, const struct rdma_fault *fault)
 {

@@ -19,7 +19,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 
 #define GROUPS_MAX (CAPSTAN_GROUPS_MAX + 1) /* with the user's own */
 

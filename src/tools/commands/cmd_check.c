@@ -16,6 +16,7 @@
 
 #include "tools/check/check.h"
 #include "tools/deploy/agents.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/hosts.h"
 #include "tools/json.h"
 #include "tools/options.h"

@@ -19,6 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/etcd.h"
 #include "tools/deploy/missing.h"
 #include "tools/options.h"
@@ -110,7 +111,7 @@ static int run(const char *root, bool is_purge, uint64_t wait_sec)
     bool all[LOCAL_SERVERS_MAX];
     struct hosts hosts = {0};
     unsigned running = 0;
-    int rc = local_shape_read(root, &shape);
+    int rc = local_shape_salvage(root, &shape);
 
     local_default_drop(root);
     if (rc == 0 && hosts_read(root, &hosts) == 0) {

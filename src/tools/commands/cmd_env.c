@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/env.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/which_mpi.h"
 #include "tools/options.h"
 
@@ -308,7 +308,7 @@ static void print_cluster(const struct tool_place *place)
     print_export("OMPI_MCA_io_capstan_cluster", file);
     tool_path(root, "%.*s", (int)(strrchr(file, '/') - file), file);
     tool_path(cluster, "%s/lock", root);
-    if (access(cluster, F_OK) == 0 && local_shape_read(root, &shape) == 0)
+    if (access(cluster, F_OK) == 0 && local_shape_salvage(root, &shape) == 0)
         print_export("CAPSTAN_ROOT", root);
     else
         puts("unset CAPSTAN_ROOT");

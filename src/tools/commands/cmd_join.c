@@ -21,7 +21,7 @@
 #include "base/err.h"
 #include "registry/entry.h"
 #include "tools/copies/balance.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/options.h"
 
 #define SYSTEM_FILE "/etc/capstan/cluster.yaml"

@@ -31,9 +31,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/err.h"
 #include "tools/check/check.h"
 #include "tools/deploy/agents.h"
 #include "tools/deploy/cards.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/copies.h"
 #include "tools/deploy/etcd.h"
 #include "tools/deploy/hosts.h"
@@ -116,10 +118,29 @@ static int take_file(const struct part *part, const char *name,
     return -1;
 }
 
-/* The cluster file is the last one, and ends the message. */
+static int take_map(const struct part *part, const char *digits)
+{
+    char path[PATH_MAX], suffix[LOCAL_NAME_MAX], *text = NULL;
+    size_t len;
+    FILE *file = open_memstream(&text, &len);
+    bool is_whole = file != NULL && write_digits(file, digits);
+    int rc = -ENOMEM;
+
+    tool_path(path, "%s/" HOSTS_MAP_WORD, part->root);
+    snprintf(suffix, sizeof(suffix), "s%u", (unsigned)part->first);
+    if (file != NULL && fclose(file) == 0 && is_whole)
+        rc = cluster_save_via(path, suffix, text);
+    if (file != NULL && !is_whole)
+        tool_error(path, "came in part only");
+    else if (rc != 0)
+        tool_error(path, "cannot write: %s", err_text(rc));
+    free(text);
+    return rc != 0 ? -1 : 0;
+}
+
+/* The map is the last one, and ends the message. */
 static int take_files(const struct part *part)
 {
-    static const char *const names[] = {"secret", "hosts", "cluster.yaml"};
     bool is_last = false;
     char *line = NULL;
     size_t room = 0;
@@ -127,13 +148,16 @@ static int take_files(const struct part *part)
 
     while (rc == 0 && !is_last && getline(&line, &room, stdin) > 0) {
         char *digits = line + strcspn(line, " ");
-        size_t i = 0;
 
-        *digits = '\0';
-        while (i < 3 && strcmp(line, names[i]) != 0)
-            i++;
-        rc = i < 3 ? take_file(part, names[i], digits + 1) : -1;
-        is_last = i == 2;
+        if (*digits != '\0')
+            *digits++ = '\0';
+        is_last = strcmp(line, HOSTS_MAP_WORD) == 0;
+        if (is_last)
+            rc = take_map(part, digits);
+        else if (strcmp(line, "secret") == 0 || strcmp(line, "hosts") == 0)
+            rc = take_file(part, line, digits);
+        else
+            rc = -1;
     }
     free(line);
     if (rc == 0 && !is_last)
@@ -146,7 +170,7 @@ static int take_files(const struct part *part)
 static int compare_cluster(const struct part *part)
 {
     struct local_shape shape;
-    int rc = local_shape_read(part->root, &shape);
+    int rc = local_shape_salvage(part->root, &shape);
 
     if (rc < 0 || (rc == 0 && shape.cluster_id == part->cluster_id))
         return rc;
@@ -170,7 +194,7 @@ static bool is_ahead(const struct part *part)
     struct local_shape shape;
     struct hosts hosts = {0};
     bool is_newer = part->hosts_version != 0 &&
-                    local_shape_read(part->root, &shape) == 0 &&
+                    local_shape_salvage(part->root, &shape) == 0 &&
                     hosts_read(part->root, &hosts) == 0 &&
                     hosts_version(&hosts) > part->hosts_version;
 

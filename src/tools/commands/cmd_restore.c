@@ -11,7 +11,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,7 +24,6 @@
 #include "tools/copies/map.h"
 #include "tools/options.h"
 
-#define ORIGIN_WORDS "# restored from the map of version "
 #define VIEWS_ASKED 64
 
 struct restore {
@@ -145,37 +143,24 @@ static int check_no_views(struct restore *restore)
     return 0;
 }
 
-/* Of the last restore: its line comes last. */
-static uint64_t origin_of(const struct cluster *map)
-{
-    const char *last = NULL;
-
-    for (const char *at = map->text; (at = strstr(at, ORIGIN_WORDS)) != NULL; at++)
-        last = at;
-    return last != NULL ? strtoull(last + strlen(ORIGIN_WORDS), NULL, 10) : 0;
-}
-
 /* @return 0; 1: another host was faster; -1. */
 static int publish(struct restore *restore)
 {
-    const struct cluster_edit next = {
-        .kind = CLUSTER_EDIT_VERSION,
-        .version = restore->now != NULL
-                       ? restore->now->version + 1
-                       : cluster_next_incarnation(restore->backup,
-                                                  (uint64_t)time(NULL))};
-    char error[CLUSTER_TEXT_MAX], *text = NULL, *all = NULL;
+    const struct cluster_edit edits[] = {
+        {.kind = CLUSTER_EDIT_VERSION,
+         .version = restore->now != NULL
+                        ? restore->now->version + 1
+                        : cluster_next_incarnation(restore->backup,
+                                                   (uint64_t)time(NULL))},
+        {.kind = CLUSTER_EDIT_RESTORED, .version = restore->backup->version}};
+    char error[CLUSTER_TEXT_MAX], *text = NULL;
     int rc = -1;
 
-    if (cluster_edit(restore->backup, &next, 1, &text, error) != 0)
+    if (cluster_edit(restore->backup, edits, 2, &text, error) != 0)
         tool_error("map", "%s", error);
-    else if (asprintf(&all, "%s" ORIGIN_WORDS "%" PRIu64 "\n", text,
-                      restore->backup->version) < 0)
-        all = NULL;
-    if (all != NULL)
-        rc = shared_map_put(&restore->etcd, all);
+    else
+        rc = shared_map_put(&restore->etcd, text);
     free(text);
-    free(all);
     return rc;
 }
 
@@ -199,7 +184,7 @@ static int find_incarnation(struct restore *restore, bool has_copies)
         if (!has_copies || strcmp(restore->now->text, backup->text) == 0)
             return 0;
         if (cluster_incarnation(restore->now) > cluster_incarnation(backup))
-            return backup->version <= origin_of(restore->now) ? 0
+            return backup->version <= restore->now->restored_from ? 0
                    : check_no_views(restore) == 0 && publish(restore) >= 0 ? 1
                                                                            : -1;
     }

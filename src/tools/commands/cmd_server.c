@@ -12,6 +12,7 @@
 
 #include "tools/copies/balance.h"
 #include "tools/copies/survey.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/raise.h"
 #include "tools/deploy/up.h"
 #include "tools/options.h"

@@ -15,7 +15,7 @@
 
 #include <capstan/cluster.h>
 
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/copies.h"

@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "map/stored.h"
 #include "tools/copies/survey.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/up.h"
 #include "tools/options.h"
 

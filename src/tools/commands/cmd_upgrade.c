@@ -21,7 +21,7 @@
 #include "base/level.h"
 #include "base/release.h"
 #include "tools/commands/safe.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/restart.h"
 #include "tools/options.h"
 #include "tools/status/releases.h"

@@ -72,10 +72,12 @@ static bool may_replace(const struct cluster *now, const struct cluster *edited,
     return false;
 }
 
+/* The record of `capstan up` is not people's to change. */
 static int publish(struct shared_map *map, struct cluster *edited, const char *path)
 {
-    const struct cluster_edit next = {.kind = CLUSTER_EDIT_VERSION,
-                                      .version = map->cluster->version + 1};
+    const struct cluster_edit edits[] = {
+        {.kind = CLUSTER_EDIT_VERSION, .version = map->cluster->version + 1},
+        {.kind = CLUSTER_EDIT_DEPLOYMENT, .deployment = &map->cluster->deployment}};
     char error[CLUSTER_TEXT_MAX], *text = NULL;
     int rc = -1;
 
@@ -86,7 +88,7 @@ static int publish(struct shared_map *map, struct cluster *edited, const char *p
     }
     if (!may_replace(map->cluster, edited, path) || !shared_map_is_known(map))
         return -1;
-    if (cluster_edit(edited, &next, 1, &text, error) != 0)
+    if (cluster_edit(edited, edits, 2, &text, error) != 0)
         tool_error(path, "%s", error);
     else
         rc = shared_map_put(map, text);
@@ -98,7 +100,7 @@ static int publish(struct shared_map *map, struct cluster *edited, const char *p
         return -1;
     printf("the map has version %" PRIu64 ". Servers take up places at once, and "
            "all else when they are restarted\n",
-           next.version);
+           edits[0].version);
     return 0;
 }
 

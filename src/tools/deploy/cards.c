@@ -168,31 +168,6 @@ bool cards_choose(struct local_shape *shape, struct hosts *hosts,
     return false;
 }
 
-void cards_read(const char *root, struct local_shape *shape,
-                struct hosts *hosts)
-{
-    const char *key = rdma_is_verbs(shape->provider) ? "node" : "rdma";
-    char path[PATH_MAX], line[2 * PATH_MAX], word[8], address[RDMA_ADDRESS_MAX];
-    unsigned server = 0;
-    FILE *file;
-
-    tool_path(path, "%s/cluster.yaml", root);
-    file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        local_is_server_line(line, &server);
-        if (sscanf(line, " %7[a-z]: '%63[^']'", word, address) != 2 ||
-            strcmp(word, key) != 0)
-            continue;
-        if (hosts->count == 0)
-            memcpy(shape->rdma, address, sizeof(address));
-        else if (hosts_of_server(hosts, server) != HOSTS_NONE)
-            memcpy(hosts->list[hosts_of_server(hosts, server)].rdma, address,
-                   sizeof(address));
-    }
-    if (file != NULL)
-        fclose(file);
-}
-
 void cards_drop(struct local_shape *shape, struct hosts *hosts)
 {
     shape->rdma[0] = '\0';

@@ -51,10 +51,6 @@ void cards_parse(struct cards *cards, const char *line);
 bool cards_choose(struct local_shape *shape, struct hosts *hosts,
                   const struct cards *cards, char *why);
 
-/** Take the addresses from the cluster file below a root. */
-void cards_read(const char *root, struct local_shape *shape,
-                struct hosts *hosts);
-
 /** Forget the addresses. */
 void cards_drop(struct local_shape *shape, struct hosts *hosts);
 

@@ -11,12 +11,10 @@
 #include "base/err.h"
 #include "registry/etcd_admin.h"
 #include "registry/registry.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/tool.h"
 
 #define PACKAGE "etcd-server"
-#define PORT_WORDS "# members of etcd reach each other at port "
-#define HOSTS_WORDS "# members of etcd run on hosts "
-#define LIST_WORD "etcd:"
 #define NEW_NAME "etcd.new"
 /* Of its log. */
 #define TAKEN_WORDS "address already in use"
@@ -34,7 +32,7 @@ static void name_member(char name[LOCAL_NAME_MAX], unsigned member)
 }
 
 /*
- * The cluster file.
+ * Where members are.
  */
 
 unsigned local_etcd_members(const struct local_shape *shape)
@@ -126,11 +124,10 @@ void local_etcd_has_served(const char *root)
 }
 
 void local_etcd_choose(const char *root, const struct local_shape *shape,
+                       const struct local_etcd *old,
                        const unsigned ports[ETCD_PORTS],
                        struct local_etcd *etcd)
 {
-    struct local_etcd old;
-
     *etcd = (struct local_etcd){.members = local_etcd_members(shape)};
     for (unsigned i = 0; i < etcd->members; i++) {
         const struct hosts *hosts = shape->hosts;
@@ -143,57 +140,14 @@ void local_etcd_choose(const char *root, const struct local_shape *shape,
         snprintf(etcd->places[i], ETCD_PLACE_MAX, "%s%s%s:%u",
                  is_ipv6 ? "[" : "", address, is_ipv6 ? "]" : "", ports[0]);
     }
-    local_etcd_read(root, &old);
     if (etcd->members < 2)
         return;
-    if (old.members == etcd->members && !have_moved(&old, etcd)) {
-        etcd->port = old.port;
+    if (old->members == etcd->members && !have_moved(old, etcd)) {
+        etcd->port = old->port;
         return;
     }
     etcd->port = ports[1];
     mark_new(root, etcd->port);
-}
-
-void local_etcd_print(FILE *file, const struct local_etcd *etcd)
-{
-    if (etcd->members == 0)
-        return;
-    if (etcd->port != 0)
-        fprintf(file, PORT_WORDS "%u\n" HOSTS_WORDS "%u %u %u\n", etcd->port,
-                etcd->hosts[0], etcd->hosts[1], etcd->hosts[2]);
-    fputs(LIST_WORD "\n", file);
-    for (unsigned i = 0; i < etcd->members; i++)
-        fprintf(file, "  - '%s'\n", etcd->places[i]);
-}
-
-bool local_etcd_is_comment(const char *line)
-{
-    return strncmp(line, PORT_WORDS, strlen(PORT_WORDS)) == 0 ||
-           strncmp(line, HOSTS_WORDS, strlen(HOSTS_WORDS)) == 0;
-}
-
-void local_etcd_read(const char *root, struct local_etcd *etcd)
-{
-    char path[PATH_MAX], line[2 * PATH_MAX];
-    bool is_list = false;
-    FILE *file;
-
-    *etcd = (struct local_etcd){.hosts = {1, 2, 3}};
-    tool_path(path, "%s/cluster.yaml", root);
-    file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        if (is_list && etcd->members < ETCD_MEMBERS_MAX &&
-            sscanf(line, "  - '%71[^']'", etcd->places[etcd->members]) == 1) {
-            etcd->members++;
-            continue;
-        }
-        is_list = strcmp(line, LIST_WORD "\n") == 0;
-        sscanf(line, PORT_WORDS "%u", &etcd->port);
-        sscanf(line, HOSTS_WORDS "%u %u %u", &etcd->hosts[0], &etcd->hosts[1],
-               &etcd->hosts[2]);
-    }
-    if (file != NULL)
-        fclose(file);
 }
 
 /*

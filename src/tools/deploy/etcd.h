@@ -48,17 +48,11 @@ unsigned local_etcd_host(const struct local_shape *shape, unsigned n);
 /** Which of them this member is, from 0; etcd->members: none. */
 unsigned local_etcd_index(const struct local_etcd *etcd, unsigned member);
 
-/** Say where members will be. The cluster file that is there may have some. */
+/** Say where members will be. @param old  where they have been. */
 void local_etcd_choose(const char *root, const struct local_shape *shape,
+                       const struct local_etcd *old,
                        const unsigned ports[ETCD_PORTS],
                        struct local_etcd *etcd_out);
-
-/** Print the lines of the cluster file. */
-void local_etcd_print(FILE *file, const struct local_etcd *etcd);
-
-/** Is it one of their comments? Commands put those at the head of the file. */
-bool local_etcd_is_comment(const char *line);
-void local_etcd_read(const char *root, struct local_etcd *etcd_out);
 
 /** Find the program. @return 0, or -1: it says which package has it. */
 int local_etcd_find(char *path);

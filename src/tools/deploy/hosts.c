@@ -378,27 +378,3 @@ bool hosts_is_removed_here(const struct hosts *hosts)
     }
     return false;
 }
-
-bool hosts_have_moved(const char *root, const struct hosts *hosts)
-{
-    char path[PATH_MAX], line[LINE_MAX_BYTES], address[HOSTS_ADDRESS_MAX];
-    const struct hosts_host *host;
-    bool has_moved = false;
-    unsigned server = 0;
-    FILE *file;
-
-    tool_path(path, "%s/cluster.yaml", root);
-    file = fopen(path, "re");
-    while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
-        local_is_server_line(line, &server);
-        if (sscanf(line, "    node: '%63[^']'", address) != 1 ||
-            hosts_of_server(hosts, server) == HOSTS_NONE)
-            continue;
-        host = &hosts->list[hosts_of_server(hosts, server)];
-        has_moved |= strcmp(host->address, address) != 0 &&
-                     strcmp(host->rdma, address) != 0;
-    }
-    if (file != NULL)
-        fclose(file);
-    return has_moved;
-}

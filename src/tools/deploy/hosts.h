@@ -27,13 +27,14 @@
 #define HOSTS_NAME_MAX 256
 #define HOSTS_ADDRESS_MAX 64
 #define HOSTS_AGENT_MAX 1024
+#define HOSTS_MAP_WORD "cluster.yaml" /* begins the map's line in a script */
 
 struct cards;
 
 struct hosts_host {
     char name[HOSTS_NAME_MAX];       /* for the agent, with its user@ */
     char address[HOSTS_ADDRESS_MAX]; /* for servers and clients, as digits */
-    char rdma[RDMA_ADDRESS_MAX];     /* of its card, or "": local/cards.h */
+    char rdma[RDMA_ADDRESS_MAX];     /* of its card, or "": cards.h */
     unsigned skipped;                /* hosts before it that have left */
 };
 
@@ -112,9 +113,6 @@ int hosts_write(const char *root, const struct hosts *hosts);
 
 /** Find each host's address for the others. @return 0 or -1. */
 int hosts_find_addresses(struct hosts *hosts);
-
-/** Does the cluster file below a root name other addresses than these? */
-bool hosts_have_moved(const char *root, const struct hosts *hosts);
 
 void hosts_destroy(struct hosts *hosts);
 

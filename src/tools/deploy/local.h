@@ -4,13 +4,13 @@
  * several hosts is in hosts.h.
  *
  *     ROOT/lock            held while up or down is at work
- *     ROOT/cluster.yaml    the cluster file; its first line holds the shape
+ *     ROOT/cluster.yaml    the map, with the record of the shape: cluster_file.h
  *     ROOT/secret          who can read it may join; not with `--auth none`
  *     ROOT/sN/tM/          directory of target M of server N
- *     ROOT/sN/cM/          the same of a copy: local/copies.h
+ *     ROOT/sN/cM/          the same of a copy: copies.h
  *     ROOT/sN.pid          the process, which may be long dead
  *     ROOT/sN.log          what it says; sN.log.old: what the one before said
- *     ROOT/etcdN...        with copies, or once it has grown: local/etcd.h
+ *     ROOT/etcdN...        with copies, or once it has grown: etcd.h
  *     ROOT/mover-N...      tier/background.h
  *
  * A pid file is believed only if /proc says that the process is that server of
@@ -25,6 +25,7 @@
 
 #include "auth/auth.h"
 #include "base/rdma.h"
+#include "map/cluster.h"
 
 #include <limits.h>
 #include <stdbool.h>
@@ -37,14 +38,15 @@
 #define LOCAL_SERVERS_MAX 4096 /* of all hosts */
 #define LOCAL_TARGETS_MAX 64
 #define LOCAL_COPIES_MAX 4 /* of a target, itself included */
-#define LOCAL_PROVIDER_MAX 64
+#define LOCAL_PROVIDER_MAX DEPLOYMENT_PROVIDER_MAX
 #define LOCAL_NAME_MAX 16
-#define ETCD_MEMBERS_MAX 3
+#define ETCD_MEMBERS_MAX DEPLOYMENT_ETCD_MAX
 
 struct hosts;
 
 struct local_shape {
     uint64_t cluster_id;
+    uint64_t version; /* of the map, when it was read */
     unsigned servers; /* the highest number that one has, or had at first */
     unsigned added;   /* the last of them: they came later, without targets */
     bool is_removed[LOCAL_SERVERS_MAX]; /* by number - 1 */
@@ -65,20 +67,6 @@ struct local_shape {
 static inline bool local_has(const struct local_shape *shape, unsigned server)
 {
     return server <= shape->servers && !shape->is_removed[server - 1];
-}
-
-/** If this line of a cluster file begins a server, set *server to its number.
- *  @param server  0 at the start of the file. */
-static inline bool local_is_server_line(const char *line, unsigned *server)
-{
-    unsigned n = 0;
-
-    if (strncmp(line, "  - name: ", 10) != 0)
-        return false;
-    sscanf(line + 10 + (line[10] == '\''), "s%u", &n);
-    *server = n >= 1 && n <= LOCAL_SERVERS_MAX ? n
-                                               : *server % LOCAL_SERVERS_MAX + 1;
-    return true;
 }
 
 /** How many servers it has. */
@@ -119,38 +107,6 @@ int local_lock_part(const char *root, unsigned first, uint64_t wait_sec);
 
 /** Does an `up` or `down` hold the lock of the whole now? */
 bool local_is_locked(const char *root);
-
-/** Read the shape of an existing cluster.
- *  @return 0, 1 (there is none, not an error) or -1. */
-int local_shape_read(const char *root, struct local_shape *shape_out);
-
-/** Has `up` written this file? */
-bool local_is_cluster_file(const char *path);
-
-/** Is it the file of a root, and not a copy? @param root  PATH_MAX bytes. */
-bool local_root_of_file(const char *file, char *root);
-
-/** The version that a cluster file of `up` says; 0: none. */
-uint64_t local_map_version(const char *file);
-
-/** Write the map that counts into the cluster file, unless that is newer.
- *  @return 0 or -1. */
-int local_map_keep(const char *root, uint64_t version, const char *text);
-
-/** Write the file anew with ports that are free now, and the hosts' addresses,
- *  but leave copies where commands have put them.
- *  @param is_next  it is the next version, which counts from now on.
- *  @return 0 or -1. */
-int local_map_renumber(const char *root, const struct local_shape *shape,
-                       bool is_next);
-
-/** Write the cluster file, with ports that are free now. @return 0 or -1. */
-int local_shape_write(const char *root, const struct local_shape *shape);
-
-/** Write another authentication into the cluster file, and keep the rest.
- *  @return 0 or -1. */
-int local_auth_change(const char *root, const struct local_shape *shape,
-                      enum auth_kind auth);
 
 /** Make the secret unless there is one. @return 0 or -1. */
 int local_secret_make(const char *root);

@@ -23,6 +23,7 @@
 #include "base/own_cluster.h"
 #include "tools/deploy/agents.h"
 #include "tools/deploy/cards.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/copies.h"
 #include "tools/deploy/etcd.h"
 #include "tools/tool.h"
@@ -104,8 +105,16 @@ static int write_file(FILE *script, const char *root, const char *name)
     return 0;
 }
 
+static void write_map(FILE *script, const struct cluster *map)
+{
+    fputs(HOSTS_MAP_WORD " ", script);
+    for (const char *c = map->text; *c != '\0'; c++)
+        fprintf(script, "%02x", (unsigned char)*c);
+    fputc('\n', script);
+}
+
 static int write_start(FILE *script, const struct hosts_task *task,
-                       unsigned host)
+                       unsigned host, const struct cluster *map)
 {
     write_program(script);
     write_options(script, task, host);
@@ -119,9 +128,9 @@ static int write_start(FILE *script, const struct hosts_task *task,
             task->is_new_etcd ? " --new-etcd" : "");
     if ((task->shape->auth != AUTH_NONE &&
          write_file(script, task->root, "secret") != 0) ||
-        write_file(script, task->root, "hosts") != 0 ||
-        write_file(script, task->root, "cluster.yaml") != 0)
+        write_file(script, task->root, "hosts") != 0)
         return -1;
+    write_map(script, map);
     fputs("END\n", script);
     return 0;
 }
@@ -157,19 +166,20 @@ static bool is_wanted(const struct hosts_task *task, unsigned host,
     return task->is_purge ? answer->is_reached : answer->started != 0;
 }
 
-/* @return an agent for each host that has something to do. */
-static struct agent *make_agents(const struct hosts_task *task, bool is_stop,
-                                 unsigned *count_out)
+/* @param map  to start with; NULL: stop.
+ * @return an agent for each host that has something to do. */
+static struct agent *make_agents(const struct hosts_task *task,
+                                 const struct cluster *map, unsigned *count_out)
 {
     struct agent *agents = calloc(task->hosts->count, sizeof(*agents));
     unsigned n = 0;
 
     for (unsigned i = 0; i < task->hosts->count && agents != NULL; i++) {
-        if (!is_wanted(task, i, is_stop))
+        if (!is_wanted(task, i, map == NULL))
             continue;
         if (agent_init(&agents[n], task->hosts->list[i].name) != 0 ||
-            (is_stop ? write_stop : write_start)(agents[n].script, task, i) !=
-                0) {
+            (map != NULL ? write_start(agents[n].script, task, i, map)
+                         : write_stop(agents[n].script, task, i)) != 0) {
             free_agents(agents, n + 1);
             return NULL;
         }
@@ -232,9 +242,11 @@ int hosts_start(const struct hosts_task *task)
 {
     uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
     unsigned count;
-    struct agent *agents = make_agents(task, false, &count);
+    struct cluster *map = local_map_load(task->root);
+    struct agent *agents = map != NULL ? make_agents(task, map, &count) : NULL;
     int rc;
 
+    cluster_destroy(&map);
     if (agents == NULL)
         return -1;
     rc = agents_run(hosts_agent(task->hosts), agents, count, deadline_ns,
@@ -268,7 +280,7 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
     uint64_t deadline_ns =
         tool_now_ns() + (task->wait_sec + ANSWER_SEC) * 1000000000u;
     unsigned count;
-    struct agent *agents = make_agents(task, true, &count);
+    struct agent *agents = make_agents(task, NULL, &count);
     int rc;
 
     *stopped_out = 0;

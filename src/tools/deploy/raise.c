@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "tools/copies/balance.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/tool.h"
 
 static int keep(const char *root, const struct capstan_session *session)

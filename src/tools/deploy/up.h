@@ -10,6 +10,7 @@
 #define CAPSTAN_TOOLS_DEPLOY_UP_H
 
 #include "tools/deploy/cards.h"
+#include "tools/deploy/cluster_file.h"
 #include "tools/deploy/wish.h"
 
 struct up {
@@ -108,9 +109,6 @@ int up_pull_map(struct up *up);
 /** New ports for all, and the hosts' addresses: nobody may stay on old ones.
  * Copies that a command has moved stay where they are. */
 int up_renumber(struct up *up);
-
-/** Write the cluster file with new ports. @param is_next  a new version. */
-int up_write_ports(const struct up *up, bool is_next);
 
 /** For all hosts, with the time that is left. */
 struct hosts_task up_task(struct up *up);

@@ -52,26 +52,6 @@ static int find_new_hosts(const struct up *up, const struct wish *wish,
  * etcd.
  */
 
-static int write_etcd(const struct up *up, const char *place)
-{
-    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_ETCD, .node = place};
-    char path[PATH_MAX], error[CLUSTER_TEXT_MAX], *text = NULL;
-    struct cluster *cluster = NULL;
-    int rc;
-
-    tool_path(path, "%s/cluster.yaml", up->root);
-    rc = cluster_load(path, &cluster, error);
-    if (rc == 0)
-        rc = cluster_edit(cluster, &edit, 1, &text, error);
-    if (rc == 0)
-        rc = local_map_keep(up->root, cluster->version + 1, text);
-    else
-        tool_error("map", "%s", error);
-    free(text);
-    cluster_destroy(&cluster);
-    return rc == 0 ? 0 : -1;
-}
-
 static bool has_member(const struct up *up, unsigned host)
 {
     for (unsigned n = 0; n < local_etcd_members(&up->shape); n++)
@@ -113,7 +93,7 @@ int up_add_etcd(struct up *up, const struct wish *wish)
     struct local_etcd etcd;
     int rc = find_new_hosts(up, wish, &new);
     bool is_change = new.count > 0 || wish->needs_etcd;
-    bool is_needed = is_change || wish->etcd_hosts != NULL;
+    bool is_needed = is_change || wish->etcd_hosts != NULL || up->raise != 0;
 
     hosts_destroy(&new);
     up->changes_servers = is_change && up->hosts.count > 0;
@@ -124,11 +104,11 @@ int up_add_etcd(struct up *up, const struct wish *wish)
     up->shape.etcd_count = up->shape.etcd_hosts[0] = 1;
     if (up_find_etcd(up, &up->shape) != 0 || ports_find(ports, ETCD_PORTS) != 0)
         return -1;
-    local_etcd_choose(up->root, &up->shape, ports, &etcd);
+    local_etcd_choose(up->root, &up->shape, &(struct local_etcd){0}, ports, &etcd);
     printf("etcd, which moves need, runs at %s from now on\n", etcd.places[0]);
     fflush(stdout);
     renew_deadline(up);
-    return write_etcd(up, etcd.places[0]);
+    return local_map_add_etcd(up->root, etcd.places[0]);
 }
 
 /*
@@ -183,20 +163,12 @@ static int greet(struct up *up, const struct hosts *new)
 
 static int add_server(const struct up *up, unsigned server)
 {
-    unsigned host = up->hosts.count > 0 ? hosts_of_server(&up->hosts, server) : 0;
-    const char *card = cards_address(&up->shape, host);
     char name[LOCAL_NAME_MAX], directory[PATH_MAX];
-    struct cluster_edit edit = {
-        .server = name,
-        .directory = directory,
-        .node = up->hosts.count > 0 ? up->hosts.list[host].address : "127.0.0.1"};
+    struct cluster_edit edit = {.server = name, .directory = directory};
 
     if (local_has(&up->shape, server))
         return 0;
-    if (card[0] != '\0' && rdma_is_verbs(up->shape.provider))
-        edit.node = card;
-    else if (card[0] != '\0')
-        edit.rdma = card;
+    local_server_address(&up->shape, server, &edit);
     snprintf(name, sizeof(name), "s%u", server);
     tool_path(directory, "%s/%s", up->hosts.count > 0 ? up->hosts.root : up->root,
               name);
@@ -339,7 +311,7 @@ int up_move_etcd(struct up *up, const struct wish *wish)
         return -1;
     renew_deadline(up);
     if (hosts_write(up->root, &up->hosts) != 0 || up_stop_all(up) != 0 ||
-        up_write_ports(up, true) != 0)
+        local_map_renumber(up->root, &up->shape, true) != 0)
         return -1;
     renew_deadline(up);
     return up_start(up);

@@ -142,8 +142,8 @@ static int check_etcd(struct up *up)
     return up_renumber(up);
 }
 
-/* More copies than there were. Where there is no etcd yet, servers and clients
- * read of them when they start. */
+/* More copies than there were. A first map without etcd is written anew, and
+ * servers and clients read of them when they start. */
 static int check_copies(struct up *up, const struct wish *wish)
 {
     unsigned copies = up->shape.copies;
@@ -158,7 +158,7 @@ static int check_copies(struct up *up, const struct wish *wish)
     up->shape.copies = (unsigned)wish->copies;
     if (local_copies_check(&up->shape) != 0)
         return -1;
-    if (copies > 1 || up->shape.etcd_count > 0) {
+    if (copies > 1 || up->shape.etcd_count > 0 || up->shape.version > 0) {
         up->raise = up->shape.copies;
         up->shape.copies = copies;
         return check_etcd(up);

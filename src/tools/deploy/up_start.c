@@ -180,16 +180,6 @@ int up_stop_all(struct up *up)
                                : stop_here(up, all);
 }
 
-int up_write_ports(const struct up *up, bool is_next)
-{
-    char file[PATH_MAX];
-
-    tool_path(file, "%s/cluster.yaml", up->root);
-    return local_map_version(file) > 0
-               ? local_map_renumber(up->root, &up->shape, is_next)
-               : local_shape_write(up->root, &up->shape);
-}
-
 int up_pull_map(struct up *up)
 {
     enum up_outcome outcome = UP_IN_USE;
@@ -199,7 +189,8 @@ int up_pull_map(struct up *up)
     if (etcd.members == 0 || up->is_made || copies_pull_map(up->root) == 0)
         return 0;
     for (unsigned i = 0; i < ATTEMPTS && outcome == UP_IN_USE; i++)
-        outcome = up_stop_all(up) == 0 && up_write_ports(up, false) == 0
+        outcome = up_stop_all(up) == 0 &&
+                          local_map_renumber(up->root, &up->shape, false) == 0
                       ? start_etcd(up)
                       : UP_FAILED;
     if (outcome == UP_ANSWERS && copies_pull_map(up->root) == 0)
@@ -213,7 +204,7 @@ int up_renumber(struct up *up)
 {
     if (up_pull_map(up) != 0 || up_stop_all(up) != 0)
         return -1;
-    return up_write_ports(up, true);
+    return local_map_renumber(up->root, &up->shape, true);
 }
 
 /* After a failure: do some servers run, which copies may make do with? */

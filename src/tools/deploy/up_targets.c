@@ -101,15 +101,11 @@ static int make_directories(struct up *up, const struct cluster *next,
 
 static int grow_file(struct up *up, const struct cluster_growth *growth)
 {
-    char path[PATH_MAX], error[CLUSTER_TEXT_MAX];
-    struct cluster *cluster = NULL, *next = NULL;
+    struct cluster *cluster = local_map_load(up->root), *next = NULL;
     int rc;
 
-    tool_path(path, "%s/cluster.yaml", up->root);
-    if (cluster_load(path, &cluster, error) != 0) {
-        tool_error("map", "%s", error);
+    if (cluster == NULL)
         return -1;
-    }
     rc = up_plan_targets(cluster, growth, &next);
     if (next != NULL)
         rc = make_directories(up, next, cluster->ntargets) == 0
