@@ -62,7 +62,7 @@ static char why[CARDS_WHY_MAX];
 static bool choose(const char *const lines[4])
 {
     struct hosts hosts = {.count = 2, .list = list};
-    struct local_shape shape = {.hosts = &hosts};
+    struct deploy_shape shape = {.hosts = &hosts};
     struct cards cards[2] = {{0}};
 
     list[0] = (struct hosts_host){.name = "one", .address = "10.1.0.1"};

@@ -166,7 +166,7 @@ int capstan_errno(int code)
     return -code;
 }
 
-bool local_is_cluster_file(const char *path)
+bool deploy_is_cluster_file(const char *path)
 {
     return strcmp(path, "/r/cluster.yaml") == 0;
 }

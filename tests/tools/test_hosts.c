@@ -49,7 +49,7 @@ void tool_path(char *path, const char *format, ...)
     va_end(args);
 }
 
-int local_root_spell(const char *option, char *root)
+int deploy_root_spell(const char *option, char *root)
 {
     tool_path(root, "%s", option);
     return 0;
@@ -105,7 +105,7 @@ static void test_the_record_is_read_back(void)
     CU_ASSERT_STRING_EQUAL(read.agent, hosts.agent);
     CU_ASSERT_STRING_EQUAL(read.list[1].name, "n2");
     hosts_destroy(&read);
-    hosts.each = LOCAL_HERE_MAX + 1;
+    hosts.each = DEPLOY_HERE_MAX + 1;
     CU_ASSERT_EQUAL_FATAL(hosts_write(root, &hosts), 0);
     CU_ASSERT_EQUAL(hosts_read(root, &read), -1);
     CU_ASSERT_PTR_NULL(read.list);

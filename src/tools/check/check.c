@@ -174,7 +174,7 @@ static void ask(struct look *look)
 static void check_health(const struct look *look)
 {
     struct health_target *asked = calloc(look->check->targets, sizeof(*asked));
-    bool is_ups = local_is_cluster_file(look->check->file);
+    bool is_ups = deploy_is_cluster_file(look->check->file);
     struct troubles troubles;
     char root[PATH_MAX];
     size_t n = 0;
@@ -289,7 +289,7 @@ static bool is_yet_to_start(const struct look *look)
 
 static void check_silence(const struct look *look)
 {
-    bool is_ups = local_is_cluster_file(look->check->file);
+    bool is_ups = deploy_is_cluster_file(look->check->file);
 
     if (look->check->running == 0 &&
         (is_ups ? has_died(look) : !is_yet_to_start(look)))

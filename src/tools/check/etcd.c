@@ -14,7 +14,7 @@
 
 static void check_member(struct check *check, const char *place, bool is_closed)
 {
-    bool is_ups = local_is_cluster_file(check->file), is_open;
+    bool is_ups = deploy_is_cluster_file(check->file), is_open;
     char text[ETCD_TEXT_MAX];
     int rc = etcd_look(place, LOOK_MS, &is_open, text);
 

@@ -67,7 +67,7 @@ static bool check_server(struct check *check, const struct capstan_session *sess
     }
     return check_rdma_host(check, look_up(node, digits),
                            check->running == 0 &&
-                                   local_is_cluster_file(check->file)
+                                   deploy_is_cluster_file(check->file)
                                ? targets * RDMA_PIN_TARGET
                                : for_session);
 }

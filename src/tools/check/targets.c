@@ -36,7 +36,7 @@ static void find_user(const struct check *check, const char *device,
 
     if (device != NULL)
         entry = getpwuid(0);
-    else if (local_is_cluster_file(check->file))
+    else if (deploy_is_cluster_file(check->file))
         entry = getpwuid(geteuid());
     else
         entry = getpwnam("capstan");

@@ -26,7 +26,7 @@
 #define TIMEOUT_SEC_MIN 6
 #define DIGEST AGENTS_VERDICT "checked "
 
-struct wish {
+struct up_options {
     struct tool_place place;
     const char *hosts;
     const char *agent;
@@ -64,7 +64,7 @@ static int find_all(const struct check *check, struct hosts *hosts)
 {
     char root[PATH_MAX];
 
-    if (local_is_cluster_file(check->file)) {
+    if (deploy_is_cluster_file(check->file)) {
         tool_path(root, "%s", check->file);
         *strrchr(root, '/') = '\0';
         if (hosts_read(root, hosts) == 0)
@@ -73,7 +73,7 @@ static int find_all(const struct check *check, struct hosts *hosts)
     return hosts_parse(check->nodes != NULL ? check->nodes : "", hosts);
 }
 
-static int look_there(const struct wish *wish, struct check *check)
+static int look_there(const struct up_options *wish, struct check *check)
 {
     uint64_t wait_sec = wish->place.timeout_sec * 2;
     struct hosts hosts = {0};
@@ -126,7 +126,7 @@ static void print_json(const struct check *check)
     json_end(&json);
 }
 
-static int run(const struct wish *wish)
+static int run(const struct up_options *wish)
 {
     struct check check = {.count = 0};
     char own[64] = "", named[PATH_MAX];
@@ -149,7 +149,7 @@ static int run(const struct wish *wish)
 
 int cmd_check(const struct tool_command *command, int argc, char **argv)
 {
-    struct wish wish = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT};
+    struct up_options wish = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
          "look from these hosts too; all: from those of the servers",

@@ -26,18 +26,18 @@
 #include "tools/sync/exports.h"
 #include "tools/tier/background.h"
 
-static int purge(const char *root, const struct local_shape *shape)
+static int purge(const char *root, const struct deploy_shape *shape)
 {
-    for (unsigned server = 1; server <= LOCAL_HERE_MAX; server++) /* removed too */
-        if (local_remove_server(root, server, shape->targets) != 0)
+    for (unsigned server = 1; server <= DEPLOY_HERE_MAX; server++) /* removed too */
+        if (deploy_remove_server(root, server, shape->targets) != 0)
             return TOOL_FAILED;
-    if (local_etcd_remove(root, 1) != 0)
+    if (deploy_etcd_remove(root, 1) != 0)
         return TOOL_FAILED;
-    local_remove_rest(root);
+    deploy_remove_rest(root);
     return TOOL_OK;
 }
 
-static bool refuses_purge(const struct local_shape *shape,
+static bool refuses_purge(const struct deploy_shape *shape,
                           const struct hosts *hosts)
 {
     unsigned member = 0;
@@ -72,7 +72,7 @@ static int purge_hosts(struct hosts_task task)
     return hosts_stop(&task, &stopped);
 }
 
-static int run_hosts(const char *root, const struct local_shape *shape,
+static int run_hosts(const char *root, const struct deploy_shape *shape,
                      const struct hosts *hosts, bool is_purge,
                      uint64_t wait_sec)
 {
@@ -100,20 +100,20 @@ static int run_hosts(const char *root, const struct local_shape *shape,
     if (rc != 0)
         return TOOL_FAILED;
     if (is_purge)
-        local_remove_rest(root);
+        deploy_remove_rest(root);
     return TOOL_OK;
 }
 
 static int run(const char *root, bool is_purge, uint64_t wait_sec)
 {
-    struct local_shape shape = {.servers = LOCAL_SERVERS_MAX,
-                                .targets = LOCAL_TARGETS_MAX};
-    bool all[LOCAL_SERVERS_MAX];
+    struct deploy_shape shape = {.servers = DEPLOY_SERVERS_MAX,
+                                .targets = DEPLOY_TARGETS_MAX};
+    bool all[DEPLOY_SERVERS_MAX];
     struct hosts hosts = {0};
     unsigned running = 0;
-    int rc = local_shape_salvage(root, &shape);
+    int rc = deploy_shape_salvage(root, &shape);
 
-    local_default_drop(root);
+    deploy_default_drop(root);
     if (rc == 0 && hosts_read(root, &hosts) == 0) {
         rc = run_hosts(root, &shape, &hosts, is_purge, wait_sec);
         hosts_destroy(&hosts);
@@ -121,9 +121,9 @@ static int run(const char *root, bool is_purge, uint64_t wait_sec)
     }
     memset(all, true, sizeof(all));
     for (unsigned i = 1; i <= shape.servers; i++)
-        running += local_pid(root, i) != 0;
-    if (local_stop(root, all, shape.servers, wait_sec) != 0 ||
-        local_etcd_stop(root, 1) != 0)
+        running += deploy_pid(root, i) != 0;
+    if (deploy_stop(root, all, shape.servers, wait_sec) != 0 ||
+        deploy_etcd_stop(root, 1) != 0)
         return TOOL_FAILED;
     printf("%u server%s stopped\n", running, running == 1 ? "" : "s");
     if (rc < 0)
@@ -156,14 +156,14 @@ int cmd_down(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    if (local_root(option, root) != 0)
+    if (deploy_root(option, root) != 0)
         return TOOL_FAILED;
     if (access(root, F_OK) != 0) {
-        local_default_drop(root);
+        deploy_default_drop(root);
         printf("nothing runs under %s\n", root);
         return TOOL_OK;
     }
-    lock_fd = local_lock(root, wait_sec);
+    lock_fd = deploy_lock(root, wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
     rc = TOOL_FAILED;

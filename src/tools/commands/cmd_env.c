@@ -293,12 +293,12 @@ static void print_python(const char *own)
 static void print_cluster(const struct tool_place *place)
 {
     char cluster[PATH_MAX], root[PATH_MAX], file[PATH_MAX];
-    struct local_shape shape;
+    struct deploy_shape shape;
 
     tool_cluster_file(place, cluster);
     if (place->cluster == NULL && place->root == NULL &&
         env_text(ENV_CLUSTER) == NULL && access(cluster, F_OK) != 0 &&
-        local_root(NULL, root) == 0)
+        deploy_root(NULL, root) == 0)
         tool_path(cluster, "%s/cluster.yaml", root);
     if (realpath(cluster, file) == NULL) {
         tool_error(cluster, "%m (`capstan up` makes one)");
@@ -308,7 +308,7 @@ static void print_cluster(const struct tool_place *place)
     print_export("OMPI_MCA_io_capstan_cluster", file);
     tool_path(root, "%.*s", (int)(strrchr(file, '/') - file), file);
     tool_path(cluster, "%s/lock", root);
-    if (access(cluster, F_OK) == 0 && local_shape_salvage(root, &shape) == 0)
+    if (access(cluster, F_OK) == 0 && deploy_shape_salvage(root, &shape) == 0)
         print_export("CAPSTAN_ROOT", root);
     else
         puts("unset CAPSTAN_ROOT");
@@ -352,7 +352,7 @@ int cmd_env(const struct tool_command *command, int argc, char **argv)
                            "or the directory that holds its bin and lib");
         return TOOL_FAILED;
     }
-    local_program_directory(own);
+    deploy_program_directory(own);
     print_cluster(&place);
     print_mpi(own, is_known ? &mpi : NULL);
     print_library();

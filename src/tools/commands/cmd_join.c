@@ -136,7 +136,7 @@ static int make_room(const struct join *join)
             : NULL;
     const char *paths[] = {join->server.directory, join->secret};
 
-    if (local_directory_make(join->server.directory) != 0)
+    if (deploy_directory_make(join->server.directory) != 0)
         return -1;
     for (size_t i = 0; user != NULL && i < 2; i++)
         if (chown(paths[i], user->pw_uid, (gid_t)-1) != 0 && errno != ENOENT) {
@@ -220,7 +220,7 @@ static int check(const struct join *join)
         object = join->file;
         cause = "names no etcd: give the host of one of its members";
     }
-    if (local_is_cluster_file(join->file)) {
+    if (deploy_is_cluster_file(join->file)) {
         object = join->file;
         cause = "is of `capstan up`, which keeps it: see `capstan server add`";
     }

@@ -9,12 +9,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 #include "tools/options.h"
 
 #define ARGS_MAX 20
 
-struct wish {
+struct up_options {
     struct tool_place place;
     bool is_foreground;
     bool is_close_to_open;
@@ -42,7 +42,7 @@ static int become(struct args *args)
 {
     char program[PATH_MAX];
 
-    if (local_find_program("capstan-fuse", "CAPSTAN_FUSE", "posix", program) !=
+    if (deploy_find_program("capstan-fuse", "CAPSTAN_FUSE", "posix", program) !=
         0)
         return TOOL_FAILED;
     args->list[0] = program;
@@ -70,7 +70,7 @@ static int true_cluster_file(const struct tool_place *place, char *path)
 
 int cmd_mount(const struct tool_command *command, int argc, char **argv)
 {
-    struct wish wish = {.cache_sec = 0};
+    struct up_options wish = {.cache_sec = 0};
     const struct option_row rows[] = {
         {'f', "foreground", NULL, "stay until it is unmounted", OPTION_FLAG,
          &wish.is_foreground, 0, 0},

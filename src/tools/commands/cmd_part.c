@@ -61,8 +61,8 @@ struct part {
     bool wants_cards;
     bool has_started_etcd;
     bool is_staying;
-    struct local_shape shape; /* start: of the file that has come */
-    pid_t pids[LOCAL_SERVERS_MAX]; /* started by this run, by number - 1 */
+    struct deploy_shape shape; /* start: of the file that has come */
+    pid_t pids[DEPLOY_SERVERS_MAX]; /* started by this run, by number - 1 */
 };
 
 /*
@@ -120,7 +120,7 @@ static int take_file(const struct part *part, const char *name,
 
 static int take_map(const struct part *part, const char *digits)
 {
-    char path[PATH_MAX], suffix[LOCAL_NAME_MAX], *text = NULL;
+    char path[PATH_MAX], suffix[DEPLOY_NAME_MAX], *text = NULL;
     size_t len;
     FILE *file = open_memstream(&text, &len);
     bool is_whole = file != NULL && write_digits(file, digits);
@@ -169,12 +169,12 @@ static int take_files(const struct part *part)
  * taken over nor deleted. @return 0 or -1. */
 static int compare_cluster(const struct part *part)
 {
-    struct local_shape shape;
-    int rc = local_shape_salvage(part->root, &shape);
+    struct deploy_shape shape;
+    int rc = deploy_shape_salvage(part->root, &shape);
 
     if (rc < 0 || (rc == 0 && shape.cluster_id == part->cluster_id))
         return rc;
-    if (rc > 0 && !local_has_servers(part->root))
+    if (rc > 0 && !deploy_has_servers(part->root))
         return 0;
     if (rc > 0) {
         tool_error(part->root, "holds data of servers, but no cluster file; "
@@ -191,10 +191,10 @@ static int compare_cluster(const struct part *part)
 /* The caller may be a host that has left, and knows nothing of it. */
 static bool is_ahead(const struct part *part)
 {
-    struct local_shape shape;
+    struct deploy_shape shape;
     struct hosts hosts = {0};
     bool is_newer = part->hosts_version != 0 &&
-                    local_shape_salvage(part->root, &shape) == 0 &&
+                    deploy_shape_salvage(part->root, &shape) == 0 &&
                     hosts_read(part->root, &hosts) == 0 &&
                     hosts_version(&hosts) > part->hosts_version;
 
@@ -206,7 +206,7 @@ static bool is_ahead(const struct part *part)
  * Start.
  */
 
-/* @return as local_wait_ready(). */
+/* @return as deploy_wait_ready(). */
 static int start_missing(struct part *part, const char *program,
                          uint64_t *started_out)
 {
@@ -215,10 +215,10 @@ static int start_missing(struct part *part, const char *program,
     int rc = 0, worst = 0;
 
     for (unsigned server = first; server < end; server++) {
-        if (!local_has(&part->shape, server) ||
-            local_pid(part->root, server) != 0)
+        if (!deploy_has(&part->shape, server) ||
+            deploy_pid(part->root, server) != 0)
             continue;
-        part->pids[server - 1] = local_start(part->root, server, program);
+        part->pids[server - 1] = deploy_start(part->root, server, program);
         if (part->pids[server - 1] < 0) {
             part->pids[server - 1] = 0;
             return -1;
@@ -227,8 +227,8 @@ static int start_missing(struct part *part, const char *program,
     }
     for (unsigned server = first; server < end; server++) {
         if (part->pids[server - 1] != 0)
-            rc = local_wait_ready(part->root, server, &part->pids[server - 1],
-                                  part->deadline_ns);
+            rc = deploy_wait_ready(part->root, server, &part->pids[server - 1],
+                                   part->deadline_ns);
         if (rc < 0)
             return -1;
         worst = rc > worst ? rc : worst;
@@ -242,55 +242,55 @@ static unsigned member_of(const struct part *part)
     return (unsigned)((part->first - 1) / part->servers + 1);
 }
 
-/* @return as local_wait_ready(). */
+/* @return as deploy_wait_ready(). */
 static int start_etcd(struct part *part)
 {
     unsigned member = member_of(part);
     enum auth_kind auth = part->shape.auth;
-    struct local_etcd etcd;
+    struct deploy_etcd etcd;
     int rc = 0;
 
-    local_etcd_read(part->root, &etcd);
+    deploy_etcd_read(part->root, &etcd);
     if (etcd.members == 0)
         return 0;
-    if (local_etcd_index(&etcd, member) == etcd.members)
+    if (deploy_etcd_index(&etcd, member) == etcd.members)
         member = 0;
-    else if (!part->is_new_etcd && local_etcd_is_lost(part->root, member))
-        rc = local_etcd_rejoin(part->root, member, auth, part->deadline_ns);
+    else if (!part->is_new_etcd && deploy_etcd_is_lost(part->root, member))
+        rc = deploy_etcd_rejoin(part->root, member, auth, part->deadline_ns);
     else
-        rc = local_etcd_start(part->root, member);
+        rc = deploy_etcd_start(part->root, member);
     if (rc < 0)
         return -1;
     part->has_started_etcd = member != 0 && rc == 0;
-    return local_etcd_wait(part->root, member, auth, part->deadline_ns);
+    return deploy_etcd_wait(part->root, member, auth, part->deadline_ns);
 }
 
 /* The host may have lost its disk. Where the map in etcd has other ports, `up`
- * chooses new ones. @return as local_wait_ready(). */
+ * chooses new ones. @return as deploy_wait_ready(). */
 static int replace_targets(const struct part *part)
 {
     if (part->shape.etcd_count > 0 && copies_etcd_has_moved(part->root))
         return 1;
-    return local_targets_replace(part->root, &part->shape, (unsigned)part->first,
-                                 (unsigned)part->servers);
+    return deploy_targets_replace(part->root, &part->shape, (unsigned)part->first,
+                                  (unsigned)part->servers);
 }
 
 /* It goes with the host's last server. */
 static int stop_etcd(const struct part *part)
 {
     for (unsigned i = 0; i < part->servers; i++)
-        if (local_pid(part->root, (unsigned)part->first + i) != 0)
+        if (deploy_pid(part->root, (unsigned)part->first + i) != 0)
             return 0;
-    return local_etcd_stop(part->root, member_of(part));
+    return deploy_etcd_stop(part->root, member_of(part));
 }
 
 static int stop_ours(const struct part *part)
 {
-    bool ours[LOCAL_SERVERS_MAX];
+    bool ours[DEPLOY_SERVERS_MAX];
 
-    for (unsigned i = 0; i < LOCAL_SERVERS_MAX; i++)
+    for (unsigned i = 0; i < DEPLOY_SERVERS_MAX; i++)
         ours[i] = part->pids[i] != 0;
-    return local_stop(part->root, ours, LOCAL_SERVERS_MAX, STOP_WAIT_SEC) == 0
+    return deploy_stop(part->root, ours, DEPLOY_SERVERS_MAX, STOP_WAIT_SEC) == 0
                ? stop_etcd(part)
                : -1;
 }
@@ -313,11 +313,11 @@ static void purge(const struct part *part)
     unsigned first = (unsigned)part->first;
 
     for (unsigned i = 0; i < part->servers; i++)
-        if (local_remove_server(part->root, first + i,
-                                (unsigned)part->targets) != 0)
+        if (deploy_remove_server(part->root, first + i,
+                                 (unsigned)part->targets) != 0)
             return;
-    if (local_etcd_remove(part->root, member_of(part)) == 0)
-        local_remove_part(part->root, first);
+    if (deploy_etcd_remove(part->root, member_of(part)) == 0)
+        deploy_remove_part(part->root, first);
 }
 
 /* Until the last server has ended, or the job. */
@@ -330,7 +330,7 @@ static void stay(const struct part *part)
     if (!tool_interrupted())
         return;
     stop_ours(part);
-    local_default_drop(part->root);
+    deploy_default_drop(part->root);
     if (part->is_scratch)
         purge(part);
 }
@@ -349,15 +349,15 @@ static int start_part(struct part *part)
     uint64_t started = 0;
     int rc;
 
-    if (take_files(part) != 0 || local_shape_read(part->root, &part->shape) != 0 ||
+    if (take_files(part) != 0 || deploy_shape_read(part->root, &part->shape) != 0 ||
         (part->is_new &&
-         local_directories_make(part->root, (unsigned)part->first,
-                                (unsigned)part->servers,
-                                (unsigned)part->targets) != 0) ||
-        local_copies_make(part->root, &part->shape, (unsigned)part->first,
-                          (unsigned)part->servers) != 0 ||
-        local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                           program) != 0)
+         deploy_directories_make(part->root, (unsigned)part->first,
+                                 (unsigned)part->servers,
+                                 (unsigned)part->targets) != 0) ||
+        deploy_copies_make(part->root, &part->shape, (unsigned)part->first,
+                           (unsigned)part->servers) != 0 ||
+        deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                            program) != 0)
         return TOOL_FAILED;
     rc = start_etcd(part);
     if (rc == 0 && !part->is_etcd_only)
@@ -388,15 +388,15 @@ static int stop_part(const struct part *part)
     uint64_t only = part->only_text != NULL
                         ? strtoull(part->only_text, NULL, 16)
                         : UINT64_MAX;
-    bool ours[LOCAL_SERVERS_MAX] = {false};
+    bool ours[DEPLOY_SERVERS_MAX] = {false};
     unsigned running = 0;
 
     for (unsigned i = 0; i < part->servers; i++) {
         ours[part->first - 1 + i] = part->is_purge || only >> i & 1;
         running += ours[part->first - 1 + i] &&
-                   local_pid(part->root, (unsigned)part->first + i) != 0;
+                   deploy_pid(part->root, (unsigned)part->first + i) != 0;
     }
-    if (local_stop(part->root, ours, LOCAL_SERVERS_MAX, part->wait_sec) != 0 ||
+    if (deploy_stop(part->root, ours, DEPLOY_SERVERS_MAX, part->wait_sec) != 0 ||
         stop_etcd(part) != 0)
         return TOOL_FAILED;
     if (part->is_purge)
@@ -437,7 +437,7 @@ static int find_etcd(void)
 {
     char path[PATH_MAX];
 
-    if (local_etcd_find(path) != 0)
+    if (deploy_etcd_find(path) != 0)
         return TOOL_FAILED;
     say("has etcd");
     return TOOL_OK;
@@ -462,11 +462,11 @@ static int run(struct part *part)
         say("stopped 0");
         return TOOL_OK;
     }
-    if (!part->is_stop && (local_directory_make(part->root) != 0 ||
-                           local_root_check(part->root) != 0))
+    if (!part->is_stop && (deploy_directory_make(part->root) != 0 ||
+                           deploy_root_check(part->root) != 0))
         return TOOL_FAILED;
     lock_fd =
-        local_lock_part(part->root, (unsigned)part->first, part->wait_sec);
+        deploy_lock_part(part->root, (unsigned)part->first, part->wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
     if (compare_cluster(part) < 0)
@@ -493,15 +493,15 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         {0, "cluster-id", "ID", "which cluster", OPTION_TEXT,
          &part.cluster_text, 0, 0},
         {0, "first", "N", "this host's first server", OPTION_SIZE, &part.first,
-         1, LOCAL_SERVERS_MAX},
+         1, DEPLOY_SERVERS_MAX},
         {0, "servers", "N", "how many it has", OPTION_SIZE, &part.servers, 1,
-         LOCAL_HERE_MAX},
+         DEPLOY_HERE_MAX},
         {0, "targets", "N", "of each server", OPTION_SIZE, &part.targets, 1,
-         LOCAL_TARGETS_MAX},
+         DEPLOY_TARGETS_MAX},
         {0, "wait", "SECONDS", "how long it may take", OPTION_SIZE,
          &part.wait_sec, 1, 3600},
         {0, "copies", "N", "of others' targets, on each server", OPTION_SIZE,
-         &part.copies, 0, LOCAL_TARGETS_MAX * LOCAL_COPIES_MAX},
+         &part.copies, 0, DEPLOY_TARGETS_MAX * DEPLOY_COPIES_MAX},
         {0, "hosts-version", "N", "of the caller's record of the hosts",
          OPTION_SIZE, &part.hosts_version, 1, UINT32_MAX},
         {0, "new", NULL, "make the targets' directories", OPTION_FLAG,
@@ -526,7 +526,7 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         {0, "find-etcd", NULL, "only tell whether it is installed", OPTION_FLAG,
          &is_for_etcd, 0, 0},
         {0, "restart", "N", "only restart server sN", OPTION_SIZE, &restarted, 1,
-         LOCAL_SERVERS_MAX},
+         DEPLOY_SERVERS_MAX},
         {0, "program", "FILE", "with this capstan-server", OPTION_TEXT,
          &restart.program, 0, 0},
         {0, "release-min", "N", "if it has this release, or a later one",
@@ -555,7 +555,7 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         part.cluster_id = strtoull(part.cluster_text, NULL, 16);
     if (part.root == NULL || part.root[0] != '/' || part.cluster_id == 0 ||
         part.first == 0 || part.servers == 0 || part.targets == 0 ||
-        part.first + part.servers - 1 > LOCAL_SERVERS_MAX) {
+        part.first + part.servers - 1 > DEPLOY_SERVERS_MAX) {
         tool_error("part", "is for `capstan up`, `down` and `check` on several hosts");
         return TOOL_USAGE;
     }

@@ -20,7 +20,7 @@
 struct request {
     struct tool_place place;
     struct cluster_edit server;
-    struct wish wish; /* with a root: `capstan up` has made the cluster */
+    struct up_options options; /* with a root: `capstan up` has made the cluster */
     char file[PATH_MAX], root[PATH_MAX];
     uint64_t rate;
     bool is_removal;
@@ -34,12 +34,12 @@ static bool find_leaving(const struct request *request,
     const struct cluster_server *server =
         cluster_server(cluster, request->server.server);
     unsigned host = HOSTS_NONE, n = 0;
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
     struct hosts hosts = {0};
 
     if (server != NULL)
         leaves[n++] = server->name;
-    else if (request->wish.root != NULL && hosts_read(request->root, &hosts) == 0)
+    else if (request->options.root != NULL && hosts_read(request->root, &hosts) == 0)
         host = hosts_find(&hosts, request->server.server);
     for (unsigned i = 0; host != HOSTS_NONE && i < hosts.each; i++) {
         snprintf(name, sizeof(name), "s%u", hosts_first(&hosts, host) + i);
@@ -55,7 +55,7 @@ static bool find_leaving(const struct request *request,
 
 static int remove_servers(const struct request *request, struct shared_map *map)
 {
-    const char *leaves[LOCAL_HERE_MAX + 1] = {NULL};
+    const char *leaves[DEPLOY_HERE_MAX + 1] = {NULL};
     struct balance balance = {.map = map,
                               .leaves = leaves,
                               .at_once = BALANCE_AT_ONCE,
@@ -102,7 +102,7 @@ static int add_server(const struct request *request, struct shared_map *map)
         cluster_server(map->cluster, server->server);
     bool is_new = old == NULL;
 
-    if (is_new && request->wish.root != NULL) {
+    if (is_new && request->options.root != NULL) {
         tool_error(server->server, "the cluster has no such server; a new host "
                                    "is added without --directory");
         return TOOL_FAILED;
@@ -149,21 +149,21 @@ static int edit_map(const struct request *request)
 
 static int run_with_up(struct request *request)
 {
-    static struct local_shape shape;
-    struct wish *wish = &request->wish;
-    int rc = local_shape_read(request->root, &shape) == 0 ? TOOL_OK : TOOL_FAILED;
+    static struct deploy_shape shape;
+    struct up_options *options = &request->options;
+    int rc = deploy_shape_read(request->root, &shape) == 0 ? TOOL_OK : TOOL_FAILED;
 
-    wish->needs_etcd = true;
+    options->needs_etcd = true;
     if (!request->is_removal && request->server.directory == NULL) {
-        wish->added = request->server.server;
-        return up_command(wish);
+        options->added = request->server.server;
+        return up_command(options);
     }
     if (rc == TOOL_OK && shape.etcd_count == 0)
-        rc = up_command(wish);
+        rc = up_command(options);
     if (rc == TOOL_OK)
         rc = edit_map(request);
-    wish->has_shrunk = true;
-    return rc == TOOL_OK && request->is_removal ? up_command(wish) : rc;
+    options->has_shrunk = true;
+    return rc == TOOL_OK && request->is_removal ? up_command(options) : rc;
 }
 
 static int refuse(const char *object, const char *cause)
@@ -181,17 +181,17 @@ static int check(const struct request *request, const char *verb)
         return refuse(verb, "neither add nor remove");
     if (request->is_removal && has_address)
         return refuse(verb, "takes a server by its name alone");
-    if (request->wish.root != NULL && has_address)
+    if (request->options.root != NULL && has_address)
         return refuse(verb, "`capstan up` finds the addresses of its hosts");
     if (server->directory != NULL ? server->directory[0] != '/'
-                                  : !request->is_removal && request->wish.root == NULL)
+                                  : !request->is_removal && request->options.root == NULL)
         return refuse("--directory", "must say where copies are to lie, from /");
     return TOOL_OK;
 }
 
 int cmd_server(const struct tool_command *command, int argc, char **argv)
 {
-    struct request request = {.wish = {.wait_sec = 30}};
+    struct request request = {.options = {.wait_sec = 30}};
     const struct option_row rows[] = {
         {0, "directory", "DIR",
          "add: where its copies are to lie; of an old server, on a new disk. "
@@ -204,7 +204,7 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
         {0, "rate", "SIZE", "remove: bytes a second of all moves (no limit)",
          OPTION_SIZE, &request.rate, 1u << 20, UINT64_C(1) << 50},
         {0, "wait", "SECONDS", "as of `capstan up`, if that made the cluster (30)",
-         OPTION_SIZE, &request.wish.wait_sec, 1, 3600},
+         OPTION_SIZE, &request.options.wait_sec, 1, 3600},
         TOOL_PLACE_OPTIONS(&request.place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
@@ -214,13 +214,13 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
     request.is_removal = strcmp(argv[first], "remove") == 0;
     request.server.server = argv[first + 1];
     tool_cluster_file(&request.place, request.file);
-    if (local_root_of_file(request.file, request.root))
-        request.wish.root = request.root;
+    if (deploy_root_of_file(request.file, request.root))
+        request.options.root = request.root;
     rc = check(&request, argv[first]);
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
-    rc = request.wish.root != NULL ? run_with_up(&request) : edit_map(&request);
+    rc = request.options.root != NULL ? run_with_up(&request) : edit_map(&request);
     tool_end_if_interrupted();
     return rc;
 }

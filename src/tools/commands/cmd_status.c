@@ -107,7 +107,7 @@ static void find_root(struct status *status)
 {
     char path[PATH_MAX];
 
-    if (realpath(status->file, path) == NULL || !local_is_cluster_file(path))
+    if (realpath(status->file, path) == NULL || !deploy_is_cluster_file(path))
         return;
     *strrchr(path, '/') = '\0';
     tool_path(status->root, "%s", path);

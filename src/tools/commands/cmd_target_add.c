@@ -145,7 +145,7 @@ static void find_file(struct tool_place *place, char *file)
 
     tool_cluster_file(place, file);
     if (access(file, F_OK) == 0 || place->cluster != NULL ||
-        place->root != NULL || local_root(NULL, root) != 0)
+        place->root != NULL || deploy_root(NULL, root) != 0)
         return;
     place->root = root;
     tool_cluster_file(place, file);
@@ -156,17 +156,17 @@ int cmd_target_add(int argc, char **argv)
     static const struct tool_command command = {
         "target add", "", "give a stopped cluster more targets", 0, 0, NULL};
     struct tool_place place = {.timeout_sec = SILENCE_SEC};
-    struct wish wish = {.wait_sec = 30};
+    struct up_options options = {.wait_sec = 30};
     uint64_t total = 0;
     const struct option_row rows[] = {
         {0, "total", "N", "how many the cluster is to have", OPTION_SIZE, &total,
          1, TOTAL_MAX},
         {0, "close", NULL,
          "the old targets are full: new directories do without them",
-         OPTION_FLAG, &wish.growth.closes, 0, 0},
+         OPTION_FLAG, &options.growth.closes, 0, 0},
         {0, "wait", "SECONDS",
          "as of `capstan up`, if that made the cluster (30)", OPTION_SIZE,
-         &wish.wait_sec, 1, 3600},
+         &options.wait_sec, 1, 3600},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     char file[PATH_MAX], root[PATH_MAX];
@@ -179,16 +179,16 @@ int cmd_target_add(int argc, char **argv)
         tool_error("target add", "--total must say how many there are to be");
         return TOOL_USAGE;
     }
-    wish.growth.total = (unsigned)total;
+    options.growth.total = (unsigned)total;
     find_file(&place, file);
-    wish.root = local_root_of_file(file, root) ? root : NULL;
+    options.root = deploy_root_of_file(file, root) ? root : NULL;
     rc = tool_session_open(&place, &session);
     if (rc != TOOL_OK)
         return rc;
-    if (wish.root == NULL)
-        rc = grow_by_file(session, file, &wish.growth);
+    if (options.root == NULL)
+        rc = grow_by_file(session, file, &options.growth);
     else if (check_stopped(session, true) != 0)
         rc = TOOL_FAILED;
     capstan_session_close(&session);
-    return rc == TOOL_OK && wish.root != NULL ? up_command(&wish) : rc;
+    return rc == TOOL_OK && options.root != NULL ? up_command(&options) : rc;
 }

@@ -50,7 +50,7 @@ static bool has_rdma(const struct up *up)
 
 static void print_up(const struct up *up, bool was_up)
 {
-    unsigned servers = local_count(&up->shape), targets = up->shape.all_targets;
+    unsigned servers = deploy_count(&up->shape), targets = up->shape.all_targets;
 
     printf("cluster %" PRIx64 ": %u server%s, %u target%s, %s",
            up->shape.cluster_id, servers, servers == 1 ? "" : "s", targets,
@@ -77,7 +77,7 @@ static void print_up(const struct up *up, bool was_up)
 static void warn_of_single_etcd(const struct up *up)
 {
     if (up->hosts.count < 2 || up->shape.copies < 2 ||
-        local_etcd_members(&up->shape) != 1)
+        deploy_etcd_members(&up->shape) != 1)
         return;
     fflush(stdout);
     tool_error("warning",
@@ -101,36 +101,36 @@ static void raise_new_targets(const struct up *up)
     capstan_session_close(&session);
 }
 
-static int run(struct up *up, const struct wish *wish)
+static int run(struct up *up, const struct up_options *options)
 {
-    bool alive[LOCAL_SERVERS_MAX];
+    bool alive[DEPLOY_SERVERS_MAX];
     unsigned n;
     int added;
 
-    if (up_prepare(up, wish) != 0 || up_add_targets(up, wish) != 0 ||
+    if (up_prepare(up, options) != 0 || up_add_targets(up, options) != 0 ||
         up_make_copies(up) != 0)
         return TOOL_FAILED;
     n = up_count_alive(up, alive);
-    if (n < local_count(&up->shape) &&
-        local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                           up->program) != 0)
+    if (n < deploy_count(&up->shape) &&
+        deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                            up->program) != 0)
         return TOOL_FAILED;
     if (up_start(up) != 0)
         return TOOL_FAILED;
     for (unsigned i = 0; i < up->hosts.count; i++)
         n -= up->answers[i].started != 0;
-    added = up_grow(up, wish);
-    if (added < 0 || up_move_etcd(up, wish) != 0 ||
+    added = up_grow(up, options);
+    if (added < 0 || up_move_etcd(up, options) != 0 ||
         (up->raise != 0 && copies_raise(up->root, up->raise) != 0) ||
         up_read_shape(up) != 0)
         return TOOL_FAILED;
-    if (wish->growth.total != 0)
+    if (options->growth.total != 0)
         raise_new_targets(up);
-    print_up(up, n == local_count(&up->shape));
+    print_up(up, n == deploy_count(&up->shape));
     if (added > 0)
         puts("`capstan balance` moves targets to the new servers");
     warn_of_single_etcd(up);
-    local_default_set(up->root);
+    deploy_default_set(up->root);
     background_up(up->root);
     if (up->missing == 0)
         return TOOL_OK;
@@ -138,23 +138,23 @@ static int run(struct up *up, const struct wish *wish)
     return TOOL_PARTLY;
 }
 
-int up_command(const struct wish *wish)
+int up_command(const struct up_options *options)
 {
     static struct up up;
-    int rc = wish_check(wish), lock_fd;
+    int rc = up_options_check(options), lock_fd;
 
     if (rc != TOOL_OK)
         return rc;
     memset(&up, 0, sizeof(up));
     tool_catch_interrupts();
-    up.wait_ns = wish->wait_sec * 1000000000u;
+    up.wait_ns = options->wait_sec * 1000000000u;
     up.deadline_ns = tool_now_ns() + up.wait_ns;
-    if (local_root(wish->root, up.root) != 0 || local_root_make(up.root) != 0)
+    if (deploy_root(options->root, up.root) != 0 || deploy_root_make(up.root) != 0)
         return TOOL_FAILED;
-    lock_fd = local_lock(up.root, wish->wait_sec);
+    lock_fd = deploy_lock(up.root, options->wait_sec);
     if (lock_fd < 0)
         return TOOL_FAILED;
-    rc = run(&up, wish);
+    rc = run(&up, options);
     close(lock_fd);
     hosts_destroy(&up.hosts);
     return rc;
@@ -162,50 +162,50 @@ int up_command(const struct wish *wish)
 
 int cmd_up(const struct tool_command *command, int argc, char **argv)
 {
-    struct wish wish = {.wait_sec = 30};
+    struct up_options options = {.wait_sec = 30};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
          "start servers on these hosts, also more than before (in a Slurm job of several: its own)",
-         OPTION_TEXT, &wish.hosts, 0, 0},
+         OPTION_TEXT, &options.hosts, 0, 0},
         {0, "servers-each", "N", "server processes of each host (1)",
-         OPTION_SIZE, &wish.servers_each, 1, LOCAL_HERE_MAX},
+         OPTION_SIZE, &options.servers_each, 1, DEPLOY_HERE_MAX},
         {0, "agent", "COMMAND",
          "runs a shell on a host, whose name and `sh` are appended (srun in a "
          "Slurm job, else ssh)",
-         OPTION_TEXT, &wish.agent, 0, 0},
+         OPTION_TEXT, &options.agent, 0, 0},
         {0, "servers", "N", "server processes, on this machine alone (1)",
-         OPTION_SIZE, &wish.servers, 1, LOCAL_HERE_MAX},
+         OPTION_SIZE, &options.servers, 1, DEPLOY_HERE_MAX},
         {0, "targets", "N",
          "targets of each server (1; with --hosts 4, and 12 in all at least)",
          OPTION_SIZE,
-         &wish.targets, 1, LOCAL_TARGETS_MAX},
+         &options.targets, 1, DEPLOY_TARGETS_MAX},
         {0, "copies", "N",
          "of each target, on as many hosts, or servers of this machine (as it "
          "was; a new cluster: 1)",
-         OPTION_SIZE, &wish.copies, 1, LOCAL_COPIES_MAX},
+         OPTION_SIZE, &options.copies, 1, DEPLOY_COPIES_MAX},
         {0, "etcd-hosts", "A,B,C",
          "which have a member of etcd; a change restarts all (as it was; with "
          "copies the first three)",
-         OPTION_TEXT, &wish.etcd_hosts, 0, 0},
+         OPTION_TEXT, &options.etcd_hosts, 0, 0},
         {0, "root", "DIR",
          "where it lives ($CAPSTAN_ROOT, else ~/.capstan/local)", OPTION_TEXT,
-         &wish.root, 0, 0},
+         &options.root, 0, 0},
         {0, "provider", "NAME", "fabric provider (capstan-tcp)", OPTION_TEXT,
-         &wish.provider, 0, 0},
+         &options.provider, 0, 0},
         {0, "rdma", "on|off",
          "serve over RDMA beside TCP (as it was; a new cluster: if all hosts "
          "have a card)",
-         OPTION_TEXT, &wish.rdma, 0, 0},
+         OPTION_TEXT, &options.rdma, 0, 0},
         {0, "auth", "KIND",
          "how users prove who they are: none, secret or munge (as it was; a "
          "new cluster: secret)",
-         OPTION_TEXT, &wish.auth, 0, 0},
+         OPTION_TEXT, &options.auth, 0, 0},
         {0, "stripe-size", "SIZE", "bytes, with k, M or G (1M)", OPTION_SIZE,
-         &wish.stripe_size, 4096, 1u << 30},
+         &options.stripe_size, 4096, 1u << 30},
         {0, "wait", "SECONDS", "how long the targets may take to answer (30)",
-         OPTION_SIZE, &wish.wait_sec, 1, 3600},
+         OPTION_SIZE, &options.wait_sec, 1, 3600},
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
-    return rc == OPTIONS_RUN ? up_command(&wish) : rc;
+    return rc == OPTIONS_RUN ? up_command(&options) : rc;
 }

@@ -256,14 +256,14 @@ static bool is_due(const struct upgrade *upgrade,
            server->release != release_number();
 }
 
-static int check_names(const struct local_shape *shape, char **names)
+static int check_names(const struct deploy_shape *shape, char **names)
 {
     unsigned number;
     char rest;
 
     for (; *names != NULL; names++)
         if (sscanf(*names, "s%u%c", &number, &rest) != 1 || number == 0 ||
-            !local_has(shape, number)) {
+            !deploy_has(shape, number)) {
             tool_error(*names, "the cluster has no such server");
             return -1;
         }
@@ -274,17 +274,17 @@ static int check_names(const struct local_shape *shape, char **names)
 static int restart_all(const struct upgrade *upgrade, const struct restart *how,
                        const struct capstan_releases *releases, char **names)
 {
-    static struct local_shape shape;
-    char name[LOCAL_NAME_MAX];
+    static struct deploy_shape shape;
+    char name[DEPLOY_NAME_MAX];
 
-    if (local_shape_read(upgrade->root, &shape) != 0 ||
+    if (deploy_shape_read(upgrade->root, &shape) != 0 ||
         check_names(&shape, names) != 0)
         return TOOL_FAILED;
     for (unsigned i = 0; i < 2 * shape.servers; i++) {
         unsigned number = i % shape.servers + 1;
 
         snprintf(name, sizeof(name), "s%u", number);
-        if (local_has(&shape, number) &&
+        if (deploy_has(&shape, number) &&
             is_due(upgrade, find_server(releases, name), name, names,
                    i < shape.servers) &&
             (how->is_dry ? restart_server(how, number)
@@ -325,7 +325,7 @@ static int servers(struct upgrade *upgrade, char **names)
                    "restart it");
         return TOOL_FAILED;
     }
-    lock_fd = local_lock(upgrade->root, RESTART_SEC);
+    lock_fd = deploy_lock(upgrade->root, RESTART_SEC);
     if (lock_fd < 0)
         return TOOL_FAILED;
     tool_catch_interrupts();
@@ -375,7 +375,7 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     tool_cluster_file(&upgrade.place, file);
-    if (!local_root_of_file(file, upgrade.root))
+    if (!deploy_root_of_file(file, upgrade.root))
         upgrade.root[0] = '\0';
     if (is_servers)
         rc = servers(&upgrade, argv + first + 1);

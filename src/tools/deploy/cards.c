@@ -140,7 +140,7 @@ static bool choose_in(struct hosts *hosts, const struct cards *cards,
     return true;
 }
 
-bool cards_choose(struct local_shape *shape, struct hosts *hosts,
+bool cards_choose(struct deploy_shape *shape, struct hosts *hosts,
                   const struct cards *cards, char *why)
 {
     if (hosts->count == 0) {
@@ -168,7 +168,7 @@ bool cards_choose(struct local_shape *shape, struct hosts *hosts,
     return false;
 }
 
-void cards_drop(struct local_shape *shape, struct hosts *hosts)
+void cards_drop(struct deploy_shape *shape, struct hosts *hosts)
 {
     shape->rdma[0] = '\0';
     for (unsigned i = 0; i < hosts->count; i++)

@@ -48,14 +48,14 @@ void cards_parse(struct cards *cards, const char *line);
  * @param cards  one for each host.
  * @param why    CARDS_WHY_MAX bytes: set on failure.
  */
-bool cards_choose(struct local_shape *shape, struct hosts *hosts,
+bool cards_choose(struct deploy_shape *shape, struct hosts *hosts,
                   const struct cards *cards, char *why);
 
 /** Forget the addresses. */
-void cards_drop(struct local_shape *shape, struct hosts *hosts);
+void cards_drop(struct deploy_shape *shape, struct hosts *hosts);
 
 /** The address of a host's card; "": the cluster has no RDMA. */
-static inline const char *cards_address(const struct local_shape *shape,
+static inline const char *cards_address(const struct deploy_shape *shape,
                                         unsigned host)
 {
     return shape->hosts != NULL ? shape->hosts->list[host].rdma : shape->rdma;

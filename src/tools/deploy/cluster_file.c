@@ -18,7 +18,7 @@
  * Reading.
  */
 
-bool local_is_cluster_file(const char *path)
+bool deploy_is_cluster_file(const char *path)
 {
     struct cluster_deployment record;
     char error[CLUSTER_TEXT_MAX];
@@ -26,18 +26,18 @@ bool local_is_cluster_file(const char *path)
     return cluster_deployment_load(path, &record, error) == 0 && record.cluster != 0;
 }
 
-bool local_root_of_file(const char *file, char *root)
+bool deploy_root_of_file(const char *file, char *root)
 {
     char *slash;
 
-    if (!local_is_cluster_file(file) || realpath(file, root) == NULL)
+    if (!deploy_is_cluster_file(file) || realpath(file, root) == NULL)
         return false;
     slash = strrchr(root, '/');
     *slash = '\0';
     return strcmp(slash + 1, FILE_NAME) == 0;
 }
 
-static struct cluster *load(const char *root, char error[CLUSTER_TEXT_MAX])
+static struct cluster *try_load(const char *root, char error[CLUSTER_TEXT_MAX])
 {
     struct cluster *map = NULL;
     char path[PATH_MAX];
@@ -46,10 +46,10 @@ static struct cluster *load(const char *root, char error[CLUSTER_TEXT_MAX])
     return cluster_load(path, &map, error) == 0 ? map : NULL;
 }
 
-struct cluster *local_map_load(const char *root)
+struct cluster *deploy_map_load(const char *root)
 {
     char error[CLUSTER_TEXT_MAX];
-    struct cluster *map = load(root, error);
+    struct cluster *map = try_load(root, error);
 
     if (map == NULL)
         tool_error("map", "%s", error);
@@ -64,9 +64,9 @@ static unsigned number_of(const struct cluster *map, const struct cluster_server
     const char *slash = server->disks_count > 0 && !server->is_disk_implied
                             ? strrchr(server->disks[0], '/')
                             : NULL;
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
 
-    if (n < 1 || n > LOCAL_SERVERS_MAX)
+    if (n < 1 || n > DEPLOY_SERVERS_MAX)
         return 0;
     snprintf(name, sizeof(name), "s%u", (unsigned)n);
     return strcmp(name, server->name) == 0 &&
@@ -91,11 +91,11 @@ static unsigned servers_max(const char *root)
     char path[PATH_MAX];
 
     tool_path(path, "%s/hosts", root);
-    return access(path, F_OK) == 0 ? LOCAL_SERVERS_MAX : LOCAL_HERE_MAX;
+    return access(path, F_OK) == 0 ? DEPLOY_SERVERS_MAX : DEPLOY_HERE_MAX;
 }
 
-/* The shape of the first day. @return as local_shape_read(). */
-static int read_record(const char *root, struct local_shape *shape)
+/* The shape of the first day. @return as deploy_shape_read(). */
+static int read_record(const char *root, struct deploy_shape *shape)
 {
     char path[PATH_MAX], error[CLUSTER_TEXT_MAX];
     struct cluster_deployment record;
@@ -110,12 +110,12 @@ static int read_record(const char *root, struct local_shape *shape)
         return -1;
     }
     if (record.cluster == 0 || record.servers < 1 || record.servers > servers_max(root) ||
-        record.targets < 1 || record.targets > LOCAL_TARGETS_MAX || record.copies < 1 ||
-        record.copies > LOCAL_COPIES_MAX) {
+        record.targets < 1 || record.targets > DEPLOY_TARGETS_MAX || record.copies < 1 ||
+        record.copies > DEPLOY_COPIES_MAX) {
         tool_error(path, "line 1: not a file that `capstan up` wrote");
         return -1;
     }
-    *shape = (struct local_shape){.cluster_id = record.cluster,
+    *shape = (struct deploy_shape){.cluster_id = record.cluster,
                                   .servers = record.servers,
                                   .targets = record.targets,
                                   .is_round_robin = record.is_round_robin,
@@ -128,7 +128,7 @@ static int read_record(const char *root, struct local_shape *shape)
 }
 
 /* What has changed since. */
-static void read_changes(const struct cluster *map, struct local_shape *shape)
+static void read_changes(const struct cluster *map, struct deploy_shape *shape)
 {
     unsigned entries = 0;
 
@@ -152,15 +152,15 @@ static void read_changes(const struct cluster *map, struct local_shape *shape)
         map->etcd_count < ETCD_MEMBERS_MAX ? map->etcd_count : ETCD_MEMBERS_MAX;
 }
 
-int local_shape_read(const char *root, struct local_shape *shape_out)
+int deploy_shape_read(const char *root, struct deploy_shape *shape_out)
 {
-    struct local_shape shape;
+    struct deploy_shape shape;
     struct cluster *map;
     int rc = read_record(root, &shape);
 
     if (rc != 0)
         return rc;
-    map = local_map_load(root);
+    map = deploy_map_load(root);
     if (map == NULL)
         return -1;
     read_changes(map, &shape);
@@ -169,11 +169,11 @@ int local_shape_read(const char *root, struct local_shape *shape_out)
     return 0;
 }
 
-int local_shape_salvage(const char *root, struct local_shape *shape_out)
+int deploy_shape_salvage(const char *root, struct deploy_shape *shape_out)
 {
     char error[CLUSTER_TEXT_MAX];
     int rc = read_record(root, shape_out);
-    struct cluster *map = rc == 0 ? load(root, error) : NULL;
+    struct cluster *map = rc == 0 ? try_load(root, error) : NULL;
 
     if (map != NULL)
         read_changes(map, shape_out);
@@ -183,12 +183,12 @@ int local_shape_salvage(const char *root, struct local_shape *shape_out)
     return rc;
 }
 
-void local_etcd_read(const char *root, struct local_etcd *etcd)
+void deploy_etcd_read(const char *root, struct deploy_etcd *etcd)
 {
     char error[CLUSTER_TEXT_MAX];
-    struct cluster *map = load(root, error);
+    struct cluster *map = try_load(root, error);
 
-    *etcd = (struct local_etcd){0};
+    *etcd = (struct deploy_etcd){0};
     if (map == NULL)
         return;
     etcd->port = map->deployment.etcd_port;
@@ -200,10 +200,10 @@ void local_etcd_read(const char *root, struct local_etcd *etcd)
     cluster_destroy(&map);
 }
 
-void cards_read(const char *root, struct local_shape *shape, struct hosts *hosts)
+void cards_read(const char *root, struct deploy_shape *shape, struct hosts *hosts)
 {
     char error[CLUSTER_TEXT_MAX];
-    struct cluster *map = load(root, error);
+    struct cluster *map = try_load(root, error);
 
     for (unsigned i = 0; map != NULL && i < map->servers_count; i++) {
         const struct cluster_server *server = &map->servers[i];
@@ -220,7 +220,7 @@ void cards_read(const char *root, struct local_shape *shape, struct hosts *hosts
 bool hosts_have_moved(const char *root, const struct hosts *hosts)
 {
     char error[CLUSTER_TEXT_MAX];
-    struct cluster *map = load(root, error);
+    struct cluster *map = try_load(root, error);
     bool has_moved = false;
 
     for (unsigned i = 0; map != NULL && i < map->servers_count; i++) {
@@ -263,10 +263,10 @@ static int finish(const char *root, struct cluster_editor *editor)
     return rc != 0 ? -1 : 0;
 }
 
-int local_map_keep(const char *root, uint64_t version, const char *text)
+int deploy_map_keep(const char *root, uint64_t version, const char *text)
 {
     char error[CLUSTER_TEXT_MAX];
-    struct cluster *map = load(root, error);
+    struct cluster *map = try_load(root, error);
     bool is_current =
         map != NULL && (map->version > version || strcmp(map->text, text) == 0);
 
@@ -275,7 +275,7 @@ int local_map_keep(const char *root, uint64_t version, const char *text)
 }
 
 /* The root as the hosts spell it. */
-static const char *root_there(const char *root, const struct local_shape *shape)
+static const char *root_there(const char *root, const struct deploy_shape *shape)
 {
     return shape->hosts != NULL ? shape->hosts->root : root;
 }
@@ -294,14 +294,14 @@ static void edit_auth(struct cluster_editor *editor, const char *root,
 }
 
 static void edit_etcd(struct cluster_editor *editor, const char *root,
-                      const struct local_shape *shape, const unsigned *ports,
+                      const struct deploy_shape *shape, const unsigned *ports,
                       struct cluster_deployment record)
 {
     struct cluster_edit edit = {.kind = CLUSTER_EDIT_ETCD, .is_removal = true};
-    struct local_etcd old, etcd;
+    struct deploy_etcd old, etcd;
 
-    local_etcd_read(root, &old);
-    local_etcd_choose(root, shape, &old, ports, &etcd);
+    deploy_etcd_read(root, &old);
+    deploy_etcd_choose(root, shape, &old, ports, &etcd);
     cluster_editor_apply(editor, &edit);
     edit.is_removal = false;
     for (unsigned i = 0; i < etcd.members; i++) {
@@ -315,8 +315,8 @@ static void edit_etcd(struct cluster_editor *editor, const char *root,
 }
 
 /* With verbs as the provider, the card's address is the node. */
-void local_server_address(const struct local_shape *shape, unsigned server,
-                          struct cluster_edit *edit)
+void deploy_server_address(const struct deploy_shape *shape, unsigned server,
+                           struct cluster_edit *edit)
 {
     unsigned host = host_of(shape->hosts, server);
     const char *card = cards_address(shape, host);
@@ -340,13 +340,13 @@ static int find_ports(const char *root, unsigned count, unsigned ports[PORTS_MAX
 
 /* Directory `n` of a server's targets, or of its copies. */
 static void add_entry(struct cluster_editor *editor, const char *root,
-                      const struct local_shape *shape, unsigned server, bool is_copy,
+                      const struct deploy_shape *shape, unsigned server, bool is_copy,
                       unsigned n, unsigned port)
 {
-    char name[LOCAL_NAME_MAX], service[64], directory[PATH_MAX];
+    char name[DEPLOY_NAME_MAX], service[64], directory[PATH_MAX];
     const struct cluster_edit edit = {
         .kind = is_copy ? CLUSTER_EDIT_COPY : CLUSTER_EDIT_TARGET,
-        .target = (uint16_t)(is_copy ? local_copy_target : local_target_id)(shape, server, n),
+        .target = (uint16_t)(is_copy ? deploy_copy_target : deploy_target_id)(shape, server, n),
         .server = name,
         .service = service,
         .directory = directory,
@@ -365,21 +365,21 @@ static void add_entry(struct cluster_editor *editor, const char *root,
     cluster_editor_apply(editor, &edit);
 }
 
-static void add_server(struct cluster_editor *editor, const struct local_shape *shape,
+static void add_server(struct cluster_editor *editor, const struct deploy_shape *shape,
                        unsigned server)
 {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
     struct cluster_edit edit = {.kind = CLUSTER_EDIT_SERVER, .server = name};
 
     snprintf(name, sizeof(name), "s%u", server);
-    local_server_address(shape, server, &edit);
+    deploy_server_address(shape, server, &edit);
     cluster_editor_apply(editor, &edit);
 }
 
-int local_shape_write(const char *root, const struct local_shape *shape)
+int deploy_shape_write(const char *root, const struct deploy_shape *shape)
 {
     const unsigned each = shape->hosts != NULL ? shape->hosts->each : shape->servers;
-    const unsigned copies = local_copies_each(shape), entries = shape->targets + copies;
+    const unsigned copies = deploy_copies_each(shape), entries = shape->targets + copies;
     struct cluster_deployment record = {.cluster = shape->cluster_id,
                                         .servers = shape->servers,
                                         .targets = shape->targets,
@@ -411,7 +411,7 @@ int local_shape_write(const char *root, const struct local_shape *shape)
 
 /* @param editor  NULL: only count. @return the most ports that one host takes. */
 static unsigned edit_addresses(struct cluster_editor *editor, const struct cluster *map,
-                               const struct local_shape *shape, const unsigned *ports)
+                               const struct deploy_shape *shape, const unsigned *ports)
 {
     unsigned used[HOSTS_MAX] = {0}, most = 0;
 
@@ -424,7 +424,7 @@ static unsigned edit_addresses(struct cluster_editor *editor, const struct clust
             continue;
         if (editor != NULL) {
             edit.ports = ports + used[host];
-            local_server_address(shape, number, &edit);
+            deploy_server_address(shape, number, &edit);
             cluster_editor_apply(editor, &edit);
         }
         used[host] += server->targets_count + server->copies_count;
@@ -440,15 +440,15 @@ static void begin(struct cluster_editor *editor, const struct cluster *map, bool
                                                         .version = map->version + is_next});
 }
 
-int local_map_renumber(const char *root, const struct local_shape *shape, bool is_next)
+int deploy_map_renumber(const char *root, const struct deploy_shape *shape, bool is_next)
 {
-    struct cluster *map = local_map_load(root);
+    struct cluster *map = deploy_map_load(root);
     struct cluster_editor editor;
     unsigned ports[PORTS_MAX];
     int rc = -1;
 
     if (map != NULL && map->version == 0) {
-        rc = local_shape_write(root, shape);
+        rc = deploy_shape_write(root, shape);
     } else if (map != NULL &&
                find_ports(root, edit_addresses(NULL, map, shape, NULL), ports) == 0) {
         begin(&editor, map, is_next);
@@ -460,10 +460,10 @@ int local_map_renumber(const char *root, const struct local_shape *shape, bool i
     return rc;
 }
 
-int local_auth_change(const char *root, const struct local_shape *shape,
-                      enum auth_kind auth)
+int deploy_auth_change(const char *root, const struct deploy_shape *shape,
+                       enum auth_kind auth)
 {
-    struct cluster *map = local_map_load(root);
+    struct cluster *map = deploy_map_load(root);
     struct cluster_editor editor;
     int rc;
 
@@ -476,9 +476,9 @@ int local_auth_change(const char *root, const struct local_shape *shape,
     return rc;
 }
 
-int local_map_add_etcd(const char *root, const char *place)
+int deploy_map_add_etcd(const char *root, const char *place)
 {
-    struct cluster *map = local_map_load(root);
+    struct cluster *map = deploy_map_load(root);
     struct cluster_editor editor;
     int rc;
 

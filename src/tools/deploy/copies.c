@@ -8,17 +8,17 @@
 #include "tools/tool.h"
 
 /* What may fail together: a host, or a server of this machine. */
-static unsigned groups(const struct local_shape *shape)
+static unsigned groups(const struct deploy_shape *shape)
 {
-    return shape->hosts != NULL ? shape->hosts->count : local_count(shape);
+    return shape->hosts != NULL ? shape->hosts->count : deploy_count(shape);
 }
 
-unsigned local_copies_each(const struct local_shape *shape)
+unsigned deploy_copies_each(const struct deploy_shape *shape)
 {
     return shape->copies > 1 ? shape->targets * (shape->copies - 1) : 0;
 }
 
-int local_copies_check(const struct local_shape *shape)
+int deploy_copies_check(const struct deploy_shape *shape)
 {
     if (shape->copies <= groups(shape))
         return 0;
@@ -28,8 +28,8 @@ int local_copies_check(const struct local_shape *shape)
     return -1;
 }
 
-unsigned local_target_id(const struct local_shape *shape, unsigned server,
-                         unsigned n)
+unsigned deploy_target_id(const struct deploy_shape *shape, unsigned server,
+                          unsigned n)
 {
     return shape->is_round_robin
                ? (n - 1) * (shape->servers - shape->added) + server
@@ -38,8 +38,8 @@ unsigned local_target_id(const struct local_shape *shape, unsigned server,
 
 /* Copy k of the i-th target of a group lies 1 + (i + k - 1) groups further,
  * which differs for each k. */
-unsigned local_copy_target(const struct local_shape *shape, unsigned server,
-                           unsigned n)
+unsigned deploy_copy_target(const struct deploy_shape *shape, unsigned server,
+                            unsigned n)
 {
     unsigned ngroups = groups(shape), each = shape->servers / ngroups;
     unsigned i = (n - 1) / (shape->copies - 1);
@@ -47,33 +47,33 @@ unsigned local_copy_target(const struct local_shape *shape, unsigned server,
     unsigned further = 1 + (i + k) % (ngroups - 1);
     unsigned group = ((server - 1) / each + ngroups - further) % ngroups;
 
-    return local_target_id(shape, group * each + (server - 1) % each + 1, i + 1);
+    return deploy_target_id(shape, group * each + (server - 1) % each + 1, i + 1);
 }
 
-int local_copies_make(const char *root, const struct local_shape *shape,
-                      unsigned first, unsigned servers)
+int deploy_copies_make(const char *root, const struct deploy_shape *shape,
+                       unsigned first, unsigned servers)
 {
     char path[PATH_MAX];
 
     for (unsigned server = first; server < first + servers; server++) {
         bool is_later = server > shape->servers - shape->added;
 
-        if (!local_has(shape, server))
+        if (!deploy_has(shape, server))
             continue;
         tool_path(path, "%s/s%u", root, server);
-        if (is_later && local_directory_make(path) != 0)
+        if (is_later && deploy_directory_make(path) != 0)
             return -1;
-        for (unsigned n = 1; !is_later && n <= local_copies_each(shape); n++) {
+        for (unsigned n = 1; !is_later && n <= deploy_copies_each(shape); n++) {
             tool_path(path, "%s/s%u/c%u", root, server, n);
-            if (local_directory_make(path) != 0)
+            if (deploy_directory_make(path) != 0)
                 return -1;
         }
     }
     return 0;
 }
 
-int local_targets_replace(const char *root, const struct local_shape *shape,
-                          unsigned first, unsigned servers)
+int deploy_targets_replace(const char *root, const struct deploy_shape *shape,
+                           unsigned first, unsigned servers)
 {
     char path[PATH_MAX];
     bool has_copies;
@@ -85,12 +85,12 @@ int local_targets_replace(const char *root, const struct local_shape *shape,
         unsigned n = i % shape->targets + 1;
 
         tool_path(path, "%s/s%u/t%u", root, server, n);
-        if (!local_has(shape, server) || server > shape->servers - shape->added ||
+        if (!deploy_has(shape, server) || server > shape->servers - shape->added ||
             access(path, F_OK) == 0)
             continue;
-        if (local_etcd_knows(root, shape, local_target_id(shape, server, n),
-                             &has_copies) != 0 ||
-            (has_copies && local_directory_make(path) != 0))
+        if (deploy_etcd_knows(root, shape, deploy_target_id(shape, server, n),
+                              &has_copies) != 0 ||
+            (has_copies && deploy_directory_make(path) != 0))
             return -1;
     }
     return 0;

@@ -13,26 +13,26 @@
 #ifndef CAPSTAN_TOOLS_DEPLOY_COPIES_H
 #define CAPSTAN_TOOLS_DEPLOY_COPIES_H
 
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 /** How many copies of others' targets each server has. */
-unsigned local_copies_each(const struct local_shape *shape);
+unsigned deploy_copies_each(const struct deploy_shape *shape);
 
 /** Are there enough hosts or servers for this many? @return 0 or -1. */
-int local_copies_check(const struct local_shape *shape);
+int deploy_copies_check(const struct deploy_shape *shape);
 
 /** The target of which server `server` has copy directory `n`, both from 1. */
-unsigned local_copy_target(const struct local_shape *shape, unsigned server,
-                           unsigned n);
+unsigned deploy_copy_target(const struct deploy_shape *shape, unsigned server,
+                            unsigned n);
 
 /** The id of the target that a server has in directory `n` on the first day. */
-unsigned local_target_id(const struct local_shape *shape, unsigned server,
-                         unsigned n);
+unsigned deploy_target_id(const struct deploy_shape *shape, unsigned server,
+                          unsigned n);
 
 /** Make the copies' directories of these servers; of those that came later, the
  *  one in which they get copies. @return 0 or -1. */
-int local_copies_make(const char *root, const struct local_shape *shape,
-                      unsigned first, unsigned servers);
+int deploy_copies_make(const char *root, const struct deploy_shape *shape,
+                       unsigned first, unsigned servers);
 
 /**
  * Make the directories of these servers' own targets that are missing. Only of
@@ -40,7 +40,7 @@ int local_copies_make(const char *root, const struct local_shape *shape,
  *
  * @return 0 or -1.
  */
-int local_targets_replace(const char *root, const struct local_shape *shape,
-                          unsigned first, unsigned servers);
+int deploy_targets_replace(const char *root, const struct deploy_shape *shape,
+                           unsigned first, unsigned servers);
 
 #endif

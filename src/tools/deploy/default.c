@@ -7,7 +7,7 @@
  * by the way they are spelled, ROOT/./cluster.yaml, whether they lead anywhere
  * or not; version 0.1 wrote local/cluster.yaml.
  */
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -67,7 +67,7 @@ static int replace(const char *link, const char *root)
     return -1;
 }
 
-void local_default_set(const char *root)
+void deploy_default_set(const char *root)
 {
     char link[PATH_MAX], directory[PATH_MAX], leads[PATH_MAX];
     struct stat stat_buf;
@@ -93,7 +93,7 @@ void local_default_set(const char *root)
         tool_error(link, "cannot make it lead to %s: %m", root);
 }
 
-void local_default_drop(const char *root)
+void deploy_default_drop(const char *root)
 {
     char link[PATH_MAX], directory[PATH_MAX], leads[PATH_MAX];
     struct dirent *entry;

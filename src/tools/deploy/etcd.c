@@ -26,16 +26,16 @@
 #define URL_MAX 96
 #define LIST_MAX (ETCD_MEMBERS_MAX * (URL_MAX + 16))
 
-static void name_member(char name[LOCAL_NAME_MAX], unsigned member)
+static void name_member(char name[DEPLOY_NAME_MAX], unsigned member)
 {
-    snprintf(name, LOCAL_NAME_MAX, "etcd%u", member);
+    snprintf(name, DEPLOY_NAME_MAX, "etcd%u", member);
 }
 
 /*
  * Where members are.
  */
 
-unsigned local_etcd_members(const struct local_shape *shape)
+unsigned deploy_etcd_members(const struct deploy_shape *shape)
 {
     if (shape->etcd_count > 0 || shape->copies < 2)
         return shape->etcd_count;
@@ -44,7 +44,7 @@ unsigned local_etcd_members(const struct local_shape *shape)
                : 1;
 }
 
-unsigned local_etcd_host(const struct local_shape *shape, unsigned n)
+unsigned deploy_etcd_host(const struct deploy_shape *shape, unsigned n)
 {
     unsigned index = shape->etcd_count > 0
                          ? hosts_index(shape->hosts, shape->etcd_hosts[n])
@@ -53,7 +53,7 @@ unsigned local_etcd_host(const struct local_shape *shape, unsigned n)
     return index != HOSTS_NONE ? index : n % shape->hosts->count;
 }
 
-unsigned local_etcd_index(const struct local_etcd *etcd, unsigned member)
+unsigned deploy_etcd_index(const struct deploy_etcd *etcd, unsigned member)
 {
     unsigned i = 0;
 
@@ -70,8 +70,8 @@ static size_t host_len(const char *place)
     return colon != NULL ? (size_t)(colon - place) : 0;
 }
 
-static bool have_moved(const struct local_etcd *old,
-                       const struct local_etcd *etcd)
+static bool have_moved(const struct deploy_etcd *old,
+                       const struct deploy_etcd *etcd)
 {
     for (unsigned i = 0; i < etcd->members; i++) {
         size_t len = host_len(etcd->places[i]);
@@ -97,14 +97,14 @@ static void mark_new(const char *root, unsigned port)
         fclose(file);
 }
 
-bool local_etcd_is_new(const char *root)
+bool deploy_etcd_is_new(const char *root)
 {
-    struct local_etcd etcd;
+    struct deploy_etcd etcd;
     char path[PATH_MAX];
     unsigned port = 0;
     FILE *file;
 
-    local_etcd_read(root, &etcd);
+    deploy_etcd_read(root, &etcd);
     tool_path(path, "%s/" NEW_NAME, root);
     file = fopen(path, "re");
     if (file == NULL)
@@ -115,7 +115,7 @@ bool local_etcd_is_new(const char *root)
     return port != 0 && port == etcd.port;
 }
 
-void local_etcd_has_served(const char *root)
+void deploy_etcd_has_served(const char *root)
 {
     char path[PATH_MAX];
 
@@ -123,15 +123,15 @@ void local_etcd_has_served(const char *root)
     unlink(path);
 }
 
-void local_etcd_choose(const char *root, const struct local_shape *shape,
-                       const struct local_etcd *old,
-                       const unsigned ports[ETCD_PORTS],
-                       struct local_etcd *etcd)
+void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
+                        const struct deploy_etcd *old,
+                        const unsigned ports[ETCD_PORTS],
+                        struct deploy_etcd *etcd)
 {
-    *etcd = (struct local_etcd){.members = local_etcd_members(shape)};
+    *etcd = (struct deploy_etcd){.members = deploy_etcd_members(shape)};
     for (unsigned i = 0; i < etcd->members; i++) {
         const struct hosts *hosts = shape->hosts;
-        unsigned host = hosts != NULL ? local_etcd_host(shape, i) : 0;
+        unsigned host = hosts != NULL ? deploy_etcd_host(shape, i) : 0;
         const char *address =
             hosts != NULL ? hosts->list[host].address : "127.0.0.1";
         bool is_ipv6 = strchr(address, ':') != NULL;
@@ -154,27 +154,27 @@ void local_etcd_choose(const char *root, const struct local_shape *shape,
  * The process.
  */
 
-int local_etcd_find(char *path)
+int deploy_etcd_find(char *path)
 {
-    if (local_search_path("etcd", path))
+    if (deploy_search_path("etcd", path))
         return 0;
     tool_error("etcd", "not found in PATH: servers agree on copies and moves by it; on "
                        "Debian: apt install " PACKAGE);
     return -1;
 }
 
-bool local_etcd_runs(const char *root, unsigned member)
+bool deploy_etcd_runs(const char *root, unsigned member)
 {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
 
     name_member(name, member);
-    return local_process(root, name) != 0;
+    return deploy_process(root, name) != 0;
 }
 
-static void print_peer(char url[URL_MAX], const struct local_etcd *etcd,
+static void print_peer(char url[URL_MAX], const struct deploy_etcd *etcd,
                        unsigned member)
 {
-    const char *place = etcd->places[local_etcd_index(etcd, member)];
+    const char *place = etcd->places[deploy_etcd_index(etcd, member)];
 
     if (etcd->port == 0) /* a socket in its directory */
         snprintf(url, URL_MAX, "unix://members:0");
@@ -183,7 +183,7 @@ static void print_peer(char url[URL_MAX], const struct local_etcd *etcd,
                  etcd->port);
 }
 
-static void print_all(char list[LIST_MAX], const struct local_etcd *etcd)
+static void print_all(char list[LIST_MAX], const struct deploy_etcd *etcd)
 {
     size_t len = 0;
 
@@ -200,7 +200,7 @@ static void print_all(char list[LIST_MAX], const struct local_etcd *etcd)
  * user's environment is for this one, and no proxy leads to other members. Its
  * version 3.4 runs on ARM when told that this is known. */
 static pid_t start(const char *root, const char *name, const char *program,
-                   const struct local_etcd *etcd, unsigned member,
+                   const struct deploy_etcd *etcd, unsigned member,
                    bool is_replaced)
 {
     char directory[PATH_MAX], data[PATH_MAX], client[URL_MAX], peer[URL_MAX];
@@ -237,33 +237,33 @@ static pid_t start(const char *root, const char *name, const char *program,
     tool_path(directory, "%s/%s", root, name);
     tool_path(data, "%s/%u", directory, etcd->port);
     snprintf(client, sizeof(client), "http://%s",
-             etcd->places[local_etcd_index(etcd, member)]);
+             etcd->places[deploy_etcd_index(etcd, member)]);
     print_peer(peer, etcd, member);
     print_all(all, etcd);
     if (mkdir(directory, 0700) != 0 && errno != EEXIST) {
         tool_error(directory, "cannot make directory: %m");
         return -1;
     }
-    return local_process_start(root, name,
-                               &(struct local_program){(char **)words,
-                                                       (char **)environment,
-                                                       directory});
+    return deploy_process_start(root, name,
+                                &(struct deploy_program){(char **)words,
+                                                        (char **)environment,
+                                                        directory});
 }
 
-int local_etcd_start(const char *root, unsigned member)
+int deploy_etcd_start(const char *root, unsigned member)
 {
-    char name[LOCAL_NAME_MAX], program[PATH_MAX];
-    struct local_etcd etcd;
+    char name[DEPLOY_NAME_MAX], program[PATH_MAX];
+    struct deploy_etcd etcd;
 
     name_member(name, member);
-    if (local_process(root, name) != 0)
+    if (deploy_process(root, name) != 0)
         return 1;
-    local_etcd_read(root, &etcd);
-    if (local_etcd_index(&etcd, member) == etcd.members) {
+    deploy_etcd_read(root, &etcd);
+    if (deploy_etcd_index(&etcd, member) == etcd.members) {
         tool_error(root, "cluster.yaml names no etcd for this host");
         return -1;
     }
-    return local_etcd_find(program) == 0 &&
+    return deploy_etcd_find(program) == 0 &&
                    start(root, name, program, &etcd, member, false) > 0
                ? 0
                : -1;
@@ -340,7 +340,7 @@ static void keep_secret(const char *root, const char *old)
 /* Its disk is a new one, but others remember it. All are then where the cluster
  * file has them. @return 0 or -1: try again. */
 static int replace_member(const char *root, const char *name, unsigned member,
-                          const struct local_etcd *etcd, enum auth_kind auth,
+                          const struct deploy_etcd *etcd, enum auth_kind auth,
                           char text[AUTH_TEXT_MAX])
 {
     char program[PATH_MAX], peer[URL_MAX], other[URL_MAX];
@@ -357,8 +357,8 @@ static int replace_member(const char *root, const char *name, unsigned member,
         rc = etcd_replace(etcd->places[i], other, peer,
                           auth != AUTH_NONE ? password : NULL, ASK_MS, text);
     }
-    return rc == 0 && local_etcd_remove(root, member) == 0 &&
-                   local_etcd_find(program) == 0 &&
+    return rc == 0 && deploy_etcd_remove(root, member) == 0 &&
+                   deploy_etcd_find(program) == 0 &&
                    start(root, name, program, etcd, member, true) > 0
                ? 0
                : -1;
@@ -384,27 +384,27 @@ static bool has_log(const char *root, const char *name, unsigned port)
     return is_found;
 }
 
-bool local_etcd_is_lost(const char *root, unsigned member)
+bool deploy_etcd_is_lost(const char *root, unsigned member)
 {
-    char name[LOCAL_NAME_MAX];
-    struct local_etcd etcd;
+    char name[DEPLOY_NAME_MAX];
+    struct deploy_etcd etcd;
 
     name_member(name, member);
-    local_etcd_read(root, &etcd);
-    return etcd.members > 1 && local_process(root, name) == 0 &&
+    deploy_etcd_read(root, &etcd);
+    return etcd.members > 1 && deploy_process(root, name) == 0 &&
            !has_log(root, name, etcd.port);
 }
 
-int local_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
-                      uint64_t deadline_ns)
+int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
+                       uint64_t deadline_ns)
 {
     const struct timespec pause = {0, 100000000};
-    char name[LOCAL_NAME_MAX], text[AUTH_TEXT_MAX] = "";
-    struct local_etcd etcd;
+    char name[DEPLOY_NAME_MAX], text[AUTH_TEXT_MAX] = "";
+    struct deploy_etcd etcd;
     uint64_t try_ns;
 
     name_member(name, member);
-    local_etcd_read(root, &etcd);
+    deploy_etcd_read(root, &etcd);
     try_ns = (etcd.members - 1) * ASK_MS * NS_PER_MS; /* at most */
     while (replace_member(root, name, member, &etcd, auth, text) != 0) {
         if (tool_interrupted() || tool_now_ns() + try_ns >= deadline_ns) {
@@ -421,7 +421,7 @@ int local_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
 
 /* A member has ended. @return 0: it is replaced, or may be later; 1; -1. */
 static int take_end(const char *root, const char *name, unsigned member,
-                    const struct local_etcd *etcd, enum auth_kind auth,
+                    const struct deploy_etcd *etcd, enum auth_kind auth,
                     char text[AUTH_TEXT_MAX])
 {
     if (has_said(root, name, TAKEN_WORDS))
@@ -432,30 +432,30 @@ static int take_end(const char *root, const char *name, unsigned member,
         return 0;
     }
     tool_error(name, "etcd has ended");
-    local_process_show_log(root, name);
+    deploy_process_show_log(root, name);
     return -1;
 }
 
-int local_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
-                    uint64_t deadline_ns)
+int deploy_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
+                     uint64_t deadline_ns)
 {
     const struct timespec pause = {0, 20000000};
-    char name[LOCAL_NAME_MAX], old[LOCAL_NAME_MAX + 8], text[AUTH_TEXT_MAX];
-    struct local_etcd etcd;
+    char name[DEPLOY_NAME_MAX], old[DEPLOY_NAME_MAX + 8], text[AUTH_TEXT_MAX];
+    struct deploy_etcd etcd;
     int rc;
 
     name_member(name, member);
     snprintf(old, sizeof(old), "%s/secret", name);
-    local_etcd_read(root, &etcd);
+    deploy_etcd_read(root, &etcd);
     for (unsigned i = 0;; i++) {
         const char *place =
-            etcd.places[member != 0 ? local_etcd_index(&etcd, member)
+            etcd.places[member != 0 ? deploy_etcd_index(&etcd, member)
                                     : i % etcd.members];
 
         rc = set_auth(root, place, auth, old, text);
         if (rc == 0)
             break;
-        if (member != 0 && local_process(root, name) == 0) {
+        if (member != 0 && deploy_process(root, name) == 0) {
             rc = take_end(root, name, member, &etcd, auth, text);
             if (rc != 0)
                 return rc;
@@ -471,8 +471,8 @@ int local_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
     return 0;
 }
 
-int local_etcd_knows(const char *root, const struct local_shape *shape,
-                     unsigned target, bool *is_known_out)
+int deploy_etcd_knows(const char *root, const struct deploy_shape *shape,
+                      unsigned target, bool *is_known_out)
 {
     struct registry_config config = {.cluster = shape->cluster_id,
                                      .clock = clock_real()};
@@ -481,10 +481,10 @@ int local_etcd_knows(const char *root, const struct local_shape *shape,
     struct registry_op op = {.verb = REGISTRY_GET, .key = key};
     const char *places[ETCD_MEMBERS_MAX];
     struct registry *registry;
-    struct local_etcd etcd;
+    struct deploy_etcd etcd;
     int rc = 0;
 
-    local_etcd_read(root, &etcd);
+    deploy_etcd_read(root, &etcd);
     for (unsigned i = 0; i < etcd.members; i++)
         places[i] = etcd.places[i];
     config.places = places;
@@ -513,10 +513,10 @@ int local_etcd_knows(const char *root, const struct local_shape *shape,
 
 /* One that hands leadership to another that ends, too, waits for it for 7 s.
  * What it has answered is on its disk: it may be killed. */
-int local_etcd_stop(const char *root, unsigned member)
+int deploy_etcd_stop(const char *root, unsigned member)
 {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
 
     name_member(name, member);
-    return local_process_stop(root, name, STOP_SEC);
+    return deploy_process_stop(root, name, STOP_SEC);
 }

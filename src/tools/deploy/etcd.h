@@ -32,7 +32,7 @@
 #define ETCD_PORTS 2 /* for clients, and between members */
 #define ETCD_PLACE_MAX (HOSTS_ADDRESS_MAX + 8)
 
-struct local_etcd {
+struct deploy_etcd {
     unsigned members; /* 0: the cluster has none */
     unsigned port;    /* between them; 0: there is one */
     char places[ETCD_MEMBERS_MAX][ETCD_PLACE_MAX]; /* HOST:PORT for clients */
@@ -40,39 +40,39 @@ struct local_etcd {
 };
 
 /** How many members the cluster has, or is to have. */
-unsigned local_etcd_members(const struct local_shape *shape);
+unsigned deploy_etcd_members(const struct deploy_shape *shape);
 
 /** Where the host of the n-th of them, from 0, is in shape->hosts. */
-unsigned local_etcd_host(const struct local_shape *shape, unsigned n);
+unsigned deploy_etcd_host(const struct deploy_shape *shape, unsigned n);
 
 /** Which of them this member is, from 0; etcd->members: none. */
-unsigned local_etcd_index(const struct local_etcd *etcd, unsigned member);
+unsigned deploy_etcd_index(const struct deploy_etcd *etcd, unsigned member);
 
 /** Say where members will be. @param old  where they have been. */
-void local_etcd_choose(const char *root, const struct local_shape *shape,
-                       const struct local_etcd *old,
-                       const unsigned ports[ETCD_PORTS],
-                       struct local_etcd *etcd_out);
+void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
+                        const struct deploy_etcd *old,
+                        const unsigned ports[ETCD_PORTS],
+                        struct deploy_etcd *etcd_out);
 
 /** Find the program. @return 0, or -1: it says which package has it. */
-int local_etcd_find(char *path);
+int deploy_etcd_find(char *path);
 
 /** Have the members never served together, so that they begin with nothing? */
-bool local_etcd_is_new(const char *root);
-void local_etcd_has_served(const char *root);
+bool deploy_etcd_is_new(const char *root);
+void deploy_etcd_has_served(const char *root);
 
-bool local_etcd_runs(const char *root, unsigned member);
+bool deploy_etcd_runs(const char *root, unsigned member);
 
 /** Does a member of several not run, and have nothing to start with? */
-bool local_etcd_is_lost(const char *root, unsigned member);
+bool deploy_etcd_is_lost(const char *root, unsigned member);
 
 /** Start such a member as a new one, once the others serve and have taken it in.
  *  @return 0 or -1. */
-int local_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
-                      uint64_t deadline_ns);
+int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
+                       uint64_t deadline_ns);
 
 /** Start a member, unless it runs. @return 0, 1 (it runs) or -1. */
-int local_etcd_start(const char *root, unsigned member);
+int deploy_etcd_start(const char *root, unsigned member);
 
 /**
  * Wait until the member serves, with a majority, and let in only servers, or
@@ -81,17 +81,17 @@ int local_etcd_start(const char *root, unsigned member);
  * @param member  of this host; 0: it has none, and any other will do.
  * @return 0; 1: its port is taken; -1.
  */
-int local_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
-                    uint64_t deadline_ns);
+int deploy_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
+                     uint64_t deadline_ns);
 
 /** Has this target been served since it has copies? etcd must serve.
  *  @return 0 or -1. */
-int local_etcd_knows(const char *root, const struct local_shape *shape,
-                     unsigned target, bool *is_known_out);
+int deploy_etcd_knows(const char *root, const struct deploy_shape *shape,
+                      unsigned target, bool *is_known_out);
 
-int local_etcd_stop(const char *root, unsigned member);
+int deploy_etcd_stop(const char *root, unsigned member);
 
 /** Delete what a member has kept. @return 0 or -1. */
-int local_etcd_remove(const char *root, unsigned member);
+int deploy_etcd_remove(const char *root, unsigned member);
 
 #endif

@@ -52,10 +52,10 @@ unsigned hosts_find(const struct hosts *hosts, const char *name)
 }
 
 bool hosts_has_servers(const struct hosts *hosts, unsigned index,
-                       const struct local_shape *shape)
+                       const struct deploy_shape *shape)
 {
     for (unsigned i = 0; i < hosts->each; i++)
-        if (local_has(shape, hosts_first(hosts, index) + i))
+        if (deploy_has(shape, hosts_first(hosts, index) + i))
             return true;
     return false;
 }
@@ -179,7 +179,7 @@ int hosts_read(const char *root, struct hosts *hosts_out)
     if (file != NULL)
         fclose(file);
     if (file != NULL && is_good && hosts.count > 0 && hosts.each > 0 &&
-        hosts.each <= LOCAL_HERE_MAX && hosts.root[0] == '/') {
+        hosts.each <= DEPLOY_HERE_MAX && hosts.root[0] == '/') {
         *hosts_out = hosts;
         return 0;
     }

@@ -21,7 +21,7 @@
 
 #include <stdio.h>
 
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 #define HOSTS_MAX 1024
 #define HOSTS_NAME_MAX 256
@@ -90,7 +90,7 @@ unsigned hosts_find(const struct hosts *hosts, const char *name);
 
 /** Has a host any server in the cluster? */
 bool hosts_has_servers(const struct hosts *hosts, unsigned index,
-                       const struct local_shape *shape);
+                       const struct deploy_shape *shape);
 
 /** Record that a host has lost its servers, or gets some again. */
 void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed);
@@ -134,7 +134,7 @@ struct hosts_answer {
 struct hosts_task {
     const char *root; /* here: files to send come from it */
     const struct hosts *hosts;
-    const struct local_shape *shape;
+    const struct deploy_shape *shape;
     bool is_new;     /* start: make the targets' directories */
     bool is_scratch; /* start: the data go with the Slurm job */
     bool is_etcd_only; /* start: members of etcd, and no server */
@@ -155,7 +155,7 @@ struct hosts_task {
 int hosts_start(const struct hosts_task *task);
 
 /** Is the program there that members of etcd need? @return 0 or -1. */
-int hosts_find_etcd(const struct local_shape *shape, uint64_t wait_sec);
+int hosts_find_etcd(const struct deploy_shape *shape, uint64_t wait_sec);
 
 /** Only fill task->cards. @return 0 or -1. */
 int hosts_find_cards(const struct hosts_task *task);

@@ -19,7 +19,7 @@ unsigned missing_count(const struct hosts *hosts,
                        const struct hosts_answer *answers);
 
 /** Are more than half of etcd's members on hosts that are up? True without etcd. */
-bool missing_spares_etcd(const struct hosts *hosts, const struct local_shape *shape,
+bool missing_spares_etcd(const struct hosts *hosts, const struct deploy_shape *shape,
                          const struct hosts_answer *answers);
 
 /** Name each. @param has_copies  they stand in for all that it has. */

@@ -55,7 +55,7 @@ void hosts_write_program(FILE *script, const char *command)
     char own[PATH_MAX], path[PATH_MAX];
     size_t len;
 
-    local_program_directory(own);
+    deploy_program_directory(own);
     len = strlen(own);
     if (len > 6 && strcmp(own + len - 6, "/.libs") == 0)
         own[len - 6] = '\0'; /* libtool's wrapper is the program to call */
@@ -82,7 +82,7 @@ static void write_options(FILE *script, const struct hosts_task *task,
             " --copies %u --hosts-version %u",
             task->shape->cluster_id, hosts_first(task->hosts, host),
             task->hosts->each, task->shape->targets,
-            local_copies_each(task->shape), hosts_version(task->hosts));
+            deploy_copies_each(task->shape), hosts_version(task->hosts));
 }
 
 static int write_file(FILE *script, const char *root, const char *name)
@@ -242,7 +242,7 @@ int hosts_start(const struct hosts_task *task)
 {
     uint64_t deadline_ns = tool_now_ns() + task->wait_sec * 1000000000u;
     unsigned count;
-    struct cluster *map = local_map_load(task->root);
+    struct cluster *map = deploy_map_load(task->root);
     struct agent *agents = map != NULL ? make_agents(task, map, &count) : NULL;
     int rc;
 
@@ -300,18 +300,18 @@ int hosts_stop(const struct hosts_task *task, unsigned *stopped_out)
     return rc;
 }
 
-int hosts_find_etcd(const struct local_shape *shape, uint64_t wait_sec)
+int hosts_find_etcd(const struct deploy_shape *shape, uint64_t wait_sec)
 {
     const struct hosts *hosts = shape->hosts;
     uint64_t deadline_ns =
         tool_now_ns() + (wait_sec + ANSWER_SEC) * 1000000000u;
-    unsigned members = local_etcd_members(shape);
+    unsigned members = deploy_etcd_members(shape);
     struct agent agents[ETCD_MEMBERS_MAX];
     unsigned n = 0;
     int rc = -1;
 
     while (n < members &&
-           agent_init(&agents[n], hosts->list[local_etcd_host(shape, n)].name) ==
+           agent_init(&agents[n], hosts->list[deploy_etcd_host(shape, n)].name) ==
                0) {
         write_program(agents[n].script);
         fputs(" --find-etcd </dev/null\n", agents[n++].script);

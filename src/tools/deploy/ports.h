@@ -10,7 +10,7 @@
 
 #include "tools/deploy/etcd.h"
 
-#define PORTS_MAX (LOCAL_HERE_MAX * LOCAL_TARGETS_MAX + ETCD_PORTS)
+#define PORTS_MAX (DEPLOY_HERE_MAX * DEPLOY_TARGETS_MAX + ETCD_PORTS)
 
 /** Find so many, PORTS_MAX at most, that are free here now. @return 0 or -1. */
 int ports_find(unsigned *ports, unsigned count);

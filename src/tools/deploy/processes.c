@@ -8,7 +8,7 @@
  * A member of etcd is known by "--name etcdN --data-dir ROOT/", a mover by
  * "--pid-file ROOT/mover-N.pid".
  */
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -67,7 +67,7 @@ static bool is_process(pid_t pid, const char *root, const char *name)
     return len > 0 && is_ours(args, (size_t)len, root, name);
 }
 
-pid_t local_process(const char *root, const char *name)
+pid_t deploy_process(const char *root, const char *name)
 {
     char path[PATH_MAX];
     FILE *file;
@@ -83,12 +83,12 @@ pid_t local_process(const char *root, const char *name)
     return pid > 1 && is_process(pid, root, name) ? pid : 0;
 }
 
-pid_t local_pid(const char *root, unsigned server)
+pid_t deploy_pid(const char *root, unsigned server)
 {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
 
     snprintf(name, sizeof(name), "s%u", server);
-    return local_process(root, name);
+    return deploy_process(root, name);
 }
 
 static int write_pid(const char *root, const char *name, pid_t pid)
@@ -126,7 +126,7 @@ static int open_log(const char *root, const char *name)
 /* In the child: become the program, or say in its log why not. Either closes
  * sign_fd. */
 static void __attribute__((noreturn))
-become(const struct local_program *program, int log_fd, int sign_fd)
+become(const struct deploy_program *program, int log_fd, int sign_fd)
 {
     int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
     const char *file = program->words[0];
@@ -154,7 +154,7 @@ become(const struct local_program *program, int log_fd, int sign_fd)
 }
 
 /* Until it has become the program, is_process() does not know it. */
-static pid_t fork_program(const struct local_program *program, int log_fd)
+static pid_t fork_program(const struct deploy_program *program, int log_fd)
 {
     int sign[2];
     char byte;
@@ -172,8 +172,8 @@ static pid_t fork_program(const struct local_program *program, int log_fd)
     return pid;
 }
 
-pid_t local_process_start(const char *root, const char *name,
-                          const struct local_program *program)
+pid_t deploy_process_start(const char *root, const char *name,
+                           const struct deploy_program *program)
 {
     int log_fd = open_log(root, name);
     pid_t pid;
@@ -194,9 +194,9 @@ pid_t local_process_start(const char *root, const char *name,
     return pid;
 }
 
-pid_t local_start(const char *root, unsigned server, const char *program)
+pid_t deploy_start(const char *root, unsigned server, const char *program)
 {
-    char own[PATH_MAX], cluster[PATH_MAX], name[LOCAL_NAME_MAX];
+    char own[PATH_MAX], cluster[PATH_MAX], name[DEPLOY_NAME_MAX];
     char cluster_word[] = "--cluster", name_word[] = "--name";
     char ports_word[] = "--need-ports"; /* `up` can choose others */
     char *words[] = {own,  cluster_word, cluster, name_word,
@@ -205,13 +205,13 @@ pid_t local_start(const char *root, unsigned server, const char *program)
     tool_path(own, "%s", program);
     tool_path(cluster, "%s/cluster.yaml", root);
     snprintf(name, sizeof(name), "s%u", server);
-    return local_process_start(
-        root, name, &(struct local_program){.words = words, .directory = root});
+    return deploy_process_start(
+        root, name, &(struct deploy_program){.words = words, .directory = root});
 }
 
 /* One that is to end. */
 struct ending {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
     pid_t pid; /* 0: it has */
 };
 
@@ -267,31 +267,31 @@ static int end_all(const char *root, struct ending *list, unsigned count,
     return alive == 0 ? 0 : -1;
 }
 
-int local_stop(const char *root, const bool *servers, unsigned count,
-               uint64_t wait_sec)
+int deploy_stop(const char *root, const bool *servers, unsigned count,
+                uint64_t wait_sec)
 {
-    static struct ending list[LOCAL_SERVERS_MAX];
+    static struct ending list[DEPLOY_SERVERS_MAX];
     unsigned n = 0;
 
     for (unsigned i = 0; i < count; i++) {
         if (!servers[i])
             continue;
-        snprintf(list[n].name, LOCAL_NAME_MAX, "s%u", i + 1);
-        list[n].pid = local_process(root, list[n].name);
+        snprintf(list[n].name, DEPLOY_NAME_MAX, "s%u", i + 1);
+        list[n].pid = deploy_process(root, list[n].name);
         n++;
     }
     return end_all(root, list, n, wait_sec);
 }
 
-int local_process_stop(const char *root, const char *name, uint64_t wait_sec)
+int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec)
 {
-    struct ending one = {.pid = local_process(root, name)};
+    struct ending one = {.pid = deploy_process(root, name)};
 
     snprintf(one.name, sizeof(one.name), "%s", name);
     return end_all(root, &one, 1, wait_sec);
 }
 
-void local_process_show_log(const char *root, const char *name)
+void deploy_process_show_log(const char *root, const char *name)
 {
     char path[PATH_MAX], tail[LOG_TAIL_BYTES + 1];
     const char *start = tail;
@@ -314,15 +314,15 @@ void local_process_show_log(const char *root, const char *name)
             len > 0 && tail[len - 1] != '\n' ? "\n" : "");
 }
 
-void local_show_log(const char *root, unsigned server)
+void deploy_show_log(const char *root, unsigned server)
 {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
 
     snprintf(name, sizeof(name), "s%u", server);
-    local_process_show_log(root, name);
+    deploy_process_show_log(root, name);
 }
 
-void local_program_directory(char *directory)
+void deploy_program_directory(char *directory)
 {
     ssize_t len = readlink("/proc/self/exe", directory, PATH_MAX - 1);
     char *slash;
@@ -338,7 +338,7 @@ static bool is_program(const char *path)
     return access(path, X_OK) == 0;
 }
 
-bool local_search_path(const char *name, char *path)
+bool deploy_search_path(const char *name, char *path)
 {
     const char *list = getenv("PATH");
 
@@ -365,7 +365,7 @@ static bool find_beside(const char *name, const char *directory, char *path)
                   {"../sbin", false}};
     char own[PATH_MAX], joined[PATH_MAX];
 
-    local_program_directory(own);
+    deploy_program_directory(own);
     for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
         tool_path(joined, "%s/%s/%s/%s", own, places[i].up,
                   places[i].is_tree ? directory : ".", name);
@@ -375,8 +375,8 @@ static bool find_beside(const char *name, const char *directory, char *path)
     return false;
 }
 
-int local_find_program(const char *name, const char *variable,
-                       const char *directory, char *path)
+int deploy_find_program(const char *name, const char *variable,
+                        const char *directory, char *path)
 {
     const char *set = getenv(variable);
     char own[PATH_MAX];
@@ -391,9 +391,9 @@ int local_find_program(const char *name, const char *variable,
     if (find_beside(name, directory, path))
         return 0;
     tool_path(path, "%s/%s", TOOLS_SBINDIR, name);
-    if (is_program(path) || local_search_path(name, path))
+    if (is_program(path) || deploy_search_path(name, path))
         return 0;
-    local_program_directory(own);
+    deploy_program_directory(own);
     tool_error(name,
                "not found beside %s/capstan, in %s or in PATH; %s may name it",
                own, TOOLS_SBINDIR, variable);
@@ -416,10 +416,10 @@ static bool is_ready(const char *root, unsigned server)
     return strstr(head, " ready: ") != NULL;
 }
 
-int local_wait_ready(const char *root, unsigned server, pid_t *pid,
-                     uint64_t deadline_ns)
+int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
+                      uint64_t deadline_ns)
 {
-    char name[LOCAL_NAME_MAX];
+    char name[DEPLOY_NAME_MAX];
     int status;
 
     snprintf(name, sizeof(name), "s%u", server);
@@ -432,13 +432,13 @@ int local_wait_ready(const char *root, unsigned server, pid_t *pid,
                        WIFEXITED(status) ? "status" : "signal",
                        WIFEXITED(status) ? WEXITSTATUS(status)
                                          : WTERMSIG(status));
-            local_show_log(root, server);
+            deploy_show_log(root, server);
             return -1;
         }
         if (tool_interrupted() || tool_now_ns() > deadline_ns) {
             tool_error(name, tool_interrupted() ? "interrupted"
                                                 : "the server is not ready");
-            local_show_log(root, server);
+            deploy_show_log(root, server);
             return -1;
         }
         nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);

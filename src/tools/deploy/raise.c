@@ -17,7 +17,7 @@ static int keep(const char *root, const struct capstan_session *session)
     uint64_t version;
     const char *text = capstan_session_map(session, &version);
 
-    return version > 0 ? local_map_keep(root, version, text) : 0;
+    return version > 0 ? deploy_map_keep(root, version, text) : 0;
 }
 
 /* Does the session's map name other members of etcd than those that told it? */
@@ -67,11 +67,11 @@ void copies_keep_file(struct capstan_session *session, const char *file)
     const char *text = capstan_session_map(session, &version);
     char root[PATH_MAX];
 
-    if (version == 0 || !local_root_of_file(file, root))
+    if (version == 0 || !deploy_root_of_file(file, root))
         return;
     /* An `up` that is at work looks at the map itself. */
-    if (access(root, W_OK) == 0 && !local_is_locked(root))
-        local_map_keep(root, version, text);
+    if (access(root, W_OK) == 0 && !deploy_is_locked(root))
+        deploy_map_keep(root, version, text);
 }
 
 bool copies_etcd_has_moved(const char *root)

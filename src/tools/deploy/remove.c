@@ -3,7 +3,7 @@
  * Delete what `up` and its servers made, and nothing else: a directory that
  * holds other files stays.
  */
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -61,9 +61,9 @@ static void remove_files_of(const char *root, const char *name)
     }
 }
 
-int local_etcd_remove(const char *root, unsigned member)
+int deploy_etcd_remove(const char *root, unsigned member)
 {
-    char path[PATH_MAX], name[LOCAL_NAME_MAX];
+    char path[PATH_MAX], name[DEPLOY_NAME_MAX];
 
     snprintf(name, sizeof(name), "etcd%u", member);
     tool_path(path, "%s/%s", root, name);
@@ -96,16 +96,16 @@ static int remove_moved(const char *root, unsigned server)
     return rc;
 }
 
-int local_remove_server(const char *root, unsigned server, unsigned targets)
+int deploy_remove_server(const char *root, unsigned server, unsigned targets)
 {
-    char path[PATH_MAX], name[LOCAL_NAME_MAX];
+    char path[PATH_MAX], name[DEPLOY_NAME_MAX];
 
     for (unsigned target = 1; target <= targets; target++) {
         tool_path(path, "%s/s%u/t%u", root, server, target);
         if (remove_target(path) != 0)
             return -1;
     }
-    for (unsigned copy = 1; copy <= targets * LOCAL_COPIES_MAX; copy++) {
+    for (unsigned copy = 1; copy <= targets * DEPLOY_COPIES_MAX; copy++) {
         tool_path(path, "%s/s%u/c%u", root, server, copy);
         if (remove_target(path) != 0)
             return -1;
@@ -133,7 +133,7 @@ static void remove_movers(const char *root)
         closedir(dir);
 }
 
-void local_remove_rest(const char *root)
+void deploy_remove_rest(const char *root)
 {
     /* The cluster file is the last one: while it stands, a purge can be
      * repeated. */
@@ -179,7 +179,7 @@ static bool is_server_name(const char *name)
            strspn(name + 1, "0123456789") == strlen(name + 1);
 }
 
-bool local_has_servers(const char *root)
+bool deploy_has_servers(const char *root)
 {
     char path[PATH_MAX];
     struct dirent *entry;
@@ -195,12 +195,12 @@ bool local_has_servers(const char *root)
     return is_found;
 }
 
-void local_remove_part(const char *root, unsigned first)
+void deploy_remove_part(const char *root, unsigned first)
 {
     char path[PATH_MAX];
 
     tool_path(path, "%s/s%u.lock", root, first);
     unlink(path);
-    if (!local_has_servers(root) && !local_is_locked(root))
-        local_remove_rest(root);
+    if (!deploy_has_servers(root) && !deploy_is_locked(root))
+        deploy_remove_rest(root);
 }

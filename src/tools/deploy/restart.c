@@ -27,8 +27,8 @@
 static int find_program(const struct restart *restart, char *program)
 {
     if (restart->program == NULL)
-        return local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                                  program);
+        return deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                                   program);
     if (realpath(restart->program, program) != NULL && access(program, X_OK) == 0)
         return 0;
     tool_error(restart->program, "%m");
@@ -80,7 +80,7 @@ static int check_program(const struct restart *restart, char *program)
 
 int restart_here(const struct restart *restart, unsigned server)
 {
-    char program[PATH_MAX], name[LOCAL_NAME_MAX];
+    char program[PATH_MAX], name[DEPLOY_NAME_MAX];
     pid_t pid;
     int rc;
 
@@ -90,13 +90,13 @@ int restart_here(const struct restart *restart, unsigned server)
         return -1;
     if (restart->is_dry)
         return 0;
-    if (local_process_stop(restart->root, name, restart->wait_sec) != 0)
+    if (deploy_process_stop(restart->root, name, restart->wait_sec) != 0)
         return -1;
-    pid = local_start(restart->root, server, program);
+    pid = deploy_start(restart->root, server, program);
     if (pid < 0)
         return -1;
-    rc = local_wait_ready(restart->root, server, &pid,
-                          tool_now_ns() + restart->wait_sec * 1000000000u);
+    rc = deploy_wait_ready(restart->root, server, &pid,
+                           tool_now_ns() + restart->wait_sec * 1000000000u);
     if (rc > 0)
         tool_error(name, "its port is in use; `capstan up` chooses new ones");
     return rc == 0 ? 0 : -1;

@@ -11,12 +11,12 @@
 
 #include "tools/deploy/cards.h"
 #include "tools/deploy/cluster_file.h"
-#include "tools/deploy/wish.h"
+#include "tools/deploy/up_options.h"
 
 struct up {
     char root[PATH_MAX];
     char program[PATH_MAX];
-    struct local_shape shape;
+    struct deploy_shape shape;
     uint64_t deadline_ns;
     struct hosts hosts; /* none: this machine alone */
     struct hosts_answer answers[HOSTS_MAX];
@@ -29,8 +29,8 @@ struct up {
     struct cards cards[HOSTS_MAX];
     uint64_t wait_ns;
     unsigned raise;   /* so many copies each target gets, when all runs; or 0 */
-    pid_t pids[LOCAL_SERVERS_MAX];   /* children of this run; 0: not ours */
-    bool is_ours[LOCAL_SERVERS_MAX]; /* started by this run */
+    pid_t pids[DEPLOY_SERVERS_MAX];   /* children of this run; 0: not ours */
+    bool is_ours[DEPLOY_SERVERS_MAX]; /* started by this run */
 };
 
 enum up_outcome {
@@ -41,21 +41,21 @@ enum up_outcome {
 };
 
 /** All of `capstan up`, in commands/cmd_up.c. @return its exit status. */
-int up_command(const struct wish *wish);
+int up_command(const struct up_options *options);
 
 /* --- up_grow.c --- */
 
-/** Name an etcd in the cluster file, if there is none and the wish needs one.
+/** Name an etcd in the cluster file, if there is none and the options need one.
  *  Servers that run take it up by themselves. */
-int up_add_etcd(struct up *up, const struct wish *wish);
+int up_add_etcd(struct up *up, const struct up_options *options);
 
-/** Add the hosts and servers that the wish names to a cluster that runs, and
+/** Add the hosts and servers that the options name to a cluster that runs, and
  *  start them. @return how many servers it has got, or -1. */
-int up_grow(struct up *up, const struct wish *wish);
+int up_grow(struct up *up, const struct up_options *options);
 
 /** Follow --etcd-hosts in an old cluster. If that changes it, all servers stop.
  */
-int up_move_etcd(struct up *up, const struct wish *wish);
+int up_move_etcd(struct up *up, const struct up_options *options);
 
 /** After servers have left the map: purge and forget the hosts that have neither
  *  a server nor a member of etcd. */
@@ -67,12 +67,12 @@ int up_shrink(struct up *up);
 int up_read_shape(struct up *up);
 
 /** Is etcd installed where the shape would have members? */
-int up_find_etcd(struct up *up, const struct local_shape *shape);
+int up_find_etcd(struct up *up, const struct deploy_shape *shape);
 
 /** Adopt the cluster that is there, or make the files of a new one. A directory
  * that is missing from an old one held data: it is made anew only for a target
  * with copies. */
-int up_prepare(struct up *up, const struct wish *wish);
+int up_prepare(struct up *up, const struct up_options *options);
 
 /** Make the directories of copies; the targets fill them. */
 int up_make_copies(const struct up *up);
@@ -81,10 +81,10 @@ int up_make_copies(const struct up *up);
 
 /** Give the shape its cards' addresses, if any. A cluster of one machine
  *  without authentication stays on loopback. */
-int up_choose_network(struct up *up, const struct wish *wish);
+int up_choose_network(struct up *up, const struct up_options *options);
 
 /** Follow --rdma in an old cluster. If that changes it, all servers stop. */
-int up_change_network(struct up *up, const struct wish *wish);
+int up_change_network(struct up *up, const struct up_options *options);
 
 /** @return true if the cluster has RDMA from now on. */
 bool up_take_cards(struct up *up);
@@ -115,8 +115,8 @@ struct hosts_task up_task(struct up *up);
 
 /* --- up_targets.c --- */
 
-/** Follow `capstan target add`, if that is the wish. All servers stop. */
-int up_add_targets(struct up *up, const struct wish *wish);
+/** Follow `capstan target add`, if that is the command. All servers stop. */
+int up_add_targets(struct up *up, const struct up_options *options);
 
 /** Say which targets a map gets. @param next_out  set to the grown map, if it
  *  has not grown already. */

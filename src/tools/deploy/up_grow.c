@@ -27,11 +27,11 @@ static void renew_deadline(struct up *up)
     up->deadline_ns = tool_now_ns() + up->wait_ns;
 }
 
-/* Append those of the wish that the cluster has no server on. */
-static int find_new_hosts(const struct up *up, const struct wish *wish,
+/* Append the named hosts that the cluster has no server on. */
+static int find_new_hosts(const struct up *up, const struct up_options *options,
                           struct hosts *new)
 {
-    const char *names = wish->added != NULL ? wish->added : wish->hosts;
+    const char *names = options->added != NULL ? options->added : options->hosts;
     struct hosts asked = {0};
     int rc = names != NULL && up->hosts.count > 0 && !up->is_made
                  ? hosts_parse(names, &asked)
@@ -40,7 +40,7 @@ static int find_new_hosts(const struct up *up, const struct wish *wish,
     for (unsigned i = 0; rc == 0 && i < asked.count; i++) {
         unsigned at = hosts_find(&up->hosts, asked.list[i].name);
 
-        if (at == HOSTS_NONE || wish->added != NULL ||
+        if (at == HOSTS_NONE || options->added != NULL ||
             !hosts_has_servers(&up->hosts, at, &up->shape))
             rc = hosts_parse(asked.list[i].name, new);
     }
@@ -54,7 +54,7 @@ static int find_new_hosts(const struct up *up, const struct wish *wish,
 
 static bool has_member(const struct up *up, unsigned host)
 {
-    for (unsigned n = 0; n < local_etcd_members(&up->shape); n++)
+    for (unsigned n = 0; n < deploy_etcd_members(&up->shape); n++)
         if (up->shape.etcd_hosts[n] == hosts_number(&up->hosts, host))
             return true;
     return false;
@@ -86,29 +86,29 @@ static int check_hosts(struct up *up)
 }
 
 /* Without copies the loss of any host stops programs, so one member will do. */
-int up_add_etcd(struct up *up, const struct wish *wish)
+int up_add_etcd(struct up *up, const struct up_options *options)
 {
     struct hosts new = {0};
     unsigned ports[ETCD_PORTS];
-    struct local_etcd etcd;
-    int rc = find_new_hosts(up, wish, &new);
-    bool is_change = new.count > 0 || wish->needs_etcd;
-    bool is_needed = is_change || wish->etcd_hosts != NULL || up->raise != 0;
+    struct deploy_etcd etcd;
+    int rc = find_new_hosts(up, options, &new);
+    bool is_change = new.count > 0 || options->needs_etcd;
+    bool is_needed = is_change || options->etcd_hosts != NULL || up->raise != 0;
 
     hosts_destroy(&new);
     up->changes_servers = is_change && up->hosts.count > 0;
-    if (rc == 0 && up->changes_servers && !wish->has_shrunk)
+    if (rc == 0 && up->changes_servers && !options->has_shrunk)
         rc = check_hosts(up);
-    if (rc != 0 || !is_needed || local_etcd_members(&up->shape) > 0)
+    if (rc != 0 || !is_needed || deploy_etcd_members(&up->shape) > 0)
         return rc;
     up->shape.etcd_count = up->shape.etcd_hosts[0] = 1;
     if (up_find_etcd(up, &up->shape) != 0 || ports_find(ports, ETCD_PORTS) != 0)
         return -1;
-    local_etcd_choose(up->root, &up->shape, &(struct local_etcd){0}, ports, &etcd);
+    deploy_etcd_choose(up->root, &up->shape, &(struct deploy_etcd){0}, ports, &etcd);
     printf("etcd, which moves need, runs at %s from now on\n", etcd.places[0]);
     fflush(stdout);
     renew_deadline(up);
-    return local_map_add_etcd(up->root, etcd.places[0]);
+    return deploy_map_add_etcd(up->root, etcd.places[0]);
 }
 
 /*
@@ -163,12 +163,12 @@ static int greet(struct up *up, const struct hosts *new)
 
 static int add_server(const struct up *up, unsigned server)
 {
-    char name[LOCAL_NAME_MAX], directory[PATH_MAX];
+    char name[DEPLOY_NAME_MAX], directory[PATH_MAX];
     struct cluster_edit edit = {.server = name, .directory = directory};
 
-    if (local_has(&up->shape, server))
+    if (deploy_has(&up->shape, server))
         return 0;
-    local_server_address(&up->shape, server, &edit);
+    deploy_server_address(&up->shape, server, &edit);
     snprintf(name, sizeof(name), "s%u", server);
     tool_path(directory, "%s/%s", up->hosts.count > 0 ? up->hosts.root : up->root,
               name);
@@ -185,8 +185,8 @@ static int add_hosts(struct up *up, const struct hosts *new)
         if (hosts_find(hosts, new->list[i].name) == HOSTS_NONE)
             rc = hosts_parse(new->list[i].name, hosts);
     }
-    if (rc == 0 && (hosts->count + hosts->skipped) * hosts->each > LOCAL_SERVERS_MAX) {
-        tool_error("--hosts", "more than %u servers", LOCAL_SERVERS_MAX);
+    if (rc == 0 && (hosts->count + hosts->skipped) * hosts->each > DEPLOY_SERVERS_MAX) {
+        tool_error("--hosts", "more than %u servers", DEPLOY_SERVERS_MAX);
         return -1;
     }
     if (rc != 0 || greet(up, new) != 0 || hosts_write(up->root, hosts) != 0)
@@ -205,36 +205,36 @@ static int add_here(struct up *up, const char *name)
     int len = 0;
 
     sscanf(name, "s%2u%n", &server, &len);
-    if (name[len] != '\0' || server < 1 || server > LOCAL_HERE_MAX) {
+    if (name[len] != '\0' || server < 1 || server > DEPLOY_HERE_MAX) {
         tool_error(name, "the cluster is on this machine alone, where servers "
                          "are called s1 to s%d",
-                   LOCAL_HERE_MAX);
+                   DEPLOY_HERE_MAX);
         return -1;
     }
-    return local_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                              up->program) == 0
+    return deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                               up->program) == 0
                ? add_server(up, server)
                : -1;
 }
 
-int up_grow(struct up *up, const struct wish *wish)
+int up_grow(struct up *up, const struct up_options *options)
 {
-    bool is_here = up->hosts.count == 0 && wish->added != NULL;
+    bool is_here = up->hosts.count == 0 && options->added != NULL;
     struct hosts new = {0};
     unsigned before;
-    int rc = up_read_shape(up) == 0 ? find_new_hosts(up, wish, &new) : -1;
+    int rc = up_read_shape(up) == 0 ? find_new_hosts(up, options, &new) : -1;
     bool grows = is_here || new.count > 0;
 
-    before = local_count(&up->shape);
+    before = deploy_count(&up->shape);
     renew_deadline(up);
     if (rc == 0 && grows)
-        rc = is_here ? add_here(up, wish->added) : add_hosts(up, &new);
+        rc = is_here ? add_here(up, options->added) : add_hosts(up, &new);
     hosts_destroy(&new);
     if (rc != 0 || !grows)
         return rc;
     renew_deadline(up);
     if (up_read_shape(up) == 0 && up_make_copies(up) == 0 && up_start(up) == 0)
-        return (int)(local_count(&up->shape) - before);
+        return (int)(deploy_count(&up->shape) - before);
     tool_error("up", "the new servers are in the map, and have no copies: give "
                      "the command again, or `capstan server remove` them");
     return -1;
@@ -291,14 +291,14 @@ static int drop_idle_hosts(struct up *up)
 }
 
 /* The new members begin empty, and the servers fill them. */
-int up_move_etcd(struct up *up, const struct wish *wish)
+int up_move_etcd(struct up *up, const struct up_options *options)
 {
-    struct local_shape before = up->shape;
+    struct deploy_shape before = up->shape;
 
-    if (wish->etcd_hosts == NULL)
+    if (options->etcd_hosts == NULL)
         return 0;
     if (up_pull_map(up) != 0 || up_read_shape(up) != 0 ||
-        wish_etcd(wish, &up->shape) != 0)
+        up_options_etcd(options, &up->shape) != 0)
         return -1;
     if (before.etcd_count == up->shape.etcd_count &&
         memcmp(before.etcd_hosts, up->shape.etcd_hosts,
@@ -311,7 +311,7 @@ int up_move_etcd(struct up *up, const struct wish *wish)
         return -1;
     renew_deadline(up);
     if (hosts_write(up->root, &up->hosts) != 0 || up_stop_all(up) != 0 ||
-        local_map_renumber(up->root, &up->shape, true) != 0)
+        deploy_map_renumber(up->root, &up->shape, true) != 0)
         return -1;
     renew_deadline(up);
     return up_start(up);

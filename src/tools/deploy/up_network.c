@@ -43,7 +43,7 @@ static int find_cards(struct up *up)
     if (up->hosts.count > 0)
         return hosts_find_cards(&task);
     cards_find(up->shape.provider,
-               up->shape.targets + local_copies_each(&up->shape), up->cards);
+               up->shape.targets + deploy_copies_each(&up->shape), up->cards);
     return 0;
 }
 
@@ -61,24 +61,24 @@ static int demand_cards(struct up *up)
 }
 
 /* --rdma adds to TCP. With verbs, `on` finds the cards' addresses again. */
-static int check_rdma_option(const struct up *up, const struct wish *wish)
+static int check_rdma_option(const struct up *up, const struct up_options *options)
 {
-    if (wish->rdma == NULL || strcmp(up->shape.provider, "capstan-tcp") == 0 ||
-        rdma_is_verbs(up->shape.provider) == (strcmp(wish->rdma, "on") == 0))
+    if (options->rdma == NULL || strcmp(up->shape.provider, "capstan-tcp") == 0 ||
+        rdma_is_verbs(up->shape.provider) == (strcmp(options->rdma, "on") == 0))
         return 0;
-    tool_error("--rdma", "cannot be %s with provider '%s'", wish->rdma,
+    tool_error("--rdma", "cannot be %s with provider '%s'", options->rdma,
                up->shape.provider);
     return -1;
 }
 
-int up_choose_network(struct up *up, const struct wish *wish)
+int up_choose_network(struct up *up, const struct up_options *options)
 {
-    if (check_rdma_option(up, wish) != 0)
+    if (check_rdma_option(up, options) != 0)
         return -1;
     if (rdma_is_verbs(up->shape.provider) ||
-        (wish->rdma != NULL && strcmp(wish->rdma, "on") == 0))
+        (options->rdma != NULL && strcmp(options->rdma, "on") == 0))
         return demand_cards(up);
-    if (wish->rdma != NULL || wish->provider != NULL)
+    if (options->rdma != NULL || options->provider != NULL)
         return 0;
     up->seeks_cards = up->hosts.count > 0;
     if (up->hosts.count == 0 && up->shape.auth != AUTH_NONE &&
@@ -87,17 +87,17 @@ int up_choose_network(struct up *up, const struct wish *wish)
     return 0;
 }
 
-int up_change_network(struct up *up, const struct wish *wish)
+int up_change_network(struct up *up, const struct up_options *options)
 {
     static char before[HOSTS_MAX][RDMA_ADDRESS_MAX];
     unsigned count = up->hosts.count > 0 ? up->hosts.count : 1, same = 0;
 
-    if (wish->rdma == NULL)
+    if (options->rdma == NULL)
         return 0;
     for (unsigned i = 0; i < count; i++)
         memcpy(before[i], cards_address(&up->shape, i), RDMA_ADDRESS_MAX);
     cards_drop(&up->shape, &up->hosts);
-    if (up_choose_network(up, wish) != 0)
+    if (up_choose_network(up, options) != 0)
         return -1;
     for (unsigned i = 0; i < count; i++)
         same += strcmp(before[i], cards_address(&up->shape, i)) == 0;

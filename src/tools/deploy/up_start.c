@@ -22,7 +22,7 @@
 
 static bool has_etcd(const struct up *up)
 {
-    return local_etcd_members(&up->shape) > 0;
+    return deploy_etcd_members(&up->shape) > 0;
 }
 
 struct hosts_task up_task(struct up *up)
@@ -49,17 +49,17 @@ static void stop_hosts(struct up *up)
     task.is_purge = up->is_made;
     hosts_stop(&task, &stopped);
     if (task.is_purge)
-        local_remove_rest(up->root);
+        deploy_remove_rest(up->root);
 }
 
 /* On this machine. etcd goes with the last server. */
 static int stop_here(const struct up *up, const bool *servers)
 {
-    bool alive[LOCAL_SERVERS_MAX];
+    bool alive[DEPLOY_SERVERS_MAX];
 
-    if (local_stop(up->root, servers, up->shape.servers, STOP_WAIT_SEC) != 0)
+    if (deploy_stop(up->root, servers, up->shape.servers, STOP_WAIT_SEC) != 0)
         return -1;
-    return up_count_alive(up, alive) > 0 ? 0 : local_etcd_stop(up->root, 1);
+    return up_count_alive(up, alive) > 0 ? 0 : deploy_etcd_stop(up->root, 1);
 }
 
 static void stop_ours(struct up *up)
@@ -93,9 +93,9 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
     tool_path(path, "%s/new", up->root);
     task.answers = up->answers;
     task.is_new = access(path, F_OK) == 0;
-    task.is_scratch = local_is_of_job(up->hosts.root);
+    task.is_scratch = deploy_is_of_job(up->hosts.root);
     task.is_etcd_only = is_etcd_only;
-    task.is_new_etcd = local_etcd_is_new(up->root);
+    task.is_new_etcd = deploy_etcd_is_new(up->root);
     memset(up->answers, 0, sizeof(up->answers));
     memset(up->cards, 0, up->hosts.count * sizeof(*up->cards));
     task.cards = up->seeks_cards ? up->cards : NULL;
@@ -104,7 +104,7 @@ static enum up_outcome start_parts(struct up *up, bool is_etcd_only)
     if (rc < 0)
         rc = lack_hosts(up);
     if (rc == 0)
-        local_etcd_has_served(up->root);
+        deploy_etcd_has_served(up->root);
     if (tool_interrupted())
         tool_error("up", "interrupted");
     return rc == 0 ? UP_ANSWERS : rc > 0 ? UP_IN_USE : UP_FAILED;
@@ -135,9 +135,9 @@ static enum up_outcome start_etcd(struct up *up)
     if (up->hosts.count > 0)
         return start_parts(up, true);
     if (has_etcd(up))
-        rc = local_etcd_start(up->root, 1);
+        rc = deploy_etcd_start(up->root, 1);
     if (has_etcd(up) && rc >= 0)
-        rc = local_etcd_wait(up->root, 1, up->shape.auth, up->deadline_ns);
+        rc = deploy_etcd_wait(up->root, 1, up->shape.auth, up->deadline_ns);
     return rc == 0 ? UP_ANSWERS : rc > 0 ? UP_IN_USE : UP_FAILED;
 }
 
@@ -152,12 +152,12 @@ static enum up_outcome start_missing(struct up *up)
         return outcome;
     if (has_etcd(up) && copies_etcd_has_moved(up->root))
         return UP_IN_USE;
-    if (local_targets_replace(up->root, &up->shape, 1, up->shape.servers) != 0)
+    if (deploy_targets_replace(up->root, &up->shape, 1, up->shape.servers) != 0)
         return UP_FAILED;
     for (unsigned i = 0; i < up->shape.servers; i++) {
-        if (!local_has(&up->shape, i + 1) || local_pid(up->root, i + 1) != 0)
+        if (!deploy_has(&up->shape, i + 1) || deploy_pid(up->root, i + 1) != 0)
             continue;
-        up->pids[i] = local_start(up->root, i + 1, up->program);
+        up->pids[i] = deploy_start(up->root, i + 1, up->program);
         if (up->pids[i] < 0) {
             up->pids[i] = 0;
             return UP_FAILED;
@@ -169,7 +169,7 @@ static enum up_outcome start_missing(struct up *up)
 
 int up_stop_all(struct up *up)
 {
-    bool all[LOCAL_SERVERS_MAX];
+    bool all[DEPLOY_SERVERS_MAX];
     struct hosts_task task = up_task(up);
     unsigned stopped;
 
@@ -183,14 +183,14 @@ int up_stop_all(struct up *up)
 int up_pull_map(struct up *up)
 {
     enum up_outcome outcome = UP_IN_USE;
-    struct local_etcd etcd;
+    struct deploy_etcd etcd;
 
-    local_etcd_read(up->root, &etcd);
+    deploy_etcd_read(up->root, &etcd);
     if (etcd.members == 0 || up->is_made || copies_pull_map(up->root) == 0)
         return 0;
     for (unsigned i = 0; i < ATTEMPTS && outcome == UP_IN_USE; i++)
         outcome = up_stop_all(up) == 0 &&
-                          local_map_renumber(up->root, &up->shape, false) == 0
+                          deploy_map_renumber(up->root, &up->shape, false) == 0
                       ? start_etcd(up)
                       : UP_FAILED;
     if (outcome == UP_ANSWERS && copies_pull_map(up->root) == 0)
@@ -204,13 +204,13 @@ int up_renumber(struct up *up)
 {
     if (up_pull_map(up) != 0 || up_stop_all(up) != 0)
         return -1;
-    return local_map_renumber(up->root, &up->shape, true);
+    return deploy_map_renumber(up->root, &up->shape, true);
 }
 
 /* After a failure: do some servers run, which copies may make do with? */
 static bool is_of_use(const struct up *up)
 {
-    bool alive[LOCAL_SERVERS_MAX];
+    bool alive[DEPLOY_SERVERS_MAX];
 
     return up_may_lack(up) &&
            (up->hosts.count > 0 ? up->missing < up->hosts.count

@@ -101,7 +101,7 @@ static int make_directories(struct up *up, const struct cluster *next,
 
 static int grow_file(struct up *up, const struct cluster_growth *growth)
 {
-    struct cluster *cluster = local_map_load(up->root), *next = NULL;
+    struct cluster *cluster = deploy_map_load(up->root), *next = NULL;
     int rc;
 
     if (cluster == NULL)
@@ -109,18 +109,18 @@ static int grow_file(struct up *up, const struct cluster_growth *growth)
     rc = up_plan_targets(cluster, growth, &next);
     if (next != NULL)
         rc = make_directories(up, next, cluster->ntargets) == 0
-                 ? local_map_keep(up->root, next->version, next->text)
+                 ? deploy_map_keep(up->root, next->version, next->text)
                  : -1;
     cluster_destroy(&next);
     cluster_destroy(&cluster);
     return rc;
 }
 
-int up_add_targets(struct up *up, const struct wish *wish)
+int up_add_targets(struct up *up, const struct up_options *options)
 {
-    if (wish->growth.total == 0)
+    if (options->growth.total == 0)
         return 0;
-    if (up_renumber(up) != 0 || grow_file(up, &wish->growth) != 0)
+    if (up_renumber(up) != 0 || grow_file(up, &options->growth) != 0)
         return -1;
     up->deadline_ns = tool_now_ns() + up->wait_ns;
     return up_read_shape(up);

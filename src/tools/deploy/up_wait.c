@@ -27,9 +27,9 @@ unsigned up_count_alive(const struct up *up, bool *alive)
     unsigned n = 0;
 
     if (up->hosts.count > 0)
-        return local_count(&up->shape);
+        return deploy_count(&up->shape);
     for (unsigned i = 0; i < up->shape.servers; i++) {
-        alive[i] = local_pid(up->root, i + 1) != 0;
+        alive[i] = deploy_pid(up->root, i + 1) != 0;
         n += alive[i];
     }
     return n;
@@ -53,13 +53,13 @@ static enum up_outcome check_servers(struct up *up)
                        WIFEXITED(status) ? "status" : "signal",
                        WIFEXITED(status) ? WEXITSTATUS(status)
                                          : WTERMSIG(status));
-            local_show_log(up->root, i + 1);
+            deploy_show_log(up->root, i + 1);
             return UP_FAILED;
         }
-        if (up->pids[i] == 0 && local_has(&up->shape, i + 1) &&
-            local_pid(up->root, i + 1) == 0) {
+        if (up->pids[i] == 0 && deploy_has(&up->shape, i + 1) &&
+            deploy_pid(up->root, i + 1) == 0) {
             tool_error(name, "the server has ended");
-            local_show_log(up->root, i + 1);
+            deploy_show_log(up->root, i + 1);
             return UP_FAILED;
         }
     }
@@ -81,7 +81,7 @@ static void show_log(const struct up *up, const char *name)
 
     sscanf(name, "s%u", &server);
     if (up->hosts.count == 0)
-        local_show_log(up->root, server);
+        deploy_show_log(up->root, server);
     else if (hosts_of_server(&up->hosts, server) != HOSTS_NONE)
         tool_error(up->hosts.list[hosts_of_server(&up->hosts, server)].name,
                    "runs there, but does not answer here; its log is "

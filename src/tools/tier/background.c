@@ -17,7 +17,7 @@
 
 #include "base/crc32c.h"
 #include "repository/repository.h"
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 #define PREFIX "mover-"
 #define NAME_LEN (sizeof(PREFIX) - 1 + 8)
@@ -54,7 +54,7 @@ struct words {
 };
 
 struct home {
-    char root[PATH_MAX], cluster[PATH_MAX], name[LOCAL_NAME_MAX];
+    char root[PATH_MAX], cluster[PATH_MAX], name[DEPLOY_NAME_MAX];
 };
 
 static void add(struct words *words, const char *word)
@@ -112,7 +112,7 @@ static int find_home(const struct tool_place *place, const char *repository,
     gethostname(host, sizeof(host) - 1);
     tool_path(home->root, "%s/.capstan/movers/%s-%08" PRIx32, getenv("HOME"),
               host, crc32c(0, home->cluster, strlen(home->cluster)));
-    return local_directory_make(home->root);
+    return deploy_directory_make(home->root);
 }
 
 static int wait_until_ready(const struct home *home, pid_t pid)
@@ -131,7 +131,7 @@ static int wait_until_ready(const struct home *home, pid_t pid)
             break;
     }
     if (!is_ready)
-        local_process_show_log(home->root, home->name);
+        deploy_process_show_log(home->root, home->name);
     return is_ready ? 0 : -1;
 }
 
@@ -148,7 +148,7 @@ static char **vector_of(const struct words *words)
 /* The record's settings replace all of this process's. */
 static int launch(const struct home *home, const struct words *record)
 {
-    struct local_program program = {.directory = home->root};
+    struct deploy_program program = {.directory = home->root};
     struct words args = {.len = 0}, env = {.len = 0};
     const char *repository = "";
     char path[PATH_MAX] = "";
@@ -173,7 +173,7 @@ static int launch(const struct home *home, const struct words *record)
     program.environment = vector_of(&env);
     if (!args.is_short && !env.is_short && program.words != NULL &&
         program.environment != NULL)
-        pid = local_process_start(home->root, home->name, &program);
+        pid = deploy_process_start(home->root, home->name, &program);
     free(program.words);
     free(program.environment);
     free(args.text);
@@ -290,7 +290,7 @@ static int start(const struct home *home, int fd, const char *path,
 {
     bool is_s3 = is_bucket(repository);
     struct words old = read_words(path), record = {.len = 0};
-    pid_t pid = local_process(home->root, home->name);
+    pid_t pid = deploy_process(home->root, home->name);
     int rc = 0;
 
     if (is_s3 && !is_reached)
@@ -307,7 +307,7 @@ static int start(const struct home *home, int fd, const char *path,
     } else if (pid == 0 || old.len != record.len ||
                memcmp(old.text, record.text, old.len) != 0 ||
                (is_s3 && !has_our_keys(pid))) {
-        rc = local_process_stop(home->root, home->name, STOP_WAIT_SEC);
+        rc = deploy_process_stop(home->root, home->name, STOP_WAIT_SEC);
         rc = rc == 0 ? launch(home, &record) : rc;
     }
     free(old.text);
@@ -392,7 +392,7 @@ int background_stop(const struct tool_place *place, const char *repository)
         return -1;
     tool_path(path, "%s/%s", home.root, home.name);
     if (unlink(path) == 0)
-        return local_process_stop(home.root, home.name, STOP_WAIT_SEC);
+        return deploy_process_stop(home.root, home.name, STOP_WAIT_SEC);
     tool_error(repository, "has no mover in the background on this host");
     return -1;
 }
@@ -425,7 +425,7 @@ void background_up(const char *root)
 
         tool_path(path, "%s/%s", root, home.name);
         record = read_words(path);
-        if (record.len > 0 && local_process(root, home.name) == 0)
+        if (record.len > 0 && deploy_process(root, home.name) == 0)
             launch(&home, &record);
         free(record.text);
     }
@@ -438,6 +438,6 @@ int background_down(const char *root)
 
     tool_path(home.root, "%s", root);
     for (DIR *dir = opendir(root); next_record(dir, &home);)
-        rc |= local_process_stop(root, home.name, STOP_WAIT_SEC);
+        rc |= deploy_process_stop(root, home.name, STOP_WAIT_SEC);
     return rc;
 }

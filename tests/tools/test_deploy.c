@@ -3,7 +3,7 @@
 #include "tools/deploy/cluster_file.c"
 #include "tools/deploy/copies.c"
 #include "tools/deploy/etcd.c"
-#include "tools/deploy/local.c"
+#include "tools/deploy/root.c"
 #include "tools/deploy/ports.c"
 #include "tools/deploy/processes.c"
 
@@ -50,7 +50,7 @@ void tool_path(char *path, const char *format, ...)
 
 static char root[PATH_MAX];
 
-int local_etcd_remove(const char *directory, unsigned member)
+int deploy_etcd_remove(const char *directory, unsigned member)
 {
     return -1;
 }
@@ -61,7 +61,7 @@ static void root_make(const char *name)
 
     unit_tempdir_make(directory);
     snprintf(root, sizeof(root), "%s/%s", directory, name);
-    CU_ASSERT_EQUAL_FATAL(local_root_make(root), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_root_make(root), 0);
 }
 
 static void root_remove(void)
@@ -70,7 +70,7 @@ static void root_remove(void)
     unit_tempdir_remove(root);
 }
 
-static const struct local_shape shape = {.cluster_id = 0xabcdef,
+static const struct deploy_shape shape = {.cluster_id = 0xabcdef,
                                          .servers = 3,
                                          .targets = 2,
                                          .stripe_size = 8192,
@@ -93,7 +93,7 @@ static void test_the_file_that_is_written_is_a_cluster_file(void)
     char directory[PATH_MAX];
 
     root_make("with 'quotes': # and { spaces");
-    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, &shape), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_write(root, &shape), 0);
     cluster = load();
     CU_ASSERT_EQUAL(cluster->id, 0xabcdef);
     CU_ASSERT_EQUAL(cluster->stripe_size, 8192);
@@ -111,12 +111,12 @@ static void test_the_file_that_is_written_is_a_cluster_file(void)
 
 static void test_shm_services_are_names_of_this_cluster(void)
 {
-    struct local_shape shm = shape;
+    struct deploy_shape shm = shape;
     struct cluster *cluster;
 
     root_make("root");
     snprintf(shm.provider, sizeof(shm.provider), "shm");
-    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, &shm), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_write(root, &shm), 0);
     cluster = load();
     CU_ASSERT_STRING_EQUAL(cluster->targets[4]->service, "capstan-abcdef-5");
     cluster_destroy(&cluster);
@@ -125,12 +125,12 @@ static void test_shm_services_are_names_of_this_cluster(void)
 
 static void test_the_shape_is_read_back(void)
 {
-    struct local_shape read;
+    struct deploy_shape read;
 
     root_make("root");
-    CU_ASSERT_EQUAL(local_shape_read(root, &read), 1);
-    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, &shape), 0);
-    CU_ASSERT_EQUAL(local_shape_read(root, &read), 0);
+    CU_ASSERT_EQUAL(deploy_shape_read(root, &read), 1);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_write(root, &shape), 0);
+    CU_ASSERT_EQUAL(deploy_shape_read(root, &read), 0);
     CU_ASSERT_EQUAL(read.cluster_id, shape.cluster_id);
     CU_ASSERT_EQUAL(read.servers, shape.servers);
     CU_ASSERT_EQUAL(read.targets, shape.targets);
@@ -141,34 +141,34 @@ static void test_the_shape_is_read_back(void)
 
 static void test_copies_lie_on_other_servers(void)
 {
-    struct local_shape copied = shape, read;
+    struct deploy_shape copied = shape, read;
     struct cluster *cluster;
 
     root_make("root");
     copied.copies = 3;
-    CU_ASSERT_EQUAL(local_copies_check(&copied), 0);
-    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, &copied), 0);
-    CU_ASSERT_EQUAL(local_shape_read(root, &read), 0);
+    CU_ASSERT_EQUAL(deploy_copies_check(&copied), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_write(root, &copied), 0);
+    CU_ASSERT_EQUAL(deploy_shape_read(root, &read), 0);
     CU_ASSERT_EQUAL(read.copies, 3);
     cluster = load(); /* which refuses two on one server */
     for (unsigned i = 0; i < cluster->ntargets; i++)
         CU_ASSERT_EQUAL(cluster_copies(cluster->targets[i]), 3);
     cluster_destroy(&cluster);
     copied.copies = 4;
-    CU_ASSERT_EQUAL(local_copies_check(&copied), -1);
+    CU_ASSERT_EQUAL(deploy_copies_check(&copied), -1);
     root_remove();
 }
 
 /* What the file says is what servers read. */
-static void expect_etcd(const struct local_shape *copied,
-                        struct local_etcd *etcd)
+static void expect_etcd(const struct deploy_shape *copied,
+                        struct deploy_etcd *etcd)
 {
     struct cluster *cluster;
 
-    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, copied), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_write(root, copied), 0);
     cluster = load();
-    local_etcd_read(root, etcd);
-    CU_ASSERT_EQUAL(etcd->members, local_etcd_members(copied));
+    deploy_etcd_read(root, etcd);
+    CU_ASSERT_EQUAL(etcd->members, deploy_etcd_members(copied));
     CU_ASSERT_EQUAL_FATAL(cluster->etcd_count, etcd->members);
     for (unsigned i = 0; i < etcd->members; i++)
         CU_ASSERT_STRING_EQUAL(cluster->etcd[i], etcd->places[i]);
@@ -180,8 +180,8 @@ static void test_members_of_etcd_keep_the_port_between_them(void)
     struct hosts_host list[] = {
         {"a", "10.0.0.1", "", 0}, {"b", "fd00::2", "", 0}, {"c", "10.0.0.3", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
-    struct local_shape copied = shape;
-    struct local_etcd etcd, again;
+    struct deploy_shape copied = shape;
+    struct deploy_etcd etcd, again;
 
     root_make("root");
     expect_etcd(&copied, &etcd); /* one copy: none */
@@ -196,15 +196,15 @@ static void test_members_of_etcd_keep_the_port_between_them(void)
     CU_ASSERT_NOT_EQUAL(etcd.port, 0);
     expect_etcd(&copied, &again);
     CU_ASSERT_EQUAL(again.port, etcd.port);
-    CU_ASSERT(local_etcd_is_new(root)); /* they have not served yet */
-    local_etcd_has_served(root);
+    CU_ASSERT(deploy_etcd_is_new(root)); /* they have not served yet */
+    deploy_etcd_has_served(root);
     expect_etcd(&copied, &again);
-    CU_ASSERT(!local_etcd_is_new(root));
-    CU_ASSERT(local_etcd_is_lost(root, 2));
+    CU_ASSERT(!deploy_etcd_is_new(root));
+    CU_ASSERT(deploy_etcd_is_lost(root, 2));
     snprintf(list[2].address, sizeof(list[2].address), "10.0.0.33");
     expect_etcd(&copied, &again);
     CU_ASSERT_NOT_EQUAL(again.port, etcd.port);
-    CU_ASSERT(local_etcd_is_new(root));
+    CU_ASSERT(deploy_etcd_is_new(root));
     hosts.count = 2;
     copied.servers = 2;
     expect_etcd(&copied, &etcd);
@@ -220,7 +220,7 @@ static void edit_file(void)
     char *next = NULL;
 
     CU_ASSERT_EQUAL_FATAL(cluster_edit(cluster, NULL, 0, &next, text), 0);
-    CU_ASSERT_EQUAL(local_map_keep(root, cluster->version + 1, next), 0);
+    CU_ASSERT_EQUAL(deploy_map_keep(root, cluster->version + 1, next), 0);
     free(next);
     cluster_destroy(&cluster);
 }
@@ -230,8 +230,8 @@ static void test_members_that_move_get_a_port_in_an_edited_file_too(void)
     struct hosts_host list[] = {
         {"a", "10.0.0.1", "", 0}, {"b", "10.0.0.2", "", 0}, {"c", "10.0.0.3", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
-    struct local_shape copied = shape;
-    struct local_etcd etcd, again;
+    struct deploy_shape copied = shape;
+    struct deploy_etcd etcd, again;
     struct cluster *cluster;
 
     root_make("root");
@@ -239,12 +239,12 @@ static void test_members_that_move_get_a_port_in_an_edited_file_too(void)
     copied.hosts = &hosts;
     expect_etcd(&copied, &etcd);
     edit_file();
-    CU_ASSERT_EQUAL(local_map_renumber(root, &copied, true), 0);
-    local_etcd_read(root, &again);
+    CU_ASSERT_EQUAL(deploy_map_renumber(root, &copied, true), 0);
+    deploy_etcd_read(root, &again);
     CU_ASSERT_EQUAL(again.port, etcd.port);
     snprintf(list[2].address, sizeof(list[2].address), "10.0.0.33");
-    CU_ASSERT_EQUAL(local_map_renumber(root, &copied, true), 0);
-    local_etcd_read(root, &again);
+    CU_ASSERT_EQUAL(deploy_map_renumber(root, &copied, true), 0);
+    deploy_etcd_read(root, &again);
     CU_ASSERT_NOT_EQUAL(again.port, etcd.port);
     CU_ASSERT_NOT_EQUAL(again.port, 0);
     cluster = load();
@@ -279,13 +279,13 @@ static void test_the_record_is_written_as_the_previous_release_reads_it(void)
     struct hosts_host list[] = {
         {"a", "10.0.0.1", "", 0}, {"b", "10.0.0.2", "", 0}, {"c", "10.0.0.3", "", 0}};
     struct hosts hosts = {.count = 3, .each = 1, .root = "/r", .list = list};
-    struct local_shape copied = shape;
+    struct deploy_shape copied = shape;
 
     root_make("root");
     copied.copies = 2;
     copied.is_round_robin = true;
     copied.hosts = &hosts;
-    CU_ASSERT_EQUAL_FATAL(local_shape_write(root, &copied), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_write(root, &copied), 0);
     for (unsigned version = 0; version < 2; version++) {
         struct cluster *cluster = load();
 
@@ -309,7 +309,7 @@ static void test_the_record_is_written_as_the_previous_release_reads_it(void)
 /* s2 has left, s3 came later, and x was put there by hand. */
 static void test_any_form_of_yaml_is_read_and_edited(void)
 {
-    struct local_shape read;
+    struct deploy_shape read;
     struct cluster *cluster;
 
     root_make("root");
@@ -319,12 +319,12 @@ static void test_any_form_of_yaml_is_read_and_edited(void)
                " {node: a, name: s1, targets: [{id: 1, service: 1, directory: /r/1}]},\n"
                " {name: x, node: b, targets: [{id: 2, service: 2, directory: /x}]},\n"
                " {name: s3, node: a, directory: /r/s3, targets: []}]}\n");
-    CU_ASSERT_EQUAL_FATAL(local_shape_read(root, &read), 0);
-    CU_ASSERT(local_has(&read, 1) && !local_has(&read, 2) && local_has(&read, 3));
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_read(root, &read), 0);
+    CU_ASSERT(deploy_has(&read, 1) && !deploy_has(&read, 2) && deploy_has(&read, 3));
     CU_ASSERT_EQUAL(read.added, 1);
     CU_ASSERT_EQUAL(read.auth, AUTH_MUNGE);
-    CU_ASSERT_EQUAL(local_map_renumber(root, &read, true), 0);
-    CU_ASSERT_EQUAL(local_auth_change(root, &read, AUTH_NONE), 0);
+    CU_ASSERT_EQUAL(deploy_map_renumber(root, &read, true), 0);
+    CU_ASSERT_EQUAL(deploy_auth_change(root, &read, AUTH_NONE), 0);
     cluster = load();
     CU_ASSERT_EQUAL(cluster->version, 6);
     CU_ASSERT_EQUAL(cluster->auth.kind, AUTH_NONE);
@@ -338,15 +338,15 @@ static void test_any_form_of_yaml_is_read_and_edited(void)
 
 static void test_a_cluster_with_a_damaged_map_can_be_stopped(void)
 {
-    struct local_shape read;
+    struct deploy_shape read;
 
     root_make("root");
     write_text("cluster.yaml", RECORD "cluster: 7\nservrs:\n");
-    CU_ASSERT_EQUAL(local_shape_read(root, &read), -1);
+    CU_ASSERT_EQUAL(deploy_shape_read(root, &read), -1);
     CU_ASSERT_PTR_NOT_NULL(strstr(last_error, "line 3: servrs"));
-    CU_ASSERT_EQUAL_FATAL(local_shape_salvage(root, &read), 0);
+    CU_ASSERT_EQUAL_FATAL(deploy_shape_salvage(root, &read), 0);
     CU_ASSERT_EQUAL(read.cluster_id, 7);
-    CU_ASSERT(local_has(&read, LOCAL_HERE_MAX));
+    CU_ASSERT(deploy_has(&read, DEPLOY_HERE_MAX));
     root_remove();
 }
 
@@ -359,12 +359,12 @@ static void test_a_file_of_someone_else_is_refused(void)
         "# capstan up: cluster 0 servers 1 targets 1 stripe_size 1 provider x",
         "# capstan up: cluster 1 servers 65 targets 1 stripe_size 1 provider x",
         "# capstan up: cluster 1 servers 1 targets 0 stripe_size 1 provider x"};
-    struct local_shape read = {.servers = 77};
+    struct deploy_shape read = {.servers = 77};
 
     root_make("root");
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         write_text("cluster.yaml", bad[i]);
-        CU_ASSERT_EQUAL(local_shape_read(root, &read), -1);
+        CU_ASSERT_EQUAL(deploy_shape_read(root, &read), -1);
         CU_ASSERT_PTR_NOT_NULL(strstr(last_error, "cluster.yaml: line 1"));
         CU_ASSERT_EQUAL(read.servers, 77);
     }
@@ -407,18 +407,18 @@ static void test_a_pid_that_was_given_away_is_not_signalled(void)
     char text[32], path[PATH_MAX];
 
     root_make("root");
-    CU_ASSERT_EQUAL(local_pid(root, 1), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), 0);
     /* Were it believed, this would end the test. */
     snprintf(text, sizeof(text), "%d\n", (int)getpid());
     write_text("s1.pid", text);
-    CU_ASSERT_EQUAL(local_pid(root, 1), 0);
-    CU_ASSERT_EQUAL(local_stop(root, all, 1, 1), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), 0);
+    CU_ASSERT_EQUAL(deploy_stop(root, all, 1, 1), 0);
     tool_path(path, "%s/s1.pid", root);
     CU_ASSERT_NOT_EQUAL(access(path, F_OK), 0);
     write_text("s1.pid", "-1\n");
-    CU_ASSERT_EQUAL(local_pid(root, 1), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), 0);
     write_text("s1.pid", "no number\n");
-    CU_ASSERT_EQUAL(local_pid(root, 1), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), 0);
     root_remove();
 }
 
@@ -456,13 +456,13 @@ static void test_a_server_is_started_recognised_and_killed(void)
 
     root_make("root");
     write_server(program);
-    pid = local_start(root, 1, program);
+    pid = deploy_start(root, 1, program);
     CU_ASSERT_TRUE_FATAL(pid > 0);
     wait_log("started\n");
-    CU_ASSERT_EQUAL(local_pid(root, 1), pid);
-    CU_ASSERT_EQUAL(local_pid(root, 2), 0);
-    CU_ASSERT_EQUAL(local_stop(root, all, 2, 0), 0);
-    CU_ASSERT_EQUAL(local_pid(root, 1), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), pid);
+    CU_ASSERT_EQUAL(deploy_pid(root, 2), 0);
+    CU_ASSERT_EQUAL(deploy_stop(root, all, 2, 0), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), 0);
     CU_ASSERT_NOT_EQUAL(kill(pid, 0), 0);
     root_remove();
 }
@@ -472,11 +472,11 @@ static void test_the_lock_keeps_others_out(void)
     int fd;
 
     root_make("root");
-    fd = local_lock(root, 1);
+    fd = deploy_lock(root, 1);
     CU_ASSERT_TRUE_FATAL(fd >= 0);
-    CU_ASSERT_EQUAL(local_lock(root, 0), -1);
+    CU_ASSERT_EQUAL(deploy_lock(root, 0), -1);
     close(fd);
-    fd = local_lock(root, 0);
+    fd = deploy_lock(root, 0);
     CU_ASSERT_TRUE(fd >= 0);
     close(fd);
     root_remove();
@@ -486,18 +486,18 @@ static void test_the_root_is_absolute_and_short_enough(void)
 {
     char path[PATH_MAX], deep[PATH_MAX];
 
-    CU_ASSERT_EQUAL(local_root("not/there", path), 0);
+    CU_ASSERT_EQUAL(deploy_root("not/there", path), 0);
     CU_ASSERT_EQUAL(path[0], '/');
-    CU_ASSERT_EQUAL(local_root("/tmp/../tmp/.", path), 0);
+    CU_ASSERT_EQUAL(deploy_root("/tmp/../tmp/.", path), 0);
     CU_ASSERT_STRING_EQUAL(path, "/tmp");
     setenv("CAPSTAN_ROOT", "/nowhere/x", 1);
-    CU_ASSERT_EQUAL(local_root(NULL, path), 0);
+    CU_ASSERT_EQUAL(deploy_root(NULL, path), 0);
     CU_ASSERT_STRING_EQUAL(path, "/nowhere/x");
-    CU_ASSERT_EQUAL(local_root("/a\nb", path), -1);
+    CU_ASSERT_EQUAL(deploy_root("/a\nb", path), -1);
     memset(deep, 'x', sizeof(deep) - 1);
     deep[0] = '/';
     deep[sizeof(deep) - 1] = '\0';
-    CU_ASSERT_EQUAL(local_root(deep, path), -1);
+    CU_ASSERT_EQUAL(deploy_root(deep, path), -1);
 }
 
 int main(void)
@@ -521,5 +521,5 @@ int main(void)
         UNIT_TEST(test_the_root_is_absolute_and_short_enough),
     };
 
-    return UNIT_MAIN("local", tests);
+    return UNIT_MAIN("deploy", tests);
 }

@@ -14,7 +14,7 @@
 #include "tools/deploy/hosts.h"
 
 /* 0 and NULL: as it is, or the default. */
-struct wish {
+struct up_options {
     const char *root;
     const char *provider;
     const char *rdma; /* "on" or "off" */
@@ -35,7 +35,7 @@ struct wish {
 };
 
 /** Look at the options alone. @return TOOL_OK or TOOL_USAGE. */
-int wish_check(const struct wish *wish);
+int up_options_check(const struct up_options *options);
 
 /**
  * Find out on which hosts the cluster is, or will be: those that it has, that
@@ -45,19 +45,19 @@ int wish_check(const struct wish *wish);
  * @param hosts_out  all zero, and stays so for a cluster of this machine.
  * @return 0 or -1.
  */
-int wish_hosts(const struct wish *wish, const char *root,
-               const struct local_shape *there, struct hosts *hosts_out);
+int up_options_hosts(const struct up_options *options, const char *root,
+                     const struct deploy_shape *there, struct hosts *hosts_out);
 
 /** Put --etcd-hosts into the shape, if it is given. @return 0 or -1. */
-int wish_etcd(const struct wish *wish, struct local_shape *shape);
+int up_options_etcd(const struct up_options *options, struct deploy_shape *shape);
 
 /** Choose the shape of a new cluster. @return 0 or -1. */
-int wish_shape(const struct wish *wish, const struct hosts *hosts,
-               struct local_shape *shape_out);
+int up_options_shape(const struct up_options *options, const struct hosts *hosts,
+                     struct deploy_shape *shape_out);
 
 /** Compare an existing cluster with the options. @return 0, or -1: it differs.
  */
-int wish_compare(const struct wish *wish, const char *root,
-                 const struct local_shape *shape);
+int up_options_compare(const struct up_options *options, const char *root,
+                       const struct deploy_shape *shape);
 
 #endif

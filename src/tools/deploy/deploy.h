@@ -20,8 +20,8 @@
  * Threads  one.
  * Failure  said on stderr.
  */
-#ifndef CAPSTAN_TOOLS_DEPLOY_LOCAL_H
-#define CAPSTAN_TOOLS_DEPLOY_LOCAL_H
+#ifndef CAPSTAN_TOOLS_DEPLOY_DEPLOY_H
+#define CAPSTAN_TOOLS_DEPLOY_DEPLOY_H
 
 #include "auth/auth.h"
 #include "base/rdma.h"
@@ -34,28 +34,28 @@
 #include <string.h>
 #include <sys/types.h>
 
-#define LOCAL_HERE_MAX 64      /* servers of one machine */
-#define LOCAL_SERVERS_MAX 4096 /* of all hosts */
-#define LOCAL_TARGETS_MAX 64
-#define LOCAL_COPIES_MAX 4 /* of a target, itself included */
-#define LOCAL_PROVIDER_MAX DEPLOYMENT_PROVIDER_MAX
-#define LOCAL_NAME_MAX 16
+#define DEPLOY_HERE_MAX 64      /* servers of one machine */
+#define DEPLOY_SERVERS_MAX 4096 /* of all hosts */
+#define DEPLOY_TARGETS_MAX 64
+#define DEPLOY_COPIES_MAX 4 /* of a target, itself included */
+#define DEPLOY_PROVIDER_MAX DEPLOYMENT_PROVIDER_MAX
+#define DEPLOY_NAME_MAX 16
 #define ETCD_MEMBERS_MAX DEPLOYMENT_ETCD_MAX
 
 struct hosts;
 
-struct local_shape {
+struct deploy_shape {
     uint64_t cluster_id;
     uint64_t version; /* of the map, when it was read */
     unsigned servers; /* the highest number that one has, or had at first */
     unsigned added;   /* the last of them: they came later, without targets */
-    bool is_removed[LOCAL_SERVERS_MAX]; /* by number - 1 */
+    bool is_removed[DEPLOY_SERVERS_MAX]; /* by number - 1 */
     unsigned targets; /* of each of the first servers, on the first day */
     unsigned all_targets; /* now; 0: the file is still to be written */
     bool is_round_robin;  /* ids go round the servers, else one has the first */
     unsigned copies;  /* of each target; 1: no other */
     uint32_t stripe_size;
-    char provider[LOCAL_PROVIDER_MAX];
+    char provider[DEPLOY_PROVIDER_MAX];
     char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */
     enum auth_kind auth;
     const struct hosts *hosts; /* NULL: this machine alone */
@@ -64,13 +64,13 @@ struct local_shape {
 };
 
 /** Does the cluster have the server of this number? */
-static inline bool local_has(const struct local_shape *shape, unsigned server)
+static inline bool deploy_has(const struct deploy_shape *shape, unsigned server)
 {
     return server <= shape->servers && !shape->is_removed[server - 1];
 }
 
 /** How many servers it has. */
-unsigned local_count(const struct local_shape *shape);
+unsigned deploy_count(const struct deploy_shape *shape);
 
 /**
  * Find the root: the option, else $CAPSTAN_ROOT, else ~/.capstan/local;
@@ -79,97 +79,97 @@ unsigned local_count(const struct local_shape *shape);
  * @param root  PATH_MAX bytes.
  * @return 0 or -1.
  */
-int local_root(const char *option, char *root);
+int deploy_root(const char *option, char *root);
 
 /** The same, but symlinks stay: other hosts have others. */
-int local_root_spell(const char *option, char *root);
+int deploy_root_spell(const char *option, char *root);
 
 /** Is it the default root in the Slurm job that this process belongs to? */
-bool local_is_of_job(const char *root);
+bool deploy_is_of_job(const char *root);
 
 /** Make the root and its parents. Resolves it again. @return 0 or -1. */
-int local_root_make(char *root);
+int deploy_root_make(char *root);
 
 /** Make a directory and its parents. @return 0 or -1. */
-int local_directory_make(const char *path);
+int deploy_directory_make(const char *path);
 
 /** Refuse a directory of another user where everybody may make some, as below
  *  /tmp. @return 0 or -1. */
-int local_root_check(const char *root);
+int deploy_root_check(const char *root);
 
 /** Keep other ups and downs out. Waits for them at most wait_sec.
  *  @return a descriptor that holds the lock until closed, or -1. */
-int local_lock(const char *root, uint64_t wait_sec);
+int deploy_lock(const char *root, uint64_t wait_sec);
 
 /** The same for one host's part of a cluster, by its first server: hosts may
  *  share the root. */
-int local_lock_part(const char *root, unsigned first, uint64_t wait_sec);
+int deploy_lock_part(const char *root, unsigned first, uint64_t wait_sec);
 
 /** Does an `up` or `down` hold the lock of the whole now? */
-bool local_is_locked(const char *root);
+bool deploy_is_locked(const char *root);
 
 /** Make the secret unless there is one. @return 0 or -1. */
-int local_secret_make(const char *root);
+int deploy_secret_make(const char *root);
 
 /** Make the directories of these servers' targets. @return 0 or -1. */
-int local_directories_make(const char *root, unsigned first, unsigned servers,
-                           unsigned targets);
+int deploy_directories_make(const char *root, unsigned first, unsigned servers,
+                            unsigned targets);
 
 /** Does the directory of some server, sN, hold data? Empty mount points do not. */
-bool local_has_servers(const char *root);
+bool deploy_has_servers(const char *root);
 
 /** Delete a server's data and logs. @return 0 or -1. */
-int local_remove_server(const char *root, unsigned server, unsigned targets);
+int deploy_remove_server(const char *root, unsigned server, unsigned targets);
 
 /** Delete what one host's part had, and all else that `up` made if no other
  *  part is here and no `up` or `down` at work. */
-void local_remove_part(const char *root, unsigned first);
+void deploy_remove_part(const char *root, unsigned first);
 
 /** Delete all that `up` made but the servers'. The root goes too, unless it
  *  holds something else. */
-void local_remove_rest(const char *root);
+void deploy_remove_rest(const char *root);
 
 /** The live process of a server, or 0. */
-pid_t local_pid(const char *root, unsigned server);
+pid_t deploy_pid(const char *root, unsigned server);
 
 /** Start a server. @return its process, or -1. */
-pid_t local_start(const char *root, unsigned server, const char *program);
+pid_t deploy_start(const char *root, unsigned server, const char *program);
 
 /** Wait until a server that this process has started says that it is ready.
  *  @param pid  becomes 0 if it has ended.
  *  @return 0; 1: its address is in use; -1. */
-int local_wait_ready(const char *root, unsigned server, pid_t *pid,
-                     uint64_t deadline_ns);
+int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
+                      uint64_t deadline_ns);
 
 /** Stop these servers: SIGTERM, after wait_sec SIGKILL. Pid files go too.
  *  @return 0, or -1 if one is still there. */
-int local_stop(const char *root, const bool *servers, unsigned count,
-               uint64_t wait_sec);
+int deploy_stop(const char *root, const bool *servers, unsigned count,
+                uint64_t wait_sec);
 
 /* What a process of a cluster becomes. */
-struct local_program {
+struct deploy_program {
     char **words;          /* the first is its path */
     char **environment;    /* NULL: ours */
     const char *directory; /* NULL: ours */
 };
 
-/** What local_pid(), local_start() and local_stop() do, for one process by its
+/** What deploy_pid(), deploy_start() and deploy_stop() do, for one process by its
  *  name: sN, etcdN or mover-N. */
-pid_t local_process(const char *root, const char *name);
-pid_t local_process_start(const char *root, const char *name,
-                          const struct local_program *program);
-int local_process_stop(const char *root, const char *name, uint64_t wait_sec);
-void local_process_show_log(const char *root, const char *name);
+pid_t deploy_process(const char *root, const char *name);
+pid_t deploy_process_start(const char *root, const char *name,
+                           const struct deploy_program *program);
+int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec);
+void deploy_process_show_log(const char *root, const char *name);
 
 /** Have programs find this cluster without being told, instead of the one that
  *  they found. A file of the user's own stays, which is said. */
-void local_default_set(const char *root);
+void deploy_default_set(const char *root);
 
 /** End that, if this cluster is the one that they find. */
-void local_default_drop(const char *root);
+void deploy_default_drop(const char *root);
 
 /** Print the end of a server's log on stderr. */
-void local_show_log(const char *root, unsigned server);
+void deploy_show_log(const char *root, unsigned server);
 
 /**
  * Find one of our own programs: what an environment variable names, beside this
@@ -179,13 +179,13 @@ void local_show_log(const char *root, unsigned server);
  * @param path       PATH_MAX bytes.
  * @return 0 or -1.
  */
-int local_find_program(const char *name, const char *variable,
-                       const char *directory, char *path);
+int deploy_find_program(const char *name, const char *variable,
+                        const char *directory, char *path);
 
 /** Find a program in PATH. @param path  PATH_MAX bytes. */
-bool local_search_path(const char *name, char *path);
+bool deploy_search_path(const char *name, char *path);
 
 /** The directory of this program. @param directory  PATH_MAX bytes. */
-void local_program_directory(char *directory);
+void deploy_program_directory(char *directory);
 
 #endif

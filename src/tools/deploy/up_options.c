@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/deploy/wish.h"
+#include "tools/deploy/up_options.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,7 +27,7 @@ static bool is_provider(const char *provider)
     for (const char *c = provider; *c != '\0'; c++)
         if (*c <= ' ' || *c > '~')
             return false;
-    return len > 0 && len < LOCAL_PROVIDER_MAX;
+    return len > 0 && len < DEPLOY_PROVIDER_MAX;
 }
 
 /* And an agent into one of the record. */
@@ -37,28 +37,28 @@ static bool is_agent(const char *agent)
            strpbrk(agent, "\r\n") == NULL;
 }
 
-int wish_check(const struct wish *wish)
+int up_options_check(const struct up_options *options)
 {
     enum auth_kind auth;
 
-    if (wish->auth != NULL && !auth_kind_find(wish->auth, &auth)) {
+    if (options->auth != NULL && !auth_kind_find(options->auth, &auth)) {
         tool_error("--auth", "'%s' is neither none, secret nor munge",
-                   wish->auth);
+                   options->auth);
         return TOOL_USAGE;
     }
-    if (wish->stripe_size % 4096 != 0) {
+    if (options->stripe_size % 4096 != 0) {
         tool_error("--stripe-size", "%" PRIu64 " is not a multiple of 4096",
-                   wish->stripe_size);
+                   options->stripe_size);
         return TOOL_USAGE;
     }
-    if (wish->provider != NULL && !is_provider(wish->provider))
+    if (options->provider != NULL && !is_provider(options->provider))
         return refuse("--provider", "not the name of a provider");
-    if (wish->rdma != NULL && strcmp(wish->rdma, "on") != 0 &&
-        strcmp(wish->rdma, "off") != 0)
+    if (options->rdma != NULL && strcmp(options->rdma, "on") != 0 &&
+        strcmp(options->rdma, "off") != 0)
         return refuse("--rdma", "is neither on nor off");
-    if (wish->agent != NULL && !is_agent(wish->agent))
+    if (options->agent != NULL && !is_agent(options->agent))
         return refuse("--agent", "not a command of one line");
-    if (wish->servers != 0 && (wish->hosts != NULL || wish->servers_each != 0))
+    if (options->servers != 0 && (options->hosts != NULL || options->servers_each != 0))
         return refuse("--servers", "is for this machine alone; on several "
                                    "hosts it is --servers-each");
     return TOOL_OK;
@@ -71,7 +71,7 @@ int wish_check(const struct wish *wish)
 /* @return one with servers that is not named, or NULL. */
 static const char *find_omitted(const struct hosts *asked,
                                 const struct hosts *has,
-                                const struct local_shape *there)
+                                const struct deploy_shape *there)
 {
     for (unsigned i = 0; i < has->count; i++)
         if (hosts_find(asked, has->list[i].name) == HOSTS_NONE &&
@@ -80,8 +80,8 @@ static const char *find_omitted(const struct hosts *asked,
     return NULL;
 }
 
-static int compare_hosts(const struct wish *wish, const char *root,
-                         const struct local_shape *there,
+static int compare_hosts(const struct up_options *options, const char *root,
+                         const struct deploy_shape *there,
                          const struct hosts *asked, const struct hosts *has)
 {
     const char *omitted = find_omitted(asked, has, there);
@@ -97,49 +97,49 @@ static int compare_hosts(const struct wish *wish, const char *root,
                                   : "");
         return -1;
     }
-    if (wish->servers_each != 0 && has->count > 0 &&
-        wish->servers_each != has->each) {
+    if (options->servers_each != 0 && has->count > 0 &&
+        options->servers_each != has->each) {
         tool_error(root,
                    "the cluster here has --servers-each %u, not %" PRIu64
                    "; choose another --root, or `capstan down --purge` to "
                    "start anew",
-                   has->each, wish->servers_each);
+                   has->each, options->servers_each);
         return -1;
     }
     return 0;
 }
 
 /* @return 0, with no hosts for this machine alone, or -1. */
-static int ask_hosts(const struct wish *wish, bool is_there,
+static int ask_hosts(const struct up_options *options, bool is_there,
                      struct hosts *hosts)
 {
-    if (wish->hosts != NULL)
-        return hosts_parse(wish->hosts, hosts);
+    if (options->hosts != NULL)
+        return hosts_parse(options->hosts, hosts);
     /* What is there stays where it is. */
-    return wish->servers != 0 || is_there || hosts_of_job(hosts) >= 0 ? 0 : -1;
+    return options->servers != 0 || is_there || hosts_of_job(hosts) >= 0 ? 0 : -1;
 }
 
-static int describe(const struct wish *wish, struct hosts *hosts)
+static int describe(const struct up_options *options, struct hosts *hosts)
 {
-    hosts->each = wish->servers_each ? (unsigned)wish->servers_each : 1;
-    if (hosts->count * hosts->each <= LOCAL_SERVERS_MAX)
-        return local_root_spell(wish->root, hosts->root);
-    tool_error("--servers-each", "more than %u servers", LOCAL_SERVERS_MAX);
+    hosts->each = options->servers_each ? (unsigned)options->servers_each : 1;
+    if (hosts->count * hosts->each <= DEPLOY_SERVERS_MAX)
+        return deploy_root_spell(options->root, hosts->root);
+    tool_error("--servers-each", "more than %u servers", DEPLOY_SERVERS_MAX);
     return -1;
 }
 
-int wish_hosts(const struct wish *wish, const char *root,
-               const struct local_shape *there, struct hosts *hosts_out)
+int up_options_hosts(const struct up_options *options, const char *root,
+                     const struct deploy_shape *there, struct hosts *hosts_out)
 {
     bool is_there = there != NULL;
     struct hosts asked = {0}, has = {0};
     int rc = is_there && hosts_read(root, &has) < 0 ? -1 : 0;
 
     if (rc == 0)
-        rc = ask_hosts(wish, is_there, &asked);
+        rc = ask_hosts(options, is_there, &asked);
     if (rc == 0)
-        rc = is_there          ? compare_hosts(wish, root, there, &asked, &has)
-             : asked.count > 0 ? describe(wish, &asked)
+        rc = is_there          ? compare_hosts(options, root, there, &asked, &has)
+             : asked.count > 0 ? describe(options, &asked)
                                : 0;
     if (rc == 0 && is_there) {
         hosts_destroy(&asked);
@@ -151,8 +151,8 @@ int wish_hosts(const struct wish *wish, const char *root,
         hosts_destroy(&asked);
         return -1;
     }
-    if (wish->agent != NULL)
-        snprintf(asked.agent, sizeof(asked.agent), "%s", wish->agent);
+    if (options->agent != NULL)
+        snprintf(asked.agent, sizeof(asked.agent), "%s", options->agent);
     *hosts_out = asked;
     return 0;
 }
@@ -161,14 +161,14 @@ int wish_hosts(const struct wish *wish, const char *root,
  * The shape.
  */
 
-int wish_etcd(const struct wish *wish, struct local_shape *shape)
+int up_options_etcd(const struct up_options *options, struct deploy_shape *shape)
 {
     struct hosts asked = {0};
     unsigned n = 0;
 
-    if (wish->etcd_hosts == NULL)
+    if (options->etcd_hosts == NULL)
         return 0;
-    if (shape->hosts != NULL && hosts_parse(wish->etcd_hosts, &asked) == 0)
+    if (shape->hosts != NULL && hosts_parse(options->etcd_hosts, &asked) == 0)
         for (unsigned i = 0; i < shape->hosts->count && n < ETCD_MEMBERS_MAX; i++)
             if (hosts_find(&asked, shape->hosts->list[i].name) != HOSTS_NONE)
                 shape->etcd_hosts[n++] = hosts_number(shape->hosts, i);
@@ -182,39 +182,39 @@ int wish_etcd(const struct wish *wish, struct local_shape *shape)
 
 /* Targets are what moves to new servers, and each costs every stat and sync of a
  * large file a request. One machine and a job of Slurm get no more servers. */
-static void choose_targets(const struct wish *wish, struct local_shape *shape)
+static void choose_targets(const struct up_options *options, struct deploy_shape *shape)
 {
-    shape->is_round_robin = wish->targets == 0 && wish->hosts != NULL;
-    shape->targets = wish->targets != 0 ? (unsigned)wish->targets : 1;
+    shape->is_round_robin = options->targets == 0 && options->hosts != NULL;
+    shape->targets = options->targets != 0 ? (unsigned)options->targets : 1;
     while (shape->is_round_robin &&
            (shape->targets < TARGETS_EACH ||
             shape->targets * shape->servers < TARGETS_LEAST))
         shape->targets++;
 }
 
-int wish_shape(const struct wish *wish, const struct hosts *hosts,
-               struct local_shape *shape)
+int up_options_shape(const struct up_options *options, const struct hosts *hosts,
+                     struct deploy_shape *shape)
 {
-    *shape = (struct local_shape){
+    *shape = (struct deploy_shape){
         .auth = AUTH_SECRET,
         .servers = hosts->count > 0    ? hosts->count * hosts->each
-                   : wish->servers > 0 ? (unsigned)wish->servers
+                   : options->servers > 0 ? (unsigned)options->servers
                                        : 1,
-        .copies = wish->copies ? (unsigned)wish->copies : 1,
-        .stripe_size = wish->stripe_size ? (uint32_t)wish->stripe_size
+        .copies = options->copies ? (unsigned)options->copies : 1,
+        .stripe_size = options->stripe_size ? (uint32_t)options->stripe_size
                                          : STRIPE_SIZE_DEFAULT,
         .hosts = hosts->count > 0 ? hosts : NULL,
     };
-    choose_targets(wish, shape);
-    if (wish->auth != NULL)
-        auth_kind_find(wish->auth, &shape->auth);
+    choose_targets(options, shape);
+    if (options->auth != NULL)
+        auth_kind_find(options->auth, &shape->auth);
     snprintf(shape->provider, sizeof(shape->provider), "%s",
-             wish->provider != NULL ? wish->provider : "capstan-tcp");
+             options->provider != NULL ? options->provider : "capstan-tcp");
     if (hosts->count > 0 && strcmp(shape->provider, "shm") == 0) {
         tool_error("--provider", "shm does not leave a machine");
         return -1;
     }
-    if (local_copies_check(shape) != 0 || wish_etcd(wish, shape) != 0)
+    if (deploy_copies_check(shape) != 0 || up_options_etcd(options, shape) != 0)
         return -1;
     while (shape->cluster_id == 0)
         if (getrandom(&shape->cluster_id, sizeof(shape->cluster_id), 0) !=
@@ -235,22 +235,22 @@ static int other_shape(const char *root, const char *option,
     return -1;
 }
 
-int wish_compare(const struct wish *wish, const char *root,
-                 const struct local_shape *shape)
+int up_options_compare(const struct up_options *options, const char *root,
+                       const struct deploy_shape *shape)
 {
-    if (wish->servers != 0 && wish->servers != local_count(shape))
-        return other_shape(root, "servers", local_count(shape), wish->servers);
-    if (wish->targets != 0 && wish->targets != shape->targets)
-        return other_shape(root, "targets", shape->targets, wish->targets);
-    if (wish->stripe_size != 0 && wish->stripe_size != shape->stripe_size)
+    if (options->servers != 0 && options->servers != deploy_count(shape))
+        return other_shape(root, "servers", deploy_count(shape), options->servers);
+    if (options->targets != 0 && options->targets != shape->targets)
+        return other_shape(root, "targets", shape->targets, options->targets);
+    if (options->stripe_size != 0 && options->stripe_size != shape->stripe_size)
         return other_shape(root, "stripe-size", shape->stripe_size,
-                           wish->stripe_size);
-    if (wish->provider != NULL &&
-        strcmp(wish->provider, shape->provider) != 0) {
+                           options->stripe_size);
+    if (options->provider != NULL &&
+        strcmp(options->provider, shape->provider) != 0) {
         tool_error(root,
                    "the cluster here has --provider '%s', not '%s'; choose "
                    "another --root, or `capstan down --purge` to start anew",
-                   shape->provider, wish->provider);
+                   shape->provider, options->provider);
         return -1;
     }
     return 0;

@@ -3,7 +3,7 @@
  * The root of a cluster of `capstan up`: where it is, its locks, its secret and the
  * directories of its targets.
  */
-#include "tools/deploy/local.h"
+#include "tools/deploy/deploy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,7 +34,7 @@ static bool job_root(char *root)
     return true;
 }
 
-bool local_is_of_job(const char *root)
+bool deploy_is_of_job(const char *root)
 {
     char own[PATH_MAX];
 
@@ -54,7 +54,7 @@ static bool default_root(char *root)
     return true;
 }
 
-int local_root_spell(const char *option, char *root)
+int deploy_root_spell(const char *option, char *root)
 {
     char given[PATH_MAX], cwd[PATH_MAX] = "";
 
@@ -77,11 +77,11 @@ int local_root_spell(const char *option, char *root)
     return 0;
 }
 
-int local_root(const char *option, char *root)
+int deploy_root(const char *option, char *root)
 {
     char spelled[PATH_MAX];
 
-    if (local_root_spell(option, spelled) != 0)
+    if (deploy_root_spell(option, spelled) != 0)
         return -1;
     if (realpath(spelled, root) == NULL)
         tool_path(root, "%s", spelled);
@@ -103,7 +103,7 @@ static int make_directory(const char *path)
     return -1;
 }
 
-int local_directory_make(const char *name)
+int deploy_directory_make(const char *name)
 {
     char path[PATH_MAX];
 
@@ -119,15 +119,15 @@ int local_directory_make(const char *name)
     return make_directory(path);
 }
 
-int local_root_make(char *root)
+int deploy_root_make(char *root)
 {
     char path[PATH_MAX];
 
     tool_path(path, "%s", root);
-    return local_directory_make(path) == 0 ? local_root(path, root) : -1;
+    return deploy_directory_make(path) == 0 ? deploy_root(path, root) : -1;
 }
 
-int local_root_check(const char *root)
+int deploy_root_check(const char *root)
 {
     struct stat above, own;
     char path[PATH_MAX];
@@ -167,7 +167,7 @@ static int lock_file(const char *root, const char *path, uint64_t wait_sec)
     return -1;
 }
 
-int local_lock(const char *root, uint64_t wait_sec)
+int deploy_lock(const char *root, uint64_t wait_sec)
 {
     char path[PATH_MAX];
 
@@ -175,7 +175,7 @@ int local_lock(const char *root, uint64_t wait_sec)
     return lock_file(root, path, wait_sec);
 }
 
-int local_lock_part(const char *root, unsigned first, uint64_t wait_sec)
+int deploy_lock_part(const char *root, unsigned first, uint64_t wait_sec)
 {
     char path[PATH_MAX];
 
@@ -183,7 +183,7 @@ int local_lock_part(const char *root, unsigned first, uint64_t wait_sec)
     return lock_file(root, path, wait_sec);
 }
 
-bool local_is_locked(const char *root)
+bool deploy_is_locked(const char *root)
 {
     char path[PATH_MAX];
     bool is_locked;
@@ -198,16 +198,16 @@ bool local_is_locked(const char *root)
     return is_locked;
 }
 
-unsigned local_count(const struct local_shape *shape)
+unsigned deploy_count(const struct deploy_shape *shape)
 {
     unsigned n = 0;
 
     for (unsigned server = 1; server <= shape->servers; server++)
-        n += local_has(shape, server);
+        n += deploy_has(shape, server);
     return n;
 }
 
-int local_secret_make(const char *root)
+int deploy_secret_make(const char *root)
 {
     char path[PATH_MAX];
     int rc;
@@ -220,8 +220,8 @@ int local_secret_make(const char *root)
     return -1;
 }
 
-int local_directories_make(const char *root, unsigned first, unsigned servers,
-                           unsigned targets)
+int deploy_directories_make(const char *root, unsigned first, unsigned servers,
+                            unsigned targets)
 {
     char path[PATH_MAX];
 
