@@ -3,6 +3,8 @@
 # its `names' (type, mode, size, link, path) and the `sha256' of its files. To be sourced
 # by sh, with $sample set.
 #
+#   unpack_at_srv           at /srv/sample, in the caller's own mounts and network
+#   all_in_sync             wait until status finds no fault
 #   is_whole WHEN           names, bytes, fsck and scrub
 #   loads DATASET SAMPLES CHECKPOINT EXPRESSION    of `state', which must be true
 #   grows SERVER            a new one gets targets and s1 is removed; all stays whole
@@ -10,6 +12,28 @@
 . "$top_srcdir/tests/posix/lib.sh"
 . "$top_srcdir/tests/loader/lib.sh"
 need_fuse
+
+# shellcheck disable=SC2154
+unpack_at_srv() {
+    PATH=$PATH:/usr/sbin:/sbin
+    need etcd ip
+    case :$top_srcdir:$top_builddir:$work in
+    *:/srv/*) skip "the test would hide /srv, which it uses" ;;
+    esac
+    ip link set lo up || fail "no loopback interface"
+    mount -t tmpfs sample /srv || skip "nothing can be mounted on /srv"
+    mkdir /srv/sample
+    tar -xJf "$sample/store.tar.xz" --no-same-owner -C /srv/sample
+}
+
+# shellcheck disable=SC2154
+all_in_sync() {
+    for attempt in $(seq 600); do
+        ! "$capstan" status --json >"$work/said" 2>&1 || return 0
+        sleep 0.1
+    done
+    fail "not in sync after $attempt looks: $(cat "$work/said")"
+}
 
 # shellcheck disable=SC2154
 is_whole() {

@@ -11,25 +11,8 @@ if [ -z "$IS_UNSHARED" ]; then
 fi
 sample=$top_srcdir/tests/released/sample-0.2
 . "$top_srcdir/tests/released/samples.sh"
-PATH=$PATH:/usr/sbin:/sbin
-need etcd ip
-case :$top_srcdir:$top_builddir:$work in
-*:/srv/*) skip "the test would hide /srv, which it uses" ;;
-esac
-
-ip link set lo up || fail "no loopback interface"
-mount -t tmpfs sample /srv || skip "nothing can be mounted on /srv"
 root=/srv/sample
-mkdir "$root"
-tar -xJf "$sample/store.tar.xz" --no-same-owner -C "$root"
-
-all_in_sync() {
-    for attempt in $(seq 600); do
-        ! "$capstan" status --json >"$work/said" 2>&1 || return 0
-        sleep 0.1
-    done
-    fail "not in sync after $attempt looks: $(cat "$work/said")"
-}
+unpack_at_srv
 
 cluster_up
 all_in_sync
