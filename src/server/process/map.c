@@ -46,7 +46,8 @@ void map_store(const struct map *map)
     char text[CLUSTER_TEXT_MAX];
 
     if (map->is_proposal &&
-        (!map->is_running || (cluster->version > 0 && cluster->etcd_count > 0)))
+        (!map->is_running ||
+         (cluster->version > 0 && cluster->etcd_count > 0 && !map->adds_targets)))
         return;
     if (stored_put(cluster, map->host->name, text) != 0)
         log_warn("cannot store the cluster map: %s", text);
@@ -454,6 +455,8 @@ static int choose(struct map *map, struct cluster **known_p)
     if (choice == CLUSTER_CONFLICT)
         say_refused(map, file, *known_p, text);
     map->is_proposal = choice == CLUSTER_FILE;
+    map->adds_targets =
+        *known_p != NULL && members_have_grown(&(*known_p)->members, &file->members);
     map->patience = *known_p == NULL ? PATIENCE_LOOKS : 0;
     if (map->is_proposal)
         return 0;

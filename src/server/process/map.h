@@ -36,6 +36,8 @@ struct map {
     bool is_running;           /* the stations have started */
     bool is_silent;            /* it did not answer last */
     bool is_proposal;  /* ours is the file's, and the registry has not had it */
+    bool adds_targets; /* to the stored one: once the stores have opened with these,
+                          no earlier map can start them */
     unsigned patience; /* looks in which others may publish before a proposal
                           that no stored map vouches for */
     bool is_confirmed; /* our list of targets is the cluster's */
