@@ -16,6 +16,9 @@ static unsigned cuts_waited_for; /* by the store's owner */
 #include "store/files/verbs.c"
 #undef ftruncate
 
+#include "base/syncfs.h"
+#define syncfs_pays(files) ((files) >= 8) /* however busy the machine is */
+#include "store/files/group_sync.c"
 #include "store/files/obj_files.c"
 
 static int lacking = -1; /* an operation that the kernel has not */

@@ -216,6 +216,56 @@ static void test_a_failed_sync_leaves_the_directory_to_the_next(void)
     obj_close(base);
 }
 
+/* Write so many new objects, and then sync all at once.
+ * @return the most that were synced one by one at the same time. */
+static unsigned sync_many(struct obj_store *base, unsigned count)
+{
+    struct files_store *store = store_of(base);
+    struct obj_io ios[16];
+    unsigned most;
+
+    for (unsigned i = 0; i < count; i++)
+        CU_ASSERT_EQUAL(do_io(base, OBJ_WRITE, INO + i, 0, "a", 1), 1);
+    for (unsigned i = 0; i < count; i++) {
+        ios[i] = (struct obj_io){
+            .verb = OBJ_SYNC, .ino = INO + i, .done = note_end, .result = 1};
+        obj_submit(base, &ios[i]);
+    }
+    admit(store);
+    most = store->syncs.nalone;
+    while (obj_pending(base) > 0)
+        if (obj_poll(base) == 0)
+            poll(&(struct pollfd){obj_wait_fd(base), POLLIN, 0}, 1, 10);
+    for (unsigned i = 0; i < count; i++) {
+        const struct shard *shard = &store->shards[file_shard(INO + i)];
+
+        CU_ASSERT_EQUAL(ios[i].result, 0);
+        CU_ASSERT_EQUAL(shard->synced, shard->changed);
+    }
+    for (unsigned i = 0; i < count; i++)
+        CU_ASSERT_EQUAL(do_io(base, OBJ_DESTROY, INO + i, 0, NULL, 0), 0);
+    return most;
+}
+
+/* A descriptor of O_PATH takes no syncfs, but opens the shards. */
+static void test_many_syncs_are_one_until_that_fails(void)
+{
+    struct obj_store *base = fixture_open();
+    struct files_store *store = store_of(base);
+    int dir_fd = store->dir_fd;
+
+    store->syncs.may_group = true;
+    CU_ASSERT_EQUAL(sync_many(base, 3), 3);
+    CU_ASSERT_EQUAL(sync_many(base, 16), 0);
+    CU_ASSERT(store->syncs.may_group);
+    store->dir_fd = openat(dir_fd, ".", O_PATH | O_CLOEXEC);
+    CU_ASSERT_EQUAL(sync_many(base, 16), 0);
+    close(store->dir_fd);
+    store->dir_fd = dir_fd;
+    CU_ASSERT_EQUAL(sync_many(base, 16), 16);
+    obj_close(base);
+}
+
 static void test_registered_memory_moves_bytes(void)
 {
     struct obj_store *store;
@@ -489,6 +539,7 @@ static int run_tests(const char *name)
         UNIT_TEST(test_file_too_big_concerns_one_operation),
         UNIT_TEST(test_first_sync_covers_the_directory),
         UNIT_TEST(test_a_failed_sync_leaves_the_directory_to_the_next),
+        UNIT_TEST(test_many_syncs_are_one_until_that_fails),
         UNIT_TEST(test_registered_memory_moves_bytes),
         UNIT_TEST(test_refused_registration_is_no_error),
         UNIT_TEST(test_wait_fd_wakes_epoll),

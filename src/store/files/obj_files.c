@@ -208,6 +208,10 @@ static void on_end(void *ctx, uint64_t tag, int result)
     struct obj_io *io = (struct obj_io *)(uintptr_t)tag;
     struct file *file;
 
+    if (tag == TAG_GROUP) {
+        group_end(store, result, advance);
+        return;
+    }
     if (tag & TAG_OPEN) {
         file = (struct file *)(uintptr_t)(tag & ~(uint64_t)TAG_OPEN);
         end_open(store, file, result);
@@ -267,6 +271,7 @@ static void admit(struct files_store *store)
         file->waiting_end = &io->next;
         advance(store, file);
     }
+    group_start(store, advance);
 }
 
 static int files_poll(struct obj_store *base)
@@ -461,6 +466,7 @@ static int files_open(const struct obj_config *config,
         goto err_store;
     }
     store->is_memory = is_in_memory(store->dir_fd);
+    group_init(store);
     rc = file_table_init(
         &store->table, store->depth,
         quiet_max(1, config->open_max != 0 ? config->open_max : QUIET_DEFAULT));

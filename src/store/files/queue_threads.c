@@ -14,6 +14,7 @@
 #include "store/files/queue.h"
 
 #include "base/mem.h"
+#include "base/syncfs.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -97,6 +98,8 @@ int task_run(const struct task *task)
     case TASK_SYNC:
         n = fdatasync(task->fd);
         break;
+    case TASK_SYNC_ALL:
+        return syncfs_run(task->fd, task->file_fd);
     case TASK_ALLOCATE:
         n = fallocate(task->fd, FALLOC_FL_KEEP_SIZE, offset, length);
         break;

@@ -281,6 +281,7 @@ static void prepare(const struct ring *ring, struct io_uring_sqe *entry,
     case TASK_UNLINK:
         io_uring_prep_unlinkat(entry, task->fd, task->path, 0);
         break;
+    case TASK_SYNC_ALL:
     case TASK_TRUNCATE:
         assert(!"run apart");
         break;
@@ -292,7 +293,7 @@ static void ring_add(struct queue *queue, const struct task *task)
     struct ring *ring = ring_of(queue);
     struct io_uring_sqe *entry;
 
-    if (task->kind == TASK_TRUNCATE ||
+    if (task->kind == TASK_TRUNCATE || task->kind == TASK_SYNC_ALL ||
         (task->kind == TASK_UNLINK && !ring->can_unlink)) {
         run_apart(ring, task);
         return;

@@ -464,17 +464,30 @@ static void send_syncs(struct files_store *store, struct obj_io *io)
     }
 }
 
-static void start_sync(struct files_store *store, struct obj_io *io)
+void verb_sync_alone(struct files_store *store, struct obj_io *io)
 {
     struct files_op *op = op_of(io);
-    int rc = op->file->fd >= 0 && is_removed(op->file)
-                 ? -EIO
-                 : open_changed_shard(store, io);
+    int rc = open_changed_shard(store, io);
 
     if (rc == 0)
         send_syncs(store, io);
     if (rc != 0 || op->nsyncs == 0)
         end_op(store, io, rc);
+    else
+        store->syncs.nalone++;
+}
+
+static void start_sync(struct files_store *store, struct obj_io *io)
+{
+    struct files_op *op = op_of(io);
+
+    op->changed = shard_of(store, io)->changed;
+    if (op->file->fd >= 0 && is_removed(op->file))
+        end_op(store, io, -EIO);
+    else if (op->file->fd >= 0 && store->syncs.may_group)
+        obj_line_add(&store->syncs.waiting, io);
+    else
+        verb_sync_alone(store, io);
 }
 
 /* One that did not begin, because the other failed, is not the cause. */
@@ -491,6 +504,7 @@ static void end_sync(struct files_store *store, struct obj_io *io, int result)
         send_syncs(store, io);
         return;
     }
+    store->syncs.nalone--;
     if (op->shard_fd >= 0) {
         close(op->shard_fd);
         if (op->rc == 0 && shard->synced < op->changed)

@@ -24,6 +24,14 @@ struct shard {
     uint64_t synced;
 };
 
+/* SYNCs that have started: group_sync.c. */
+struct sync_lines {
+    struct obj_line waiting;
+    struct obj_line group; /* one task of the device serves them */
+    unsigned nalone;       /* at the device, each by itself */
+    bool may_group;
+};
+
 struct files_store {
     struct obj_store store; /* first */
     struct queue *device;
@@ -37,6 +45,7 @@ struct files_store {
     unsigned unremoved; /* removals that failed since the last that did not */
     struct obj_line queue; /* not admitted */
     struct obj_line ended; /* to be called back */
+    struct sync_lines syncs;
     bool is_direct;        /* until the file system refuses */
     bool is_memory;        /* a file system without a device: tmpfs */
     bool has_logged_error;
@@ -78,6 +87,20 @@ void verb_go_on(struct files_store *store, struct obj_io *io, int result);
 
 /** An operation that runs has its result. */
 void end_op(struct files_store *store, struct obj_io *io, int64_t result);
+
+/** Sync the file and directory of a SYNC that has started. */
+void verb_sync_alone(struct files_store *store, struct obj_io *io);
+
+#define TAG_GROUP 2u /* of the group's task: no operation has this address */
+
+/** An operation on this file may have ended. */
+typedef void group_ended_fn(struct files_store *store, struct file *file);
+
+void group_init(struct files_store *store);
+
+/** Send the SYNCs that wait, unless a group is at the device. */
+void group_start(struct files_store *store, group_ended_fn *ended);
+void group_end(struct files_store *store, int result, group_ended_fn *ended);
 
 /** Free a file's places in the device's queue: the table's closing(). */
 void verb_closing(void *ctx, struct file *file);

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "base/syncfs.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/utsname.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#define FILES_MIN 8
+/* Unwritten bytes of the whole machine that a sync may have to wait for. */
+#define DIRTY_KIB (32u << 10)
+#define DIRTY_KIB_A_FILE (2u << 10)
+
+bool syncfs_is_reliable(int fd)
+{
+    unsigned major, minor;
+    struct utsname kernel;
+    struct statfs fs;
+
+    if (uname(&kernel) != 0 || fstatfs(fd, &fs) != 0 ||
+        sscanf(kernel.release, "%u.%u", &major, &minor) != 2)
+        return false;
+    return (major > 5 || (major == 5 && minor >= 8)) &&
+           (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC ||
+            (unsigned)fs.f_type == BTRFS_SUPER_MAGIC);
+}
+
+bool syncfs_pays(unsigned files)
+{
+    const char *dirty, *writeback;
+    char text[2048];
+    ssize_t length;
+    int fd;
+
+    if (files < FILES_MIN ||
+        (fd = open("/proc/meminfo", O_RDONLY | O_CLOEXEC)) < 0)
+        return false;
+    length = read(fd, text, sizeof(text) - 1);
+    close(fd);
+    text[length > 0 ? length : 0] = '\0';
+    dirty = strstr(text, "\nDirty:");
+    writeback = strstr(text, "\nWriteback:");
+    return dirty != NULL && writeback != NULL &&
+           strtoull(strchr(dirty, ':') + 1, NULL, 10) +
+                   strtoull(strchr(writeback, ':') + 1, NULL, 10) <=
+               DIRTY_KIB + (unsigned long long)files * DIRTY_KIB_A_FILE;
+}
+
+/* The fsync flushes the device's cache. XFS does not do that for bytes that
+ * were only overwritten, and ext4 without a journal does it before its last
+ * writes. */
+int syncfs_run(int dir_fd, int file_fd)
+{
+    return syncfs(dir_fd) == 0 && fsync(file_fd) == 0 ? 0 : -errno;
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * One syncfs(2) in place of an fsync(2) of each of many small files.
+ *
+ * Threads  any.
+ * Failure  a failed sync does not tell which file has failed, and the next one
+ *          succeeds. Sync each file by itself from then on.
+ */
+#ifndef CAPSTAN_BASE_SYNCFS_H
+#define CAPSTAN_BASE_SYNCFS_H
+
+#include <stdbool.h>
+
+/** True if syncfs(2) makes this file system durable and reports its errors:
+ *  ext4, XFS or Btrfs, from Linux 5.8 on. */
+bool syncfs_is_reliable(int fd);
+
+/** True if it is likely to be quicker than so many fsyncs. It also waits for
+ *  all that other programs have written. */
+bool syncfs_pays(unsigned files);
+
+/** @param dir_fd   a directory that was opened before the files were written.
+ *  @param file_fd  one of the files; the directory will do if all are new.
+ *  @return 0 or -errno. */
+int syncfs_run(int dir_fd, int file_fd);
+
+#endif
