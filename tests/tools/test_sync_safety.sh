@@ -127,6 +127,22 @@ if "$capstan" mount scratch/mnt >/dev/null 2>&1; then
     has more scratch/mnt/both/a
     [ "$(python3 -c 'import os; print(os.listxattr("scratch/mnt/both/a"))')" = '[]' ] ||
         fail "a mount lists records"
+
+    # A repository on the mount. The cluster's own names lead to the origins too.
+    mkdir own
+    for name in synced deleted put; do echo "old $name" >own/$name; done
+    quietly '3 0 0' own capstan:/own
+    cp -r own own-old
+    imports '3 0 0' --no-mover scratch/mnt/own /from-own
+    echo 'new, synced' >own/synced
+    rm own/deleted
+    cap mover --background scratch/mnt/own
+    must_be absent /from-own/synced
+    quietly '1 1 1' --delete own capstan:/own
+    must_be absent /from-own/put
+    put 'new put' /own/put
+    for name in synced deleted put; do reads /from-own/$name own-old/$name; done
+    cap mover --stop scratch/mnt/own
 else
     echo "left out: no mount"
 fi
@@ -209,6 +225,44 @@ mv unpacked-2/B unpacked-2/A
 quietly '1 1 1' --delete unpacked-2 capstan:/unpacked-2
 reads /unpacked-2/A unpacked-2/A
 
+# Without --delete: inwards also from elsewhere, and outwards.
+echo D >elsewhere
+touch -r unpacked-2/A elsewhere
+mv elsewhere unpacked-2/C
+quietly '1 1 0' unpacked-2 capstan:/unpacked-2
+reads /unpacked-2/C unpacked-2/C
+quietly '2 0 0' capstan:/unpacked-2 unpacked-3
+cap mv /unpacked-2/C /unpacked-2/A
+cap sync capstan:/unpacked-2 unpacked-3 >/dev/null
+has 'D D' unpacked-3/*
+
+# --- get and cp replace the origin of an absent file ------------------------------
+mkdir -p origins other
+for name in got linked hard kept; do echo "old $name" >origins/$name; done
+cp -r origins origins-old
+ln origins/hard other/name
+imports '4 0 0' origins /origins
+put new /new
+ln -s nowhere other/linked
+cap cp -r other/linked capstan:/linked-to
+cap get /new origins/got
+cap cp -r capstan:/linked-to origins/linked
+refuses 0 'overwritten in place' get /new other/name
+has 'new new' origins/got origins/hard
+must_be absent /origins/kept
+for name in got linked hard; do reads /origins/$name origins-old/$name; done
+
+# --- an export of what was imported through links ---------------------------------
+mkdir -p through/blobs/shards through/tree
+echo 1 | tee through/blobs/model >through/blobs/shards/0
+ln -s ../blobs/model ../blobs/shards through/tree
+imports '2 0 0' -L through/tree /through
+quietly '0 2 0' capstan:/through through/tree
+quietly '0 2 0' --verify capstan:/through through/tree
+echo 22 >through/blobs/model
+refuses 0 'model: skipped: has changed' sync capstan:/through through/tree
+[ -L through/tree/model ] && [ -L through/tree/shards ] || fail "a link was replaced"
+
 # --- --delete, and what is reached through links, patterns or the cluster ---------
 mkdir -p cache/blobs cache/snapshot
 echo weights | tee cache/blobs/1f >weights
@@ -221,7 +275,8 @@ refuses 2 'are unsupported' sync --delete --exclude '[\d]*' cache capstan:/cache
 mkdir -p selected/empty
 cap sync --delete --include model capstan:/single selected >/dev/null
 lists selected 'empty model'
-mkdir shelf
+refuses 1 'mount it, or make it with' tier archive --no-mover --to shelf /unpacked-2
+mkdir -p shelf
 cap tier archive --no-mover --to shelf /unpacked-2 >/dev/null
 cap sync shelf capstan:/shelf >/dev/null
 refuses 1 'belongs to an archive' sync --delete selected capstan:/shelf

@@ -56,6 +56,15 @@ cmp "$tree/a/big" "$work/back/locked/a/big" || fail "into a directory"
 cap cp capstan:/t/link "$work/followed"
 cmp "$tree/a/big" "$work/followed" || fail "a link was not followed"
 cap cp capstan:/t/a/big capstan:/t/a/none capstan:/t/a/b
+mkdir -p "$work/twice/1/d" "$work/twice/2/d"
+echo 1 | tee "$work/twice/1/f" >"$work/twice/1/d/first"
+echo 2 | tee "$work/twice/2/f" >"$work/twice/2/d/second"
+cap mkdir /twice
+refuses 1 '2/f: will not overwrite just-created /twice/f' put "$work/twice/1/f" "$work/twice/2/f" /twice
+refuses 0 'is named more than once' put -r "$work/twice/1/d" "$work/twice/2/d" "$work/twice/1/d/" /twice
+[ "$(for name in f d/first d/second; do cap get /twice/$name -; done | xargs)" = '1 1 2' ] ||
+    fail "operands of one name"
+cap rm -r /twice
 cap cp capstan:/t/a/b/big - | cmp - "$tree/a/big" || fail "to a stream"
 echo streamed | cap cp - capstan:/streamed
 [ "$(cap cp capstan:/streamed -)" = streamed ] || fail "from a stream"

@@ -3,8 +3,10 @@
  * capstan tier and capstan mover: their command lines, and the summary. The
  * work is in tools/tier.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tools/tier/actions.h"
 #include "tools/tier/background.h"
@@ -116,6 +118,12 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
                 "not one of archive, release, fetch, pin, unpin and status");
     if ((to != NULL) != (task.action == TIER_ARCHIVE))
         return usage("--to", "archive needs it, and only archive");
+    /* It is not made: it may be a file system that is not mounted. */
+    if (to != NULL && strchr(to, ':') == NULL && access(to, F_OK) != 0 &&
+        errno == ENOENT) {
+        tool_error(to, "%m; mount it, or make it with `mkdir -p`");
+        return TOOL_FAILED;
+    }
     if (to != NULL && (origin_repository(to, repository) != 0 ||
                        background_check(&task.place, repository) != 0))
         return TOOL_FAILED;

@@ -15,14 +15,17 @@
  * they are where a file may have been renamed over one of its size and time.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/mem.h"
 #include "tools/sync/pass.h"
 #include "tools/tier/origin.h"
 
 #define SECOND ((int64_t)NS_PER_SEC)
 #define EARLY_COPY_NS (60 * SECOND) /* from a copy's last read to its name */
+#define TICK_NS (SECOND / 100)      /* by which a file system's times may lag */
 
 #define CHANGED "has changed since it was last synced"
 #define NEWER "is newer than its source, which was never synced with it"
@@ -59,6 +62,73 @@ bool compare_looks_same(const struct pass *pass, const struct item *item)
                to->ctime_ns - EARLY_COPY_NS > from->mtime_ns;
     return from->mtime_ns == to->mtime_ns &&
            to->atime_ns - EARLY_COPY_NS > from->mtime_ns;
+}
+
+static int by_version(const void *a_p, const void *b_p)
+{
+    const struct file_version *a = a_p, *b = b_p;
+
+    if (a->size != b->size)
+        return a->size > b->size ? 1 : -1;
+    return (a->mtime_ns > b->mtime_ns) - (a->mtime_ns < b->mtime_ns);
+}
+
+/*
+ * Unpacked files often have one time, and labels one size. A rename of one over
+ * another shows only in its ctime, and in the name that has left the source.
+ * Clocks may differ, so either sign counts, as far as it does not make every
+ * later sync read the file: a comparison renews the ctime of the cluster's file,
+ * and an export has its record.
+ *
+ * @param has_twin  only the destination has a file of this size and time.
+ */
+static bool may_be_renamed(const struct pass *pass, const struct item *item,
+                           bool has_twin)
+{
+    const struct repo_entry *from = &item->entry, *to = &item->there->entry;
+    const struct sync *sync = pass->sync;
+
+    if (sync->to->ops->is_flat) /* its time is that of the upload */
+        return has_twin || from->ctime_ns > to->mtime_ns + SECOND;
+    if (sync->options.is_from_cluster)
+        return has_twin || from->ctime_ns > to->ctime_ns + TICK_NS;
+    return from->ctime_ns > to->ctime_ns - TICK_NS ||
+           (has_twin && (pass->is_deleting || from->ctime_ns > to->atime_ns));
+}
+
+int compare_mark_renamed(struct pass *pass)
+{
+    struct file_version *left = NULL;
+    size_t count = 0, room = 0;
+
+    for (size_t i = 0; i < pass->there.count; i++) {
+        const struct item *item = &pass->there.items[i];
+
+        if (item->state != ITEM_DUE || item->entry.type != REPO_FILE)
+            continue;
+        if (mem_reserve(&left, &room, count + 1, sizeof(*left)) != 0) {
+            free(left);
+            tool_error("sync", "%s", strerror(ENOMEM));
+            return -1;
+        }
+        left[count++] = file_version_of(&item->entry);
+    }
+    if (count > 0)
+        qsort(left, count, sizeof(*left), by_version);
+    for (size_t i = 0; i < pass->source->count; i++) {
+        struct item *item = &pass->source->items[i];
+        struct file_version own;
+
+        if (item->there == NULL || item->there->entry.type != REPO_FILE)
+            continue;
+        own = file_version_of(&item->there->entry);
+        item->may_be_renamed = may_be_renamed(
+            pass, item,
+            count > 0 &&
+                bsearch(&own, left, count, sizeof(*left), by_version) != NULL);
+    }
+    free(left);
+    return 0;
 }
 
 static int leave_unchanged(struct sync *sync, struct item *item)
@@ -266,6 +336,25 @@ static enum origin_match match_origin(struct comparison *c,
                : match;
 }
 
+/* An import with --copy-links has taken what the destination's links lead to.
+ * @return true if that is still the file's origin, and has its bytes. */
+static bool is_origin_behind_links(struct comparison *c,
+                                   const struct capstan_origin *has)
+{
+    struct comparison followed = *c;
+    struct repo *repo = outside_of(c);
+    uint32_t sum = 0;
+
+    followed.outside = (struct repo_entry){.key = c->inside.key, .is_followed = true};
+    return c->is_export && !repo->ops->is_flat &&
+           repo->ops->stat(repo, &followed.outside) == 0 &&
+           match_origin(&followed, has) == ORIGIN_SAME &&
+           (!c->sync->options.is_verifying ||
+            (repo_stream(c->worker->from, &followed.inside, repo_sum_chunk,
+                         &sum) == 0 &&
+             repo_verify(repo, &followed.outside, c->inside.size, sum) == 0));
+}
+
 static bool is_newer_there(const struct comparison *c)
 {
     return c->is_export ? c->outside.mtime_ns > c->inside.mtime_ns
@@ -409,7 +498,14 @@ static int compare_files(struct comparison *c)
     if (rc != 0 && rc != -EACCES && rc != -ENOENT && rc != -ESTALE)
         return pass_fail_inside(c->worker, c->inside.key, rc);
     is_imported = rc == 0 && tier.has_origin && origin_is_import(&tier.origin);
-    if (is_imported && (match = match_origin(c, &tier.origin)) != ORIGIN_OTHER)
+    if (is_imported)
+        match = match_origin(c, &tier.origin);
+    if (match == ORIGIN_OLDER && is_origin_behind_links(c, &tier.origin)) {
+        c->item->state = ITEM_LEFT; /* it needs no directory: that may be a link */
+        sync_count(c->sync, SYNC_UNCHANGED, &c->item->entry);
+        return 0;
+    }
+    if (match != ORIGIN_OTHER)
         return compare_imported(c, match);
     if (c->outside.key == NULL)
         return compare_missing(c);

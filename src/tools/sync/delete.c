@@ -10,7 +10,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "tools/sync/pass.h"
 
 #define NOT_IMPORTED "is in the way, and is no file of this import"
@@ -203,50 +202,6 @@ static bool find_objection(struct pass *pass, char *why)
     return true;
 }
 
-static int by_version(const void *a_p, const void *b_p)
-{
-    const struct file_version *a = a_p, *b = b_p;
-
-    if (a->size != b->size)
-        return a->size > b->size ? 1 : -1;
-    return (a->mtime_ns > b->mtime_ns) - (a->mtime_ns < b->mtime_ns);
-}
-
-/* Unpacked files often have one time, and labels one size. If the source has
- * renamed such a file over another, the listings show only a deletion. */
-static int mark_renamed(struct pass *pass)
-{
-    struct file_version *going = NULL;
-    size_t count = 0, room = 0;
-
-    for (size_t i = 0; i < pass->there.count; i++) {
-        const struct item *item = &pass->there.items[i];
-
-        if (item->state != ITEM_DUE || item->entry.type != REPO_FILE)
-            continue;
-        if (mem_reserve(&going, &room, count + 1, sizeof(*going)) != 0) {
-            free(going);
-            tool_error("--delete", "%s", strerror(ENOMEM));
-            return -1;
-        }
-        going[count++] = file_version_of(&item->entry);
-    }
-    if (count > 0)
-        qsort(going, count, sizeof(*going), by_version);
-    for (size_t i = 0; count > 0 && i < pass->source->count; i++) {
-        struct item *item = &pass->source->items[i];
-        struct file_version there;
-
-        if (item->there == NULL || item->there->entry.type != REPO_FILE)
-            continue;
-        there = file_version_of(&item->there->entry);
-        item->may_be_renamed =
-            bsearch(&there, going, count, sizeof(*going), by_version) != NULL;
-    }
-    free(going);
-    return 0;
-}
-
 int delete_check(struct pass *pass)
 {
     struct sync *sync = pass->sync;
@@ -255,7 +210,7 @@ int delete_check(struct pass *pass)
 
     if (!pass->is_deleting)
         return 0;
-    if (spare(pass) != 0 || mark_renamed(pass) != 0) {
+    if (spare(pass) != 0) {
         pass->is_deleting = false;
         return -1;
     }
@@ -265,6 +220,22 @@ int delete_check(struct pass *pass)
         tool_error("--delete", "nothing is deleted: %s", why);
     sync->has_objected = !pass->is_deleting;
     return pass->is_deleting || !is_failure ? 0 : -1;
+}
+
+static int remove_entry(struct worker *worker, const struct item *there)
+{
+    struct sync *sync = worker->pass->sync;
+    struct repo *to = worker->to;
+    int rc = 0;
+
+    if (!sync->options.is_dry && (rc = transfer_hold(worker, to, there)) == 0) {
+        rc = to->ops->remove(to, &there->entry);
+        origins_drop(&worker->guard);
+    }
+    if (rc != 0)
+        return sync_fail(sync, to);
+    sync_count(sync, SYNC_DELETED, &there->entry);
+    return 0;
 }
 
 /* A directory of S3 is at most an object whose key ends in a slash. */
@@ -282,7 +253,7 @@ static int remove_item(struct worker *worker, void *job)
             worker->to->ops->remove(worker->to,
                                     &(struct repo_entry){.key = key}) != 0)
             return sync_fail(sync, worker->to);
-    } else if (sync_remove(sync, worker->session, worker->to, item) != 0) {
+    } else if (remove_entry(worker, item) != 0) {
         return -1;
     }
     item->state = ITEM_REMOVED;

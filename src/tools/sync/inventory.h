@@ -56,12 +56,11 @@ struct item {
     bool is_open;    /* a program rewrites it */
     bool is_crowded; /* as struct record_marks says */
     bool is_needed;  /* a directory that is to be made */
-    bool may_be_renamed; /* a file of its size and time is going to be deleted */
+    bool may_be_renamed; /* over a file of its size and time */
     struct item_history history;
 
     /* Of a destination: */
     bool is_excluded;
-    struct dependent *dependents; /* see origins.c */
 };
 
 struct inventory {

@@ -41,6 +41,15 @@ struct repo *pass_reopen(const struct pass *pass, const struct repo *repo,
     return other;
 }
 
+/* An import replaces only what it has made. */
+static struct origin_guard guard_of(struct pass *pass,
+                                    struct capstan_session *session)
+{
+    return (struct origin_guard){
+        .index = pass->sync->import == NULL ? &pass->origins : NULL,
+        .session = session};
+}
+
 /* An import reads no file of its source. */
 static int worker_create(void *ctx, struct capstan_session *session,
                          void **kit_out)
@@ -51,8 +60,10 @@ static int worker_create(void *ctx, struct capstan_session *session,
 
     *kit_out = worker;
     if (worker != NULL) {
-        *worker = (struct worker){pass, session, NULL,
-                                  pass_reopen(pass, sync->to, session)};
+        *worker = (struct worker){.pass = pass,
+                                  .session = session,
+                                  .to = pass_reopen(pass, sync->to, session),
+                                  .guard = guard_of(pass, session)};
         if (sync->import == NULL)
             worker->from = pass_reopen(pass, sync->from, session);
         if ((worker->from != NULL || sync->import != NULL) &&
@@ -401,8 +412,10 @@ static void run(struct pass *pass, enum sync_extent extent)
     }
     if (extent == SYNC_CHECK)
         return;
-    if (extent == SYNC_ALL)
+    if (extent == SYNC_ALL) {
+        pass->is_failed |= compare_mark_renamed(pass) != 0;
         visit_all(pass);
+    }
     if (sync->options.is_watching && settle_all(pass) != 0) {
         pass->is_failed = true;
         return;
@@ -425,22 +438,24 @@ int sync_pass(struct sync *sync, struct inventory *source,
                         .is_deleting = sync->options.is_deleting &&
                                        sync->unread == 0 &&
                                        sync->options.shares == 0,
-                        .self = {&pass, sync->session, sync->from, sync->to},
+                        .origins = ORIGIN_INDEX_INIT,
                         .trade = {&sync->options.place, &pass, worker_create,
                                   worker_destroy, work, drop}};
 
+    pass.self = (struct worker){.pass = &pass,
+                                .session = sync->session,
+                                .from = sync->from,
+                                .to = sync->to,
+                                .guard = guard_of(&pass, sync->session)};
     sync->failures_in_a_row = 0;
     sync->failed_before = sync->counts.failed;
     if (list_destination(&pass) != 0)
         return -1;
-    sync->origins = (struct sync_origins){.there = &pass.there,
-                                          .lock = PTHREAD_MUTEX_INITIALIZER};
     run(&pass, extent);
     if (pass.crew != NULL && crew_end(&pass.crew) != 0)
         pass.is_failed = true;
     sync->is_behind = pass.is_incomplete;
-    free(sync->origins.files);
-    sync->origins = (struct sync_origins){.there = NULL};
+    origin_index_fini(&pass.origins);
     inventory_fini(&pass.there);
     return pass.is_failed || sync_is_stopped(sync) ? -1 : 0;
 }

@@ -15,6 +15,7 @@
 #define CAPSTAN_TOOLS_PASS_H
 
 #include "tools/sync/sync.h"
+#include "tools/trees/origins.h"
 
 #define PASS_PATH_MAX (2 * PATH_MAX)
 
@@ -23,6 +24,7 @@ struct worker {
     struct pass *pass;
     struct capstan_session *session;
     struct repo *from, *to;
+    struct origin_guard guard;
 };
 
 /** @param worker  NULL: the job is dropped, and need only be ended.
@@ -36,6 +38,7 @@ struct pass {
     bool is_deleting;
     bool is_incomplete; /* something is not there yet, so nothing is deleted */
     bool is_failed;
+    struct origin_index origins;
     struct worker self; /* the caller's */
     struct crew_trade trade;
     struct crew *crew; /* started by the first job */
@@ -59,6 +62,9 @@ int pass_fail_inside(struct worker *worker, const char *key, int code);
 
 /** Can it be told from the listings that a file need not be copied? */
 bool compare_looks_same(const struct pass *pass, const struct item *item);
+
+/** Set `may_be_renamed`, once it is known what is deleted. @return 0 or -1. */
+int compare_mark_renamed(struct pass *pass);
 
 /** Set the state of a due file or symbolic link: a job for items. */
 pass_job_fn compare_item;
@@ -100,6 +106,11 @@ int transfer_stage(struct worker *worker, struct transfer *transfer);
 /** Of an export: free the worker; any other may commit. @return 0 or -1. */
 int transfer_park(struct worker *worker, struct transfer *transfer);
 
+/** Before an item of the destination is replaced or deleted: origins_hold().
+ *  @param there  may be NULL. @return 0, or as repo_fail() of `to`. */
+int transfer_hold(struct worker *worker, struct repo *to,
+                  const struct item *there);
+
 /** Remove the file that an item is going to replace. @return 0 or -1. */
 int transfer_withdraw(struct worker *worker, struct item *item);
 
@@ -112,8 +123,7 @@ void transfer_end(struct worker *worker, struct transfer *transfer);
 /** Mark what stays, remove what killed runs have left. */
 void delete_sweep(struct pass *pass);
 
-/** Once the listings are matched: clear `is_deleting` unless it is safe, and
- *  set `may_be_renamed`.
+/** Once the listings are matched: clear `is_deleting` unless it is safe.
  *  @return 0 or -1. */
 int delete_check(struct pass *pass);
 

@@ -55,16 +55,6 @@ struct sync_counts {
     uint64_t outward_links; /* symbolic links that leave the source */
 };
 
-/* The cluster's files that may have their origin in a pass's destination. */
-struct sync_origins {
-    const struct inventory *there;
-    pthread_mutex_t lock; /* while they are looked for */
-    bool is_known;
-    int rc;
-    struct dependent *files;
-    size_t count, room;
-};
-
 struct sync;
 
 /** Bring a file over in another way than by copying, and count it.
@@ -83,7 +73,6 @@ struct sync {
     struct repo_options how;
     const char *only;    /* the source is this file of `from` */
     struct repo *parent; /* then `from`; owned */
-    struct sync_origins origins;
     bool is_missing;              /* the source, with --if-exists */
     uint64_t unread, unread_said; /* parts of the source that cannot be listed */
     uint64_t failed_before;       /* this pass */
@@ -135,19 +124,6 @@ int sync_pass(struct sync *sync, struct inventory *source, enum sync_extent exte
 
 /** List and pass. */
 int sync_once(struct sync *sync, enum sync_extent extent);
-
-/** Before an item of the destination is replaced: fetch and pin the user's
- *  files whose origin it is. Any thread, with its own session and `to`.
- *  @param there  may be NULL. @return 0, or as repo_fail() of `to`. */
-int sync_origin_hold(struct sync *sync, struct capstan_session *session,
-                     struct repo *to, const struct item *there);
-
-/** End the pins of a hold that succeeded. */
-void sync_origin_drop(struct capstan_session *session, const struct item *there);
-
-/** Hold, remove and count an item of the destination. @return 0 or -1. */
-int sync_remove(struct sync *sync, struct capstan_session *session,
-                struct repo *to, const struct item *there);
 
 /** Go into the background. Returns only there, or on failure (-1); the caller's
  *  process exits once sync_watch() has begun, or has failed.

@@ -196,6 +196,37 @@ static void tell_loss(struct sync *sync, const struct item *item)
                   item->loss);
 }
 
+/* @param path  PASS_PATH_MAX bytes, which the result borrows. */
+static struct origin_victim victim_of(const struct pass *pass,
+                                      const struct repo_entry *entry, char *path)
+{
+    const struct sync *sync = pass->sync;
+
+    snprintf(path, PASS_PATH_MAX, "%s/%s", sync->to->top, entry->key);
+    return (struct origin_victim){
+        .path = path,
+        .etag = sync->to->ops->is_flat ? entry->text : NULL,
+        .is_in_cluster = !sync->options.is_from_cluster,
+        .ino = entry->ino,
+        .size = entry->size,
+        .mtime_ns = entry->mtime_ns};
+}
+
+int transfer_hold(struct worker *worker, struct repo *to,
+                  const struct item *there)
+{
+    struct origin_victim victim;
+    char path[PASS_PATH_MAX];
+    int rc;
+
+    if (there == NULL || there->entry.type != REPO_FILE)
+        return 0;
+    victim = victim_of(worker->pass, &there->entry, path);
+    rc = origins_hold(&worker->guard, &victim);
+    return rc == 0 ? 0
+                   : repo_fail(to, rc, there->entry.key, "%s", worker->guard.cause);
+}
+
 int transfer_withdraw(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
@@ -207,12 +238,11 @@ int transfer_withdraw(struct worker *worker, struct item *item)
         compare_conflict(worker, item, "has changed meanwhile");
         return -1;
     }
-    if (rc == 0 &&
-        (rc = sync_origin_hold(sync, worker->session, to, item->there)) == 0) {
+    if (rc == 0 && (rc = transfer_hold(worker, to, item->there)) == 0) {
         tell_loss(sync, item);
         item->loss = NULL;
         rc = to->ops->remove(to, &item->there->entry);
-        sync_origin_drop(worker->session, item->there);
+        origins_drop(&worker->guard);
     }
     if (rc != 0)
         return sync_fail(sync, to);
@@ -281,10 +311,10 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
     if (sync->options.is_dry) {
         tell_loss(sync, transfer->item);
     } else {
-        if (sync_origin_hold(sync, worker->session, to, there) != 0)
+        if (transfer_hold(worker, to, there) != 0)
             return sync_fail(sync, to);
         rc = show(sync, transfer, to, there);
-        sync_origin_drop(worker->session, there);
+        origins_drop(&worker->guard);
         if (rc != 0)
             return fail_there(worker, transfer, to, rc);
         if (transfer->entry.type == REPO_FILE &&

@@ -48,7 +48,7 @@ int copy_init(struct copy *copy, struct capstan_session *session,
         tool_error("copy", "%s", strerror(ENOMEM));
         return -1;
     }
-    copy->session = session;
+    copy->session = copy->guard.session = session;
     copy->progress = progress;
     copy->buffers = buffers;
     return 0;
@@ -182,13 +182,19 @@ static int open_destination(struct ring *ring,
         .width = ring->copy->width,
         .mode = mode != 0 ? mode : CAPSTAN_MODE_EXACT}; /* 0 is the default */
     bool has_size = source->type == CAPSTAN_FILE && !is_stream(&ring->from);
+    struct origin_guard *guard = &ring->copy->guard;
+    int rc;
 
-    return check(ring, &ring->to,
-                 is_stream(&ring->to)
-                     ? file_adopt(STDOUT_FILENO, &ring->out.file)
-                     : output_overwrite(&ring->out, &side, ring->to.path,
-                                        &layout,
-                                        has_size ? source->size : UINT64_MAX));
+    if (is_stream(&ring->to))
+        return check(ring, &ring->to, file_adopt(STDOUT_FILENO, &ring->out.file));
+    *guard->cause = '\0';
+    ring->out.guard = guard;
+    rc = output_overwrite(&ring->out, &side, ring->to.path, &layout,
+                          has_size ? source->size : UINT64_MAX);
+    if (*guard->cause == '\0')
+        return check(ring, &ring->to, rc);
+    tool_error(ring->to.path, "%s", guard->cause);
+    return -1;
 }
 
 int copy_file(struct copy *copy, struct copy_end from, struct copy_end to,
@@ -210,6 +216,7 @@ int copy_file(struct copy *copy, struct copy_end from, struct copy_end to,
     if (rc == 0)
         rc = check(&ring, &to, output_publish(&ring.out, 0));
     output_discard(&ring.out);
+    origins_drop(&copy->guard);
     file_close(&ring.in);
     return rc;
 }

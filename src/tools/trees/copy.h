@@ -17,6 +17,7 @@
 #include <capstan/namespace.h>
 
 #include "tools/progress.h"
+#include "tools/trees/origins.h"
 
 struct copy {
     struct capstan_session *session; /* NULL: nothing in a cluster is meant */
@@ -24,6 +25,7 @@ struct copy {
     uint32_t stripe_size; /* of new files; 0: the cluster's default */
     uint16_t width;       /* the same */
     char *buffers;
+    struct origin_guard guard; /* copy_init() gives it no index */
 };
 
 /* Where a copy comes from or goes to. */

@@ -27,7 +27,8 @@ struct copy_jobs {
     const struct tree_wish *wish;
     struct progress *progress;
     struct crew *crew;
-    bool is_failed; /* a job could not be added */
+    struct origin_index *origins;
+    bool is_failed; /* beside what crew_end() tells */
     atomic_bool *is_timed_out;
 };
 
@@ -43,6 +44,7 @@ static int fit(void *ctx, struct capstan_session *session, void **kit_out)
     *kit_out = copy;
     if (copy_init(copy, session, jobs->progress) != 0)
         return -1;
+    copy->guard.index = jobs->origins;
     copy->stripe_size = (uint32_t)jobs->wish->stripe_size;
     copy->width = (uint16_t)jobs->wish->width;
     return 0;
@@ -160,7 +162,8 @@ static unsigned count_of(const struct tree_wish *wish)
 
 int copy_jobs_start(const struct tree_wish *wish,
                     struct capstan_session *session, struct progress *progress,
-                    atomic_bool *is_timed_out, struct copy_jobs **jobs_out)
+                    atomic_bool *is_timed_out, struct origin_index *origins,
+                    struct copy_jobs **jobs_out)
 {
     struct copy_jobs *jobs = calloc(1, sizeof(*jobs));
     bool is_remote = wish->is_from_remote || wish->is_to_remote;
@@ -172,6 +175,7 @@ int copy_jobs_start(const struct tree_wish *wish,
     jobs->wish = wish;
     jobs->is_timed_out = is_timed_out;
     jobs->progress = progress;
+    jobs->origins = origins;
     jobs->trade = (struct crew_trade){
         .place = is_remote ? &wish->place : NULL,
         .ctx = jobs,
@@ -203,6 +207,11 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
     }
     tool_error(from, "%s", strerror(ENOMEM));
     jobs->is_failed = true;
+}
+
+void copy_jobs_wait(struct copy_jobs *jobs)
+{
+    jobs->is_failed |= crew_wait(jobs->crew) != 0;
 }
 
 int copy_jobs_end(struct copy_jobs **jobs_p)

@@ -11,6 +11,7 @@
 
 #include <stdatomic.h>
 
+#include "tools/trees/origins.h"
 #include "tools/trees/tree.h"
 
 struct copy_jobs;
@@ -22,16 +23,21 @@ struct copy_jobs;
  *                 remote.
  * @param is_timed_out  borrowed: set by a clone's first timeout, and then no
  *                 more files are linked.
+ * @param origins  borrowed; may be NULL.
  * @return 0 or -1.
  */
 int copy_jobs_start(const struct tree_wish *wish,
                     struct capstan_session *session, struct progress *progress,
-                    atomic_bool *is_timed_out, struct copy_jobs **jobs_out);
+                    atomic_bool *is_timed_out, struct origin_index *origins,
+                    struct copy_jobs **jobs_out);
 
 /** Have a file copied; waits while too many are waiting.
  *  @param stat_buf  of the file that is copied. */
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
                    const struct capstan_stat *stat_buf);
+
+/** Wait for those so far. */
+void copy_jobs_wait(struct copy_jobs *jobs);
 
 /** Wait for all. *jobs_p becomes NULL. @return 0 or -1. */
 int copy_jobs_end(struct copy_jobs **jobs_p);

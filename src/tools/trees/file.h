@@ -21,6 +21,7 @@
 
 #include <capstan/file.h>
 
+#include "tools/trees/origins.h"
 #include "tools/trees/side.h"
 
 struct side_file {
@@ -68,6 +69,7 @@ int file_wait(struct file_io *io);
 
 struct output {
     struct side_file file;
+    struct origin_guard *guard; /* the caller's, for output_overwrite(); or NULL */
     bool is_made;             /* output_discard() removes it */
     struct capstan_stat stat; /* in a cluster: as output_create() has made it */
     char path[PATH_MAX];      /* the name that it gets */
@@ -83,9 +85,11 @@ int output_create(struct output *out, const struct side *side, const char *path,
  * Begin a file as cp(1) does: a symbolic link is followed, and a file that is
  * there hands on its mode, owner, layout and extended attributes. Where a
  * rename cannot replace it, this is said on stderr, and it is overwritten in
- * place.
+ * place. Files that were imported from it are fetched first, and held until the
+ * caller's origins_drop().
  *
  * @param size  of the new file; UINT64_MAX: not known.
+ * @return also the code of origins_hold(), with its cause in the guard.
  */
 int output_overwrite(struct output *out, const struct side *side,
                      const char *path, const struct capstan_layout *layout,

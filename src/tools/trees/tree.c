@@ -12,9 +12,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mountinfo.h"
 #include "tools/trees/copy_jobs.h"
 #include "tools/trees/file.h"
 #include "tools/trees/walk.h"
@@ -24,6 +26,12 @@ struct unsettled {
     struct capstan_stat stat;
 };
 
+/* Where an operand was copied to. */
+struct destination {
+    struct capstan_stat source;
+    const char *path; /* behind this struct */
+};
+
 struct tree {
     const struct tree_wish *wish;
     struct capstan_session *session;
@@ -31,6 +39,9 @@ struct tree {
     struct side to;
     struct progress progress;
     struct copy_jobs *jobs;
+    struct origin_index origins;
+    struct origin_guard guard;
+    void *destinations; /* for tsearch(3) */
     struct unsettled *unsettled;
     size_t count, room;
     uint64_t made; /* the topmost directory of this copy; 0: none yet */
@@ -73,12 +84,17 @@ int tree_open(const struct tree_wish *wish, struct tree **tree_out)
         goto err_tree;
     tree->from.session = wish->is_from_remote ? tree->session : NULL;
     tree->to.session = wish->is_to_remote ? tree->session : NULL;
+    tree->origins = ORIGIN_INDEX_INIT;
+    tree->guard.session = tree->session;
+    /* A file in the cluster is an origin only through a mount. */
+    if (!wish->is_to_remote || mountinfo_has_type(MOUNTINFO_CAPSTAN))
+        tree->guard.index = &tree->origins;
     if (wish->is_linked)
         progress_start_count(&tree->progress, "linked");
     else
         progress_start(&tree->progress, 0);
     if (copy_jobs_start(wish, tree->session, &tree->progress,
-                        &tree->is_timed_out, &tree->jobs) != 0)
+                        &tree->is_timed_out, tree->guard.index, &tree->jobs) != 0)
         goto err_session;
     *tree_out = tree;
     return TOOL_OK;
@@ -163,6 +179,22 @@ static const char *key_of(const struct tree *tree, const struct walk_entry *entr
     return key + (*key == '/');
 }
 
+/* Of the file that a link or a special file is going to replace. */
+static int hold_dependents(struct tree *tree, const char *to)
+{
+    struct origin_victim victim;
+    struct capstan_stat there;
+
+    if (tree->guard.index == NULL || tree->wish->is_linked ||
+        side_stat(&tree->to, to, false, &there) != 0 || there.type != CAPSTAN_FILE)
+        return 0;
+    victim = origin_victim_of(to, tree->wish->is_to_remote, &there);
+    if (origins_hold(&tree->guard, &victim) == 0)
+        return 0;
+    tool_error(to, "%s", tree->guard.cause);
+    return -1;
+}
+
 /* What is no file and no directory is made anew. What is in its way goes, as
  * with cp; mostly there is nothing. */
 static int make_anew(struct tree *tree, const struct walk_entry *entry,
@@ -171,6 +203,8 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
     char text[PATH_MAX];
     int rc;
 
+    if (hold_dependents(tree, to) != 0)
+        return -1;
     if (entry->stat->type == CAPSTAN_SYMLINK) {
         rc = check(tree, &tree->from, entry->path,
                    side_readlink(&tree->from, entry->path, text, sizeof(text)));
@@ -183,6 +217,7 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
             side_unlink(&tree->to, to);
         rc = check(tree, &tree->to, to, side_mknod(&tree->to, to, entry->stat));
     }
+    origins_drop(&tree->guard);
     if (rc == 0 && tree->wish->is_kept)
         rc = check(tree, &tree->to, to, side_set(&tree->to, to, entry->stat));
     return rc;
@@ -307,6 +342,53 @@ static void tell_of_links(const struct tree *tree)
                    : ", and what they point to is not copied; -L copies it");
 }
 
+static int by_path(const void *a, const void *b)
+{
+    return strcmp(((const struct destination *)a)->path,
+                  ((const struct destination *)b)->path);
+}
+
+/* @return the earlier operand that went there, or NULL. */
+static const struct destination *claim(struct tree *tree, const char *to,
+                                       const struct capstan_stat *source)
+{
+    struct destination *own = malloc(sizeof(*own) + strlen(to) + 1), **found;
+
+    if (own == NULL)
+        return NULL;
+    *own = (struct destination){*source, memcpy(own + 1, to, strlen(to) + 1)};
+    found = tsearch(own, &tree->destinations, by_path);
+    if (found != NULL && *found == own)
+        return NULL;
+    free(own);
+    return found != NULL ? *found : NULL;
+}
+
+/* As with cp(1), directories of one name merge, and a file does not overwrite
+ * one that the command has made. @return false: the operand is left out. */
+static bool may_copy(struct tree *tree, const char *from, const char *to,
+                     const struct capstan_stat *source)
+{
+    const struct destination *earlier = claim(tree, to, source);
+
+    if (earlier == NULL)
+        return true;
+    if (earlier->source.ino == source->ino &&
+        earlier->source.ctime_ns == source->ctime_ns) {
+        tool_error(from, "is named more than once");
+        return false;
+    }
+    if (earlier->source.type == CAPSTAN_DIRECTORY) {
+        copy_jobs_wait(tree->jobs);
+        return true;
+    }
+    if (!tree->wish->is_careful) {
+        tool_error(from, "will not overwrite just-created %s", to);
+        tree->is_failed = true;
+    }
+    return false;
+}
+
 void tree_copy(struct tree *tree, const char *from, const char *to)
 {
     const struct tree_wish *wish = tree->wish;
@@ -331,7 +413,8 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
         return;
     if (is_stream(&tree->to, to))
         copy_jobs_add(tree->jobs, from, to, &stat_buf);
-    else if (walk_from(&walk, from, &stat_buf) != 0)
+    else if (may_copy(tree, from, to, &stat_buf) &&
+             walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
     if (tree->outward_links > 0)
         tell_of_links(tree);
@@ -347,6 +430,8 @@ int tree_close(struct tree **tree_p)
     settle(tree);
     progress_stop(&tree->progress);
     rc = tree->is_timed_out ? -ETIMEDOUT : tree->is_failed ? -1 : 0;
+    tdestroy(tree->destinations, free);
+    origin_index_fini(&tree->origins);
     capstan_session_close(&tree->session);
     free(tree);
     *tree_p = NULL;

@@ -39,7 +39,8 @@ struct tree;
  *  TOOL_USAGE. */
 int tree_open(const struct tree_wish *wish, struct tree **tree_out);
 
-/** Copy what is at `from` so that it is at `to`. */
+/** Copy what is at `from` so that it is at `to`, unless an earlier call has put
+ *  a file there. */
 void tree_copy(struct tree *tree, const char *from, const char *to);
 
 /** Is this path a directory, on the side that is copied to? @return 0, also where

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A file that a command replaces or deletes may be the origin of the user's
+ * files in the cluster, and their only copy. These dependents are fetched first,
+ * and pinned meanwhile. Afterwards no mover releases them, for their origin has
+ * changed.
+ *
+ *     origins_hold()      before the file goes
+ *     origins_drop()      when it has gone, or stays after all
+ *
+ * Units    bytes, nanoseconds since the epoch.
+ * Threads  any share an index; each has its own guard.
+ * Failure  the file must stay, and the guard's `cause` says why.
+ */
+#ifndef CAPSTAN_TOOLS_ORIGINS_H
+#define CAPSTAN_TOOLS_ORIGINS_H
+
+#include <pthread.h>
+#include <stdbool.h>
+
+#include <capstan/namespace.h>
+
+/* The user's files that have an origin, as they were at the first question. */
+struct origin_index {
+    pthread_mutex_t lock;
+    bool is_listed;
+    int rc; /* not 0: the cluster has not told */
+    struct dependent *files;
+    size_t count, room;
+};
+
+#define ORIGIN_INDEX_INIT                                                      \
+    ((struct origin_index){.lock = PTHREAD_MUTEX_INITIALIZER})
+
+void origin_index_fini(struct origin_index *index);
+
+/* Set the first two and zero the rest. */
+struct origin_guard {
+    struct origin_index *index; /* NULL: nothing is guarded */
+    struct capstan_session *session;
+    struct origin_pin *pins;
+    size_t count;
+    char cause[CAPSTAN_ERROR_TEXT_MAX + 128];
+};
+
+/* A regular file that is about to go. */
+struct origin_victim {
+    const char *path; /* here, in the cluster, or with s3:// */
+    const char *etag; /* in S3; else NULL */
+    bool is_in_cluster;
+    bool is_in_place; /* it is overwritten, and so are its other names */
+    uint64_t ino, size;
+    int64_t mtime_ns;
+};
+
+struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
+                                      const struct capstan_stat *stat_buf);
+
+/** True if it is certain that origins_hold() would have nothing to do. */
+bool origins_are_absent(struct origin_guard *guard,
+                        const struct origin_victim *victim);
+
+/** @return 0 or a negative code; nothing is held then. */
+int origins_hold(struct origin_guard *guard, const struct origin_victim *victim);
+
+/** Allowed without a hold. */
+void origins_drop(struct origin_guard *guard);
+
+#endif
