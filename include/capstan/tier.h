@@ -175,7 +175,7 @@ struct capstan_fetch;
 
 struct capstan_claim {
     const char *repository; /* only files of this one; NULL: of any */
-    uint32_t wait_ms;       /* for a file to be wanted */
+    uint32_t wait_ms;       /* for a file to be queued */
     uint64_t ahead_bytes;   /* the largest file to take for which no reader
                                waits; these come last, in the order asked for */
 };
@@ -193,7 +193,7 @@ struct capstan_fetch_info {
 #define CAPSTAN_FETCH_LEASE_MS 15000u
 
 /**
- * Take a wanted file of the session's user from any target.
+ * Take a queued file of the session's user from any target.
  *
  * @param fetch_out  ended by capstan_fetch_end(), before the session.
  * @return 0, -EAGAIN (none within wait_ms), -ENOSPC, -ENOMEM, -ETIMEDOUT.
@@ -228,7 +228,7 @@ int capstan_fetch_end(struct capstan_fetch **fetch_p, const char *failure);
 
 /* Of all users and all targets that answer. */
 struct capstan_tier_summary {
-    uint64_t queued; /* files that are wanted, with those being fetched */
+    uint64_t queued; /* files to fetch, including those under way */
     uint64_t queued_bytes;
     uint64_t awaited;   /* of them, those for which readers wait */
     uint64_t fetching;  /* those that a mover has */

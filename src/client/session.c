@@ -24,7 +24,7 @@
 #include "client/io/readahead.h"
 #include "client/paths/dirs.h"
 #include "client/session/passes.h"
-#include "client/tiers/tiers.h"
+#include "client/tier/tier.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -601,7 +601,7 @@
     BYTES(entries, PROTO_INLINE_MAX)
 #define PROTO_REP_fetch_wait(U8, U16, U32, U64, INODE, BYTES)                  \
     U8(work) /* enum proto_work */                                             \
-    U64(age_ns) /* of that want */
+    U64(age_ns) /* time in the queue */
 #define PROTO_REP_fetch_claim(U8, U16, U32, U64, INODE, BYTES)                 \
     INODE(inode) U8(is_awaited) BYTES(origin, ORIGIN_MAX)
 /* As struct capstan_tier_summary. */

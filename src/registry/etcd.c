@@ -44,16 +44,16 @@ struct etcd {
     struct registry registry; /* first */
     struct registry_config config;
     pthread_t thread;
-    int stop_fd; /* readable: close() waits for the thread */
+    int stop_fd; /* becomes readable when close() stops the thread */
 
-    /* The thread's. */
+    /* Used only by the thread. */
     struct http *http;
-    unsigned member; /* to ask first */
+    unsigned member; /* index of the member to try first */
     char token[ETCD_TOKEN_MAX];
 
     pthread_mutex_t mutex; /* guards what follows */
     pthread_cond_t is_given;
-    struct registry_op *given; /* in order; the first may be under way */
+    struct registry_op *given; /* submitted, in order; the first may run */
     struct registry_op *ended;
     bool is_closed;
 };

@@ -20,7 +20,7 @@
 /* Codes of gRPC. */
 enum etcd_code {
     ETCD_OK = 0,
-    ETCD_INVALID = 3, /* a request without a user is that, too */
+    ETCD_INVALID = 3, /* also for a request without a user */
     ETCD_LATE = 4,
     ETCD_DENIED = 7,
     ETCD_NOT_SO = 9, /* "authentication is not enabled" */
@@ -31,7 +31,7 @@ enum etcd_code {
 struct etcd_answer {
     int code; /* enum etcd_code */
     char text[ETCD_TEXT_MAX];
-    bool is_done; /* PUT: the key had the version */
+    bool is_done; /* PUT: the conditions held, so it took effect */
     uint64_t version;
     char *value; /* the reader frees it; NULL: there is no such key */
     size_t len;

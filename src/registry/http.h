@@ -27,7 +27,7 @@ struct http_request {
     const char *token; /* for Authorization; "": none */
     const char *body;
     uint64_t connect_ms;
-    uint64_t limit_ms; /* of all */
+    uint64_t limit_ms; /* for the whole request */
 };
 
 struct http_reply {

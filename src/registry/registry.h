@@ -49,9 +49,9 @@ struct registry_op {
     const char *key;   /* within the cluster: "targets/7" */
     const void *value; /* PUT */
     size_t len;
-    uint64_t version; /* PUT: the key must have it; 0: there is no such key */
-    const char *expected; /* PUT: and this text, or NULL. A registry that was
-                             emptied gives its versions out again */
+    uint64_t version; /* PUT: version that the key must have; 0: no key */
+    const char *expected; /* PUT: value that the key must have, or NULL;
+                             an emptied registry reuses versions */
     const char *guard; /* PUT: another key, which must have guard_version; or
                           NULL */
     uint64_t guard_version;
@@ -69,7 +69,7 @@ struct registry_op {
                 effect the version alone */
     char text[REGISTRY_TEXT_MAX];
 
-    struct registry_op *next; /* from here the driver's */
+    struct registry_op *next; /* this and below belong to the driver */
     void *driver;
     uint64_t due_ns;
 };
@@ -79,12 +79,12 @@ struct registry_config {
     const char *const *places; /* "host:port" of etcd's members; borrowed until
                                   the registry is closed, as all here */
     unsigned places_count;
-    const char *user, *password; /* NULL: it asks for none */
+    const char *user, *password; /* NULL: no authentication */
     const struct clock *clock;
     void (*wake)(void *ctx); /* registry_poll() has work; or NULL */
     void *wake_ctx;
     void *world;     /* simulated: the struct registry_world */
-    unsigned member; /* and who this is there */
+    unsigned member; /* simulated: this caller's number in that world */
 };
 
 /* Every slot is filled. */
@@ -105,7 +105,7 @@ struct registry {
 extern const struct registry_driver registry_etcd;
 extern const struct registry_driver registry_sim;
 
-/** Get ready; nobody is asked yet. @return 0, -EINVAL (no places), -ENOMEM, or
+/** Sends no request yet. @return 0, -EINVAL (no places), -ENOMEM, or
  *  an errno of a descriptor or thread. */
 static inline int registry_open(const struct registry_driver *driver,
                                 const struct registry_config *config,
@@ -126,7 +126,7 @@ static inline void registry_submit(struct registry *registry,
     registry->driver->submit(registry, op);
 }
 
-/** End what is over. @return operations that ended. */
+/** Run done() of finished operations. @return operations that ended. */
 static inline int registry_poll(struct registry *registry)
 {
     return registry->driver->poll(registry);

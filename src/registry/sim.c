@@ -33,7 +33,7 @@ struct letter {
     unsigned member;
     enum registry_verb verb;
     char key[REGISTRY_KEY_MAX];
-    char *value; /* to be put; then what was found */
+    char *value; /* the value to put; in the answer, the value found */
     size_t len;
     uint64_t version;
     char *expected;               /* or NULL */
@@ -62,7 +62,7 @@ struct sim_registry {
     struct registry_world *world;
     const struct clock *clock; /* the member's */
     unsigned member;
-    struct registry_op *ops; /* under way; due_ns: when each gives up */
+    struct registry_op *ops; /* under way; each times out at its due_ns */
 };
 
 static void *must(void *memory)

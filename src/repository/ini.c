@@ -22,7 +22,7 @@
 struct parser {
     struct ini *ini;
     const char *section; /* NULL: none yet */
-    char *value;         /* that a deeper line continues; NULL: none */
+    char *value;         /* the value that an indented line continues, or NULL */
     size_t indent;
 };
 

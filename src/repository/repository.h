@@ -69,7 +69,7 @@ struct repo_ops {
     int (*stat)(struct repo *repo, struct repo_entry *entry);
     /** Read exactly `length` bytes; sets the entry's time as stat() does.
      *  @return -ESTALE: the file is no longer the one that the entry describes.
-     *          -ENOMEDIUM: it is cold, and not restored. */
+     *          -ENOMEDIUM: it is in cold storage, and not restored. */
     int (*read)(struct repo *repo, struct repo_entry *entry, uint64_t offset,
                 void *bytes, size_t length);
     /** Write a chunk. The last one makes the file durable and gives it its
@@ -98,10 +98,10 @@ struct repo {
     repo_stopped_fn *is_stopped; /* may be NULL */
     void *buffer;                /* of repo_stream() */
     size_t buffer_size;
-    /* If set, list() tells it of what it may not read below the top, and goes on. */
+    /* If set, list() reports unreadable entries below the top, and goes on. */
     void (*pass_over)(void *ctx, const struct repo *repo, const char *key);
     void *pass_over_ctx;
-    bool is_following; /* list() takes symbolic links for what they lead to */
+    bool is_following; /* list() follows symbolic links */
     bool is_staging;   /* write() leaves the name to commit(), if there is one */
 };
 

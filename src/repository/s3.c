@@ -30,7 +30,7 @@ struct s3 {
     char written[S3_ETAG_MAX];
     char upload_key[S3_KEY_MAX + 1];
     char upload_id[3 * ID_MAX]; /* encoded; "": no upload */
-    char *parts;                /* the XML that completes it */
+    char *parts;                /* XML for CompleteMultipartUpload */
     size_t parts_len, parts_room;
 };
 
@@ -64,7 +64,7 @@ static int64_t stamp_of(time_t seconds, long ns)
 /* An empty object, which marks a directory if keys below its name follow. */
 struct held {
     struct repo_entry entry;
-    size_t len; /* of its key, which begins the lister's last one */
+    size_t len; /* length of its key, a prefix of lister.last */
     char etag[S3_ETAG_MAX];
 };
 
@@ -72,7 +72,7 @@ struct lister {
     struct s3 *s3;
     repo_found_fn *found;
     void *ctx;
-    char last[S3_KEY_MAX + 8]; /* the key before */
+    char last[S3_KEY_MAX + 8]; /* the previous key of the listing */
     bool is_any;
     struct held *held;
     size_t nheld, room;

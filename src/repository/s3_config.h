@@ -36,13 +36,14 @@ struct s3_config {
     enum s3_addressing addressing;
     bool is_fips, is_dualstack;
     unsigned attempts; /* 0: not configured */
-    /* What the store's answers have shown */
+    /* Learned from replies: Content-MD5 is required; conditional writes are not
+     * supported. */
     atomic_bool needs_md5, lacks_conditions;
-    pthread_mutex_t lock; /* over the rest */
+    pthread_mutex_t lock; /* guards the fields below */
     struct s3_keys keys;
-    bool has_process;
-    time_t renewal, expiry; /* of a process's keys; 0: never */
-    time_t refusal;         /* the last one that had the keys read again */
+    bool has_process; /* the keys come from credential_process */
+    time_t renewal, expiry; /* when its keys are renewed and end; 0: never */
+    time_t refusal;         /* when refused keys were last reread */
 };
 
 int s3_config_read(struct s3_config *config, bool is_anonymous, char *error);

@@ -8,7 +8,7 @@
  * Units    bytes.
  * Threads  one for each connection.
  * Failure  -ENOENT (no such key), -ESTALE (If-Match), -EACCES, -ECANCELED,
- *          -ENOMEDIUM (cold), -ENOMEM or -EIO, and the cause in `error`.
+ *          -ENOMEDIUM (cold storage), -ENOMEM or -EIO, and the cause in `error`.
  */
 #ifndef CAPSTAN_REPOSITORY_S3_REQUEST_H
 #define CAPSTAN_REPOSITORY_S3_REQUEST_H
@@ -26,11 +26,11 @@
 struct s3_request {
     const char *method;
     const char *key;   /* at most S3_KEY_MAX bytes; "": the bucket */
-    const char *query; /* as s3_sign() wants it; may be NULL */
+    const char *query; /* encoded and sorted for s3_sign(), or NULL */
     const char *etag;  /* as repo_entry's if_match */
-    const char *mtime; /* not NULL: of the object that it begins */
+    const char *mtime; /* set if it begins an object: the object's mtime */
     const void *body;
-    void *into;      /* not NULL: a range is read into it */
+    void *into;      /* buffer for a ranged GET, or NULL */
     uint64_t offset; /* of the range */
     size_t length;   /* of body or range */
     bool is_cleanup; /* one short attempt, also when stopped */
@@ -58,7 +58,7 @@ struct s3_connection {
     char *body;
     size_t room;
     struct s3_reply reply; /* of the last request */
-    bool was_repeated;     /* so an earlier attempt may have taken effect */
+    bool was_repeated;     /* retried: an earlier attempt may have succeeded */
     char error[S3_TEXT_MAX];
 };
 

@@ -18,7 +18,7 @@
 #include "server/mounts/mounts.h"
 #include "server/server.h"
 #include "server/target.h"
-#include "server/tiers/wants.h"
+#include "server/tier/fetch_queue.h"
 #include "server/witness.h"
 
 #include <assert.h>
@@ -217,7 +217,7 @@ void srv_target_counters(struct srv_target *target,
     value[COUNTER_file_system] = file_system(target);
     value[COUNTER_clock_ns] = clock_wall(target->clock);
     value[COUNTER_is_full] = !space_take(&target->space, 0, now);
-    value[COUNTER_space_wanted] = wants_room_asked(target->wants);
+    value[COUNTER_space_wanted] = fetch_queue_room_asked(target->fetch_queue);
     value[COUNTER_queued] = target->data->njobs;
     value[COUNTER_device_queue] = obj_pending(target->objects);
     if (rpc_is_unreached(target->rpc, target->unreached.target, 0))

@@ -54,7 +54,7 @@ struct check_page;
 struct orphans;
 struct reaper;
 struct scrub;
-struct wants;
+struct fetch_queue;
 struct witness;
 
 struct srv_target {
@@ -111,7 +111,7 @@ struct srv_target {
     struct damage damage;
     struct locks *locks;
     struct mounts mounts;
-    struct wants *wants;
+    struct fetch_queue *fetch_queue;
     struct unreached unreached;
     struct quota quota;
     unsigned upkeep_sign; /* what it has added to *config.upkeep */

@@ -33,7 +33,7 @@
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/server.h"
-#include "server/tiers/wants.h"
+#include "server/tier/fetch_queue.h"
 #include "server/witness.h"
 #include "store/sums/sums.h"
 
@@ -267,8 +267,9 @@ static int make_tasks(struct srv_target *target)
     if (rc == 0)
         rc = scrub_create(target);
     if (rc == 0)
-        rc = wants_create(target->clock, target->config.limits.requests_max / 4,
-                          &target->wants);
+        rc = fetch_queue_create(target->clock,
+                                target->config.limits.requests_max / 4,
+                                &target->fetch_queue);
     if (rc == 0)
         rc = reaper_create(target, &target->reaper);
     if (rc == 0)
@@ -516,7 +517,7 @@ static void close_parts(struct srv_target *target)
     check_page_fini(target);
     locks_destroy(&target->locks);
     mounts_fini(&target->mounts);
-    wants_destroy(&target->wants);
+    fetch_queue_destroy(&target->fetch_queue);
     changes_fini(target);
     listings_fini(target);
     plan_tasks_fini(target);
@@ -627,7 +628,7 @@ static int poll_timers(struct srv_target *target)
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
     n += mounts_poll(&target->mounts, now);
-    n += wants_poll(target->wants, now);
+    n += fetch_queue_poll(target->fetch_queue, now);
     return n;
 }
 
@@ -702,7 +703,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));
-    next = least(next, wants_next_timer(target->wants));
+    next = least(next, fetch_queue_next_timer(target->fetch_queue));
     return least(next, changes_next_timer(target));
 }
 

@@ -22,7 +22,7 @@
  * names than fit memory.
  */
 #include "client/paths/lookup.h"
-#include "client/tiers/tiers.h"
+#include "client/tier/tier.h"
 
 #include "base/mem.h"
 

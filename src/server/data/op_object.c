@@ -25,7 +25,7 @@
 #include "base/rng.h"
 #include "server/data/data.h"
 #include "server/server.h"
-#include "server/tiers/wants.h"
+#include "server/tier/fetch_queue.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -154,7 +154,7 @@ static void state_done(struct obj_io *io)
 
     if (io->verb == OBJ_MARK && io->mark == OBJ_RELEASE &&
         !task->target->is_closing)
-        wants_room_made(task->target->wants);
+        fetch_queue_room_made(task->target->fetch_queue);
     if (use != NULL && io->verb == OBJ_MARK && io->result >= 0) {
         *use = (struct use){0};
     } else if (use != NULL) {
@@ -331,8 +331,8 @@ static void allocated(struct obj_io *io)
     struct object_task *task = (struct object_task *)io;
 
     if (io->result == -ENOSPC && !task->target->is_closing)
-        io->result = wants_ask_room(task->target->wants,
-                                    io->length + io->length / SUMS_SHARE);
+        io->result = fetch_queue_ask_room(task->target->fetch_queue,
+                                          io->length + io->length / SUMS_SHARE);
     if (io->result < 0 || task->size == 0 || task->target->is_closing)
         plain_done(io);
     else

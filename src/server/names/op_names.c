@@ -24,7 +24,7 @@
 #include "server/data/data.h"
 #include "server/names/task.h"
 #include "server/server.h"
-#include "server/tiers/wants.h"
+#include "server/tier/fetch_queue.h"
 
 #include <assert.h>
 #include <stddef.h>
@@ -74,7 +74,7 @@ static void answer(struct names_task *task, int rc)
     struct srv_target *target = task->target;
 
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
-        rc = wants_ask_room(target->wants, RECORD_BYTES);
+        rc = fetch_queue_ask_room(target->fetch_queue, RECORD_BYTES);
     if (!target->is_closing)
         srv_reply(task->request, rc, &task->rep, task->text);
     task->next = target->names_free;

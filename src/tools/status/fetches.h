@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan status` says of absent files that are wanted.
+ * What `capstan status` says of the fetches of absent files.
  *
  * Threads  one.
  * Failure  none.
@@ -17,7 +17,7 @@
 void fetches_check(const struct capstan_tier_summary *fetches,
                    struct troubles *troubles);
 
-/** A line, if anything was ever wanted. */
+/** A line, if any file was ever queued. */
 void fetches_print(const struct capstan_tier_summary *fetches);
 
 void fetches_add(struct json *json, const struct capstan_tier_summary *fetches);

@@ -11,7 +11,7 @@
  * somebody else has gone on meanwhile, so that a column has a later turn (that
  * is no failure).
  */
-#include "client/tiers/tiers.h"
+#include "client/tier/tier.h"
 
 #include "base/mem.h"
 #include "client/files/names.h"

@@ -6,18 +6,18 @@
  * Threads  the session's owner.
  * Failure  as public; the text is set.
  */
-#ifndef CAPSTAN_CLIENT_TIERS_H
-#define CAPSTAN_CLIENT_TIERS_H
+#ifndef CAPSTAN_CLIENT_TIER_H
+#define CAPSTAN_CLIENT_TIER_H
 
 #include "client/session/call.h"
 
 /* The answers of all columns together. */
 struct cli_columns {
     uint64_t size;     /* of the file */
-    uint64_t mtime_ns; /* the latest */
+    uint64_t mtime_ns; /* the latest of any column */
     uint64_t read_bytes;
-    uint64_t read_age_ns; /* the least */
-    uint64_t unsealed;    /* a bit for each column */
+    uint64_t read_age_ns; /* time since the last read of any column */
+    uint64_t unsealed;    /* bit i is set if column i is not sealed */
 };
 
 /** Send OBJ_STATE with the inode's turn to the columns of a mask.
@@ -40,13 +40,14 @@ struct cli_verdict {
 
 int cli_tier_judge(struct capstan_session *session, uint64_t ino,
                    struct cli_verdict *verdict_out);
-/** Of UNSEALED and LEFTOVER. */
+/** Repair a problem of the kinds UNSEALED and LEFTOVER. */
 int cli_tier_repair(struct capstan_session *session, uint64_t ino);
 
 /** Renew leases that are due, as struct cli_part. */
 int cli_fetches_pump(struct capstan_session *session);
 uint64_t cli_fetches_next_timer(const struct capstan_session *session);
-/** Free them without a word to servers: the session's calls have ended. */
+/** Free the fetches without telling the servers,
+ *  after the session's calls have ended. */
 void cli_fetches_abandon(struct capstan_session *session);
 
 static inline uint64_t cli_repository(const char *repository)

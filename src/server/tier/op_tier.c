@@ -11,7 +11,7 @@
  */
 #include "proto/wire.h"
 #include "server/names/task.h"
-#include "server/tiers/wants.h"
+#include "server/tier/fetch_queue.h"
 
 #include <assert.h>
 
@@ -61,8 +61,8 @@ static void run_get(struct names_op *op, struct names *names)
         return;
     op->rc = names_origin_get(names, req->ino, &origin);
     if (op->rc == 0)
-        rep->origin =
-            (struct proto_bytes){task->data, origin_encode(&origin, task->data)};
+        rep->origin = (struct proto_bytes){task->data,
+                                           origin_encode(&origin, task->data)};
     else if (op->rc == -ENOENT)
         op->rc = 0;
 }
@@ -70,10 +70,11 @@ static void run_get(struct names_op *op, struct names *names)
 static void get_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
-    const struct want *want =
-        wants_find(task->target->wants, task->request->body.tier_get.ino);
+    const struct fetch *fetch = fetch_queue_find(
+        task->target->fetch_queue, task->request->body.tier_get.ino);
 
-    task->rep.tier_get.is_queued = want != NULL && want->state != WANT_FAILED;
+    task->rep.tier_get.is_queued =
+        fetch != NULL && fetch->state != FETCH_FAILED;
     names_task_finish(op);
 }
 
@@ -194,14 +195,14 @@ static void run_set(struct names_op *op, struct names *names)
 void op_tier_set(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_tier_set *req = &request->body.tier_set;
-    const struct want *want = wants_find(target->wants, req->ino);
+    const struct fetch *fetch = fetch_queue_find(target->fetch_queue, req->ino);
     const struct names_plan plan = {.run = run_set,
                                     .done = names_task_finish,
                                     .is_write = true,
                                     .wants_sync = req->what != PROTO_TIER_READ};
 
-    if (req->what >= PROTO_TIER_RELEASE && want != NULL &&
-        want->state == WANT_CLAIMED)
+    if (req->what >= PROTO_TIER_RELEASE && fetch != NULL &&
+        fetch->state == FETCH_CLAIMED)
         rpc_reply(request, -EBUSY, NULL, "the file is being fetched");
     else
         names_task_submit_home(target, request, req->ino, &plan);

@@ -5,8 +5,9 @@
  *
  * The happy path:
  *
- * 1. A reader's WANT queues the file (wants.h). It is answered at once, and the
- *    reader asks again: a held request would close its window to this target.
+ * 1. A reader's WANT queues the file (fetch_queue.h). It is answered at once,
+ * and the reader asks again: a held request would close its window to this
+ * target.
  *
  * 2. A mover's FETCH_WAIT is held until there is work. Its FETCH_CLAIM leases a
  *    file and raises the inode's turn, durably.
@@ -21,7 +22,7 @@
  */
 #include "server/data/data.h"
 #include "server/names/task.h"
-#include "server/tiers/wants.h"
+#include "server/tier/fetch_queue.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -40,7 +41,7 @@ static struct file *file_of(struct names_task *task)
     return (struct file *)(void *)task->data;
 }
 
-/* The origin only of one that is absent. */
+/* Reads the origin only if the file is absent. */
 static int get_file(struct names_task *task, struct names *names, uint64_t ino)
 {
     struct file *file = file_of(task);
@@ -66,23 +67,24 @@ static void run_want(struct names_op *op, struct names *names)
     op->rc = get_file(task, names, task->request->body.want.ino);
 }
 
-static int queue(struct names_task *task, const struct file *file)
+static int enqueue(struct names_task *task, const struct file *file)
 {
     const struct proto_req_want *req = &task->request->body.want;
     struct proto_rep_want *rep = &task->rep.want;
-    struct wants *wants = task->target->wants;
-    struct want *want = wants_find(wants, req->ino);
+    struct fetch_queue *queue = task->target->fetch_queue;
+    struct fetch *fetch = fetch_queue_find(queue, req->ino);
 
-    if (want != NULL && want->failure != NULL &&
-        clock_now(task->target->clock) - want->failed_ns < req->waited_ns) {
-        task->text = want->failure;
+    if (fetch != NULL && fetch->failure != NULL &&
+        clock_now(task->target->clock) - fetch->failed_ns < req->waited_ns) {
+        task->text = fetch->failure;
         return -EIO;
     }
-    want = wants_add(wants, &file->inode, &file->origin, req->waits != 0);
-    if (want == NULL)
+    fetch =
+        fetch_queue_add(queue, &file->inode, &file->origin, req->waits != 0);
+    if (fetch == NULL)
         return -EAGAIN;
     rep->has_mover =
-        wants_has_mover(wants, want) || !wants_know_all_movers(wants);
+        fetch_queue_has_mover(queue, fetch) || !fetch_queue_knows_movers(queue);
     if (!rep->has_mover)
         rep->repository =
             (struct proto_bytes){(const uint8_t *)file->origin.repository,
@@ -90,7 +92,7 @@ static int queue(struct names_task *task, const struct file *file)
     return 0;
 }
 
-/* A file that is wanted and there is in use, though no byte is read yet. */
+/* WANT of a present file is a use of it, though no byte is read yet. */
 static void want_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
@@ -100,7 +102,7 @@ static void want_done(struct names_op *op)
     if (op->rc == 0)
         task->rep.want.inode = file->inode;
     if (op->rc == 0 && file->inode.state == INODE_ABSENT)
-        op->rc = queue(task, file);
+        op->rc = enqueue(task, file);
     else if (op->rc == 0 && file->inode.state == INODE_SEALED)
         uses_note(&target->data->uses, file->inode.ino, 0,
                   clock_now(target->clock));
@@ -122,12 +124,12 @@ void op_want(struct srv_target *target, struct rpc_request *request)
 void op_fetch_wait(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_fetch_wait *req = &request->body.fetch_wait;
-    const struct taker taker = {request->client, user_of(request),
-                                req->repository, req->ahead_bytes};
+    const struct mover_filter filter = {request->client, user_of(request),
+                                        req->repository, req->ahead_bytes};
 
-    wants_hold(target->wants, &taker, request,
-               req->hold_ns < PROTO_HOLD_MAX_NS ? req->hold_ns
-                                                : PROTO_HOLD_MAX_NS);
+    fetch_queue_hold(target->fetch_queue, &filter, request,
+                     req->hold_ns < PROTO_HOLD_MAX_NS ? req->hold_ns
+                                                      : PROTO_HOLD_MAX_NS);
 }
 
 /* -ESTALE: it is not this mover's to fetch. */
@@ -155,18 +157,18 @@ static void claim_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
     struct proto_rep_fetch_claim *rep = &task->rep.fetch_claim;
-    struct wants *wants = task->target->wants;
-    struct want *want = wants_find(wants, rep->inode.ino);
+    struct fetch_queue *queue = task->target->fetch_queue;
+    struct fetch *fetch = fetch_queue_find(queue, rep->inode.ino);
 
     if (op->rc == 0) {
         rep->inode = file_of(task)->inode;
-        rep->is_awaited = want != NULL && want_is_awaited(wants, want);
-        wants_renew(wants, want, rep->inode.turn);
+        rep->is_awaited = fetch != NULL && fetch_is_awaited(queue, fetch);
+        fetch_queue_renew(queue, fetch, rep->inode.turn);
     } else if (op->rc == -ESTALE) {
-        wants_remove(wants, want, false);
+        fetch_queue_remove(queue, fetch, false);
         op->rc = -EAGAIN;
     } else {
-        wants_fail(wants, want, err_text(op->rc));
+        fetch_queue_fail(queue, fetch, err_text(op->rc));
     }
     names_task_finish(op);
 }
@@ -178,18 +180,19 @@ void op_fetch_claim(struct srv_target *target, struct rpc_request *request)
                                            .is_write = true,
                                            .wants_sync = true};
     const struct proto_req_fetch_claim *req = &request->body.fetch_claim;
-    const struct taker taker = {request->client, user_of(request),
-                                req->repository, req->ahead_bytes};
-    const struct want *want = wants_claim(target->wants, &taker, req->id);
+    const struct mover_filter filter = {request->client, user_of(request),
+                                        req->repository, req->ahead_bytes};
+    const struct fetch *fetch =
+        fetch_queue_claim(target->fetch_queue, &filter, req->id);
     struct names_task *task;
 
-    if (want == NULL) {
+    if (fetch == NULL) {
         rpc_reply(request, -EAGAIN, NULL, NULL);
         return;
     }
     task = names_task_take(target, request, &plan);
-    task->rep.fetch_claim.inode.ino = want->ino;
-    task->rep.fetch_claim.inode.turn = want->turn;
+    task->rep.fetch_claim.inode.ino = fetch->ino;
+    task->rep.fetch_claim.inode.turn = fetch->turn;
     names_exec_submit(target->exec, &task->op);
 }
 
@@ -212,7 +215,8 @@ static int make_present(struct names_task *task, struct names *names)
     return rc != 0 ? rc : names_inode_put(names, &file->inode);
 }
 
-/* A file that is present in this turn is what a repeat of the last step finds. */
+/* A file that is present in this turn is what a repeat of the last step finds.
+ */
 static void run_step(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -232,27 +236,27 @@ static void run_step(struct names_op *op, struct names *names)
         op->rc = make_present(task, names);
 }
 
-static void take_step(struct names_task *task, struct want *want)
+static void take_step(struct names_task *task, struct fetch *fetch)
 {
     const struct proto_req_fetch_step *req = &task->request->body.fetch_step;
     const struct file *file = file_of(task);
-    struct wants *wants = task->target->wants;
+    struct fetch_queue *queue = task->target->fetch_queue;
     char text[PROTO_TEXT_MAX];
 
     if (req->what == PROTO_FETCH_DONE) {
-        wants_remove(wants, want, true);
+        fetch_queue_remove(queue, fetch, true);
         return;
     }
-    if (want == NULL)
-        want = wants_add(wants, &file->inode, &file->origin, false);
+    if (fetch == NULL)
+        fetch = fetch_queue_add(queue, &file->inode, &file->origin, false);
     if (req->what == PROTO_FETCH_RENEW) {
-        wants_renew(wants, want, req->turn);
+        fetch_queue_renew(queue, fetch, req->turn);
     } else if (req->what == PROTO_FETCH_FAIL) {
         snprintf(text, sizeof(text), "%.*s", (int)req->text.len,
                  (const char *)req->text.data);
-        wants_fail(wants, want, text);
+        fetch_queue_fail(queue, fetch, text);
     } else {
-        wants_put_back(wants, want);
+        fetch_queue_put_back(queue, fetch);
     }
 }
 
@@ -261,15 +265,15 @@ static void step_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
     const struct proto_req_fetch_step *req = &task->request->body.fetch_step;
-    struct wants *wants = task->target->wants;
-    struct want *want = wants_find(wants, req->ino);
-    bool is_claimed = want != NULL && want->state == WANT_CLAIMED;
+    struct fetch_queue *queue = task->target->fetch_queue;
+    struct fetch *fetch = fetch_queue_find(queue, req->ino);
+    bool is_claimed = fetch != NULL && fetch->state == FETCH_CLAIMED;
 
-    if (op->rc == 0 && (!is_claimed || want->turn == req->turn))
-        take_step(task, want);
-    else if (op->rc == -ESTALE && is_claimed && want->turn == req->turn &&
-             want->uid == user_of(task->request))
-        wants_remove(wants, want, false);
+    if (op->rc == 0 && (!is_claimed || fetch->turn == req->turn))
+        take_step(task, fetch);
+    else if (op->rc == -ESTALE && is_claimed && fetch->turn == req->turn &&
+             fetch->uid == user_of(task->request))
+        fetch_queue_remove(queue, fetch, false);
     names_task_finish(op);
 }
 
@@ -282,13 +286,15 @@ void op_fetch_step(struct srv_target *target, struct rpc_request *request)
                                     .wants_sync = is_done,
                                     .is_short = !is_done};
 
-    names_task_submit_home(target, request, request->body.fetch_step.ino, &plan);
+    names_task_submit_home(target, request, request->body.fetch_step.ino,
+                           &plan);
 }
 
 void op_tier_summary(struct srv_target *target, struct rpc_request *request)
 {
     union proto_rep rep;
 
-    wants_summary(target->wants, user_of(request), &rep.tier_summary);
+    fetch_queue_summary(target->fetch_queue, user_of(request),
+                        &rep.tier_summary);
     rpc_reply(request, 0, &rep, NULL);
 }

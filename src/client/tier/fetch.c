@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A mover's side of a fetch (the home's: src/server/tiers/op_fetch.c).
+ * A mover's side of a fetch (the home's: src/server/tier/op_fetch.c).
  *
  * The happy path: all targets are asked for work, and hold the question if none
  * has any. The one with the most urgent file is claimed from. The columns are
@@ -15,7 +15,7 @@
  * and nothing more is done); anything else (the readers are told, and the bytes
  * written so far are freed).
  */
-#include "client/tiers/tiers.h"
+#include "client/tier/tier.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -38,15 +38,15 @@ static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
 
 struct capstan_fetch {
     struct capstan_session *session;
-    struct capstan_fetch *prev, *next; /* of the session */
+    struct capstan_fetch *prev, *next; /* in the session's list */
     struct capstan_file *file;
     struct inode inode;
     struct capstan_fetch_info info;
     uint64_t repository;
     uint64_t written;
-    bool has_bytes; /* a write that fails may leave some, too */
+    bool has_bytes; /* a write was tried, so columns may hold bytes */
     uint32_t crc;
-    uint64_t renew_ns; /* when it is due */
+    uint64_t renew_ns; /* time of the lease's next renewal */
     bool is_leased;
     struct cli_call renewal;
 };
@@ -278,7 +278,7 @@ static bool is_more_urgent(const struct proto_rep_fetch_wait *a,
 /* What the targets have answered so far. */
 struct answers {
     unsigned ndone;
-    const struct cli_call *best; /* NULL: none has succeeded */
+    const struct cli_call *best; /* most urgent answer so far, or NULL */
     bool has_work;
 };
 
@@ -390,7 +390,7 @@ static int find_work(struct capstan_fetch *fetch,
                           : -EAGAIN;
     } while (rc == -EAGAIN &&
              (all.has_work || clock_now(session->clock) < until_ns));
-    return rc == -EAGAIN ? cli_fail(session, rc, "no file is wanted") : rc;
+    return rc == -EAGAIN ? cli_fail(session, rc, "no file is queued") : rc;
 }
 
 static int begin(struct capstan_fetch *fetch)

@@ -3,7 +3,7 @@
  * What all targets are asked about sealed files: the caller's files that have
  * an origin, and the state of the queues.
  */
-#include "client/tiers/tiers.h"
+#include "client/tier/tier.h"
 
 #include "base/mem.h"
 #include "proto/wire.h"
@@ -16,7 +16,7 @@
 struct lister {
     capstan_tier_list_fn *each;
     void *ctx;
-    int rc; /* of each() */
+    int rc; /* the last result of each() */
 };
 
 static int take_page(void *ctx, const union proto_rep *rep)
