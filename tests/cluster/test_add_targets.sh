@@ -73,7 +73,8 @@ gives 1 "No space left" put "$work/data" /old/more
 
 rm "$root/s1/filler"
 n=0
-until "$capstan" put "$work/data" /old/more; do
+until "$capstan" put "$work/data" /old/more 2>"$work/text"; do
+    grep -q "No space left" "$work/text" || fail "put: $(cat "$work/text")"
     [ $((n += 1)) -lt 600 ] || fail "no room comes back"
     sleep 0.1
 done

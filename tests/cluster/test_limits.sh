@@ -52,6 +52,8 @@ for i in $(seq 0 $((n - 1))); do
 done
 tries=0
 until timeout 60 "$capstan" put "$work/small" /again 2>"$work/text"; do
+    # Space comes back in the background.
+    grep -q "No space left" "$work/text" || fail "put: $(cat "$work/text")"
     tries=$((tries + 1))
     [ $tries -lt 600 ] || fail "no room after rm: $(cat "$work/text")"
     sleep 0.1

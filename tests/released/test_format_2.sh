@@ -58,10 +58,11 @@ unpack
 cluster_up --copies 2
 for id in 1 2 3 4; do
     tries=0
-    until "$capstan" target handover $id; do
+    until "$capstan" target show $id >/dev/null; do
         tries=$((tries + 1))
         [ $tries -lt 300 ] || fail "the copy of target $id is not in sync"
         sleep 0.2
     done
+    "$capstan" target handover $id || fail "handover of target $id"
 done
 check_and_stop "on second copies"
