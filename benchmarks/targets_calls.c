@@ -5,8 +5,8 @@
  *     targets_calls
  *
  * Prints medians in microseconds: stat and open with close of a file that has a
- * stripe on every target, a write of 4 KiB with a sync there, and stat of a small
- * file.
+ * stripe on every target, a write of 4 KiB with a sync there, stat of a small
+ * file, and stat and that write with a sync for a file of 2 MiB.
  */
 #include <capstan/cluster.h>
 #include <capstan/file.h>
@@ -22,7 +22,7 @@
 #define STRIPE (1u << 20)
 
 static struct capstan_session *session;
-static struct capstan_file *large;
+static struct capstan_file *large, *medium;
 static char bytes[STRIPE];
 
 static void must(int rc)
@@ -76,6 +76,19 @@ static void sync_large(void)
     must(capstan_file_sync(large));
 }
 
+static void stat_medium(void)
+{
+    struct capstan_stat stat;
+
+    must(capstan_stat(session, "/medium", &stat));
+}
+
+static void sync_medium(void)
+{
+    write_at(medium, 0, 4096);
+    must(capstan_file_sync(medium));
+}
+
 static double now_us(void)
 {
     struct timespec now;
@@ -118,11 +131,18 @@ int main(void)
     small = open_file("/small", flags);
     write_at(small, 0, 4096);
     must(capstan_file_close(&small));
+    medium = open_file("/medium", flags);
+    write_at(medium, 0, STRIPE);
+    write_at(medium, STRIPE, STRIPE);
+    must(capstan_file_sync(medium));
     measure(stat_large);
     measure(open_large);
     measure(sync_large);
     measure(stat_small);
+    measure(stat_medium);
+    measure(sync_medium);
     putchar('\n');
+    must(capstan_file_close(&medium));
     must(capstan_file_close(&large));
     capstan_session_close(&session);
     return 0;

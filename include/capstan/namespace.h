@@ -217,6 +217,10 @@ struct capstan_dirent {
 int capstan_dir_open(struct capstan_session *session, const char *path,
                      struct capstan_dir **dir_out);
 
+/** From now on, do without the sizes and times of files that are not sealed,
+ *  which cost a server more than their names. Their stat is partial. */
+void capstan_dir_skip_sizes(struct capstan_dir *dir);
+
 /** The next entry, in no order. Entries that stay during the listing are seen
  *  once, whatever comes and goes. @return 0, -ENOENT at the end, or an error. */
 int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out);

@@ -13,10 +13,32 @@ int layout_check(const struct layout *layout)
         layout->stripe_size > STRIPE_SIZE_MAX ||
         layout->stripe_size % STRIPE_SIZE_MIN != 0)
         return -EINVAL;
+    if (layout->used != 0 && (!layout->is_striped || layout->used < 2 ||
+                              layout->used >= layout->width))
+        return -EINVAL;
     for (i = 0; i < layout->width; i++)
         if (layout->targets[i] == 0)
             return -EINVAL;
     return 0;
+}
+
+unsigned layout_needed(const struct layout *layout, uint64_t end)
+{
+    uint64_t stripes = end == 0 ? 1 : (end - 1) / layout->stripe_size + 1;
+
+    return stripes < layout->width ? (unsigned)stripes : layout->width;
+}
+
+void layout_use(struct layout *layout, unsigned count)
+{
+    unsigned used = 4;
+
+    if (layout->is_striped && count <= layout_used(layout))
+        return;
+    while (used < count && used < layout->width)
+        used *= 4;
+    layout->is_striped = true;
+    layout->used = used < layout->width ? (uint8_t)used : 0;
 }
 
 uint64_t layout_object_size(uint32_t stripe_size, unsigned columns,

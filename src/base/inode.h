@@ -46,6 +46,8 @@ struct layout {
     uint16_t width;    /* number of columns; 0: no file */
     uint16_t replicas; /* copies of each stripe: 1 */
     bool is_striped;   /* false: stuffed */
+    uint8_t used;      /* of a striped file: only so many columns, the first
+                          ones, have objects; 0: any may have one */
     uint16_t targets[LAYOUT_WIDTH_MAX];
 };
 
@@ -95,6 +97,19 @@ static inline unsigned layout_columns(const struct layout *layout)
 {
     return layout->is_striped ? layout->width : 1;
 }
+
+/** How many columns, the first ones, may have objects. */
+static inline unsigned layout_used(const struct layout *layout)
+{
+    return layout->used != 0 ? layout->used : layout_columns(layout);
+}
+
+/** How many columns the bytes below offset `end` lie on, once it is striped. */
+unsigned layout_needed(const struct layout *layout, uint64_t end);
+
+/** Let the file use at least `count` columns. It takes 4, 16 or all of them, so
+ *  that a growing file changes its layout three times at most. */
+void layout_use(struct layout *layout, unsigned count);
 
 /**
  * The extent of a column's object that ends at the file's byte `size`:

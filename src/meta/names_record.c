@@ -26,23 +26,23 @@ static void put_layout(struct writer *writer, const struct layout *layout)
     put(writer, layout->width, 2);
     put(writer, layout->replicas, 2);
     put(writer, layout->is_striped, 1);
-    put(writer, 0, 1);
+    put(writer, layout->used, 1);
     for (unsigned i = 0; i < layout->width; i++)
         put(writer, layout->targets[i], 2);
 }
 
 static void take_layout(struct reader *reader, struct layout *layout)
 {
-    uint64_t is_striped, reserved;
+    uint64_t is_striped;
 
     memset(layout, 0, sizeof(*layout));
     layout->stripe_size = (uint32_t)take(reader, 4);
     layout->width = (uint16_t)take(reader, 2);
     layout->replicas = (uint16_t)take(reader, 2);
     is_striped = take(reader, 1);
-    reserved = take(reader, 1);
+    layout->used = (uint8_t)take(reader, 1);
     layout->is_striped = is_striped == 1;
-    if (layout->width > LAYOUT_WIDTH_MAX || is_striped > 1 || reserved != 0) {
+    if (layout->width > LAYOUT_WIDTH_MAX || is_striped > 1) {
         reader->has_failed = true;
         return;
     }

@@ -112,6 +112,7 @@ static long fetch_listed(struct stream *stream, struct capstan_session *session)
 
     if (rc != 0)
         return rc;
+    capstan_dir_skip_sizes(listing);
     if (stream->cookie > AT_DOTDOT)
         capstan_dir_seek(listing, stream->cookie);
     while (rc == 0 && stream->count < BATCH) {

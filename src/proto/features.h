@@ -18,6 +18,8 @@
     X(1, release) /* answers RELEASE */                                        \
     X(2, level_1) /* knows the formats of that level: wide directories */      \
     X(3, mounts)  /* answers FILE_LOCKS and KEEP_OPEN */                       \
+    X(4, columns) /* minds a file's used columns; answers USE_COLUMNS and      \
+                     READDIR_NAMES */                                          \
     X(8, goodbye) /* knows GOODBYE, in both directions */                      \
     X(9, versions) /* answers OBJ_VERSION */
 

@@ -13,7 +13,7 @@ bool inode_put(struct wire_out *out, const struct inode *inode)
           wire_put_u16(out, layout->width) && wire_put_u32(out, inode->mode) &&
           wire_put_u32(out, inode->uid) && wire_put_u32(out, inode->gid) &&
           wire_put_u32(out, inode->nlink) &&
-          wire_put_u64(out, inode->parent) &&
+          wire_put_u64(out, layout->used != 0 ? layout->used : inode->parent) &&
           wire_put_u64(out, inode->special) &&
           wire_put_u64(out, (uint64_t)inode->atime_ns) &&
           wire_put_u64(out, (uint64_t)inode->mtime_ns) &&
@@ -53,6 +53,12 @@ bool inode_get(struct wire_in *in, struct inode *inode)
         return false;
     inode->type = type;
     layout->is_striped = flags & 1;
+    layout->used = 0;
+    if (layout->width > 0 && inode->parent > INO_ROOT &&
+        inode->parent < LAYOUT_WIDTH_MAX) { /* no inode has such a number */
+        layout->used = (uint8_t)inode->parent;
+        inode->parent = 0;
+    }
     inode->state = (enum inode_state)(flags >> 1);
     inode->size = inode->turn = 0;
     for (i = 0; i < layout->width; i++)

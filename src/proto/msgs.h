@@ -89,6 +89,8 @@
     X(112, mkdir_wide, PROTO_ONCE | PROTO_NEEDS(level_1))                      \
     X(113, file_locks, PROTO_NEEDS(mounts))                                    \
     X(114, keep_open, PROTO_NEEDS(mounts))                                     \
+    X(115, use_columns, PROTO_NEEDS(columns))                                  \
+    X(116, readdir_names, PROTO_NEEDS(columns))                                \
     X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))                         \
     X(145, obj_version, PROTO_NEEDS(versions))
 
@@ -146,6 +148,11 @@
     U64(dir) U64(after) /* place, as an entry's; 0: from the start */
 #define PROTO_REQ_set_striped(U8, U16, U32, U64, INODE, BYTES)                 \
     U64(ino)
+/* As SET_STRIPED, for the first `count` columns only. */
+#define PROTO_REQ_use_columns(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(ino) U16(count)
+/* As READDIR, without the sizes and times of objects. */
+#define PROTO_REQ_readdir_names PROTO_REQ_readdir
 /* Steps of a change of several targets begin with the target that leads it, and
  * its term; 0: it has no copies. */
 #define PROTO_STEP(U16, U64) U16(leader) U64(term)
@@ -467,6 +474,8 @@
     U32(count)                                                                 \
     BYTES(entries, PROTO_ENTRIES_MAX) /* proto_entry_*() */
 #define PROTO_REP_set_striped(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
+#define PROTO_REP_use_columns PROTO_REP_set_striped
+#define PROTO_REP_readdir_names PROTO_REP_readdir
 #define PROTO_REP_freeze(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_thaw(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_read(U8, U16, U32, U64, INODE, BYTES)                        \

@@ -133,6 +133,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_rename:
         return add_rename(list, &req->rename);
     case PROTO_OP_readdir:
+    case PROTO_OP_readdir_names:
         add(list, req->readdir.dir, PASS_READ);
         break;
     case PROTO_OP_dir_state:
@@ -153,6 +154,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->xattr_set.ino, 0);
         break;
     case PROTO_OP_set_striped:
+    case PROTO_OP_use_columns: /* which begins alike */
         add(list, req->set_striped.ino, PASS_WRITE);
         break;
     case PROTO_OP_read:

@@ -406,9 +406,11 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
         add_inode(access, request, &rep->setattr.inode, 0);
         break;
     case PROTO_OP_set_striped:
+    case PROTO_OP_use_columns:
         add_inode(access, request, &rep->set_striped.inode, 0);
         break;
     case PROTO_OP_readdir:
+    case PROTO_OP_readdir_names:
         add_page(access, request, &rep->readdir);
         break;
     case PROTO_OP_read:

@@ -136,7 +136,8 @@ op_fn op_scrub;                                             /* op_scrub.c */
 op_fn op_ping, op_stats, op_origin;                          /* op_misc.c */
 op_fn op_is_linked;
 op_fn op_lookup, op_getattr, op_setattr, op_create, op_mkdir, op_make,
-    op_set_striped, op_dir_state;                            /* op_names.c */
+    op_dir_state;                                            /* op_names.c */
+op_fn op_use_columns;                                        /* op_columns.c */
 op_fn op_unlink, op_rmdir, op_link, op_rename;               /* op_change.c */
 op_fn op_part;                                               /* change_part.c */
 op_fn op_xattr_get, op_xattr_set;                            /* op_xattr.c */

@@ -27,7 +27,7 @@ static void test_a_small_file_stays_on_one_target_and_inline(void)
     CU_ASSERT_EQUAL(memcmp(in, out, sizeof(in)), 0);
     CU_ASSERT_EQUAL(fake->served[PROTO_OP_read], 1);
     CU_ASSERT_EQUAL(fake->served[PROTO_OP_lookup], 0);
-    CU_ASSERT_EQUAL(fake->served[PROTO_OP_set_striped], 0);
+    CU_ASSERT_EQUAL(fake->served[PROTO_OP_use_columns], 0);
     finish(fake, &file);
 }
 
@@ -108,7 +108,7 @@ static void test_writing_beyond_the_first_stripe_stripes_once(void)
     fill(in, sizeof(in), 2);
     write_all(file, 0, in, sizeof(in));
     write_all(file, 100, in + 100, sizeof(in) - 100);
-    CU_ASSERT_EQUAL(fake->served[PROTO_OP_set_striped], 1);
+    CU_ASSERT_EQUAL(fake->served[PROTO_OP_use_columns], 1);
     CU_ASSERT_EQUAL(read_some(file, 0, out, sizeof(out)), sizeof(out));
     CU_ASSERT_EQUAL(memcmp(in, out, sizeof(in)), 0);
     CU_ASSERT_EQUAL(capstan_file_size(file, &size), 0);

@@ -36,7 +36,7 @@ clients() {
         "$model" /capstan/model "$work/oracle" $first "$seeds" || fail "the $1 preload library"
     rm -rf "$work/back"
     for command in "put -r $work/tree /tree" "clone /tree /clone" "get -r /clone $work/back" \
-        "pack $work/tree capstan:/set" "ls -l /" df scrub fsck quota "status --json"; do
+        "pack $work/tree capstan:/set" "ls -l /" "ls /" df scrub fsck quota "status --json"; do
         # shellcheck disable=SC2086
         as "$1" "$cap" $command >"$work/said" 2>&1 || fail "$1 capstan $command: $(cat "$work/said")"
     done
@@ -101,6 +101,16 @@ for command in "ls /wide" "stat /wide/1.bin" "stat /wide/none" "mkdir /wide/new"
     grep -q "needs a client of Capstan 0.4" "$work/said" || fail "$command: $(cat "$work/said")"
 done
 [ "$("$capstan" ls --root "$root" /wide | wc -l)" = 5 ] || fail "the wide directory has changed"
+
+echo "--- an old client writes beyond the columns that a new one has used"
+gives 0 "" put --root "$root" "$work/tree/3.bin" /grown
+cp "$work/tree/3.bin" "$work/grown"
+for file in /capstan/grown "$work/grown"; do
+    as old env LD_PRELOAD="$(build_of old)/src/posix/.libs/libcapstan_posix.so" \
+        dd if="$work/tree/1.bin" of="$file" bs=1M seek=8 conv=notrunc || fail "the old dd"
+done
+gives 0 "" get --root "$root" /grown "$work/grown.back"
+cmp "$work/grown" "$work/grown.back" || fail "the old client's bytes are not seen"
 
 echo "--- ranks of both"
 cat >"$work/rank" <<'END'

@@ -128,6 +128,7 @@ static union proto_req request(uint16_t opcode)
     case PROTO_OP_unlink:
     case PROTO_OP_rmdir:
     case PROTO_OP_readdir:
+    case PROTO_OP_readdir_names:
     case PROTO_OP_dir_state:
         req.lookup.parent = ino.dir; /* first in all of them */
         break;

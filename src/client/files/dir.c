@@ -40,6 +40,8 @@ struct capstan_dir {
     struct early_page early[GROUP_MAX]; /* of targets early_first and on */
     unsigned early_first, nearly;
     unsigned at;                 /* the target being read */
+    bool skips_sizes;            /* of files that are not sealed */
+    bool has_old_server;         /* which tells them all the same */
     bool is_end;                 /* its last page is here */
     uint64_t place;              /* of the last entry; 0: before the first */
     char name[NAME_LEN_MAX + 1]; /* of the last entry */
@@ -170,6 +172,13 @@ static void renew_pass(struct capstan_dir *dir)
                       dir->path, &inode);
 }
 
+/* The two have the same fields. */
+static uint16_t opcode_of(const struct capstan_dir *dir)
+{
+    return dir->skips_sizes && !dir->has_old_server ? PROTO_OP_readdir_names
+                                                    : PROTO_OP_readdir;
+}
+
 /* Groups double from one target, since mounts read only a few entries of each
  * listing that they open. */
 static int ask_group(struct capstan_dir *dir)
@@ -191,7 +200,7 @@ static int ask_group(struct capstan_dir *dir)
     for (unsigned i = 0; i < n; i++) {
         dir->early[i] = (struct early_page){0};
         calls[i].target = fanout_target(&dir->fanout, dir->at + i);
-        calls[i].opcode = PROTO_OP_readdir;
+        calls[i].opcode = opcode_of(dir);
         calls[i].req.readdir.dir = dir->ino;
         calls[i].take = take_early;
         calls[i].take_ctx = &dir->early[i];
@@ -224,7 +233,7 @@ static int next_page(struct capstan_dir *dir)
 {
     struct cli_call call = {
         .target = fanout_target(&dir->fanout, dir->at),
-        .opcode = PROTO_OP_readdir,
+        .opcode = opcode_of(dir),
         .take = take_page,
         .take_ctx = dir,
         .req.readdir = {.dir = dir->ino, .after = dir->place},
@@ -258,7 +267,9 @@ static void set_entry(const struct capstan_dir *dir,
     if (!ino_is_wide(dir->ino))
         entry_out->cookie |= (uint64_t)dir->at << COOKIE_PLACE_BITS;
     cli_stat_quick(stat, &found);
-    stat->is_partial = stat->is_partial || entry->is_away;
+    stat->is_partial = stat->is_partial || entry->is_away ||
+                       (dir->skips_sizes && entry->inode.type == INODE_FILE &&
+                        !inode_is_sealed(&entry->inode));
     entry_out->has_size = !entry->is_away &&
                           (entry->inode.type == INODE_DIR || !stat->is_partial);
 }
@@ -301,8 +312,17 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
             rc = first_page(dir);
         else
             rc = next_page(dir);
+        if (rc == -ENOTSUP && opcode_of(dir) == PROTO_OP_readdir_names) {
+            dir->has_old_server = true;
+            rc = 0;
+        }
     }
     return rc != 0 ? rc : -ENOENT;
+}
+
+void capstan_dir_skip_sizes(struct capstan_dir *dir)
+{
+    dir->skips_sizes = true;
 }
 
 uint64_t capstan_dir_ino(const struct capstan_dir *dir)

@@ -94,16 +94,16 @@ int capstan_file_size(struct capstan_file *file, uint64_t *size_out)
     return 0;
 }
 
-static int set_striped(struct capstan_session *session, struct inode *inode,
-                       uint64_t deadline_ns, const char *what)
+static int use_columns(struct capstan_session *session, struct inode *inode,
+                       unsigned count, uint64_t deadline_ns, const char *what)
 {
     struct cli_call call;
 
-    cli_set_striped_init(session, inode->ino, &call);
-    if (cli_call(session, &call, deadline_ns) != 0)
-        return cli_call_fail(session, &call, what);
-    inode->layout.is_striped = true;
-    return 0;
+    cli_columns_start(session, inode->ino, count, deadline_ns, &call);
+    do
+        cli_calls_wait(session, &call, 1, deadline_ns, NULL);
+    while (!cli_columns_step(session, &call, deadline_ns, &inode->layout));
+    return call.rc != 0 ? cli_call_fail(session, &call, what) : 0;
 }
 
 /* What all columns are asked: obj_sync, obj_truncate to each one's part of
@@ -170,7 +170,7 @@ static int ask_columns(struct capstan_session *session,
                        uint64_t deadline_ns, const char *what)
 {
     const struct capstan_unsynced before = cli_unsynced_look(unsynced);
-    unsigned n = layout_columns(&inode->layout);
+    unsigned n = layout_used(&inode->layout);
     struct cli_call *calls = mem_calloc(n, sizeof(*calls));
     struct cli_call *failed;
     unsigned i;
@@ -194,13 +194,12 @@ static int resize(struct capstan_session *session, struct inode *inode,
                   struct capstan_unsynced *unsynced, const struct ask *ask,
                   uint64_t deadline_ns, const char *what)
 {
-    const struct layout *layout = &inode->layout;
+    unsigned needed = layout_needed(&inode->layout, ask->size);
     int rc = 0;
 
     cli_ahead_drop(session, inode->ino);
-    if (!layout->is_striped && layout->width > 1 &&
-        ask->size > layout->stripe_size)
-        rc = set_striped(session, inode, deadline_ns, what);
+    if (needed > layout_used(&inode->layout))
+        rc = use_columns(session, inode, needed, deadline_ns, what);
     if (rc == 0)
         rc = ask_columns(session, inode, unsynced, ask, deadline_ns, what);
     return rc;
@@ -296,7 +295,7 @@ static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
 {
     const struct capstan_unsynced before = cli_unsynced_look(file->unsynced);
     struct capstan_session *session = file->session;
-    unsigned n = layout_columns(&file->inode.layout);
+    unsigned n = layout_used(&file->inode.layout);
     struct cli_call *calls = mem_calloc(n + 1, sizeof(*calls));
     struct cli_call *failed;
     int rc;
@@ -320,20 +319,20 @@ static int refresh_and_sync(struct capstan_file *file, uint64_t deadline_ns)
     return rc;
 }
 
-/* Another client may have made the file striped: then once more. */
+/* Another client may have given the file more columns: then once more. */
 int capstan_file_sync(struct capstan_file *file)
 {
     struct capstan_session *session = file->session;
     uint64_t deadline = cli_deadline(session);
-    unsigned ncolumns = layout_columns(&file->inode.layout), lost;
+    unsigned ncolumns = layout_used(&file->inode.layout), lost;
     int rc = cli_enter(session);
 
     if (rc == 0)
         rc = refresh_and_sync(file, deadline);
-    if (rc == 0 && layout_columns(&file->inode.layout) > ncolumns)
+    if (rc == 0 && layout_used(&file->inode.layout) > ncolumns)
         rc = ask_columns(session, &file->inode, file->unsynced, &sync_ask,
                          deadline, file->path);
-    ncolumns = layout_columns(&file->inode.layout);
+    ncolumns = layout_used(&file->inode.layout);
     lost = cli_unsynced_lost(file->unsynced, ncolumns);
     if (rc == 0 && lost < ncolumns)
         rc = fail_lost(file, file->inode.layout.targets[lost]);

@@ -62,15 +62,17 @@ int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
                          struct capstan_stat *stat_out)
 {
     const struct layout *layout = &file->inode.layout;
-    unsigned columns = layout_columns(layout);
+    unsigned columns = layout_used(layout);
     uint64_t version = CAPSTAN_VERSION_UNKNOWN;
     struct cli_size size;
     int rc = cli_enter(file->session);
 
     if (rc == 0)
         rc = ask(file, columns, &size, &version);
-    if (rc == 0 && layout_columns(&size.inode.layout) > columns)
-        rc = ask(file, layout->width, &size, &version);
+    while (rc == 0 && layout_used(&size.inode.layout) > columns) {
+        columns = layout_used(&size.inode.layout);
+        rc = ask(file, columns, &size, &version);
+    }
     if (rc != 0)
         return rc;
     *version_out =

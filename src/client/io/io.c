@@ -510,18 +510,17 @@ static enum io_state step_stripe(struct capstan_request *request)
             fail_call(request, -ENOMEM, NULL);
             return finish(request);
         }
-        cli_set_striped_init(request->session, request->file->inode.ino,
-                             call);
         request->guard_ns = cli_deadline(request->session);
-        cli_call_start(request->session, call, request->guard_ns);
+        cli_columns_start(request->session, request->file->inode.ino,
+                          io_columns_needed(request), request->guard_ns, call);
     }
-    if (!call->is_done)
+    if (!cli_columns_step(request->session, call, request->guard_ns,
+                          &request->file->inode.layout))
         return IO_STRIPE;
     if (call->rc != 0) {
         fail_call(request, call->rc, call);
         return finish(request);
     }
-    request->file->inode.layout.is_striped = true;
     request->is_spread = true;
     return IO_RUN;
 }

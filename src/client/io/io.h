@@ -157,6 +157,9 @@ int io_request_allocate(struct capstan_request *request);
 /** How a request that has its parts begins. */
 enum io_state io_first_state(const struct capstan_request *request);
 
+/** How many columns, from the first on, the request's bytes reach. */
+unsigned io_columns_needed(const struct capstan_request *request);
+
 /** Make a free part an open, empty one for a column. @return false: it needs a
  *  bounce, and there is none. */
 bool io_part_open(struct io_part *part, uint16_t column);

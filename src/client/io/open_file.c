@@ -17,13 +17,30 @@ int cli_layout_known(const struct capstan_session *session,
     return 0;
 }
 
-void cli_set_striped_init(const struct capstan_session *session, uint64_t ino,
-                          struct cli_call *call)
+void cli_columns_start(struct capstan_session *session, uint64_t ino,
+                       unsigned count, uint64_t deadline_ns,
+                       struct cli_call *call)
 {
     memset(call, 0, sizeof(*call));
     call->target = cli_home(session, ino);
-    call->opcode = PROTO_OP_set_striped;
-    call->req.set_striped.ino = ino;
+    call->opcode = count > 0 ? PROTO_OP_use_columns : PROTO_OP_set_striped;
+    call->req.use_columns =
+        (struct proto_req_use_columns){ino, (uint16_t)count};
+    cli_call_start(session, call, deadline_ns);
+}
+
+bool cli_columns_step(struct capstan_session *session, struct cli_call *call,
+                      uint64_t deadline_ns, struct layout *layout)
+{
+    if (call->is_done && call->rc == -ENOTSUP &&
+        call->opcode == PROTO_OP_use_columns)
+        cli_columns_start(session, call->req.use_columns.ino, 0, deadline_ns,
+                          call);
+    if (call->is_done && call->rc == 0) {
+        layout->is_striped = true;
+        layout->used = call->rep.set_striped.inode.layout.used;
+    }
+    return call->is_done;
 }
 
 int cli_touch(struct capstan_session *session, uint64_t ino,

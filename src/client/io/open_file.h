@@ -35,10 +35,15 @@ struct capstan_file {
 int cli_layout_known(const struct capstan_session *session,
                      const struct layout *layout);
 
-/** Prepare SET_STRIPED for a file. */
-struct cli_call;
-void cli_set_striped_init(const struct capstan_session *session, uint64_t ino,
-                          struct cli_call *call);
+/** Ask a file's home to let it use `count` columns; 0: all of them. */
+void cli_columns_start(struct capstan_session *session, uint64_t ino,
+                       unsigned count, uint64_t deadline_ns,
+                       struct cli_call *call);
+
+/** Go on with that; an old server is asked in its own way. @return true: the
+ *  call has ended, and after a success `layout` has the columns. */
+bool cli_columns_step(struct capstan_session *session, struct cli_call *call,
+                      uint64_t deadline_ns, struct layout *layout);
 
 /** The file is about to be written otherwise than by bytes: its times. */
 int cli_touch(struct capstan_session *session, uint64_t ino,

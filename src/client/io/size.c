@@ -3,7 +3,7 @@
  * The size query.
  *
  * The happy path: GETATTR tells inode, and size and time of the home's object;
- * of a stuffed file that is all. Else every other column is asked at once, and
+ * of a stuffed file that is all. Else every other used column is asked at once, and
  * the size is the farthest end that any column sees. A directory's targets are
  * asked at the same time as its home.
  *
@@ -101,9 +101,9 @@ static bool see_file(struct capstan_session *session, struct cli_size *size)
         return end(size, 0, NULL);
     }
     see_column(size, 0, size->found.object_size, size->found.object_mtime_ns);
-    if (layout_columns(layout) == 1)
+    if (layout_used(layout) == 1)
         return end_file(size);
-    if (!make_calls(size, layout->width - 1u))
+    if (!make_calls(size, layout_used(layout) - 1u))
         return end(size, -ENOMEM, NULL);
     ask_columns(session, size);
     return false;

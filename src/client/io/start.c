@@ -178,20 +178,28 @@ static void set_map(struct capstan_request *request)
     request->eof = request->file->inode.size;
 }
 
-/* A write that leaves stripe 0 of a stuffed file makes it striped first. The
+unsigned io_columns_needed(const struct capstan_request *request)
+{
+    uint64_t end = 0;
+
+    for (size_t i = 0; i < request->nruns; i++)
+        if (run_end(&request->runs[i]) > end)
+            end = run_end(&request->runs[i]);
+    return layout_needed(&request->file->inode.layout, end);
+}
+
+/* A write beyond the columns that a file uses asks its home for more first. The
  * columns of a file that was never fetched do not know that it is absent. */
 enum io_state io_first_state(const struct capstan_request *request)
 {
-    size_t i;
+    const struct layout *layout = &request->file->inode.layout;
 
     if (request->is_sealed && request->file->inode.state == INODE_ABSENT &&
         split_bytes_below(request->runs, request->nruns, request->eof) > 0)
         return IO_WANT;
-    if (request->is_spread || !request->is_write)
-        return IO_RUN;
-    for (i = 0; i < request->nruns; i++)
-        if (run_end(&request->runs[i]) > request->map.stripe_size)
-            return IO_STRIPE;
+    if (request->is_write && layout_used(layout) < layout->width &&
+        io_columns_needed(request) > layout_used(layout))
+        return IO_STRIPE;
     return IO_RUN;
 }
 

@@ -64,6 +64,7 @@ static bool needs_wide_names(const struct rpc_request *request)
     case PROTO_OP_unlink:
     case PROTO_OP_rmdir:
     case PROTO_OP_readdir:
+    case PROTO_OP_readdir_names:
         return ino_is_wide(req->lookup.parent); /* first in all of them */
     case PROTO_OP_rename:
         return ino_is_wide(req->rename.parent) ||

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Operations on names and inodes that are one step in the executor: lookup,
- * getattr, setattr, create, mkdir, make, import, set_striped,
- * dir_state.
+ * getattr, setattr, create, mkdir, make, import, dir_state.
  *
  * The happy path: the handler checks that the name is this target's, takes a
  * task and submits it; run_*() does the work on the names thread, with the
@@ -73,6 +72,8 @@ static void answer(struct names_task *task, int rc)
 {
     struct srv_target *target = task->target;
 
+    if (rc == 0 && !target->is_closing && names_task_frees_columns(task))
+        return;
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
         rc = fetch_queue_ask_room(target->fetch_queue, RECORD_BYTES);
     if (!target->is_closing)
@@ -734,39 +735,6 @@ void op_import(struct srv_target *target, struct rpc_request *request)
     space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
     submit_owned(target, request, request->body.import.parent,
                  &request->body.import.text, &plan);
-}
-
-/*
- * set_striped: durable before it is answered, since afterwards bytes land on
- * other targets.
- */
-
-static void run_set_striped(struct names_op *op, struct names *names)
-{
-    struct names_task *task = (struct names_task *)op;
-    const struct proto_req_set_striped *req = &task->request->body.set_striped;
-    struct inode *inode = &task->rep.set_striped.inode;
-
-    op->rc = names_inode_get(names, req->ino, inode);
-    if (op->rc == 0 && inode->type != INODE_FILE)
-        op->rc = inode->type == INODE_DIR ? -EISDIR : -EINVAL;
-    if (op->rc == 0 && inode->state != INODE_WRITABLE)
-        op->rc = -ERR_SEALED;
-    if (op->rc != 0 || inode->layout.is_striped)
-        return;
-    inode->layout.is_striped = true;
-    op->rc = names_inode_put(names, inode);
-}
-
-void op_set_striped(struct srv_target *target, struct rpc_request *request)
-{
-    static const struct names_plan plan = {.run = run_set_striped,
-                                           .done = names_task_finish,
-                                           .is_write = true,
-                                           .wants_sync = true};
-
-    names_task_submit_home(target, request, request->body.set_striped.ino,
-                           &plan);
 }
 
 /*

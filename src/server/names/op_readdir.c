@@ -185,7 +185,7 @@ static void page_done(struct names_op *op)
 {
     struct listing *listing = (struct listing *)op;
 
-    if (op->rc != 0)
+    if (op->rc != 0 || listing->request->opcode == PROTO_OP_readdir_names)
         finish(listing, op->rc);
     else
         ask_sizes(listing);

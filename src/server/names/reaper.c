@@ -449,7 +449,7 @@ static void ask_there(struct reap *reap, uint16_t id)
 static unsigned columns(const struct reap *reap)
 {
     return reap->has_inode ? reap->layout.width
-                           : layout_columns(&reap->layout);
+                           : layout_used(&reap->layout);
 }
 
 /* Ask the target of the current column; behind the last, end it. */

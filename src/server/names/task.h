@@ -53,6 +53,11 @@ void names_task_submit_home(struct srv_target *target,
 /** Answer the task's request and give the task back. */
 void names_task_finish(struct names_op *op);
 
+/** Does the task's reply give a client that does not mind used columns a file
+ *  that has some? Then the file gets all of them first, and the task is
+ *  finished once more. */
+bool names_task_frees_columns(struct names_task *task);
+
 /** Is it a retry, or can that not be told? Then op->rc is the end of it. */
 bool names_task_is_decided(struct names_task *task, struct names *names);
 

@@ -103,6 +103,7 @@ static int seal(struct names *names, const struct proto_req_tier_set *req,
         inode_take_time(inode, req->time_ns);
         inode->size = req->size;
     }
+    inode->layout.used = 0; /* every column is told of the seal */
     inode->state = is_end ? INODE_SEALED : INODE_SEALING;
     return names_inode_put(names, inode);
 }
