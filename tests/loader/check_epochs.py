@@ -12,6 +12,7 @@ import shutil
 from typing import Any
 
 import accelerate
+import torch.distributed.checkpoint as dcp
 from torch.utils.data import DataLoader
 from torchdata.stateful_dataloader import StatefulDataLoader
 
@@ -111,6 +112,29 @@ def test_a_state_of_other_data_is_refused() -> None:
     with warns("discards the state"):
         data.load_state_dict(between)
         data.set_epoch(0)
+
+
+def test_dcp_loads_states_with_and_without_the_identity() -> None:
+    data = make(pack("set", 32))
+    flat(data, 1)
+    state = data.state_dict()
+    data.load_state_dict(state)
+    rest = flat(data)
+    assert len(rest) == 24
+    dcp.save({"data": state}, checkpoint_id="new")
+    dcp.save({"data": {key: state[key] for key in ("epoch", "step", "batch", "seed")}},
+             checkpoint_id="of-0.3")
+    for name in "new", "of-0.3":
+        data, fresh = make("set"), make("set")
+        flat(data, 2)
+        dcp.load({"data": data}, checkpoint_id=name)
+        assert flat(data) == rest
+        wanted = {"data": fresh.state_dict()}
+        dcp.load(wanted, checkpoint_id=name)
+        fresh.load_state_dict(wanted["data"])
+        assert flat(fresh) == rest
+    with raises("32 samples"):
+        dcp.load({"data": make(pack("set", 40))}, checkpoint_id="new")
 
 
 def of_all(batches: Any, count: int | None = None) -> list[int]:

@@ -49,6 +49,20 @@ def _calling(package: str, module: str, names: tuple[str, ...],
             if kind is not None and issubclass(type(caller), kind))
 
 
+def stored_keys() -> list[str] | None:
+    """The keys of the checkpoint that torch.distributed.checkpoint.load() is about to read,
+    or None if it is not asking."""
+    frame: Any = sys._getframe(1)
+    while frame is not None:
+        if frame.f_globals.get("__name__") == "torch.distributed.checkpoint.state_dict_loader":
+            try:
+                return list(frame.f_locals["storage_reader"].read_metadata().state_dict_metadata)
+            except Exception:  # load() reads them again, and tells what is wrong
+                return []
+        frame = frame.f_back
+    return None
+
+
 def _accelerate() -> Iterator[tuple[str, Any, str]]:
     return _calling("accelerate", "data_loader", _LOADERS, _BY_ACCELERATE)
 

@@ -275,7 +275,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
         """Where the job is: behind the last item that was given, on all ranks. In a
         DataLoader's worker: where that worker is."""
         if torch.utils.data.get_worker_info() is not None and self._position is not None:
-            return self._position._asdict()
+            return dataset.fit_state(self._position._asdict())
         if self._idle and not _frameworks.is_accelerate_iterating():
             warnings.warn("Accelerate reads on the first rank alone: save that rank's state, or "
                           "leave the DataLoader out of prepare()", RuntimeWarning, stacklevel=2)
@@ -291,8 +291,8 @@ class IterableDataset(torch.utils.data.IterableDataset):
                 span = self._after(self._latest.span, self._latest.given())
                 epoch, step, batch = span.epoch, span.step, span.batch
                 identity = dataset.Identity(span.samples, span.order)
-            return {"epoch": epoch, "step": step, "batch": batch or self.batch,
-                    "seed": shared["seed"], **identity._asdict()}
+            return dataset.fit_state({"epoch": epoch, "step": step, "batch": batch or self.batch,
+                                      "seed": shared["seed"], **identity._asdict()})
 
     def _resume_worker(self, state: Mapping[str, Any]) -> _Span:
         now = self._identity(anew=True)
