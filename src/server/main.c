@@ -2,10 +2,9 @@
 /*
  * capstan-server: serves the targets that the cluster file gives to one server.
  *
- * The happy path: options, cluster file, the map that counts
- * (process/map.h), one thread a target (process/stations.h); when they are
- * open, a line on stdout says so. One more thread follows the map, and answers
- * for the disks (process/disks.h).
+ * The happy path: options, cluster file, the map that counts (process/map.h),
+ * one thread a target (process/target_threads.h); when they are open, a line on
+ * stdout says so. One more thread follows the map (process/follower.h).
  * SIGTERM or SIGINT stops the threads, which drain, devices are unmounted, and
  * the program ends with 0. So it does when the map has the server no more.
  *
@@ -22,11 +21,8 @@
 #include "server/device/priority.h"
 #include "server/limits.h"
 #include "server/notify.h"
-#include "server/process/disks.h"
+#include "server/process/follower.h"
 #include "server/process/keeper.h"
-#include "server/process/map.h"
-#include "server/process/stations.h"
-#include "server/reach.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -39,10 +35,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define TEND_NS (500 * NS_PER_MS)
 #define MEMORY_MIN (16u << 20) /* less is a number without its unit */
-#define LOOKS 4 /* turns between looks at the map */
-#define EAGER_TURNS 40 /* each has a look, after a change: more will follow */
 
 enum exit_code {
     EXIT_DONE = 0,
@@ -60,10 +53,8 @@ struct options {
 };
 
 /* The thread that follows the cluster map. */
-struct follower {
-    struct host *host;
-    struct map map;
-    struct disks disks;
+struct follower_thread {
+    struct follower follower;
     pthread_t thread;
     bool is_started;
     sem_t over;
@@ -203,116 +194,69 @@ static int parse_options(int argc, char **argv, struct options *options_out)
  */
 
 /* @return false: the process ends. */
-static bool nap(struct follower *follower)
+static bool nap(struct follower_thread *self)
 {
     struct timespec until;
 
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_nsec += (long)TEND_NS;
+    until.tv_nsec += (long)FOLLOWER_TURN_NS;
     until.tv_sec += until.tv_nsec / (long)NS_PER_SEC;
     until.tv_nsec %= (long)NS_PER_SEC;
-    return sem_timedwait(&follower->over, &until) != 0;
-}
-
-/* The roll call is heard first: its answer is of a map that is no older.
- * @return is there news? */
-static bool look(struct follower *follower)
-{
-    struct map *map = &follower->map;
-    struct cluster *next;
-    bool is_called = map->registry != NULL && !map->is_silent &&
-                     disks_are_called(&follower->disks, map->registry);
-
-    map_look(map, &next);
-    if (next != NULL) {
-        stations_follow(follower->host, next);
-        map_store(map); /* before a station acts on it */
-    }
-    return is_called || next != NULL;
+    return sem_timedwait(&self->over, &until) != 0;
 }
 
 static void *follow(void *arg)
 {
-    struct follower *follower = arg;
-    struct host *host = follower->host;
-    unsigned eager = 0;
+    struct follower_thread *self = arg;
 
-    for (unsigned turn = 1; nap(follower); turn++) {
-        eager -= eager > 0;
-        if ((eager > 0 || turn % LOOKS == 0) && look(follower))
-            eager = EAGER_TURNS;
-        if (follower->map.is_superseded) {
+    while (nap(self))
+        if (!follower_turn(&self->follower)) {
             kill(getpid(), SIGTERM);
             break;
         }
-        if (stations_tend(host))
-            map_store(&follower->map);
-        atomic_store(&host->map_version, follower->map.seen);
-        disks_tend(&follower->disks, host,
-                   follower->map.is_silent ? NULL : follower->map.registry);
-        if (host->stations == NULL &&
-            cluster_server(host->cluster, host->name) == NULL) {
-            log_warn("server %s was removed from the cluster", host->name);
-            kill(getpid(), SIGTERM);
-            break;
-        }
-    }
     return NULL;
 }
 
-static void start_following(struct follower *follower)
+static void start_following(struct follower_thread *self)
 {
     int rc;
 
-    sem_init(&follower->over, 0, 0);
-    rc = pthread_create(&follower->thread, NULL, follow, follower);
-    follower->is_started = rc == 0;
+    sem_init(&self->over, 0, 0);
+    rc = pthread_create(&self->thread, NULL, follow, self);
+    self->is_started = rc == 0;
     if (rc != 0)
         log_error("cannot start a thread: %s", err_text(-rc));
 }
 
-static void stop_following(struct follower *follower)
+static void stop_following(struct follower_thread *self)
 {
-    if (!follower->is_started)
+    if (!self->is_started)
         return;
-    sem_post(&follower->over);
-    pthread_join(follower->thread, NULL);
+    sem_post(&self->over);
+    pthread_join(self->thread, NULL);
 }
 
 /* They are open: say so, and wait for the end. */
-static void attend(struct follower *follower, const sigset_t *signals)
+static void attend(struct follower_thread *self, const sigset_t *signals)
 {
-    const struct host *host = follower->host;
+    const struct host *host = self->follower.host;
     const struct cluster_server *server =
         cluster_server(host->cluster, host->name);
     const struct timespec second = {1, 0};
-    struct keeper keeper = {.file = follower->map.file, .server = host->name};
+    struct keeper keeper = {.file = self->follower.map.file,
+                            .server = host->name};
     int number;
 
     printf("capstan-server %s ready: %u targets\n", host->name,
            server->targets_count);
     fflush(stdout);
-    start_following(follower);
+    start_following(self);
     notify_ready();
     while ((number = sigtimedwait(signals, NULL, &second)) < 0)
         keeper_tend(&keeper, atomic_load(&host->upkeep));
     keeper_tend(&keeper, 0);
     log_info("stopping: %s", strsignal(number));
-    stop_following(follower);
-}
-
-static int serve(struct follower *follower, const sigset_t *signals)
-{
-    struct host *host = follower->host;
-    int rc = stations_start(host);
-
-    if (rc == 0) {
-        follower->map.is_running = true;
-        map_store(&follower->map);
-        attend(follower, signals);
-    }
-    stations_stop(host);
-    return rc;
+    stop_following(self);
 }
 
 /*
@@ -331,42 +275,6 @@ static void block_signals(sigset_t *signals_out)
     signal(SIGXFSZ, SIG_IGN);
 }
 
-static void warn_of_admins(const struct cluster_auth *auth)
-{
-    for (unsigned i = 0; i < auth->admins_count; i++)
-        if (auth->admins[i] == CLUSTER_NOBODY)
-            log_warn("cluster file: admins[%u]: this host knows no such user",
-                     i);
-}
-
-static void warn_if_open(const struct cluster *cluster,
-                         const struct cluster_server *server)
-{
-    if (cluster->auth.kind == AUTH_NONE && srv_is_reachable(cluster, server))
-        log_warn("no authentication: whoever reaches %s may act as any user; "
-                 "'auth: munge' in the cluster file closes the cluster",
-                 server->node);
-}
-
-static int run_host(struct follower *follower, const char *file,
-                    const sigset_t *signals)
-{
-    struct host *host = follower->host;
-    const struct cluster_server *server;
-    int rc = map_open(&follower->map, host, file);
-
-    if (rc != 0)
-        return rc;
-    server = cluster_server(host->cluster, host->name);
-    if (server == NULL) {
-        log_error("the cluster has no server %s", host->name);
-        return -EINVAL;
-    }
-    warn_of_admins(&host->cluster->auth);
-    warn_if_open(host->cluster, server);
-    return serve(follower, signals);
-}
-
 static int run_server(const struct options *options, const sigset_t *signals)
 {
     char text[CLUSTER_TEXT_MAX], file[PATH_MAX];
@@ -374,7 +282,7 @@ static int run_server(const struct options *options, const sigset_t *signals)
                         .memory = options->memory != 0 ? options->memory
                                                        : srv_default_memory(),
                         .needs_ports = options->needs_ports};
-    struct follower follower = {.host = &host};
+    struct follower_thread thread = {.is_started = false};
     int rc;
 
     if (cluster_load(options->cluster, &host.cluster, text) != 0) {
@@ -385,9 +293,10 @@ static int run_server(const struct options *options, const sigset_t *signals)
                            ? host.cluster->rdma_provider
                            : host.cluster->provider);
     cluster_path(options->cluster, file);
-    sem_init(&host.reports, 0, 0);
-    rc = run_host(&follower, file, signals);
-    map_close(&follower.map);
+    rc = follower_start(&thread.follower, &host, file);
+    if (rc == 0)
+        attend(&thread, signals);
+    follower_stop(&thread.follower);
     cluster_destroy(&host.cluster);
     if (rc == -EADDRINUSE)
         return EXIT_ADDRESS;

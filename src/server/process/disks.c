@@ -103,7 +103,17 @@ static unsigned former_target(const struct host *host, const char *directory)
     return name != NULL && sscanf(name, "/copy-%u.", &id) == 1 ? id : 0;
 }
 
-/* A path proves nothing: the disk may be another host's. */
+/* Does the map have that copy on this server, in another directory? */
+static bool is_in_use(const struct host *host, const struct stored_owner *owner)
+{
+    const struct cluster_target *copy =
+        cluster_copy(host->cluster, owner->target, owner->copy);
+
+    return copy != NULL && strcmp(copy->server->name, host->name) == 0;
+}
+
+/* A path proves nothing: the disk may be another host's, or another one of this
+ * host. */
 static bool is_discarded_copy(const struct host *host, const char *directory)
 {
     struct stored_owner owner;
@@ -116,7 +126,8 @@ static bool is_discarded_copy(const struct host *host, const char *directory)
         return strcmp(owner.server, host->name) == 0; /* it is nearly deleted */
     former = has_server ? owner.target : former_target(host, directory);
     if (owner.cluster == host->cluster->id && owner.target == former &&
-        (!has_server || strcmp(owner.server, host->name) == 0))
+        (!has_server || strcmp(owner.server, host->name) == 0) &&
+        !is_in_use(host, &owner))
         return true;
     log_warn("%s is not deleted: it has target %u of cluster %llx%s%s, and is not "
              "known as the copy that has moved away from here",
@@ -133,7 +144,7 @@ static bool delete_discards(const struct host *host,
     bool is_tidy = true;
 
     for (unsigned i = 0; i < server->discards_count; i++)
-        if (stations_use(host, server->discards[i]))
+        if (target_threads_use(host, server->discards[i]))
             is_tidy = false;
         else if (is_discarded_copy(host, server->discards[i]) &&
                  !delete_copy(server->discards[i], until_ns))

@@ -11,7 +11,7 @@
 #ifndef CAPSTAN_SERVER_DISKS_H
 #define CAPSTAN_SERVER_DISKS_H
 
-#include "server/process/stations.h"
+#include "server/process/target_threads.h"
 
 struct disks {
     uint64_t called, answered; /* versions of the roll call */

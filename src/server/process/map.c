@@ -96,8 +96,9 @@ static int put(struct map *map)
     return rc == -ESTALE ? 0 : rc; /* the next look tells */
 }
 
-/* While too few targets answer, ours counts here alone; the next look asks
- * again. */
+/* A map that the cluster has had fills an empty etcd unless a target objects,
+ * for most targets may be waiting for it, or for their disks. Any other map
+ * counts here alone while too few targets answer; the next look asks again. */
 static int put_if_confirmed(struct map *map)
 {
     const struct host *host = map->host;
@@ -114,7 +115,9 @@ static int put_if_confirmed(struct map *map)
         return 0;
     }
     if (verdict != MEMBERS_REFUSED)
-        return map->is_confirmed ? put(map) : 0;
+        return map->is_confirmed || (!map->is_proposal && map->seen == 0)
+                   ? put(map)
+                   : 0;
     if (!map->is_refusal_told)
         log_error("%s does not fit the running cluster, and is not published "
                   "(`capstan join` writes one that fits; `capstan target add` "
@@ -159,7 +162,7 @@ static void look_for_space(struct map *map)
     atomic_store(&map->host->etcd_state, is_full ? ETCD_IS_FULL : ETCD_IS_WELL);
 }
 
-static void offer_entry(struct map *map)
+void map_offer_entry(struct map *map)
 {
     const struct cluster *cluster = map->host->cluster;
     struct registry_config config = host_registry(map->host, cluster);
@@ -345,7 +348,7 @@ int map_look(struct map *map, struct cluster **next_out)
     if (op.found.version == 0)
         map->seen = 0;
     if (op.found.version == map->seen)
-        offer_entry(map);
+        map_offer_entry(map);
     if (op.found.version == 0)
         return map->host->cluster->version > 0 ? put_if_confirmed(map) : 0;
     if (op.found.version == map->seen)
@@ -370,7 +373,7 @@ static void go_by(struct host *host, struct cluster *next)
     host->cluster = next;
 }
 
-/* Devices are mounted for the look, and again by their stations. */
+/* Devices are mounted for the look, and again by their targets. */
 static struct cluster *find_stored(const struct map *map)
 {
     const struct host *host = map->host;

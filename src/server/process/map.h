@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which map a server goes by. There are three: its cluster file, the one that it
- * has stored (map/stored.h), and the key `map` of the registry, which is there
- * once a command or a raised `version` has changed the map.
+ * Which map a server goes by. There are three: its cluster file, the one that
+ * it has stored (map/stored.h), and the key `map` of the registry, which is
+ * there once a command or a raised `version` has changed the map.
  *
  * - Of the stored one and the registry's, the higher version counts; of one
  *   version, the registry's. An emptied registry gets the stored one.
  * - A file with a still higher version counts, and is published, if it keeps
  *   every copy where it is. Else it is refused, and the server goes on without.
- * - A map must have the list of targets that the cluster's stores have. Unless the
- *   registry's shows that, a server publishes its own only after the running
+ * - A map must have the list of targets that the cluster's stores have. Unless
+ * the registry's shows that, a server publishes its own only after the running
  *   targets have confirmed the list (members_probe.h). It then also replaces a
- *   map with another list, whatever its version.
+ *   map with another list, whatever its version. For a stored map and an empty
+ *   registry it is enough that no running target refuses the list.
  * - Copies that are older than the cluster's last restore are not served.
  *
  * A server that began without etcd watches its cluster file instead: a higher
@@ -23,7 +24,7 @@
 #ifndef CAPSTAN_SERVER_MAP_H
 #define CAPSTAN_SERVER_MAP_H
 
-#include "server/process/stations.h"
+#include "server/process/target_threads.h"
 
 #include <stdbool.h>
 
@@ -33,7 +34,7 @@ struct map {
     const char *file;          /* what the cluster file is called */
     uint64_t file_ns;          /* its time, when it last named no etcd */
     uint64_t seen;             /* the key's version in the registry */
-    bool is_running;           /* the stations have started */
+    bool is_running;           /* the targets are open */
     bool is_silent;            /* it did not answer last */
     bool is_proposal;  /* ours is the file's, and the registry has not had it */
     bool adds_targets; /* to the stored one: once the stores have opened with these,
@@ -62,6 +63,10 @@ void map_close(struct map *map);
  * not answer (logged once).
  */
 int map_look(struct map *map, struct cluster **next_out);
+
+/** Let `capstan join` find the cluster (registry/entry.h), unless that was done
+ *  within the last minute. map_look() repeats it. */
+void map_offer_entry(struct map *map);
 
 /** Store the host's map with its copies, unless the cluster may yet refuse it. */
 void map_store(const struct map *map);

@@ -11,8 +11,8 @@
  * Threads  the calls come from one at a time.
  * Failure  logged where it is decided.
  */
-#ifndef CAPSTAN_SERVER_STATIONS_H
-#define CAPSTAN_SERVER_STATIONS_H
+#ifndef CAPSTAN_SERVER_PROCESS_TARGET_THREADS_H
+#define CAPSTAN_SERVER_PROCESS_TARGET_THREADS_H
 
 #include "auth/auth.h"
 #include "registry/registry.h"
@@ -23,7 +23,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-struct station;
+struct target_thread;
 
 struct host {
     struct cluster *cluster;           /* the newest; it keeps those before */
@@ -31,14 +31,14 @@ struct host {
     struct auth_secret secret;         /* unless it has no authentication */
     char password[AUTH_PASSWORD_SIZE]; /* for etcd; the same */
     bool needs_ports;                  /* all must be free at the start */
-    uint64_t memory;                   /* for all stations together */
-    atomic_ullong map_version; /* in etcd, of the map that the stations know */
+    uint64_t memory;                   /* for all targets together */
+    atomic_ullong map_version; /* in etcd, of the map that the targets know */
     atomic_uint etcd_state;    /* ETCD_IS_* */
     atomic_uint etcd_outages;  /* times that etcd failed, or had lost the map */
-    struct station *stations;
+    struct target_thread *threads;
     atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */
-    bool is_settled; /* all are as the map says */
-    sem_t reports;   /* a target was opened, or was not */
+    bool is_settled;    /* all are as the map says */
+    sem_t reports;      /* a target was opened, or was not */
     struct metrics *metrics;
     struct metrics_source *sources; /* of the metrics */
 };
@@ -52,19 +52,19 @@ struct registry_config host_registry(const struct host *host,
 
 /** Open all that the map gives to this server. @return 0, or the code of one
  *  without which it cannot start; an address in use goes before others. */
-int stations_start(struct host *host);
+int target_threads_start(struct host *host);
 
 /** Take up another map, which is the host's from now on. */
-void stations_follow(struct host *host, struct cluster *next);
+void target_threads_follow(struct host *host, struct cluster *next);
 
 /** Begin and end what is due; to be called a few times a second.
  *  @return has one begun to work since the last call? */
-bool stations_tend(struct host *host);
+bool target_threads_tend(struct host *host);
 
 /** Does one lie in this directory, though it may be gone from the map? */
-bool stations_use(const struct host *host, const char *directory);
+bool target_threads_use(const struct host *host, const char *directory);
 
 /** Let them end what is under way, and close them. */
-void stations_stop(struct host *host);
+void target_threads_stop(struct host *host);
 
 #endif

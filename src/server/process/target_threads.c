@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path of a newer map: stations that it has still go on with it
+ * The happy path of a newer map: copies that it still has go on with it
  * (srv_target_follow()); those that it has not any more end LEAVE_NS later,
  * when the copy that serves has heard of the map too and does not wait for
  * them; new ones are opened.
  */
-#include "server/process/stations.h"
+#include "server/process/target_threads.h"
 
 #include "base/err.h"
 #include "base/fd.h"
@@ -40,30 +40,30 @@
 #define RETRY_NS NS_PER_SEC
 #define RETRY_MAX_NS (60 * NS_PER_SEC)
 
-enum station_state {
-    STATION_WAITS, /* to be started when it is due */
-    STATION_OPENS,
-    STATION_WORKS,
-    STATION_ENDED, /* it could not be opened, or go on */
+enum thread_state {
+    THREAD_WAITS, /* to be started when it is due */
+    THREAD_OPENS,
+    THREAD_WORKS,
+    THREAD_ENDED, /* it could not be opened, or go on */
 };
 
 /* One target, or a copy of one, and its thread. */
-struct station {
+struct target_thread {
     struct host *host;
     const struct cluster_target *self;
     const struct cluster *map; /* that it goes by */
-    pthread_t thread;
-    atomic_int state; /* enum station_state */
+    pthread_t id;
+    atomic_int state; /* enum thread_state */
     atomic_bool stop;
     bool is_mounted;           /* by us */
-    struct srv_target *target; /* from STATION_WORKS on */
+    struct srv_target *target; /* from THREAD_WORKS on */
     int rc;                    /* of opening it */
     uint64_t nfailures;        /* of its device, perhaps */
-    bool has_worked;           /* stations_tend() has told so */
+    bool has_worked;           /* target_threads_tend() has told so */
     bool is_gone;              /* from the map */
     uint64_t due_ns;           /* to be started, or to end */
     uint64_t wait_ns;          /* after it could not be opened */
-    struct station *next;
+    struct target_thread *next;
 };
 
 static uint64_t random_number(void)
@@ -108,12 +108,13 @@ struct registry_config host_registry(const struct host *host,
 }
 
 /*
- * A station's thread.
+ * One thread.
  */
 
 /* `capstan target add` has named it. If it was there before, the target's
  * witnesses keep it from being served. */
-static bool is_added(const struct cluster_target *self, const struct cluster *cluster)
+static bool is_added(const struct cluster_target *self,
+                     const struct cluster *cluster)
 {
     return members_generation(&cluster->members) > 0 && self->copy == 0 &&
            strstr(self->directory, "/copy-") != NULL;
@@ -155,114 +156,114 @@ static int check_owner(const struct cluster_target *self,
 
 /* What a device held that has failed counts as lost, as if the machine had been
  * restarted. */
-static uint64_t machine_of(const struct station *station)
+static uint64_t machine_of(const struct target_thread *thread)
 {
     uint64_t machine = machine_number(SERVER_BOOT_ID);
 
-    return machine == 0 || station->nfailures == 0
+    return machine == 0 || thread->nfailures == 0
                ? machine
-               : rng_mix(machine + station->nfailures) | 1;
+               : rng_mix(machine + thread->nfailures) | 1;
 }
 
-static uint64_t memory_of(const struct station *station)
+static uint64_t memory_of(const struct target_thread *thread)
 {
-    const struct cluster_server *server = station->self->server;
+    const struct cluster_server *server = thread->self->server;
 
-    return station->host->memory /
+    return thread->host->memory /
            (server->targets_count + server->copies_count);
 }
 
-static int open_target(struct station *station)
+static int open_target(struct target_thread *thread)
 {
-    const struct host *host = station->host;
+    const struct host *host = thread->host;
     struct srv_target_config config = {
-        .cluster = station->map,
-        .target = station->self->id,
-        .copy = station->self->copy,
+        .cluster = thread->map,
+        .target = thread->self->id,
+        .copy = thread->self->copy,
         .clock = clock_real(),
         .net = &net_real,
         .objects = &SERVER_OBJECTS,
         .names = &kv_rocksdb,
         .registry = &registry_etcd,
-        .registry_config = host_registry(host, station->map),
+        .registry_config = host_registry(host, thread->map),
         .map_version = &host->map_version,
         .etcd_state = &host->etcd_state,
         .etcd_outages = &host->etcd_outages,
-        .upkeep = &station->host->upkeep,
+        .upkeep = &thread->host->upkeep,
         .has_witnesses = true,
         .boot = random_number(),
-        .machine = machine_of(station),
+        .machine = machine_of(thread),
         .client = random_number(),
-        .secret = station->map->auth.kind != AUTH_NONE ? &host->secret : NULL,
-        .memory = memory_of(station),
+        .secret = thread->map->auth.kind != AUTH_NONE ? &host->secret : NULL,
+        .memory = memory_of(thread),
         /* Objects get a quarter, names and the rest an eighth. */
         .limits = {.descriptors = fd_limit() / 8 * 5},
     };
     int rc;
 
-    rc = make_directory(station->self, station->map);
+    rc = make_directory(thread->self, thread->map);
     if (rc == 0)
-        rc = srv_mount(station->self, &station->is_mounted);
+        rc = srv_mount(thread->self, &thread->is_mounted);
     if (rc == 0)
-        rc = check_owner(station->self, station->map);
+        rc = check_owner(thread->self, thread->map);
     if (rc != 0)
         return rc;
-    if (station->nfailures > 0)
-        uncache(station->self->directory);
-    numa_pin_thread(numa_node_of_path(station->self->directory));
-    rc = srv_target_create(&config, &station->target);
+    if (thread->nfailures > 0)
+        uncache(thread->self->directory);
+    numa_pin_thread(numa_node_of_path(thread->self->directory));
+    rc = srv_target_create(&config, &thread->target);
     if (rc != 0)
-        log_info("target %u (%s) did not start: %s", station->self->id,
-                 station->self->directory, err_text(rc));
+        log_info("target %u (%s) did not start: %s", thread->self->id,
+                 thread->self->directory, err_text(rc));
     return rc;
 }
 
-static void *station_main(void *arg)
+static void *thread_main(void *arg)
 {
-    struct station *station = arg;
-    int rc = station->rc = open_target(station);
+    struct target_thread *thread = arg;
+    int rc = thread->rc = open_target(thread);
 
-    atomic_store(&station->state, rc == 0 ? STATION_WORKS : STATION_ENDED);
-    sem_post(&station->host->reports);
+    atomic_store(&thread->state, rc == 0 ? THREAD_WORKS : THREAD_ENDED);
+    sem_post(&thread->host->reports);
     if (rc == 0)
-        srv_target_run(station->target, &station->stop);
-    if (rc == 0 && srv_target_has_failed(station->target))
-        atomic_store(&station->state, STATION_ENDED); /* there are others */
+        srv_target_run(thread->target, &thread->stop);
+    if (rc == 0 && srv_target_has_failed(thread->target))
+        atomic_store(&thread->state, THREAD_ENDED); /* there are others */
     return NULL;
 }
 
-static int start(struct station *station)
+static int start(struct target_thread *thread)
 {
     int rc;
 
-    station->map = station->host->cluster;
-    atomic_store(&station->state, STATION_OPENS);
-    rc = pthread_create(&station->thread, NULL, station_main, station);
+    thread->map = thread->host->cluster;
+    atomic_store(&thread->state, THREAD_OPENS);
+    rc = pthread_create(&thread->id, NULL, thread_main, thread);
     if (rc == 0)
         return 0;
     errno = rc;
     log_error("cannot start a thread: %m");
-    atomic_store(&station->state, STATION_WAITS);
+    atomic_store(&thread->state, THREAD_WAITS);
     return -rc;
 }
 
-static void tell_to_end(struct station *station)
+static void tell_to_end(struct target_thread *thread)
 {
-    atomic_store(&station->stop, true);
-    if (atomic_load(&station->state) == STATION_WORKS)
-        srv_target_wake(station->target);
+    atomic_store(&thread->stop, true);
+    if (atomic_load(&thread->state) == THREAD_WORKS)
+        srv_target_wake(thread->target);
 }
 
 /* Its thread ends, or has ended. */
-static void finish(struct station *station)
+static void finish(struct target_thread *thread)
 {
-    if (atomic_load(&station->state) != STATION_WAITS)
-        pthread_join(station->thread, NULL);
-    srv_target_destroy(&station->target);
-    if (station->is_mounted)
-        srv_unmount(station->self);
-    station->is_mounted = false;
-    atomic_store(&station->state, STATION_WAITS);
+    if (atomic_load(&thread->state) != THREAD_WAITS)
+        pthread_join(thread->id, NULL);
+    srv_target_destroy(&thread->target);
+    if (thread->is_mounted)
+        srv_unmount(thread->self);
+    thread->is_mounted = false;
+    atomic_store(&thread->state, THREAD_WAITS);
 }
 
 /*
@@ -271,26 +272,26 @@ static void finish(struct station *station)
 
 static int add(struct host *host, const struct cluster_target *self)
 {
-    struct station *station = mem_calloc(1, sizeof(*station));
+    struct target_thread *thread = mem_calloc(1, sizeof(*thread));
 
-    if (station == NULL)
+    if (thread == NULL)
         return -ENOMEM;
-    station->host = host;
-    station->self = self;
-    LL_APPEND(host->stations, station);
+    thread->host = host;
+    thread->self = self;
+    LL_APPEND(host->threads, thread);
     return 0;
 }
 
-static struct station *find(const struct host *host,
-                            const struct cluster_target *self)
+static struct target_thread *find(const struct host *host,
+                                  const struct cluster_target *self)
 {
-    struct station *station;
+    struct target_thread *thread;
 
-    LL_FOREACH(host->stations, station)
-    if (!station->is_gone && station->self->id == self->id &&
-        station->self->copy == self->copy &&
-        cluster_is_same_place(station->self, self))
-        return station;
+    LL_FOREACH(host->threads, thread)
+    if (!thread->is_gone && thread->self->id == self->id &&
+        thread->self->copy == self->copy &&
+        cluster_is_same_place(thread->self, self))
+        return thread;
     return NULL;
 }
 
@@ -333,61 +334,62 @@ static void tell_metrics(struct host *host)
 {
     const struct cluster_server *server =
         cluster_server(host->cluster, host->name);
-    const struct station *station;
+    const struct target_thread *thread;
     unsigned n = 0;
 
     metrics_stop(&host->metrics);
     free(host->sources);
-    LL_COUNT(host->stations, station, n);
+    LL_COUNT(host->threads, thread, n);
     host->sources =
         server != NULL ? mem_calloc(n + 1, sizeof(*host->sources)) : NULL;
     if (host->sources == NULL)
         return;
     n = 0;
-    LL_FOREACH(host->stations, station)
-    if (!station->is_gone && atomic_load(&station->state) == STATION_WORKS &&
-        !has_source(host, n, station->self->id))
+    LL_FOREACH(host->threads, thread)
+    if (!thread->is_gone && atomic_load(&thread->state) == THREAD_WORKS &&
+        !has_source(host, n, thread->self->id))
         host->sources[n++] =
-            (struct metrics_source){station->self->id, station->target};
+            (struct metrics_source){thread->self->id, thread->target};
     host->metrics = metrics_start(server, host->sources, n);
 }
 
 /* Other copies serve the target meanwhile. */
-static bool can_wait(const struct host *host, const struct station *station)
+static bool can_wait(const struct host *host,
+                     const struct target_thread *thread)
 {
     const struct cluster *cluster = host->cluster;
 
-    if (host->needs_ports && station->rc == -EADDRINUSE)
+    if (host->needs_ports && thread->rc == -EADDRINUSE)
         return false;
     return cluster->etcd_count > 0 &&
-           cluster_copies(cluster_target(cluster, station->self->id)) > 1;
+           cluster_copies(cluster_target(cluster, thread->self->id)) > 1;
 }
 
-/* All have been tried. @return as stations_start(). */
+/* All have been tried. @return as target_threads_start(). */
 static int find_worst(const struct host *host)
 {
-    const struct station *station;
+    const struct target_thread *thread;
     bool has_any = false;
     int worst = 0;
 
-    LL_FOREACH(host->stations, station)
-    has_any |= station->rc == 0;
-    LL_FOREACH(host->stations, station)
-    if (station->rc != 0 && worst != -EADDRINUSE &&
-        !(has_any && can_wait(host, station)))
-        worst = station->rc;
+    LL_FOREACH(host->threads, thread)
+    has_any |= thread->rc == 0;
+    LL_FOREACH(host->threads, thread)
+    if (thread->rc != 0 && worst != -EADDRINUSE &&
+        !(has_any && can_wait(host, thread)))
+        worst = thread->rc;
     return worst;
 }
 
-int stations_start(struct host *host)
+int target_threads_start(struct host *host)
 {
-    struct station *station;
+    struct target_thread *thread;
     int rc = add_all(host);
     unsigned n = 0;
 
-    LL_FOREACH(host->stations, station)
+    LL_FOREACH(host->threads, thread)
     if (rc == 0) {
-        rc = start(station);
+        rc = start(thread);
         n += rc == 0;
     }
     while (n > 0)
@@ -400,133 +402,133 @@ int stations_start(struct host *host)
     return rc;
 }
 
-void stations_follow(struct host *host, struct cluster *next)
+void target_threads_follow(struct host *host, struct cluster *next)
 {
     uint64_t now = clock_now(clock_real());
     const struct cluster_target *self;
-    struct station *station;
+    struct target_thread *thread;
 
     log_info("version %llu of the cluster map counts from now on",
              (unsigned long long)next->version);
     next->before = host->cluster;
     host->cluster = next;
-    LL_FOREACH(host->stations, station)
+    LL_FOREACH(host->threads, thread)
     {
-        self = cluster_copy(next, station->self->id, station->self->copy);
-        if (!station->is_gone && self != NULL &&
+        self = cluster_copy(next, thread->self->id, thread->self->copy);
+        if (!thread->is_gone && self != NULL &&
             strcmp(self->server->name, host->name) == 0 &&
-            find(host, self) == station) {
-            station->self = self;
+            find(host, self) == thread) {
+            thread->self = self;
             continue;
         }
-        station->due_ns = station->is_gone ? station->due_ns : now + LEAVE_NS;
-        station->is_gone = true;
+        thread->due_ns = thread->is_gone ? thread->due_ns : now + LEAVE_NS;
+        thread->is_gone = true;
     }
     if (add_all(host) != 0)
         log_error("no memory for what the cluster map has brought");
 }
 
 /* The metrics must not ask it any more. */
-static void end(struct host *host, struct station *station)
+static void end(struct host *host, struct target_thread *thread)
 {
-    log_info("target %u: %s is not served any more", station->self->id,
-             station->self->directory);
+    log_info("target %u: %s is not served any more", thread->self->id,
+             thread->self->directory);
     metrics_stop(&host->metrics);
-    tell_to_end(station);
-    finish(station);
-    LL_DELETE(host->stations, station);
-    free(station);
+    tell_to_end(thread);
+    finish(thread);
+    LL_DELETE(host->threads, thread);
+    free(thread);
 }
 
-static void try_again_later(struct host *host, struct station *station,
+static void try_again_later(struct host *host, struct target_thread *thread,
                             uint64_t now)
 {
-    bool has_worked = station->target != NULL;
+    bool has_worked = thread->target != NULL;
 
-    station->nfailures += has_worked;
+    thread->nfailures += has_worked;
     if (has_worked)
         metrics_stop(&host->metrics);
-    finish(station);
+    finish(thread);
     if (has_worked)
         tell_metrics(host);
-    station->wait_ns = 2 * station->wait_ns + RETRY_NS;
-    if (station->wait_ns > RETRY_MAX_NS)
-        station->wait_ns = RETRY_MAX_NS;
-    station->due_ns = now + station->wait_ns;
-    log_warn("target %u (%s): %s; the next try is in %llu s", station->self->id,
-             station->self->directory,
-             station->rc != 0 ? err_text(station->rc) : "this copy has failed",
-             (unsigned long long)(station->wait_ns / NS_PER_SEC));
+    thread->wait_ns = 2 * thread->wait_ns + RETRY_NS;
+    if (thread->wait_ns > RETRY_MAX_NS)
+        thread->wait_ns = RETRY_MAX_NS;
+    thread->due_ns = now + thread->wait_ns;
+    log_warn("target %u (%s): %s; the next try is in %llu s", thread->self->id,
+             thread->self->directory,
+             thread->rc != 0 ? err_text(thread->rc) : "this copy has failed",
+             (unsigned long long)(thread->wait_ns / NS_PER_SEC));
 }
 
 /* @return is it as it is to be? */
-static bool tend(struct host *host, struct station *station, uint64_t now)
+static bool tend(struct host *host, struct target_thread *thread, uint64_t now)
 {
-    int state = atomic_load(&station->state);
+    int state = atomic_load(&thread->state);
 
-    if (station->is_gone) {
-        if (state == STATION_WORKS)
-            srv_target_retire(station->target);
-        if (now >= station->due_ns && state != STATION_OPENS)
-            end(host, station);
+    if (thread->is_gone) {
+        if (state == THREAD_WORKS)
+            srv_target_retire(thread->target);
+        if (now >= thread->due_ns && state != THREAD_OPENS)
+            end(host, thread);
         return false;
     }
-    if (state == STATION_ENDED)
-        try_again_later(host, station, now);
-    else if (state == STATION_WAITS && now >= station->due_ns)
-        start(station);
-    if (state != STATION_WORKS)
+    if (state == THREAD_ENDED)
+        try_again_later(host, thread, now);
+    else if (state == THREAD_WAITS && now >= thread->due_ns)
+        start(thread);
+    if (state != THREAD_WORKS)
         return false;
-    if (station->map == host->cluster)
+    if (thread->map == host->cluster)
         return true;
-    station->map = host->cluster;
-    srv_target_follow(station->target, station->map);
+    thread->map = host->cluster;
+    srv_target_follow(thread->target, thread->map);
     return false;
 }
 
-bool stations_tend(struct host *host)
+bool target_threads_tend(struct host *host)
 {
     uint64_t now = clock_now(clock_real());
-    struct station *station, *next;
+    struct target_thread *thread, *next;
     bool is_settled = true, has_news = false;
 
-    LL_FOREACH(host->stations, station)
+    LL_FOREACH(host->threads, thread)
     {
-        bool works = atomic_load(&station->state) == STATION_WORKS;
+        bool works = atomic_load(&thread->state) == THREAD_WORKS;
 
-        has_news |= works && !station->has_worked;
-        station->has_worked = works;
+        has_news |= works && !thread->has_worked;
+        thread->has_worked = works;
     }
-    LL_FOREACH_SAFE(host->stations, station, next)
-    is_settled &= tend(host, station, now);
+    LL_FOREACH_SAFE(host->threads, thread, next)
+    is_settled &= tend(host, thread, now);
     if (is_settled && !host->is_settled)
         tell_metrics(host);
     host->is_settled = is_settled;
     return has_news;
 }
 
-bool stations_use(const struct host *host, const char *directory)
+bool target_threads_use(const struct host *host, const char *directory)
 {
-    const struct station *station;
+    const struct target_thread *thread;
 
-    LL_FOREACH(host->stations, station)
-    if (strcmp(station->self->directory, directory) == 0)
+    LL_FOREACH(host->threads, thread)
+    if (strcmp(thread->self->directory, directory) == 0)
         return true;
     return false;
 }
 
-void stations_stop(struct host *host)
+void target_threads_stop(struct host *host)
 {
-    struct station *station, *next;
+    struct target_thread *thread, *next;
 
     metrics_stop(&host->metrics);
     free(host->sources);
-    LL_FOREACH(host->stations, station)
-    tell_to_end(station);
-    LL_FOREACH_SAFE(host->stations, station, next)
+    LL_FOREACH(host->threads, thread)
+    tell_to_end(thread);
+    LL_FOREACH_SAFE(host->threads, thread, next)
     {
-        finish(station);
-        free(station);
+        finish(thread);
+        free(thread);
     }
-    host->stations = NULL;
+    host->threads = NULL;
 }
