@@ -522,6 +522,36 @@ static void put_back(struct election *election)
     view_store_change(&election->store, &record->state.view, marks, recalled);
 }
 
+static bool has_voted(const struct election *election, unsigned copy,
+                      uint64_t id)
+{
+    const struct vote *vote = election->votes.list;
+
+    for (unsigned i = 0; i < election->votes.count; i++, vote++)
+        if (vote->self->copy == copy && vote->said.id == id)
+            return true;
+    return false;
+}
+
+/* A copy that did not serve last needs the word of those that may have: the
+ * leader that it knows or, if it has stepped down itself, the copies that were
+ * in sync. If one of them is gone, this directory may be one that a move has
+ * left behind. */
+static bool may_be_abandoned(const struct election *election)
+{
+    const struct view *view = &election->record->state.view;
+    bool was_leader = view->leader == self_of(election);
+
+    if (served_last(election, view))
+        return false;
+    for (unsigned i = 0; i < COPIES_MAX; i++)
+        if (i != self_of(election) && view->synced[i] != 0 &&
+            (was_leader || i == view->leader) &&
+            !has_voted(election, i, view->synced[i]))
+            return true;
+    return false;
+}
+
 /* The registry has lost the view. If the leader was put back with it, as on one
  * host, another copy has the newest data that there are. */
 static void recall(struct election *election)
@@ -531,13 +561,19 @@ static void recall(struct election *election)
 
     if (!verify_by_votes(election) || is_opposed(election, opposes_recall))
         return;
-    if (record->marks->is_stale)
+    if (!record->marks->is_stale && view->leader != self_of(election)) {
+        if (!record->state.is_whole || record->marks->has_gaps) {
+            wait_for(election, PROTO_COPY_NEWER, view->leader);
+            return;
+        }
+        if (is_opposed(election, opposes_standing_in))
+            return;
+    }
+    if (record->marks->is_stale || may_be_abandoned(election))
         wait_for(election, PROTO_COPY_STALE, self_of(election));
     else if (view->leader == self_of(election))
         put_back(election);
-    else if (!record->state.is_whole || record->marks->has_gaps)
-        wait_for(election, PROTO_COPY_NEWER, view->leader);
-    else if (!is_opposed(election, opposes_standing_in))
+    else
         claim(election, 0, NULL);
 }
 
