@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A simulated cluster of two servers, with one copy or two, grows and shrinks by
- * the product's `server add`, `balance` and `server remove`, while operations go
- * on. Before and after each change of the map and each handover the command may
- * be killed, or a server, or any fault of nemesis.h may strike. It is given again
- * until it succeeds.
- *
- * Link with $(sim_growth_wraps): the commands' sleeps pass virtual time.
+ * A simulated cluster of two servers, with one copy or two, grows and shrinks
+ * by the product's `server add`, `balance` and `server remove`, while
+ * operations go on and faults strike (commands.h).
  *
  * Threads  one.
  * Failure  player_fail().
@@ -18,8 +14,5 @@
 
 /** Make a cluster, play it, and end it. */
 void growth_play(struct player *p, struct nemesis *nemesis, uint64_t seed);
-
-/** Print how often each step was struck, over all seeds. */
-void growth_report(void);
 
 #endif

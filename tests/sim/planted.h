@@ -16,6 +16,11 @@ enum copies_fault {
     COPIES_NO_MARKS,  /* no copy is ever found stale */
     COPIES_NO_SIZES,  /* no object is ever found lost */
     COPIES_NO_NAMES,  /* what a primary lacks counts as removed */
+    /* These are found by disks.h. */
+    COPIES_NO_STORED_MAP,  /* servers start by their files, and etcd */
+    COPIES_NO_WITNESSES,   /* an empty directory passes for a new target */
+    COPIES_NO_OWNERS,      /* a server opens the copy on another host's disk */
+    COPIES_DELETE_BY_PATH, /* or deletes it, for one that has moved away */
 };
 
 extern enum copies_fault copies_fault;

@@ -52,16 +52,23 @@ void sim_jump(struct sim_cluster *sim, unsigned index, uint64_t by_ns)
     sim->clocks[index].ahead_ns += by_ns;
 }
 
-static bool has_registry(const struct sim_cluster *sim)
+static bool is_hosted(const struct sim_cluster *sim)
 {
-    return sim->config.ncopies > 1 || sim->config.nmachines != 0;
+    return sim->config.nmachines != 0;
 }
 
-static void start_server(struct sim_server *server)
+static bool has_registry(const struct sim_cluster *sim)
+{
+    return sim->config.ncopies > 1 || is_hosted(sim);
+}
+
+static struct srv_target_config next_config(struct sim_server *server)
 {
     struct sim_cluster *sim = server->sim;
-    struct srv_target_config config = {
-        .cluster = server->map != NULL ? server->map : sim->cluster,
+
+    server->boots++;
+    return (struct srv_target_config){
+        .cluster = sim->cluster,
         .target = server->id,
         .copy = server->copy,
         .record = server->record,
@@ -72,12 +79,10 @@ static void start_server(struct sim_server *server)
         .fabric = sim->fabric,
         .registry = &registry_sim,
         .registry_config = {.world = sim->registry, .member = server->machine},
-        .map_version = server->map_version != NULL ? server->map_version
-                                                   : &sim->map_version,
+        .map_version = &sim->map_version,
         .disk = server->disk,
         .kv_disk = server->names,
         .is_simulated = true,
-        .has_witnesses = sim->config.has_witnesses,
         .limits = {.requests_max = 24,
                    .sessions_max = 256,
                    .buffers = 16,
@@ -87,13 +92,18 @@ static void start_server(struct sim_server *server)
                    .sums_units = 24,
                    .sums_objects = 12}, /* run out of both */
         .boot = (sim->config.seed << 32) + ((uint64_t)server->id << 24) +
-                ((uint64_t)server->copy << 20) + ++server->boots,
+                ((uint64_t)server->copy << 20) + server->boots,
         .machine = 1 + server->machine + SIM_TARGETS_MAX * server->power_losses,
         .client =
             1000 * server->boots + 100 + server->id + 1000000 * server->copy,
         .secret = sim->config.knows_users ? &secret : NULL,
         .auth = &auth_sim,
     };
+}
+
+static void start_server(struct sim_server *server)
+{
+    struct srv_target_config config = next_config(server);
 
     must(srv_target_create(&config, &server->target), "start a server");
 }
@@ -160,7 +170,8 @@ static int server_turn(void *ctx)
     struct sim_cluster *sim = server->sim;
     int ndone;
 
-    if (server->leave_ns != 0 && sim->clock.now_ns >= server->leave_ns) {
+    if ((server->leave_ns != 0 && sim->clock.now_ns >= server->leave_ns) ||
+        (server->target == NULL && is_hosted(sim))) {
         kill_server(server, 0);
         net_sim_rest(sim->fabric, NULL, NET_SIM_NEVER);
         return 0;
@@ -226,6 +237,7 @@ void sim_power_loss(struct sim_cluster *sim, unsigned index)
     struct sim_server *server;
 
     sim_kill(sim, index);
+    sim->power_losses[index]++;
     for (unsigned i = 0; i < sim->nservers; i++) {
         server = &sim->servers[i];
         if (server->machine != index)
@@ -248,6 +260,9 @@ static unsigned place_of(const struct sim_cluster *sim, const struct net *net)
     for (unsigned i = 0; i < sim->config.nclients; i++)
         if (sim->clients[i] != NULL && sim->clients[i]->net == net)
             return SIM_TARGETS_MAX + i;
+    for (unsigned i = 0; i < SIM_TARGETS_MAX; i++)
+        if (sim->probes[i] == net)
+            return i;
     return 0;
 }
 
@@ -359,41 +374,42 @@ bool sim_is_idle(const struct sim_cluster *sim)
  * Devices.
  */
 
-static void make_device(struct sim_server *server)
+void sim_make_device(struct sim_cluster *sim, struct sim_device *device_out)
 {
-    must(obj_mem_disk_create(1ull << 32, &server->disk), "disk");
-    obj_mem_disk_clock(server->disk, &server->sim->clock.clock);
-    must(kv_mem_disk_create(&server->names), "names");
-    server->record = calloc(1, sizeof(*server->record));
-    must(server->record != NULL ? 0 : -1, "record");
-}
-
-static void free_device(struct sim_server *server)
-{
-    obj_mem_disk_destroy(&server->disk);
-    kv_mem_disk_destroy(&server->names);
-    free(server->record);
-}
-
-void sim_swap_device(struct sim_cluster *sim, unsigned index,
-                     struct sim_device *other)
-{
-    struct sim_server *server = &sim->servers[index];
-    const struct sim_device own = {server->record, server->disk, server->names};
-
-    kill_server(server, sim->clock.now_ns + 100 * NS_PER_MS);
-    server->record = other->record;
-    server->disk = other->disk;
-    server->names = other->names;
-    if (other->record == NULL)
-        make_device(server);
-    *other = own;
+    must(obj_mem_disk_create(1ull << 32, &device_out->disk), "disk");
+    obj_mem_disk_clock(device_out->disk, &sim->clock.clock);
+    must(kv_mem_disk_create(&device_out->names), "names");
+    device_out->record = calloc(1, sizeof(*device_out->record));
+    must(device_out->record != NULL ? 0 : -1, "record");
 }
 
 void sim_free_device(struct sim_device *device)
 {
-    free_device(&(struct sim_server){
-        .record = device->record, .disk = device->disk, .names = device->names});
+    obj_mem_disk_destroy(&device->disk);
+    kv_mem_disk_destroy(&device->names);
+    free(device->record);
+}
+
+static void attach_device(struct sim_server *server,
+                          const struct sim_device *device)
+{
+    server->record = device->record;
+    server->disk = device->disk;
+    server->names = device->names;
+}
+
+static void make_device(struct sim_server *server)
+{
+    struct sim_device device;
+
+    sim_make_device(server->sim, &device);
+    attach_device(server, &device);
+}
+
+static void free_device(struct sim_server *server)
+{
+    sim_free_device(
+        &(struct sim_device){server->record, server->disk, server->names});
 }
 
 void sim_device_loss(struct sim_cluster *sim, unsigned index)
@@ -401,6 +417,10 @@ void sim_device_loss(struct sim_cluster *sim, unsigned index)
     struct sim_server *server = &sim->servers[index];
 
     kill_server(server, sim->clock.now_ns + 100 * NS_PER_MS);
+    if (is_hosted(sim)) {
+        sim->empty_directory(server);
+        return;
+    }
     free_device(server);
     make_device(server);
 }
@@ -422,7 +442,7 @@ bool sim_lose_object(struct sim_server *server, uint64_t ino, uint64_t size,
  * The map.
  */
 
-/* The servers' processes put their map there again. */
+/* Without processes, this puts the map there again in their place. */
 void sim_empty_registry(struct sim_cluster *sim)
 {
     registry_world_empty(sim->registry);
@@ -484,23 +504,39 @@ void sim_add_copy(struct sim_cluster *sim, unsigned index)
     must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
 }
 
-struct sim_server *sim_open_copy(struct sim_cluster *sim,
-                                 const struct cluster_target *entry,
-                                 unsigned machine)
+int sim_open_copy(struct sim_cluster *sim, unsigned machine,
+                  const struct srv_target_config *wanted,
+                  const struct sim_device *device)
 {
     struct sim_server *server = &sim->servers[sim->nservers];
+    struct srv_target_config config;
+    int rc;
 
-    must(sim->nservers++ < SIM_PLACES_MAX ? 0 : -ENOSPC, "another copy");
+    must(sim->nservers < SIM_PLACES_MAX ? 0 : -ENOSPC, "another copy");
     *server = (struct sim_server){.sim = sim,
                                   .machine = machine,
-                                  .id = entry->id,
-                                  .copy = entry->copy,
-                                  .place = entry,
-                                  .map = sim->cluster,
-                                  .boots = sim->boots};
-    make_device(server);
+                                  .id = wanted->target,
+                                  .copy = wanted->copy,
+                                  .power_losses = sim->power_losses[machine]};
+    attach_device(server, device);
+    config = next_config(server);
+    config.cluster = wanted->cluster;
+    config.map_version = wanted->map_version;
+    config.etcd_outages = wanted->etcd_outages;
+    config.has_witnesses = wanted->has_witnesses;
+    config.boot = wanted->boot;
+    config.client = wanted->client;
+    rc = srv_target_create(&config, &server->target);
+    if (rc != 0)
+        return rc;
+    sim->nservers++;
     must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
-    return server;
+    return 0;
+}
+
+void sim_close_copy(struct sim_server *server)
+{
+    kill_server(server, 0);
 }
 
 void sim_drop_copy(struct sim_cluster *sim, unsigned index)
@@ -509,8 +545,6 @@ void sim_drop_copy(struct sim_cluster *sim, unsigned index)
     struct sim_server *last = &sim->servers[sim->nservers - 1];
 
     kill_server(server, 0);
-    free_device(server);
-    sim->boots = server->boots > sim->boots ? server->boots : sim->boots;
     sim->nservers--;
     net_sim_actor_remove(sim->fabric, last);
     if (server == last)
@@ -538,38 +572,54 @@ static int killer_turn(void *ctx)
     return 0;
 }
 
+/* Copy number `copy` of a target, as an entry of its server. */
+static void print_entry(FILE *out, const struct sim_cluster *sim, unsigned id,
+                        unsigned copy)
+{
+    char name[32];
+
+    snprintf(name, sizeof(name), copy == 0 ? "%u" : "%u-%u", id, copy);
+    fprintf(out, "      - id: %u\n        service: t%s\n", id, name);
+    if (is_hosted(sim))
+        fprintf(out, "        directory: " SIM_DISK "/t%u\n", id);
+    else
+        fprintf(out, "        directory: /simulated/%s\n", name);
+}
+
+static void print_server(FILE *out, const struct sim_cluster *sim,
+                         unsigned index)
+{
+    unsigned n = sim->config.ntargets;
+    unsigned m = is_hosted(sim) ? sim->config.nmachines : n;
+
+    fprintf(out, "  - name: s%u\n    node: ", index + 1);
+    fprintf(out, is_hosted(sim) ? SIM_NODE : "sim", index + 1);
+    fputs("\n    targets:\n", out);
+    for (unsigned id = index + 1; id <= n; id += m)
+        print_entry(out, sim, id, 0);
+    if (sim->config.ncopies > 1)
+        fputs("    copies:\n", out);
+    for (unsigned k = 1; k < sim->config.ncopies; k++)
+        for (unsigned id = (index + m - k) % m + 1; id <= n; id += m)
+            print_entry(out, sim, id, k);
+}
+
 static void make_map(struct sim_cluster *sim)
 {
-    char yaml[16384], text[CLUSTER_TEXT_MAX];
-    int used;
-    unsigned i, k, n = sim->config.ntargets;
-    unsigned m = sim->config.nmachines != 0 ? sim->config.nmachines : n;
+    unsigned m = is_hosted(sim) ? sim->config.nmachines : sim->config.ntargets;
+    char *yaml, text[CLUSTER_TEXT_MAX];
+    size_t len;
+    FILE *out = open_memstream(&yaml, &len);
 
-    used = snprintf(yaml, sizeof(yaml),
-                    "cluster: 5eed\n%sdefaults:\n  stripe_size: %u\nservers:\n",
-                    has_registry(sim) ? "etcd: ['sim:2379']\n" : "",
-                    sim->config.stripe_size);
-    for (i = 0; i < m; i++) {
-        used += snprintf(yaml + used, sizeof(yaml) - used,
-                         "  - name: s%u\n    node: sim\n    targets:\n", i + 1);
-        for (unsigned id = i + 1; id <= n; id += m)
-            used += snprintf(yaml + used, sizeof(yaml) - used,
-                             "      - id: %u\n        service: t%u\n"
-                             "        directory: /simulated/%u\n",
-                             id, id, id);
-        if (sim->config.ncopies > 1)
-            used += snprintf(yaml + used, sizeof(yaml) - used, "    copies:\n");
-        for (k = 1; k < sim->config.ncopies; k++)
-            for (unsigned id = (i + m - k) % m + 1; id <= n; id += m)
-                used += snprintf(yaml + used, sizeof(yaml) - used,
-                                 "      - id: %u\n        service: t%u-%u\n"
-                                 "        directory: /simulated/%u-%u\n",
-                                 id, id, k, id, k);
-    }
-    if (cluster_parse(yaml, (size_t)used, "sim", &sim->cluster, text) != 0) {
-        fprintf(stderr, "%s\n", text);
-        abort();
-    }
+    must(out != NULL ? 0 : -ENOMEM, "map");
+    fprintf(out, "cluster: 5eed\n%sdefaults:\n  stripe_size: %u\nservers:\n",
+            has_registry(sim) ? "etcd: ['sim:2379']\n" : "",
+            sim->config.stripe_size);
+    for (unsigned i = 0; i < m; i++)
+        print_server(out, sim, i);
+    must(fclose(out), "map");
+    must(cluster_parse(yaml, len, "sim", &sim->cluster, text), text);
+    free(yaml);
     if (sim->config.knows_users)
         sim->cluster->auth.kind = AUTH_MUNGE;
 }
@@ -666,8 +716,9 @@ void sim_init(struct sim_cluster *sim, const struct sim_config *config)
         &(struct registry_odds){.seed = config->seed,
                                 .delay_max_ns = 2 * NS_PER_MS,
                                 .late_percent = config->late_percent});
-    sim->nservers =
-        config->ntargets * (config->ncopies > 1 ? config->ncopies : 1);
+    if (!is_hosted(sim))
+        sim->nservers =
+            config->ntargets * (config->ncopies > 1 ? config->ncopies : 1);
     for (i = 0; i < sim->nservers; i++) {
         place_server(&sim->servers[i], sim, i);
         make_device(&sim->servers[i]);

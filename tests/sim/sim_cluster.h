@@ -27,6 +27,15 @@
 #define SIM_REGISTRY (SIM_TARGETS_MAX + SIM_CLIENTS_MAX) /* after those two */
 #define SIM_PLACES_MAX (3 * SIM_TARGETS_MAX)
 
+/* The machines of a hosted cluster have the same paths, as real hosts do: each
+ * process runs in a working directory of its own (directories.h). */
+#define SIM_ROOT "/proc/self/cwd"
+#define SIM_DISK SIM_ROOT "/disk"
+#define SIM_SECOND_DISK SIM_ROOT "/second"
+#define SIM_NODE                                                               \
+    "192.0.2.%u" /* of machine n - 1; no real socket goes there                \
+                  */
+
 /* The clock of a machine: it may jump ahead, as after a sleep, or fall behind. */
 struct sim_clock {
     struct clock clock; /* first */
@@ -53,16 +62,19 @@ struct sim_server {
     bool is_failing;     /* its device: see sim_device_fault() */
     uint64_t leave_ns;   /* it is gone from the map, and ends then; 0: no */
     const struct cluster_target *place; /* that it had */
-    const struct cluster *map;  /* that it starts with; NULL: the newest */
-    atomic_ullong *map_version; /* of that one; NULL: the newest's */
-    bool is_replaced;           /* a command may remove it at any moment */
+    /* Of a hosted cluster: */
+    void *handle;       /* by which its process knows it; NULL: it is closed */
+    char directory[64]; /* as the map names it */
+    bool is_replaced;   /* a command may remove it at any moment */
 };
 
 struct sim_config {
     uint64_t seed;
     unsigned ntargets;
     unsigned ncopies; /* of each target, on the machines after its own; 0: 1 */
-    unsigned nmachines; /* with a server at first; 0: one for each target */
+    /* Not 0: a hosted cluster, whose copies are opened by server processes
+     * (processes.h). So many machines have a server at first. */
+    unsigned nmachines;
     unsigned nclients;
     uint32_t stripe_size;
     unsigned drop_percent, duplicate_percent, reorder_percent, break_percent;
@@ -73,7 +85,6 @@ struct sim_config {
     bool knows_users;  /* `auth: munge': clients are who sim_client_be() says */
     unsigned late_percent; /* of requests to the registry, and of its answers */
     bool is_buffered;      /* as net_sim_config has it */
-    bool has_witnesses;    /* as srv_target_config has it */
     bool pins_memory;      /* the same */
     size_t register_max;   /* the same */
 };
@@ -92,7 +103,6 @@ struct sim_cluster {
     struct rng rng;
     uint64_t next_kill_ns;
     unsigned kills;
-    uint64_t boots;   /* the most that a dropped server had */
     unsigned changes; /* of clients' users */
 
     /* Some machines and clients cannot reach the others, nor the registry. */
@@ -105,6 +115,11 @@ struct sim_cluster {
     /* Called after each turn in which a server did something; may kill it. */
     void (*watch)(void *ctx, struct sim_server *server);
     void *watch_ctx;
+
+    /* Of a hosted cluster. */
+    void (*empty_directory)(const struct sim_server *server);
+    uint64_t power_losses[SIM_TARGETS_MAX];    /* of each machine */
+    const struct net *probes[SIM_TARGETS_MAX]; /* its process's own endpoint */
 };
 
 void sim_init(struct sim_cluster *sim, const struct sim_config *config);
@@ -129,16 +144,14 @@ void sim_power_loss(struct sim_cluster *sim, unsigned index);
 /** A device breaks: what it held is gone, and the server gets an empty one. */
 void sim_device_loss(struct sim_cluster *sim, unsigned index);
 
-/* A disk outside a server. Zeroed: an empty one. */
+/* What a directory of a hosted cluster holds. */
 struct sim_device {
     struct record_file *record;
     struct obj_mem_disk *disk;
     struct kv_mem_disk *names;
 };
 
-/** A server is killed, and starts again with the other disk. */
-void sim_swap_device(struct sim_cluster *sim, unsigned index,
-                     struct sim_device *other);
+void sim_make_device(struct sim_cluster *sim, struct sim_device *device_out);
 void sim_free_device(struct sim_device *device);
 
 /** When another copy can take over, a device fails all operations, and loses
@@ -150,11 +163,19 @@ void sim_remove_copy(struct sim_cluster *sim, unsigned index);
 /** It comes back, with the directory that it had. */
 void sim_add_copy(struct sim_cluster *sim, unsigned index);
 
-/** A machine opens an entry of sim->cluster, in an empty directory. */
-struct sim_server *sim_open_copy(struct sim_cluster *sim,
-                                 const struct cluster_target *entry,
-                                 unsigned machine);
-/** One ends, and its directory is deleted. The last server takes its index. */
+/**
+ * The process on a machine of a hosted cluster opens a copy.
+ *
+ * @param wanted  as for srv_target_create(); its drivers are replaced.
+ * @param device  borrowed.
+ * @return as srv_target_create(). On success the copy is the last server.
+ */
+int sim_open_copy(struct sim_cluster *sim, unsigned machine,
+                  const struct srv_target_config *wanted,
+                  const struct sim_device *device);
+/** End such a copy at once. It stays in `servers`, as one that is dead. */
+void sim_close_copy(struct sim_server *server);
+/** End it, and forget it. The last server takes its index. */
 void sim_drop_copy(struct sim_cluster *sim, unsigned index);
 
 /** The server is killed, and its device loses what obj_mem_disk_lose() says.

@@ -9,10 +9,12 @@
  *     test_copies [FIRST_SEED [COUNT [OPERATIONS [PER_MILLE [v]]]]]
  *
  * PER_MILLE of the operations begin a disturbance, of one to three faults.
- * One seed in eight also plays a cluster that grows and shrinks (growth.h); with 0
- * OPERATIONS each does, and nothing else.
+ * One seed in eight also plays a cluster that grows and shrinks (growth.h), and
+ * another one boots with wrong disks and files (disks.h). With 0 OPERATIONS
+ * each seed does both and nothing else; with the word `disks`, only the second.
  * COPIES_FAULT=N plants a fault (planted.h), which some of 1,000 seeds find.
  */
+#include "sim/commands.h"
 #include "sim/disks.h"
 #include "sim/growth.h"
 #include "sim/incidents.h"
@@ -27,9 +29,13 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+
+#define ALL_KINDS_SEEDS 80 /* so many draw every kind of fault of disks.h */
 
 static struct nemesis nemesis;
 static struct incidents incidents;
+static bool is_disks_only;
 
 static struct capstan_session *client(struct player *p)
 {
@@ -332,10 +338,10 @@ static void play_seed(struct player *p, uint64_t seed, unsigned operations,
                       unsigned per_mille)
 {
     printf("seed %llu\n", (unsigned long long)seed);
-    if (operations == 0 || seed % 8 == 4)
+    if (operations == 0 ? !is_disks_only : seed % 8 == 4)
         growth_play(p, &nemesis, seed);
     if (operations == 0 || seed % 8 == 6)
-        disks_play(p, seed);
+        disks_play(p, &nemesis, seed);
     if (operations == 0)
         return;
     make_cluster(p, seed);
@@ -358,6 +364,7 @@ int main(int argc, char **argv)
     p->is_verbose = argc > 5;
     if (getenv("COPIES_FAULT") != NULL)
         copies_fault = (enum copies_fault)atoi(getenv("COPIES_FAULT"));
+    is_disks_only = argc > 3 && strcmp(argv[3], "disks") == 0;
     setlinebuf(stdout);
     for (uint64_t seed = first; seed < first + count; seed++)
         play_seed(p, seed, operations, per_mille);
@@ -365,8 +372,9 @@ int main(int argc, char **argv)
         play_seed(p, 26137, 1000, 8);
     nemesis_report(&nemesis);
     incidents_report(&incidents);
-    growth_report();
-    disks_report();
+    commands_report();
+    if (!disks_report() && is_disks_only && count >= ALL_KINDS_SEEDS)
+        player_fail(p, "a kind of fault has never happened", 0, 0);
     puts("all as the model says");
     free(p);
     return 0;
