@@ -127,7 +127,7 @@ has /a "$work/old"
 echo "ok: backup and restore"
 
 # --- one server, from a backup that was taken while it ran ---------------------------
-"$capstan" target handover 1 s1 >/dev/null || soon "s1           serves" "$capstan" target show 1
+"$capstan" target handover 1 s1 >/dev/null || fail "handover 1 s1"
 kill -STOP "$(cat "$work/s1.pid")"
 tar -cPf "$work/s1.tar" "$top/srv/capstan/1" "$top/srv/capstan/c3"
 kill -CONT "$(cat "$work/s1.pid")"
@@ -143,7 +143,7 @@ grep -q "srv/capstan/1 was put back to an earlier state" "$root/s1.log" || fail 
 echo "ok: a restored server"
 
 # --- the primary loses objects of which the other copy has missed the last checksums ---
-"$capstan" target handover 2 s2 >/dev/null || soon "s2           serves" "$capstan" target show 2
+"$capstan" target handover 2 s2 >/dev/null || fail "handover 2 s2"
 for file in a b c; do "$capstan" put "$work/old" /$file || fail put; done
 stop s3
 has /a "$work/old" # the view drops s3 before s2 answers
@@ -161,7 +161,7 @@ soon "" "$capstan" status
 echo "ok: a lost object"
 
 # --- the same where the other copy is compared in full; then a backup loses it -------
-"$capstan" target handover 2 s2 >/dev/null || soon "s2           serves" "$capstan" target show 2
+"$capstan" target handover 2 s2 >/dev/null || fail "handover 2 s2"
 stop s3
 has /a "$work/old" # the view drops s3 before s2 answers
 stop s2
@@ -226,7 +226,8 @@ soon "redundancy: full" "$capstan" status
 stop s1
 tar -cPf "$work/c3.tar" "$top/srv/capstan/c3"
 start s1
-for file in d e f; do soon "" "$capstan" put "$work/new" /$file; done
+soon "" "$capstan" status
+for file in d e f; do "$capstan" put "$work/new" /$file || fail put; done
 for put_back in "tar -xPf $work/c3.tar" :; do
     stop s1
     rm -rf "$top/srv/capstan/c3"/*
