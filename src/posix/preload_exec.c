@@ -21,25 +21,28 @@
 #define ARGS_MAX 4096
 
 struct env {
+    char *const *given; /* `list`, or the caller's own */
     char *list[ENV_MAX + 2];
     char cwd[PX_PATH_MAX + CAPSTAN_PASS_MAX + 64];
 };
 
 /* The environment to hand on. In the caller's memory, for a child of vfork must
- * not allocate any. */
-static char *const *with_cwd(char *const env[], struct env *ours)
+ * not allocate any. @return false: it has too many variables. */
+static bool add_cwd(char *const env[], struct env *ours)
 {
     size_t count = 0, len;
 
+    ours->given = env;
     if (!px_cwd_tell(ours->cwd, sizeof(ours->cwd)))
-        return env;
+        return true;
     len = strcspn(ours->cwd, "=") + 1;
     for (; env != NULL && *env != NULL && count < ENV_MAX; env++)
         if (strncmp(*env, ours->cwd, len) != 0)
             ours->list[count++] = *env;
     ours->list[count++] = ours->cwd;
     ours->list[count] = NULL;
-    return ours->list;
+    ours->given = ours->list;
+    return env == NULL || *env == NULL;
 }
 
 /* The program to name to the kernel, which does not know our working directory.
@@ -63,7 +66,9 @@ PX_EXPORT int execve(const char *path, char *const argv[], char *const env[])
     struct px_way way;
     struct env ours;
 
-    return px_real()->execve(program(path, &way), argv, with_cwd(env, &ours));
+    if (!add_cwd(env, &ours))
+        return (int)px_result(-E2BIG, 0);
+    return px_real()->execve(program(path, &way), argv, ours.given);
 }
 
 PX_EXPORT int execv(const char *path, char *const argv[])
@@ -76,7 +81,9 @@ PX_EXPORT int execvpe(const char *file, char *const argv[], char *const env[])
     struct px_way way;
     struct env ours;
 
-    return px_real()->execvpe(program(file, &way), argv, with_cwd(env, &ours));
+    if (!add_cwd(env, &ours))
+        return (int)px_result(-E2BIG, 0);
+    return px_real()->execvpe(program(file, &way), argv, ours.given);
 }
 
 PX_EXPORT int execvp(const char *file, char *const argv[])
@@ -145,8 +152,10 @@ PX_EXPORT int posix_spawn(pid_t *pid, const char *path,
     struct px_way way;
     struct env ours;
 
+    if (!add_cwd(env, &ours))
+        return E2BIG;
     return px_real()->posix_spawn(pid, program(path, &way), actions, attr, argv,
-                                  with_cwd(env, &ours));
+                                  ours.given);
 }
 
 PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
@@ -157,6 +166,8 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
     struct px_way way;
     struct env ours;
 
+    if (!add_cwd(env, &ours))
+        return E2BIG;
     return px_real()->posix_spawnp(pid, program(file, &way), actions, attr,
-                                   argv, with_cwd(env, &ours));
+                                   argv, ours.given);
 }

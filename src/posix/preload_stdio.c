@@ -7,8 +7,7 @@
  * read, write, lseek and close. The same goes for stdin, stdout and stderr when
  * their descriptor becomes ours: by dup2, as a shell does, or over exec.
  *
- * Possible failure modes are: more streams at once than fileno() can remember
- * (it then says EBADF, as it does for any cookie stream).
+ * Possible failure modes are: no memory for a stream.
  */
 #include "posix/preload.h"
 
@@ -21,30 +20,33 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <utlist.h>
 
 #define BUFFER (64u << 10)
-#define STREAMS_MAX 1024
 
 struct cookie {
     int fd;
     FILE *stream;
+    struct cookie *prev, *next;
     char buffer[BUFFER];
 };
 
 static struct {
     pthread_mutex_t lock;
-    struct cookie *list[STREAMS_MAX];
+    struct cookie *list;
 } streams = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static void replace(struct cookie *before, struct cookie *after)
+static void remember(struct cookie *cookie)
 {
     pthread_mutex_lock(&streams.lock);
-    for (size_t i = 0; i < STREAMS_MAX; i++) {
-        if (streams.list[i] != before)
-            continue;
-        streams.list[i] = after;
-        break;
-    }
+    DL_PREPEND(streams.list, cookie);
+    pthread_mutex_unlock(&streams.lock);
+}
+
+static void forget(struct cookie *cookie)
+{
+    pthread_mutex_lock(&streams.lock);
+    DL_DELETE(streams.list, cookie);
     pthread_mutex_unlock(&streams.lock);
 }
 
@@ -76,7 +78,7 @@ static int cookie_close(void *ctx)
     struct cookie *cookie = ctx;
     int rc = close(cookie->fd);
 
-    replace(cookie, NULL);
+    forget(cookie);
     free(cookie);
     return rc;
 }
@@ -96,7 +98,7 @@ static FILE *stream_on(int fd, const char *mode)
         return NULL;
     }
     setvbuf(cookie->stream, cookie->buffer, _IOFBF, BUFFER);
-    replace(NULL, cookie);
+    remember(cookie);
     return cookie->stream;
 }
 
@@ -186,9 +188,7 @@ static struct cookie *cookie_of(FILE *stream)
     struct cookie *found = NULL;
 
     pthread_mutex_lock(&streams.lock);
-    for (size_t i = 0; found == NULL && i < STREAMS_MAX; i++)
-        if (streams.list[i] != NULL && streams.list[i]->stream == stream)
-            found = streams.list[i];
+    DL_SEARCH_SCALAR(streams.list, found, stream, stream);
     pthread_mutex_unlock(&streams.lock);
     return found;
 }

@@ -366,4 +366,19 @@ lazy=$(write_files 1)
     fail "closing lazily costs $lazy requests, else $waits"
 [ "$(preloaded cat /capstan/lazy1.59 | wc -c)" = 500 ] || fail "lazily written"
 
+preloaded python3 -c '
+import ctypes, errno, os, resource, subprocess
+os.chdir("/capstan")
+try:
+    subprocess.run(["/bin/true"], env={"V%d" % i: "" for i in range(5000)})
+    raise AssertionError("variables were dropped")
+except OSError as error:
+    assert error.errno == errno.E2BIG, error
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+libc = ctypes.CDLL(None)
+libc.fopen.restype = ctypes.c_void_p
+for _ in range(1100):
+    assert libc.fileno(ctypes.c_void_p(libc.fopen(b"/capstan/x", b"r"))) >= 0' ||
+    fail "many variables, many streams"
+
 echo "ok: preload"
