@@ -28,7 +28,7 @@
 #define LANE_NS (60 * NS_PER_SEC)
 #define CHECK_NS (10 * NS_PER_MS)
 #define REST_MAX_NS (150 * NS_PER_MS)
-#define CALLER_REST_NS (10 * NS_PER_SEC)
+#define REMOTE_REST_NS (10 * NS_PER_SEC)
 #define BELOW 1 /* the driver below must do it */
 
 /* --- Ends --- */
@@ -156,7 +156,10 @@ static void look_for_table(struct local_net *net, struct local_peer *peer)
     if (local_table_attach(net, peer))
         peer->rest_ns = 0;
     else if (net->is_server && peer->rest_ns > 0 && peer->nbreaks == 0)
-        peer->rest_ns = CALLER_REST_NS;
+        peer->rest_ns = REMOTE_REST_NS;
+    else if (peer->nbreaks == 0 && peer->rest_ns >= REST_MAX_NS)
+        peer->rest_ns = 4 * peer->rest_ns < REMOTE_REST_NS ? 4 * peer->rest_ns
+                                                           : REMOTE_REST_NS;
     else if (peer->rest_ns < REST_MAX_NS)
         peer->rest_ns = 2 * peer->rest_ns + CHECK_NS;
     peer->next_check_ns += peer->rest_ns;
