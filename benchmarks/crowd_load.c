@@ -101,15 +101,12 @@ static bool has_ended(struct reader *reader)
     return is_done;
 }
 
-/* A read that ends after the time is not counted. */
 static bool goes_on(const struct crowd *crowd, struct reader *reader)
 {
-    if (crowd->until_ns == 0)
-        return ++reader->nreads < crowd->layout.width;
-    if (clock_now(clock_real()) >= crowd->until_ns)
-        return false;
     reader->nreads++;
-    return true;
+    if (crowd->until_ns == 0)
+        return reader->nreads < crowd->layout.width;
+    return clock_now(clock_real()) < crowd->until_ns;
 }
 
 /* One thread turns all sessions, and none waits for another. */
