@@ -4,7 +4,7 @@
 # files on a mount. Their cluster file stays that of the first day. No program notices more
 # than a wait, every byte is compared, and the servers end up filled within 15 %.
 #
-#   GROW_COPIES   of each target: a list ("1 2"; in a short test "1")
+#   GROW_COPIES   of each target: a list ("1 2"; in a short test "2")
 . "$top_srcdir/tests/cluster/hosts.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 need_fuse
@@ -12,7 +12,7 @@ need_fuse
 root="$HOSTS_STATE/disk/root"
 export CAPSTAN_TIMEOUT_MS=300000
 counts="1 2"
-[ "${CAPSTAN_TEST_SHORT:-0}" != 1 ] || counts=1
+[ "${CAPSTAN_TEST_SHORT:-0}" != 1 ] || counts=2
 
 fail() {
     echo "FAIL: $* ($copies copies)" >&2

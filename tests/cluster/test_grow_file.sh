@@ -94,8 +94,6 @@ head -c $((24 << 20)) /dev/urandom >"$work/data"
 on h1 0 "" capstan put "$work/data" /data
 on h1 0 "is well" sh -ec "$(example doc/deploy.md "" 2 | sed 's, /data, /home,; s/alice/nobody/')"
 
-# Servers enter a new cluster in etcd some two seconds after their start.
-on h1 0 "" sh -c 'until capstan join --cluster "$0" 10.213.8.1; do sleep 0.2; done' "$work/probe.yaml"
 on h3 0 "" cp -p "$work/secret" "$disk/etc/capstan/secret"
 follow "A new server"
 has h1 srv 4
