@@ -2,10 +2,12 @@
 #include "base/crc32c.h"
 
 #include <isa-l/crc.h>
+#include <pthread.h>
 
 /* ISA-L counts in int; a longer buffer is summed in pieces of this size. */
 #define PIECE_MAX (1u << 30)
 #define LINE 64u /* of a cache */
+#define BLOCK 4096u
 #define POLYNOMIAL 0x82f63b78u /* of Castagnoli, reflected: x^31 is bit 0 */
 #define ONE 0x80000000u        /* x^0 */
 
@@ -64,6 +66,31 @@ static uint32_t after_zeros(uint32_t state, uint64_t length)
 uint32_t crc32c_join(uint32_t first, uint32_t second, uint64_t length)
 {
     return after_zeros(first, length) ^ second;
+}
+
+/* What a block of zeros makes of each byte of a state. */
+static uint32_t after_block[4][256];
+
+static void fill_after_block(void)
+{
+    uint32_t power = after_zeros(ONE, BLOCK);
+
+    for (unsigned i = 0; i < 4; i++)
+        for (uint32_t byte = 0; byte < 256; byte++)
+            after_block[i][byte] = product(power, byte << 8 * i);
+}
+
+uint32_t crc32c_of_blocks(const uint32_t *sums, size_t count)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    uint32_t crc = 0;
+
+    pthread_once(&once, fill_after_block);
+    for (size_t i = 0; i < count; i++)
+        crc = after_block[0][crc & 0xff] ^ after_block[1][crc >> 8 & 0xff] ^
+              after_block[2][crc >> 16 & 0xff] ^ after_block[3][crc >> 24] ^
+              sums[i];
+    return crc;
 }
 
 uint32_t crc32c_zeros(uint64_t length)

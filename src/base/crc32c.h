@@ -27,6 +27,9 @@ uint32_t crc32c_ahead(uint32_t crc, const void *data, size_t length);
  *  without any of the bytes. */
 uint32_t crc32c_join(uint32_t first, uint32_t second, uint64_t length);
 
+/** The sum of `count` blocks of 4 KiB, from the sum of each. */
+uint32_t crc32c_of_blocks(const uint32_t *sums, size_t count);
+
 /** The sum of so many zeros. */
 uint32_t crc32c_zeros(uint64_t length);
 

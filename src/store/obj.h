@@ -87,11 +87,14 @@ struct obj_io {
      * bytes itself: it sees to it that they, and with `part` 1 their sums, are
      * right in all places. */
     bool is_repair;
+    bool has_file;     /* WRITE: the object is known to have a file already */
+    bool is_unread;    /* WRITE: no read is expected, so it need not be cached */
     bool is_size_only; /* STAT: mtime_ns_out is not wanted */
     bool makes_file;   /* TRUNCATE to 0: an object that is not there is made */
     bool only_grows;   /* sums.h, TRUNCATE: not if it is as long already */
     /* sums.h: NULL, or one for each block of 4 KiB that the extent touches.
-     * READ sets them; WRITE takes those of whole blocks as given. */
+     * READ sets them; WRITE takes those of whole blocks as given, and passes
+     * them on to the store below if all blocks are whole. */
     uint32_t *sums;
     bool is_compared_later; /* READ: the caller compares the whole blocks */
     /* READ: the rest of the first and of the last block may be written to

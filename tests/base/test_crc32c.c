@@ -129,6 +129,19 @@ static void test_joins_without_the_bytes(void)
     }
 }
 
+static void test_joins_blocks(void)
+{
+    static unsigned char data[5 * 4096];
+    uint32_t sums[5];
+
+    for (size_t i = 0; i < sizeof(data); i++)
+        data[i] = (unsigned char)(i * 7 + i / 251);
+    for (size_t i = 0; i < 5; i++)
+        sums[i] = crc32c(0, data + i * 4096, 4096);
+    for (size_t n = 0; n <= 5; n++)
+        CU_ASSERT_EQUAL(crc32c_of_blocks(sums, n), crc32c(0, data, n * 4096));
+}
+
 int main(void)
 {
     CU_pSuite suite;
@@ -145,6 +158,7 @@ int main(void)
     CU_ADD_TEST(suite, test_sum_continues_over_any_cut);
     CU_ADD_TEST(suite, test_nothing_need_be_behind_the_last_part);
     CU_ADD_TEST(suite, test_joins_without_the_bytes);
+    CU_ADD_TEST(suite, test_joins_blocks);
     CU_basic_set_mode(CU_BRM_NORMAL);
     CU_basic_run_tests();
     failures = CU_get_number_of_failures();

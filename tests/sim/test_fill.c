@@ -11,8 +11,10 @@
 #include "server/copies/fills/fill_private.h"
 #include "server/server.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define BYTES (8u << 20) /* half of them on each target */
 #define STRIPE (1u << 20)
@@ -210,6 +212,55 @@ static void test_next_object_is_whole(struct sim_cluster *sim, const char *bytes
     require_equal(sim);
 }
 
+/* Write while the nth operation of each serving copy's device fails. */
+static int write_failing(struct sim_cluster *sim, struct capstan_file *file,
+                         uint64_t offset, const char *bytes, int nth)
+{
+    size_t done;
+    int rc;
+
+    for (unsigned i = 0; i < sim->nservers; i++)
+        if (sim->servers[i].target->copies != NULL)
+            obj_mem_disk_fault(sim->servers[i].disk, nth, ENOSPC);
+    rc = capstan_file_write(file, offset, bytes, GAP, &done);
+    for (unsigned i = 0; i < sim->nservers; i++)
+        obj_mem_disk_fault(sim->servers[i].disk, -1, 0);
+    return rc;
+}
+
+/* A write fails on the serving copy, and the other one has made it. That one is
+ * set back: its bytes do not count as lost here, also of a new file. */
+static void test_copy_ahead_is_set_back(struct sim_cluster *sim, const char *bytes)
+{
+    static char got[2 * GAP];
+    unsigned nahead = 0;
+
+    for (int i = 0; i < 12; i++) {
+        const size_t before = i % 2 * GAP;
+        uint64_t terms = sim_view(sim, 1).term + sim_view(sim, 2).term, copied;
+        struct capstan_file *file;
+        char name[16];
+        size_t done;
+        int rc;
+
+        snprintf(name, sizeof(name), "/ahead%d", i);
+        file = open_file(sim, name);
+        write_at(file, 0, bytes, before);
+        require_equal(sim);
+        copied = sim_counter(sim, COUNTER_copied_bytes);
+        rc = write_failing(sim, file, before / 2, bytes + GAP, i / 2);
+        nahead += rc != 0 && sim_counter(sim, COUNTER_copied_bytes) - copied >= GAP;
+        require(capstan_file_read(file, 0, got, sizeof(got), &done) == 0, "read", i);
+        require(rc == 0 || (done == before && memcmp(got, bytes, done) == 0),
+                "bytes of a failed write", i);
+        require(capstan_file_close(&file) == 0, "close", i);
+        require_equal(sim);
+        require(terms == sim_view(sim, 1).term + sim_view(sim, 2).term,
+                "another copy has taken over", i);
+    }
+    require(nahead > 0, "no copy was ever ahead", 0);
+}
+
 int main(void)
 {
     static struct sim_cluster sim;
@@ -229,6 +280,7 @@ int main(void)
     test_zeros_replace_old_bytes(&sim, bytes);
     test_cut_bytes_stay_away(&sim, bytes);
     test_next_object_is_whole(&sim, bytes);
+    test_copy_ahead_is_set_back(&sim, bytes);
     sim_fini(&sim);
     return 0;
 }

@@ -323,6 +323,44 @@ static void test_memory_is_copied_at_once(void)
     unit_tempdir_remove(path);
 }
 
+/* Writes that nobody will read go past the page cache, and others wait for them. */
+static void test_unread_writes_run_apart(void)
+{
+    struct obj_store *store = fixture_open();
+    char *bytes = mem_pages(3 * UNREAD_MIN), *back = mem_pages(3 * UNREAD_MIN);
+    struct obj_io ios[3];
+    struct file *file;
+
+    for (size_t i = 0; i < 3 * UNREAD_MIN; i++)
+        bytes[i] = (char)(i % 251);
+    for (unsigned i = 0; i < 3; i++) {
+        ios[i] = (struct obj_io){.verb = OBJ_WRITE,
+                                 .is_unread = i != 1,
+                                 .ino = INO,
+                                 .offset = i * UNREAD_MIN,
+                                 .length = UNREAD_MIN,
+                                 .memory = bytes + i * UNREAD_MIN,
+                                 .done = note_end};
+        obj_submit(store, &ios[i]);
+    }
+    while (obj_pending(store) > 0) {
+        obj_poll(store);
+        file = file_table_find(&store_of(store)->table, INO, 0);
+        CU_ASSERT(!file->skips_cache || file->running <= 1);
+    }
+    for (unsigned i = 0; i < 3; i++)
+        CU_ASSERT_EQUAL(ios[i].result, UNREAD_MIN);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, back, 3 * UNREAD_MIN),
+                    3 * UNREAD_MIN);
+    CU_ASSERT_EQUAL(memcmp(bytes, back, 3 * UNREAD_MIN), 0);
+    CU_ASSERT(verb_skips_cache(store_of(store), &ios[0]) ||
+              !store_of(store)->has_direct);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    obj_close(store);
+    free(back);
+    free(bytes);
+}
+
 static int run_tests(const char *name)
 {
     static const struct unit_test tests[] = {
@@ -340,6 +378,7 @@ static int run_tests(const char *name)
         UNIT_TEST(test_lists_survive_failing_allocations),
         UNIT_TEST(test_a_large_cut_is_not_waited_for),
         UNIT_TEST(test_allocated_storage_counts_as_cut),
+        UNIT_TEST(test_unread_writes_run_apart),
     };
 
     return unit_run(name, tests, sizeof(tests) / sizeof(tests[0]));

@@ -284,6 +284,7 @@ static void op_object(struct secondary *secondary, struct rpc_request *request)
     job->io = (struct obj_io){.verb = verbs[req->verb],
                               .part = req->part,
                               .is_durable = req->is_durable,
+                              .is_unread = req->number != 0, /* no fill's */
                               .makes_file = req->makes_file,
                               .ino = req->ino,
                               .offset = req->offset,

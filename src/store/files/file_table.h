@@ -39,6 +39,7 @@ struct file {
     bool is_read_only;      /* fd is, for the file system is */
     bool is_foreign;        /* another user's: reads change its access time */
     bool is_held;           /* no operation may start now */
+    bool skips_cache;       /* all that run are such writes */
     unsigned running;       /* operations that have started */
     struct obj_io *waiting; /* operations that have not, in order */
     struct obj_io **waiting_end;

@@ -93,10 +93,14 @@ static struct obj_io *take_waiting(struct file *file)
     return io;
 }
 
-static bool may_start(const struct file *file, const struct obj_io *io)
+/* A write past the page cache never runs beside one through it. They might share
+ * a large folio, which the kernel then cannot drop: it fails the next sync. */
+static bool may_start(const struct files_store *store, const struct file *file,
+                      const struct obj_io *io)
 {
     bool waits_for_earlier = io->verb == OBJ_SYNC || io->verb == OBJ_TRUNCATE ||
-                             io->verb == OBJ_DESTROY;
+                             io->verb == OBJ_DESTROY ||
+                             (file->skips_cache && !verb_skips_cache(store, io));
 
     if (file->is_held || file->is_opening)
         return false;
@@ -136,11 +140,13 @@ static void start_open(struct files_store *store, struct file *file)
 
 static void advance(struct files_store *store, struct file *file)
 {
-    while (file->waiting != NULL && may_start(file, file->waiting)) {
+    while (file->waiting != NULL && may_start(store, file, file->waiting)) {
         if (needs_open(file, file->waiting)) {
             start_open(store, file);
             return;
         }
+        if (file->running == 0)
+            file->skips_cache = verb_skips_cache(store, file->waiting);
         verb_start(store, take_waiting(file));
     }
     if (file->waiting != NULL || file->running > 0)
@@ -414,6 +420,7 @@ static void store_init(struct files_store *store,
                    : depth > DEPTH_MAX ? DEPTH_MAX
                                        : depth;
     store->is_direct = config->is_direct;
+    store->has_direct = true;
     obj_line_init(&store->queue);
     obj_line_init(&store->ended);
     for (unsigned i = 0; i < SHARDS; i++)

@@ -31,6 +31,7 @@
 #include <liburing.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #define PIECE_BYTES ((size_t)1 << 30)
 #define PIECES_MAX 64
@@ -70,6 +71,8 @@ static void register_memory(struct ring *ring, char *memory, size_t size)
 
     if (size > PIECE_BYTES * PIECES_MAX)
         size = PIECE_BYTES * PIECES_MAX;
+    /* In huge pages a direct transfer is one segment, not one for each page. */
+    madvise(memory, size, MADV_HUGEPAGE);
     for (size_t at = 0; at < size; at += PIECE_BYTES, n++) {
         pieces[n].iov_base = memory + at;
         pieces[n].iov_len = size - at < PIECE_BYTES ? size - at : PIECE_BYTES;

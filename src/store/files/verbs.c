@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 #define DIRECT_ALIGN 4096u
+#define UNREAD_MIN ((size_t)128 << 10) /* bytes that are worth a direct write */
 #define REGISTER_AFTER 16u /* transfers */
 #define RETRIES_MAX 1000   /* of one operation, after -EINTR or -EAGAIN */
 #define UNREMOVED_MAX 16u  /* in a row, before that is logged */
@@ -113,6 +114,12 @@ static bool is_aligned(const void *memory, size_t length, uint64_t offset)
     return (((uintptr_t)memory | length | offset) & (DIRECT_ALIGN - 1)) == 0;
 }
 
+bool verb_skips_cache(const struct files_store *store, const struct obj_io *io)
+{
+    return io->is_unread && io->length >= UNREAD_MIN && store->has_direct &&
+           is_aligned(io->memory, io->length, io->offset);
+}
+
 static int open_direct(struct files_store *store, struct file *file)
 {
     char path[64];
@@ -124,7 +131,7 @@ static int open_direct(struct files_store *store, struct file *file)
                                      (file->is_foreign ? 0 : O_NOATIME));
     if (file->direct_fd < 0 && errno == EINVAL) {
         log_warn("no direct I/O on this file system: going on without");
-        store->is_direct = false;
+        store->is_direct = store->has_direct = false;
     }
     return file->direct_fd;
 }
@@ -182,7 +189,8 @@ static void send_transfer(struct files_store *store, struct obj_io *io)
         return;
     }
     task.is_durable = io->verb == OBJ_WRITE && io->is_durable;
-    task.is_direct = store->is_direct && op->file->part == 0 &&
+    task.is_direct = (store->is_direct || op->file->skips_cache) &&
+                     store->has_direct && op->file->part == 0 &&
                      is_aligned(task.memory, task.length, task.offset) &&
                      open_direct(store, op->file) >= 0;
     task.fd = registered_file(store, op->file, task.is_direct);
@@ -227,6 +235,10 @@ static void end_transfer(struct files_store *store, struct obj_io *io,
 {
     struct files_op *op = op_of(io);
 
+    if (result == -EINVAL && op->file->skips_cache && !store->is_direct) {
+        store->has_direct = false; /* its blocks are larger than DIRECT_ALIGN */
+        result = op->retries == 0 ? -EAGAIN : result;
+    }
     if (tries_again(io, result)) {
         send_transfer(store, io);
         return;

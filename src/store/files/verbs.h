@@ -47,6 +47,7 @@ struct files_store {
     struct obj_line ended; /* to be called back */
     struct sync_lines syncs;
     bool is_direct;        /* until the file system refuses */
+    bool has_direct;       /* it has not */
     bool is_memory;        /* a file system without a device: tmpfs */
     bool has_logged_error;
     struct shard shards[SHARDS];
@@ -78,6 +79,9 @@ static inline void add_task(struct files_store *store, const struct task *task)
 
 /** Would it make the file, if there is none? */
 bool verb_makes_file(const struct obj_io *io);
+
+/** Is it a large write that nobody will read, and may go past the page cache? */
+bool verb_skips_cache(const struct files_store *store, const struct obj_io *io);
 
 /** Start an operation whose file is open, or absent and not needed. */
 void verb_start(struct files_store *store, struct obj_io *io);

@@ -420,7 +420,15 @@ static void write_done(struct sum_op *op)
     write_span(op);
 }
 
-static void put(struct sum_op *op, void *memory)
+/* The caller's sums of the span, if it has whole blocks only. */
+static uint32_t *given_sums(const struct sum_op *op)
+{
+    if (op->user->sums == NULL || (op->at | op->span_end) % SUMS_BLOCK != 0)
+        return NULL;
+    return op->user->sums + (op->at - round_down(op->user->offset)) / SUMS_BLOCK;
+}
+
+static void put(struct sum_op *op, void *memory, uint32_t *sums)
 {
     struct obj_io *io = op_transfer(op, OBJ_WRITE, 0);
 
@@ -429,6 +437,8 @@ static void put(struct sum_op *op, void *memory)
     io->offset = op->at;
     io->length = op->span_end - op->at;
     io->memory = memory;
+    io->sums = sums;
+    io->has_file = op->size > 0;
     store_submit(op->store, io);
 }
 
@@ -443,11 +453,11 @@ static void write_kept(struct sum_op *op)
     }
     if (!plan->adds_first && writes_join(op, plan->keeps_first)) {
         op->sums[0] = sums_of_block(op->bounce, SUMS_BLOCK);
-        put(op, op->bounce + op->at % SUMS_BLOCK);
+        put(op, op->bounce + op->at % SUMS_BLOCK, NULL);
         return;
     }
     compute_sums(op);
-    put(op, memory_at(op, op->at));
+    put(op, memory_at(op, op->at), given_sums(op));
 }
 
 static void mend_last(struct sum_op *op)

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path of a write: it enters its lane, goes to the engine, then to
+ * The happy path of a write: it enters its lane, and goes to the engine and to
  * each copy that has joined; when all have answered it leaves the lane and its
- * caller is called back in the next poll. A sync goes to the engine and the
- * copies at once. A repair asks for the object's time first, and keeps it.
+ * caller is called back in the next poll. So does a sync. Other changes go to
+ * the copies when the engine has made them. A repair asks for the object's time
+ * first, and keeps it.
  *
- * Possible failure modes are: the engine fails (nothing is sent, the lane
- * counts as missing on the other copies); a copy fails or is silent (it
- * leaves); no memory (the operation fails with -ENOMEM, as the device's).
+ * Possible failure modes are: the engine fails (the lane counts as missing on
+ * the other copies); a copy fails or is silent (it leaves); no memory (the
+ * operation fails with -ENOMEM, as the device's).
  */
 #include "server/copies/data/forward.h"
 
@@ -273,7 +274,9 @@ static void give_bytes(const struct srv_target *target, const struct obj_io *io,
     req->key = remote.key;
     req->addr =
         remote.addr + (uint64_t)((char *)io->memory - target->data->pool.base);
-    req->check = crc32c(0, io->memory, io->length);
+    req->check = io->sums != NULL
+                     ? crc32c_of_blocks(io->sums, io->length / SUMS_BLOCK)
+                     : crc32c(0, io->memory, io->length);
     forward->call.offer.key = req->key;
     forward->call.offer.addr = req->addr;
     forward->call.offer.len = io->length;
@@ -322,13 +325,20 @@ static void forward_to_all(struct relay *change)
             forward(change, &copies->peers[i]);
 }
 
+/* Does it go to the copies while it is made here? Not a write that makes the
+ * file: should that fail here, a copy's bytes would show the object as lost. */
+static bool goes_at_once(const struct obj_io *io)
+{
+    return io->verb == OBJ_SYNC || (io->verb == OBJ_WRITE && io->has_file);
+}
+
 static bool changes_nothing(const struct obj_io *failed)
 {
     return failed->verb == OBJ_ALLOCATE ||
            (failed->verb == OBJ_TRUNCATE && failed->result == -EFBIG);
 }
 
-/* The others lack it: those that are away, or all if it failed here. */
+/* The others differ by it: those that are away, or all if it failed here. */
 static void note_missing(struct relay *change, bool is_failed)
 {
     struct copies *copies = change->store->copies;
@@ -405,7 +415,7 @@ static void made_here(struct obj_io *io)
         copies_note_failure(change->store->copies, (int)io->result);
     if (io->result < 0 && !changes_nothing(io))
         note_missing(change, true);
-    else if (io->result >= 0 && io->verb != OBJ_SYNC)
+    else if (io->result >= 0 && !goes_at_once(io))
         forward_to_all(change);
     part_ended(change);
 }
@@ -468,7 +478,7 @@ static void begin_change(struct lane_hold *hold)
     if (io->part == 0 && (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE))
         io->mtime_ns = clock_wall(change->store->target->clock);
     change->waiting = 1;
-    if (io->verb == OBJ_SYNC)
+    if (goes_at_once(io))
         forward_to_all(change);
     obj_submit(change->store->below, io);
 }

@@ -9,8 +9,8 @@
  * removal or a step of a fill waits for what came before it and holds up what
  * comes after. So copies need not order anything.
  *
- * A change is made here first: one that fails here is sent to nobody. Its
- * object may differ then, and is filled again.
+ * A change that fails here may be on the other copies, or in part here alone.
+ * Either way its object is filled again from here.
  *
  * An object that is empty here may have been lost: STAT asks the other copies,
  * and fails with -ERR_BUSY if one has bytes of it, until that one has taken over
