@@ -12,7 +12,7 @@
 
 enum level {
     LEVEL_0, /* release 0.3 */
-    LEVEL_1, /* release 0.4: wide directories, used columns, leases of mounts */
+    LEVEL_1, /* release 0.4: wide directories, used columns, leases of mounts, packs */
     LEVEL_MAX = LEVEL_1,
 };
 

@@ -359,7 +359,8 @@
     U8(verb)    /* enum proto_copy_verb */                                     \
     U8(part)                                                                   \
     U8(is_durable)                                                             \
-    U8(makes_file) /* TRUNCATE: also if it is to be empty */                   \
+    /* As in store/obj.h. TRUNCATE: makes_file. Release 0.3 ignores these: */  \
+    U8(option) /* WRITE: may_pack; SYNC: is_barrier */                         \
     U64(ino)                                                                   \
     U64(offset)                                                                \
     U64(length)                                                                \

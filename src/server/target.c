@@ -35,6 +35,7 @@
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
 #include "server/witness.h"
+#include "store/packs/packs.h"
 #include "store/sums/sums.h"
 
 #include <limits.h>
@@ -108,6 +109,7 @@ static int open_checked(struct srv_target *target,
 {
     struct sums_config sums = {
         .clock = target->clock,
+        .level = &target->level,
         .boot = target->config.boot,
         .machine = target->config.machine,
         .term = target->record.state.view.term,
@@ -117,7 +119,7 @@ static int open_checked(struct srv_target *target,
     struct obj_store *below;
     int rc;
 
-    rc = obj_open(target->config.objects, config, &below);
+    rc = packs_open(target->config.objects, config, &below);
     if (rc == 0 && target->record.file != NULL) {
         rc = forward_create(below, target, &target->copied);
         if (rc != 0)

@@ -74,7 +74,9 @@ typedef void obj_done_fn(struct obj_io *io);
 /** One operation on one extent. Belongs to the caller until done() runs. */
 struct obj_io {
     enum obj_verb verb;
-    uint8_t part; /* 0; drivers keep a second file an object, 1, for sums.h */
+    /* 0. Drivers keep a second file an object, 1, for sums.h, and a third for
+     * packs.h, which is never listed. */
+    uint8_t part;
     bool is_durable; /* WRITE: ends when the device has it for good */
     uint64_t ino;
     uint64_t offset;
@@ -89,6 +91,8 @@ struct obj_io {
     bool is_repair;
     bool has_file;     /* WRITE: the object is known to have a file already */
     bool is_unread;    /* WRITE: no read is expected, so it need not be cached */
+    bool may_pack;     /* packs.h, WRITE: a new second part may get a slot */
+    bool is_barrier;   /* SYNC: enough if no later change is durable earlier */
     bool is_size_only; /* STAT: mtime_ns_out is not wanted */
     bool makes_file;   /* TRUNCATE to 0: an object that is not there is made */
     bool only_grows;   /* sums.h, TRUNCATE: not if it is as long already */

@@ -165,7 +165,8 @@ echo "ok: a lost object"
 stop s3
 has /a "$work/old" # the view drops s3 before s2 answers
 stop s2
-rm "$lost" "$lost.sum" "$top/srv/capstan/c2/copies"
+rm "$lost" "$top/srv/capstan/c2/copies"
+rm -f "$lost.sum" # a small object has none
 start s3
 start s2
 soon "" "$capstan" status

@@ -10,6 +10,7 @@
 #include "meta/names_key.h"
 #include "meta/names_record.h"
 #include "sim/audit.h"
+#include "store/packs/packs.h"
 #include "store/sums/format.h"
 #include "tests/base/unit.h"
 
@@ -253,9 +254,10 @@ static void plant_sums(uint16_t target, uint64_t ino, bool is_newer)
                         .done = note_end};
 
     sim_kill(&sim, target - 1u);
-    CU_ASSERT_EQUAL_FATAL(obj_open(&obj_mem, &config, &store), 0);
+    CU_ASSERT_EQUAL_FATAL(packs_open(&obj_mem, &config, &store), 0);
     obj_submit(store, &io);
-    obj_poll(store);
+    while (obj_pending(store) > 0)
+        obj_poll(store);
     CU_ASSERT_EQUAL(io.result, (int64_t)sizeof(head));
     head[1] = is_newer ? 4 : head[1];
     head[2] = 0;
@@ -263,7 +265,8 @@ static void plant_sums(uint16_t target, uint64_t ino, bool is_newer)
     head[9] ^= is_newer ? 0 : 4;
     io.verb = OBJ_WRITE;
     obj_submit(store, &io);
-    obj_poll(store);
+    while (obj_pending(store) > 0)
+        obj_poll(store);
     obj_close(store);
 }
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "tests/store/sums_kit.h"
 
+#include "store/packs/packs.h"
+
 struct obj_fixture obj_fixture;
 struct sums_kit kit = {.boot = 1, .machine = 77};
 static const struct sums_config small = {
@@ -18,6 +20,7 @@ static int open_over(const struct obj_driver *driver,
         return rc;
     sums.clock = &kit.now.clock;
     sums.others = kit.others;
+    sums.level = &kit.level;
     sums.boot = kit.boot++;
     sums.machine = kit.machine;
     rc = sums_create(kit.below, &sums, store_out);
@@ -40,6 +43,13 @@ static int open_over_files(const struct obj_config *config,
     return open_over(&obj_files, config, store_out);
 }
 
+static int open_packs(const struct obj_config *config,
+                      struct obj_store **store_out)
+{
+    return packs_open(&obj_mem, config, store_out);
+}
+
+const struct obj_driver packs_over_mem = {.open = open_packs};
 const struct obj_driver over_mem = {.open = open_over_mem};
 const struct obj_driver over_files = {.open = open_over_files};
 

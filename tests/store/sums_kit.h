@@ -18,13 +18,14 @@ struct sums_kit {
     struct obj_store *below; /* of the store that was opened last */
     uint64_t boot;
     uint64_t machine;
+    unsigned level;
     struct sums_others others;
     struct obj_mem_disk *disk;
     char directory[256];
 };
 
 extern struct sums_kit kit;
-extern const struct obj_driver over_mem, over_files;
+extern const struct obj_driver over_mem, over_files, packs_over_mem;
 extern const struct obj_driver
     *kit_below; /* of over_mem: obj_mem, or one over it */
 

@@ -189,6 +189,25 @@ static void test_first_sync_covers_the_directory(void)
     obj_close(base);
 }
 
+/* Only of a file that is known to be new, and only where the file system says so. */
+static void test_a_new_file_syncs_its_own_name(void)
+{
+    struct obj_store *base = fixture_open();
+    struct shard *shard = &store_of(base)->shards[file_shard(INO)];
+
+    for (unsigned does = 0; does < 2; does++) {
+        store_of(base)->syncs_new_names = does;
+        obj_fresh(base, INO);
+        CU_ASSERT_EQUAL(do_io(base, OBJ_WRITE, INO, 0, "a", 1), 1);
+        CU_ASSERT_EQUAL(do_io(base, OBJ_SYNC, INO, 0, NULL, 0), 0);
+        CU_ASSERT_EQUAL(shard->changed - shard->synced, does);
+        CU_ASSERT_EQUAL(do_io(base, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+        CU_ASSERT_EQUAL(do_io(base, OBJ_SYNC, INO, 0, NULL, 0), 0);
+        CU_ASSERT_EQUAL(shard->changed, shard->synced);
+    }
+    obj_close(base);
+}
+
 /* A pipe takes no fsync: the file's own code is told, not that of the directory
  * whose sync then did not begin, and the directory is synced another time. */
 static void test_a_failed_sync_leaves_the_directory_to_the_next(void)
@@ -538,6 +557,7 @@ static int run_tests(const char *name)
         UNIT_TEST(test_want_of_descriptors_concerns_one_operation),
         UNIT_TEST(test_file_too_big_concerns_one_operation),
         UNIT_TEST(test_first_sync_covers_the_directory),
+        UNIT_TEST(test_a_new_file_syncs_its_own_name),
         UNIT_TEST(test_a_failed_sync_leaves_the_directory_to_the_next),
         UNIT_TEST(test_many_syncs_are_one_until_that_fails),
         UNIT_TEST(test_registered_memory_moves_bytes),

@@ -203,8 +203,11 @@ static void crash_once(struct obj_mem_disk *disk, uint64_t seed)
 
 static void crash_many(uint64_t first, uint64_t count)
 {
-    for (uint64_t seed = first; seed < first + count; seed++)
+    kit_below = &packs_over_mem;
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        kit.level = seed % 2; /* the sums have files, or slots */
         crash_once(obj_fixture.config.disk, seed);
+    }
 }
 
 static uint64_t crash_first, crash_count; /* from the command line, or 0 */

@@ -34,6 +34,7 @@
 #include "server/copies/election/election.h"
 #include "server/copies/names/apply.h"
 #include "server/server.h"
+#include "store/packs/packs.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -285,7 +286,9 @@ static void op_object(struct secondary *secondary, struct rpc_request *request)
                               .part = req->part,
                               .is_durable = req->is_durable,
                               .is_unread = req->number != 0, /* no fill's */
-                              .makes_file = req->makes_file,
+                              .makes_file = req->option,
+                              .may_pack = req->option,
+                              .is_barrier = req->option,
                               .ino = req->ino,
                               .offset = req->offset,
                               .length = req->length,
@@ -702,7 +705,7 @@ static int open_objects(struct secondary *secondary,
     rc = net_mr_reg(secondary->target->net, objects.pool, objects.pool_size,
                     NET_MEM_HOST, NET_LOCAL, &secondary->mr);
     return rc != 0 ? rc
-                   : obj_open(config->objects, &objects, &secondary->objects);
+                   : packs_open(config->objects, &objects, &secondary->objects);
 }
 
 static int open_names(struct secondary *secondary,

@@ -114,6 +114,7 @@ static void join_quiet(struct file_table *table, struct file *file)
 static struct file *take_slot(struct file_table *table, uint64_t ino,
                               uint8_t part)
 {
+    static const char suffixes[FILE_PARTS][6] = {"", ".sum", ".pack"};
     struct file **bucket = bucket_of(table, ino, part);
     struct file *file = table->free;
 
@@ -126,7 +127,7 @@ static struct file *take_slot(struct file_table *table, uint64_t ino,
     file->is_absent = ino != 0 && *absent_of(table, ino, part) == ino;
     file->waiting_end = &file->waiting;
     snprintf(file->path, sizeof(file->path), "%02x/%016llx%s", file_shard(ino),
-             (unsigned long long)ino, part == 0 ? "" : ".sum");
+             (unsigned long long)ino, suffixes[part]);
     file->chain = *bucket;
     *bucket = file;
     return file;
@@ -141,6 +142,7 @@ void file_close(struct file_table *table, struct file *file)
     if (file->fd >= 0)
         close(file->fd);
     file->fd = file->direct_fd = -1;
+    file->is_new = false;
 }
 
 static void drop_slot(struct file_table *table, struct file *file)

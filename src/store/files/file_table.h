@@ -20,8 +20,8 @@
 #include <stdint.h>
 
 #define FILE_ABSENT_MAX 32768u /* of each part */
-#define FILE_PARTS 2u
-#define FILE_PATH_LEN 24 /* "ab/0123456789abcdef.sum" with its end */
+#define FILE_PARTS 3u
+#define FILE_PATH_LEN 25 /* "ab/0123456789abcdef.pack" with its end */
 
 struct obj_io;
 
@@ -35,6 +35,7 @@ struct file {
     bool is_busy;           /* the table's: got and not put */
     bool is_opening;        /* an open is under way */
     bool is_creating;       /* and would create the file */
+    bool is_new;            /* the open of `fd` did */
     bool is_absent;         /* known not to exist */
     bool is_read_only;      /* fd is, for the file system is */
     bool is_foreign;        /* another user's: reads change its access time */

@@ -49,11 +49,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -192,6 +194,7 @@ static void end_open(struct files_store *store, struct file *file, int result)
         result = -EIO;
     if (result >= 0) {
         file->fd = result;
+        file->is_new = file->is_absent;
         file->is_absent = false;
         file_table_note_made(&store->table, file->ino, file->part);
         if (file->is_creating) {
@@ -326,7 +329,7 @@ static void files_fresh(struct obj_store *base, uint64_t ino)
 {
     struct files_store *store = store_of(base);
 
-    for (uint8_t part = 0; part < FILE_PARTS; part++)
+    for (uint8_t part = 0; part < 2; part++) /* a pack is other objects' too */
         file_table_note_absent(&store->table, ino, part);
 }
 
@@ -398,6 +401,20 @@ static bool is_in_memory(int dir_fd)
     struct statfs fs;
 
     return fstatfs(dir_fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
+}
+
+/* XFS and ext4 log a new name with its inode. Without a journal ext4 writes the
+ * directory (ext4_sync_parent()). ext2 has the same magic, but no extents. */
+static bool syncs_new_names(int dir_fd)
+{
+    struct statfs fs;
+    int flags;
+
+    if (fstatfs(dir_fd, &fs) != 0)
+        return false;
+    return fs.f_type == XFS_SUPER_MAGIC ||
+           (fs.f_type == EXT4_SUPER_MAGIC &&
+            ioctl(dir_fd, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_EXTENT_FL));
 }
 
 bool obj_is_in_memory(const char *directory)
@@ -474,6 +491,7 @@ static int files_open(const struct obj_config *config,
     }
     store->is_memory = is_in_memory(store->dir_fd);
     group_init(store);
+    store->syncs_new_names = syncs_new_names(store->dir_fd);
     rc = file_table_init(
         &store->table, store->depth,
         quiet_max(1, config->open_max != 0 ? config->open_max : QUIET_DEFAULT));

@@ -7,7 +7,8 @@
  * TRUNCATE, unless it frees much. SYNC syncs the file and its shard directory,
  * when names there changed after the last sync of it; what a former process
  * changed is not known, so the first SYNC in each shard always syncs the
- * directory. DESTROY closes and unlinks.
+ * directory. On ext4 and XFS a file that we have made needs no sync but its own.
+ * DESTROY closes and unlinks.
  *
  * Possible failure modes are the device's: the operation ends with the code.
  * -EINTR and -EAGAIN are tried again, RETRIES_MAX times. A write that moves
@@ -437,7 +438,8 @@ static int open_changed_shard(struct files_store *store, struct obj_io *io)
     char name[3];
 
     op->changed = shard_of(store, io)->changed;
-    if (shard_of(store, io)->synced >= op->changed)
+    if (shard_of(store, io)->synced >= op->changed ||
+        (op->file->is_new && store->syncs_new_names))
         return 0;
     snprintf(name, sizeof(name), "%02x", file_shard(io->ino));
     op->shard_fd =
@@ -517,6 +519,7 @@ static void end_sync(struct files_store *store, struct obj_io *io, int result)
         return;
     }
     store->syncs.nalone--;
+    op->file->is_new &= op->rc == 0; /* ext4 tries the directory only once */
     if (op->shard_fd >= 0) {
         close(op->shard_fd);
         if (op->rc == 0 && shard->synced < op->changed)

@@ -49,6 +49,7 @@ struct files_store {
     bool is_direct;        /* until the file system refuses */
     bool has_direct;       /* it has not */
     bool is_memory;        /* a file system without a device: tmpfs */
+    bool syncs_new_names;  /* there the sync of a new file covers its name */
     bool has_logged_error;
     struct shard shards[SHARDS];
 };

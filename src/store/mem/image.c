@@ -66,6 +66,15 @@ static struct image_page *page_find(const struct image_object *object,
     return &object->pages[at];
 }
 
+char *image_byte(const struct image_object *object, uint64_t offset)
+{
+    const struct image_page *page = object != NULL && offset < object->size
+                                        ? page_find(object, offset / IMAGE_PAGE)
+                                        : NULL;
+
+    return page == NULL ? NULL : page->bytes + offset % IMAGE_PAGE;
+}
+
 /* Room for one more thing of an array. */
 static void *with_room(void *array, size_t used, size_t *room, size_t size)
 {

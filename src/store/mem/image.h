@@ -44,6 +44,9 @@ int image_copy(const struct image *image, struct image *copy);
 /** The object, or NULL; valid until the next change of the image. */
 struct image_object *image_find(const struct image *image, uint64_t ino);
 
+/** A byte of an object, which may be NULL. @return NULL: it has none, or a hole. */
+char *image_byte(const struct image_object *object, uint64_t offset);
+
 /** How many pages a write would add. */
 uint64_t image_missing_pages(const struct image *image, uint64_t ino,
                              uint64_t offset, size_t length);

@@ -27,6 +27,7 @@
 #include "base/rng.h"
 #include "store/mem/image.h"
 #include "store/mem/journal.h"
+#include "store/packs/slot.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -56,15 +57,26 @@ struct mem_store {
     struct obj_io *syncs; /* that are held */
 };
 
-/* The second part of an object is an object of its own here: a simulated
- * cluster has too few targets for inode numbers that reach the top bit. */
+/* Each part of an object is an object of its own here: a simulated cluster has
+ * too few targets for inode numbers that reach the two top bits. */
 #define PART_BIT ((uint64_t)1 << 63)
+#define PACK_BIT ((uint64_t)1 << 62)
+#define INO_BITS (PACK_BIT - 1)
 
 static uint64_t key_of(const struct obj_io *io)
 {
-    uint64_t key = io->ino & ~PART_BIT;
+    static const uint64_t bits[] = {0, PART_BIT, PACK_BIT};
 
-    return io->part == 0 ? key : key | PART_BIT;
+    return (io->ino & INO_BITS) | bits[io->part];
+}
+
+/* An object's slot, if it is in use: the tests' damage and comparisons go there. */
+static char *slot_of(const struct image *image, uint64_t ino)
+{
+    const struct image_object *pack = image_find(image, pack_of(ino) | PACK_BIT);
+    char *slot = image_byte(pack, slot_offset(ino));
+
+    return slot == NULL || slots_are_free(slot, SLOT_SIZE) ? NULL : slot;
 }
 
 static struct mem_store *store_of(const struct obj_store *base)
@@ -319,6 +331,7 @@ static int mem_list(struct obj_store *base, unsigned shard, bool with_sums,
         uint64_t ino = image->objects[i].ino & ~PART_BIT;
 
         if ((with_sums || ino == image->objects[i].ino) && ino > after &&
+            (ino & PACK_BIT) == 0 &&
             (hash_ino(ino) & (OBJ_SHARDS - 1)) == shard)
             obj_list_add(ino, inos, room, count_out);
     }
@@ -425,6 +438,7 @@ int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
                       bool with_sums)
 {
     const struct image_object *object = image_find(&disk->now, ino);
+    char *slot = slot_of(&disk->now, ino);
     int rc;
 
     if (object == NULL || object->size <= size)
@@ -432,6 +446,8 @@ int obj_mem_disk_lose(struct obj_mem_disk *disk, uint64_t ino, uint64_t size,
     rc = image_truncate(&disk->now, ino, size);
     if (size == 0)
         image_destroy(&disk->now, ino);
+    if (size == 0 && with_sums && slot != NULL)
+        memset(slot, 0, SLOT_SIZE);
     if (size == 0 && with_sums)
         image_destroy(&disk->now, ino | PART_BIT);
     return rc != 0 ? rc : make_durable(disk);
@@ -480,39 +496,53 @@ bool obj_mem_disk_flip_at(struct obj_mem_disk *disk, uint64_t ino, uint8_t part,
                           uint64_t offset, unsigned bit)
 {
     const struct obj_io io = {.ino = ino, .part = part};
-    const struct image_object *object = image_find(&disk->now, key_of(&io));
+    char *slot = part == 1 ? slot_of(&disk->now, ino) : NULL;
+    char *byte = image_byte(image_find(&disk->now, key_of(&io)), offset);
 
-    if (object == NULL || offset >= object->size)
-        return false;
-    for (size_t i = 0; i < object->npages; i++)
-        if (object->pages[i].index == offset / IMAGE_PAGE) {
-            object->pages[i].bytes[offset % IMAGE_PAGE] ^= (char)(1u << bit);
-            return true;
-        }
-    return false;
+    if (slot != NULL)
+        byte = slot_place(offset) >= 0 ? slot + slot_place(offset) : NULL;
+    if (byte != NULL)
+        *byte ^= (char)(1u << bit);
+    return byte != NULL;
+}
+
+/* As packs.h reads it. */
+static void read_page(const struct image *image, uint64_t key, uint64_t at,
+                      char page[IMAGE_PAGE])
+{
+    const char *slot = key & PART_BIT ? slot_of(image, key & INO_BITS) : NULL;
+
+    memset(page, 0, IMAGE_PAGE);
+    if (slot == NULL)
+        image_read(image, key, at, page, IMAGE_PAGE);
+    else
+        slot_read(slot, at, page, IMAGE_PAGE);
+}
+
+static bool has_same_page(const struct image *one, const struct image *other,
+                          uint64_t key, uint64_t at)
+{
+    char here[IMAGE_PAGE], there[IMAGE_PAGE];
+
+    read_page(one, key, at, here);
+    read_page(other, key, at, there);
+    return memcmp(here, there, IMAGE_PAGE) == 0;
 }
 
 /* Pages that are missing are zeros, and so may pages be that are there. So are
  * sums behind the end of their file. */
-static bool has_same_bytes(const struct image_object *a,
-                           const struct image *other)
+static bool has_same_bytes(const struct image *one, const struct image *other,
+                           const struct image_object *a)
 {
     const struct image_object *b = image_find(other, a->ino);
-    char there[IMAGE_PAGE];
 
-    if ((a->ino & PART_BIT) == 0 && (b == NULL ? 0 : b->size) != a->size)
+    if ((a->ino & PART_BIT) == 0 &&
+        ((b == NULL ? 0 : b->size) != a->size ||
+         !has_same_page(one, other, a->ino | PART_BIT, 0)))
         return false;
-    for (size_t i = 0; i < a->npages; i++) {
-        uint64_t at = a->pages[i].index * IMAGE_PAGE;
-        size_t len = at >= a->size               ? 0
-                     : a->size - at < IMAGE_PAGE ? (size_t)(a->size - at)
-                                                 : IMAGE_PAGE;
-
-        memset(there, 0, sizeof(there));
-        image_read(other, a->ino, at, there, len);
-        if (memcmp(a->pages[i].bytes, there, len) != 0)
+    for (size_t i = 0; i < a->npages; i++)
+        if (!has_same_page(one, other, a->ino, a->pages[i].index * IMAGE_PAGE))
             return false;
-    }
     return true;
 }
 
@@ -523,8 +553,9 @@ static bool holds(const struct image *one, const struct image *other,
 {
     for (size_t i = 0; i < one->nobjects; i++) {
         *ino_out = one->objects[i].ino & ~PART_BIT;
-        if (*ino_out != 0 && image_find(one, *ino_out) != NULL &&
-            !has_same_bytes(&one->objects[i], other))
+        if (*ino_out != 0 && (*ino_out & PACK_BIT) == 0 &&
+            image_find(one, *ino_out) != NULL &&
+            !has_same_bytes(one, other, &one->objects[i]))
             return false;
     }
     return true;

@@ -5,7 +5,7 @@
  *
  * The happy path of a cleaning: an object has been quiet; its bytes are made
  * durable, unless a caller has done so since the last write; its units are
- * written, these made durable; if nothing was written to it meanwhile, its
+ * written, and a barrier follows; if nothing was written to it meanwhile, its
  * header says that the regions are clean. The header itself may reach the
  * device when it likes.
  *
@@ -76,16 +76,12 @@ static bool write_units(struct sum_op *op)
 static void write_header(struct sum_op *op, sum_step_fn *then)
 {
     struct sum_object *object = op->object;
-    struct obj_io *io = op_transfer(op, OBJ_WRITE, 1);
 
     object->has_header = true;
     object->is_current = true;
     object->is_foreign = false;
-    object_header(object, op->store->config.boot, op->bounce);
-    io->length = SUMS_HEADER_SIZE;
-    io->memory = op->bounce;
     op->step = then;
-    store_submit(op->store, io);
+    store_submit(op->store, header_transfer(op, object));
 }
 
 /* Syncs cost processor time too. Where callers are served meanwhile, most of it
@@ -153,6 +149,8 @@ static void clean_sums_synced(struct sum_op *op)
 
 static void clean_units(struct sum_op *op)
 {
+    struct obj_io *io;
+
     op->step = clean_units;
     if (is_disturbed(op)) {
         give_up(op);
@@ -161,7 +159,9 @@ static void clean_units(struct sum_op *op)
     if (write_units(op))
         return;
     op->step = clean_sums_synced;
-    store_submit(op->store, op_transfer(op, OBJ_SYNC, 1));
+    io = op_transfer(op, OBJ_SYNC, 1);
+    io->is_barrier = true;
+    store_submit(op->store, io);
 }
 
 /* This sync may be the one that is told of an error: callers must hear of it. */

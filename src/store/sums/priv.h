@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Between the files of the checked store: sums.c (queue, order, driver),
- * io.c (reads and writes), cut.c (truncate, destroy), region.c (load, intent),
- * resum.c (summing again), clean.c (back to the device), unit.c (sums in memory),
- * mend.c (damaged blocks) and state.c (sealed and absent objects).
+ * Between the files of the checked store: sums.c (queue, driver), objects.c (those
+ * in memory), order.c (when operations begin), io.c (reads and writes), cut.c
+ * (truncate, destroy), region.c (load, intent), resum.c (summing again), clean.c
+ * (back to the device), unit.c (sums in memory), mend.c (damaged blocks) and
+ * state.c (sealed and absent objects).
  *
  * An operation is a caller's request or one of our own; it runs through steps,
  * each of which starts transfers of the store below and goes on when the last
@@ -229,20 +230,7 @@ struct sums_store {
 struct obj_io *op_transfer(struct sum_op *op, enum obj_verb verb, uint8_t part);
 /** Account for a failed transfer and say whether this was the last. */
 void op_transfer_done(struct obj_io *io);
-/** The end of a caller's operation; it may be gone afterwards. */
-void op_end(struct sum_op *op, int64_t result);
-/** Do bytes of the object move just now? Who asks for its size, or sums it again,
- *  must not meet that. */
-bool has_active(const struct sum_object *object);
-struct sum_object *object_find(struct sums_store *store, uint64_t ino);
-/** Forget an object that nobody is at. */
-void object_drop(struct sums_store *store, struct sum_object *object);
-/** Start what may start of an object's operations. */
-void object_advance(struct sum_object *object);
 void store_submit(struct sums_store *store, struct obj_io *io);
-/** A sync failed, or what it failed for is gone. */
-void object_set_lost(struct sums_store *store, struct sum_object *object,
-                     bool is_lost);
 /** Go on with all who wait in a list. */
 void wake_all(struct sum_op **list);
 /** Note how an attempt to write something back has ended. */
@@ -253,6 +241,29 @@ bool stuck_may_try(const struct sums_store *store,
 /** Who would have to wait for an attempt to succeed: @return 0 to do so, or the
  *  code with which to give up. */
 int stuck_code(const struct sums_store *store, const struct sums_stuck *stuck);
+
+/* objects.c */
+int objects_init(struct sums_store *store);
+void objects_fini(struct sums_store *store);
+struct sum_object *object_find(struct sums_store *store, uint64_t ino);
+/** Find it, or give it a place. @return NULL: there is none now. */
+struct sum_object *object_get(struct sums_store *store, uint64_t ino);
+/** Forget an object that nobody is at. */
+void object_drop(struct sums_store *store, struct sum_object *object);
+/** A sync failed, or what it failed for is gone. */
+void object_set_lost(struct sums_store *store, struct sum_object *object,
+                     bool is_lost);
+
+/* order.c */
+/** A caller's operation joins those of its object, and begins if it may. */
+void op_enter(struct sum_op *op);
+/** The end of a caller's operation; it may be gone afterwards. */
+void op_end(struct sum_op *op, int64_t result);
+/** Do bytes of the object move just now? Who asks for its size, or sums it again,
+ *  must not meet that. */
+bool has_active(const struct sum_object *object);
+/** Start what may start of an object's operations. */
+void object_advance(struct sum_object *object);
 
 /* io.c */
 void read_start(struct sum_op *op);
@@ -311,8 +322,12 @@ void intent_start(struct sum_op *op, uint64_t from, uint64_t to);
 bool resum_needless(struct sum_object *object, unsigned region);
 /** The region has something: this ends in a later poll. */
 void resum_start(struct sum_op *op, unsigned region);
-/** Ready the header's sector in `at`. */
-void object_header(const struct sum_object *object, uint64_t boot, void *at);
+/** For obj_io.may_pack, of a write of its second part. */
+bool object_may_pack(const struct sums_store *store,
+                     const struct sum_object *object);
+/** Prepare the write of a header that says what `object` does, by way of the
+ *  operation's bounce buffer. */
+struct obj_io *header_transfer(struct sum_op *op, const struct sum_object *object);
 /** The task is over: let the others go on. */
 void task_end(struct sum_op *op);
 /** As task_end(), and the operation itself has failed if op->rc says so. */

@@ -19,7 +19,9 @@
 #include "store/sums/priv.h"
 
 #include "base/err.h"
+#include "base/level.h"
 #include "base/log.h"
+#include "store/packs/slot.h"
 
 #include <errno.h>
 #include <string.h>
@@ -237,16 +239,34 @@ void load_start(struct sum_op *op)
  * Intent.
  */
 
-void object_header(const struct sum_object *object, uint64_t boot, void *at)
+/* One that is being fetched has no bytes yet, but they are to come. */
+bool object_may_pack(const struct sums_store *store,
+                     const struct sum_object *object)
 {
+    const struct obj_io *io = object->task != NULL ? object->task->user : NULL;
+
+    if (store->config.level == NULL || *store->config.level < LEVEL_1)
+        return false;
+    if (object->size > 0)
+        return object->size <= SLOT_DATA_MAX;
+    return io != NULL && io->verb == OBJ_MARK && io->mark == OBJ_BEGIN_FETCH;
+}
+
+struct obj_io *header_transfer(struct sum_op *op, const struct sum_object *object)
+{
+    struct obj_io *io = op_transfer(op, OBJ_WRITE, 1);
     struct sums_header header = {.ino = object->ino,
-                                 .boot = boot,
+                                 .boot = op->store->config.boot,
                                  .is_near = object->is_near,
                                  .dirty = object->dirty,
                                  .stale = object->stale,
                                  .seal = object->seal};
 
-    sums_header_encode(&header, at);
+    sums_header_encode(&header, op->bounce);
+    io->length = SUMS_HEADER_SIZE;
+    io->memory = op->bounce;
+    io->may_pack = object_may_pack(op->store, object);
+    return io;
 }
 
 static void intent_done(struct sum_op *op)
@@ -274,11 +294,8 @@ void intent_start(struct sum_op *op, uint64_t from, uint64_t to)
     op->at = from;
     op->end = to;
     sums_regions_add(&marked.dirty, from, to);
-    object_header(&marked, op->store->config.boot, op->bounce);
-    io = op_transfer(op, OBJ_WRITE, 1);
+    io = header_transfer(op, &marked);
     io->is_durable = true;
-    io->length = SUMS_HEADER_SIZE;
-    io->memory = op->bounce;
     op->store->stats.intents++;
     store_submit(op->store, io);
 }

@@ -92,16 +92,12 @@ static void header_written(struct sum_op *op)
 static void write_seal(struct sum_op *op, const struct sums_seal *seal)
 {
     struct sum_object *object = op->object;
-    struct obj_io *io = op_transfer(op, OBJ_WRITE, 1);
 
     object->seal = *seal;
     object->has_header = true;
     object->is_foreign = false;
-    object_header(object, op->store->config.boot, op->bounce);
     op->step = header_written;
-    io->length = SUMS_HEADER_SIZE;
-    io->memory = op->bounce;
-    store_submit(op->store, io);
+    store_submit(op->store, header_transfer(op, object));
 }
 
 /* The header is also the intent of the cut. */

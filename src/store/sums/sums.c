@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The checked store: its queue, the order of operations, and the driver.
+ * The checked store: its queue and its driver.
  *
  * The happy path:
  *
@@ -10,38 +10,25 @@
  * 2. An operation begins when nothing before it in that list is in its way and
  *    the object is ready for it: loaded, its regions not stale and, for a
  *    write, marked dirty on the device. What is missing is done first, by that
- *    operation, as the object's task.
+ *    operation, as the object's task (order.c).
  *
  * 3. It runs through its steps (io.c, cut.c); when it ends, those
  *    behind it in the list are looked at again.
  *
  * 4. Operations that ended are called back last of all, as in obj_files.
- *
- * STAT and SYNC go to the store below as they are: what SYNC promises of the
- * bytes needs no sums, since a dirty region is summed again after a crash.
- *
- * A SYNC that failed is not to be repeated: the kernel tells an error of
- * writing back once, and then takes the pages for written. So the object is
- * lost: every later SYNC of it fails too, until it is cut to nothing or
- * destroyed. Whether the bytes are there is for their sums to say.
  */
 #include "store/sums/priv.h"
 
-#include "base/err.h"
-#include "base/hash.h"
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/rng.h"
 
 #include <errno.h>
-#include <string.h>
 #include <utlist.h>
 
 #define OPS_DEFAULT 256
 #define UNITS_DEFAULT 8192
 #define OBJECTS_DEFAULT 8192
 #define IDLE_DEFAULT_NS (2 * NS_PER_SEC)
-#define LOST_PART 4  /* of the objects may be lost */
 #define ROUNDS_MAX 8 /* of the store below, in one poll */
 #define STUCK_AFTER 16 /* attempts in a row that failed */
 #define STUCK_PAUSE_NS (100 * NS_PER_MS) /* after one that failed */
@@ -130,366 +117,6 @@ int stuck_code(const struct sums_store *store, const struct sums_stuck *stuck)
 }
 
 /*
- * Objects.
- */
-
-static struct sum_object **object_bucket(struct sums_store *store, uint64_t ino)
-{
-    return &store->object_buckets[hash_ino(ino) & store->object_mask];
-}
-
-struct sum_object *object_find(struct sums_store *store, uint64_t ino)
-{
-    struct sum_object *object = *object_bucket(store, ino);
-
-    while (object != NULL && object->ino != ino)
-        object = object->chain;
-    return object;
-}
-
-/* @return NULL: there is no place for it now. */
-static struct sum_object *object_get(struct sums_store *store, uint64_t ino)
-{
-    struct sum_object *object = object_find(store, ino);
-    struct sum_object **bucket;
-
-    if (object != NULL) {
-        DL_DELETE(store->objects_used, object);
-        DL_APPEND(store->objects_used, object);
-        return object;
-    }
-    if (store->objects_free == NULL &&
-        store->nobjects_made < store->config.objects_max) {
-        object = &store->objects_all[store->nobjects_made++];
-        DL_APPEND(store->objects_free, object);
-    }
-    if (store->objects_free == NULL && !objects_make_room(store))
-        return NULL;
-    object = store->objects_free;
-    DL_DELETE(store->objects_free, object);
-    bucket = object_bucket(store, ino);
-    *object =
-        (struct sum_object){.ino = ino, .is_used = true, .chain = *bucket};
-    *bucket = object;
-    DL_APPEND(store->objects_used, object);
-    return object;
-}
-
-void object_drop(struct sums_store *store, struct sum_object *object)
-{
-    struct sum_object **link = object_bucket(store, object->ino);
-
-    assert(object->ops == NULL && object->task == NULL);
-    object_set_lost(store, object, false);
-    units_drop(store, object, 0);
-    object_unlist(store, object);
-    while (*link != object)
-        link = &(*link)->chain;
-    *link = object->chain;
-    DL_DELETE(store->objects_used, object);
-    object->is_used = false;
-    DL_APPEND(store->objects_free, object);
-}
-
-/* Lost objects are kept in mind, but not so many that others find no place. */
-void object_set_lost(struct sums_store *store, struct sum_object *object,
-                     bool is_lost)
-{
-    unsigned most = sums_working_set(store->config.objects_max) / LOST_PART;
-
-    if (is_lost == object->is_lost)
-        return;
-    object->is_lost = is_lost;
-    store->nlost += is_lost ? 1 : -1u;
-    if (store->nlost <= most || store->is_lost)
-        return;
-    store->is_lost = true;
-    log_error("syncs of more than %u objects failed: no sync succeeds until "
-              "the server is started anew",
-              store->nlost - 1);
-}
-
-/*
- * The order of an object's operations.
- */
-
-static bool shares_block(const struct obj_io *a, const struct obj_io *b)
-{
-    uint64_t a_first = a->offset / SUMS_BLOCK;
-    uint64_t b_first = b->offset / SUMS_BLOCK;
-
-    return a_first <= (b->offset + b->length - 1) / SUMS_BLOCK &&
-           b_first <= (a->offset + a->length - 1) / SUMS_BLOCK;
-}
-
-/* Neither reads bytes nor changes them. */
-static bool is_passive(enum obj_verb verb)
-{
-    return verb == OBJ_STAT || verb == OBJ_SYNC || verb == OBJ_ALLOCATE ||
-           verb == OBJ_ADVISE || verb == OBJ_INSPECT;
-}
-
-/* Must `later` wait until `earlier` has ended? */
-static bool is_in_the_way(const struct obj_io *earlier,
-                          const struct obj_io *later)
-{
-    const unsigned alone = 1u << OBJ_TRUNCATE | 1u << OBJ_DESTROY | 1u << OBJ_MARK;
-    const unsigned moves = 1u << OBJ_READ | 1u << OBJ_WRITE;
-    unsigned both = 1u << earlier->verb | 1u << later->verb;
-
-    if ((both & ~moves) != 0)
-        return (both & alone) != 0 || later->verb == OBJ_SYNC;
-    return (both & 1u << OBJ_WRITE) != 0 && shares_block(earlier, later);
-}
-
-static bool changes(const struct sum_op *op)
-{
-    return obj_changes(op->user->verb);
-}
-
-/* What stands before op->blocker was found not to be in the way, so that an
- * operation compares itself with each earlier one once. */
-static bool must_wait(struct sum_op *op)
-{
-    /* Reads by the hundred do not look at each other. */
-    if (op->object->nchanging == 0 && op->user->verb != OBJ_SYNC)
-        return false;
-    while (op->blocker != op &&
-           !is_in_the_way(op->blocker->user, op->user))
-        op->blocker = op->blocker->next;
-    return op->blocker != op;
-}
-
-/* An operation leaves the list: those that look at it look at the next. */
-static void pass_over(struct sum_op *op)
-{
-    struct sum_op *later;
-
-    if (op->object->nwaiting == 0)
-        return;
-    for (later = op->next; later != NULL; later = later->next)
-        if (later->blocker == op)
-            later->blocker = op->next;
-}
-
-static void pass_done(struct sum_op *op)
-{
-    struct obj_io *io = &op->transfers[0].io;
-
-    op->user->size_out = io->size_out;
-    op->user->mtime_ns_out = io->mtime_ns_out;
-    op->user->allocated_out = io->allocated_out;
-    op_end(op, io->result);
-}
-
-static void pass_start(struct sum_op *op)
-{
-    struct obj_io *io = op_transfer(op, op->user->verb, 0);
-
-    op->step = pass_done;
-    io->offset = op->user->offset;
-    io->length = op->user->length;
-    io->spare = op->user->spare;
-    store_submit(op->store, io);
-}
-
-static bool is_zero(const char *at, size_t len)
-{
-    return len == 0 || (at[0] == 0 && memcmp(at, at + 1, len - 1) == 0);
-}
-
-/* No header is none that is wrong: the object is new, or was never clean. */
-static void inspect_done(struct sum_op *op)
-{
-    size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
-    struct sums_header header;
-    struct sums_boots boots;
-
-    if (op->rc == 0 && !is_zero(op->bounce, got)) {
-        op->rc = op->user->ino == SUMS_BOOTS_INO
-                     ? sums_boots_decode(op->bounce, got, &boots)
-                     : sums_header_decode(op->bounce, got, op->user->ino,
-                                          &header);
-        if (op->rc != 0 && op->rc != -ENOTSUP)
-            op->rc = -ERR_CORRUPT;
-    }
-    op_end(op, 0);
-}
-
-static void inspect_start(struct sum_op *op)
-{
-    struct obj_io *io = op_transfer(op, OBJ_READ, 1);
-
-    op->step = inspect_done;
-    io->length = SUMS_HEADER_SIZE;
-    io->memory = op->bounce;
-    store_submit(op->store, io);
-}
-
-static void stat_start(struct sum_op *op)
-{
-    const struct sum_object *object = op->object;
-
-    if (!op->user->is_size_only || !object->is_loaded || object->has_no_size) {
-        pass_start(op);
-        return;
-    }
-    op->user->size_out = object->size;
-    op_end(op, 0);
-}
-
-/* Of a SYNC that is not noted: a write that stands behind it may have begun
- * before it and end after it. */
-#define NO_WRITES UINT64_MAX
-
-static void sync_done(struct sum_op *op)
-{
-    if (op->rc != 0)
-        object_set_lost(op->store, op->object, true);
-    else
-        op->object->synced = op->writes + 1;
-    op_end(op, 0);
-}
-
-static void sync_start(struct sum_op *op)
-{
-    if (op->object->is_lost || op->store->is_lost) {
-        op_end(op, -EIO);
-        return;
-    }
-    op->step = sync_done;
-    op->writes = op->object->nchanging == 0 ? op->object->writes : NO_WRITES;
-    store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
-}
-
-/* The bytes that an operation reads or changes. */
-static void range_of(const struct sum_op *op, uint64_t *from, uint64_t *to)
-{
-    *from = op->user->offset;
-    *to = op->user->verb == OBJ_TRUNCATE ? op->object->size
-                                         : op->user->offset + op->user->length;
-}
-
-bool has_active(const struct sum_object *object)
-{
-    const struct sum_op *op;
-
-    for (op = object->ops; op != NULL; op = op->next)
-        if (op->is_active && !is_passive(op->user->verb))
-            return true;
-    return false;
-}
-
-/* Is the object ready for it? If not, and nobody is at it, begin. */
-static bool make_ready(struct sum_op *op)
-{
-    struct sum_object *object = op->object;
-    enum obj_verb verb = op->user->verb;
-    uint64_t from, to;
-    int stale;
-
-    if (is_passive(verb) && (object->is_loaded || !op->user->wants_state))
-        return true;
-    if (verb == OBJ_DESTROY)
-        return object->task == NULL;
-    if (!object->is_loaded || object->has_no_size) {
-        if (object->task == NULL && !has_active(object))
-            load_start(op);
-        return false;
-    }
-    if (state_refusal(object, op->user) != 0)
-        return true;
-    if (verb == OBJ_MARK)
-        return object->task == NULL;
-    range_of(op, &from, &to);
-    while ((stale = sums_regions_find(&object->stale, from, to)) >= 0) {
-        if (resum_needless(object, (unsigned)stale))
-            continue;
-        if (object->task == NULL && !has_active(object))
-            resum_start(op, (unsigned)stale);
-        return false;
-    }
-    if (verb == OBJ_READ ||
-        (!object->is_foreign && !sums_regions_lack(&object->dirty, from, to)))
-        return verb != OBJ_TRUNCATE || object->task == NULL;
-    if (object->task == NULL)
-        intent_start(op, from, to);
-    return object->task == NULL;
-}
-
-static bool try_begin(struct sum_op *op)
-{
-    static sum_step_fn *const start[] = {
-        [OBJ_READ] = read_start,         [OBJ_WRITE] = write_start,
-        [OBJ_STAT] = stat_start,         [OBJ_SYNC] = sync_start,
-        [OBJ_TRUNCATE] = truncate_start, [OBJ_DESTROY] = destroy_start,
-        [OBJ_ALLOCATE] = pass_start,     [OBJ_ADVISE] = pass_start,
-        [OBJ_INSPECT] = inspect_start,   [OBJ_MARK] = mark_start,
-    };
-
-    if (op->object->task == op || must_wait(op) || !make_ready(op))
-        return false;
-    op->is_active = true;
-    op->object->nwaiting--;
-    op->rc = state_refusal(op->object, op->user);
-    if (op->rc != 0)
-        op_end(op, 0);
-    else
-        start[op->user->verb](op);
-    return true;
-}
-
-void object_advance(struct sum_object *object)
-{
-    struct sum_op *op = object->ops;
-
-    while (op != NULL && object->nwaiting > 0) {
-        if (!op->is_active && try_begin(op))
-            op = object->ops; /* it may have ended, and others with it */
-        else
-            op = op->next;
-    }
-}
-
-static void leave(struct sum_op *op, int64_t result)
-{
-    struct sums_store *store = op->store;
-    struct sum_object *object = op->object;
-
-    assert(op->unit == NULL && op->waiting == 0);
-    op->user->result = op->rc != 0 ? op->rc : result;
-    if (op->user->result < 0 && store->config.others.note_failure != NULL)
-        store->config.others.note_failure(store->config.others.ctx,
-                                          (int)op->user->result);
-    op->user->bad_offset = op->bad_offset;
-    op->user->state_out = state_of(object);
-    obj_line_add(&store->ended, op->user);
-    pass_over(op);
-    DL_DELETE(object->ops, op);
-    object->nchanging -= changes(op);
-    if (!op->is_active)
-        object->nwaiting--;
-    store->nactive--;
-    DL_APPEND(store->ops_free, op);
-}
-
-void op_end(struct sum_op *op, int64_t result)
-{
-    struct sum_object *object = op->object;
-    struct sum_op *joined = op->joined, *next;
-
-    riders_fail(op); /* those that were served are gone */
-    leave(op, result);
-    for (; joined != NULL; joined = next) {
-        next = joined->joined;
-        joined->rc = op->rc;
-        joined->bad_offset = op->bad_offset;
-        leave(joined, (int64_t)joined->user->length);
-    }
-    object_advance(object);
-}
-
-/*
  * The driver.
  */
 
@@ -559,13 +186,8 @@ static bool admit_one(struct sums_store *store, struct obj_io *io)
     op->takes_riders = false;
     op->rc = 0;
     op->bad_offset = 0;
-    store->nactive++;
-    DL_APPEND(object->ops, op);
-    op->blocker = object->ops;
-    object->nchanging += changes(op);
-    object->nwaiting++;
     obj_line_take(&store->queue);
-    try_begin(op);
+    op_enter(op);
     return true;
 }
 
@@ -635,8 +257,7 @@ static unsigned sums_pending(const struct obj_store *base)
 static void fini(struct sums_store *store)
 {
     free(store->resum.buffer);
-    free(store->object_buckets);
-    free(store->objects_all);
+    objects_fini(store);
     units_fini(store);
     free(store->bounces);
     free(store->ops_all);
@@ -720,22 +341,6 @@ static int make_ops(struct sums_store *store)
     return 0;
 }
 
-static int make_objects(struct sums_store *store)
-{
-    unsigned n = store->config.objects_max;
-    size_t nbuckets = 1;
-
-    while (nbuckets < n)
-        nbuckets *= 2;
-    store->object_mask = nbuckets - 1;
-    store->objects_all = mem_calloc(n, sizeof(*store->objects_all));
-    store->object_buckets =
-        mem_calloc(nbuckets, sizeof(*store->object_buckets));
-    if (store->objects_all == NULL || store->object_buckets == NULL)
-        return -ENOMEM;
-    return 0;
-}
-
 struct boots_read {
     struct obj_io io; /* first */
     bool is_done;
@@ -791,7 +396,7 @@ int sums_create(struct obj_store *below, const struct sums_config *config,
     if (rc == 0)
         rc = units_init(store);
     if (rc == 0)
-        rc = make_objects(store);
+        rc = objects_init(store);
     if (rc == 0)
         rc = read_boots(store);
     if (rc != 0) {

@@ -65,6 +65,7 @@ struct sums_others {
 struct sums_config {
     const struct clock *clock; /* borrowed */
     struct sums_others others;
+    const unsigned *level;     /* borrowed; base/level.h. NULL: the first */
     uint64_t boot;             /* differs at each start, not 0 */
     uint64_t machine;     /* differs at each start of the machine; 0: unknown */
     uint64_t term;        /* with other places: counts the starts of all */

@@ -331,6 +331,9 @@ static struct sum_unit *make(struct sums_store *store,
     DL_APPEND2(object->units, unit, sibling_prev, sibling_next);
     DL_APPEND(store->units_used, unit);
     unit->changed = (struct sum_marks){0};
+    /* Another place may have a slot that outlived its object: no fill sees it. */
+    if (index == 0 && object->nunits == 0)
+        unit_renew(unit);
     unit->is_valid = use == UNIT_FILL || index >= object->nunits;
     unit->knows_zeros = use != UNIT_FILL && unit->is_valid;
     if (unit->knows_zeros)
@@ -495,6 +498,7 @@ static void submit(struct sum_unit *unit, enum obj_verb verb, unsigned from,
     unit->io = (struct obj_io){
         .verb = verb,
         .part = 1,
+        .may_pack = object_may_pack(unit->store, unit->object),
         .ino = unit->object->ino,
         .offset = place + from * sizeof(uint32_t),
         .length = (to - from) * sizeof(uint32_t),

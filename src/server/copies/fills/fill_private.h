@@ -40,6 +40,7 @@ struct fill_item {
     uint64_t unsynced; /* bytes sent since the last sync began */
     unsigned nsteps;   /* under way */
     bool is_new;       /* the copy's file was found empty */
+    bool may_pack;     /* as in store/obj.h */
     bool has_skipped;  /* some bytes were not sent, so may have no storage there */
 };
 

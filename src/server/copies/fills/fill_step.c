@@ -27,7 +27,7 @@
 #include "base/log.h"
 #include "proto/wire.h"
 #include "server/server.h"
-#include "store/sums/format.h"
+#include "store/packs/slot.h"
 
 #include <string.h>
 
@@ -165,7 +165,7 @@ static void send_end(struct fill_step *step)
     }
     step->req.offset = step->io.size_out;
     step->req.mtime_ns = step->io.mtime_ns_out;
-    step->req.makes_file = true;
+    step->req.option = true; /* also an empty file is made */
     send(step, PROTO_COPY_TRUNCATE);
 }
 
@@ -199,6 +199,7 @@ static void send_bytes(struct fill_step *step, size_t from, size_t to)
     step->call = (struct rpc_call){0};
     step->req.offset = step->io.offset + from;
     step->req.length = len;
+    step->req.option = step->item->may_pack;
     step->item->unsynced += len;
     srv_count(fill->target, COUNTER_copied_bytes, len);
     if (len <= PROTO_WRITE_INLINE_MAX) {
@@ -371,6 +372,9 @@ static void sizes_checked(struct size_check *check)
 static void take_presence(struct fill_step *step)
 {
     if (!is_gone(&step->io)) {
+        step->item->may_pack = step->item->part == 1 &&
+                               step->fill->target->level >= LEVEL_1 &&
+                               step->io.size_out <= SLOT_DATA_MAX;
         begin_part(step);
         return;
     }

@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The order of an object's operations: when each may begin, and its end.
+ *
+ * STAT and SYNC go to the store below as they are: what SYNC promises of the
+ * bytes needs no sums, since a dirty region is summed again after a crash.
+ *
+ * A SYNC that failed is not to be repeated: the kernel tells an error of
+ * writing back once, and then takes the pages for written. So the object is
+ * lost: every later SYNC of it fails too, until it is cut to nothing or
+ * destroyed. Whether the bytes are there is for their sums to say.
+ */
+#include "store/sums/priv.h"
+
+#include "base/err.h"
+
+#include <errno.h>
+#include <string.h>
+#include <utlist.h>
+
+static bool shares_block(const struct obj_io *a, const struct obj_io *b)
+{
+    uint64_t a_first = a->offset / SUMS_BLOCK;
+    uint64_t b_first = b->offset / SUMS_BLOCK;
+
+    return a_first <= (b->offset + b->length - 1) / SUMS_BLOCK &&
+           b_first <= (a->offset + a->length - 1) / SUMS_BLOCK;
+}
+
+/* Neither reads bytes nor changes them. */
+static bool is_passive(enum obj_verb verb)
+{
+    return verb == OBJ_STAT || verb == OBJ_SYNC || verb == OBJ_ALLOCATE ||
+           verb == OBJ_ADVISE || verb == OBJ_INSPECT;
+}
+
+/* Must `later` wait until `earlier` has ended? */
+static bool is_in_the_way(const struct obj_io *earlier,
+                          const struct obj_io *later)
+{
+    const unsigned alone = 1u << OBJ_TRUNCATE | 1u << OBJ_DESTROY | 1u << OBJ_MARK;
+    const unsigned moves = 1u << OBJ_READ | 1u << OBJ_WRITE;
+    unsigned both = 1u << earlier->verb | 1u << later->verb;
+
+    if ((both & ~moves) != 0)
+        return (both & alone) != 0 || later->verb == OBJ_SYNC;
+    return (both & 1u << OBJ_WRITE) != 0 && shares_block(earlier, later);
+}
+
+static bool changes(const struct sum_op *op)
+{
+    return obj_changes(op->user->verb);
+}
+
+/* What stands before op->blocker was found not to be in the way, so that an
+ * operation compares itself with each earlier one once. */
+static bool must_wait(struct sum_op *op)
+{
+    /* Reads by the hundred do not look at each other. */
+    if (op->object->nchanging == 0 && op->user->verb != OBJ_SYNC)
+        return false;
+    while (op->blocker != op &&
+           !is_in_the_way(op->blocker->user, op->user))
+        op->blocker = op->blocker->next;
+    return op->blocker != op;
+}
+
+/* An operation leaves the list: those that look at it look at the next. */
+static void pass_over(struct sum_op *op)
+{
+    struct sum_op *later;
+
+    if (op->object->nwaiting == 0)
+        return;
+    for (later = op->next; later != NULL; later = later->next)
+        if (later->blocker == op)
+            later->blocker = op->next;
+}
+
+static void pass_done(struct sum_op *op)
+{
+    struct obj_io *io = &op->transfers[0].io;
+
+    op->user->size_out = io->size_out;
+    op->user->mtime_ns_out = io->mtime_ns_out;
+    op->user->allocated_out = io->allocated_out;
+    op_end(op, io->result);
+}
+
+static void pass_start(struct sum_op *op)
+{
+    struct obj_io *io = op_transfer(op, op->user->verb, 0);
+
+    op->step = pass_done;
+    io->offset = op->user->offset;
+    io->length = op->user->length;
+    io->spare = op->user->spare;
+    store_submit(op->store, io);
+}
+
+static bool is_zero(const char *at, size_t len)
+{
+    return len == 0 || (at[0] == 0 && memcmp(at, at + 1, len - 1) == 0);
+}
+
+/* No header is none that is wrong: the object is new, or was never clean. */
+static void inspect_done(struct sum_op *op)
+{
+    size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
+    struct sums_header header;
+    struct sums_boots boots;
+
+    if (op->rc == 0 && !is_zero(op->bounce, got)) {
+        op->rc = op->user->ino == SUMS_BOOTS_INO
+                     ? sums_boots_decode(op->bounce, got, &boots)
+                     : sums_header_decode(op->bounce, got, op->user->ino,
+                                          &header);
+        if (op->rc != 0 && op->rc != -ENOTSUP)
+            op->rc = -ERR_CORRUPT;
+    }
+    op_end(op, 0);
+}
+
+static void inspect_start(struct sum_op *op)
+{
+    struct obj_io *io = op_transfer(op, OBJ_READ, 1);
+
+    op->step = inspect_done;
+    io->length = SUMS_HEADER_SIZE;
+    io->memory = op->bounce;
+    store_submit(op->store, io);
+}
+
+static void stat_start(struct sum_op *op)
+{
+    const struct sum_object *object = op->object;
+
+    if (!op->user->is_size_only || !object->is_loaded || object->has_no_size) {
+        pass_start(op);
+        return;
+    }
+    op->user->size_out = object->size;
+    op_end(op, 0);
+}
+
+/* Of a SYNC that is not noted: a write that stands behind it may have begun
+ * before it and end after it. */
+#define NO_WRITES UINT64_MAX
+
+static void sync_done(struct sum_op *op)
+{
+    if (op->rc != 0)
+        object_set_lost(op->store, op->object, true);
+    else
+        op->object->synced = op->writes + 1;
+    op_end(op, 0);
+}
+
+static void sync_start(struct sum_op *op)
+{
+    if (op->object->is_lost || op->store->is_lost) {
+        op_end(op, -EIO);
+        return;
+    }
+    op->step = sync_done;
+    op->writes = op->object->nchanging == 0 ? op->object->writes : NO_WRITES;
+    store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
+}
+
+/* The bytes that an operation reads or changes. */
+static void range_of(const struct sum_op *op, uint64_t *from, uint64_t *to)
+{
+    *from = op->user->offset;
+    *to = op->user->verb == OBJ_TRUNCATE ? op->object->size
+                                         : op->user->offset + op->user->length;
+}
+
+bool has_active(const struct sum_object *object)
+{
+    const struct sum_op *op;
+
+    for (op = object->ops; op != NULL; op = op->next)
+        if (op->is_active && !is_passive(op->user->verb))
+            return true;
+    return false;
+}
+
+/* Is the object ready for it? If not, and nobody is at it, begin. */
+static bool make_ready(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+    enum obj_verb verb = op->user->verb;
+    uint64_t from, to;
+    int stale;
+
+    if (is_passive(verb) && (object->is_loaded || !op->user->wants_state))
+        return true;
+    if (verb == OBJ_DESTROY)
+        return object->task == NULL;
+    if (!object->is_loaded || object->has_no_size) {
+        if (object->task == NULL && !has_active(object))
+            load_start(op);
+        return false;
+    }
+    if (state_refusal(object, op->user) != 0)
+        return true;
+    if (verb == OBJ_MARK)
+        return object->task == NULL;
+    range_of(op, &from, &to);
+    while ((stale = sums_regions_find(&object->stale, from, to)) >= 0) {
+        if (resum_needless(object, (unsigned)stale))
+            continue;
+        if (object->task == NULL && !has_active(object))
+            resum_start(op, (unsigned)stale);
+        return false;
+    }
+    if (verb == OBJ_READ ||
+        (!object->is_foreign && !sums_regions_lack(&object->dirty, from, to)))
+        return verb != OBJ_TRUNCATE || object->task == NULL;
+    if (object->task == NULL)
+        intent_start(op, from, to);
+    return object->task == NULL;
+}
+
+static bool try_begin(struct sum_op *op)
+{
+    static sum_step_fn *const start[] = {
+        [OBJ_READ] = read_start,         [OBJ_WRITE] = write_start,
+        [OBJ_STAT] = stat_start,         [OBJ_SYNC] = sync_start,
+        [OBJ_TRUNCATE] = truncate_start, [OBJ_DESTROY] = destroy_start,
+        [OBJ_ALLOCATE] = pass_start,     [OBJ_ADVISE] = pass_start,
+        [OBJ_INSPECT] = inspect_start,   [OBJ_MARK] = mark_start,
+    };
+
+    if (op->object->task == op || must_wait(op) || !make_ready(op))
+        return false;
+    op->is_active = true;
+    op->object->nwaiting--;
+    op->rc = state_refusal(op->object, op->user);
+    if (op->rc != 0)
+        op_end(op, 0);
+    else
+        start[op->user->verb](op);
+    return true;
+}
+
+void op_enter(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+
+    op->store->nactive++;
+    DL_APPEND(object->ops, op);
+    op->blocker = object->ops;
+    object->nchanging += changes(op);
+    object->nwaiting++;
+    try_begin(op);
+}
+
+void object_advance(struct sum_object *object)
+{
+    struct sum_op *op = object->ops;
+
+    while (op != NULL && object->nwaiting > 0) {
+        if (!op->is_active && try_begin(op))
+            op = object->ops; /* it may have ended, and others with it */
+        else
+            op = op->next;
+    }
+}
+
+static void leave(struct sum_op *op, int64_t result)
+{
+    struct sums_store *store = op->store;
+    struct sum_object *object = op->object;
+
+    assert(op->unit == NULL && op->waiting == 0);
+    op->user->result = op->rc != 0 ? op->rc : result;
+    if (op->user->result < 0 && store->config.others.note_failure != NULL)
+        store->config.others.note_failure(store->config.others.ctx,
+                                          (int)op->user->result);
+    op->user->bad_offset = op->bad_offset;
+    op->user->state_out = state_of(object);
+    obj_line_add(&store->ended, op->user);
+    pass_over(op);
+    DL_DELETE(object->ops, op);
+    object->nchanging -= changes(op);
+    if (!op->is_active)
+        object->nwaiting--;
+    store->nactive--;
+    DL_APPEND(store->ops_free, op);
+}
+
+void op_end(struct sum_op *op, int64_t result)
+{
+    struct sum_object *object = op->object;
+    struct sum_op *joined = op->joined, *next;
+
+    riders_fail(op); /* those that were served are gone */
+    leave(op, result);
+    for (; joined != NULL; joined = next) {
+        next = joined->joined;
+        joined->rc = op->rc;
+        joined->bad_offset = op->bad_offset;
+        leave(joined, (int64_t)joined->user->length);
+    }
+    object_advance(object);
+}
