@@ -4,6 +4,7 @@ set -eu
 cd "$top_srcdir"
 
 benchmarks/picture benchmarks/results/links-*.json | cmp - doc/links.svg
+benchmarks/picture benchmarks/results/everyday.json | cmp - doc/everyday.svg
 
 if said=$(benchmarks/picture README 2>&1); then
     echo "FAIL: a file that is not JSON was drawn"
