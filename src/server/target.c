@@ -277,7 +277,8 @@ static int make_tasks(struct srv_target *target)
     if (rc == 0)
         rc = check_page_init(target);
     if (rc == 0)
-        rc = orphans_create(clock_now(target->clock), &target->orphans);
+        rc = orphans_create(clock_now(target->clock),
+                            target->config.limits.removed_max, &target->orphans);
     if (rc == 0 && target->config.secret != NULL)
         rc = access_create(target, target->config.secret, &target->access);
     if (rc == 0 && target->exec->standing.lacks_members)

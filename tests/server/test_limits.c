@@ -33,6 +33,8 @@ static void test_limits_grow_with_memory_within_bounds(void)
     CU_ASSERT_EQUAL(derived(8 * GIB, false).names_cache, 2 * GIB);
     CU_ASSERT_EQUAL(derived(UINT64_MAX, false).requests_max, 1024);
     CU_ASSERT_EQUAL(derived(UINT64_MAX, false).sessions_max, 1000000);
+    CU_ASSERT_EQUAL(derived(0, false).removed_max, 65536);
+    CU_ASSERT_EQUAL(derived(4 * GIB, false).removed_max, 1u << 20);
     cluster.rdma_provider = verbs;
     CU_ASSERT_EQUAL(derived(UINT64_MAX, false).buffers, 64);
 }

@@ -3,8 +3,11 @@
  * What POSIX says of open files, and what each call costs in requests, on a
  * simulated cluster of four targets.
  */
+#include "server/server.h"
 #include "sim/posix_kit.h"
 #include "tests/base/unit.h"
+
+#include <capstan/mount.h>
 
 #include <string.h>
 
@@ -156,6 +159,46 @@ static void test_a_replaced_file_that_grows_is_freed_everywhere(void)
     CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, sizeof(bytes), &done), 0);
     CU_ASSERT_EQUAL(capstan_file_close(&file), 0);
     sim_run(&sim, 11 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
+    stop();
+}
+
+static void keep_open(const uint64_t *inos, size_t count)
+{
+    struct capstan_lease_call *call;
+    int rc;
+
+    CU_ASSERT_EQUAL_FATAL(capstan_keep_open_start(s(1), inos, count, &call), 0);
+    while ((rc = capstan_lease_call_test(&call, NULL)) == -EINPROGRESS)
+        capstan_session_wait(s(1), 1000);
+    CU_ASSERT_EQUAL(rc, 0);
+}
+
+static void test_open_files_past_the_limit_displace_no_others(void)
+{
+    enum { LIMIT = 3, N = 10 * LIMIT };
+    unsigned kept[SIM_TARGETS_MAX] = {0};
+    struct capstan_stat stat;
+    uint64_t inos[N];
+
+    start();
+    for (unsigned i = 0; i < sim.nservers; i++)
+        sim.servers[i].target->config.limits.removed_max = LIMIT;
+    for (unsigned i = 0; i < N; i++) {
+        char path[16];
+
+        snprintf(path, sizeof(path), "/f%u", i);
+        make_closed(path, 0644);
+        inos[i] = ino_of(path);
+        make_closed("/new", 0644);
+        CU_ASSERT_EQUAL(capstan_rename(s(0), "/new", path, 0), 0);
+        keep_open(inos, i + 1);
+    }
+    sim_run(&sim, 12 * NS_PER_SEC);
+    for (unsigned i = 0; i < N; i++)
+        CU_ASSERT_EQUAL(capstan_inode_stat(s(1), inos[i], &stat),
+                        kept[ino_target(inos[i])]++ < LIMIT ? 0 : -ESTALE);
+    sim_run(&sim, 12 * NS_PER_SEC);
     CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_orphans), 0);
     stop();
 }
@@ -468,6 +511,7 @@ int main(void)
         UNIT_TEST(test_a_removed_file_goes_with_its_last_close),
         UNIT_TEST(test_a_replaced_file_stays_ten_seconds_for_other_clients),
         UNIT_TEST(test_a_replaced_file_that_grows_is_freed_everywhere),
+        UNIT_TEST(test_open_files_past_the_limit_displace_no_others),
         UNIT_TEST(test_closing_removed_files_does_not_wait_for_dead_servers),
         UNIT_TEST(test_appends_stand_one_behind_the_other),
         UNIT_TEST(test_an_append_outlives_a_restart),

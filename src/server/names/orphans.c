@@ -7,11 +7,12 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "base/log.h"
 #include "base/mem.h"
 
 #include <stdlib.h>
 
-#define CHAINS 1024u
+#define CHAIN_LENGTH 64u /* in a full table */
 
 struct hold {
     struct hold *next;
@@ -23,24 +24,29 @@ struct hold {
 struct orphans {
     uint64_t grace_ns; /* until then everything is taken for held */
     bool has_lost;     /* one that there was no room for */
-    unsigned count;
-    struct hold *chains[CHAINS];
+    unsigned count, max;
+    unsigned nchains;
+    struct hold *chains[];
 };
 
-int orphans_create(uint64_t now, struct orphans **orphans_out)
+int orphans_create(uint64_t now, unsigned max, struct orphans **orphans_out)
 {
-    struct orphans *orphans = mem_calloc(1, sizeof(*orphans));
+    unsigned nchains = max / CHAIN_LENGTH + 1;
+    struct orphans *orphans =
+        mem_calloc(1, sizeof(*orphans) + nchains * sizeof(struct hold *));
 
     if (orphans == NULL)
         return -ENOMEM;
     orphans->grace_ns = now + ORPHAN_LEASE_NS;
+    orphans->max = max;
+    orphans->nchains = nchains;
     *orphans_out = orphans;
     return 0;
 }
 
 static struct hold **chain_of(struct orphans *orphans, uint64_t ino)
 {
-    return &orphans->chains[hash_ino(ino) % CHAINS];
+    return &orphans->chains[hash_ino(ino) % orphans->nchains];
 }
 
 static void forget(struct orphans *orphans, struct hold **at)
@@ -58,11 +64,18 @@ void orphans_destroy(struct orphans **orphans_p)
 
     if (orphans == NULL)
         return;
-    for (unsigned i = 0; i < CHAINS; i++)
+    for (unsigned i = 0; i < orphans->nchains; i++)
         while (orphans->chains[i] != NULL)
             forget(orphans, &orphans->chains[i]);
     free(orphans);
     *orphans_p = NULL;
+}
+
+void orphans_log_full(uint64_t ino, unsigned max)
+{
+    log_error("inode %#llx is open but cannot be kept: its target holds the limit "
+              "of %u removed files; raise --memory",
+              (unsigned long long)ino, max);
 }
 
 void orphans_add(struct orphans *orphans, uint64_t ino, uint64_t client, uint64_t now)
@@ -74,8 +87,9 @@ void orphans_add(struct orphans *orphans, uint64_t ino, uint64_t client, uint64_
         if (hold->ino == ino && hold->client == client)
             break;
     if (hold == NULL) {
-        hold = orphans->count < ORPHANS_MAX ? mem_calloc(1, sizeof(*hold)) : NULL;
+        hold = orphans->count < orphans->max ? mem_calloc(1, sizeof(*hold)) : NULL;
         if (hold == NULL) {
+            orphans_log_full(ino, orphans->max);
             orphans->has_lost = true;
             return;
         }

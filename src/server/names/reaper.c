@@ -18,6 +18,7 @@
 #include "server/names/reaper.h"
 
 #include "base/err.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "server/data/data.h"
 #include "proto/file_locks.h"
@@ -59,6 +60,7 @@ struct reaper {
     struct replaced replaced; /* not among the known until they expire */
     struct replaced open;     /* likewise: mounts have them open */
     uint64_t expire_ns;       /* the next look at them; UINT64_MAX: none */
+    uint64_t warn_ns;         /* no warning of a full table before then */
     unsigned nleft;  /* of them, for this sweep */
     unsigned nasked; /* numbers to look up, in reaps */
     bool must_see_all; /* the next sweep: some may not be among the known */
@@ -136,8 +138,21 @@ void reaper_defer(struct reaper *reaper, uint64_t ino)
         reaper_kick(reaper, ino);
 }
 
+static unsigned removed_max(const struct reaper *reaper)
+{
+    return reaper->target->config.limits.removed_max;
+}
+
+/* At the limit the files that are kept already stay. */
 void reaper_keep(struct reaper *reaper, uint64_t ino)
 {
+    if (replaced_count(&reaper->open) >= removed_max(reaper) &&
+        replaced_remove(&reaper->replaced, ino)) {
+        orphans_log_full(ino, removed_max(reaper));
+        remember(reaper, ino);
+        reaper_wake(reaper);
+        return;
+    }
     if (!replaced_remove(&reaper->replaced, ino) &&
         !replaced_remove(&reaper->open, ino))
         return;
@@ -168,7 +183,21 @@ static bool is_being_read(const struct reaper *reaper, uint64_t ino, uint64_t no
     const struct use *use = uses_find(&reaper->target->data->uses, ino);
 
     return use != NULL && use->at_ns + READER_PAUSE_NS > now &&
-           replaced_count(&reaper->replaced) < REPLACED_MAX / 2;
+           replaced_count(&reaper->replaced) < removed_max(reaper) / 2;
+}
+
+/* Past the limit the oldest go early. */
+static bool is_crowded(struct reaper *reaper, uint64_t now)
+{
+    if (replaced_count(&reaper->replaced) <= removed_max(reaper))
+        return false;
+    if (now >= reaper->warn_ns) {
+        log_warn("target %u: more than %u files were removed in 10 s; the oldest go "
+                 "before mounts may have said that they are open: raise --memory",
+                 reaper->target->config.target, removed_max(reaper));
+        reaper->warn_ns = now + REPLACED_GRACE_NS;
+    }
+    return true;
 }
 
 static void expire_replaced(struct reaper *reaper, uint64_t now)
@@ -178,7 +207,8 @@ static void expire_replaced(struct reaper *reaper, uint64_t now)
 
     reaper->expire_ns = now + EXPIRE_NS;
     while ((ino = replaced_expire(&reaper->replaced,
-                                  is_short ? UINT64_MAX : now)) != 0 ||
+                                  is_short || is_crowded(reaper, now) ? UINT64_MAX
+                                                                      : now)) != 0 ||
            (ino = replaced_expire(&reaper->open, now)) != 0) {
         if (!is_short && is_being_read(reaper, ino, now))
             replaced_add(&reaper->replaced, ino, now + REPLACED_GRACE_NS);

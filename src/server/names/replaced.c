@@ -66,8 +66,7 @@ uint64_t replaced_expire(struct replaced *replaced, uint64_t now)
     struct replaced_file *oldest = replaced->files;
     uint64_t ino;
 
-    if (oldest == NULL ||
-        (oldest->until_ns > now && replaced_count(replaced) <= REPLACED_MAX))
+    if (oldest == NULL || oldest->until_ns > now)
         return 0;
     ino = oldest->ino;
     HASH_DELETE(hh, replaced->files, oldest);

@@ -20,7 +20,6 @@
 #include <stdint.h>
 
 #define REPLACED_GRACE_NS (10 * NS_PER_SEC)
-#define REPLACED_MAX 65536u /* beyond, the oldest go early */
 
 /* A hash table in order of insertion. Zeroed, it is empty. */
 struct replaced {
