@@ -97,12 +97,6 @@ struct capstan_session *fs_enter_change(fuse_req_t req)
     return fs_enter(req);
 }
 
-void fs_after_lock(struct fuse_fs *fs, uint64_t ino)
-{
-    if (fs->has_pages || fs->cache_sec > 0)
-        pages_drop(fs, ino);
-}
-
 void fs_reply(fuse_req_t req, int rc)
 {
     fuse_reply_err(req, rc == 0 ? 0 : capstan_errno(rc));

@@ -92,9 +92,6 @@ struct capstan_session *fs_enter_change(fuse_req_t req);
 /** A directory, or who may search it, was changed: before the answer. */
 void fs_directory_changed(fuse_req_t req);
 
-/** A lock was granted: drop what the kernel has cached of the file. */
-void fs_after_lock(struct fuse_fs *fs, uint64_t ino);
-
 /** The mode of something new: the kernel has applied the program's umask. */
 static inline uint32_t fs_mode(mode_t mode)
 {

@@ -4,7 +4,8 @@
  * own: locks, and files that have been open for a while. It answers requests for
  * locks itself, so a program that waits for one occupies no thread of the crew.
  *
- * Threads  leases_submit() any of the crew's; the rest the main thread.
+ * Threads  leases_submit() any of the crew's; leases_grant() the thread of leases;
+ *          the rest the main thread.
  * Failure  an errno for the program, and the cause in the log.
  */
 #ifndef CAPSTAN_POSIX_FUSE_LEASES_H
@@ -21,5 +22,9 @@ void leases_stop(struct fuse_fs *fs);
 
 /** Takes the request, which is from malloc(3). */
 void leases_submit(struct leases *leases, struct lock_request *request);
+
+/** Tell a program that it has its lock, once the kernel has dropped what it has
+ *  cached of the file. Takes the request, and does not wait. */
+void leases_grant(struct lock_request *request);
 
 #endif

@@ -8,6 +8,9 @@
  * kernel ends the locks of flock(2) only some time after close(2) has returned,
  * so even a request that may not block waits briefly for one that is closing.
  *
+ * An unlock or close is answered when the home knows of it, so that another mount
+ * can take the lock next. A home that is silent for SILENT_NS is told later.
+ *
  * Possible failure modes are: a lease that could not be renewed, or that the
  * home no longer knows (all locks of the file are lost, and the open files that
  * held them fail with EIO); a home that does not answer a new lock (ENOLCK); a
@@ -18,6 +21,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "posix/fuse_leases.h"
 
 #include <capstan/mount.h>
 
@@ -31,6 +35,7 @@
 
 #define RENEW_NS (2 * NS_PER_SEC)
 #define CLOSING_NS NS_PER_SEC
+#define SILENT_NS (5 * NS_PER_SEC)
 #define RETRY_MIN_NS (200 * NS_PER_US)
 #define RETRY_MAX_NS (50 * NS_PER_MS)
 #define TABLE_MAX (CAPSTAN_LOCKS_MAX - 1) /* one more is asked for */
@@ -63,6 +68,10 @@ static uint64_t least(uint64_t a, uint64_t b)
 
 static void finish(struct lock_request *request, int rc)
 {
+    if (request->verb == LOCK_SET && rc == 0) {
+        leases_grant(request);
+        return;
+    }
     if (request->req != NULL)
         fs_reply(request->req,
                  request->verb == LOCK_CLOSE ? request->close_rc : rc);
@@ -272,7 +281,6 @@ static void take_verdict(struct locked_files *all, struct locked_file *file,
     } else if (rc == 0 && request->verb == LOCK_SET) {
         renewed(file);
         file->renew_ns = file->sent_ns + RENEW_NS;
-        fs_after_lock(all->fs, file->ino);
     }
     if (rc == 0 && request->verb == LOCK_TEST) {
         finish_test(request, NULL, 0);
@@ -300,6 +308,10 @@ static void take_answer(struct locked_files *all, struct locked_file *file)
     if (rc == -EINPROGRESS)
         return;
     file->current = NULL;
+    if (file->how != CAPSTAN_LOCKS_KEEP && request == NULL) {
+        file->renew_ns = now(); /* its program has left; it may be granted */
+        return;
+    }
     if (file->how != CAPSTAN_LOCKS_KEEP) {
         /* A grant that took longer than its lease may be another's by now. */
         if (rc == 0 && now() >= file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS / 2)
@@ -370,10 +382,15 @@ static void ask(struct locked_files *all, struct locked_file *file,
         start_call(all, file, CAPSTAN_LOCKS_TAKE, request);
 }
 
+static bool is_release(const struct lock_request *request)
+{
+    return request->verb != LOCK_SET && request->verb != LOCK_TEST;
+}
+
 static void serve(struct locked_files *all, struct locked_file *file,
                   struct lock_request *request)
 {
-    if (request->verb != LOCK_SET && request->verb != LOCK_TEST)
+    if (is_release(request))
         apply(all, file, request);
     else if (request->verb == LOCK_SET && is_lost(request))
         finish(request, -EIO);
@@ -381,6 +398,31 @@ static void serve(struct locked_files *all, struct locked_file *file,
         finish(request, -EINTR);
     else
         ask(all, file, request);
+}
+
+/* Answer the requests that need not wait for the call that is under way. */
+static void serve_without_home(struct locked_file *file)
+{
+    struct lock_request *request = file->current, *next;
+
+    if (request != NULL &&
+        (file->how == CAPSTAN_LOCKS_KEEP || fuse_req_interrupted(request->req))) {
+        file->current = NULL;
+        finish(request, file->how == CAPSTAN_LOCKS_KEEP ? 0 : -EINTR);
+    }
+    DL_FOREACH_SAFE(file->queue, request, next)
+    {
+        int rc = -EINTR;
+
+        if (is_release(request))
+            rc = change_table(file, request);
+        else if (!fuse_req_interrupted(request->req))
+            continue;
+        if (rc > 0)
+            file->renew_ns = now();
+        DL_DELETE(file->queue, request);
+        finish(request, rc > 0 ? 0 : rc);
+    }
 }
 
 static void end_closing(struct locked_file *file)
@@ -429,6 +471,8 @@ static uint64_t step_file(struct locked_files *all, struct locked_file *file,
         end_closing(file);
     if (file->call != NULL)
         take_answer(all, file);
+    if (file->call != NULL && at >= file->sent_ns + SILENT_NS)
+        serve_without_home(file);
     if (file->queue != NULL || (file->renew_ns != 0 && file->renew_ns <= at))
         next_ns = serve_queue(all, file);
     if (file->renew_ns != 0)

@@ -7,7 +7,9 @@ ONE and TWO are the same directory on either mount. CHECK names a function of th
 """
 import contextlib
 import errno
+import faulthandler
 import fcntl
+import itertools
 import mmap
 import multiprocessing
 import os
@@ -18,6 +20,7 @@ import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from multiprocessing.connection import Connection
 from typing import Any, Callable, Iterator
@@ -179,6 +182,46 @@ def limit() -> None:
     fd = opened(f"{one}/many")
     results = [error_of(fcntl.lockf, fd, fcntl.LOCK_SH, 1, 2 * i) for i in range(2049)]
     assert results == 2047 * [0] + 2 * [errno.ENOLCK]
+
+
+def homed(target: int, name: str) -> str:
+    """The name of a new file whose locks this target keeps."""
+    for number in itertools.count():
+        with open(f"{one}/{name}-{number}", "wb") as file:
+            if os.fstat(file.fileno()).st_ino >> 48 == target:
+                break
+    return f"{name}-{number}"
+
+
+def silent(server: str) -> None:
+    """The server of target 2 stands still, and calls to it do not time out. ONE caches pages.
+    Locks at target 1 go on, and locks at target 2 can be given up."""
+    wide, other, closed, unlocked = map(homed, (1, 1, 2, 2), ("wide", "other", "shut", "free"))
+    with open(f"{two}/{wide}", "wb") as file:
+        file.write(bytes(4 << 20))
+    fds = {name: opened(f"{one}/{name}") for name in (wide, other, closed, unlocked)}
+    theirs = opened(f"{two}/{wide}")
+    assert os.fstat(fds[wide]).st_size == 4 << 20
+    fcntl.flock(fds[closed], fcntl.LOCK_EX)
+    fcntl.lockf(fds[unlocked], fcntl.LOCK_EX)
+    faulthandler.dump_traceback_later(DEADLINE, exit=True)
+    os.kill(int(server), signal.SIGSTOP)
+    try:
+        until(lambda: "\tT" in open(f"/proc/{server}/status").read(), "the server runs")
+        for stripe in range(4):  # a page that is being read cannot be dropped
+            os.posix_fadvise(fds[wide], stripe << 20, 4096, os.POSIX_FADV_WILLNEED)
+        taker = threading.Thread(target=fcntl.lockf, args=(fds[wide], fcntl.LOCK_EX))
+        taker.start()
+        until(lambda: do([theirs], "", "F_GETLK", 0, fcntl.F_WRLCK, 0, 0), "no lock is granted")
+        assert try_flock(fds[other]) == 0
+        os.close(fds[closed])
+        fcntl.lockf(fds[unlocked], fcntl.LOCK_UN)
+        assert taker.is_alive()
+    finally:
+        os.kill(int(server), signal.SIGCONT)
+    taker.join()
+    fcntl.flock(opened(f"{two}/{closed}"), fcntl.LOCK_EX)
+    fcntl.lockf(opened(f"{two}/{unlocked}"), fcntl.LOCK_EX)
 
 
 def insert(place: str, name: str, stop: Any, count: Any) -> None:

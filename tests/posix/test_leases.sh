@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # What mounts hold under leases, with two copies: locks and removed files that are open
 # survive a takeover, and end with a mount that stands still. The checks of locks.py mostly
-# wait for leases, so they run side by side.
+# wait for leases, so they run side by side. ONE (--close-to-open) and TWO (none) are the
+# options of the two mounts that share SQLite's file.
 set -eu
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
 . "$top_srcdir/tests/posix/lib.sh"
@@ -17,8 +18,10 @@ check() {
 }
 
 cluster_up --servers 3 --copies 2
-mount_up "$work/one"
-mount_up "$work/two"
+# shellcheck disable=SC2086
+mount_up "$work/one" ${ONE---close-to-open}
+# shellcheck disable=SC2086
+mount_up "$work/two" ${TWO-}
 mount_up "$work/three"
 daemon=$(pgrep -f "capstan-fuse .*$work/three\$") || fail "no daemon"
 

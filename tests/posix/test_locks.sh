@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# flock(2) and fcntl(2) between two mounts: locks.py says what each check is.
+# flock(2) and fcntl(2) between two mounts, one of each way: locks.py says what each check is.
 # SEEDS (5) of the model; FIRST is where they begin.
 set -eu
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
@@ -14,10 +14,11 @@ check() {
         fail "$name: $(cat "$work/mount.log")"
 }
 
-cluster_up --servers 2
-mount_up "$work/one"
+cluster_up --servers 2 --stripe-size 1048576
+mount_up "$work/one" --close-to-open --timeout 600
 mount_up "$work/two"
 check model "${FIRST:-$(($$ % 10000))}" "${SEEDS:-5}"
 for name in waiters closes signals deadlock limit; do
     check $name
 done
+check silent "$(server_pid s2)"
