@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The crew. `idle` counts the threads that wait for a request: the one that
- * takes it from 1 to 0 calls the next thread before it waits for a server.
+ * The crew. Its *readers* wait for a request, or serve one that asks no server.
+ * Mostly there is one, so a lone program meets the same thread and session each
+ * time, and wakes no other. Programs ask again sooner than a thread wakes up: the
+ * reader looks for the next request a while before it sleeps, if that has paid of
+ * late (base/spin.h).
  *
- * The kernel gives a request to whoever has waited longest, so that with many
- * who wait each is served by the coldest of all sessions. So once IDLE_MAX
- * wait, others rest until they are called, the first of the crew first. And
- * programs ask again sooner than a thread wakes up: one that waits looks for
- * the next request a while before it sleeps, if that has paid of late
- * (base/spin.h).
+ * Other threads rest on an epoll descriptor. The device is part of that only while
+ * there is no reader: a request that comes then wakes one of them.
  *
  * A session renews what it holds (client/files/orphans.h), and closes what was left for
  * it, when it is used, and one of a mount at rest is not: so the main thread
  * wakes, now and then, every thread that waits for a request.
  *
  * The end: the mount goes, the kernel answers ENODEV to every read of the
- * device, each thread leaves its loop and closes its session.
+ * device, an event wakes those that rest, each thread leaves its loop and
+ * closes its session.
  */
 #define FUSE_USE_VERSION 312
 #include "posix/fuse_crew.h"
@@ -31,16 +31,18 @@
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
-#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <capstan/file.h>
 #include <capstan/mount.h>
 
-#define IDLE_MAX 2u    /* that wait for a request; others rest */
+#define READERS_MAX 2u /* a second one only while requests queue */
 #define SPIN_NS 50000u /* for a request, before one of them sleeps */
 #define WAKE_SEC 300   /* well within a lease */
 #define WAKE_SIGNAL SIGALRM
@@ -49,8 +51,8 @@ struct member {
     struct crew_member face; /* first: crew_self() points to it */
     pthread_t thread;
     struct spin spin;
-    atomic_bool is_waiting; /* for a request, or to be called */
-    sem_t call;             /* of who rests */
+    bool is_reader;
+    atomic_bool is_waiting; /* for a request, or at rest */
     struct fuse_buf buf;
     pthread_mutex_t lock; /* guards the two below */
     struct capstan_file **left;
@@ -60,12 +62,14 @@ struct member {
 struct crew {
     struct fuse_session *fuse;
     const struct capstan_options *options;
-    atomic_uint idle;
-    atomic_uint resting;    /* bit i: member i waits to be called */
-    atomic_bool is_watched; /* a thread spins for the next request */
-    atomic_bool is_ended;   /* nobody rests any more */
+    int epoll;
+    int ended;              /* an eventfd in it, readable at the end */
     atomic_bool is_failing; /* a session could not be opened */
-    pthread_mutex_t lock;   /* guards count and the start of a thread */
+    pthread_mutex_t lock;   /* guards the rest, and the start of a thread */
+    bool is_armed;          /* the device is in epoll */
+    bool is_ended;
+    unsigned readers;
+    unsigned resting; /* or still starting */
     unsigned count;
     struct member members[CREW_MAX];
 };
@@ -108,74 +112,76 @@ static void close_left(struct member *member)
     free(left);
 }
 
-/* Take a member's bit back. @return false: somebody else has, and calls it. */
-static bool take_rest(struct crew *crew, unsigned bit)
-{
-    return (atomic_fetch_and(&crew->resting, ~bit) & bit) != 0;
-}
-
-/* @return false: nobody rests. */
-static bool call_one(struct crew *crew)
-{
-    unsigned resting;
-
-    while ((resting = atomic_load(&crew->resting)) != 0)
-        if (take_rest(crew, resting & -resting)) {
-            sem_post(&crew->members[__builtin_ctz(resting)].call);
-            return true;
-        }
-    return false;
-}
-
 static void be_woken(struct member *member)
 {
     close_left(member);
     capstan_session_progress(member->face.session);
 }
 
-/* Whoever calls looks for us after he has taken idle to 0, or ended the crew,
- * and we look at both after we can be found: one of us sees the other. */
+static bool has_request(const struct crew *crew)
+{
+    struct pollfd fd = {.fd = fuse_session_fd(crew->fuse), .events = POLLIN};
+
+    return poll(&fd, 1, 0) != 0;
+}
+
+/* Locked. The device wakes an epoll descriptor whatever events that asks for, so
+ * it has to be taken out. If it cannot be put in, requests wait for a thread that
+ * is at work. */
+static void arm(struct crew *crew, bool is_armed)
+{
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT};
+
+    if (crew->is_armed != is_armed &&
+        epoll_ctl(crew->epoll, is_armed ? EPOLL_CTL_ADD : EPOLL_CTL_DEL,
+                  fuse_session_fd(crew->fuse), &event) == 0)
+        crew->is_armed = is_armed;
+}
+
+/* Locked, but not while it waits. */
 static void rest(struct member *member)
 {
     struct crew *crew = member->face.crew;
-    unsigned bit = 1u << member->face.index;
+    struct epoll_event event;
+    int rc;
 
-    if (atomic_load(&crew->idle) < IDLE_MAX)
-        return;
-    atomic_fetch_or(&crew->resting, bit);
-    if ((atomic_load(&crew->idle) == 0 || atomic_load(&crew->is_ended)) &&
-        take_rest(crew, bit))
-        return;
+    crew->resting++;
+    pthread_mutex_unlock(&crew->lock);
     member->is_waiting = true;
-    while (sem_wait(&member->call) != 0)
-        be_woken(member);
+    rc = epoll_wait(crew->epoll, &event, 1, -1);
     member->is_waiting = false;
+    if (rc < 0)
+        be_woken(member);
+    pthread_mutex_lock(&crew->lock);
+    crew->resting--;
+}
+
+static void become_reader(struct member *member)
+{
+    struct crew *crew = member->face.crew;
+
+    pthread_mutex_lock(&crew->lock);
+    crew->readers -= member->is_reader;
+    while (crew->readers > 0 && !crew->is_ended &&
+           (crew->readers >= READERS_MAX || !has_request(crew)))
+        rest(member);
+    crew->readers++;
+    member->is_reader = true;
+    arm(crew, false);
+    pthread_mutex_unlock(&crew->lock);
 }
 
 /* @return true: there is a request. */
 static bool spin_for_request(const struct crew *crew)
 {
-    struct pollfd fd = {.fd = fuse_session_fd(crew->fuse), .events = POLLIN};
     uint64_t until_ns = clock_now(clock_real()) + SPIN_NS;
 
     do {
-        if (poll(&fd, 1, 0) != 0)
+        if (has_request(crew))
             return true;
         sched_yield();
     } while (clock_now(clock_real()) < until_ns);
     return false;
-}
-
-/* One at a time. */
-static void watch(struct member *member)
-{
-    struct crew *crew = member->face.crew;
-
-    if (atomic_exchange(&crew->is_watched, true))
-        return;
-    if (spin_begin(&member->spin))
-        spin_end(&member->spin, spin_for_request(crew));
-    atomic_store(&crew->is_watched, false);
 }
 
 static void start_next(struct crew *crew);
@@ -191,17 +197,25 @@ static bool is_short(const struct fuse_buf *buf)
     memcpy(&header, buf->mem, sizeof(header));
     return header.opcode == FUSE_OPEN || header.opcode == FUSE_FLUSH ||
            header.opcode == FUSE_RELEASE || header.opcode == FUSE_GETATTR ||
-           header.opcode == FUSE_FORGET || header.opcode == FUSE_BATCH_FORGET;
+           header.opcode == FUSE_FORGET || header.opcode == FUSE_BATCH_FORGET ||
+           header.opcode == FUSE_IOCTL || header.opcode == FUSE_RELEASEDIR ||
+           header.opcode == FUSE_GETXATTR;
 }
 
 void crew_busy(void)
 {
+    struct member *member = (struct member *)self;
     struct crew *crew = self->crew;
+    bool needs_thread;
 
-    if (!self->is_alone)
+    if (!member->is_reader)
         return;
-    self->is_alone = false;
-    if (atomic_load(&crew->idle) == 0 && !call_one(crew))
+    member->is_reader = false;
+    pthread_mutex_lock(&crew->lock);
+    arm(crew, --crew->readers == 0);
+    needs_thread = crew->readers == 0 && crew->resting == 0;
+    pthread_mutex_unlock(&crew->lock);
+    if (needs_thread)
         start_next(crew);
 }
 
@@ -211,13 +225,12 @@ static void serve(struct member *member)
     int rc;
 
     while (!fuse_session_exited(crew->fuse)) {
-        rest(member);
-        atomic_fetch_add(&crew->idle, 1);
-        watch(member);
+        become_reader(member);
+        if (spin_begin(&member->spin))
+            spin_end(&member->spin, spin_for_request(crew));
         member->is_waiting = true;
         rc = fuse_session_receive_buf(crew->fuse, &member->buf);
         member->is_waiting = false;
-        member->face.is_alone = atomic_fetch_sub(&crew->idle, 1) == 1;
         if (rc == -EINTR)
             be_woken(member);
         if (rc == -EINTR || rc == -EAGAIN)
@@ -229,9 +242,10 @@ static void serve(struct member *member)
         close_left(member);
         fuse_session_process_buf(crew->fuse, &member->buf);
     }
-    atomic_store(&crew->is_ended, true);
-    while (call_one(crew))
-        ;
+    pthread_mutex_lock(&crew->lock);
+    crew->is_ended = true;
+    pthread_mutex_unlock(&crew->lock);
+    eventfd_write(crew->ended, 1);
 }
 
 /* The first member's session is opened before its thread starts, so that the
@@ -259,13 +273,19 @@ static int open_session(struct member *member)
 static void *run(void *ctx)
 {
     struct member *member = ctx;
+    struct crew *crew = member->face.crew;
+    int rc;
 
     self = &member->face;
-    if (open_session(member) == 0) {
+    rc = open_session(member);
+    pthread_mutex_lock(&crew->lock);
+    crew->resting--;
+    pthread_mutex_unlock(&crew->lock);
+    if (rc == 0) {
         serve(member);
         close_left(member);
         capstan_session_close(&member->face.session);
-    } else if (!atomic_exchange(&member->face.crew->is_failing, true)) {
+    } else if (!atomic_exchange(&crew->is_failing, true)) {
         log_error("one more session: %s", capstan_open_error());
     }
     free(member->face.buffer);
@@ -285,6 +305,7 @@ static int start_member(struct crew *crew)
         member = &crew->members[crew->count];
         rc = -pthread_create(&member->thread, NULL, run, member);
         crew->count += rc == 0;
+        crew->resting += rc == 0;
     }
     pthread_mutex_unlock(&crew->lock);
     return rc;
@@ -297,7 +318,6 @@ static void member_init(struct crew *crew, unsigned index)
     member->face.crew = crew;
     member->face.index = index;
     pthread_mutex_init(&member->lock, NULL);
-    sem_init(&member->call, 0, 0);
 }
 
 static void start_next(struct crew *crew)
@@ -347,6 +367,27 @@ static void join(struct crew *crew, unsigned index)
              ETIMEDOUT);
 }
 
+static int open_epoll(struct crew *crew)
+{
+    struct epoll_event event = {.events = EPOLLIN};
+
+    crew->epoll = epoll_create1(EPOLL_CLOEXEC);
+    crew->ended = eventfd(0, EFD_CLOEXEC);
+    return crew->epoll >= 0 && crew->ended >= 0 &&
+                   epoll_ctl(crew->epoll, EPOLL_CTL_ADD, crew->ended, &event) == 0
+               ? 0
+               : -errno;
+}
+
+static void crew_free(struct crew *crew)
+{
+    if (crew->epoll >= 0)
+        close(crew->epoll);
+    if (crew->ended >= 0)
+        close(crew->ended);
+    free(crew);
+}
+
 int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
                struct crew **crew_out)
 {
@@ -360,7 +401,9 @@ int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
     pthread_mutex_init(&crew->lock, NULL);
     for (unsigned i = 0; i < CREW_MAX; i++)
         member_init(crew, i);
-    rc = catch_wake();
+    rc = open_epoll(crew);
+    if (rc == 0)
+        rc = catch_wake();
     if (rc != 0)
         goto err_session;
     rc = open_session(&crew->members[0]);
@@ -376,7 +419,7 @@ err_thread:
     capstan_session_close(&crew->members[0].face.session);
     free(crew->members[0].face.buffer);
 err_session:
-    free(crew);
+    crew_free(crew);
     return rc;
 }
 
@@ -397,9 +440,8 @@ void crew_wait(struct crew **crew_p)
     }
     for (unsigned i = 0; i < CREW_MAX; i++) {
         pthread_mutex_destroy(&crew->members[i].lock);
-        sem_destroy(&crew->members[i].call);
         free(crew->members[i].left);
     }
     pthread_mutex_destroy(&crew->lock);
-    free(crew);
+    crew_free(crew);
 }

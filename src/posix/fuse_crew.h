@@ -3,9 +3,9 @@
  * The threads that serve a mount, each with a session of its own.
  *
  * A thread reads a request from the kernel, does all that it takes over its own
- * session and answers. When none is left to read the next one, another thread
- * is called, or started, up to CREW_MAX: so a request that waits for a slow
- * server keeps nobody else waiting.
+ * session and answers. A request that comes while all of them wait for servers
+ * wakes another thread, of up to CREW_MAX: so a slow server keeps nobody else
+ * waiting.
  *
  * Threads  crew_start() and crew_wait() belong to the main thread; crew_self()
  *          is the calling thread's own.
@@ -29,7 +29,6 @@ struct crew;
 struct capstan_file;
 
 struct crew_member {
-    bool is_alone; /* nobody waits for the next request */
     struct crew *crew;
     unsigned index; /* 0 .. CREW_MAX - 1 */
     uint64_t epoch; /* of the names that the session may remember */

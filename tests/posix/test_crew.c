@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 
+#include <semaphore.h>
 #include <unistd.h>
 
 #define WAIT_NS (20 * NS_PER_SEC)
@@ -161,29 +162,39 @@ static void test_who_asks_no_server_calls_nobody(void)
     CU_ASSERT_EQUAL(closed, 2);
 }
 
+static void until_crew(struct crew *crew, unsigned readers, unsigned resting)
+{
+    uint64_t begin = clock_now(clock_real());
+    bool is_so = false;
+
+    while (!is_so && !is_late(begin)) {
+        sched_yield();
+        pthread_mutex_lock(&crew->lock);
+        is_so = crew->readers == readers && crew->resting == resting;
+        pthread_mutex_unlock(&crew->lock);
+    }
+    CU_ASSERT_TRUE(is_so);
+}
+
 /* Four wait for a server and a fifth for a request; when the four have their
- * answers they rest, but for those that wait with the fifth; and they are there
- * when there is work for all again. */
-static void test_those_that_are_too_many_rest_until_called(void)
+ * answers they rest; and they are there when there is work for all again. */
+static void test_those_that_are_too_many_rest_until_a_request_comes(void)
 {
     struct crew *crew;
 
     start(&crew);
-    for (int round = 0; round < 3; round++) {
-        for (unsigned i = 0; i < SLOW; i++)
-            ask(FUSE_LOOKUP);
-        until(&slow, SLOW);
-        until(&crew->idle, 1);
+    for (unsigned round = 1; round <= 3; round++) {
         for (unsigned i = 1; i <= SLOW; i++) {
-            uint64_t begin = clock_now(clock_real());
-
-            sem_post(&answer);
-            while (crew->idle + __builtin_popcount(crew->resting) != 1 + i &&
-                   !is_late(begin))
-                sched_yield();
+            ask(FUSE_LOOKUP);
+            until(&slow, i);
         }
-        CU_ASSERT_EQUAL(crew->idle, IDLE_MAX);
-        CU_ASSERT_EQUAL(crew->count, SLOW + 1);
+        ask(FUSE_FLUSH);
+        until(&processed, round * (SLOW + 1) - SLOW);
+        until_crew(crew, 1, 0);
+        for (unsigned i = 1; i <= SLOW; i++) {
+            sem_post(&answer);
+            until_crew(crew, 1, i);
+        }
         slow = 0;
     }
     stop(&crew);
@@ -212,7 +223,7 @@ int main(void)
     static const struct unit_test tests[] = {
         UNIT_TEST(test_a_request_is_served_and_another_thread_waits),
         UNIT_TEST(test_who_asks_no_server_calls_nobody),
-        UNIT_TEST(test_those_that_are_too_many_rest_until_called),
+        UNIT_TEST(test_those_that_are_too_many_rest_until_a_request_comes),
         UNIT_TEST(test_sessions_at_rest_are_moved_on),
     };
 
