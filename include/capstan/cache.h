@@ -36,6 +36,13 @@ extern "C" {
 int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
                          struct capstan_stat *stat_out);
 
+/** True if the file had no extended attributes when it was opened; false says
+ *  nothing. Asks no server. */
+bool capstan_file_lacks_xattrs(const struct capstan_file *file);
+
+/** The same for the file that capstan_dir_read() returned last. */
+bool capstan_dir_lacks_xattrs(const struct capstan_dir *dir);
+
 /** Tell the home of a sealed file that it is being read from a cache, so that
  *  movers count it as in use. An absent one is fetched. The session's user has
  *  opened it for reading. @return 0, -ESTALE, -EACCES, -ETIMEDOUT. */

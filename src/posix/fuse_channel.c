@@ -54,7 +54,7 @@ void channel_read_ahead(const struct fuse_fs *fs)
     char path[64];
     int fd;
 
-    if (!fs->is_close_to_open || atomic_exchange(&is_set, true))
+    if (atomic_exchange(&is_set, true))
         return;
     snprintf(path, sizeof(path), "/sys/class/bdi/%s/read_ahead_kb", fs->device);
     fd = open(path, O_WRONLY | O_CLOEXEC);

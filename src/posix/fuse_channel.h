@@ -16,7 +16,7 @@ int channel_mount(struct fuse_session *fuse, const char *point);
 /** What the mount wants of the kernel: for the operation `init`. */
 void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn);
 
-/** Before an opening is answered: with --close-to-open the kernel is to read
+/** Before an opening for the page cache is answered: the kernel is to read
  *  further ahead. Only root may tell it so. */
 void channel_read_ahead(const struct fuse_fs *fs);
 

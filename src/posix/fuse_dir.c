@@ -22,6 +22,8 @@
 #include "posix/fuse_behind.h"
 #include "posix/fuse_pages.h"
 
+#include <capstan/cache.h>
+
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
@@ -40,6 +42,7 @@ static_assert(AT_DOTDOT < CAPSTAN_COOKIE_MIN, "cookies of our own");
 struct item {
     uint64_t cookie;
     uint32_t name; /* offset in names */
+    bool lacks_xattrs;
     struct capstan_stat stat;
 };
 
@@ -96,7 +99,8 @@ static void op_releasedir(fuse_req_t req, fuse_ino_t ino,
     fs_reply(req, 0);
 }
 
-static void add_item(struct open_dir *dir, const struct capstan_dirent *entry)
+static void add_item(struct open_dir *dir, const struct capstan_dirent *entry,
+                     bool lacks_xattrs)
 {
     struct item *item = &dir->items[dir->count++];
     size_t len = strlen(entry->name) + 1;
@@ -104,6 +108,7 @@ static void add_item(struct open_dir *dir, const struct capstan_dirent *entry)
     item->cookie = entry->cookie;
     item->name = (uint32_t)dir->names_len;
     item->stat = entry->stat;
+    item->lacks_xattrs = lacks_xattrs;
     memcpy(dir->names + dir->names_len, entry->name, len);
     dir->names_len += len;
 }
@@ -128,7 +133,7 @@ static int fetch(fuse_req_t req, struct open_dir *dir, uint64_t cookie)
            dir->names_len + NAME_ROOM <= NAMES_ROOM) {
         rc = capstan_dir_read(listing, &entry);
         if (rc == 0)
-            add_item(dir, &entry);
+            add_item(dir, &entry, capstan_dir_lacks_xattrs(listing));
     }
     capstan_dir_close(&listing);
     dir->is_end = rc == -ENOENT;
@@ -224,6 +229,7 @@ static int fill(struct out *out, struct open_dir *dir, uint64_t cookie)
     rc = find(out->req, dir, cookie, &i);
     while (rc == 0) {
         const struct item *item;
+        bool is_node;
 
         if (i == dir->count && !dir->is_end) {
             rc = fetch(out->req, dir, cookie);
@@ -232,9 +238,11 @@ static int fill(struct out *out, struct open_dir *dir, uint64_t cookie)
         if (rc != 0 || i == dir->count)
             break;
         item = &dir->items[i];
-        if (!put(out, dir->names + item->name, &item->stat, item->cookie,
-                 is_current(out, dir, &item->stat)))
+        is_node = is_current(out, dir, &item->stat);
+        if (!put(out, dir->names + item->name, &item->stat, item->cookie, is_node))
             break;
+        if (is_node && item->lacks_xattrs)
+            pages_set_lack(fs_of(out->req), item->stat.ino, PAGES_LACKS_XATTRS);
         cookie = item->cookie;
         dir->next = ++i;
     }

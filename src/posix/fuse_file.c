@@ -81,7 +81,8 @@ static int keep(fuse_req_t req, struct capstan_file *file,
     }
     if (open_file->flags & CAPSTAN_OPEN_WRITE)
         behind_open(fs->behind, open_file);
-    channel_read_ahead(fs);
+    if (fs->is_close_to_open || open_file->pages.is_sealed)
+        channel_read_ahead(fs);
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
     /* closing then has no locks to end, and nothing to bring to the device */
     info->noflush = fs->has_no_locks && ((fs->is_lazy && fs->behind == NULL) ||
@@ -231,6 +232,8 @@ static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
     opens_named(fs_of(req)->opens, stat.ino, dir, name);
     keep_known(req, opened(info), &stat);
     pages_named(fs, stat.ino, dir, name);
+    if (capstan_file_lacks_xattrs(file))
+        pages_set_lack(fs, stat.ino, PAGES_LACKS_XATTRS);
     fs_entry_set(fs, &entry, dir, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
         end_open(fs, opened(info), false);

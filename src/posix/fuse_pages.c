@@ -52,7 +52,8 @@ struct pages_node {
     bool has_pages;   /* perhaps; if not, `version` says nothing */
     bool is_kept;     /* beyond the last close */
     uint64_t used_ns; /* when servers last heard of a read; 0: never */
-    uint64_t lacks_caps_ns; /* until then */
+    enum pages_lack lack;
+    uint64_t lack_ns; /* until then */
     struct seen_stat *seen;
     uint64_t dir;
     char *name;
@@ -466,19 +467,19 @@ void pages_drop(struct fuse_fs *fs, uint64_t ino)
         fuse_lowlevel_notify_inval_inode(fs->fuse, ino, 0, 0);
 }
 
-bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino)
+enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino)
 {
     const struct pages_node *node;
-    bool lacks;
+    enum pages_lack lack;
 
     pthread_mutex_lock(&fs->pages->lock);
     node = find(fs->pages, ino);
-    lacks = node != NULL && now() < node->lacks_caps_ns;
+    lack = node != NULL && now() < node->lack_ns ? node->lack : PAGES_LACKS_NOTHING;
     pthread_mutex_unlock(&fs->pages->lock);
-    return lacks;
+    return lack;
 }
 
-void pages_set_lacks_caps(struct fuse_fs *fs, uint64_t ino, bool lacks)
+void pages_set_lack(struct fuse_fs *fs, uint64_t ino, enum pages_lack lack)
 {
     uint64_t keep_ns = (uint64_t)(fs->cache_sec * (double)NS_PER_SEC);
     struct pages_node *node;
@@ -487,7 +488,9 @@ void pages_set_lacks_caps(struct fuse_fs *fs, uint64_t ino, bool lacks)
         return;
     pthread_mutex_lock(&fs->pages->lock);
     node = find(fs->pages, ino);
-    if (node != NULL)
-        node->lacks_caps_ns = lacks ? now() + keep_ns : 0;
+    if (node != NULL) {
+        node->lack = lack;
+        node->lack_ns = now() + keep_ns;
+    }
     pthread_mutex_unlock(&fs->pages->lock);
 }

@@ -84,10 +84,12 @@ int pages_check_name(fuse_req_t req, uint64_t ino);
  *  kernel repeats an opening after ESTALE, but only once. */
 void pages_answered(fuse_req_t req, int rc);
 
-/** The kernel asks before each write whether a file has capabilities. That it
- *  has none is remembered as long as attributes are. */
-bool pages_lacks_caps(struct fuse_fs *fs, uint64_t ino);
-void pages_set_lacks_caps(struct fuse_fs *fs, uint64_t ino, bool lacks);
+/** The kernel asks before writes and chown(2) whether a file has capabilities, and
+ *  `ls -l` for its label. What it lacks is remembered as long as attributes are. */
+enum pages_lack { PAGES_LACKS_NOTHING, PAGES_LACKS_CAPS, PAGES_LACKS_XATTRS };
+
+enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino);
+void pages_set_lack(struct fuse_fs *fs, uint64_t ino, enum pages_lack lack);
 
 void fs_pages_ops(struct fuse_lowlevel_ops *ops);
 

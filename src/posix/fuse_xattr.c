@@ -13,7 +13,8 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-#define CAPS "security.capability"
+#define SECURITY "security." /* which everyone may read */
+#define CAPS SECURITY "capability"
 
 static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
                         const char *value, size_t len, int flags)
@@ -26,7 +27,8 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
     if (flags & XATTR_REPLACE)
         ours |= CAPSTAN_XATTR_REPLACE;
     rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
-    pages_set_lacks_caps(fs_of(req), ino, false);
+    fs_of(req)->changes++; /* a listing that was asked for meanwhile is old */
+    pages_set_lack(fs_of(req), ino, PAGES_LACKS_NOTHING);
     fs_reply(req, rc);
 }
 
@@ -46,7 +48,7 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
     else
         rc = capstan_xattr_list(session, ino, value, room, &len);
     if (rc == -ENODATA && name != NULL && strcmp(name, CAPS) == 0)
-        pages_set_lacks_caps(fs_of(req), ino, true);
+        pages_set_lack(fs_of(req), ino, PAGES_LACKS_CAPS);
     if (rc == 0 && name == NULL && room > 0)
         len = own_xattrs_hide(value, len);
     if (rc != 0)
@@ -61,7 +63,10 @@ static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
                         size_t room)
 {
-    if (strcmp(name, CAPS) == 0 && pages_lacks_caps(fs_of(req), ino))
+    enum pages_lack lack = pages_lack(fs_of(req), ino);
+
+    if ((lack == PAGES_LACKS_CAPS && strcmp(name, CAPS) == 0) ||
+        (lack == PAGES_LACKS_XATTRS && strncmp(name, SECURITY, strlen(SECURITY)) == 0))
         fs_reply(req, -ENODATA);
     else
         answer(req, ino, name, room);

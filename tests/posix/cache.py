@@ -5,6 +5,7 @@
 
 ONE and TWO are mounts of that kind. CAPSTAN_ROOT names the cluster.
 """
+import contextlib
 import ctypes
 import errno
 import fcntl
@@ -24,6 +25,10 @@ SEED = int(sys.argv[5]) if len(sys.argv) > 5 else 1
 STEPS = int(os.environ.get("STEPS", 300))
 PAGE = 4096
 MIB = 1 << 20
+# Run after each kill, with the command as $0. With copies: the takeover, the start, the fill.
+RESTART = 'exec "$0" up' if os.environ.get("COPIES", "1") == "1" else """
+    "$0" ls -l / && "$0" up && until "$0" safe-to-stop s1 && "$0" safe-to-stop s2; do sleep 1; done
+    """
 
 
 def capstan(*words: str) -> bytes:
@@ -255,6 +260,22 @@ def listings_bring_attributes() -> None:
     assert counted("names_ops", lambda: [entry.stat() for entry in os.scandir(two("many"))]) < 150
 
 
+def listings_tell_of_labels() -> None:
+    def labelled() -> list[str]:
+        found = []
+        for name in os.listdir(two("many")):
+            with contextlib.suppress(OSError):
+                found.append(os.getxattr(two(f"many/{name}"), "security.test").decode())
+        return sorted(found)
+
+    if os.geteuid() != 0:
+        return
+    os.setxattr(one("many/7"), "security.test", b"7")
+    soon("the other mount's label", lambda: labelled() == ["7"])
+    os.setxattr(two("many/8"), "security.test", b"8")
+    assert os.getxattr(two("many/8"), "security.test") == b"8"
+
+
 def restart_a_server(draw: random.Random, starter: "subprocess.Popen[bytes]") -> None:
     pid = int(read(f"{os.environ['CAPSTAN_ROOT']}/s{draw.choice((1, 2))}.pid"))
     os.kill(pid, signal.SIGKILL)
@@ -292,7 +313,7 @@ def two_mounts_keep_their_promise() -> None:
             assert read(here) == model, where
             continue
         if step in kills:  # now, for a child would close the file, and so wait for the server
-            starter = subprocess.Popen(["sh", "-c", 'cat; exec "$0" up', CAPSTAN],
+            starter = subprocess.Popen(["sh", "-c", "cat; " + RESTART, CAPSTAN],
                                        stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
         flags = draw.choice((os.O_WRONLY, os.O_RDWR)) | draw.choice((0, 0, 0, os.O_TRUNC))
         fd = os.open(here, flags)
@@ -318,7 +339,7 @@ TESTS = [sealed_files_are_read_once, cached_openings_count_as_use, mapped_pages_
 if WAY == "close-to-open":
     TESTS += [unchanged_files_are_read_once, small_writes_are_merged, writes_arrive_without_a_close,
               errors_are_not_lost, locks_hand_writes_over, kept_names_do_no_harm,
-              kept_names_open_no_directory, listings_bring_attributes]
+              kept_names_open_no_directory, listings_bring_attributes, listings_tell_of_labels]
 os.umask(0o022)
 os.mkdir(one(""))
 for test in *TESTS, two_mounts_keep_their_promise:

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # What mounts cache, by default and with --close-to-open: cache.py and the model of names and
 # files, each on two mounts. SEED and STEPS are cache.py's; SEEDS (10) the model's.
+# With COPIES=2 the other copies take over from the servers that cache.py kills.
 # shellcheck disable=SC2154 # the libraries set work, root and capstan
 set -eu
 [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
@@ -10,7 +11,7 @@ set -eu
 need_fuse
 need python3
 seed=${SEED:-$$}
-cluster_up --servers 2 --stripe-size 65536
+cluster_up --servers $((${COPIES:-1} + 1)) --copies "${COPIES:-1}" --stripe-size 65536
 mkdir "$work/oracle"
 for way in ${WAYS:-default close-to-open}; do
     for point in "$work/$way.1" "$work/$way.2"; do

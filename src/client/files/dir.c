@@ -16,6 +16,10 @@
  */
 #include "client/files/names.h"
 
+#pragma GCC visibility push(default)
+#include <capstan/cache.h>
+#pragma GCC visibility pop
+
 #include "base/hash.h"
 #include "base/mem.h"
 
@@ -46,6 +50,7 @@ struct capstan_dir {
     uint64_t place;              /* of the last entry; 0: before the first */
     char name[NAME_LEN_MAX + 1]; /* of the last entry */
     enum inode_state state;      /* of the last entry */
+    bool lacks_xattrs;           /* likewise */
     const uint8_t *next;         /* in page */
     size_t page_len;
     uint8_t page[PROTO_ENTRIES_MAX];
@@ -301,6 +306,8 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
         if (rc == 0) {
             set_entry(dir, &entry, entry_out);
             dir->state = entry.inode.state;
+            dir->lacks_xattrs = !entry.is_away && entry.inode.type == INODE_FILE &&
+                                entry.inode.special == 0;
             return 0;
         }
         if (rc != -ENOENT)
@@ -333,6 +340,11 @@ uint64_t capstan_dir_ino(const struct capstan_dir *dir)
 enum capstan_state capstan_dir_state(const struct capstan_dir *dir)
 {
     return (enum capstan_state)dir->state;
+}
+
+bool capstan_dir_lacks_xattrs(const struct capstan_dir *dir)
+{
+    return dir->lacks_xattrs;
 }
 
 void capstan_dir_seek(struct capstan_dir *dir, uint64_t cookie)

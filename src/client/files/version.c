@@ -81,6 +81,11 @@ int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
     return 0;
 }
 
+bool capstan_file_lacks_xattrs(const struct capstan_file *file)
+{
+    return file->inode.special == 0;
+}
+
 int capstan_inode_used(struct capstan_session *session, uint64_t ino)
 {
     struct cli_call call = cli_want_call(session, ino);
