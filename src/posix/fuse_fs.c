@@ -7,6 +7,7 @@
  */
 #include "posix/fuse_fs.h"
 
+#include "base/hash.h"
 #include "posix/attr.h"
 #include "posix/fuse_behind.h"
 #include "posix/fuse_pages.h"
@@ -112,12 +113,15 @@ void fs_know_dir(fuse_req_t req, uint64_t dir)
         keep_see(&fs->keep, &stat);
 }
 
-/* The kernel lets every user through a name that it has kept. */
+/* The kernel lets every user through a name that it has kept. And locks guard
+ * names too: SQLite must find the journal that a dead holder has just left. */
 double fs_name_time(struct fuse_fs *fs, uint64_t dir)
 {
-    return fs->is_close_to_open && fs->is_shared && !keep_is_open(&fs->keep, dir)
-               ? 0
-               : fs->cache_sec;
+    if (fs->is_close_to_open &&
+        (fs->lock_dirs[hash_ino(dir) % FS_LOCK_SLOTS] > 0 ||
+         (fs->is_shared && !keep_is_open(&fs->keep, dir))))
+        return 0;
+    return fs->cache_sec;
 }
 
 int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)

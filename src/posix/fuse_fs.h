@@ -51,6 +51,7 @@ struct fuse_fs {
     struct leases *leases;
     /* Open files that have asked for locks, by a hash of their inode. */
     atomic_uint lock_users[FS_LOCK_SLOTS];
+    atomic_uint lock_dirs[FS_LOCK_SLOTS]; /* and of their directory */
     struct opens *opens;
     struct cold *cold;
     bool is_close_to_open;

@@ -38,10 +38,14 @@ static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
     user = mem_calloc(1, sizeof(*user));
     if (user == NULL)
         return NULL;
+    user->dir_users =
+        &fs->lock_dirs[hash_ino(pages_dir(fs, file)) % FS_LOCK_SLOTS];
+    atomic_fetch_add(user->dir_users, 1);
     atomic_fetch_add(users_of(fs, file->ino), 1);
     if (atomic_compare_exchange_strong(&file->lock_user, &other, user))
         return user;
     atomic_fetch_sub(users_of(fs, file->ino), 1);
+    atomic_fetch_sub(user->dir_users, 1);
     free(user);
     return other;
 }
@@ -150,6 +154,7 @@ void fs_locks_release(struct fuse_fs *fs, struct open_file *file)
     if (user == NULL)
         return;
     behind_drain(fs->behind, file->ino);
+    atomic_fetch_sub(user->dir_users, 1);
     user->release = (struct lock_request){
         .verb = LOCK_RELEASE, .ino = file->ino, .lock.user = user};
     leases_submit(fs->leases, &user->release);

@@ -196,6 +196,16 @@ void pages_named(struct fuse_fs *fs, uint64_t ino, uint64_t dir,
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
+uint64_t pages_dir(struct fuse_fs *fs, const struct open_file *file)
+{
+    uint64_t dir;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    dir = file->pages.node->dir;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return dir;
+}
+
 int pages_check_name(fuse_req_t req, uint64_t ino)
 {
     struct fuse_fs *fs = fs_of(req);

@@ -76,6 +76,9 @@ void pages_drop(struct fuse_fs *fs, uint64_t ino);
 void pages_named(struct fuse_fs *fs, uint64_t ino, uint64_t dir,
                  const char *name);
 
+/** The directory in which an open file was last seen, or 0. */
+uint64_t pages_dir(struct fuse_fs *fs, const struct open_file *file);
+
 /** Before an opening for writing: a name that the kernel has kept may stand for
  *  another file by now. @return 0, or -ESTALE: it is to look again. */
 int pages_check_name(fuse_req_t req, uint64_t ino);

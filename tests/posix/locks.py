@@ -234,6 +234,29 @@ def insert(place: str, name: str, stop: Any, count: Any) -> None:
         time.sleep(0.05)
 
 
+def die_in_commit(path: str) -> None:
+    database = sqlite3.connect(path)
+    database.execute("PRAGMA cache_size = 1")  # so that pages reach the file early
+    database.execute("UPDATE rows SET number = 1")
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def hot_journal() -> None:
+    """ONE has just missed the journal, and yet finds the one that TWO's writer leaves."""
+    database = sqlite3.connect(f"{one}/hot", timeout=DEADLINE)
+    with database:
+        database.execute("CREATE TABLE rows (number, data)")
+        database.executemany("INSERT INTO rows VALUES (0, ?)", 20 * [(bytes(3000),)])
+    for _ in range(3):
+        assert database.execute("SELECT sum(number) FROM rows").fetchall() == [(0,)]
+        writer = FORK.Process(target=die_in_commit, args=(f"{two}/hot",))
+        writer.start()
+        writer.join()
+        assert writer.exitcode == -signal.SIGKILL
+        database.execute("PRAGMA shrink_memory")
+    assert database.execute("SELECT sum(number) FROM rows").fetchall() == [(0,)]
+
+
 def takeover(*kill: str) -> None:
     """SQLite is written from both mounts, and locks are held, while a server is killed."""
     sqlite3.connect(f"{one}/database").execute("CREATE TABLE rows (name, number, data)")

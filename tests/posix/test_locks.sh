@@ -18,7 +18,7 @@ cluster_up --servers 2 --stripe-size 1048576
 mount_up "$work/one" --close-to-open --timeout 600
 mount_up "$work/two"
 check model "${FIRST:-$(($$ % 10000))}" "${SEEDS:-5}"
-for name in waiters closes signals deadlock limit; do
+for name in waiters closes signals deadlock limit hot_journal; do
     check $name
 done
 check silent "$(server_pid s2)"
