@@ -9,8 +9,8 @@
  *
  * Possible failure modes are the library's; a read beyond the end is short.
  */
+#include "posix/fuse_absent.h"
 #include "posix/fuse_channel.h"
-#include "posix/fuse_cold.h"
 #include "posix/fuse_lock.h"
 #include "posix/fuse_open.h"
 
@@ -256,7 +256,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
         rc = capstan_file_read(file, (uint64_t)offset, self->buffer, size,
                                &done);
     if (rc == -ENODATA)
-        cold_read(req, file, (uint64_t)offset, size);
+        absent_read(req, file, (uint64_t)offset, size);
     else if (rc != 0)
         fs_reply(req, rc);
     else

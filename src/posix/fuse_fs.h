@@ -35,7 +35,7 @@
 #define FS_LOCK_SLOTS 1024u
 
 struct behind;
-struct cold;
+struct absent_reads;
 struct leases;
 struct opens;
 struct pages;
@@ -53,7 +53,7 @@ struct fuse_fs {
     atomic_uint lock_users[FS_LOCK_SLOTS];
     atomic_uint lock_dirs[FS_LOCK_SLOTS]; /* and of their directory */
     struct opens *opens;
-    struct cold *cold;
+    struct absent_reads *absent;
     bool is_close_to_open;
     bool is_shared;     /* other users may use the mount */
     const char *device; /* its number, as "0:52" */

@@ -13,8 +13,8 @@
  * signal while programs have files open (the mount is detached, their calls
  * fail).
  */
+#include "posix/fuse_absent.h"
 #include "posix/fuse_channel.h"
-#include "posix/fuse_cold.h"
 #include "posix/fuse_leases.h"
 #include "posix/fuse_open.h"
 #include "posix/fuse_point.h"
@@ -187,11 +187,11 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
         fail("mount", "no thread for signals");
         goto end_mount;
     }
-    fs->cold = cold_create(&options);
+    fs->absent = absent_create(&options);
     fs->pages = pages_create();
     if (fs->is_close_to_open)
         fs->behind = behind_create(fs, &options);
-    if (fs->cold == NULL || fs->pages == NULL ||
+    if (fs->absent == NULL || fs->pages == NULL ||
         (fs->is_close_to_open && fs->behind == NULL) ||
         leases_start(fs, &options) != 0) {
         fail("mount", strerror(ENOMEM));
@@ -207,7 +207,7 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
 end_mount:
     behind_destroy(&fs->behind);
     leases_stop(fs);
-    cold_destroy(&fs->cold);
+    absent_destroy(&fs->absent);
     fuse_session_unmount(fuse);
 end_session:
     fuse_session_destroy(fuse);

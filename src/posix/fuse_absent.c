@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The first cold read starts the thread and its session. Each read has its own
+ * The first read starts the thread and its session. Each read has its own
  * opening and buffer, so it may outlive the program that asked for it.
  *
  * The kernel lets no program end before its read is answered. So one that is
  * being killed gets EINTR at once. Other signals do not end a read: programs do
  * not expect that of a regular file.
  */
-#include "posix/fuse_cold.h"
+#include "posix/fuse_absent.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -20,8 +20,8 @@
 
 #define TURN_US 20000
 
-struct cold_read {
-    struct cold_read *next;
+struct absent_read {
+    struct absent_read *next;
     fuse_req_t req; /* NULL: answered */
     struct capstan_opened *opened;
     struct capstan_file *file;
@@ -31,14 +31,14 @@ struct cold_read {
     char buffer[];
 };
 
-struct cold {
+struct absent_reads {
     const struct capstan_options *options;
     struct capstan_session *session; /* NULL: there is no thread yet */
     pthread_t thread;
-    struct cold_read *reads; /* the thread's */
-    pthread_mutex_t lock;    /* over the thread's start, and all below */
+    struct absent_read *reads; /* the thread's */
+    pthread_mutex_t lock;      /* over the thread's start, and all below */
     pthread_cond_t changed;
-    struct cold_read *arrived;
+    struct absent_read *arrived;
     bool is_ending;
 };
 
@@ -62,7 +62,7 @@ static bool is_being_killed(fuse_req_t req)
     return (pending & 1u << (SIGKILL - 1)) != 0;
 }
 
-static void end(struct cold_read *read, int rc, uint64_t bytes)
+static void end(struct absent_read *read, int rc, uint64_t bytes)
 {
     if (read->req != NULL && rc != 0)
         fs_reply(read->req, rc);
@@ -73,13 +73,13 @@ static void end(struct cold_read *read, int rc, uint64_t bytes)
     free(read);
 }
 
-static int start(struct cold *cold, struct cold_read *read)
+static int start(struct absent_reads *absent, struct absent_read *read)
 {
     const struct capstan_run run = {.offset = read->offset,
                                     .length = read->size,
                                     .count = 1,
                                     .memory = read->buffer};
-    int rc = capstan_opened_open(cold->session, read->opened, CAPSTAN_OPEN_READ,
+    int rc = capstan_opened_open(absent->session, read->opened, CAPSTAN_OPEN_READ,
                                  &read->file);
 
     return rc != 0 ? rc
@@ -88,16 +88,16 @@ static int start(struct cold *cold, struct cold_read *read)
 }
 
 /* @return true: it is over, and freed. */
-static bool step(struct cold *cold, struct cold_read *read)
+static bool step(struct absent_reads *absent, struct absent_read *read)
 {
-    int rc = read->request == NULL ? start(cold, read) : 0;
+    int rc = read->request == NULL ? start(absent, read) : 0;
     bool is_done = true;
     uint64_t bytes = 0;
 
     if (rc == 0)
         rc = capstan_request_test(&read->request, &is_done, &bytes);
     if (rc != 0)
-        log_error("%s", capstan_session_error(cold->session));
+        log_error("%s", capstan_session_error(absent->session));
     if (is_done) {
         end(read, rc, bytes);
     } else if (read->req != NULL && is_being_killed(read->req)) {
@@ -108,110 +108,110 @@ static bool step(struct cold *cold, struct cold_read *read)
 }
 
 /* Wait until there are reads. @return false: the mount has ended. */
-static bool take_arrived(struct cold *cold)
+static bool take_arrived(struct absent_reads *absent)
 {
     bool is_ending;
 
-    pthread_mutex_lock(&cold->lock);
-    while (cold->reads == NULL && cold->arrived == NULL && !cold->is_ending)
-        pthread_cond_wait(&cold->changed, &cold->lock);
-    LL_CONCAT(cold->reads, cold->arrived);
-    cold->arrived = NULL;
-    is_ending = cold->is_ending;
-    pthread_mutex_unlock(&cold->lock);
+    pthread_mutex_lock(&absent->lock);
+    while (absent->reads == NULL && absent->arrived == NULL && !absent->is_ending)
+        pthread_cond_wait(&absent->changed, &absent->lock);
+    LL_CONCAT(absent->reads, absent->arrived);
+    absent->arrived = NULL;
+    is_ending = absent->is_ending;
+    pthread_mutex_unlock(&absent->lock);
     return !is_ending;
 }
 
 static void *serve(void *ctx)
 {
-    struct cold *cold = ctx;
+    struct absent_reads *absent = ctx;
 
-    while (take_arrived(cold)) {
-        for (struct cold_read **link = &cold->reads; *link != NULL;) {
-            struct cold_read *next = (*link)->next;
+    while (take_arrived(absent)) {
+        for (struct absent_read **link = &absent->reads; *link != NULL;) {
+            struct absent_read *next = (*link)->next;
 
-            if (step(cold, *link))
+            if (step(absent, *link))
                 *link = next;
             else
                 link = &(*link)->next;
         }
-        if (cold->reads != NULL)
-            capstan_session_wait(cold->session, TURN_US);
+        if (absent->reads != NULL)
+            capstan_session_wait(absent->session, TURN_US);
     }
     return NULL;
 }
 
 /* Locked. */
-static int need_thread(struct cold *cold)
+static int need_thread(struct absent_reads *absent)
 {
     int rc;
 
-    if (cold->session != NULL)
+    if (absent->session != NULL)
         return 0;
-    rc = capstan_session_open(cold->options, &cold->session);
+    rc = capstan_session_open(absent->options, &absent->session);
     if (rc != 0) {
         log_error("a session for absent files: %s", capstan_open_error());
         return -EIO;
     }
-    rc = -pthread_create(&cold->thread, NULL, serve, cold);
+    rc = -pthread_create(&absent->thread, NULL, serve, absent);
     if (rc != 0)
-        capstan_session_close(&cold->session);
+        capstan_session_close(&absent->session);
     return rc;
 }
 
-void cold_read(fuse_req_t req, const struct capstan_file *file, uint64_t offset,
-               size_t size)
+void absent_read(fuse_req_t req, const struct capstan_file *file, uint64_t offset,
+                 size_t size)
 {
-    struct cold_read *read = mem_calloc(1, sizeof(*read) + size);
-    struct cold *cold = fs_of(req)->cold;
+    struct absent_read *read = mem_calloc(1, sizeof(*read) + size);
+    struct absent_reads *absent = fs_of(req)->absent;
     int rc;
 
     if (read == NULL) {
         fs_reply(req, -ENOMEM);
         return;
     }
-    *read = (struct cold_read){.req = req, .offset = offset, .size = size};
+    *read = (struct absent_read){.req = req, .offset = offset, .size = size};
     rc = capstan_file_opened(file, &read->opened);
-    pthread_mutex_lock(&cold->lock);
+    pthread_mutex_lock(&absent->lock);
     if (rc == 0)
-        rc = need_thread(cold);
+        rc = need_thread(absent);
     if (rc == 0)
-        LL_APPEND(cold->arrived, read);
-    pthread_cond_signal(&cold->changed);
-    pthread_mutex_unlock(&cold->lock);
+        LL_APPEND(absent->arrived, read);
+    pthread_cond_signal(&absent->changed);
+    pthread_mutex_unlock(&absent->lock);
     if (rc != 0)
         end(read, rc, 0);
 }
 
-struct cold *cold_create(const struct capstan_options *options)
+struct absent_reads *absent_create(const struct capstan_options *options)
 {
-    struct cold *cold = mem_calloc(1, sizeof(*cold));
+    struct absent_reads *absent = mem_calloc(1, sizeof(*absent));
 
-    if (cold != NULL)
-        *cold = (struct cold){.options = options,
-                              .lock = PTHREAD_MUTEX_INITIALIZER,
-                              .changed = PTHREAD_COND_INITIALIZER};
-    return cold;
+    if (absent != NULL)
+        *absent = (struct absent_reads){.options = options,
+                                        .lock = PTHREAD_MUTEX_INITIALIZER,
+                                        .changed = PTHREAD_COND_INITIALIZER};
+    return absent;
 }
 
-void cold_destroy(struct cold **cold_p)
+void absent_destroy(struct absent_reads **absent_p)
 {
-    struct cold *cold = *cold_p;
-    struct cold_read *read, *next;
+    struct absent_reads *absent = *absent_p;
+    struct absent_read *read, *next;
 
-    if (cold != NULL && cold->session != NULL) {
-        pthread_mutex_lock(&cold->lock);
-        cold->is_ending = true;
-        pthread_cond_signal(&cold->changed);
-        pthread_mutex_unlock(&cold->lock);
-        pthread_join(cold->thread, NULL);
-        capstan_session_close(&cold->session); /* with files and requests */
-        LL_FOREACH_SAFE(cold->reads, read, next)
+    if (absent != NULL && absent->session != NULL) {
+        pthread_mutex_lock(&absent->lock);
+        absent->is_ending = true;
+        pthread_cond_signal(&absent->changed);
+        pthread_mutex_unlock(&absent->lock);
+        pthread_join(absent->thread, NULL);
+        capstan_session_close(&absent->session); /* with files and requests */
+        LL_FOREACH_SAFE(absent->reads, read, next)
         {
             read->file = NULL;
             end(read, -EIO, 0);
         }
     }
-    free(cold);
-    *cold_p = NULL;
+    free(absent);
+    *absent_p = NULL;
 }
