@@ -123,6 +123,8 @@ static int fetch(fuse_req_t req, struct open_dir *dir, uint64_t cookie)
 
     if (rc != 0)
         return rc;
+    if (fs_of(req)->cache_sec == 0) /* no attributes are told */
+        capstan_dir_skip_sizes(listing);
     dir->fetched_ns = clock_now(clock_real());
     dir->changes = fs_of(req)->changes;
     dir->mark = behind_mark(fs_of(req)->behind);
