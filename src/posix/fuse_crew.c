@@ -11,7 +11,7 @@
  *
  * A session renews what it holds (client/files/orphans.h), and closes what was left for
  * it, when it is used, and one of a mount at rest is not: so the main thread
- * wakes, now and then, every thread that waits for a request.
+ * wakes the threads that wait: soon those with files to close, now and then all.
  *
  * The end: the mount goes, the kernel answers ENODEV to every read of the
  * device, an event wakes those that rest, each thread leaves its loop and
@@ -44,7 +44,8 @@
 
 #define READERS_MAX 2u /* a second one only while requests queue */
 #define SPIN_NS 50000u /* for a request, before one of them sleeps */
-#define WAKE_SEC 300   /* well within a lease */
+#define WAKE_SEC 2
+#define WAKE_ALL_EVERY 150u /* times: well within a lease */
 #define WAKE_SIGNAL SIGALRM
 
 struct member {
@@ -345,12 +346,22 @@ static int catch_wake(void)
     return sigaction(WAKE_SIGNAL, &action, NULL) == 0 ? 0 : -errno;
 }
 
+static bool has_left(struct member *member)
+{
+    bool has;
+
+    pthread_mutex_lock(&member->lock);
+    has = member->nleft > 0;
+    pthread_mutex_unlock(&member->lock);
+    return has;
+}
+
 /* @param first  those before it have ended. */
-static void wake(struct crew *crew, unsigned first)
+static void wake(struct crew *crew, unsigned first, bool is_all)
 {
     pthread_mutex_lock(&crew->lock);
     for (unsigned i = first; i < crew->count; i++)
-        if (crew->members[i].is_waiting)
+        if (crew->members[i].is_waiting && (is_all || has_left(&crew->members[i])))
             pthread_kill(crew->members[i].thread, WAKE_SIGNAL);
     pthread_mutex_unlock(&crew->lock);
 }
@@ -358,9 +369,10 @@ static void wake(struct crew *crew, unsigned first)
 static void join(struct crew *crew, unsigned index)
 {
     struct timespec until;
+    unsigned times = 0;
 
     do {
-        wake(crew, index);
+        wake(crew, index, times++ % WAKE_ALL_EVERY == 0);
         clock_gettime(CLOCK_REALTIME, &until);
         until.tv_sec += WAKE_SEC;
     } while (pthread_timedjoin_np(crew->members[index].thread, NULL, &until) ==

@@ -16,7 +16,7 @@
 #define SLOW 4u /* requests that wait for a server at once */
 
 static int requests[2]; /* what the kernel would send; closed: the mount ends */
-static atomic_uint progressed, processed, closed, slow;
+static atomic_uint progressed, processed, closed, slow, files_closed;
 static atomic_bool asks_server; /* what is short otherwise */
 static sem_t answer;            /* of the server that slow requests ask */
 
@@ -92,6 +92,7 @@ const char *capstan_open_error(void)
 
 int capstan_file_close(struct capstan_file **file_p)
 {
+    files_closed++;
     return 0;
 }
 
@@ -209,13 +210,29 @@ static void test_sessions_at_rest_are_moved_on(void)
 
     start(&crew);
     while (progressed < 2 && !is_late(begin)) {
-        wake(crew, 0);
+        wake(crew, 0, true);
         sched_yield();
     }
     CU_ASSERT_TRUE(progressed >= 2);
     CU_ASSERT_EQUAL(processed, 0);
     stop(&crew);
     CU_ASSERT_EQUAL(closed, 1);
+}
+
+/* Else a removed file would keep its space. */
+static void test_a_thread_at_rest_closes_what_was_left_for_it(void)
+{
+    uint64_t begin = clock_now(clock_real());
+    struct crew *crew;
+
+    start(&crew);
+    crew_close_later(crew, 0, NULL);
+    while (files_closed == 0 && !is_late(begin)) {
+        wake(crew, 0, false);
+        sched_yield();
+    }
+    CU_ASSERT_EQUAL(files_closed, 1);
+    stop(&crew);
 }
 
 int main(void)
@@ -225,6 +242,7 @@ int main(void)
         UNIT_TEST(test_who_asks_no_server_calls_nobody),
         UNIT_TEST(test_those_that_are_too_many_rest_until_a_request_comes),
         UNIT_TEST(test_sessions_at_rest_are_moved_on),
+        UNIT_TEST(test_a_thread_at_rest_closes_what_was_left_for_it),
     };
 
     return UNIT_MAIN("fuse_crew", tests);
