@@ -232,7 +232,7 @@ static enum nemesis_phase phase_of(const struct srv_target *target)
         clock_now(target->clock) < target->started_ns + NS_PER_MS)
         return NEMESIS_TAKEOVER;
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (copies->peers[i].standing == PEER_FILLING)
+        if (peer_is_catching_up(&copies->peers[i]))
             return NEMESIS_FILL;
     return NEMESIS_OPERATION;
 }

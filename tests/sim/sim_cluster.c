@@ -158,8 +158,8 @@ static bool can_yield(const struct srv_target *target)
     bool has_other = copies == NULL;
 
     for (unsigned i = 0; copies != NULL && i < COPIES_MAX; i++)
-        has_other |= copies->peers[i].is_listed &&
-                     copies->peers[i].standing == PEER_SYNCED;
+        has_other |=
+            copies->peers[i].is_listed && copies->peers[i].state == PEER_SYNCED;
     return has_other;
 }
 

@@ -29,69 +29,18 @@
 #define CAPSTAN_SERVER_COPIES_COPIES_H
 
 #include "proto/counters.h"
-#include "rpc/rpc.h"
 #include "server/copies/election/handover.h"
-#include "server/copies/fills/fill_progress.h"
-#include "server/copies/names/log.h"
-#include "server/copies/record/record.h"
+#include "server/copies/peer.h"
 
 #define COPY_STOPS "its server stops" /* the text of a copy's last answer */
 #define COPY_LEASE_NS (2 * NS_PER_SEC)
 #define COPY_BEACON_NS (500 * NS_PER_MS)
+#define COPY_SETTLE_NS                                                         \
+    (5 * NS_PER_SEC) /* for a copy that lacks little to join */
 #define COPY_CALL_NS (30 * NS_PER_SEC) /* a device may take long for a sync */
 #define COPY_BYTES_MAX (1u << 20)      /* in one write to a copy */
 
 struct srv_target;
-struct fill;
-
-enum peer_standing {
-    PEER_AWAY,
-    PEER_FILLING, /* it gets all changes, and what it lacks */
-    PEER_SYNCED,  /* it has everything */
-};
-
-/* Another copy. */
-struct peer {
-    struct copies *copies;
-    const struct cluster_target *self;
-    enum peer_standing standing;
-    bool is_listed;     /* in the view, perhaps: it may begin to serve */
-    bool is_gone;       /* from the map: it is to be listed no more */
-    uint64_t expect_ns; /* a listed one that is away may come until then */
-    uint64_t heard_ns;  /* when the last beacon that it answered was sent */
-    uint64_t id;
-    uint64_t space_free; /* when it was asked last */
-    uint64_t full_ns;    /* its device is: it is not to join before */
-    struct rpc_call ask; /* COPY_ASK, then COPY_TELL: one at a time */
-    uint64_t sent_ns;
-    union proto_req ask_req;
-    uint8_t ask_ids[PROTO_COPIES_MAX]; /* or marks */
-    bool is_asking;
-    bool was_whole; /* when it was asked last: as copy_ask says */
-    bool has_lost_object; /* the same: it has stopped serving for that */
-    bool is_wanted;       /* the same: another target pleads that it serve */
-    uint16_t reached;     /* the same: a target that it reaches, unlike this */
-    uint64_t reached_ns;  /* since when */
-    bool holds_lost;      /* it has an object that is lost here */
-    bool lacks_lost;      /* it is not known to have all of those */
-    bool is_restoring;    /* it is to join again, for an object that it lost */
-    bool is_whole;  /* it has been filled */
-    bool is_logged; /* the names log counts on it */
-    bool is_stale;  /* it refused names, and has those up to here: */
-    struct names_position names_at;
-    uint64_t ask_ns;       /* when to ask again */
-    struct rpc_call names; /* COPY_NAMES: one at a time */
-    struct proto_req_copy_names names_req;
-    struct names_part part; /* on its way; len 0: none */
-    bool has_part;
-    size_t part_sent;
-    struct fill *fill; /* while FILLING */
-    uint64_t refill_ns; /* no further fill begins before */
-    /* Of the lanes that it may lack: there it has every change that has ended,
-     * and differs by those that were under way when this copy began to serve. */
-    struct dirty_map nearly;
-    struct fill_progress progress; /* of what the fill brings */
-};
 
 struct copies {
     struct srv_target *target;
@@ -194,33 +143,8 @@ bool copies_are_together(const struct copies *copies);
 /** The view, but with those alone that are in sync now. */
 struct view copies_in_sync(const struct copies *copies);
 
-/** Is it to get changes? */
-static inline bool peer_has_joined(const struct peer *peer)
-{
-    return peer->standing != PEER_AWAY;
-}
-
-/** The floor of changes that it may be told (record/in_flight.h); 0: none. */
-uint64_t peer_floor(const struct peer *peer);
-
 /** Is a copy that had everything still to come, after this one has started? */
 bool copies_are_expected(const struct copies *copies);
-
-/** It does not get a change in this lane. */
-void peer_miss(struct peer *peer, unsigned lane);
-
-/** It has lost this object: fill it again. */
-void peer_restore(struct peer *peer, uint64_t ino);
-
-/** It failed or was silent: go on without it. */
-void peer_leave(struct peer *peer, const char *why);
-
-/** Take up a copy that the map has: ask it, until it joins. */
-void peer_take_up(struct copies *copies, const struct cluster_target *self);
-
-/** What a call to a copy says of it: it left, or we were deposed. @return is it
- *  still there? */
-bool peer_take(struct peer *peer, int rc, const char *text);
 
 /** Stop serving: another copy does. */
 void copies_depose(struct copies *copies, const char *why);
@@ -237,23 +161,6 @@ const char *copies_lack(const struct copies *copies);
 
 /** Tell how the copies are. */
 void copies_count(const struct copies *copies, struct counters *counters);
-
-/** A call to a copy; req, done and ctx are the caller's to set. It ends without
- *  done() when the copy leaves. */
-void peer_call(struct peer *peer, struct rpc_call *call, uint16_t opcode);
-
-/** Set the marks of a message to a copy (PROTO_MARKS). */
-void peer_stamp(struct peer *peer, uint64_t *mark_out, uint64_t *confirmed_out);
-
-/** It has answered a message with this mark. */
-void peer_confirm(struct peer *peer, uint64_t mark);
-
-/** May it lack objects? Or names, so that these must be filled? */
-bool peer_lacks_objects(const struct peer *peer);
-bool peer_lacks_names(const struct peer *peer);
-
-/** The names log is to wait for it no more. */
-void peer_drop_log(struct peer *peer);
 
 /** Keep the view in the registry up to date (election/view_update.c).
  *  @return things done. */

@@ -10,16 +10,16 @@
 #define FAILED_LOOKS 3 /* in a row; fewer happen when etcd elects a leader */
 
 /* Before the registry lists it, it could not take over. */
-static enum proto_copy_standing standing_of(const struct copies *copies,
-                                            unsigned copy)
+static enum proto_copy_standing state_of_copy(const struct copies *copies,
+                                              unsigned copy)
 {
     const struct peer *peer = &copies->peers[copy];
 
-    if (peer->standing == PEER_AWAY)
+    if (!peer_has_joined(peer))
         return clock_now(copies->target->clock) < peer->full_ns
                    ? PROTO_COPY_FULL
                    : PROTO_COPY_AWAY;
-    return peer->standing == PEER_SYNCED &&
+    return peer->state == PEER_SYNCED &&
                    copies->record->state.view.synced[copy] == peer->id
                ? PROTO_COPY_SYNCED
                : PROTO_COPY_FILLING;
@@ -28,7 +28,7 @@ static enum proto_copy_standing standing_of(const struct copies *copies,
 void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX])
 {
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        at[i] = (uint8_t)standing_of(copies, i);
+        at[i] = (uint8_t)state_of_copy(copies, i);
     at[copies->self] = PROTO_COPY_SYNCED;
 }
 
@@ -76,7 +76,7 @@ void copies_count(const struct copies *copies, struct counters *counters)
                              i + 1))
             value[COUNTER_unreached_copies] |= 1u << i;
         value[COUNTER_copies_in_sync] +=
-            standing_of(copies, i) == PROTO_COPY_SYNCED;
+            state_of_copy(copies, i) == PROTO_COPY_SYNCED;
         n = (unsigned)copies->record->lanes->of[i].missing.count;
         lacking = n > lacking ? n : lacking;
         count_fill(&copies->peers[i], value);

@@ -17,14 +17,8 @@ static bool let_go(struct peer *peer)
 {
     struct copies *copies = peer->copies;
 
-    if (!peer->is_gone) {
-        peer->is_gone = true;
-        if (peer->is_asking) /* its answer would have it join */
-            rpc_call_cancel(copies->target->rpc, &peer->ask);
-        peer->is_asking = false;
-        peer_leave(peer, "the cluster map has it no more");
-        copies->look_ns = 0;
-    }
+    if (peer->state != PEER_GONE)
+        peer_retire(peer);
     if (peer->is_listed || peer->progress.is_asking)
         return false;
     /* What changes from now on is noted nowhere, and its number may come back
@@ -49,7 +43,7 @@ int copies_poll_map(struct copies *copies)
         if (i == copies->self)
             continue;
         next = cluster_copy(map, copies->target->config.target, i);
-        if (peer->self != NULL && !peer->is_gone && next != NULL &&
+        if (peer->self != NULL && peer->state != PEER_GONE && next != NULL &&
             cluster_is_same_place(peer->self, next)) {
             peer->self = next;
             continue;
@@ -57,7 +51,7 @@ int copies_poll_map(struct copies *copies)
         if (peer->self != NULL && !let_go(peer))
             is_over = false;
         else if (next != NULL)
-            peer_take_up(copies, next);
+            peer_init(copies, next);
     }
     if (is_over)
         copies->map = NULL;

@@ -671,7 +671,7 @@ static int forward_space(struct obj_store *base, uint64_t *total_out,
     int rc = obj_space(self->below, total_out, free_out);
 
     for (unsigned i = 0; self->copies != NULL && i < COPIES_MAX; i++)
-        if (self->copies->peers[i].standing == PEER_SYNCED &&
+        if (self->copies->peers[i].state == PEER_SYNCED &&
             self->copies->peers[i].space_free < *free_out)
             *free_out = self->copies->peers[i].space_free;
     return rc;

@@ -45,7 +45,7 @@ void copies_hand_over(struct copies *copies, struct rpc_request *request)
     unsigned to = request->body.copy_lead.to;
     struct handover *handover = &copies->handover;
 
-    if (!is_peer(copies, to) || copies->peers[to].standing != PEER_SYNCED) {
+    if (!is_peer(copies, to) || copies->peers[to].state != PEER_SYNCED) {
         rpc_reply(request, -EINVAL, NULL, "that copy is not in sync");
         return;
     }
@@ -75,7 +75,7 @@ static bool is_written(const struct copies *copies)
         obj_pending(target->objects) > 0)
         return false;
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (copies->peers[i].standing == PEER_SYNCED &&
+        if (copies->peers[i].state == PEER_SYNCED &&
             names_log_behind(copies->log, i) > 0)
             return false;
     return true;
@@ -119,7 +119,7 @@ int handover_poll(struct copies *copies, uint64_t now)
             copies->is_deposed = true;
         else if (now >= handover->until_ns)
             copies_depose(copies, "it was handed over");
-    } else if (handover->heir->standing != PEER_SYNCED) {
+    } else if (handover->heir->state != PEER_SYNCED) {
         give_up(copies, -EIO, "the copy has left");
     } else if (before == HANDOVER_DRAIN && is_drained(copies->target)) {
         obj_flush(copies->target->objects);

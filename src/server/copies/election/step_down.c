@@ -48,7 +48,7 @@ void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders)
         struct peer *peer = &copies->peers[i];
 
         if (!(holders >> i & 1) || !peer_has_joined(peer)) {
-            peer->lacks_lost = true;
+            peer->losses.may_lack = true;
             continue;
         }
         if (copies->lost_ino != ino)
@@ -56,13 +56,13 @@ void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders)
                      "server %s has it. `capstan scrub` looks for others",
                      (unsigned long long)ino, peer->self->server->name);
         copies->lost_ino = ino;
-        peer->holds_lost = true;
+        peer->losses.can_restore = true;
     }
 }
 
 static bool is_in_sync(const struct peer *peer)
 {
-    return peer->is_listed && peer->standing == PEER_SYNCED;
+    return peer->is_listed && peer->state == PEER_SYNCED;
 }
 
 bool copies_must_yield(const struct copies *copies)
@@ -71,7 +71,7 @@ bool copies_must_yield(const struct copies *copies)
 
     for (unsigned i = 0; i < COPIES_MAX; i++)
         if (is_in_sync(&copies->peers[i]) &&
-            (lacks_device || copies->peers[i].holds_lost))
+            (lacks_device || copies->peers[i].losses.can_restore))
             return true;
     return false;
 }
@@ -79,7 +79,7 @@ bool copies_must_yield(const struct copies *copies)
 /* Can it take over? One that has just got everything is not in the view yet. */
 static bool is_heir(const struct peer *peer)
 {
-    return peer->standing == PEER_SYNCED &&
+    return peer->state == PEER_SYNCED &&
            peer->copies->record->state.view.synced[peer->self->copy] != 0;
 }
 
@@ -93,7 +93,7 @@ static bool unlist_rivals(struct copies *copies, const struct peer *heir)
         struct peer *peer = &copies->peers[i];
 
         if (!is_peer(copies, i) || peer == heir ||
-            (!peer->lacks_lost && !heir->lacks_lost))
+            (!peer->losses.may_lack && !heir->losses.may_lack))
             continue;
         peer_leave(peer, "a third copy is to restore a lost object");
         is_listed |= peer->is_listed;
@@ -115,10 +115,10 @@ static void yield_for_object(struct copies *copies, const struct peer *heir)
 /* Why is the heir in a better place? NULL: it is not. */
 static const char *better_link(const struct peer *heir, uint64_t now)
 {
-    if (heir->is_wanted)
+    if (heir->links.is_wanted)
         return "another target does not reach it";
-    if (now >= heir->reached_ns + REACHED_NS &&
-        rpc_is_unreached(heir->copies->target->rpc, heir->reached, 0))
+    if (now >= heir->links.reached_ns + REACHED_NS &&
+        rpc_is_unreached(heir->copies->target->rpc, heir->links.reached, 0))
         return "another copy reaches a target that this one does not";
     return NULL;
 }
@@ -131,7 +131,7 @@ static void yield_to(struct copies *copies, const struct peer *heir,
     if (copies_lack_device(copies)) {
         copies_depose(copies, "its device fails");
         record_distrust(copies->record);
-    } else if (heir->holds_lost) {
+    } else if (heir->losses.can_restore) {
         yield_for_object(copies, heir);
     } else if (why != NULL && now >= copies->stalled_ns + STEADY_NS &&
                copies->handover.stage == HANDOVER_NONE && !copies->is_ending) {

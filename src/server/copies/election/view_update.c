@@ -60,9 +60,9 @@ bool copies_view_is_confirmed(const struct copies *copies)
 /* One in sync is about to be listed. */
 static void note_listed(struct peer *peer, bool is_listed)
 {
-    peer->is_listed = is_listed || peer->standing == PEER_SYNCED;
-    if (!peer->is_listed && peer->standing == PEER_AWAY)
-        peer_drop_log(peer);
+    peer->is_listed = is_listed || peer->state == PEER_SYNCED;
+    if (!peer->is_listed && !peer_has_joined(peer))
+        peer_names_stop(peer);
 }
 
 static void warn(struct copies *copies, uint64_t now)
@@ -130,11 +130,11 @@ static void looked(struct view_store *store, int rc)
 /* Is it to be listed? One that was, and has only been quiet, may come yet. */
 static bool is_to_be_listed(const struct peer *peer, uint64_t now)
 {
-    if (peer->standing == PEER_SYNCED)
+    if (peer->state == PEER_SYNCED)
         return true;
-    return peer->is_listed && !peer->is_gone && now < peer->expect_ns &&
-           !peer_lacks_names(peer) &&
-           (peer->standing == PEER_AWAY || !peer_lacks_objects(peer));
+    return peer->is_listed && peer->state != PEER_GONE &&
+           now < peer->expect_ns && !peer_lacks_names(peer) &&
+           (!peer_has_joined(peer) || !peer_lacks_objects(peer));
 }
 
 static struct view wanted_view(const struct copies *copies, uint64_t now)
@@ -155,7 +155,7 @@ static bool lacks_marks(const struct copies *copies)
     uint64_t start = mark_of_term(copies->record->state.view.term);
 
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        if ((i == copies->self || copies->peers[i].standing == PEER_SYNCED) &&
+        if ((i == copies->self || copies->peers[i].state == PEER_SYNCED) &&
             copies->store.marks[i] < start)
             return true;
     return false;
