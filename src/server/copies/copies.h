@@ -2,24 +2,26 @@
 /*
  * The copies of a target, seen by the one that serves it: the primary.
  *
- * Results are copied, not operations. Every change of an object goes to the
- * other copies before its operation ends (data/forward.h); so does every committed
- * batch of names, before any result of it leaves (names/log.h). Clients know
- * the primary only.
+ * Results are copied, not operations. Every change of an object reaches the
+ * other copies before its operation ends (data/), and every committed batch of
+ * names before any result of it leaves (names/). Clients know only the primary.
  *
- * A copy joins when it answers: it is filled with what it may lack (fills/fill.h),
- * while the target serves, and then is listed in the view (record/view.h) as in sync.
- * A copy that is silent for COPY_LEASE_NS, or that fails, leaves: what changes
- * from then on is noted in the record's lanes, and the view lists it no more.
+ * Each other copy is a peer (peer.h). A peer joins when it answers. It is
+ * filled with what it may lack while the target serves (fills/), and then the
+ * view in etcd lists it as in sync (record/view.h). A peer that fails, or is
+ * silent for COPY_LEASE_NS, leaves: its dirty map notes the changes from then
+ * on (record/record.h), and the view drops it.
  *
- * A listed copy may begin to serve by itself (election/election.h). So nothing is
- * answered to anybody (copies_may_answer()) unless all listed copies have
- * everything, and have answered a beacon that was sent COPY_LEASE_NS ago at
- * most. While the registry is away, all goes on until a listed copy fails.
+ * A listed copy may begin to serve by itself (election/). So the primary
+ * answers nobody (copies_may_answer()) unless every listed copy has everything,
+ * and has answered a beacon that was sent at most COPY_LEASE_NS ago. While etcd
+ * is away, all goes on until a listed copy fails.
  *
- * Each time that a copy begins to serve the target a new term begins. Copies
- * refuse messages of an older term; a primary that is refused so, or hears of a
- * later term, stops serving. So does one that a copy proves stale (record/marks.h).
+ * A new term begins whenever a copy begins to serve. Copies refuse messages of
+ * an older term. A primary stops serving when it is refused so, hears of a
+ * later term, or is proved stale by a peer (record/marks.h).
+ *
+ * The other side, a copy that does not serve, is secondary.h.
  *
  * Units    nanoseconds, bytes.
  * Threads  the target's reactor.
@@ -35,8 +37,7 @@
 #define COPY_STOPS "its server stops" /* the text of a copy's last answer */
 #define COPY_LEASE_NS (2 * NS_PER_SEC)
 #define COPY_BEACON_NS (500 * NS_PER_MS)
-#define COPY_SETTLE_NS                                                         \
-    (5 * NS_PER_SEC) /* for a copy that lacks little to join */
+#define COPY_SETTLE_NS (5 * NS_PER_SEC) /* for a peer that lacks little */
 #define COPY_CALL_NS (30 * NS_PER_SEC) /* a device may take long for a sync */
 #define COPY_BYTES_MAX (1u << 20)      /* in one write to a copy */
 
@@ -47,28 +48,31 @@ struct copies {
     struct record *record;
     struct names_log *log;
     struct peer peers[COPIES_MAX]; /* by number: see is_peer() */
-    unsigned self;
+    unsigned self;                 /* the primary's own number */
     struct view_store store;
-    uint64_t look_ns; /* when to look at the view, or to change it, again */
+    uint64_t look_ns;       /* when to read or change the view next */
     unsigned nfailed_looks; /* in a row */
     /* The server's count of etcd's outages when the last look began, and when
      * the last successful one did. */
     unsigned asked_outages, confirmed_outages;
-    uint64_t warn_ns;
-    uint64_t last_view_ns; /* is_ending: the last marks are being written to the
-                              view, until then at most; 0: they are not */
-    bool has_last_view;    /* that has begun */
-    bool is_deposed; /* another copy serves the target: end this one */
-    bool has_failed; /* the device of this one */
-    bool awaits_stop; /* a copy's server stops, and perhaps this one too */
-    bool is_ending;  /* so do other servers, perhaps: the view stays */
-    uint64_t answered_ns; /* when answers were last allowed to leave */
-    uint64_t stalled_ns;  /* and when they were not */
-    uint64_t settled_ns;  /* copies are given until then to get in sync */
+    uint64_t warn_ns; /* no warning about etcd is logged before then */
+
+    bool is_deposed;    /* the primary must stop serving */
+    bool has_failed;    /* its device has */
+    bool awaits_stop;   /* a peer's server stops: the view keeps the peer for a
+                           moment, in case the whole cluster stops */
+    bool is_ending;     /* this server stops: the view drops no peer any more */
+    bool has_last_view; /* the write of the last marks has begun */
+    uint64_t
+        last_view_ns; /* the stop waits for that until then; 0: no longer */
+
+    uint64_t answered_ns; /* the last turn in which answers could leave */
+    uint64_t stalled_ns;  /* the last turn in which they could not */
+    uint64_t settled_ns;  /* peers have until then to get in sync */
     uint64_t nrestored;   /* objects that a copy had lost */
     uint64_t lost_ino;    /* the last object that was found lost here */
     struct handover handover;
-    const struct cluster *map; /* that the peers are to follow; NULL: they do */
+    const struct cluster *map; /* a new one that the peers have yet to follow */
 };
 
 /** Is there another copy with this number? */
@@ -92,16 +96,16 @@ int copies_create(struct srv_target *target, struct record *record,
                   struct copies **copies_out);
 void copies_destroy(struct copies **copies_p);
 
-/** The map has other copies now: some leave, and others come, while the target
- *  is served. @param next  outlives the copies. */
+/** Follow a map with other copies, while the target is served. @param next
+ * outlives the copies. */
 void copies_follow(struct copies *copies, const struct cluster *next);
-/** The next step of that. @return things done. */
+/** Add and remove peers for that map. @return things done. */
 int copies_poll_map(struct copies *copies);
 
-/** Let go of all calls and operations: before objects and calls are closed. */
+/** Cancel all calls and operations, before the store and rpc are closed. */
 void copies_stop(struct copies *copies);
 
-/** Ask copies, send them names, fill them. @return things done. */
+/** One turn for the view and for each peer. @return things done. */
 int copies_poll(struct copies *copies, uint64_t now);
 uint64_t copies_next_timer(const struct copies *copies);
 
@@ -116,13 +120,14 @@ bool copies_lack_device(const struct copies *copies);
  *  @param holders  a bit for each of them, by number. */
 void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders);
 
-/** Is a copy in sync to take over, for one of these reasons? */
+/** Must a peer in sync take over, because of a failed device or a lost object?
+ */
 bool copies_must_yield(const struct copies *copies);
 
-/** Stop serving if another copy is to, and can (election/step_down.c). */
+/** Step down if a peer should take over, and can (election/step_down.c). */
 void copies_poll_yield(struct copies *copies, uint64_t now);
 
-/** Has a copy answered just after the start of this one, and is about to join?
+/** Is a peer about to join, just after the primary has started?
  */
 bool copies_are_coming(const struct copies *copies);
 
@@ -130,7 +135,7 @@ bool copies_are_coming(const struct copies *copies);
  *  object is awaited for as long as it answers: it may have lost more. */
 bool copies_are_settling(const struct copies *copies);
 
-/** May anybody be told anything now? */
+/** May replies leave now? */
 bool copies_may_answer(const struct copies *copies);
 
 /** Is it sure that no other copy serves? Also true while this one must yield. */
@@ -140,10 +145,10 @@ bool copies_hold_leases(const struct copies *copies);
  * should another one begin to serve. */
 bool copies_are_together(const struct copies *copies);
 
-/** The view, but with those alone that are in sync now. */
+/** The view as it should be: with the peers that are in sync now. */
 struct view copies_in_sync(const struct copies *copies);
 
-/** Is a copy that had everything still to come, after this one has started? */
+/** Is a listed peer still expected to join, after the primary has started? */
 bool copies_are_expected(const struct copies *copies);
 
 /** Stop serving: another copy does. */
@@ -159,7 +164,7 @@ bool copies_view_is_confirmed(const struct copies *copies);
  *  for it, or it may lack the view; else "". */
 const char *copies_lack(const struct copies *copies);
 
-/** Tell how the copies are. */
+/** Set the counters of copies and fills. */
 void copies_count(const struct copies *copies, struct counters *counters);
 
 /** Keep the view in the registry up to date (election/view_update.c).

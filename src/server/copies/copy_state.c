@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * How the copies of a target are, as `capstan status` and `capstan target show`
- * tell.
+ * The state of a target's copies, as `capstan status` and `capstan target show`
+ * report it.
  */
 #include "server/copies/copies.h"
 #include "server/copies/fills/fill.h"

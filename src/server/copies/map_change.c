@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Other copies of a target, while it is served. One that is gone from the map
- * leaves, then the view, for until then it may begin to serve; after that it is
- * forgotten, and its number is free.
+ * A new map adds and removes peers while the target is served. A removed peer
+ * may begin to serve until the view has dropped it. Only then is it forgotten,
+ * and its number free.
  */
 #include "server/copies/copies.h"
 #include "server/server.h"

@@ -298,8 +298,7 @@ static void joined(struct rpc_call *call, int rc, const union proto_rep *rep)
              peer->self->server->name);
 }
 
-/* It knows that it is whole. The view is to list it, so it may begin to serve.
- */
+/* It knows that it is whole. Once the view lists it, it may begin to serve. */
 static void told(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct peer *peer = call->ctx;

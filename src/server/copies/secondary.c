@@ -73,9 +73,9 @@ struct secondary {
     uint8_t *part;
     size_t part_len, part_room;
     uint64_t part_number;
-    uint64_t lead_ns; /* UINT64_MAX: not yet */
-    uint64_t wanted_ns; /* until then a plea to serve counts */
-    uint64_t left_ns; /* it leaves, until then; 0: it does not */
+    uint64_t lead_ns;   /* when it becomes the primary; UINT64_MAX: never */
+    uint64_t wanted_ns; /* another target wants it to serve, until then */
+    uint64_t left_ns;   /* when it has left for a stop; 0: no stop */
 };
 
 static uint64_t now_of(const struct secondary *secondary)
@@ -88,7 +88,7 @@ static void refuse(struct rpc_request *request, int rc, const char *text)
     rpc_reply(request, rc, NULL, text);
 }
 
-/* Is it from the copy that serves? Else it was answered. */
+/* Is the request from the current primary? If not, it has been refused. */
 static bool is_ours(struct secondary *secondary, struct rpc_request *request,
                     uint64_t term)
 {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A target's process part that does not serve the target, but keeps a copy of
- * it: it applies what the primary sends, to the bare stores of objects and
- * names.
+ * A secondary: a copy that does not serve its target. It applies what the
+ * primary sends to the bare stores of objects and names.
  *
  * It also decides whether this copy is to serve: see election/election.h. Then
- * the part ends (secondary_is_over()) and is made again as a primary.
+ * the secondary ends (secondary_is_over()), and the target is opened again as a
+ * primary.
  *
  * Threads  the target's reactor.
  * Failure  a change that fails here is answered with its code, and the primary
@@ -27,11 +27,11 @@ struct srv_target;
 int secondary_create(struct srv_target *target, struct record *record,
                      struct secondary **secondary_out);
 
-/** Its server is to stop: refuse all from now on, so that the copy that serves
- * goes on without this one, at once. */
+/** Its server is to stop: refuse all requests, so that the primary goes on
+ * without this copy at once. */
 void secondary_leave(struct secondary *secondary);
 
-/** Has that copy been told, or is there none? */
+/** Has the primary been refused, or is there none? */
 bool secondary_has_left(const struct secondary *secondary);
 
 /** Close the stores, while rpc and net still live. */
@@ -52,7 +52,7 @@ void secondary_dispatch(void *ctx, struct rpc_request *request);
 int secondary_poll(struct secondary *secondary, uint64_t now);
 uint64_t secondary_next_timer(const struct secondary *secondary);
 
-/** Has it all names, up to some time? */
+/** Are its names complete, as of some moment? False while they are filled. */
 bool secondary_has_names(const struct secondary *secondary);
 
 /** Operations that have not ended. */

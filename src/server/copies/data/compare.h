@@ -29,7 +29,7 @@ struct compare {
     char *memory;
     void (*done)(struct compare *compare);
     uint64_t differs;      /* a bit for each block */
-    struct lane_hold hold; /* below: its own */
+    struct lane_hold hold; /* private from here */
     struct obj_io io;
     unsigned nth;
     uint32_t there[COMPARE_BLOCKS];

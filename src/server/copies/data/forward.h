@@ -4,17 +4,17 @@
  * the other copies of the target, and ends it when all that have joined have
  * it. The checksums lie above it, so their files are copied like the bytes.
  *
- * Objects share lanes by hash (record/record.h). Within a lane, changes run together,
- * as the checked store above keeps conflicting ones apart; a sync, a cut, a
- * removal or a step of a fill waits for what came before it and holds up what
- * comes after. So copies need not order anything.
+ * Objects share lanes by hash (record/record.h). Within a lane, changes run
+ * together, as the checked store above keeps conflicting ones apart; a sync, a
+ * cut, a removal or a step of a fill waits for what came before it and holds up
+ * what comes after. So copies need not order anything.
  *
  * A change that fails here may be on the other copies, or in part here alone.
  * Either way its object is filled again from here.
  *
  * An object that is empty here may have been lost: STAT asks the other copies,
- * and fails with -ERR_BUSY if one has bytes of it, until that one has taken over
- * (size_check.h).
+ * and fails with -ERR_BUSY if one has bytes of it, until that one has taken
+ * over (size_check.h).
  *
  * Threads  the target's reactor.
  * Failure  as obj.h; a copy that fails leaves, and the change ends without it.
@@ -26,7 +26,7 @@
 #include "store/obj.h"
 #include "store/sums/sums.h"
 
-/* How a user of a lane gets on with others. */
+/* With which other holders a lane is shared. */
 enum lane_use {
     LANE_CHANGE, /* with other changes */
     LANE_LOOK,   /* with others that only look */
@@ -79,7 +79,7 @@ void forward_move_floor(struct obj_store *store);
 /** Wait for this copy no more. */
 void forward_drop(struct obj_store *store, struct peer *peer);
 
-/** The end of the process part is near: wait for no copy, and note what was
+/** The target is about to close: wait for no copy, and note what was
  * under way as if the process had been killed. */
 void forward_abandon(struct obj_store *store);
 

@@ -162,7 +162,7 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io)
     rpc_call_start(peer_io->target->rpc, &read->call);
 }
 
-/* What cannot be told to be removed stays. */
+/* An object stays unless its home confirms that the file has no name. */
 static void end_question(struct peer_read *read, int rc)
 {
     if (rc == -EIO)

@@ -7,8 +7,8 @@
  * Failure  the request is answered with the device's code, or "busy" without
  *          memory.
  */
-#ifndef CAPSTAN_SERVER_COPIES_BACKUP_READ_H
-#define CAPSTAN_SERVER_COPIES_BACKUP_READ_H
+#ifndef CAPSTAN_SERVER_COPIES_DATA_SECONDARY_READ_H
+#define CAPSTAN_SERVER_COPIES_DATA_SECONDARY_READ_H
 
 #include "rpc/rpc.h"
 #include "store/obj.h"

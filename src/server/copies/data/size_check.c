@@ -22,7 +22,7 @@ static bool is_current(const struct size_check *check, const struct peer *peer)
         lane_of(check->ino));
 }
 
-/* Would its size tell? */
+/* Does the object's size on this peer prove anything? */
 static bool is_witness(const struct size_check *check, const struct peer *peer)
 {
     return peer_has_joined(peer) && (check->is_gone || is_current(check, peer));

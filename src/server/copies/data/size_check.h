@@ -33,7 +33,7 @@ struct size_check {
     unsigned compared, shorter;
     unsigned longer;   /* not 0: the object is lost here */
     bool is_undecided; /* a copy has bytes; the inode's home did not answer */
-    bool is_proven;    /* below: its own. A longer copy has every change */
+    bool is_proven;    /* private from here. A longer copy has every change */
     struct obj_io io;
     unsigned nth;
     char bytes[2];

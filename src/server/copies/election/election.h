@@ -17,7 +17,8 @@
  * the other copies remember (record/marks.h). A stale copy claims nothing.
  *
  * - If the registry has no view, or an older one than a copy knows, the copy
- * that served last puts its own there, once all others have answered.
+ * that served last puts its own there, once all others have answered. Any other
+ * copy also needs the answers of those that may have served after it.
  *
  * - A target that nobody has served yet is served by its own entry in the
  * cluster file. So is one that has had no other copy until now.
@@ -47,19 +48,18 @@ struct election {
     struct view_store store;
     struct votes votes;
     uint64_t seen_ns;  /* when this copy last looked at the clock */
-    uint64_t heard_ns; /* the last beacon that was answered, or our start; 0:
-                          there is none to wait for */
+    uint64_t heard_ns; /* when it last answered a beacon, or started; 0: it need
+                          not wait for a primary */
     uint64_t begun;    /* the latest term that another copy was seen to begin */
-    enum proto_copy_wait
-        wait;         /* why this copy does not serve, by the last look */
-    unsigned awaited; /* copy */
-    uint64_t next_ns;
-    uint64_t warn_ns;
+    enum proto_copy_wait wait; /* why this copy does not serve */
+    unsigned awaited;          /* number of the copy that it waits for */
+    uint64_t next_ns;          /* when to read the view again */
+    uint64_t warn_ns;          /* when to log again why it waits */
     struct rpc_request *order; /* COPY_LEAD, until it is answered */
-    struct view before;        /* the claim; this copy was in sync then: */
-    bool has_all;
+    struct view before;        /* the view that the last claim replaces */
+    bool has_all;              /* this copy was in sync at that claim */
     bool is_claiming; /* beacons must not be answered meanwhile */
-    bool is_won;
+    bool is_won;      /* a claim has taken effect: this copy is to serve */
 };
 
 /** @return as view_store_open(). */
@@ -70,7 +70,7 @@ void election_follow(struct election *election);
 /** A zeroed one is allowed. */
 void election_close(struct election *election);
 
-/** Must this copy reckon with another that serves? */
+/** Was a primary heard so recently that it may still hold its lease? */
 static inline bool election_is_heard(const struct election *election,
                                      uint64_t now)
 {

@@ -9,8 +9,8 @@
  * Failure  the request says why, and the target is served from here, perhaps
  *          after a moment.
  */
-#ifndef CAPSTAN_SERVER_HANDOVER_H
-#define CAPSTAN_SERVER_HANDOVER_H
+#ifndef CAPSTAN_SERVER_COPIES_ELECTION_HANDOVER_H
+#define CAPSTAN_SERVER_COPIES_ELECTION_HANDOVER_H
 
 #include "rpc/rpc.h"
 
@@ -31,7 +31,7 @@ struct handover {
     struct rpc_request *request;
     struct rpc_call call;
     union proto_req req;
-    uint64_t until_ns; /* of the stage */
+    uint64_t until_ns; /* deadline of the stage */
     bool has_failed;
 };
 

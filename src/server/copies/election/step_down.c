@@ -21,8 +21,8 @@
 #include <errno.h>
 
 #define STALL_NS NS_PER_SEC /* from the end of a lease to a takeover */
-/* A plea counts when answers have gone out for so long: a caller's link needs
- * some seconds to find the primary again. */
+/* The primary gives way to a better link only after it has answered for so
+ * long: a caller needs some seconds to find the primary again. */
 #define STEADY_NS (8 * NS_PER_SEC)
 /* The same for this one's link to a target that has just come back. */
 #define REACHED_NS (6 * NS_PER_SEC)

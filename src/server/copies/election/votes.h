@@ -6,8 +6,8 @@
  * Threads  the target's reactor.
  * Failure  a copy that does not answer is one of the results.
  */
-#ifndef CAPSTAN_SERVER_COPIES_VOTES_H
-#define CAPSTAN_SERVER_COPIES_VOTES_H
+#ifndef CAPSTAN_SERVER_COPIES_ELECTION_VOTES_H
+#define CAPSTAN_SERVER_COPIES_ELECTION_VOTES_H
 
 #include "rpc/rpc.h"
 
@@ -31,9 +31,9 @@ struct votes {
     struct srv_target *target;
     struct vote list[COPIES_MAX];
     unsigned count;
-    bool has_begun; /* a round, which was not counted yet */
+    bool has_begun; /* a round is open, and has not been counted */
     uint64_t begun_ns;
-    bool has_news;
+    bool has_news; /* its last answer has come */
 };
 
 /** List the other copies that the target's map has. */

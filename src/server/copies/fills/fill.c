@@ -17,7 +17,7 @@
 #include "proto/wire.h"
 #include "server/server.h"
 
-#define USERS_NS (100 * NS_PER_MS) /* they are there so long after a request */
+#define USERS_NS (100 * NS_PER_MS) /* clients are active so long after a request */
 #define RESTS 2                    /* times as long as a step */
 
 static struct dirty_map *missing(const struct fill *fill)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Fill a copy: bring it the objects of all lanes that it may lack, while the
- * target serves. Changes reach the copy meanwhile like any other (data/forward.h); a
- * step of the fill has the object's lane, so the two never cross.
+ * target serves. Changes reach the copy meanwhile like any other
+ * (data/forward.h); a step of the fill has the object's lane, so the two never
+ * cross.
  *
  * Lanes are marked as done shard by shard, in the record: a fill that is
  * interrupted goes on there.
@@ -32,7 +33,7 @@ uint64_t fill_next_timer(const struct fill *fill);
  * is filled once more after this. Allows NULL. */
 void fill_again(struct fill *fill, unsigned lane);
 
-/** So many bytes the copy has got, or turned out to have. Allows NULL. */
+/** Bytes that the copy has got, or turned out to have. Allows NULL. */
 uint64_t fill_brought(const struct fill *fill);
 
 /** Has the copy all that it lacked when this began? */

@@ -33,7 +33,7 @@ enum fill_stage {
 struct fill_item {
     uint64_t ino; /* 0: idle */
     uint8_t part;
-    bool is_removal; /* or a cut, if it is still there */
+    bool is_removal; /* the copy's file is removed, or cut to the size here */
     enum fill_stage stage;
     uint64_t offset; /* of the next piece */
     uint64_t size;   /* at the beginning: later changes reach the copy anyway */
@@ -74,15 +74,15 @@ struct fill {
     struct fill_item items[ITEMS];
     struct fill_step steps[STEPS];
     unsigned nsteps;  /* under way */
-    uint64_t brought; /* bytes, or found to be there */
+    uint64_t brought; /* bytes sent, or found to be there already */
 
     /* The walk. */
     unsigned shard;         /* OBJ_SHARDS: all were listed */
     unsigned settled;       /* the copy has all of the shards below this */
     unsigned empty_until;   /* the copy had no objects from `shard` to this */
-    bool has_missed;        /* a change since: it may have stale ones there */
-    struct dirty_map wanted; /* those that the copy may lack */
-    bool is_copying; /* ours are listed; else the copy's, to be removed */
+    bool has_missed;        /* it missed a change since, so it may have some */
+    struct dirty_map wanted; /* the lanes to be filled */
+    bool is_copying;         /* the walk lists our objects; else the copy's */
     uint64_t after;  /* the last object listed */
     uint64_t inos[PROTO_COPY_INOS_MAX];
     unsigned ninos, next;
@@ -93,10 +93,10 @@ struct fill {
     bool is_listing;
 
     /* The pace. */
-    uint64_t users;    /* requests of users until the last look */
-    uint64_t users_ns; /* when there were new ones; 0: never */
+    uint64_t users;    /* count of clients' requests at the last look */
+    uint64_t users_ns; /* when that count last rose; 0: never */
     uint64_t rest_ns;  /* nothing begins before this */
-    bool is_resting;   /* something would begin now */
+    bool is_resting;   /* a step waits for rest_ns */
 };
 
 /** Begin the next step of an item. @return the bytes that it brings. */

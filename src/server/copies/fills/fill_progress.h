@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * How much a copy that is filled is still to get, and how long that takes.
+ * The progress of a fill: how many bytes are left, and how fast they go.
  *
  * The sizes of the objects here are added up, shard by shard, while the fill is
  * at work. Until all are known the rest is taken to be like them.
  *
  * Units    bytes of objects, without their sums; nanoseconds.
  * Threads  the target's reactor.
- * Failure  what cannot be looked at counts for nothing.
+ * Failure  an object whose size cannot be read is left out.
  */
 #ifndef CAPSTAN_SERVER_COPIES_FILLS_FILL_PROGRESS_H
 #define CAPSTAN_SERVER_COPIES_FILLS_FILL_PROGRESS_H
@@ -24,13 +24,13 @@ struct fill_progress {
     unsigned ninos, next;
     bool is_last_page;
     struct obj_io io;
-    bool is_asking;
-    bool is_stale;  /* the answer is for the survey before this one */
-    uint64_t found; /* bytes */
+    bool is_asking; /* a STAT is under way */
+    bool is_stale;  /* that STAT belongs to an earlier fill */
+    uint64_t found; /* bytes of the objects counted so far */
 
-    /* How fast it is filled. */
-    uint64_t mark_ns;
-    uint64_t mark_filled;
+    /* The speed. */
+    uint64_t mark_ns;     /* time of the last sample */
+    uint64_t mark_filled; /* bytes filled by then */
     uint64_t rate; /* bytes a second; 0: not known */
 };
 
@@ -39,7 +39,7 @@ void fill_progress_start(struct fill_progress *progress,
                          struct obj_store *objects,
                          const struct dirty_map *lanes, uint64_t now);
 
-/** Let go. A look that is under way ends by itself, while the survey lives. */
+/** Stop. A STAT that is under way ends by itself, so the struct must stay. */
 void fill_progress_stop(struct fill_progress *progress);
 
 /** @param filled  so many bytes the copy has got, or has had all along.

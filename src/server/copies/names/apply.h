@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A copy of a target's names: the bare store, which takes what the primary's
- * log (names_log.h) sends. Nothing here looks at names, and no inode counter
+ * log (log.h) sends. Nothing here looks at names, and no inode counter
  * runs.
  *
  * The happy path: submit each part as it came, and acknowledge it when done()
@@ -17,8 +17,8 @@
  * is being filled, where it is to be repeated. After an error other than
  *          -ERR_CORRUPT (repeat it) the copy must leave the primary's log.
  */
-#ifndef CAPSTAN_SERVER_NAMES_APPLY_H
-#define CAPSTAN_SERVER_NAMES_APPLY_H
+#ifndef CAPSTAN_SERVER_COPIES_NAMES_APPLY_H
+#define CAPSTAN_SERVER_COPIES_NAMES_APPLY_H
 
 #include "meta/names_position.h"
 #include "server/names/exec.h"
@@ -49,7 +49,8 @@ int names_apply_open(const struct kv_driver *driver,
                      const struct kv_config *config, bool is_inline,
                      struct names_apply **apply_out);
 
-/** * Let a copy that was whole, and then was being filled anew, be opened as a
+/**
+ * Let a copy that was whole, and then was being filled anew, be opened as a
  * primary's with what it has: some pairs are of an earlier time than others.
  * A last resort for administrators; run fsck afterwards. The store must
  * be closed. One that never was whole is refused when it is opened.

@@ -6,8 +6,8 @@
  * Threads  the reactor.
  * Failure  none.
  */
-#ifndef CAPSTAN_SERVER_NAMES_GATE_H
-#define CAPSTAN_SERVER_NAMES_GATE_H
+#ifndef CAPSTAN_SERVER_COPIES_NAMES_GATE_H
+#define CAPSTAN_SERVER_COPIES_NAMES_GATE_H
 
 #include "server/names/batch.h"
 

@@ -92,7 +92,8 @@ static uint64_t number_of(const struct names_log *log,
     return position->run == log->feed.run ? position->number : 0;
 }
 
-/* Whoever gets an entry gets all that follow: the first go first. */
+/* A copy that needs an entry needs all later ones, so the oldest are freed
+ * first. */
 static void forget(struct names_log *log)
 {
     struct names_entry *entry;
@@ -357,7 +358,8 @@ static void fill_part(struct names_copy *copy, uint8_t *at, const uint8_t *end,
     assert(at == end);
 }
 
-/* After that part a copy counts that did not, and must have it all durably. */
+/* Do results begin to wait for the copy after this part? Then it must be
+ * durable. */
 static bool completes(const struct names_log *log,
                       const struct names_copy *copy,
                       const struct names_position *to)

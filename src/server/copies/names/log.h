@@ -28,8 +28,8 @@
  * Threads  the reactor. What the names thread appends is behind a lock.
  * Failure  without memory for it a part is put off: names_log_next() is false.
  */
-#ifndef CAPSTAN_SERVER_NAMES_LOG_H
-#define CAPSTAN_SERVER_NAMES_LOG_H
+#ifndef CAPSTAN_SERVER_COPIES_NAMES_LOG_H
+#define CAPSTAN_SERVER_COPIES_NAMES_LOG_H
 
 #include "meta/names_position.h"
 

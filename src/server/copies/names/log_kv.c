@@ -41,7 +41,7 @@ struct feeding_kv {
     struct kv *below;
     struct names_feed *feed;
     struct names_position at;  /* of the last committed batch */
-    uint64_t number;           /* that was given last, to a batch or in vain */
+    uint64_t number; /* the last one issued, even if its commit failed */
     struct names_entry *entry; /* the open transaction's, or NULL: no note */
     size_t recent[NRECENT]; /* by key: 1 + where its last record is; 0: none */
     bool has_failed;        /* a note is missing */
@@ -59,7 +59,7 @@ static struct feeding_kv *feeding_of(struct kv *kv)
     return (struct feeding_kv *)kv;
 }
 
-/* What the store below found out. */
+/* Note a failure of the device below. */
 static int tell(struct feeding_kv *self, int rc)
 {
     self->kv.has_missed = self->kv.has_missed || self->below->has_missed;

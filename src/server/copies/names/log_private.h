@@ -16,19 +16,18 @@ struct names_copy {
     bool is_filling;    /* some ranges are yet to be read */
     uint64_t join;      /* differs at each names_log_join() */
     uint64_t fill_end;  /* the batch that came with the last range; 0: none */
-    uint64_t caught_at; /* the last batch when it came back */
+    uint64_t caught_at; /* the newest batch at the time it rejoined */
     bool counts;        /* results wait for it */
-    uint64_t whole_at;  /* the last batch that a result may have told of without
- this copy */
+    uint64_t whole_at; /* the last batch whose results left without this copy */
     struct names_position at; /* of its store, as it acknowledged */
     uint64_t synced;          /* the last batch that is durable there */
     struct names_entry *next; /* the first that is in no part yet */
-    uint64_t behind;          /* bytes */
-    uint64_t filling;         /* of them, steps of its fill */
+    uint64_t behind;          /* bytes that it has not acknowledged */
+    uint64_t filling;         /* of these, bytes of its fill */
 
     struct names_part part;   /* under way, unless its bytes are NULL */
     struct names_position to; /* where that takes its store */
-    size_t part_filling;
+    size_t part_filling;      /* bytes of its fill in that part */
 
     uint8_t from[KV_KEY_MAX]; /* it has all keys up to this one */
     size_t from_len;
@@ -49,15 +48,15 @@ struct names_step {
 struct names_log {
     struct names_feed feed;
     bool is_open;
-    struct names_position last;   /* batch that came from the feed */
-    struct names_entries entries; /* that a copy has yet to get, or may */
+    struct names_position last;   /* the last batch from the feed */
+    struct names_entries entries; /* that a copy needs, or may ask for */
     size_t kept;                  /* bytes of them */
-    size_t keep_max;              /* of those that no copy has yet to get */
-    uint64_t forgotten;           /* the last batch that went */
+    size_t keep_max;              /* bytes kept for copies that may rejoin */
+    uint64_t forgotten;           /* the last batch that was freed */
     struct names_copy copies[NAMES_LOG_COPIES];
     uint64_t njoins;
     uint64_t nparts;
-    uint64_t sync_wanted; /* this batch, and all before it */
+    uint64_t sync_wanted; /* copies are to sync up to this batch */
     struct names_step step;
 };
 

@@ -13,8 +13,8 @@
  * Threads  pure; any.
  * Failure  part_open() trusts nothing. What it lets pass is taken as it is.
  */
-#ifndef CAPSTAN_SERVER_NAMES_PART_H
-#define CAPSTAN_SERVER_NAMES_PART_H
+#ifndef CAPSTAN_SERVER_COPIES_NAMES_PART_H
+#define CAPSTAN_SERVER_COPIES_NAMES_PART_H
 
 #include "meta/names_position.h"
 

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Sets of lanes: an object's lane is a hash of its number. Those of a shard
- * (store/obj.h) lie side by side.
+ * A dirty map: a bitmap of the objects that a copy may lack. It has a bit for
+ * each lane, which is a bucket of a hash of the object's number. The lanes of a
+ * shard (store/obj.h) lie side by side.
  *
  * Threads  none of its own.
  * Failure  none.
  */
-#ifndef CAPSTAN_SERVER_COPIES_LANES_H
-#define CAPSTAN_SERVER_COPIES_LANES_H
+#ifndef CAPSTAN_SERVER_COPIES_RECORD_DIRTY_MAP_H
+#define CAPSTAN_SERVER_COPIES_RECORD_DIRTY_MAP_H
 
 #include "base/hash.h"
 

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Flights: changes of objects that are under way, and so may be on some copies
- * of a target and not on others. Should another copy begin to serve, their
- * objects are filled anew.
+ * Changes in flight: changes of objects that some copies of a target may have
+ * and others not. If another copy begins to serve, it fills their objects anew.
  *
- * The one that serves numbers the changes, and tells the others the number
+ * The primary numbers the changes, and tells the others the floor: the number
  * below which all have ended. Each copy keeps those that it has seen from there
  * on, in memory that outlives the process.
  *
@@ -24,8 +23,8 @@ struct in_flight {
         uint64_t number; /* set last; below the floor: free */
         uint64_t ino;
     } at[IN_FLIGHT_MAX]; /* by number */
-    uint64_t crowd_end; /* the last of those that found no room: */
-    struct dirty_map crowd;
+    uint64_t crowd_end;  /* number of the last change that had no slot */
+    struct dirty_map crowd; /* the lanes of the changes that had none */
 };
 
 /** Below all numbers of a term. */

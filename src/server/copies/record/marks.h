@@ -18,8 +18,8 @@
  * Threads  the target's reactor.
  * Failure  none.
  */
-#ifndef CAPSTAN_SERVER_COPIES_MARKS_H
-#define CAPSTAN_SERVER_COPIES_MARKS_H
+#ifndef CAPSTAN_SERVER_COPIES_RECORD_MARKS_H
+#define CAPSTAN_SERVER_COPIES_RECORD_MARKS_H
 
 #include "proto/proto.h"
 #include "map/cluster.h"
@@ -34,8 +34,8 @@ struct copy_marks {
     uint64_t kept;      /* `own` at the last record_keep() */
     uint64_t published; /* `own` in the last view that it wrote as primary */
     uint64_t is_stale;  /* 1: it lacks something that it has confirmed */
-    uint64_t has_gaps;  /* 1: it is stale or being filled, and is complete */
-    uint64_t complete;  /* only up to this mark */
+    uint64_t has_gaps;  /* 1: it is stale or being filled */
+    uint64_t complete;  /* with gaps: it has everything up to this mark */
     uint64_t contact_wall_ns;       /* its last beacon; 0: unknown */
     uint64_t confirmed[COPIES_MAX]; /* by the others, by number */
     /* Of a primary: `own` before it began to serve, until it has met that copy,

@@ -35,28 +35,28 @@ static_assert(LANE_SHARDS == OBJ_SHARDS, "a lane belongs to one shard");
 
 struct copy_state {
     uint64_t id;       /* of this copy, random; 0: it holds nothing yet */
-    uint64_t machine;  /* start of the machine since which it lost nothing */
+    uint64_t machine;  /* the boot during which it has lost nothing */
     uint64_t is_whole; /* 1: it has been in sync, and lost nothing since */
     uint64_t leads;    /* 1: it serves the target */
     struct view view;  /* the latest that it knows */
 };
 
 struct copy_lanes {
-    uint64_t machine;       /* start of the machine on which these hold */
+    uint64_t machine;           /* the boot for which these are valid */
     struct in_flight in_flight; /* changes that may be on some copies only */
     struct {
         uint64_t id;             /* of the copy; 0: it may lack anything */
-        uint64_t is_by_view;     /* it must have lost nothing, for what follows
-                                    to hold: the view alone says so */
+        uint64_t is_by_view;     /* 1: `missing` rests on the view alone, and is
+                                    valid only if the copy is still whole */
         struct dirty_map missing; /* objects that it may lack */
     } of[COPIES_MAX];            /* by number of the copy */
 };
 
-/* The file, and what stands for it in a simulation. */
+/* The file; a simulation keeps it in memory. */
 struct record_file {
     struct record_slot {
         uint64_t magic;
-        uint64_t version; /* the slot with the higher one counts */
+        uint64_t version; /* the slot with the higher one is current */
         struct copy_state state;
         uint32_t check; /* CRC32C of all before it */
         uint8_t unused[4096 - 2 * 8 - sizeof(struct copy_state) - 4];
@@ -86,7 +86,7 @@ struct record {
 int record_open(struct record *record, const char *directory,
                 struct record_file *memory, uint64_t machine);
 
-/** Has there been another copy? */
+/** Is there a record? Then the target has had another copy. */
 bool record_is_there(const char *directory);
 
 /**
@@ -148,7 +148,8 @@ static inline bool record_has_memory(const struct record *record)
     return record->machine != 0 && record->state.machine == record->machine;
 }
 
-/** Does it have all that a client was told, if the view lists it? */
+/** Is it whole, not stale, and without a loss of power? Then it has every
+ *  acknowledged change, provided that the view lists it. */
 static inline bool record_is_sound(const struct record *record)
 {
     return record->state.is_whole != 0 && record_has_memory(record) &&

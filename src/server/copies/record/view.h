@@ -16,8 +16,8 @@
  * Failure  as registry.h. After a failed change that may have taken effect, the
  *          next one tells what there is.
  */
-#ifndef CAPSTAN_SERVER_VIEW_H
-#define CAPSTAN_SERVER_VIEW_H
+#ifndef CAPSTAN_SERVER_COPIES_RECORD_VIEW_H
+#define CAPSTAN_SERVER_COPIES_RECORD_VIEW_H
 
 #include "registry/registry.h"
 #include "map/cluster.h"
@@ -31,8 +31,8 @@ struct view {
     uint64_t term;   /* begins with each copy that serves; 0: none did yet */
     uint64_t epoch;  /* changes when unsynced data may be lost */
     unsigned leader; /* the number of the copy that serves */
-    uint64_t synced[COPIES_MAX]; /* its id, and those of the others in sync, by
-                                    number; 0: not in sync */
+    uint64_t synced[COPIES_MAX]; /* ids of the copies in sync, the leader
+                                    included, by number; 0: not in sync */
 };
 
 struct view_store;
@@ -46,20 +46,20 @@ struct view_store {
     struct view now;
     uint64_t marks[COPIES_MAX]; /* of `now`, by number */
     uint64_t version; /* of `now` in the registry; 0: there is none */
-    bool is_known;
+    bool is_known;    /* `now` has been read */
     bool is_doubtful; /* a change was not answered, and may take effect until
                          another one does */
-    bool is_busy;
+    bool is_busy;     /* a read or a change is under way */
     char error[REGISTRY_TEXT_MAX]; /* why the last one failed, or "" */
 
-    /* From here its own. */
+    /* Private. */
     struct registry_op op;
     char key[REGISTRY_KEY_MAX];
     char text[VIEW_TEXT_MAX];  /* to be put */
     char found[VIEW_TEXT_MAX]; /* of `now` */
     struct view wanted;
     const char *guard; /* the map's key, or NULL */
-    uint64_t map;
+    uint64_t map;      /* the version that that key must have */
     view_done_fn *done;
     void *ctx;
 };
