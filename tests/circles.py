@@ -19,6 +19,10 @@ INCLUDE = re.compile(r'^\s*#\s*include\s*[<"]([^>"]+)', re.M)
 ROOTS = ("src", "adio", "include")
 # They define functions of the C library or of MPI, for programs that they are loaded into.
 PRELOAD = ("src/posix/preload", "src/mpiio/library/dispatch")
+# These rooms count as one folder: a primary's peers, forwarding, fills and
+# election drive each other. layers.sh keeps the other rooms below them.
+ONE_FOLDER = {f"src/server/copies/{room}": "src/server/copies"
+              for room in ("data", "election", "fills")}
 
 
 def circles(graph: Graph) -> list[set[str]]:
@@ -96,6 +100,11 @@ def add_symbols(graph: Graph, top: Path, build: Path) -> int:
     return len({unit for unit, _ in wanted})
 
 
+def folder_of(unit: str) -> str:
+    folder = str(PurePath(unit).parent)
+    return ONE_FOLDER.get(folder, folder)
+
+
 def main() -> int:
     top, build = (Path(os.environ[name]) for name in
                   ("top_srcdir", "top_builddir"))
@@ -106,13 +115,13 @@ def main() -> int:
         print(f"no objects in {build}: run make first")
         return 1
     for circle in circles(graph):
-        if len({PurePath(unit).parent for unit in circle}) == 1:
+        if len({folder_of(unit) for unit in circle}) == 1:
             continue
         is_well = False
         print("a circle through several folders:")
         for unit in sorted(circle):
             for used in sorted(graph[unit] & circle):
-                if PurePath(unit).parent != PurePath(used).parent:
+                if folder_of(unit) != folder_of(used):
                     print(f"    {unit} uses {used}")
     return 0 if is_well else 1
 
