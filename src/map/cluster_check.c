@@ -557,7 +557,8 @@ static int check_defaults(const struct cluster_source *source,
         return rc;
     if (replicas != 1)
         return cluster_refuse(source, "defaults.replicas",
-                              "%u copies are unsupported; only 1 is",
+                              "%u copies are unsupported; only 1 is. To replicate "
+                              "data, give targets `copies`",
                               (unsigned)replicas);
     cluster->stripe_size = (uint32_t)stripe_size;
     /* More than there are means all of them, as in capstan_layout. */

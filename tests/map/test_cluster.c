@@ -446,7 +446,7 @@ static void test_replicas_are_said_to_be_unsupported(void)
 {
     expect_text(with("replicas: 1", "replicas: 3"),
                 "file: line 6: defaults.replicas: 3 copies are unsupported; "
-                "only 1 is");
+                "only 1 is. To replicate data, give targets `copies`");
 }
 
 static void test_empty_fields_are_refused(void)
