@@ -204,23 +204,37 @@ static int hand_over(struct balance *balance, const struct capstan_copies *all,
     return 0;
 }
 
+/* Until all copies are in sync, or SYNC_NS are over. */
+static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
+{
+    struct plan *plan = &balance->plan;
+    uint64_t until_ns =
+        tool_now_ns() + (balance->is_dry || balance->has_silent ? 0 : SYNC_NS);
+    int rc;
+
+    while ((rc = capstan_cluster_copies(balance->map->session, list,
+                                        plan->cluster->ntargets)) == 0 &&
+           !take_roles(plan, list) && tool_now_ns() < until_ns &&
+           !tool_interrupted())
+        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+    return rc;
+}
+
+/* A copy that has handed over is out of sync for a moment, in which its partner
+ * could not be stopped: the command ends after that. */
 static int even_primaries(struct balance *balance)
 {
     struct capstan_session *session = balance->map->session;
     struct plan *plan = &balance->plan;
     unsigned n = plan->cluster->ntargets;
     struct capstan_copies *list = mem_calloc(n, sizeof(*list));
-    uint64_t until_ns =
-        tool_now_ns() + (balance->is_dry || balance->has_silent ? 0 : SYNC_NS);
     int rc = list != NULL ? 0 : -1;
 
     capstan_session_set_timeout(session, HAND_OVER_MS);
     for (unsigned i = 0; rc == 0 && i < n; i++)
         list[i].target = plan->cluster->target_ids[i];
-    while (rc == 0 && (rc = capstan_cluster_copies(session, list, n)) == 0 &&
-           !take_roles(plan, list) && tool_now_ns() < until_ns &&
-           !tool_interrupted())
-        nanosleep(&(struct timespec){0, PAUSE_NS}, NULL);
+    if (rc == 0)
+        rc = wait_for_roles(balance, list);
     if (rc == 0)
         plan_primaries(plan);
     else
@@ -229,6 +243,8 @@ static int even_primaries(struct balance *balance)
         rc = tool_interrupted()
                  ? -1
                  : hand_over(balance, &list[i], plan->targets[i].primary);
+    if (rc == 0 && balance->handovers > 0 && !balance->is_dry)
+        wait_for_roles(balance, list);
     free(list);
     return rc;
 }
