@@ -67,7 +67,7 @@ DEPS_TESTS=(
 
 # No openssh-server: it would open the machine to others. Where it is, clusters by ssh
 # are tested.
-DEPS_FULL=(slurmctld slurmd slurm-client lintian mmdebstrap debootstrap)
+DEPS_FULL=(slurmctld slurmd slurm-client lintian mmdebstrap debootstrap etcd-client)
 
 # deps_list [GROUP...]: print their packages.
 deps_list() {

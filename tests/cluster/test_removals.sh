@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# Two servers are removed at once: neither gets the other's copies. The moves keep storage
+# that fallocate has reserved, and give holes none. Moved copies take ports that nobody has
+# tried, so the test has its own network.
+if [ -z "$IS_UNSHARED" ]; then
+    [ "$(id -u)" = 0 ] || as_root=--map-root-user
+    unshare $as_root --mount --net true ||
+        { echo "skipped: no mount and network namespaces here"; exit 77; }
+    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
+fi
+. "$top_srcdir/tests/posix/lib.sh"
+PATH=$PATH:/usr/sbin:/sbin
+need_fuse
+need etcd ip fallocate
+ip link set lo up || skip "no loopback interface"
+
+# stored_mib: in the objects of all copies
+stored_mib() {
+    find "$root" -path '*/objects/*' -type f -printf '%b\n' |
+        awk '{ sum += $1 } END { printf "%d\n", sum / 2048 }'
+}
+
+cluster_up --servers 4 --targets 2 --copies 2
+head -c $((8 << 20)) /dev/urandom >"$work/data"
+gives 0 "" put "$work/data" /data
+mount_up "$work/mnt"
+fallocate -l 32M "$work/mnt/reserved" || skip "the file system reserves no storage"
+truncate -s 1G "$work/mnt/holes" || fail truncate
+"$capstan" umount "$work/mnt" || fail umount
+before=$(stored_mib)
+[ "$before" -ge 80 ] || fail "two copies of 40 MiB take $before MiB"
+
+"$capstan" server remove s1 --rate 1M --wait 100 >"$work/first" 2>&1 &
+background=$!
+until "$capstan" target map | grep "takes no copies: server s1"; do
+    kill -0 $background || fail "the first removal has ended: $(cat "$work/first")"
+    sleep 0.1
+done
+gives 0 "server s2 is removed" server remove s2 --wait 100
+! grep "server s1 gets a copy" "$work/said" || fail "a server that leaves is filled"
+wait $background || fail "the first removal: $(cat "$work/first")"
+background=
+cat "$work/first"
+! grep "server s1 has no copy.*can be deleted" "$work/first" || fail "a copy is left behind"
+gives 0 "2 servers, 8 targets" up
+gives 0 "" safe-to-stop s3
+
+after=$(stored_mib)
+[ "$after" -ge 80 ] && [ "$after" -le $((before + 4)) ] ||
+    fail "$before MiB were stored, and now $after MiB"
+"$capstan" get /data - | cmp - "$work/data" || fail "other bytes"
