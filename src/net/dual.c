@@ -123,6 +123,11 @@ static uint64_t dual_breaks(struct net *net, uint64_t peer)
     return net_breaks(side_of(net, peer), id_of(peer));
 }
 
+static uint64_t dual_placed(const struct net *net, uint64_t peer)
+{
+    return net_placed(side_of(net, peer), id_of(peer));
+}
+
 static size_t dual_eager_max(const struct net *net, uint64_t peer)
 {
     return net_eager_max(side_of(net, peer), id_of(peer));
@@ -297,6 +302,7 @@ static const struct net_driver driver = {
     .read = dual_read,
     .losses = dual_losses,
     .breaks = dual_breaks,
+    .placed = dual_placed,
     .eager_max = dual_eager_max,
     .offer = dual_offer,
     .release = dual_release,

@@ -151,6 +151,7 @@ struct net_driver {
                 uint64_t key);
     uint64_t (*losses)(const struct net *net, uint64_t peer);
     uint64_t (*breaks)(struct net *net, uint64_t peer);
+    uint64_t (*placed)(const struct net *net, uint64_t peer);
     size_t (*eager_max)(const struct net *net, uint64_t peer);
     void (*offer)(struct net *net, uint64_t peer, uint64_t key, uint64_t addr,
                   size_t len);
@@ -317,6 +318,15 @@ static inline uint64_t net_losses(const struct net *net, uint64_t peer)
 static inline uint64_t net_breaks(struct net *net, uint64_t peer)
 {
     return net->driver->breaks(net, peer);
+}
+
+/**
+ * Count the bytes that a peer's RMA writes have placed in our memory, also of
+ * writes that are under way. Constant where the provider does not tell.
+ */
+static inline uint64_t net_placed(const struct net *net, uint64_t peer)
+{
+    return net->driver->placed(net, peer);
 }
 
 /**

@@ -28,6 +28,7 @@
 #define RPC_RESEND_NS (1000 * NS_PER_MS)     /* ask again after this */
 #define RPC_RESEND_MAX_NS (8000 * NS_PER_MS) /* doubled up to this */
 #define RPC_LOOK_NS (100 * NS_PER_MS)        /* at connections, meanwhile */
+#define RPC_REMIND_LOOKS 20u /* between reminders of a read that is still arriving */
 #define RPC_MUTE_NS (1000 * NS_PER_MS)       /* after no credential */
 #define RPC_HELLO_NS (250 * NS_PER_MS)
 #define RPC_HELLO_MAX_NS (2000 * NS_PER_MS)
@@ -106,6 +107,9 @@ struct rpc_link {
     uint64_t peer;       /* or NET_PEER_NONE */
     uint64_t connection; /* counts peers: their numbers are used again */
     uint64_t breaks;     /* the peer's, when HELLO was said last */
+    uint64_t placed;     /* net_placed(), at the last look */
+    uint64_t placed_ns;  /* when that had last changed */
+    unsigned nslow_looks; /* in a row, at which bytes came for an old call */
     uint8_t name[NET_NAME_MAX]; /* of our endpoint, for this peer */
     size_t name_len;
     uint64_t session;
@@ -212,6 +216,7 @@ struct rpc {
     unsigned nconnected;   /* links with a peer */
     bool has_queue;        /* some found no descriptor at the last poll */
     uint64_t next_timer_ns;
+    uint64_t postponed_ns; /* when a deadline was last moved for a slow link */
     uint64_t sent, resent;
     struct rpc_session *sessions_by_client;
     struct rpc_session *sessions_by_id;

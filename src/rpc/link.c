@@ -14,6 +14,9 @@
  * refuses the session (every call of the link fails with its words); a deadline
  * (that call alone fails, and names the server; the connection is closed, so
  * that RMA still on its way cannot reach memory that the caller has got back).
+ *
+ * A server whose bytes keep coming is slow, not silent: a client's resends and
+ * deadlines wait meanwhile. The window bounds that for a call which is stuck.
  */
 #include "rpc/internal.h"
 
@@ -402,6 +405,84 @@ static bool is_broken(const struct rpc_link *link)
            net_breaks(link->rpc->config.net, link->peer) != link->breaks;
 }
 
+/* @return NULL: none is under way. */
+static const struct rpc_call *oldest_call(const struct rpc_link *link)
+{
+    const struct rpc_call *call = link->calls;
+
+    while (call != NULL && call->is_prompt)
+        call = call->next;
+    return call != NULL && call->tries > 0 ? call : NULL;
+}
+
+/* The server's part ends in its socket's buffer. A PING under the call's number
+ * tells it that we still wait, so that its status can say "slow". */
+static void remind(struct rpc_link *link, const struct rpc_call *call)
+{
+    static const union proto_req ping;
+    struct proto_header header = {.opcode = PROTO_OP_ping,
+                                  .epoch = call->user,
+                                  .request = call->number,
+                                  .session = link->session,
+                                  .floor = link_floor(link),
+                                  .target = link->address};
+    struct rpc_message *message;
+    size_t len;
+    int rc;
+
+    if (link->state != LINK_READY || !call->is_sent ||
+        (proto_op_flags(call->opcode) & PROTO_ONCE) != 0)
+        return;
+    message = message_get(link->rpc, false);
+    if (message == NULL)
+        return;
+    rc = proto_req_encode(PROTO_OP_ping, &ping, message_body(message),
+                          message_room(message), &len);
+    assert(rc == 0);
+    message_seal(message, &header, len);
+    message->link = link;
+    message_send(message, link->peer);
+}
+
+/* Answers, also to HELLO, stand behind the bytes that are coming. A congested link
+ * has pauses: the longer it has taken so far, the longer they may be. A server's
+ * deadlines never move, for its leases depend on them. */
+static void postpone_while_flowing(struct rpc_link *link, uint64_t now)
+{
+    struct rpc *rpc = link->rpc;
+    const struct rpc_call *oldest = oldest_call(link);
+    uint64_t age_ns = oldest != NULL ? now - oldest->first_ns : 0;
+    uint64_t placed, gap_ns = now - link->placed_ns;
+    uint64_t patience_ns = age_ns < RPC_RESEND_MAX_NS ? age_ns : RPC_RESEND_MAX_NS;
+    uint64_t credit_ns = gap_ns < patience_ns ? gap_ns : patience_ns;
+    uint64_t quiet_ns = now + RPC_RESEND_NS + patience_ns;
+    struct rpc_call *call;
+
+    if (rpc->config.serve != NULL || link->peer == NET_PEER_NONE)
+        return;
+    placed = net_placed(rpc->config.net, link->peer);
+    if (placed == link->placed)
+        return;
+    link->placed = placed;
+    link->placed_ns = now;
+    if (oldest == NULL || age_ns < RPC_RESEND_NS / 2) {
+        link->nslow_looks = 0;
+        return;
+    }
+    rpc->postponed_ns = now;
+    if (link->state == LINK_HELLO || link->state == LINK_JOIN)
+        link->retry_ns = quiet_ns;
+    DL_FOREACH(link->calls, call)
+    {
+        if (call->deadline_ns <= UINT64_MAX - credit_ns)
+            call->deadline_ns += credit_ns;
+        if (call->is_sent && call->resend_ns < quiet_ns)
+            call->resend_ns = quiet_ns;
+    }
+    if (++link->nslow_looks % RPC_REMIND_LOOKS == 0)
+        remind(link, oldest);
+}
+
 /* Deadlines and resends; says when to look again. */
 static int link_timers(struct rpc_link *link, uint64_t now)
 {
@@ -410,6 +491,7 @@ static int link_timers(struct rpc_link *link, uint64_t now)
     bool is_silent = false;
     int moved = 0;
 
+    postpone_while_flowing(link, now);
     for (call = link->calls; call != NULL; call = next) {
         next = call->next;
         if (call->deadline_ns <= now) {
@@ -710,6 +792,11 @@ void rpc_calls_extend(struct rpc *rpc, uint64_t ns)
     DL_FOREACH(link->calls, call)
     if (call->deadline_ns <= UINT64_MAX - ns)
         call->deadline_ns += ns;
+}
+
+uint64_t rpc_postponed_ns(const struct rpc *rpc)
+{
+    return rpc->postponed_ns;
 }
 
 void rpc_call_counts(const struct rpc *rpc, uint64_t *sent_out,

@@ -277,6 +277,7 @@ static int resolve(struct rpc_link *link)
                               &link->peer);
 
     link->rpc->nconnected += rc == 0;
+    link->placed = rc == 0 ? net_placed(net, link->peer) : 0;
     link->name_len = sizeof(link->name);
     return rc != 0 ? rc : net_name(net, link->name, &link->name_len);
 }

@@ -246,6 +246,9 @@ void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call);
 /** Move the deadline of every call: the caller was elsewhere for so long. */
 void rpc_calls_extend(struct rpc *rpc, uint64_t ns);
 
+/** When a deadline was last moved because a server's bytes were still coming. */
+uint64_t rpc_postponed_ns(const struct rpc *rpc);
+
 /** Calls sent so far, and sent again. */
 void rpc_call_counts(const struct rpc *rpc, uint64_t *sent_out,
                      uint64_t *resent_out);

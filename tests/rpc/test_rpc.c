@@ -292,6 +292,45 @@ static void test_a_slow_way_is_a_way(void)
     world_fini(&world);
 }
 
+/* A server's bytes come until then, with a pause of 2 s in every 5 s. */
+static const struct clock_virtual *flow_clock;
+static uint64_t flow_from_ns, flow_until_ns;
+
+static uint64_t count_flow(const struct net *net, uint64_t peer)
+{
+    uint64_t now = flow_clock->now_ns;
+    uint64_t ns = (now < flow_until_ns ? now : flow_until_ns) - flow_from_ns;
+    uint64_t rest = ns % (5 * NS_PER_SEC);
+
+    return ns - rest + (rest < 3 * NS_PER_SEC ? rest : 3 * NS_PER_SEC);
+}
+
+static void test_a_call_waits_while_bytes_come_and_no_longer(void)
+{
+    struct net_sim_config odds = calm();
+    struct net_driver flowing = net_sim;
+    uint64_t sent, resent;
+    struct tracked tracked;
+    struct world world;
+
+    world_init(&world, &odds);
+    flow_clock = &world.clock;
+    flow_from_ns = world.clock.now_ns;
+    flow_until_ns = flow_from_ns + 101 * NS_PER_SEC;
+    flowing.placed = count_flow;
+    world.net->driver = &flowing;
+    world.server.is_holding = true;
+    start(&world, &tracked, PROTO_OP_write, 1, 5 * NS_PER_SEC);
+    finish(&world, &tracked);
+    CU_ASSERT_EQUAL(tracked.rc, -ETIMEDOUT);
+    CU_ASSERT(world.clock.now_ns > flow_until_ns);
+    CU_ASSERT(world.clock.now_ns < flow_until_ns + 6 * NS_PER_SEC);
+    rpc_call_counts(world.client, &sent, &resent);
+    CU_ASSERT_EQUAL(resent, 0);
+    rpc_reply(world.server.held, 0, &(union proto_rep){0}, NULL);
+    world_fini(&world);
+}
+
 int main(int argc, char **argv)
 {
     const struct unit_test tests[] = {
@@ -307,6 +346,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_a_dead_server_ends_in_time),
         UNIT_TEST(test_a_client_that_looks_seldom_gets_on),
         UNIT_TEST(test_a_slow_way_is_a_way),
+        UNIT_TEST(test_a_call_waits_while_bytes_come_and_no_longer),
     };
 
     take_seed(argc, argv);

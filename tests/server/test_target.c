@@ -7,6 +7,7 @@
 
 #include "base/err.h"
 #include "base/rng.h"
+#include "server/data/data.h"
 #include "server/kit.h"
 
 #include <string.h>
@@ -367,7 +368,8 @@ static void test_a_run_without_end_is_given_up(void)
     kit_run(&kit, 2 * NS_PER_MS);
     CU_ASSERT(!srv_target_is_idle(kit.servers[0].target));
     rpc_call_cancel(kit.rpc, &call);
-    clock_virtual_set(&kit.clock, kit.clock.now_ns + 61 * NS_PER_SEC);
+    clock_virtual_set(&kit.clock,
+                      kit.clock.now_ns + JOB_TIMEOUT_NS + JOB_SLOW_READ_NS + NS_PER_SEC);
     for (i = 0; i < 1000 && !srv_target_is_idle(kit.servers[0].target); i++)
         net_sim_step(kit.fabric, kit.clock.now_ns + NS_PER_MS);
     CU_ASSERT(srv_target_is_idle(kit.servers[0].target));

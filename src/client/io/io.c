@@ -548,7 +548,10 @@ static void pump(struct capstan_request *request)
 /* Calls end by their deadlines; this is for a bug in that. */
 static bool is_overdue(const struct capstan_request *request, uint64_t now)
 {
-    return now > request->guard_ns + NS_PER_SEC;
+    const struct capstan_session *session = request->session;
+
+    return now > request->guard_ns + NS_PER_SEC &&
+           now > rpc_postponed_ns(session->rpc) + session->timeout_ns + NS_PER_SEC;
 }
 
 int cli_requests_pump(struct capstan_session *session)

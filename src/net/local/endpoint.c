@@ -214,6 +214,11 @@ static uint64_t local_breaks(struct net *base, uint64_t id)
     return local_peer_look(net, id)->nbreaks + net_breaks(net->below, id);
 }
 
+static uint64_t local_placed(const struct net *net, uint64_t peer)
+{
+    return net_placed(local_of(net)->below, peer);
+}
+
 /* By a lane, one message costs less than a request for the bytes and their
  * copying by the kernel. */
 static size_t local_eager_max(const struct net *base, uint64_t id)
@@ -358,6 +363,7 @@ static const struct net_driver driver = {
     .read = local_read,
     .losses = local_losses,
     .breaks = local_breaks,
+    .placed = local_placed,
     .eager_max = local_eager_max,
     .offer = local_offer,
     .release = local_release,

@@ -277,6 +277,12 @@ static uint64_t ofi_breaks(struct net *base, uint64_t peer)
     return ofi_losses(base, peer);
 }
 
+/* RMA is not seen by its passive side. */
+static uint64_t ofi_placed(const struct net *net, uint64_t peer)
+{
+    return 0;
+}
+
 /* Providers announce long messages first, and have them fetched by RMA. */
 static size_t ofi_eager_max(const struct net *base, uint64_t peer)
 {
@@ -317,6 +323,7 @@ const struct net_driver net_ofi = {
     .read = ofi_read,
     .losses = ofi_losses,
     .breaks = ofi_breaks,
+    .placed = ofi_placed,
     .eager_max = ofi_eager_max,
     .offer = ofi_offer,
     .release = ofi_release,

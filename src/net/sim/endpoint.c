@@ -648,6 +648,11 @@ static uint64_t sim_breaks(struct net *net, uint64_t peer)
     return ep_of(net)->fabric->addresses[peer].nbreaks;
 }
 
+static uint64_t sim_placed(const struct net *net, uint64_t peer)
+{
+    return 0;
+}
+
 /* Nobody sleeps in virtual time. */
 static int sim_watch(struct net *net, int fd)
 {
@@ -697,6 +702,7 @@ const struct net_driver net_sim = {
     .read = sim_read,
     .losses = sim_losses,
     .breaks = sim_breaks,
+    .placed = sim_placed,
     .eager_max = sim_eager_max,
     .offer = sim_offer,
     .release = sim_release,

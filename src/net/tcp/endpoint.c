@@ -378,6 +378,11 @@ static uint64_t tcp_breaks(struct net *base, uint64_t peer)
     return tcp_of(base)->peers[peer]->nbreaks;
 }
 
+static uint64_t tcp_placed(const struct net *net, uint64_t peer)
+{
+    return tcp_of(net)->peers[peer]->nplaced;
+}
+
 static size_t tcp_eager_max(const struct net *base, uint64_t peer)
 {
     (void)peer;
@@ -405,6 +410,7 @@ const struct net_driver net_tcp = {
     .read = tcp_read,
     .losses = tcp_losses,
     .breaks = tcp_breaks,
+    .placed = tcp_placed,
     .eager_max = tcp_eager_max,
     .offer = tcp_offer_to,
     .release = tcp_release,

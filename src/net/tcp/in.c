@@ -230,6 +230,8 @@ static void took(struct tcp_net *net, struct tcp_link *link, size_t n)
 {
     if (link->to != NULL)
         link->to += n;
+    if (link->kind == TCP_WRITE && link->peer != NULL)
+        link->peer->nplaced += n;
     link->left -= n;
     if (link->left == 0)
         end(net, link);

@@ -122,6 +122,7 @@ struct tcp_peer {
     struct tcp_peer *prev_ended, *next_ended; /* until the owner is told */
     uint64_t nlosses;      /* links that may have taken RMA writes with them */
     uint64_t nbreaks;      /* all that were up and broke */
+    uint64_t nplaced;      /* bytes of its RMA writes */
     size_t untold; /* done_tail behind operations that died with a link */
     struct tcp_line line;         /* operations that wait for a link */
     struct tcp_peer *prev, *next; /* while there are any */

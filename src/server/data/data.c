@@ -149,17 +149,26 @@ static void note_duration(struct data *data, uint64_t since_ns, uint64_t now)
 }
 
 /* Over a slow network a read ends at once, in the socket's buffer. That its client
- * still waits shows only when it asks again. */
+ * still waits shows only when it asks again, or sends a reminder. */
+bool data_note_repeat(struct data *data, const struct rpc_request *request,
+                      uint64_t now)
+{
+    uint64_t mix = request->client + request->number;
+    const struct arrival *arrival = &data->arrivals[mix % DATA_ARRIVALS];
+
+    if (arrival->request != mix || now >= arrival->ns + SLOWEST_NS)
+        return false;
+    note_duration(data, arrival->ns, now);
+    return true;
+}
+
 static void note_arrival(struct data *data, const struct rpc_request *request,
                          uint64_t now)
 {
     uint64_t mix = request->client + request->number;
-    struct arrival *arrival = &data->arrivals[mix % DATA_ARRIVALS];
 
-    if (arrival->request == mix && now < arrival->ns + SLOWEST_NS)
-        note_duration(data, arrival->ns, now);
-    else
-        *arrival = (struct arrival){mix, now};
+    if (!data_note_repeat(data, request, now))
+        data->arrivals[mix % DATA_ARRIVALS] = (struct arrival){mix, now};
 }
 
 struct job *job_take(struct srv_target *target, struct rpc_request *request)
@@ -417,14 +426,23 @@ void slot_put(struct slot *slot)
     job_settle(job);
 }
 
+/* A read that has begun gets longer: over a slow link its repetition would be as
+ * late. A client that has given it up closes the connection. */
+static bool is_late(const struct job *job)
+{
+    bool has_begun = job->verb == OBJ_READ && job->bytes > 0;
+
+    return clock_now(job->target->clock) >=
+           job->deadline_ns + (has_begun ? JOB_SLOW_READ_NS : 0);
+}
+
 /* Does the client whose turn it is hold its share? Such a one lets the next go
  * first, unless its job is over and wants no more than to be ended. */
 static bool has_share(struct data *data)
 {
     const struct job *job = data->lines->head;
 
-    return !job->is_over &&
-           clock_now(job->target->clock) < job->deadline_ns &&
+    return !job->is_over && !is_late(job) &&
            share_of(data, job->client)->nslots >= data->nslots_free;
 }
 
@@ -434,7 +452,7 @@ static void serve(struct data *data, struct job *job)
 {
     struct slot *slot;
 
-    if (clock_now(job->target->clock) >= job->deadline_ns)
+    if (is_late(job))
         job_fail(job, -ERR_BUSY, NULL);
     if (job->is_leased && data->nslots_free <= data->pool.nbuffers / 2)
         job_fail(job, -EAGAIN, NULL);

@@ -38,6 +38,7 @@
 
 #define JOB_SLOTS_MAX 8
 #define JOB_TIMEOUT_NS (60 * NS_PER_SEC) /* no job takes a buffer after this */
+#define JOB_SLOW_READ_NS (1800 * NS_PER_SEC) /* more, for a read that has begun */
 #define JOB_SAID_MAX 128
 #define SLOT_EXTENTS_MAX 128
 #define SLOT_MOVES_MAX 64
@@ -180,6 +181,11 @@ void data_destroy(struct data **data_p);
 /** The longest that a request has taken in the last minute, or takes now.
  *  One that is repeated counts from its first arrival. */
 uint64_t data_slowest_ns(const struct data *data, uint64_t now);
+
+/** If a read or write has come under this request's number, it has taken until now.
+ *  @return has one? */
+bool data_note_repeat(struct data *data, const struct rpc_request *request,
+                      uint64_t now);
 
 /** A job for a request, with the fields that reads and writes share. */
 struct job *job_take(struct srv_target *target, struct rpc_request *request);
