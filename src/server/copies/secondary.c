@@ -22,17 +22,14 @@
  */
 #include "server/copies/secondary.h"
 
-#include "base/crc32c.h"
 #include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/pool.h"
 #include "base/rng.h"
 #include "proto/wire.h"
 #include "server/copies/copies.h"
 #include "server/copies/data/secondary_read.h"
-#include "server/copies/election/election.h"
-#include "server/copies/names/apply.h"
+#include "server/copies/secondary_private.h"
 #include "server/server.h"
 #include "store/packs/packs.h"
 
@@ -41,42 +38,9 @@
 #include <string.h>
 
 #define BUFFERS 32u
-#define FILL_SPARE ((uint64_t)16 << 20) /* bytes */
 #define LEAD_AFTER_NS (20 * NS_PER_MS)  /* the answer goes out first */
 #define PLEA_NS (2 * COPY_BEACON_NS)
 #define LEAVE_NS (COPY_BEACON_NS + 100 * NS_PER_MS)
-
-/* One COPY_OBJECT. */
-struct job {
-    struct obj_io io; /* first */
-    struct net_op read;
-    struct secondary *secondary;
-    struct rpc_request *request;
-    void *buffer;   /* or NULL */
-    struct job *next;
-};
-
-struct secondary {
-    struct srv_target *target;
-    bool has_failed; /* the device */
-    struct record *record;
-    struct election election;
-    struct pool pool;
-    struct net_mr *mr;
-    struct obj_store *objects;
-    struct names_apply *names;
-    struct job *jobs_all, *jobs_free;
-    struct job *lacking, **lacking_end; /* wait for a buffer or the net */
-    unsigned njobs;
-    struct names_apply_op names_op;
-    struct rpc_request *names_request; /* of the part that is applied */
-    uint8_t *part;
-    size_t part_len, part_room;
-    uint64_t part_number;
-    uint64_t lead_ns;   /* when it becomes the primary; UINT64_MAX: never */
-    uint64_t wanted_ns; /* another target wants it to serve, until then */
-    uint64_t left_ns;   /* when it has left for a stop; 0: no stop */
-};
 
 static uint64_t now_of(const struct secondary *secondary)
 {
@@ -88,9 +52,8 @@ static void refuse(struct rpc_request *request, int rc, const char *text)
     rpc_reply(request, rc, NULL, text);
 }
 
-/* Is the request from the current primary? If not, it has been refused. */
-static bool is_ours(struct secondary *secondary, struct rpc_request *request,
-                    uint64_t term)
+bool secondary_admits(struct secondary *secondary, struct rpc_request *request,
+                      uint64_t term)
 {
     uint64_t ours = secondary->record->state.view.term;
 
@@ -105,9 +68,9 @@ static bool is_ours(struct secondary *secondary, struct rpc_request *request,
     return true;
 }
 
-/* Take the marks of a change. @return false: the request was answered. */
-static bool take_marks(struct secondary *secondary, struct rpc_request *request,
-                       uint64_t mark, uint64_t confirmed)
+bool secondary_take_marks(struct secondary *secondary,
+                          struct rpc_request *request, uint64_t mark,
+                          uint64_t confirmed)
 {
     if (!record_verify(secondary->record, confirmed, COPIES_MAX)) {
         refuse(request, -ESTALE, "it was put back to an earlier state");
@@ -117,28 +80,7 @@ static bool take_marks(struct secondary *secondary, struct rpc_request *request,
     return true;
 }
 
-/*
- * Objects.
- */
-
-static void end_job(struct job *job, int rc, const char *text)
-{
-    struct secondary *secondary = job->secondary;
-    union proto_rep rep = {.copy_object = {.bytes = (uint64_t)job->io.result}};
-    uint64_t total;
-
-    obj_space(secondary->objects, &total, &rep.copy_object.space_free);
-    if (job->buffer != NULL)
-        pool_put(&secondary->pool, job->buffer);
-    job->buffer = NULL;
-    if (!secondary->target->is_closing)
-        rpc_reply(job->request, rc, &rep, text);
-    secondary->njobs--;
-    job->next = secondary->jobs_free;
-    secondary->jobs_free = job;
-}
-
-static void note_failure(struct secondary *secondary, int rc)
+void secondary_note_failure(struct secondary *secondary, int rc)
 {
     if (secondary->has_failed || (rc != -EIO && rc != -EROFS))
         return;
@@ -151,192 +93,6 @@ static void note_failure(struct secondary *secondary, int rc)
 bool secondary_has_failed(const struct secondary *secondary)
 {
     return secondary->has_failed;
-}
-
-static void applied(struct obj_io *io)
-{
-    struct job *job = (struct job *)io;
-
-    if (io->result < 0)
-        note_failure(job->secondary, (int)io->result);
-    end_job(job, io->result < 0 ? (int)io->result : 0, NULL);
-}
-
-static void apply(struct job *job)
-{
-    obj_submit(job->secondary->objects, &job->io);
-}
-
-static void read_ended(struct net_op *op, int rc)
-{
-    struct job *job = (struct job *)((char *)op - offsetof(struct job, read));
-    const struct proto_req_copy_object *req = &job->request->body.copy_object;
-
-    if (rc != 0)
-        end_job(job, -ERR_BUSY, "the bytes could not be read");
-    else if (crc32c(0, job->buffer, req->length) != req->check)
-        end_job(job, -ERR_BUSY, "the bytes do not fit their checksum");
-    else
-        apply(job);
-}
-
-/* @return false: there is no buffer, or the net is full. */
-static bool read_bytes(struct job *job)
-{
-    struct secondary *secondary = job->secondary;
-    const struct proto_req_copy_object *req = &job->request->body.copy_object;
-    int rc;
-
-    if (job->buffer == NULL)
-        job->buffer = pool_get(&secondary->pool);
-    if (job->buffer == NULL)
-        return false;
-    job->io.memory = job->buffer;
-    job->read.done = read_ended;
-    rc = net_read(secondary->target->net, &job->read,
-                  rpc_request_peer(job->request), job->buffer, req->length,
-                  secondary->mr, req->addr, req->key);
-    if (rc != 0 && rc != -EAGAIN)
-        end_job(job, -ERR_BUSY, "the bytes could not be read");
-    return rc != -EAGAIN;
-}
-
-static void wait_for_more(struct secondary *secondary, struct job *job)
-{
-    job->next = NULL;
-    *secondary->lacking_end = job;
-    secondary->lacking_end = &job->next;
-}
-
-static int poll_lacking(struct secondary *secondary)
-{
-    struct job *job;
-    int n = 0;
-
-    while ((job = secondary->lacking) != NULL) {
-        secondary->lacking = job->next;
-        if (secondary->lacking == NULL)
-            secondary->lacking_end = &secondary->lacking;
-        if (!read_bytes(job)) { /* it goes back to where it stood */
-            job->next = secondary->lacking;
-            if (secondary->lacking == NULL)
-                secondary->lacking_end = &job->next;
-            secondary->lacking = job;
-            break;
-        }
-        n++;
-    }
-    return n;
-}
-
-static const enum obj_verb verbs[] = {
-    [PROTO_COPY_WRITE] = OBJ_WRITE,       [PROTO_COPY_TRUNCATE] = OBJ_TRUNCATE,
-    [PROTO_COPY_SYNC] = OBJ_SYNC,         [PROTO_COPY_DESTROY] = OBJ_DESTROY,
-    [PROTO_COPY_ALLOCATE] = OBJ_ALLOCATE,
-};
-
-static bool is_sound(const struct proto_req_copy_object *req)
-{
-    bool has_data = req->data.len > 0;
-
-    if (req->verb >= sizeof(verbs) / sizeof(verbs[0]) || req->part > 1)
-        return false;
-    if (req->verb != PROTO_COPY_WRITE)
-        return !has_data;
-    return has_data ? req->data.len == req->length
-                    : req->length > 0 && req->length <= COPY_BYTES_MAX;
-}
-
-/* A fill leaves something to the names, which could not be opened again on a
- * device without any space. */
-static bool is_full(const struct secondary *secondary)
-{
-    uint64_t total, left;
-
-    return obj_space(secondary->objects, &total, &left) == 0 && total > 0 &&
-           left < FILL_SPARE && left < total / 3;
-}
-
-static void op_object(struct secondary *secondary, struct rpc_request *request)
-{
-    const struct proto_req_copy_object *req = &request->body.copy_object;
-    struct job *job = secondary->jobs_free;
-
-    if (!is_ours(secondary, request, req->term) ||
-        !take_marks(secondary, request, req->mark, req->confirmed))
-        return;
-    if (req->number == 0 && req->verb == PROTO_COPY_WRITE &&
-        is_full(secondary)) {
-        refuse(request, -ENOSPC, "its device is full");
-        return;
-    }
-    if (!is_sound(req)) {
-        refuse(request, -ERR_PROTOCOL, NULL);
-        return;
-    }
-    in_flight_end(&secondary->record->lanes->in_flight, req->floor);
-    if (req->number != 0 && req->verb != PROTO_COPY_SYNC)
-        in_flight_add(&secondary->record->lanes->in_flight, req->number,
-                      req->ino);
-    secondary->jobs_free =
-        job->next; /* rpc admits no more requests than jobs */
-    secondary->njobs++;
-    job->request = request;
-    job->io = (struct obj_io){.verb = verbs[req->verb],
-                              .part = req->part,
-                              .is_durable = req->is_durable,
-                              .is_unread = req->number != 0, /* no fill's */
-                              .makes_file = req->option,
-                              .may_pack = req->option,
-                              .is_barrier = req->option,
-                              .ino = req->ino,
-                              .offset = req->offset,
-                              .length = req->length,
-                              .mtime_ns = req->mtime_ns,
-                              .memory = (void *)req->data.data,
-                              .done = applied};
-    if (req->verb != PROTO_COPY_WRITE || req->data.len > 0)
-        apply(job);
-    else if (secondary->lacking != NULL || !read_bytes(job))
-        wait_for_more(secondary, job);
-}
-
-/* The first shard after this one that may have objects, or OBJ_SHARDS. */
-static unsigned next_in_use(struct obj_store *objects, unsigned shard)
-{
-    unsigned count;
-    uint64_t ino;
-
-    while (++shard < OBJ_SHARDS)
-        if (obj_list(objects, shard, true, 0, &ino, 1, &count) != 0 ||
-            count > 0)
-            break;
-    return shard;
-}
-
-static void op_list(struct secondary *secondary, struct rpc_request *request)
-{
-    const struct proto_req_copy_list *req = &request->body.copy_list;
-    uint64_t inos[PROTO_COPY_INOS_MAX];
-    uint8_t bytes[sizeof(inos)];
-    struct wire_out out = {bytes, bytes + sizeof(bytes)};
-    union proto_rep rep = {0};
-    unsigned count = 0;
-    int rc;
-
-    if (!is_ours(secondary, request, req->term))
-        return;
-    rc = obj_list(secondary->objects, req->shard % OBJ_SHARDS, true, req->after,
-                  inos, PROTO_COPY_INOS_MAX, &count);
-    for (unsigned i = 0; i < count; i++)
-        wire_put_u64(&out, inos[i]);
-    rep.copy_list.is_end = count < PROTO_COPY_INOS_MAX;
-    if (count == 0 && req->after == 0)
-        rep.copy_list.empty_until =
-            next_in_use(secondary->objects, req->shard % OBJ_SHARDS);
-    rep.copy_list.inos =
-        (struct proto_bytes){bytes, (uint32_t)(out.at - bytes)};
-    rpc_reply(request, rc, &rep, NULL);
 }
 
 /*
@@ -354,7 +110,7 @@ static void names_applied(struct names_apply_op *op)
                                           .batch = op->at.number}};
     int rc = op->rc == -ERR_CORRUPT ? -ERR_BUSY : op->rc;
 
-    note_failure(secondary, op->rc);
+    secondary_note_failure(secondary, op->rc);
     secondary->names_request = NULL;
     secondary->part_len = 0;
     rpc_reply(request, rep.copy_names.is_refused ? 0 : rc, &rep, NULL);
@@ -393,8 +149,8 @@ static void op_names(struct secondary *secondary, struct rpc_request *request)
     union proto_rep rep = {0};
     int rc;
 
-    if (!is_ours(secondary, request, req->term) ||
-        !take_marks(secondary, request, req->mark, req->confirmed))
+    if (!secondary_admits(secondary, request, req->term) ||
+        !secondary_take_marks(secondary, request, req->mark, req->confirmed))
         return;
     rc = secondary->names_request != NULL ? -ERR_BUSY
                                           : take_piece(secondary, req);
@@ -550,7 +306,7 @@ static void op_tell(struct secondary *secondary, struct rpc_request *request)
     state->machine = record->machine;
     state->leads = 0;
     rc = record_keep(record);
-    note_failure(secondary, rc);
+    secondary_note_failure(secondary, rc);
     rep.copy_tell.id = state->id;
     put_in_flight(secondary, &rep.copy_tell, lanes);
     rpc_reply(request, rc, &rep, NULL);
@@ -626,13 +382,13 @@ void secondary_dispatch(void *ctx, struct rpc_request *request)
         op_tell(secondary, request);
         break;
     case PROTO_OP_copy_object:
-        op_object(secondary, request);
+        secondary_change_object(secondary, request);
         break;
     case PROTO_OP_copy_names:
         op_names(secondary, request);
         break;
     case PROTO_OP_copy_list:
-        op_list(secondary, request);
+        secondary_list_objects(secondary, request);
         break;
     case PROTO_OP_copy_lead:
         op_lead(secondary, request);
@@ -656,7 +412,7 @@ int secondary_poll(struct secondary *secondary, uint64_t now)
 
     if (secondary->election.is_won && secondary->lead_ns == UINT64_MAX)
         secondary->lead_ns = now + LEAD_AFTER_NS;
-    n += poll_lacking(secondary);
+    n += secondary_poll_objects(secondary);
     n += names_apply_poll(secondary->names);
     return n + obj_poll(secondary->objects);
 }
