@@ -209,6 +209,7 @@ struct rpc {
     struct rpc_message *unsent; /* refused by the net with -EAGAIN */
     struct rpc_message *held;   /* answers that may not leave yet */
     unsigned nheld;
+    bool is_bursting;       /* rpc_set_burst() */
     struct rpc_link *links; /* one a target, in the cluster's order */
     unsigned nlinks;
     struct rpc_link *busy; /* those with calls, and some whose last has ended */

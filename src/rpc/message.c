@@ -18,6 +18,8 @@
 
 #include <utlist.h>
 
+#define BUSY_REQUESTS 8
+
 static int pool_make(struct rpc *rpc, struct rpc_message_pool *pool,
                      size_t count, size_t size)
 {
@@ -282,6 +284,15 @@ void message_withdraw(struct rpc *rpc, const struct rpc_link *link,
     }
 }
 
+/* A busy server ends many requests in one turn, and one packet costs as much as
+ * a message. Reads and what goes between copies never wait. */
+static bool has_more(const struct rpc *rpc, unsigned opcode)
+{
+    return rpc->is_bursting ||
+           (rpc->active >= BUSY_REQUESTS && opcode != PROTO_OP_read &&
+            opcode != PROTO_OP_gather && !(proto_op_flags(opcode) & PROTO_FREE));
+}
+
 void message_seal(struct rpc_message *message, struct proto_header *header,
                   size_t body_len)
 {
@@ -290,4 +301,5 @@ void message_seal(struct rpc_message *message, struct proto_header *header,
     header->body = (uint32_t)body_len;
     proto_header_encode(header, message->bytes);
     message->len = PROTO_HEADER_SIZE + body_len;
+    message->op.has_more = has_more(message->rpc, header->opcode);
 }

@@ -142,6 +142,11 @@ bool rpc_take_doubt(struct rpc *rpc)
     return is_doubted;
 }
 
+void rpc_set_burst(struct rpc *rpc, bool is_bursting)
+{
+    rpc->is_bursting = is_bursting;
+}
+
 unsigned rpc_active(const struct rpc *rpc)
 {
     return rpc->active;

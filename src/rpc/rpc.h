@@ -291,6 +291,9 @@ uint64_t rpc_request_peer(const struct rpc_request *request);
  */
 void rpc_drain(struct rpc *rpc, bool is_draining);
 
+/** While this is set, calls may wait for the next rpc_poll(), and leave together. */
+void rpc_set_burst(struct rpc *rpc, bool is_bursting);
+
 /** Requests being served. */
 unsigned rpc_active(const struct rpc *rpc);
 
