@@ -32,6 +32,10 @@
 #define REAPS_MAX 32
 #define KNOWN_MAX 4096u
 #define PACE_NS (10 * NS_PER_MS)
+/* While a tree is being removed, its names go first and its objects then. */
+#define BURST_KICKS 4u
+#define BURST_GAP_NS (100 * NS_PER_MS)
+#define BURST_MAX_NS (3 * NS_PER_SEC)
 #define RETRY_NS (2 * NS_PER_SEC)
 #define EXPIRE_NS (100 * NS_PER_MS)     /* between looks at replaced files */
 #define READER_PAUSE_NS (600 * NS_PER_SEC)
@@ -71,6 +75,7 @@ struct reaper {
     uint64_t total;  /* seen by a list */
     bool is_counted; /* how many there are, since the start */
     uint64_t next_ns;
+    uint64_t burst_ns; /* when it began; 0: none holds the next sweep back */
     bool is_settled; /* a sweep has seen all that was held at the start */
     bool is_sweeping;
     bool is_kicked;
@@ -112,11 +117,25 @@ static void remember(struct reaper *reaper, uint64_t ino)
         reaper->known[reaper->nknown++] = ino;
 }
 
+static void follow_burst(struct reaper *reaper)
+{
+    uint64_t now = clock_now(reaper->target->clock);
+
+    if (reaper->is_sweeping || reaper->nknown < BURST_KICKS ||
+        space_is_low(&reaper->target->space))
+        return;
+    if (reaper->burst_ns == 0)
+        reaper->burst_ns = now;
+    if (now < reaper->burst_ns + BURST_MAX_NS)
+        reaper->next_ns = now + BURST_GAP_NS;
+}
+
 void reaper_kick(struct reaper *reaper, uint64_t ino)
 {
     remember(reaper, ino);
     srv_count(reaper->target, COUNTER_orphans, 1);
     reaper_wake(reaper);
+    follow_burst(reaper);
 }
 
 static void begin_grace(struct reaper *reaper, uint64_t ino)
@@ -388,9 +407,13 @@ static void take_known(struct reaper *reaper)
 
 static void list(struct reaper *reaper)
 {
+    /* Else a loss of power could bring back a name whose objects have gone. */
+    bool wants_sync = reaper->sees_all || reaper->cursor == 0;
+
     if (!reaper->sees_all)
         take_known(reaper);
-    reaper->op = (struct names_op){.run = run_list, .done = list_done};
+    reaper->op = (struct names_op){
+        .run = run_list, .done = list_done, .wants_sync = wants_sync};
     names_exec_submit(reaper->target->exec, &reaper->op);
 }
 
@@ -514,6 +537,7 @@ int reaper_poll(struct reaper *reaper, uint64_t now)
     if (reaper->is_sweeping || now < reaper->next_ns)
         return 0;
     reaper->is_sweeping = true;
+    reaper->burst_ns = 0;
     reaper->is_kicked = false;
     reaper->has_failed = false;
     reaper->sees_all = reaper->must_see_all;
