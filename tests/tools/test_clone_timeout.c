@@ -9,11 +9,13 @@
 #include "tests/base/unit.h"
 #include "tools/tool.h"
 
+#include <capstan/batch.h>
 #include <capstan/tier.h>
 
 #include <errno.h>
 #include <limits.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -141,7 +143,7 @@ int capstan_resolve_parent(struct capstan_session *session, const char *path,
                            uint64_t *dir_out, char *name_out)
 {
     *dir_out = 1;
-    *name_out = '\0';
+    snprintf(name_out, NAME_MAX + 1, "%s", basename(path));
     return request();
 }
 
@@ -150,6 +152,16 @@ int capstan_link_at(struct capstan_session *session, uint64_t ino, uint64_t dir,
 {
     links++;
     return request();
+}
+
+int capstan_batch_clone(struct capstan_session *session,
+                        struct capstan_batch_file *files, size_t count)
+{
+    int rc = request();
+
+    for (size_t i = 0; i < count; i++)
+        links += (files[i].rc = rc) == 0;
+    return rc;
 }
 
 #define STUB(name, ...)                                                        \

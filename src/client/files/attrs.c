@@ -41,6 +41,12 @@ static void call_init(const struct capstan_session *session, uint64_t ino,
     };
 }
 
+void cli_setattr_init(const struct capstan_session *session, uint64_t ino,
+                      const struct capstan_change *change, struct cli_call *call)
+{
+    call_init(session, ino, change, change->valid, 0, call);
+}
+
 static int send(struct capstan_session *session, struct cli_call *call,
                 uint64_t deadline_ns, const char *what,
                 struct cli_found *found)

@@ -20,6 +20,17 @@ int cli_opened(const struct inode *inode, struct capstan_opened **opened_out);
 int cli_open_found(struct capstan_session *session, const char *path,
                    const struct inode *inode, struct capstan_file **file_out);
 
+/** Prepare CREATE of a name in the directory `dir`. @param layout  may be NULL. */
+struct cli_name;
+void cli_create_init(const struct capstan_session *session,
+                     const struct cli_name *name, const struct inode *dir,
+                     const struct capstan_layout *layout, unsigned flags,
+                     struct cli_call *call);
+
+/** Open for writing what that call has made. The caller syncs it. */
+int cli_open_created(struct capstan_session *session, const char *path,
+                     const struct inode *inode, struct capstan_file **file_out);
+
 /** Open an absent file for the writes of its turn. @return as above. */
 int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
                      struct capstan_file **file_out);

@@ -81,6 +81,10 @@ int cli_check_link(struct capstan_session *session, const char *text);
 int cli_check_node(struct capstan_session *session, enum capstan_type type);
 int cli_check_rename(struct capstan_session *session, unsigned flags);
 
+/** Prepare SETATTR, which alone changes a file of one column, but for its size. */
+void cli_setattr_init(const struct capstan_session *session, uint64_t ino,
+                      const struct capstan_change *change, struct cli_call *call);
+
 /** Change attributes of an inode. `found' is set to what it is afterwards, but
  *  for its size. */
 int cli_setattr(struct capstan_session *session, uint64_t ino,

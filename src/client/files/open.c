@@ -68,12 +68,11 @@ static void set_layout(const struct capstan_session *session,
         req->width = LAYOUT_WIDTH_MAX;
 }
 
-static void create_init(const struct capstan_session *session,
-                        const struct open_args *args,
-                        const struct cli_name *name, const struct inode *dir,
-                        struct cli_call *call)
+void cli_create_init(const struct capstan_session *session,
+                     const struct cli_name *name, const struct inode *dir,
+                     const struct capstan_layout *layout, unsigned flags,
+                     struct cli_call *call)
 {
-    const struct capstan_layout *layout = args->layout;
     uint32_t mode = layout != NULL ? layout->mode : 0;
     struct inode inode = {.type = INODE_FILE,
                           .mode = cli_mode(mode, CLI_MODE_FILE),
@@ -91,8 +90,8 @@ static void create_init(const struct capstan_session *session,
                 .mode = inode.mode,
                 .uid = inode.uid,
                 .gid = inode.gid,
-                .is_exclusive = (args->file->flags & CAPSTAN_OPEN_EXCL) != 0,
-                .may = (uint8_t)may_of(args->file->flags),
+                .is_exclusive = (flags & CAPSTAN_OPEN_EXCL) != 0,
+                .may = (uint8_t)may_of(flags),
                 .cred = cli_cred(session),
             },
     };
@@ -150,7 +149,7 @@ static int create_call(struct capstan_session *session, struct open_args *args,
     const struct proto_rep_create *rep;
     struct cli_call call;
 
-    create_init(session, args, name, dir, &call);
+    cli_create_init(session, name, dir, args->layout, args->file->flags, &call);
     if (cli_call(session, &call, deadline_ns) != 0)
         return cli_call_fail(session, &call, args->file->path);
     rep = &call.rep.create;
@@ -387,6 +386,16 @@ int cli_open_found(struct capstan_session *session, const char *path,
         return rc;
     args.found.inode = *inode;
     return finish(session, &args, judge(session, &args), file_out);
+}
+
+int cli_open_created(struct capstan_session *session, const char *path,
+                     const struct inode *inode, struct capstan_file **file_out)
+{
+    struct open_args args = {.found.inode = *inode};
+    int rc =
+        prepare(session, path, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &args);
+
+    return rc != 0 ? rc : finish(session, &args, judge(session, &args), file_out);
 }
 
 int cli_open_fetched(struct capstan_session *session, const struct inode *inode,

@@ -82,6 +82,7 @@ static void worker_destroy(void *kit)
         return;
     repo_close(worker->from);
     repo_close(worker->to);
+    free(worker->batch);
     free(worker);
 }
 
@@ -99,6 +100,25 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
 static void drop(void *ctx, void *job)
 {
     ((struct pass *)ctx)->work(NULL, job);
+}
+
+static uint64_t weigh(void *ctx, const void *job)
+{
+    const struct pass *pass = ctx;
+
+    return pass->batching != NULL ? pass->batching->weigh(job) : CREW_ALONE;
+}
+
+static int work_many(void *ctx, struct capstan_session *session, void *kit,
+                     void **jobs, size_t count)
+{
+    struct pass *pass = ctx;
+
+    if (!sync_is_stopped(pass->sync))
+        return pass->batching->work(kit, jobs, count);
+    for (size_t i = 0; i < count; i++)
+        drop(pass, jobs[i]);
+    return -1;
 }
 
 void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
@@ -440,7 +460,7 @@ int sync_pass(struct sync *sync, struct inventory *source,
                                        sync->options.shares == 0,
                         .origins = ORIGIN_INDEX_INIT,
                         .trade = {&sync->options.place, &pass, worker_create,
-                                  worker_destroy, work, drop}};
+                                  worker_destroy, work, drop, weigh, work_many}};
 
     pass.self = (struct worker){.pass = &pass,
                                 .session = sync->session,

@@ -6,7 +6,7 @@
  *     compare.c    decides of a file: unchanged, to be copied, or in conflict
  *     settle.c     holds back what a program may still be writing
  *     publish.c    gives the copies their names in order
- *     transfer.c   copies one file
+ *     transfer.c   copies one file; transfer_batch.c many small ones at once
  *     delete.c     --delete and its guards
  *
  * Units, threads and failure as sync.h.
@@ -25,11 +25,18 @@ struct worker {
     struct capstan_session *session;
     struct repo *from, *to;
     struct origin_guard guard;
+    struct transfer_batch *batch; /* made at its first use */
 };
 
 /** @param worker  NULL: the job is dropped, and need only be ended.
  *  @return 0 or -1. */
 typedef int pass_job_fn(struct worker *worker, void *job);
+
+/* Jobs that may go in batches: as struct crew_trade. */
+struct pass_batching {
+    uint64_t (*weigh)(const void *job);
+    int (*work)(struct worker *worker, void **jobs, size_t count);
+};
 
 struct pass {
     struct sync *sync;
@@ -43,6 +50,7 @@ struct pass {
     struct crew_trade trade;
     struct crew *crew; /* started by the first job */
     pass_job_fn *work;
+    const struct pass_batching *batching; /* of its jobs; changed between waits */
 };
 
 /** Have a worker do a job. All until pass_wait() are of one kind. */
@@ -99,6 +107,9 @@ struct transfer {
     void *own_tail;
 };
 
+/** Set `entry`, and all of `record` that the copy will have. */
+void transfer_begin(const struct pass *pass, struct transfer *transfer);
+
 /** Copy all but the name. The worker may then only park, commit or end it.
  *  @return 0, or the failure's code. */
 int transfer_stage(struct worker *worker, struct transfer *transfer);
@@ -117,8 +128,38 @@ int transfer_withdraw(struct worker *worker, struct item *item);
 /** Publish and count the item. @return 0 or -1. */
 int transfer_commit(struct worker *worker, struct transfer *transfer);
 
+/** Name what an item replaces, once. */
+void transfer_tell_loss(struct sync *sync, struct item *item);
+
+/** Of a copy that has its name: remember, verify and count it. @return 0 or -1. */
+int transfer_conclude(struct worker *worker, struct transfer *transfer,
+                      struct repo *to);
+
+/** An item of the destination, for origins.h.
+ *  @param path  PASS_PATH_MAX bytes, which the result borrows. */
+struct origin_victim transfer_victim(const struct pass *pass,
+                                     const struct repo_entry *entry, char *path);
+
 /** Drop what is not committed. @param worker  may be NULL. */
 void transfer_end(struct worker *worker, struct transfer *transfer);
+
+/** The bytes of an item that may go in a batch, or CREW_ALONE. */
+uint64_t transfer_batch_weigh(const struct pass *pass, const struct item *item);
+
+/** Copy all but the names, as far as these are plain cases.
+ *  @return false: there is no memory, and nothing has begun. */
+bool transfer_batch_stage(struct worker *worker, struct item *const *items,
+                          size_t count);
+
+/** Give those their names, durably, for which `is_due` is set. */
+void transfer_batch_publish(struct worker *worker, const bool *is_due);
+
+/** Count an item that was due.
+ *  @return 0, -1, or -EAGAIN: it has to be copied by itself. */
+int transfer_batch_conclude(struct worker *worker, size_t index);
+
+/** Drop what is not published. */
+void transfer_batch_end(struct worker *worker);
 
 /** Mark what stays, remove what killed runs have left. */
 void delete_sweep(struct pass *pass);

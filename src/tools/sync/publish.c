@@ -12,6 +12,8 @@
  *     stand together under it, and a failure leaves the old checkpoint whole.
  *
  * Workers take the steps in order and wait only for earlier ones: no deadlock.
+ * A batch of small files is staged at once, and published in waves: each has the
+ * steps that wait for nothing any more, and is durable before the next begins.
  */
 #include <errno.h>
 #include <fnmatch.h>
@@ -20,6 +22,7 @@
 
 #include "base/mem.h"
 #include "tools/sync/pass.h"
+#include "tools/trees/batch.h"
 
 #define NONE SIZE_MAX
 #define STAGED_MAX 4096        /* files that wait for a marker's removal */
@@ -343,13 +346,90 @@ static int copy_job(struct worker *worker, void *job)
     return finish(worker, step, transfer);
 }
 
+static uint64_t weigh_step(const void *job)
+{
+    const struct step *step = job;
+
+    return step->transfer != NULL
+               ? CREW_ALONE
+               : transfer_batch_weigh(step->queue->pass, step->item);
+}
+
+/* Wait until the first of the steps may go or is held, and mark all that may.
+ * @param steps  those that are not NULL; there is one. */
+static void find_wave(struct step *const *steps, size_t count, bool *is_due,
+                      bool *is_held_out)
+{
+    size_t first = 0;
+    struct queue *queue;
+
+    while (steps[first] == NULL)
+        first++;
+    queue = steps[first]->queue;
+    pthread_mutex_lock(&queue->lock);
+    while (steps[first]->awaited > 0 && !is_held(steps[first]))
+        pthread_cond_wait(&queue->has_ended, &queue->lock);
+    for (size_t i = 0; i < count; i++) {
+        is_held_out[i] = steps[i] != NULL && is_held(steps[i]);
+        is_due[i] = steps[i] != NULL && steps[i]->awaited == 0 && !is_held_out[i];
+    }
+    pthread_mutex_unlock(&queue->lock);
+}
+
+/* @param rc  as transfer_batch_conclude(). */
+static int end_batched(struct worker *worker, struct step *step, int rc)
+{
+    if (rc == -EAGAIN)
+        return copy_job(sync_is_stopped(worker->pass->sync) ? NULL : worker, step);
+    step->item->state = rc == 0 ? ITEM_DONE : ITEM_FAILED;
+    step->item->hold = HOLD_ALL;
+    return finish(worker, step, NULL);
+}
+
+static int copy_batch(struct worker *worker, void **jobs, size_t count)
+{
+    bool is_due[BATCH_FILES], is_held_back[BATCH_FILES];
+    struct item *items[BATCH_FILES] = {NULL};
+    struct step *steps[BATCH_FILES];
+    size_t left = count;
+    int rc = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        steps[i] = jobs[i];
+        items[i] = steps[i]->item;
+    }
+    if (!transfer_batch_stage(worker, items, count)) {
+        for (size_t i = 0; i < count; i++)
+            rc |= copy_job(worker, steps[i]);
+        return rc;
+    }
+    while (left > 0) {
+        find_wave(steps, count, is_due, is_held_back);
+        transfer_batch_publish(worker, is_due);
+        for (size_t i = 0; i < count; i++) {
+            if (!is_due[i] && !is_held_back[i])
+                continue;
+            rc |= end_batched(worker, steps[i],
+                              is_due[i] ? transfer_batch_conclude(worker, i) : -EAGAIN);
+            steps[i] = NULL;
+            left--;
+        }
+    }
+    transfer_batch_end(worker);
+    return rc;
+}
+
 static void run_steps(struct queue *queue, pass_job_fn *job, size_t first,
                       size_t behind)
 {
+    static const struct pass_batching batching = {weigh_step, copy_batch};
+
+    queue->pass->batching = job == copy_job ? &batching : NULL;
     for (size_t i = first; i < behind; i++)
         if (!queue->steps[i].is_over)
             pass_add(queue->pass, job, &queue->steps[i]);
     pass_wait(queue->pass);
+    queue->pass->batching = NULL;
 }
 
 /* @return where staging ends: behind the last marker, or at a limit. */

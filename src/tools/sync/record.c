@@ -168,24 +168,32 @@ static void make_room(struct capstan_session *session, uint64_t ino,
             capstan_xattr_remove(session, ino, name);
 }
 
-int record_write(struct capstan_session *session, uint64_t ino,
-                 const char *path, const struct record *record, bool is_crowded)
+void record_encode(const char *path, const struct record *record,
+                   struct record_text *text)
 {
     const struct file_version *versions[] = {&record->inside, &record->outside,
                                              &record->replaced};
-    char name[NAME_SIZE], value[256];
-    int rc, len = snprintf(value, sizeof(value), "%d",
-                           record->is_export * IS_EXPORT +
-                               record->is_racy * IS_RACY +
-                               record->has_replaced * HAS_REPLACED);
+    int len = snprintf(text->value, sizeof(text->value), "%d",
+                       record->is_export * IS_EXPORT + record->is_racy * IS_RACY +
+                           record->has_replaced * HAS_REPLACED);
 
     for (size_t i = 0; i < 3; i++)
-        len += snprintf(value + len, sizeof(value) - (size_t)len,
+        len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,
                         " %" PRIu64 " %" PRId64 " %" PRIx64, versions[i]->size,
                         versions[i]->mtime_ns, versions[i]->etag);
-    name_record(path, name);
+    name_record(path, text->name);
+}
+
+int record_write(struct capstan_session *session, uint64_t ino,
+                 const char *path, const struct record *record, bool is_crowded)
+{
+    struct record_text text;
+    int rc;
+
+    record_encode(path, record, &text);
     if (is_crowded)
-        make_room(session, ino, name);
-    rc = capstan_xattr_set(session, ino, name, value, (size_t)len, 0);
+        make_room(session, ino, text.name);
+    rc = capstan_xattr_set(session, ino, text.name, text.value, strlen(text.value),
+                           0);
     return is_no_failure(rc) ? 0 : rc;
 }

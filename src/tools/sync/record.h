@@ -42,6 +42,15 @@ struct record_marks {
 int record_read(struct capstan_session *session, uint64_t ino, const char *path,
                 struct record *record_out, struct record_marks *marks_out);
 
+/* A record as an extended attribute. */
+struct record_text {
+    char name[64];
+    char value[208];
+};
+
+void record_encode(const char *path, const struct record *record,
+                   struct record_text *text_out);
+
 /** @return 0, also where the file cannot have one. */
 int record_write(struct capstan_session *session, uint64_t ino,
                  const char *path, const struct record *record,

@@ -67,14 +67,10 @@ static int write_record(struct worker *worker, const struct transfer *transfer,
     return rc == 0 ? 0 : pass_fail_inside(worker, item->entry.key, rc);
 }
 
-/* Before the copy shows, so that a command that is killed leaves a record that
- * fits. A new file in the cluster also takes over the old one's. */
-static int record_ahead(struct worker *worker, struct transfer *transfer)
+static void fill_record(struct transfer *transfer)
 {
     const struct item *there = transfer->item->there;
     struct record *record = &transfer->record;
-    uint64_t ino = transfer->entry.ino;
-    int rc;
 
     record->outside = file_version_of(&transfer->entry);
     record->inside = record->outside;
@@ -83,13 +79,38 @@ static int record_ahead(struct worker *worker, struct transfer *transfer)
         record->has_replaced = true;
         record->replaced = file_version_of(&there->entry);
     }
-    if (!record->is_export)
-        ino = directory_written_ino(worker->to);
+}
+
+/* Before the copy shows, so that a command that is killed leaves a record that
+ * fits. A new file in the cluster also takes over the old one's. */
+static int record_ahead(struct worker *worker, struct transfer *transfer)
+{
+    const struct item *there = transfer->item->there;
+    const struct record *record = &transfer->record;
+    uint64_t ino =
+        record->is_export ? transfer->entry.ino : directory_written_ino(worker->to);
+    int rc;
+
+    fill_record(transfer); /* reading has told an object's time */
     if (!record->is_export && there != NULL && there->entry.type == REPO_FILE &&
         (rc = capstan_inherit_xattrs(worker->session, there->entry.ino, ino)) !=
             0)
         return pass_fail_inside(worker, there->entry.key, rc);
     return write_record(worker, transfer, ino);
+}
+
+void transfer_begin(const struct pass *pass, struct transfer *transfer)
+{
+    const struct repo_entry *entry = &transfer->item->entry;
+
+    transfer->entry = *entry;
+    if (entry->type != REPO_FILE)
+        return;
+    await_tick(entry->mtime_ns);
+    transfer->record = (struct record){
+        .is_export = pass->sync->options.is_from_cluster,
+        .is_racy = *entry->text == '\0' && file_time_is_racy(entry->mtime_ns)};
+    fill_record(transfer);
 }
 
 int transfer_stage(struct worker *worker, struct transfer *transfer)
@@ -99,13 +120,9 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
     struct repo_entry *entry = &transfer->entry;
     int rc;
 
-    *entry = transfer->item->entry;
+    transfer_begin(worker->pass, transfer);
     if (entry->type != REPO_FILE)
         return 0;
-    await_tick(entry->mtime_ns);
-    transfer->record = (struct record){
-        .is_export = sync->options.is_from_cluster,
-        .is_racy = *entry->text == '\0' && file_time_is_racy(entry->mtime_ns)};
     rc = repo_stream(worker->from, entry, write_chunk, &staging);
     if (rc == 0)
         return record_ahead(worker, transfer) == 0 ? 0 : -EIO;
@@ -188,17 +205,17 @@ static int fail_there(struct worker *worker, struct transfer *transfer,
     return 0;
 }
 
-static void tell_loss(struct sync *sync, const struct item *item)
+void transfer_tell_loss(struct sync *sync, struct item *item)
 {
     if (item->loss != NULL)
         sync_tell(sync, sync->to, item->entry.key, "%s: %s",
                   sync->options.is_dry ? "would be replaced" : "replaced",
                   item->loss);
+    item->loss = NULL;
 }
 
-/* @param path  PASS_PATH_MAX bytes, which the result borrows. */
-static struct origin_victim victim_of(const struct pass *pass,
-                                      const struct repo_entry *entry, char *path)
+struct origin_victim transfer_victim(const struct pass *pass,
+                                     const struct repo_entry *entry, char *path)
 {
     const struct sync *sync = pass->sync;
 
@@ -221,7 +238,7 @@ int transfer_hold(struct worker *worker, struct repo *to,
 
     if (there == NULL || there->entry.type != REPO_FILE)
         return 0;
-    victim = victim_of(worker->pass, &there->entry, path);
+    victim = transfer_victim(worker->pass, &there->entry, path);
     rc = origins_hold(&worker->guard, &victim);
     return rc == 0 ? 0
                    : repo_fail(to, rc, there->entry.key, "%s", worker->guard.cause);
@@ -239,8 +256,7 @@ int transfer_withdraw(struct worker *worker, struct item *item)
         return -1;
     }
     if (rc == 0 && (rc = transfer_hold(worker, to, item->there)) == 0) {
-        tell_loss(sync, item);
-        item->loss = NULL;
+        transfer_tell_loss(sync, item);
         rc = to->ops->remove(to, &item->there->entry);
         origins_drop(&worker->guard);
     }
@@ -267,7 +283,7 @@ static int show(struct sync *sync, struct transfer *transfer, struct repo *to,
         rc = check_there(to, &there->entry);
     if (rc != 0)
         return rc;
-    tell_loss(sync, transfer->item);
+    transfer_tell_loss(sync, transfer->item);
     if (entry->type == REPO_SYMLINK)
         return to->ops->make(to, entry);
     if (transfer->tail == NULL)
@@ -277,8 +293,8 @@ static int show(struct sync *sync, struct transfer *transfer, struct repo *to,
 }
 
 /* With its ETag in the record, the next sync need not ask for the object. */
-static int conclude(struct worker *worker, struct transfer *transfer,
-                    struct repo *to)
+int transfer_conclude(struct worker *worker, struct transfer *transfer,
+                      struct repo *to)
 {
     struct sync *sync = worker->pass->sync;
     struct repo_entry back = transfer->entry;
@@ -298,6 +314,7 @@ static int conclude(struct worker *worker, struct transfer *transfer,
         (to->ops->stat(to, &back) != 0 ||
          repo_verify(to, &back, transfer->entry.size, transfer->crc) != 0))
         return sync_fail(sync, to);
+    sync_count(sync, SYNC_COPIED, &item->entry);
     return 0;
 }
 
@@ -309,7 +326,7 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
     int rc;
 
     if (sync->options.is_dry) {
-        tell_loss(sync, transfer->item);
+        transfer_tell_loss(sync, transfer->item);
     } else {
         if (transfer_hold(worker, to, there) != 0)
             return sync_fail(sync, to);
@@ -317,9 +334,8 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
         origins_drop(&worker->guard);
         if (rc != 0)
             return fail_there(worker, transfer, to, rc);
-        if (transfer->entry.type == REPO_FILE &&
-            conclude(worker, transfer, to) != 0)
-            return -1;
+        if (transfer->entry.type == REPO_FILE)
+            return transfer_conclude(worker, transfer, to);
     }
     sync_count(sync, SYNC_COPIED, &transfer->item->entry);
     return 0;

@@ -471,8 +471,12 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
                       .is_archiving =
                           task->action == TIER_ARCHIVE && !task->is_dry,
                       .manifest = MANIFEST_INIT};
-    const struct crew_trade trade = {&task->place, &run, kit_create,
-                                     kit_destroy,  work, drop};
+    const struct crew_trade trade = {.place = &task->place,
+                                     .ctx = &run,
+                                     .fit = kit_create,
+                                     .unfit = kit_destroy,
+                                     .work = work,
+                                     .drop = drop};
     bool is_listing = task->is_dry || task->action == TIER_STATUS;
     int64_t start_ns = (int64_t)clock_wall(clock_real());
     int rc;

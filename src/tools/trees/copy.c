@@ -23,7 +23,7 @@
 #include "tools/trees/file.h"
 
 #define DEPTH 4
-#define CHUNK (4u << 20)
+#define CHUNK (COPY_BUFFERS_BYTES / DEPTH)
 #define PAGE 4096
 
 struct ring {
@@ -172,15 +172,22 @@ static int open_source(struct ring *ring)
     return check(ring, &ring->from, rc);
 }
 
+struct capstan_layout copy_layout(const struct copy *copy,
+                                  const struct capstan_stat *source)
+{
+    const uint32_t mode = source->mode & 0777;
+
+    return (struct capstan_layout){
+        .stripe_size = copy->stripe_size,
+        .width = copy->width,
+        .mode = mode != 0 ? mode : CAPSTAN_MODE_EXACT}; /* 0 is the default */
+}
+
 static int open_destination(struct ring *ring,
                             const struct capstan_stat *source)
 {
     const struct side side = side_of(ring, &ring->to);
-    const uint32_t mode = source->mode & 0777;
-    const struct capstan_layout layout = {
-        .stripe_size = ring->copy->stripe_size,
-        .width = ring->copy->width,
-        .mode = mode != 0 ? mode : CAPSTAN_MODE_EXACT}; /* 0 is the default */
+    const struct capstan_layout layout = copy_layout(ring->copy, source);
     bool has_size = source->type == CAPSTAN_FILE && !is_stream(&ring->from);
     struct origin_guard *guard = &ring->copy->guard;
     int rc;
@@ -197,6 +204,31 @@ static int open_destination(struct ring *ring,
     return -1;
 }
 
+/* @param rc  of the copy so far. */
+static int close_destination(struct ring *ring, int rc)
+{
+    if (rc == 0)
+        rc = check(ring, &ring->to, output_finish(&ring->out, false));
+    if (rc == 0)
+        rc = check(ring, &ring->to, output_publish(&ring->out, 0));
+    output_discard(&ring->out);
+    origins_drop(&ring->copy->guard);
+    return rc;
+}
+
+int copy_bytes(struct copy *copy, const void *bytes, struct copy_end to,
+               const struct capstan_stat *source)
+{
+    struct ring ring = {
+        .copy = copy, .from.path = "", .to = to, .out.file = FILE_CLOSED};
+    int rc = open_destination(&ring, source);
+
+    if (rc == 0)
+        rc = check(&ring, &to, file_write(&ring.out.file, 0, bytes, source->size));
+    progress_add(copy->progress, rc == 0 ? source->size : 0);
+    return close_destination(&ring, rc);
+}
+
 int copy_file(struct copy *copy, struct copy_end from, struct copy_end to,
               const struct capstan_stat *source)
 {
@@ -211,12 +243,7 @@ int copy_file(struct copy *copy, struct copy_end from, struct copy_end to,
         rc = open_destination(&ring, source);
     if (rc == 0)
         rc = move_all(&ring);
-    if (rc == 0)
-        rc = check(&ring, &to, output_finish(&ring.out, false));
-    if (rc == 0)
-        rc = check(&ring, &to, output_publish(&ring.out, 0));
-    output_discard(&ring.out);
-    origins_drop(&copy->guard);
+    rc = close_destination(&ring, rc);
     file_close(&ring.in);
     return rc;
 }

@@ -19,12 +19,15 @@
 #include "tools/progress.h"
 #include "tools/trees/origins.h"
 
+#define COPY_BUFFERS_BYTES (16u << 20)
+
 struct copy {
     struct capstan_session *session; /* NULL: nothing in a cluster is meant */
     struct progress *progress;
     uint32_t stripe_size; /* of new files; 0: the cluster's default */
     uint16_t width;       /* the same */
     char *buffers;
+    bool is_kept;         /* copy_batch(): mode, times and owner as they are */
     struct origin_guard guard; /* copy_init() gives it no index */
 };
 
@@ -44,5 +47,13 @@ void copy_fini(struct copy *copy);
  *  @return 0 or -1. */
 int copy_file(struct copy *copy, struct copy_end from, struct copy_end to,
               const struct capstan_stat *source);
+
+/** The same, from the file's bytes. */
+int copy_bytes(struct copy *copy, const void *bytes, struct copy_end to,
+               const struct capstan_stat *source);
+
+/** What a new file gets. */
+struct capstan_layout copy_layout(const struct copy *copy,
+                                  const struct capstan_stat *source);
 
 #endif

@@ -11,16 +11,11 @@
 
 #include <capstan/tier.h>
 
-#include "tools/trees/copy.h"
+#include "tools/trees/batch.h"
+#include "tools/trees/copy_batch.h"
 #include "tools/trees/workers.h"
 
 #define TREE_JOBS 4
-
-struct job {
-    char *from;
-    char *to;
-    struct capstan_stat stat;
-};
 
 struct copy_jobs {
     struct crew_trade trade;
@@ -44,6 +39,7 @@ static int fit(void *ctx, struct capstan_session *session, void **kit_out)
     *kit_out = copy;
     if (copy_init(copy, session, jobs->progress) != 0)
         return -1;
+    copy->is_kept = jobs->wish->is_kept;
     copy->guard.index = jobs->origins;
     copy->stripe_size = (uint32_t)jobs->wish->stripe_size;
     copy->width = (uint16_t)jobs->wish->width;
@@ -59,7 +55,7 @@ static void unfit(void *kit)
 
 /* As for cp(1), that is a mistake. */
 static bool is_onto_itself(const struct tree_wish *wish, const struct side *to,
-                           const struct job *job)
+                           const struct copy_job *job)
 {
     struct capstan_stat there;
 
@@ -69,7 +65,7 @@ static bool is_onto_itself(const struct tree_wish *wish, const struct side *to,
 }
 
 /* Two versions share the file, so there is nothing to copy. */
-static bool is_shared(struct capstan_session *session, const struct job *job)
+static bool is_shared(struct capstan_session *session, const struct copy_job *job)
 {
     struct capstan_tier_stat tier;
 
@@ -80,7 +76,7 @@ static bool is_shared(struct capstan_session *session, const struct job *job)
 
 static int copy_one(const struct tree_wish *wish,
                     struct capstan_session *session, struct copy *copy,
-                    const struct job *job)
+                    const struct copy_job *job)
 {
     struct side to = {wish->is_to_remote ? session : NULL};
     struct copy_end from_end = {job->from, wish->is_from_remote};
@@ -93,7 +89,8 @@ static int copy_one(const struct tree_wish *wish,
         tool_error(job->to, "is the file that was to be copied");
         return -1;
     }
-    if (copy_file(copy, from_end, to_end, &job->stat) != 0)
+    if ((job->bytes != NULL ? copy_bytes(copy, job->bytes, to_end, &job->stat)
+                            : copy_file(copy, from_end, to_end, &job->stat)) != 0)
         return -1;
     if (wish->is_kept && (rc = side_set(&to, job->to, &job->stat)) != 0)
         return side_fail(&to, job->to, rc);
@@ -102,11 +99,11 @@ static int copy_one(const struct tree_wish *wish,
 
 /* By number, so that the file that is linked is the one that was sealed. */
 static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
-                    const struct job *job)
+                    const struct copy_job *job)
 {
     const struct side side = {session};
     char name[NAME_MAX + 1];
-    uint64_t ino, dir;
+    uint64_t ino, dir, there;
     int rc;
 
     if (*jobs->is_timed_out)
@@ -124,6 +121,10 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
         rc = capstan_resolve_parent(session, job->to, &dir, name);
     if (rc == 0)
         rc = capstan_link_at(session, ino, dir, name, NULL);
+    /* A batch has made the link, and could not tell whether it had lasted. */
+    if (rc == -EEXIST && capstan_resolve(session, job->to, 0, &there) == 0 &&
+        there == ino)
+        rc = 0;
     if (rc == -ETIMEDOUT)
         *jobs->is_timed_out = true;
     if (rc != 0)
@@ -134,7 +135,7 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
 
 static void drop(void *ctx, void *job_p)
 {
-    struct job *job = job_p;
+    struct copy_job *job = job_p;
 
     (void)ctx;
     free(job->from);
@@ -150,6 +151,77 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
                                    : copy_one(jobs->wish, session, kit, job);
 
     drop(ctx, job);
+    return rc;
+}
+
+/* Do what a batch has left of a job. */
+static int finish(struct copy_jobs *jobs, struct capstan_session *session,
+                  void *kit, struct copy_job *job)
+{
+    int rc = job->state == COPY_DONE ? 0 : -1;
+
+    if (job->state == COPY_DUE && !tool_interrupted())
+        return work(jobs, session, kit, job);
+    drop(jobs, job);
+    return rc;
+}
+
+static uint64_t weigh(void *ctx, const void *job_p)
+{
+    const struct tree_wish *wish = ((const struct copy_jobs *)ctx)->wish;
+    const struct copy_job *job = job_p;
+
+    if (job->stat.type != CAPSTAN_FILE || strcmp(job->from, "-") == 0 ||
+        strcmp(job->to, "-") == 0)
+        return CREW_ALONE;
+    return wish->is_linked ? 0 : job->stat.size;
+}
+
+static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
+                       struct copy_job **all, size_t count)
+{
+    struct batch batch;
+
+    batch_begin(&batch, &(struct side){session});
+    for (size_t i = 0; i < count; i++)
+        batch_add(&batch, all[i]->to)->stat.ino = all[i]->stat.ino;
+    if (*batch.timeout == '\0')
+        batch_call(&batch, capstan_batch_clone);
+    for (size_t i = 0; i < count && *batch.timeout == '\0'; i++) {
+        all[i]->state = batch.files[i].rc == 0 ? COPY_DONE : COPY_DUE;
+        progress_add(jobs->progress, batch.files[i].rc == 0);
+    }
+    if (*batch.timeout != '\0') {
+        *jobs->is_timed_out = true;
+        tool_error(all[0]->from, "%s", batch.timeout);
+    }
+    batch_end(&batch);
+}
+
+/* The batch's bytes lie in the buffers that copy_file() needs, so the jobs that
+ * have them come first. */
+static int work_many(void *ctx, struct capstan_session *session, void *kit,
+                     void **jobs_p, size_t count)
+{
+    struct copy_jobs *jobs = ctx;
+    const struct tree_wish *wish = jobs->wish;
+    struct copy_job *all[BATCH_FILES], *rest[BATCH_FILES];
+    size_t nrest = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < count; i++)
+        all[i] = jobs_p[i];
+    if (!wish->is_linked)
+        copy_batch(kit, wish->is_from_remote, wish->is_to_remote, all, count);
+    else if (!*jobs->is_timed_out)
+        link_batch(jobs, session, all, count);
+    for (size_t i = 0; i < count; i++)
+        if (all[i]->state == COPY_DUE && all[i]->bytes == NULL)
+            rest[nrest++] = all[i];
+        else
+            rc |= finish(jobs, session, kit, all[i]);
+    for (size_t i = 0; i < nrest; i++)
+        rc |= finish(jobs, session, kit, rest[i]);
     return rc;
 }
 
@@ -183,6 +255,8 @@ int copy_jobs_start(const struct tree_wish *wish,
         .unfit = unfit,
         .work = work,
         .drop = drop,
+        .weigh = weigh,
+        .work_many = work_many,
     };
     if (crew_start(&jobs->trade, count_of(wish), session, &jobs->crew) != 0) {
         free(jobs);
@@ -193,12 +267,15 @@ int copy_jobs_start(const struct tree_wish *wish,
 }
 
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
-                   const struct capstan_stat *stat_buf)
+                   const struct capstan_stat *stat_buf, bool is_free)
 {
-    struct job *job = calloc(1, sizeof(*job));
+    struct copy_job *job = calloc(1, sizeof(*job));
 
     if (job != NULL) {
-        *job = (struct job){strdup(from), strdup(to), *stat_buf};
+        *job = (struct copy_job){.from = strdup(from),
+                                 .to = strdup(to),
+                                 .stat = *stat_buf,
+                                 .is_free = is_free};
         if (job->from != NULL && job->to != NULL) {
             crew_add(jobs->crew, job);
             return;

@@ -32,9 +32,10 @@ int copy_jobs_start(const struct tree_wish *wish,
                     struct copy_jobs **jobs_out);
 
 /** Have a file copied; waits while too many are waiting.
- *  @param stat_buf  of the file that is copied. */
+ *  @param stat_buf  of the file that is copied.
+ *  @param is_free   `to` lies in a directory that was just made. */
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
-                   const struct capstan_stat *stat_buf);
+                   const struct capstan_stat *stat_buf, bool is_free);
 
 /** Wait for those so far. */
 void copy_jobs_wait(struct copy_jobs *jobs);

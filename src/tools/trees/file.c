@@ -18,7 +18,7 @@
 #include "repository/repository.h"
 #include "tools/tool.h"
 
-#define NAME_TRIES 500
+#define NAME_TRIES 4096
 
 /* The file may have become a FIFO since it was listed. @return as open(). */
 static int open_beneath(const char *path, const char *beneath)
@@ -166,29 +166,40 @@ int file_wait(struct file_io *io)
 
 /* In a cluster, a name that the final name's target keeps: the rename then
  * concerns no other. */
+int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
+                        char *temporary)
+{
+    struct capstan_session *session = side->session;
+    int rc = repo_temporary_beside(path, temporary);
+    size_t length = strlen(temporary);
+    uint16_t target;
+
+    if (rc != 0 || session == NULL)
+        return rc;
+    target = capstan_name_target(session, dir, basename(path));
+    for (unsigned tries = 0;
+         tries < NAME_TRIES &&
+         capstan_name_target(session, dir, basename(temporary)) != target;
+         tries++)
+        snprintf(temporary + length, PATH_MAX - length, "%03x", tries);
+    return 0;
+}
+
 static int begin(struct output *out, const struct side *side, const char *path,
                  uint64_t *parent_out)
 {
-    struct capstan_session *session = side->session;
     char name[NAME_MAX + 1];
-    uint64_t parent = 0;
     int rc = 0;
 
     out->file = (struct side_file){.side = *side, .fd = -1};
     out->is_made = false;
+    *parent_out = 0;
     if (snprintf(out->path, PATH_MAX, "%s", path) >= PATH_MAX)
         return -ENAMETOOLONG;
-    if (session != NULL)
-        rc = capstan_resolve_parent(session, path, &parent, name);
-    for (unsigned tries = 0; rc == 0 && tries < NAME_TRIES; tries++) {
-        rc = repo_temporary_beside(path, out->temporary);
-        if (rc != 0 || session == NULL ||
-            capstan_name_target(session, parent, basename(out->temporary)) ==
-                capstan_name_target(session, parent, name))
-            break;
-    }
-    *parent_out = parent;
-    return rc;
+    if (side->session != NULL)
+        rc = capstan_resolve_parent(side->session, path, parent_out, name);
+    return rc != 0 ? rc
+                   : file_name_temporary(side, path, *parent_out, out->temporary);
 }
 
 int output_create(struct output *out, const struct side *side, const char *path,
@@ -290,20 +301,22 @@ static int rename_exclusive(const char *from, const char *to)
     return rename(from, to) == 0 ? 0 : -errno;
 }
 
-static int rename_temporary(const struct output *out, bool is_exclusive)
+int file_rename(const struct side *side, const char *from, const char *to,
+                bool is_exclusive)
 {
-    if (out->file.side.session != NULL)
-        return capstan_rename(out->file.side.session, out->temporary, out->path,
+    if (side->session != NULL)
+        return capstan_rename(side->session, from, to,
                               is_exclusive ? CAPSTAN_RENAME_NOREPLACE : 0);
     if (is_exclusive)
-        return rename_exclusive(out->temporary, out->path);
-    return rename(out->temporary, out->path) == 0 ? 0 : -errno;
+        return rename_exclusive(from, to);
+    return rename(from, to) == 0 ? 0 : -errno;
 }
 
 int output_publish(struct output *out, unsigned flags)
 {
     int rc = *out->temporary != '\0'
-                 ? rename_temporary(out, (flags & OUTPUT_EXCLUSIVE) != 0)
+                 ? file_rename(&out->file.side, out->temporary, out->path,
+                               (flags & OUTPUT_EXCLUSIVE) != 0)
                  : 0;
 
     if (rc != 0)

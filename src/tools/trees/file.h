@@ -116,6 +116,19 @@ void output_discard(struct output *out);
 int output_symlink(struct output *out, const struct side *side,
                    const char *path, const char *text);
 
+/** A new name beside `path`.
+ *  @param dir  in a cluster: the directory. @param temporary  PATH_MAX bytes. */
+int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
+                        char *temporary);
+
+/** @param is_exclusive  -EEXIST rather than replace. */
+int file_rename(const struct side *side, const char *from, const char *to,
+                bool is_exclusive);
+
+/** Remove what killed commands have left in a directory, as far as its first
+ *  thousand names tell. */
+void file_sweep(const struct side *side, const char *directory);
+
 /** Bring a new name to the device, where its directory can be synced. */
 int file_sync_name(const struct side *side, const char *path);
 

@@ -218,16 +218,22 @@ static int sweep_name(void *ctx, const struct capstan_dirent *found)
     return ++sweep->names == SWEEP_NAMES;
 }
 
-/* Remove what killed commands have left in the directory; not for each file. */
+void file_sweep(const struct side *side, const char *directory)
+{
+    struct sweep sweep = {side, directory, 0};
+
+    side_each(side, directory, sweep_name, &sweep);
+}
+
+/* Not for each file of a directory. */
 static void sweep_beside(const struct old_file *old)
 {
     static _Thread_local char last[PATH_MAX];
     char parent[PATH_MAX];
-    struct sweep sweep = {old->side, parent, 0};
 
     parent_of(old->path, parent);
     if (strcmp(parent, last) != 0)
-        side_each(old->side, parent, sweep_name, &sweep);
+        file_sweep(old->side, parent);
     memcpy(last, parent, sizeof(last));
 }
 

@@ -24,6 +24,7 @@
 #include <capstan/namespace.h>
 
 #include "tools/progress.h"
+#include "tools/trees/batch.h"
 #include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
@@ -55,8 +56,6 @@ struct removal {
     bool has_slash;         /* the operand: only a directory is meant */
     struct doomed *at;      /* the directory that is walked */
     pthread_mutex_t lock;   /* over `left` and `is_kept` of all directories */
-    bool is_busy;           /* an operand's directory is on its way out */
-    pthread_cond_t is_idle; /* not any more */
 };
 
 static bool is_missing(int rc)
@@ -102,22 +101,6 @@ static bool is_last(struct removal *removal, struct doomed *dir, bool is_gone)
     return is_last;
 }
 
-static void set_busy(struct removal *removal, bool is_busy)
-{
-    pthread_mutex_lock(&removal->lock);
-    removal->is_busy = is_busy;
-    pthread_cond_signal(&removal->is_idle);
-    pthread_mutex_unlock(&removal->lock);
-}
-
-static void wait_until_idle(struct removal *removal)
-{
-    pthread_mutex_lock(&removal->lock);
-    while (removal->is_busy)
-        pthread_cond_wait(&removal->is_idle, &removal->lock);
-    pthread_mutex_unlock(&removal->lock);
-}
-
 /* One thing in a directory is gone, or stays. @param session  NULL: nothing
  * more is removed. @return 0, or -1: a directory could not be removed. */
 static int settle(struct removal *removal, struct capstan_session *session,
@@ -136,8 +119,6 @@ static int settle(struct removal *removal, struct capstan_session *session,
         above = dir->above;
         free(dir->path);
         free(dir);
-        if (above == NULL)
-            set_busy(removal, false);
     }
     return rc;
 }
@@ -146,17 +127,56 @@ static int settle(struct removal *removal, struct capstan_session *session,
  * The crew.
  */
 
-static int work(void *ctx, struct capstan_session *session, void *kit,
-                void *job_p)
+/* @param rc  0: the entry is gone. */
+static int end_job(struct removal *removal, struct capstan_session *session,
+                   struct job *job, int rc)
 {
-    struct removal *removal = ctx;
-    struct job *job = job_p;
-    int rc = remove_entry(removal, session, job->path);
-
-    (void)kit;
     if (settle(removal, session, job->in, rc == 0) != 0)
         rc = -1;
     free(job);
+    return rc;
+}
+
+static int work(void *ctx, struct capstan_session *session, void *kit,
+                void *job_p)
+{
+    struct job *job = job_p;
+
+    (void)kit;
+    return end_job(ctx, session, job, remove_entry(ctx, session, job->path));
+}
+
+static uint64_t weigh(void *ctx, const void *job)
+{
+    return 0;
+}
+
+static int work_many(void *ctx, struct capstan_session *session, void *kit,
+                     void **jobs, size_t count)
+{
+    struct removal *removal = ctx;
+    struct batch batch;
+    int rc = 0;
+
+    batch_begin(&batch, &(struct side){session});
+    for (size_t i = 0; i < count; i++)
+        batch_add(&batch, ((struct job *)jobs[i])->path);
+    batch_call(&batch, capstan_batch_unlink);
+    for (size_t i = 0; i < count; i++) {
+        struct job *job = jobs[i];
+
+        if (batch.files[i].rc == 0) {
+            rc |= end_job(removal, session, job,
+                          tell(removal, session, job->path, false, 0));
+        } else if (batch_has_timed_out(&batch, i)) {
+            tool_error(job->path, "%s", batch.timeout);
+            rc |= end_job(removal, session, job, -1);
+        } else {
+            rc |= tool_interrupted() ? end_job(removal, session, job, -1)
+                                     : work(ctx, session, kit, job);
+        }
+    }
+    batch_end(&batch);
     return rc;
 }
 
@@ -239,8 +259,6 @@ static int enter(void *ctx, const struct walk_entry *entry)
     }
     dir->left = 1;
     dir->above = hold(removal);
-    if (dir->above == NULL)
-        set_busy(removal, true);
     removal->at = dir;
     return 0;
 }
@@ -266,7 +284,8 @@ static void remove_tree(struct removal *removal, const char *path)
 
     if (walk_tree(&walk, path) != 0)
         removal->is_failed = true;
-    wait_until_idle(removal);
+    if (removal->crew != NULL && crew_wait(removal->crew) != 0)
+        removal->is_failed = true;
 }
 
 /*
@@ -288,10 +307,13 @@ int removal_start(const struct removal_wish *wish, struct removal **removal_out)
         return rc;
     }
     removal->wish = wish;
-    removal->trade = (struct crew_trade){
-        .place = &wish->place, .ctx = removal, .work = work, .drop = drop};
+    removal->trade = (struct crew_trade){.place = &wish->place,
+                                         .ctx = removal,
+                                         .work = work,
+                                         .drop = drop,
+                                         .weigh = weigh,
+                                         .work_many = work_many};
     pthread_mutex_init(&removal->lock, NULL);
-    pthread_cond_init(&removal->is_idle, NULL);
     progress_start_count(&removal->progress, "removed");
     if (wish->is_verbose)
         removal->progress.is_shown = false; /* its lines tell */

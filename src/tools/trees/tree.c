@@ -47,6 +47,7 @@ struct tree {
     uint64_t made; /* the topmost directory of this copy; 0: none yet */
     const char *from_top, *to_top; /* of tree_copy() */
     uint64_t outward_links;
+    bool is_in_new; /* this copy has made the directory that it fills now */
     bool is_failed;
     atomic_bool is_timed_out; /* a clone, which would wait again at each entry */
 };
@@ -241,6 +242,9 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
         tool_error(to, "%s", strerror(EEXIST));
         return -1;
     }
+    tree->is_in_new = is_new;
+    if (!is_new && tree->wish->is_to_remote) /* a killed batch leaves many */
+        file_sweep(&tree->to, to);
     if (is_first)
         tree->made = made.ino;
     made.mode &= ~(0700 & ~mode); /* the rights that the source does not have */
@@ -263,7 +267,8 @@ static int add_file(struct tree *tree, const struct walk_entry *entry,
         return make_anew(tree, entry, to);
     if (type == CAPSTAN_FILE && !tree->wish->is_linked)
         progress_more(&tree->progress, entry->stat->size);
-    copy_jobs_add(tree->jobs, entry->path, to, entry->stat);
+    copy_jobs_add(tree->jobs, entry->path, to, entry->stat,
+                  entry->depth > 0 && tree->is_in_new);
     return 0;
 }
 
@@ -412,7 +417,7 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
                         wish->is_followed || !wish->is_recursive, &stat_buf)) != 0)
         return;
     if (is_stream(&tree->to, to))
-        copy_jobs_add(tree->jobs, from, to, &stat_buf);
+        copy_jobs_add(tree->jobs, from, to, &stat_buf, false);
     else if (may_copy(tree, from, to, &stat_buf) &&
              walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;

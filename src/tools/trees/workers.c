@@ -11,7 +11,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WAITING_MAX 1024
+#include "tools/trees/batch.h"
+
+#define WAITING_MAX 4096
+#define BATCH_MIN 4  /* fewer jobs are done one by one */
+#define SHARE_MIN 32 /* of a batch, although other members then stay idle */
 
 struct crew {
     const struct crew_trade *trade;
@@ -45,60 +49,94 @@ static void unfit(struct crew *crew, void *kit)
         crew->trade->unfit(kit);
 }
 
-/* Wait for a job. @return NULL: no more will come. */
-static void *take(struct crew *crew)
+static uint64_t weigh(const struct crew *crew, const void *job)
 {
-    void *job = NULL;
+    const struct crew_trade *trade = crew->trade;
+
+    return trade->weigh != NULL ? trade->weigh(trade->ctx, job) : CREW_ALONE;
+}
+
+/* How many of the waiting jobs go together. Each member gets its share. */
+static size_t batch_size(const struct crew *crew)
+{
+    size_t most = crew->count / (crew->nthreads > 0 ? crew->nthreads : 1), n = 0;
+    uint64_t bytes = 0;
+
+    if (most < SHARE_MIN)
+        most = SHARE_MIN;
+    for (; n < crew->count && n < most && n < BATCH_FILES; n++) {
+        uint64_t own = weigh(crew, crew->jobs[(crew->first + n) % WAITING_MAX]);
+
+        if (own > BATCH_FILE_MAX || (bytes += own) > BATCH_BYTES)
+            break;
+    }
+    return n >= BATCH_MIN ? n : crew->count > 0;
+}
+
+/* Wait for jobs. @param jobs  room for a batch. @return 0: no more will come. */
+static size_t take(struct crew *crew, void **jobs)
+{
+    size_t count;
 
     pthread_mutex_lock(&crew->lock);
     while (crew->count == 0 && !crew->is_over)
         pthread_cond_wait(&crew->may_take, &crew->lock);
-    if (crew->count > 0) {
-        job = crew->jobs[crew->first];
+    count = batch_size(crew);
+    for (size_t i = 0; i < count; i++) {
+        jobs[i] = crew->jobs[crew->first];
         crew->first = (crew->first + 1) % WAITING_MAX;
-        crew->count--;
-        pthread_cond_signal(&crew->may_add);
     }
+    crew->count -= count;
+    pthread_cond_signal(&crew->may_add);
     pthread_mutex_unlock(&crew->lock);
-    return job;
+    return count;
 }
 
-static void fail(struct crew *crew)
-{
-    pthread_mutex_lock(&crew->lock);
-    crew->is_failed = true;
-    pthread_mutex_unlock(&crew->lock);
-}
-
-static void serve_one(struct crew *crew, struct capstan_session *session,
-                      void *kit, bool is_able, void *job)
+/* Wait for the next jobs and do them. @return false: no more will come. */
+static bool serve_next(struct crew *crew, struct capstan_session *session,
+                       void *kit, bool is_able)
 {
     const struct crew_trade *trade = crew->trade;
+    void *jobs[BATCH_FILES];
+    size_t count = take(crew, jobs);
+    int rc = -1;
 
-    if (!is_able || tool_interrupted()) {
-        trade->drop(trade->ctx, job);
-        fail(crew);
-    } else if (trade->work(trade->ctx, session, kit, job) != 0) {
-        fail(crew);
-    }
+    if (count == 0)
+        return false;
+    if (!is_able || tool_interrupted())
+        for (size_t i = 0; i < count; i++)
+            trade->drop(trade->ctx, jobs[i]);
+    else if (count == 1)
+        rc = trade->work(trade->ctx, session, kit, jobs[0]);
+    else
+        rc = trade->work_many(trade->ctx, session, kit, jobs, count);
+    pthread_mutex_lock(&crew->lock);
+    crew->is_failed |= rc != 0;
+    crew->unfinished -= count;
+    if (crew->unfinished == 0)
+        pthread_cond_signal(&crew->is_idle);
+    pthread_mutex_unlock(&crew->lock);
+    return true;
+}
+
+/* Without threads the caller does all that waits. */
+static void drain(struct crew *crew)
+{
+    while (crew->nthreads == 0 && crew->count > 0)
+        serve_next(crew, crew->session, crew->kit, true);
 }
 
 static void *serve(void *arg)
 {
     struct capstan_session *session = NULL;
     struct crew *crew = arg;
-    void *kit = NULL, *job;
+    void *kit = NULL;
     bool is_able = crew->trade->place == NULL ||
                    tool_session_open(crew->trade->place, &session) == TOOL_OK;
 
     is_able = is_able && fit(crew, session, &kit) == 0;
-    while ((job = take(crew)) != NULL) {
-        serve_one(crew, session, kit, is_able, job);
-        pthread_mutex_lock(&crew->lock);
-        if (--crew->unfinished == 0)
-            pthread_cond_signal(&crew->is_idle);
-        pthread_mutex_unlock(&crew->lock);
-    }
+    while (serve_next(crew, session, kit, is_able))
+        continue;
     unfit(crew, kit);
     capstan_session_close(&session);
     return NULL;
@@ -148,10 +186,9 @@ int crew_start(const struct crew_trade *trade, unsigned jobs,
 
 void crew_add(struct crew *crew, void *job)
 {
-    if (crew->nthreads == 0) {
-        serve_one(crew, crew->session, crew->kit, true, job);
-        return;
-    }
+    bool ends_batch = crew->nthreads == 0 && (crew->count + 1 == BATCH_FILES ||
+                                              weigh(crew, job) > BATCH_FILE_MAX);
+
     pthread_mutex_lock(&crew->lock);
     while (crew->count == WAITING_MAX)
         pthread_cond_wait(&crew->may_add, &crew->lock);
@@ -159,12 +196,15 @@ void crew_add(struct crew *crew, void *job)
     crew->unfinished++;
     pthread_cond_signal(&crew->may_take);
     pthread_mutex_unlock(&crew->lock);
+    if (ends_batch)
+        drain(crew);
 }
 
 int crew_wait(struct crew *crew)
 {
     int rc;
 
+    drain(crew);
     pthread_mutex_lock(&crew->lock);
     while (crew->unfinished > 0)
         pthread_cond_wait(&crew->is_idle, &crew->lock);
@@ -179,6 +219,7 @@ int crew_end(struct crew **crew_p)
     struct crew *crew = *crew_p;
     int rc;
 
+    drain(crew);
     pthread_mutex_lock(&crew->lock);
     crew->is_over = true;
     pthread_cond_broadcast(&crew->may_take);

@@ -13,6 +13,7 @@
 #include "tools/tool.h"
 
 #define CREW_JOBS_MAX 64
+#define CREW_ALONE UINT64_MAX
 
 /* What a crew does. */
 struct crew_trade {
@@ -28,6 +29,11 @@ struct crew_trade {
     /** Free a job that is not done: the command was interrupted, or the member
      *  has no session. */
     void (*drop)(void *ctx, void *job);
+    /** The bytes of a job, or CREW_ALONE. Jobs in a row that fit one batch
+     *  (batch.h) go to work_many(). NULL: all go to work(). */
+    uint64_t (*weigh)(void *ctx, const void *job);
+    int (*work_many)(void *ctx, struct capstan_session *session, void *kit,
+                     void **jobs, size_t count);
 };
 
 struct crew;
@@ -36,7 +42,7 @@ struct crew;
  * @param trade    borrowed.
  * @param jobs     1 .. CREW_JOBS_MAX at a time.
  * @param session  borrowed: with one job at a time no thread is started, and
- *                 crew_add() works with it.
+ *                 crew_add() works with it, or crew_wait() on the last batch.
  * @return 0 or -1.
  */
 int crew_start(const struct crew_trade *trade, unsigned jobs,

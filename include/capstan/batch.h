@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Many small files at once. Each step of a batch has the requests of all its
+ * files under way together, so they share round trips, and the servers commit
+ * and sync them in groups.
+ *
+ * A batch takes only the plain case. Where a file's `rc` is not 0 afterwards, use
+ * the ordinary calls for that file: they succeed, or name the cause.
+ *
+ *     files[i] = (struct capstan_batch_file){.dir = dir, .name = "a",
+ *                   .temporary = ".a.new", .bytes = bytes, .length = length};
+ *     capstan_batch_stage(session, files, count);
+ *     capstan_batch_publish(session, files, count);
+ *
+ * Units    bytes.
+ * Threads  as the session.
+ * Failure  each file has its own code; -EAGAIN means that it is no plain case.
+ *          Calls pass over files whose `rc` is not 0. After -ETIMEDOUT a step
+ *          may still take effect, and that target is not asked again in the same
+ *          call. Calls return -ETIMEDOUT, with the session's text, if any file
+ *          has got it; else 0.
+ */
+#ifndef CAPSTAN_BATCH_H
+#define CAPSTAN_BATCH_H
+
+#include <capstan/file.h>
+#include <capstan/namespace.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Texts and bytes are borrowed for the length of a call. */
+struct capstan_batch_file {
+    uint64_t dir;
+    const char *name; /* a symbolic link is never followed */
+    int rc;
+    struct capstan_stat stat; /* of what has the name; ino 0: nothing has */
+    void *bytes;
+    size_t length;
+
+    const char *xattr_name; /* NULL: none */
+    const void *xattr_value;
+    size_t xattr_length;
+
+    /* Of a new file: */
+    const char *temporary; /* a free name in `dir`, best of the same target */
+    struct capstan_layout layout;
+    struct capstan_change change; /* follows the bytes; not of the size */
+    uint64_t staged; /* set to its inode while it has the temporary name */
+};
+
+/** Set `stat`, as capstan_lookup_at() with CAPSTAN_LOOKUP_QUICK. */
+int capstan_batch_lookup(struct capstan_session *session,
+                         struct capstan_batch_file *files, size_t count);
+
+/** Read whole files of `length` bytes, and then set `stat`. A file that is
+ *  absent, striped or of another size gets -EAGAIN. */
+int capstan_batch_read(struct capstan_session *session,
+                       struct capstan_batch_file *files, size_t count);
+
+/** Set the extended attribute of `stat.ino`, unless that may not be written. */
+int capstan_batch_xattr_set(struct capstan_session *session,
+                            struct capstan_batch_file *files, size_t count);
+
+/**
+ * Make durable files under their temporary names. Each inherits from `stat.ino`,
+ * as by capstan_inherit_xattrs(), and then gets its own extended attribute.
+ * One of more than a stripe gets -EAGAIN.
+ *
+ * After a failure the caller removes the temporary name, if `staged` is not 0.
+ */
+int capstan_batch_stage(struct capstan_session *session,
+                        struct capstan_batch_file *files, size_t count);
+
+/**
+ * Rename staged files, in no order and durably, if their names still stand for
+ * `stat.ino`. After a loss of power a name has its old file or all of the new.
+ *
+ * Like capstan_batch_unlink(), this does not keep a file that goes for the
+ * session's own open files.
+ */
+int capstan_batch_publish(struct capstan_session *session,
+                          struct capstan_batch_file *files, size_t count);
+
+/** Seal the regular file `stat.ino`, and durably give it the name too. */
+int capstan_batch_clone(struct capstan_session *session,
+                        struct capstan_batch_file *files, size_t count);
+
+int capstan_batch_unlink(struct capstan_session *session,
+                         struct capstan_batch_file *files, size_t count);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

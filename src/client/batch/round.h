@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The rounds of a batch (capstan/batch.h). In a round each file that has not
+ * failed makes at most one call or transfer, and many are under way at once.
+ *
+ * Units    nanoseconds.
+ * Threads  the session's owner.
+ * Failure  in each file's `rc`; later rounds pass over it.
+ */
+#ifndef CAPSTAN_CLIENT_ROUND_H
+#define CAPSTAN_CLIENT_ROUND_H
+
+#pragma GCC visibility push(default)
+#include <capstan/batch.h>
+#pragma GCC visibility pop
+
+#include "client/paths/lookup.h"
+
+/* A file on its way through the rounds of one public call. */
+struct batch_slot {
+    struct capstan_batch_file *file;
+    struct cli_call call; /* of a transfer, only the target is set */
+    struct capstan_file *opened;
+    struct capstan_request *request;
+    uint64_t moved;     /* by that */
+    struct inode inode; /* as last seen */
+    uint64_t epoch;     /* of the first change that is not durable yet */
+    bool is_due;        /* the next round is needed, where not all files need it */
+    bool is_started;
+};
+
+struct batch {
+    struct capstan_session *session;
+    struct batch_slot *slots;
+    size_t count;
+    uint8_t silent[(UINT16_MAX + 1) / 8];  /* a bit for each target */
+    char timeout[CAPSTAN_ERROR_TEXT_MAX]; /* the text of the first; or "" */
+};
+
+#define BATCH_SKIP 1 /* the file needs nothing in this round */
+
+/** Fill slot->call, or open slot->opened for a transfer of all the file's bytes.
+ *  May make calls itself. @return 0, BATCH_SKIP, or the file's failure. */
+typedef int batch_begin_fn(struct batch *batch, struct batch_slot *slot);
+
+/** May make calls itself. @param rc  of the call or transfer.
+ *  @return the file's code. */
+typedef int batch_end_fn(struct batch *batch, struct batch_slot *slot, int rc);
+
+/** If this fails, all files have its code, and rounds do nothing. */
+void batch_init(struct batch *batch, struct capstan_session *session,
+                struct capstan_batch_file *files, size_t count);
+
+/** @return what the public call returns. */
+int batch_fini(struct batch *batch);
+
+/** @param end  NULL: the code is the file's. */
+void batch_round(struct batch *batch, batch_begin_fn *begin, batch_end_fn *end);
+
+/** A name in the file's directory, which may be searched. @return 0 or a code. */
+int batch_name(struct batch *batch, const struct batch_slot *slot,
+               const char *text, struct cli_name *name_out);
+
+/** Address the slot's call to an inode's home. @return 0 or -ESTALE. */
+int batch_ask_home(struct batch *batch, struct batch_slot *slot, uint64_t ino,
+                   uint16_t opcode);
+
+/** Make the names durable that the last round has changed: one sync for each
+ *  target. Each slot's `inode` has a number that the caller may name. */
+void batch_sync_names(struct batch *batch);
+
+#endif
