@@ -119,6 +119,10 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
     return request();
 }
 
+void capstan_dir_skip_sizes(struct capstan_dir *dir)
+{
+}
+
 void capstan_dir_close(struct capstan_dir **dir_p)
 {
     free(*dir_p);

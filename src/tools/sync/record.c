@@ -187,7 +187,7 @@ void record_encode(const char *path, const struct record *record,
 int record_write(struct capstan_session *session, uint64_t ino,
                  const char *path, const struct record *record, bool is_crowded)
 {
-    struct record_text text;
+    struct record_text text = {.name = ""};
     int rc;
 
     record_encode(path, record, &text);

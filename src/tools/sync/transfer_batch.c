@@ -228,6 +228,11 @@ int transfer_batch_conclude(struct worker *worker, size_t index)
     struct transfer_batch *all = worker->batch;
     struct transfer *transfer = &all->transfers[index];
 
+    if (batch_is_unsynced(&all->to, index)) {
+        repo_fail(worker->to, all->codes[index], transfer->entry.key, "%s",
+                  strerror(-all->codes[index]));
+        return sync_fail(worker->pass->sync, worker->to);
+    }
     batch_discard(&all->to, index);
     if (batch_has_timed_out(&all->from, index))
         return fail_late(worker, worker->from, &all->from, index);

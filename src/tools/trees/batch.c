@@ -77,6 +77,12 @@ bool batch_has_timed_out(const struct batch *batch, size_t index)
     return batch->files[index].rc == -ETIMEDOUT && *batch->timeout != '\0';
 }
 
+bool batch_is_unsynced(const struct batch *batch, size_t index)
+{
+    return batch->side.session == NULL && batch->files[index].rc < 0 &&
+           batch->temporaries[index] != NULL && batch->files[index].staged == 0;
+}
+
 /* What a silent target keeps is swept by a later command. */
 void batch_discard(struct batch *batch, size_t index)
 {

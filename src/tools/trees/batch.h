@@ -50,6 +50,9 @@ void batch_discard(struct batch *batch, size_t index);
 /** True if the file has failed for good: `timeout` says why. */
 bool batch_has_timed_out(const struct batch *batch, size_t index);
 
+/** True if the file has got its name here, and only the sync of that has failed. */
+bool batch_is_unsynced(const struct batch *batch, size_t index);
+
 /* On this machine, batch_read() follows symbolic links, and of a new file only
  * the mode and the time of modification count. */
 void batch_lookup(struct batch *batch);

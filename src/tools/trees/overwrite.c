@@ -205,15 +205,16 @@ struct sweep {
 
 static int sweep_name(void *ctx, const struct capstan_dirent *found)
 {
-    const struct repo_entry entry = {
-        .key = found->name,
-        .mtime_ns = found->has_size ? found->stat.mtime_ns : INT64_MAX};
     struct sweep *sweep = ctx;
+    struct capstan_stat st;
     char path[PATH_MAX];
 
-    if (repo_is_abandoned(&entry)) {
+    if (repo_is_temporary(found->name)) {
         tool_path(path, "%s/%s", sweep->parent, found->name);
-        side_unlink(sweep->side, path);
+        if (side_stat(sweep->side, path, false, &st) == 0 &&
+            repo_is_abandoned(
+                &(struct repo_entry){.key = found->name, .mtime_ns = st.mtime_ns}))
+            side_unlink(sweep->side, path);
     }
     return ++sweep->names == SWEEP_NAMES;
 }
@@ -222,7 +223,7 @@ void file_sweep(const struct side *side, const char *directory)
 {
     struct sweep sweep = {side, directory, 0};
 
-    side_each(side, directory, sweep_name, &sweep);
+    side_each(side, directory, false, sweep_name, &sweep);
 }
 
 /* Not for each file of a directory. */

@@ -276,6 +276,7 @@ static void remove_tree(struct removal *removal, const char *path)
 {
     const struct walk walk = {.session = removal->session,
                               .depth_max = UINT_MAX,
+                              .skips_sizes = true,
                               .may_miss = removal->wish->is_forced,
                               .found = found,
                               .enter = enter,

@@ -118,8 +118,8 @@ static int each_here(const char *path, side_each_fn *each, void *ctx)
     return rc;
 }
 
-int side_each(const struct side *side, const char *path, side_each_fn *each,
-              void *ctx)
+int side_each(const struct side *side, const char *path, bool has_sizes,
+              side_each_fn *each, void *ctx)
 {
     struct capstan_dirent found;
     struct capstan_dir *dir;
@@ -130,6 +130,8 @@ int side_each(const struct side *side, const char *path, side_each_fn *each,
     rc = capstan_dir_open(side->session, path, &dir);
     if (rc != 0)
         return rc;
+    if (!has_sizes)
+        capstan_dir_skip_sizes(dir);
     while (rc == 0 && (end = capstan_dir_read(dir, &found)) == 0)
         rc = each(ctx, &found);
     capstan_dir_close(&dir);
@@ -141,13 +143,13 @@ static int collect(void *listing, const struct capstan_dirent *found)
     return listing_add(listing, found);
 }
 
-int side_list(const struct side *side, const char *path,
+int side_list(const struct side *side, const char *path, bool has_sizes,
               struct listing *listing_out)
 {
     int rc;
 
     *listing_out = (struct listing){.count = 0};
-    rc = side_each(side, path, collect, listing_out);
+    rc = side_each(side, path, has_sizes, collect, listing_out);
     if (rc == 0)
         listing_sort(listing_out);
     else

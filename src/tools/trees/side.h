@@ -32,13 +32,14 @@ int side_fstat(int fd, struct capstan_stat *stat_out);
 typedef int side_each_fn(void *ctx, const struct capstan_dirent *found);
 
 /** Pass on a directory's entries as they are read.
+ *  @param has_sizes  false: those of files may be left out, which is quicker.
  *  @return 0, a negative code (not in errno), or the value that ended it. */
-int side_each(const struct side *side, const char *path, side_each_fn *each,
-              void *ctx);
+int side_each(const struct side *side, const char *path, bool has_sizes,
+              side_each_fn *each, void *ctx);
 
 /** Read a directory, sorted by name. @param listing_out  ended with
  *  listing_fini(); empty after a failure. */
-int side_list(const struct side *side, const char *path,
+int side_list(const struct side *side, const char *path, bool has_sizes,
               struct listing *listing_out);
 
 /** @param names  that it is going to get, as far as is known. */

@@ -399,6 +399,7 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
     const struct tree_wish *wish = tree->wish;
     const struct walk walk = {.session = tree->from.session,
                               .depth_max = UINT_MAX,
+                              .skips_sizes = wish->is_linked,
                               .is_following = wish->is_followed,
                               .is_sorted = true,
                               .found = on_found,

@@ -34,6 +34,7 @@ struct walk {
     struct capstan_session *session; /* NULL: on this machine */
     unsigned depth_max;              /* entries below are not looked at */
     bool is_whole_needed; /* sizes and times of striped files are asked for */
+    bool skips_sizes;     /* the stat of any file may be partial */
     bool may_miss;        /* what does not exist, or no more, is no error */
     bool is_following;    /* a symbolic link stands for what it leads to */
     bool is_sorted;       /* a directory is read whole before enter() */
