@@ -198,7 +198,9 @@ rm -rf out
 "$capstan" pack many out 2>said || fail "many: $(cat said)"
 grep -q "in one sample, v1, with 69 other files.*--key last" said ||
     fail "not told of a sample of 70 files"
-"$capstan" pack --key last many out >said || fail "many: $(cat said)"
+# Over files that are there, with fresh memory that is not zero.
+MALLOC_PERTURB_=165 "$capstan" pack --key last many out >said ||
+    fail "many: $(cat said)"
 grep -q "packed 70 samples" said || fail "--key last: $(cat said)"
 echo "ok: whole samples"
 

@@ -141,7 +141,7 @@ int place_write_open(const struct place *place, const char *name,
     if (begin(place, name, &file) != 0)
         return -1;
     file.buffer = malloc(BUFFER_SIZE);
-    file.out = file.buffer != NULL ? malloc(sizeof(*file.out)) : NULL;
+    file.out = file.buffer != NULL ? calloc(1, sizeof(*file.out)) : NULL;
     if (file.out != NULL)
         rc = output_overwrite(file.out, &(struct side){place->session}, file.path,
                               &layout, UINT64_MAX);
