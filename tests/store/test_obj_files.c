@@ -327,19 +327,19 @@ static void test_memory_is_copied_at_once(void)
 static void test_unread_writes_run_apart(void)
 {
     struct obj_store *store = fixture_open();
-    char *bytes = mem_pages(3 * UNREAD_MIN), *back = mem_pages(3 * UNREAD_MIN);
+    char *bytes = mem_pages(3 * LARGE_WRITE), *back = mem_pages(3 * LARGE_WRITE);
     struct obj_io ios[3];
     struct file *file;
 
-    for (size_t i = 0; i < 3 * UNREAD_MIN; i++)
+    for (size_t i = 0; i < 3 * LARGE_WRITE; i++)
         bytes[i] = (char)(i % 251);
     for (unsigned i = 0; i < 3; i++) {
         ios[i] = (struct obj_io){.verb = OBJ_WRITE,
                                  .is_unread = i != 1,
                                  .ino = INO,
-                                 .offset = i * UNREAD_MIN,
-                                 .length = UNREAD_MIN,
-                                 .memory = bytes + i * UNREAD_MIN,
+                                 .offset = i * LARGE_WRITE,
+                                 .length = LARGE_WRITE,
+                                 .memory = bytes + i * LARGE_WRITE,
                                  .done = note_end};
         obj_submit(store, &ios[i]);
     }
@@ -349,15 +349,34 @@ static void test_unread_writes_run_apart(void)
         CU_ASSERT(!file->skips_cache || file->running <= 1);
     }
     for (unsigned i = 0; i < 3; i++)
-        CU_ASSERT_EQUAL(ios[i].result, UNREAD_MIN);
-    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, back, 3 * UNREAD_MIN),
-                    3 * UNREAD_MIN);
-    CU_ASSERT_EQUAL(memcmp(bytes, back, 3 * UNREAD_MIN), 0);
+        CU_ASSERT_EQUAL(ios[i].result, LARGE_WRITE);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, back, 3 * LARGE_WRITE),
+                    3 * LARGE_WRITE);
+    CU_ASSERT_EQUAL(memcmp(bytes, back, 3 * LARGE_WRITE), 0);
     CU_ASSERT(verb_skips_cache(store_of(store), &ios[0]) ||
               !store_of(store)->has_direct);
     CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
     obj_close(store);
     free(back);
+    free(bytes);
+}
+
+static void test_large_writes_begin_their_write_back(void)
+{
+    struct obj_store *store = fixture_open();
+    struct files_store *files = store_of(store);
+    char *bytes = mem_calloc(1, LARGE_WRITE);
+
+    for (uint64_t at = 0; at < WRITE_BACK_BYTES; at += LARGE_WRITE) {
+        CU_ASSERT_EQUAL(files->write_back.ino, 0);
+        CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, at, bytes, LARGE_WRITE),
+                        LARGE_WRITE);
+    }
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    drain_to(store, 0);
+    CU_ASSERT_EQUAL(files->write_back.ino, files->is_memory ? 0 : INO);
+    CU_ASSERT_PTR_NULL(files->write_back.done);
+    obj_close(store);
     free(bytes);
 }
 
@@ -379,6 +398,7 @@ static int run_tests(const char *name)
         UNIT_TEST(test_a_large_cut_is_not_waited_for),
         UNIT_TEST(test_allocated_storage_counts_as_cut),
         UNIT_TEST(test_unread_writes_run_apart),
+        UNIT_TEST(test_large_writes_begin_their_write_back),
     };
 
     return unit_run(name, tests, sizeof(tests) / sizeof(tests[0]));

@@ -31,6 +31,7 @@ struct file {
     int fd;                 /* -1: closed */
     int direct_fd;          /* the same with O_DIRECT; -1: not opened */
     unsigned transfers;     /* so far, of those that the owner counts */
+    uint64_t unwritten;     /* the owner's: bytes since it began a write-back */
     unsigned registered;    /* the owner's: 1 for fd, 2 for direct_fd */
     bool is_busy;           /* the table's: got and not put */
     bool is_opening;        /* an open is under way */

@@ -105,6 +105,9 @@ int task_run(const struct task *task)
         break;
     case TASK_FETCH:
         return -posix_fadvise(task->fd, offset, length, POSIX_FADV_WILLNEED);
+    case TASK_WRITE_BACK:
+        n = sync_file_range(task->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+        break;
     case TASK_OPEN:
         n = openat(task->fd, task->path, task->open_flags, 0600);
         break;

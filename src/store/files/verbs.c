@@ -8,7 +8,7 @@
  * when names there changed after the last sync of it; what a former process
  * changed is not known, so the first SYNC in each shard always syncs the
  * directory. On ext4 and XFS a file that we have made needs no sync but its own.
- * DESTROY closes and unlinks.
+ * DESTROY closes and unlinks. Large writes begin their own write-back.
  *
  * Possible failure modes are the device's: the operation ends with the code.
  * -EINTR and -EAGAIN are tried again, RETRIES_MAX times. A write that moves
@@ -30,7 +30,8 @@
 #include <unistd.h>
 
 #define DIRECT_ALIGN 4096u
-#define UNREAD_MIN ((size_t)128 << 10) /* bytes that are worth a direct write */
+#define LARGE_WRITE ((size_t)128 << 10) /* bytes */
+#define WRITE_BACK_BYTES ((uint64_t)4 << 20) /* of large writes to one file */
 #define REGISTER_AFTER 16u /* transfers */
 #define RETRIES_MAX 1000   /* of one operation, after -EINTR or -EAGAIN */
 #define UNREMOVED_MAX 16u  /* in a row, before that is logged */
@@ -117,7 +118,7 @@ static bool is_aligned(const void *memory, size_t length, uint64_t offset)
 
 bool verb_skips_cache(const struct files_store *store, const struct obj_io *io)
 {
-    return io->is_unread && io->length >= UNREAD_MIN && store->has_direct &&
+    return io->is_unread && io->length >= LARGE_WRITE && store->has_direct &&
            is_aligned(io->memory, io->length, io->offset);
 }
 
@@ -231,6 +232,31 @@ static bool is_at_end(const struct obj_io *io, const struct files_op *op)
            (uint64_t)st.st_size <= io->offset + op->moved;
 }
 
+static void write_back_started(struct obj_io *io)
+{
+    io->done = NULL;
+}
+
+/* The kernel would begin to write a stream only at its sync. Begun now, the device
+ * works beside the network. */
+static void note_written(struct files_store *store, struct obj_io *io)
+{
+    struct file *file = op_of(io)->file;
+
+    if (io->length < LARGE_WRITE || file->skips_cache || store->is_direct ||
+        store->is_memory)
+        return;
+    file->unwritten += io->length;
+    if (file->unwritten < WRITE_BACK_BYTES || store->write_back.done != NULL)
+        return;
+    file->unwritten = 0;
+    store->write_back = (struct obj_io){.verb = OBJ_ADVISE,
+                                        .part = io->part,
+                                        .ino = io->ino,
+                                        .done = write_back_started};
+    obj_line_add(&store->queue, &store->write_back);
+}
+
 static void end_transfer(struct files_store *store, struct obj_io *io,
                          int result)
 {
@@ -249,6 +275,8 @@ static void end_transfer(struct files_store *store, struct obj_io *io,
         return;
     }
     op->moved += (uint64_t)result;
+    if (op->moved == io->length && io->verb == OBJ_WRITE)
+        note_written(store, io);
     if (op->moved == io->length)
         end_op(store, io, (int64_t)op->moved);
     else if (io->verb == OBJ_WRITE && result == 0)
@@ -410,6 +438,9 @@ static void start_advise(struct files_store *store, struct obj_io *io)
 
     if (fd < 0 || store->is_direct)
         end_op(store, io, 0);
+    else if (io == &store->write_back)
+        add_task(store, &(struct task){
+                            .kind = TASK_WRITE_BACK, .fd = fd, .tag = (uintptr_t)io});
     else if (store->is_memory)
         end_op(store, io, (int64_t)io->length);
     else

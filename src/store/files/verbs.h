@@ -46,6 +46,7 @@ struct files_store {
     struct obj_line queue; /* not admitted */
     struct obj_line ended; /* to be called back */
     struct sync_lines syncs;
+    struct obj_io write_back; /* our own ADVISE; done is NULL while it is idle */
     bool is_direct;        /* until the file system refuses */
     bool has_direct;       /* it has not */
     bool is_memory;        /* a file system without a device: tmpfs */
