@@ -16,6 +16,11 @@
  * minutes without use or when it is started anew. It refuses the request then,
  * and the thread logs in again. So it does after silence: a token names a place
  * in etcd's log, for which an etcd that has lost its data would wait.
+ *
+ * A login costs etcd a bcrypt hash, which it finishes even if the caller has given
+ * up. Many late logins would keep each other late for ever. So a server has one
+ * login at a time under way to a member, whose token all waiting threads take, and
+ * after a late one the next gets more time, beyond its operation's.
  */
 #include "registry/etcd_json.h"
 #include "registry/http.h"
@@ -33,11 +38,14 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <time.h>
 #include <unistd.h>
 #include <utlist.h>
 
 #define CONNECT_MS 500 /* while there is another member to ask */
 #define POLL_NS NS_PER_MS
+#define LOGINS 8u /* members whose logins do not wait for each other */
+#define LOGIN_MAX_NS (8 * NS_PER_SEC)
 #define KEY_MAX (REGISTRY_KEY_MAX + 32)
 
 struct etcd {
@@ -150,18 +158,92 @@ static int ask(struct attempt *attempt, const char *path, char *body,
     return take_refusal(attempt, answer);
 }
 
-static int log_in(struct attempt *attempt)
+static int authenticate(struct attempt *attempt)
 {
     struct etcd *self = attempt->self;
     struct etcd_answer answer;
-    int rc;
-
-    self->token[0] = '\0';
-    rc =
+    int rc =
         ask(attempt, "/v3/auth/authenticate",
             etcd_json_login(self->config.user, self->config.password), &answer);
     if (rc == 0)
         memcpy(self->token, answer.token, sizeof(self->token));
+    return rc;
+}
+
+/* Of the process, by member. */
+static struct login {
+    bool is_running;
+    uint64_t nended;
+    uint64_t limit_ns;          /* of the next, after a late one; else 0 */
+    char token[ETCD_TOKEN_MAX]; /* of the last; "": it has failed */
+} logins[LOGINS];
+static pthread_mutex_t logins_mutex = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t login_has_ended = PTHREAD_COND_INITIALIZER;
+
+/* With the mutex. @return 0 (we have its token), 1 (none runs now) or -ETIMEDOUT. */
+static int await_login(struct attempt *attempt, const struct login *login)
+{
+    struct etcd *self = attempt->self;
+    const uint64_t nended = login->nended;
+    uint64_t now_ns = clock_now(self->config.clock), ns;
+    struct timespec due;
+
+    clock_gettime(CLOCK_MONOTONIC, &due);
+    ns = (uint64_t)due.tv_nsec + (attempt->due_ns > now_ns ? attempt->due_ns - now_ns : 0);
+    due.tv_sec += (time_t)(ns / NS_PER_SEC);
+    due.tv_nsec = (long)(ns % NS_PER_SEC);
+    while (login->nended == nended || login->token[0] == '\0') {
+        if (!login->is_running)
+            return 1;
+        if (pthread_cond_clockwait(&login_has_ended, &logins_mutex, CLOCK_MONOTONIC,
+                                   &due) != 0)
+            return fail(attempt, -ETIMEDOUT, "a login has no answer in time");
+    }
+    memcpy(self->token, login->token, sizeof(self->token));
+    return 0;
+}
+
+/* With the mutex, which it gives up meanwhile. */
+static int run_login(struct attempt attempt, struct login *login)
+{
+    const uint64_t now_ns = clock_now(attempt.self->config.clock);
+    int rc;
+
+    if (now_ns + login->limit_ns > attempt.due_ns && login->limit_ns > 0) {
+        attempt.due_ns = now_ns + login->limit_ns;
+        attempt.is_last = false; /* a connection takes no longer for that */
+    }
+    login->is_running = true;
+    pthread_mutex_unlock(&logins_mutex);
+    rc = authenticate(&attempt);
+    pthread_mutex_lock(&logins_mutex);
+    if (rc != -ETIMEDOUT)
+        login->limit_ns = 0;
+    else if (login->limit_ns < LOGIN_MAX_NS)
+        login->limit_ns = login->limit_ns > 0 ? 2 * login->limit_ns : REGISTRY_TIMEOUT_NS;
+    memcpy(login->token, attempt.self->token, sizeof(login->token));
+    login->is_running = false;
+    login->nended++;
+    pthread_cond_broadcast(&login_has_ended);
+    return rc;
+}
+
+static int log_in(struct attempt *attempt)
+{
+    struct etcd *self = attempt->self;
+    struct login *login = &logins[self->member % LOGINS];
+    int rc;
+
+    self->token[0] = '\0';
+    if (self->config.shares_logins) {
+        pthread_mutex_lock(&logins_mutex);
+        rc = await_login(attempt, login);
+        if (rc > 0)
+            rc = run_login(*attempt, login);
+        pthread_mutex_unlock(&logins_mutex);
+    } else {
+        rc = authenticate(attempt);
+    }
     return rc == -ETIMEDOUT ? -EHOSTUNREACH : rc;
 }
 
@@ -209,17 +291,23 @@ static int ask_member(struct attempt *attempt)
 {
     struct etcd *self = attempt->self;
     bool is_known = self->token[0] != '\0';
+    bool has_time = clock_now(self->config.clock) + NS_PER_MS < attempt->due_ns;
     struct etcd_answer answer;
-    int rc = self->config.password == NULL || is_known ? 0 : log_in(attempt);
+    int rc = 0;
 
+    if (self->config.password != NULL && !is_known)
+        rc = has_time ? log_in(attempt)
+                      : fail(attempt, -EHOSTUNREACH, "no time was left to ask it");
     if (rc == 0)
         rc = ask_op(attempt, &answer);
     if (rc == -EACCES && is_known) { /* by a token that is forgotten? */
+        is_known = false;
         rc = log_in(attempt);
         if (rc == 0)
             rc = ask_op(attempt, &answer);
     }
-    if (rc == -ETIMEDOUT)
+    /* A login may have used up the time, which says nothing against its token. */
+    if (rc == -ETIMEDOUT && is_known && has_time)
         self->token[0] = '\0';
     if (rc != 0)
         return rc;

@@ -25,6 +25,7 @@
 
 #include "base/clock.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -80,6 +81,8 @@ struct registry_config {
                                   the registry is closed, as all here */
     unsigned places_count;
     const char *user, *password; /* NULL: no authentication */
+    bool shares_logins; /* with the process's other registries that say so: they have
+                           one password. Not for a process that forks */
     const struct clock *clock;
     void (*wake)(void *ctx); /* registry_poll() has work; or NULL */
     void *wake_ctx;

@@ -48,6 +48,7 @@ static void ended(struct registry_op *op)
 static void open_player(struct player *player, uint64_t cluster)
 {
     const struct registry_config config = {.cluster = cluster,
+                                           .shares_logins = true,
                                            .places = etcd.list,
                                            .places_count = OWN_MEMBERS,
                                            .user = ETCD_USER,
@@ -348,6 +349,26 @@ static void test_only_the_password_lets_in(void)
     close_player(&player);
 }
 
+/* All but one wait for a login that is not their own, as a rule. */
+static void test_threads_that_share_a_login_all_get_in(void)
+{
+    struct player players[PLAYERS];
+
+    for (unsigned i = 0; i < PLAYERS; i++)
+        open_player(&players[i], CLUSTER);
+    for (unsigned i = 0; i < PLAYERS; i++)
+        start(&players[i], REGISTRY_GET, "mine", NULL, 0, 0);
+    for (unsigned i = 0; i < PLAYERS; i++) {
+        int rc = finish(&players[i]);
+
+        for (int n = 0; n < TRIES && (rc == -ETIMEDOUT || rc == -EHOSTUNREACH); n++)
+            rc = get(&players[i], "mine");
+        CU_ASSERT_EQUAL_FATAL(rc, 0);
+        CU_ASSERT_STRING_EQUAL(players[i].found, "b");
+        close_player(&players[i]);
+    }
+}
+
 static void test_a_lost_member_is_left_out(void)
 {
     struct player player;
@@ -408,6 +429,7 @@ int main(void)
         UNIT_TEST(test_a_change_can_depend_on_another_key),
         UNIT_TEST(test_operations_keep_their_order),
         UNIT_TEST(test_only_the_password_lets_in),
+        UNIT_TEST(test_threads_that_share_a_login_all_get_in),
         UNIT_TEST(test_a_lost_member_is_left_out),
         UNIT_TEST(test_without_a_majority_operations_end),
         UNIT_TEST(test_places_are_named_when_nobody_is_there),

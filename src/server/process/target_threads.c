@@ -104,6 +104,7 @@ struct registry_config host_registry(const struct host *host,
         .places_count = cluster->etcd_count,
         .user = has_secret ? ETCD_USER : NULL,
         .password = has_secret ? host->password : NULL,
+        .shares_logins = true,
     };
 }
 
