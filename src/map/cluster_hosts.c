@@ -6,7 +6,9 @@
 
 #include "base/mem.h"
 
+#include <ifaddrs.h>
 #include <netdb.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,8 +27,42 @@ static void forget(struct addrinfo *list)
         freeaddrinfo(list);
 }
 
+static bool is_loopback(const struct sockaddr *address)
+{
+    const struct sockaddr_in *v4 = (const void *)address;
+    const struct sockaddr_in6 *v6 = (const void *)address;
+
+    return address->sa_family == AF_INET
+               ? ntohl(v4->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET
+               : address->sa_family == AF_INET6 &&
+                     IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr);
+}
+
+/* True if the list has an address by which other machines reach this one. */
+static bool has_own_address(const struct addrinfo *list)
+{
+    struct ifaddrs *all;
+    bool has = false;
+
+    if (getifaddrs(&all) != 0)
+        return false;
+    for (; list != NULL; list = list->ai_next)
+        for (const struct ifaddrs *own = all; own != NULL; own = own->ifa_next)
+            has |= own->ifa_addr != NULL &&
+                   own->ifa_addr->sa_family == list->ai_family &&
+                   !is_loopback(list->ai_addr) &&
+                   memcmp(own->ifa_addr, list->ai_addr, list->ai_addrlen) == 0;
+    freeifaddrs(all);
+    return has;
+}
+
+/* On Debian a machine's own name leads to 127.0.1.1. */
 static bool overlap(const struct addrinfo *a, const struct addrinfo *list)
 {
+    if (a != NULL && list != NULL &&
+        is_loopback(a->ai_addr) != is_loopback(list->ai_addr) &&
+        has_own_address(is_loopback(a->ai_addr) ? list : a))
+        return true;
     for (; a != NULL; a = a->ai_next)
         for (const struct addrinfo *b = list; b != NULL; b = b->ai_next)
             if (a->ai_addrlen == b->ai_addrlen &&
