@@ -242,3 +242,24 @@ done
 "$capstan" put "$work/new" /g || fail put
 has /g "$work/new"
 echo "ok: an only copy"
+
+# --- a copy's directory is removed under its idle server; then both are lost -------
+"$capstan" target handover 2 s2 >/dev/null || fail "handover 2 s2"
+mv "$top/srv/capstan/c2" "$work/removed"
+rm "$work/removed/target"
+soon "" test -e "$top/srv/capstan/c2/target"
+soon "redundancy: full" "$capstan" status
+stop s2
+stop s3
+rm -rf "$top/srv/capstan/2"/* "$top/srv/capstan/c2"/*
+start s2
+start s3
+for n in 2 3; do
+    soon "" sh -c "'$capstan' target show 2 | grep -E ' s$n +(waits|empty|stale|not in sync)'"
+done
+soon "capstan target promote --force 2" "$capstan" status
+"$capstan" target promote --force 2 | grep "all its copies are empty" || fail "promote"
+soon "" "$capstan" status
+"$capstan" put "$work/new" /h || fail put
+has /h "$work/new"
+echo "ok: all copies lost"

@@ -18,16 +18,16 @@ void space_init(struct space *space, int fd)
     atomic_init(&space->is_gone, false);
 }
 
-static bool is_removed(int fd)
+bool space_is_removed(const struct space *space)
 {
     struct stat st;
 
-    return fstat(fd, &st) == 0 && st.st_nlink == 0;
+    return space->fd >= 0 && fstat(space->fd, &st) == 0 && st.st_nlink == 0;
 }
 
 static void look_for_file(struct space *space)
 {
-    if (space_code(space) == -EIO || !is_removed(space->fd))
+    if (space_code(space) == -EIO || !space_is_removed(space))
         return;
     log_error("the directory was removed: nothing is taken any more");
     atomic_store_explicit(&space->is_gone, true, memory_order_relaxed);

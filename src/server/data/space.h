@@ -50,6 +50,9 @@ void space_init(struct space *space, int fd);
 /** May this many bytes be written? Looks at the device now and then. */
 bool space_take(struct space *space, uint64_t bytes, uint64_t now_ns);
 
+/** True if somebody has removed the target's directory. It asks the kernel. */
+bool space_is_removed(const struct space *space);
+
 /** How much of the device is to be left: what space_take() goes by. */
 uint64_t space_reserve(const struct space *space);
 

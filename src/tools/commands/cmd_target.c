@@ -225,6 +225,27 @@ static int promote_refused(struct capstan_session *session, uint16_t id,
     return TOOL_OK;
 }
 
+static bool are_all_empty(const struct capstan_copy *copies, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (copies[i].rc != 0 || !copies[i].is_empty)
+            return false;
+    return true;
+}
+
+static int promote_empty(struct capstan_session *session, uint16_t id,
+                         const struct capstan_copy *copy)
+{
+    if (capstan_copy_lead(session, id, copy->copy, 1) != 0) {
+        tool_session_error(session, "target");
+        return TOOL_FAILED;
+    }
+    printf("target %u: all its copies are empty, and that on server %s serves it "
+           "now. Files may have lost parts: see `capstan fsck`\n",
+           id, copy->server);
+    return TOOL_OK;
+}
+
 static int change(struct capstan_session *session, uint16_t id,
                   const char *server, bool is_promotion,
                   const struct options *options)
@@ -251,6 +272,9 @@ static int change(struct capstan_session *session, uint16_t id,
         return rc;
     copy = is_promotion && server == NULL ? furthest
                                           : choose(copies, count, server);
+    if (is_promotion && options->is_forced && are_all_empty(copies, count) &&
+        (server == NULL || copy != NULL))
+        return promote_empty(session, id, server == NULL ? copies : copy);
     rc = check_change(id, leader_of(copies, count), copy, is_promotion,
                       options->is_forced);
     if (rc != TOOL_OK)

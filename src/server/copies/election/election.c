@@ -164,6 +164,13 @@ static bool may_fill_this(const struct election *election,
                        (vote->said.id == id && !vote->said.is_stale));
 }
 
+static bool may_hold_data(const struct election *election,
+                          const struct vote *vote)
+{
+    (void)election;
+    return !vote->has_answered || vote->said.id != 0;
+}
+
 static bool serves(const struct election *election, const struct vote *vote)
 {
     (void)election;
@@ -430,7 +437,10 @@ static void obey(struct election *election)
         end_order(election, -EINVAL, "this copy is not in sync");
         return;
     }
-    if (record->state.id == 0 && is_only_copy(election)) {
+    if (record->state.id == 0 && !is_only_copy(election) &&
+        !votes_count(&election->votes))
+        return;
+    if (record->state.id == 0 && opponent(election, may_hold_data) == NULL) {
         /* It was emptied, and nothing can fill it. */
         if (begin_record(record, election->target->config.boot) != 0)
             end_order(election, -EIO, "its record cannot be written");

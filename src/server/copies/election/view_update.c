@@ -103,6 +103,8 @@ static void looked(struct view_store *store, int rc)
     struct copies *copies = store->ctx;
     uint64_t now = now_of(copies);
 
+    if (space_is_removed(&copies->target->space)) /* seen while idle too */
+        copies_note_failure(copies, -EIO);
     if (copies->has_last_view)
         copies->last_view_ns = 0;
     if (rc != 0 || copies->look_ns == UINT64_MAX) /* nothing new meanwhile */
