@@ -377,7 +377,7 @@ void secondary_dispatch(void *ctx, struct rpc_request *request)
     switch (request->opcode) {
     case PROTO_OP_copy_ask:
         if (space_is_removed(&target->space)) /* beacons come while idle too */
-            note_failure(secondary, -EIO);
+            secondary_note_failure(secondary, -EIO);
         op_ask(secondary, request);
         break;
     case PROTO_OP_copy_tell:
