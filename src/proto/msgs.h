@@ -359,8 +359,9 @@
     U8(verb)    /* enum proto_copy_verb */                                     \
     U8(part)                                                                   \
     U8(is_durable)                                                             \
-    /* As in store/obj.h. TRUNCATE: makes_file. Release 0.3 ignores these: */  \
-    U8(option) /* WRITE: may_pack; SYNC: is_barrier */                         \
+    /* As in store/obj.h. Of a WRITE it is may_pack, and of a SYNC is_barrier; \
+       release 0.3 ignores these. */                                           \
+    U8(makes_file)                                                             \
     U64(ino)                                                                   \
     U64(offset)                                                                \
     U64(length)                                                                \

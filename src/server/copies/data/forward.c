@@ -297,7 +297,7 @@ static void forward(struct relay *change, struct peer *peer)
         .verb = verb_of(io->verb),
         .part = io->part,
         .is_durable = io->is_durable,
-        .option = io->makes_file || io->may_pack || io->is_barrier,
+        .makes_file = io->makes_file || io->may_pack || io->is_barrier,
         .ino = io->ino,
         .offset = io->offset,
         .length = io->length,

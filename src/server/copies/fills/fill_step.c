@@ -165,7 +165,7 @@ static void send_end(struct fill_step *step)
     }
     step->req.offset = step->io.size_out;
     step->req.mtime_ns = step->io.mtime_ns_out;
-    step->req.option = true; /* also an empty file is made */
+    step->req.makes_file = true; /* also an empty file is made */
     send(step, PROTO_COPY_TRUNCATE);
 }
 
@@ -199,7 +199,7 @@ static void send_bytes(struct fill_step *step, size_t from, size_t to)
     step->call = (struct rpc_call){0};
     step->req.offset = step->io.offset + from;
     step->req.length = len;
-    step->req.option = step->item->may_pack;
+    step->req.makes_file = step->item->may_pack;
     step->item->unsynced += len;
     srv_count(fill->target, COUNTER_copied_bytes, len);
     if (len <= PROTO_WRITE_INLINE_MAX) {
