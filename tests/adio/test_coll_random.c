@@ -118,8 +118,11 @@ static void check_storage(const struct adio_file *file,
 
     access_mark(access, map, size);
     wanted = united(map, size);
-    if (file->explain.strategy == ADIO_STRATEGY_SHARE ||
-        file->explain.strategy == ADIO_STRATEGY_TWO_PHASE)
+    /* A share that is given up has begun its first reads, which are repeated. */
+    if (strstr(file->explain.why, "too many different overlaps") != NULL)
+        CHECK(moved >= wanted && moved <= 2 * wanted);
+    else if (file->explain.strategy == ADIO_STRATEGY_SHARE ||
+             file->explain.strategy == ADIO_STRATEGY_TWO_PHASE)
         CHECK(moved == wanted || (moved == 0 && is_mapped(file)));
     free(map);
 }
