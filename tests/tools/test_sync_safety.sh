@@ -252,6 +252,17 @@ has 'new new' origins/got origins/hard
 must_be absent /origins/kept
 for name in got linked hard; do reads /origins/$name origins-old/$name; done
 
+# A file of the cluster is no origin for its name, size and time alone.
+mkdir withdrawn
+for name in itself twin other; do echo "old $name" >withdrawn/$name; done
+quietly '3 0 0' withdrawn capstan:/twins
+imports '3 0 0' withdrawn /withdrawn
+rm withdrawn/twin
+put new /twins/twin
+rm -r withdrawn
+put new /withdrawn/itself
+must_be absent /withdrawn/other
+
 # --- an export of what was imported through links ---------------------------------
 mkdir -p through/blobs/shards through/tree
 echo 1 | tee through/blobs/model >through/blobs/shards/0

@@ -9,11 +9,12 @@
  *   - their origin's real path, or
  *   - its inode number, if that lies on a mount of a cluster or is overwritten
  *     in place, or
- *   - it is in the cluster and ends in their key, and this host does not see
- *     their repository, which may be a mount elsewhere.
+ *   - it is another file of the cluster and ends in their key, and this host does
+ *     not see their repository, which may be a mount elsewhere.
  */
 #include "tools/trees/origins.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -98,6 +99,20 @@ static int add_file(void *ctx, const struct capstan_tier_entry *entry)
     return 0;
 }
 
+/* An empty directory may be a mount point. */
+static bool is_seen(const char *repository)
+{
+    DIR *directory = opendir(repository);
+    unsigned count = 0;
+
+    if (directory == NULL)
+        return false;
+    while (count <= 2 && readdir(directory) != NULL)
+        count++;
+    closedir(directory);
+    return count > 2; /* with . and .. */
+}
+
 /* After --copy-links the bytes are where the links lead. */
 static void locate(struct dependent *file, const struct capstan_origin *origin)
 {
@@ -115,7 +130,7 @@ static void locate(struct dependent *file, const struct capstan_origin *origin)
         file->origin_ino = st.st_ino;
         if (statfs(real, &fs) == 0 && fs.f_type == FUSE_SUPER_MAGIC)
             file->place = PLACE_MOUNTED;
-    } else if (is_directory) {
+    } else if (is_directory && !is_seen(origin->repository)) {
         file->place = PLACE_UNSEEN;
         file->key_length = (uint16_t)strlen(origin->key);
     }
@@ -178,7 +193,8 @@ static bool depends_on(const struct dependent *file,
         file->version != hash_of(victim->etag != NULL ? victim->etag : text))
         return false;
     if (file->place == PLACE_UNSEEN)
-        return victim->is_in_cluster && length >= file->key_length &&
+        return victim->is_in_cluster && victim->ino != file->ino &&
+               length >= file->key_length &&
                hash_of(victim->path + length - file->key_length) == file->path;
     if (victim->etag != NULL)
         return hash_of(victim->path) == file->path;
