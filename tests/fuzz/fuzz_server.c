@@ -10,6 +10,7 @@
  */
 #include "base/rng.h"
 #include "proto/status.h"
+#include "server/data/data.h"
 #include "server/kit.h"
 
 #include <stdio.h>
@@ -21,7 +22,7 @@
 #define MESSAGES 300
 #define SENDS 64
 #define MEMORY (1u << 20)
-#define PATIENCE_NS (61 * NS_PER_SEC) /* no job lives longer than a minute */
+#define PATIENCE_NS (JOB_TIMEOUT_NS + JOB_SLOW_READ_NS + NS_PER_SEC) /* of any job */
 #define LEAPS 5
 #define STRANGER 4711
 
