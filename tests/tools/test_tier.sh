@@ -91,6 +91,10 @@ cap tier unpin /data
 reads /data/small "$repo/small"
 must_be absent /data/big
 
+read_page() { # FILE NUMBER
+    dd if="$1" of=/dev/null bs=4096 skip=$(($2 + 100)) count=1 status=none
+}
+
 # Two files that fit only one at a time, and are read side by side
 if [ -n "$mounts" ]; then
     mkdir "$work/pair"
@@ -98,7 +102,12 @@ if [ -n "$mounts" ]; then
     cat "$repo/big" "$repo/big" "$repo/big" "$repo/big" | tee "$work/pair/a" >"$work/pair/b"
     imports '2 0 0' --space $((big * 6)) "$work/pair" /pair
     for name in a b a b a b; do reads /pair/$name "$work/pair/a"; done
-    ! cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "the files have fitted"
+    # Single pages, for a long read may get far enough with each fetch.
+    page=0
+    while read_page "$work/mnt/pair/a" $page && read_page "$work/mnt/pair/b" $page; do
+        page=$((page + 200))
+        [ $page -lt 8000 ] || fail "the files are fetched for ever"
+    done
     refuses 0 'displace each other' status
     cap mover --background --space $((big * 12)) "$work/pair"
     cmp "$work/mnt/pair/a" "$work/mnt/pair/b" || fail "more space has not helped"
