@@ -63,6 +63,7 @@
 #define OPEN_FILES 128
 #define BACKGROUND_JOBS 2
 #define BLOOM_BITS 10
+#define BUFFER_BLOOM_SHARE 0.02 /* of a write buffer: most lookups are misses */
 #define INFO_LEVEL_HEADER 5 /* rocksdb::InfoLogLevel::HEADER_LEVEL */
 #define MEMORY_TIER 1       /* rocksdb::ReadTier::kBlockCacheTier */
 #define INCOMPLETE "Result incomplete" /* it would have had to wait */
@@ -161,6 +162,9 @@ static rocksdb_options_t *make_options(size_t cache_bytes)
     rocksdb_options_set_create_if_missing(options, 1);
     rocksdb_options_set_write_buffer_size(options, WRITE_BUFFER_BYTES);
     rocksdb_options_set_max_write_buffer_number(options, WRITE_BUFFERS);
+    rocksdb_options_set_memtable_prefix_bloom_size_ratio(options,
+                                                         BUFFER_BLOOM_SHARE);
+    rocksdb_options_set_memtable_whole_key_filtering(options, 1);
     rocksdb_options_set_max_total_wal_size(options, LOG_TOTAL_BYTES);
     rocksdb_options_set_max_background_jobs(options, BACKGROUND_JOBS);
     rocksdb_options_set_max_open_files(options, OPEN_FILES);

@@ -153,8 +153,9 @@ static int trim_settled(struct names *names, uint64_t floor)
     struct names_key from = names_key_number(NAMES_SETTLED, first);
     const size_t own = 1 + sizeof(uint16_t); /* kind and coordinator */
     struct trim trim = {.floor = floor};
-    int rc =
-        kv_each(names->kv, from.bytes, from.len, from.bytes, own, collect, &trim);
+    int rc = floor > first ? kv_each(names->kv, from.bytes, from.len, from.bytes,
+                                     own, collect, &trim)
+                           : 0;
 
     for (unsigned i = 0; rc == 0 && i < trim.n; i++) {
         struct names_key key = names_key_number(NAMES_SETTLED, trim.ids[i]);

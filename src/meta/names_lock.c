@@ -83,6 +83,7 @@ int names_lock(struct names *names, const struct name *name, uint64_t id)
     if (other != 0)
         return other < id ? -ERR_FROZEN : -ERR_BUSY;
     names->may_lock = true;
+    names->nchecks = 0; /* a look steps over all locks that were deleted lately */
     return names_put(names, &key, value, names_u64_encode(id, value));
 }
 

@@ -90,6 +90,8 @@ int names_reply_trim(struct names *names, uint64_t client, uint64_t floor)
     uint64_t from = last->client == client ? last->floor : 0;
     int rc;
 
+    if (floor == from)
+        return 0;
     do
         rc = trim_some(&trim, client, from);
     while (rc == 0 && trim.n == TRIM_AT_ONCE);
