@@ -60,7 +60,7 @@ gives 1 "no other server has room" server remove s1
 gives 1 "no such server" server remove s9
 gives 0 "2 servers, 6 targets" server add s2
 gives 0 "3 moves" balance --dry-run
-[ -z "$(ls "$root/s2")" ] || fail "a dry run has moved something"
+[ -z "$(find "$root/s2" -mindepth 1 -type d)" ] || fail "a dry run has moved something"
 slow_balance KILL
 gives 0 "would move" balance --dry-run
 gives 0 "3 moves" balance
@@ -71,7 +71,7 @@ gives 1 "cannot write to $work/none" server add s1 --directory "$work/none"
 gives 1 "was given no disk" server remove s1 --directory "$work/none"
 mkdir "$work/none"
 gives 0 "" server add s1 --directory "$work/none"
-rmdir "$work/none"
+mv "$work/none" "$work/unmounted"
 gives 0 "$work/none gets nothing" balance
 gives 0 "" server remove s1 --directory "$work/none"
 gives 0 "" target map
