@@ -17,7 +17,6 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 
-#define TEMPORARY ".capstan-sync-"
 #define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
 #define HEX "0123456789abcdef"
 #define CHUNK_MIN (8u << 20)
@@ -140,7 +139,7 @@ static bool parse_temporary(const char *key, uint32_t *host_out,
     const char *name = last_name(key);
     int end = 0;
 
-    return sscanf(name, TEMPORARY "%8" SCNx32 "-%9u-%*[0-9a-f]%n", host_out,
+    return sscanf(name, REPO_TEMPORARY "%8" SCNx32 "-%9u-%*[0-9a-f]%n", host_out,
                   pid_out, &end) == 2 &&
            name[end] == '\0';
 }
@@ -160,8 +159,8 @@ bool repo_is_abandoned(const struct repo_entry *entry)
 
     if (!parse_temporary(entry->key, &host, &pid))
         return false;
-    if (host == host_number() && kill((pid_t)pid, 0) != 0 && errno == ESRCH)
-        return true;
+    if (host == host_number())
+        return kill((pid_t)pid, 0) != 0 && errno == ESRCH;
     return entry->mtime_ns < (int64_t)clock_wall(clock_real()) - ABANDONED_NS;
 }
 
@@ -210,7 +209,7 @@ int repo_path(struct repo *repo, const char *key, char *path)
 
 int repo_temporary_beside(const char *path, char *temporary)
 {
-    if (snprintf(temporary, PATH_MAX, "%.*s" TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64,
+    if (snprintf(temporary, PATH_MAX, "%.*s" REPO_TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64,
                  (int)(last_name(path) - path), path, host_number(), (int)getpid(),
                  (unsigned)gettid(), clock_wall(clock_real())) < PATH_MAX)
         return 0;

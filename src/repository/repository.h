@@ -26,6 +26,7 @@
 #define REPO_ERROR_MAX (PATH_MAX + 512)
 #define REPO_S3 "s3://"
 #define REPO_MANIFESTS ".capstan-archive" /* see tools/tier/manifest.h */
+#define REPO_TEMPORARY ".capstan-sync-" /* how temporary names begin */
 
 enum repo_type { REPO_DIRECTORY, REPO_FILE, REPO_SYMLINK, REPO_SPECIAL };
 
@@ -164,7 +165,8 @@ bool repo_key_is_archive(const char *path);
 /** Is this the name of a file that write() has not finished? */
 bool repo_is_temporary(const char *key);
 
-/** Of such a file: has its process ended, or not written for an hour? */
+/** Of such a file: has its process ended or, on another host, not written for
+ *  an hour? */
 bool repo_is_abandoned(const struct repo_entry *entry);
 
 /*

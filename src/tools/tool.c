@@ -27,11 +27,13 @@ void tool_error(const char *object, const char *format, ...)
     va_list args;
 
     fflush(stdout);
+    flockfile(stderr); /* or one thread's object gets another's cause */
     fprintf(stderr, "capstan: %s: ", object);
     va_start(args, format);
     vfprintf(stderr, format, args);
     va_end(args);
     fputc('\n', stderr);
+    funlockfile(stderr);
 }
 
 void tool_session_error(const struct capstan_session *session,

@@ -45,6 +45,7 @@ same tree kept
 # Over a mode, a symbolic link, a version's files, and what a killed command has left.
 cap chmod 600 /tree/0/f0
 cap clone /tree/1 /version >/dev/null
+echo old | cap put - /behind
 ln -s ../../behind link
 cap cp -r link capstan:/tree/2/f2
 cap cp -p tree/latest capstan:/tree/0/.capstan-sync-00000000-1-1
@@ -87,9 +88,39 @@ reads /run/latest latest-4
 reads /run/2/f59 run/2/f59
 [ -z "$(cap find /run -name '.capstan-*')" ] || fail "temporary names are left"
 
+# --- few descriptors mean fewer jobs ----------------------------------------------
+for limit in 40 64; do
+    for sides in "run capstan:/few-$limit" "capstan:/few-$limit few-$limit"; do
+        # shellcheck disable=SC2086 # two operands
+        timeout 300 prlimit --nofile=$limit "$capstan" sync -j 16 $sides || fail "$limit descriptors"
+    done
+    same run few-$limit
+done
+
+# --- each error names its own file, on a line of its own --------------------------
+cap quota set "$(id -u)" --bytes 1k >/dev/null
+cap quota scan >/dev/null
+refuses 1 'Disk quota exceeded' put -r -j 8 run /full
+sed 's,^capstan: /full/\([^:]*\): [^/]*Disk quota exceeded[^/]*$,\1,' said | sort >named
+(cd run && find . -type f -size +0 -printf '%P\n') | sort | diff - named || fail "other files are named"
+refuses 1 'Disk quota exceeded' sync run capstan:/full
+! grep capstan-sync said || fail "a temporary name is given"
+cap quota remove "$(id -u)" >/dev/null
+cap quota scan >/dev/null
+
 # --- the origins of absent files, in a batch --------------------------------------
 imports '61 0 0' first /imported
 cp -r first first-copy
 cap cp -r capstan:/run/. first
 for name in 0/f3 1/f4 2/f59 latest; do reads /imported/$name first-copy/$name; done
+
+# --- pack replaces them too, on this machine --------------------------------------
+cap pack --shards 1 --format raw first-copy packed
+cp -r packed packed-copy
+imports '2 0 0' packed /packed
+cap pack --shards 1 --format raw run packed
+for name in index shard-000000; do reads /packed/$name packed-copy/$name; done
 cap fsck >/dev/null
+cap down --root "$root"
+refuses 0 'none is fetched first' pack --timeout 1 --shards 1 --format raw first-copy packed
+diff -r packed packed-copy || fail "pack needs a cluster"

@@ -8,6 +8,8 @@
 #include <stdarg.h>
 #include <sys/stat.h>
 
+#include <capstan/inode.h>
+
 /*
  * The cluster is one file in memory. Every call into it counts; number fail_at
  * fails. Requests end when they are waited for, and only then is their buffer
@@ -22,13 +24,15 @@ struct capstan_request {
 
 static char store[STORE_MAX];
 static uint64_t store_size;
-static bool exists;
+static bool exists, is_staged; /* under its name, or a temporary one */
 static int fail_at = -1;
 static int calls;
 static int under_way;
 static int most_under_way;
 static uint64_t claimed_size; /* if not 0: what capstan_file_size says */
 static int errors_said;
+static const char *error_text = "failed";
+static void (*meanwhile)(void); /* called as each request ends */
 
 static bool fails_now(void)
 {
@@ -41,13 +45,54 @@ int capstan_file_open(struct capstan_session *session, const char *path,
 {
     if (fails_now())
         return -EIO;
-    if (flags & CAPSTAN_OPEN_CREATE) {
-        exists = true;
-        store_size = 0;
-    } else if (!exists) {
+    if (!exists)
         return -ENOENT;
-    }
     *file_out = (struct capstan_file *)store;
+    return 0;
+}
+
+/* Each put finds the name free. */
+int capstan_lstat(struct capstan_session *session, const char *path,
+                  struct capstan_stat *stat_out)
+{
+    return fails_now() ? -EIO : -ENOENT;
+}
+
+int capstan_resolve_parent(struct capstan_session *session, const char *path,
+                           uint64_t *dir_out, char *name)
+{
+    *dir_out = 1;
+    return fails_now() ? -EIO : 0;
+}
+
+uint16_t capstan_name_target(const struct capstan_session *session, uint64_t dir,
+                             const char *name)
+{
+    return 1;
+}
+
+int capstan_create_at(struct capstan_session *session, uint64_t dir,
+                      const char *name, unsigned flags,
+                      const struct capstan_layout *layout,
+                      struct capstan_file **file_out,
+                      struct capstan_stat *stat_out)
+{
+    if (fails_now())
+        return -EIO;
+    is_staged = true;
+    store_size = 0;
+    *file_out = (struct capstan_file *)store;
+    return 0;
+}
+
+int capstan_rename(struct capstan_session *session, const char *from,
+                   const char *to, unsigned flags)
+{
+    CU_ASSERT_EQUAL(under_way, 0);
+    if (fails_now())
+        return -EIO;
+    is_staged = false;
+    exists = true;
     return 0;
 }
 
@@ -102,6 +147,8 @@ int capstan_request_wait(struct capstan_request **request_p,
     free(*request_p);
     *request_p = NULL;
     under_way--;
+    if (meanwhile != NULL)
+        meanwhile();
     if (fails_now())
         return -EIO;
     if (is_write) {
@@ -127,12 +174,12 @@ int capstan_file_size(struct capstan_file *file, uint64_t *size_out)
 
 const char *capstan_session_error(const struct capstan_session *session)
 {
-    return "failed";
+    return error_text;
 }
 
 int capstan_unlink(struct capstan_session *session, const char *path)
 {
-    exists = false;
+    *(strcmp(path, "/x") == 0 ? &exists : &is_staged) = false;
     return 0;
 }
 
@@ -278,6 +325,7 @@ static void test_every_failure_removes_what_was_begun(void)
         rc = copy_put(source, "/x");
         CU_ASSERT_EQUAL(under_way, 0);
         CU_ASSERT_EQUAL(exists, rc == 0);
+        CU_ASSERT_FALSE(is_staged);
         CU_ASSERT_EQUAL(errors_said, rc == 0 ? 0 : 1);
     }
     CU_ASSERT_EQUAL(rc, 0);
@@ -351,6 +399,53 @@ static void test_every_failure_of_get_keeps_the_old_file(void)
     teardown();
 }
 
+static void see_no_target(void)
+{
+    CU_ASSERT_NOT_EQUAL(access(target, F_OK), 0);
+}
+
+static void take_target(void)
+{
+    meanwhile = NULL;
+    CU_ASSERT_EQUAL(link(source, target), 0);
+}
+
+static void test_a_new_file_gets_its_name_when_it_is_whole(void)
+{
+    void (*const others[])(void) = {see_no_target, take_target};
+
+    setup();
+    write_source(2 * CHUNK + 1);
+    CU_ASSERT_EQUAL_FATAL(copy_put(source, "/x"), 0);
+    write_source(10);
+    for (size_t i = 0; i < 2; i++) {
+        unlink(target);
+        meanwhile = others[i];
+        CU_ASSERT_EQUAL(copy_get("/x", target), 0);
+        meanwhile = NULL;
+        CU_ASSERT_TRUE(is_stored(target));
+        CU_ASSERT_EQUAL(count_names(), 2);
+    }
+    teardown();
+}
+
+static void test_a_cause_names_no_other_file(void)
+{
+    const struct side side = {(struct capstan_session *)store};
+
+    error_text = "write target 7: offset 0 on target 12 (server s1): "
+                 "Connection timed out: target 12 did not answer";
+    CU_ASSERT_STRING_EQUAL(side_shared_cause(&side, -ETIMEDOUT),
+                           strstr(error_text, "target 12 ("));
+    error_text = "/d: Connection timed out";
+    CU_ASSERT_STRING_EQUAL(side_shared_cause(&side, -ETIMEDOUT), error_text + 4);
+    error_text = "write earlier: Disk quota exceeded: user 0";
+    CU_ASSERT_STRING_EQUAL(side_cause(&side, -EDQUOT), "Disk quota exceeded: user 0");
+    error_text = "write .capstan-sync-00000000-1-1: offset 0: Input/output error";
+    CU_ASSERT_STRING_EQUAL(side_cause(&side, -EIO), "offset 0: Input/output error");
+    error_text = "failed";
+}
+
 static void test_what_cannot_be_read_is_not_created(void)
 {
     setup();
@@ -385,6 +480,8 @@ int main(void)
         UNIT_TEST(test_every_failure_removes_what_was_begun),
         UNIT_TEST(test_every_failure_of_get_removes_the_local_file),
         UNIT_TEST(test_every_failure_of_get_keeps_the_old_file),
+        UNIT_TEST(test_a_new_file_gets_its_name_when_it_is_whole),
+        UNIT_TEST(test_a_cause_names_no_other_file),
         UNIT_TEST(test_what_cannot_be_read_is_not_created),
         UNIT_TEST(test_a_device_is_not_removed),
     };

@@ -131,17 +131,25 @@ if "$capstan" mount scratch/mnt >/dev/null 2>&1; then
     # A repository on the mount. The cluster's own names lead to the origins too.
     mkdir own
     for name in synced deleted put; do echo "old $name" >own/$name; done
-    quietly '3 0 0' own capstan:/own
+    mkdir own/below
+    for name in removed below/removed index; do echo "old $name" >own/$name; done
+    quietly '6 0 0' own capstan:/own
     cp -r own own-old
-    imports '3 0 0' --no-mover scratch/mnt/own /from-own
+    imports '6 0 0' --no-mover scratch/mnt/own /from-own
     echo 'new, synced' >own/synced
     rm own/deleted
     cap mover --background scratch/mnt/own
     must_be absent /from-own/synced
-    quietly '1 1 1' --delete own capstan:/own
+    quietly '1 4 1' --delete own capstan:/own
     must_be absent /from-own/put
     put 'new put' /own/put
-    for name in synced deleted put; do reads /from-own/$name own-old/$name; done
+    cap rm /own/removed
+    cap rm -r /own/below
+    must_be absent /from-own/index
+    cap pack --shards 1 --format raw own-old capstan:/own
+    for name in synced deleted put removed below/removed index; do
+        reads /from-own/$name own-old/$name
+    done
     cap mover --stop scratch/mnt/own
 else
     echo "left out: no mount"

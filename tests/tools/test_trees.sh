@@ -64,6 +64,34 @@ refuses 1 '2/f: will not overwrite just-created /twice/f' put "$work/twice/1/f" 
 refuses 0 'is named more than once' put -r "$work/twice/1/d" "$work/twice/2/d" "$work/twice/1/d/" /twice
 [ "$(for name in f d/first d/second; do cap get /twice/$name -; done | xargs)" = '1 1 2' ] ||
     fail "operands of one name"
+echo 2 | tee "$work/twice/2/d/first" >"$work/twice/2/d/third"
+refuses 1 '2/d/first: will not overwrite just-created /twice/d/first' \
+    put -r "$work/twice/1/d" "$work/twice/2/d" /twice
+refuses 1 'will not overwrite just-created /twice/f' put -r "$work/twice/1/d/.." "$work/twice/2/f" /twice
+[ "$(for name in f d/first d/third; do cap get /twice/$name -; done | xargs)" = '1 1 2' ] ||
+    fail "entries of one name"
+
+# -p also counts for directories that exist.
+chmod 750 "$work/twice/1/d"
+touch -d 2002-03-04 "$work/twice/1/d"
+cap cp -rp "$work/twice/1/d" capstan:/twice
+cap cp -rp capstan:/twice/d "$work/twice/2"
+[ "$(stat -c '%a %Y' "$work/twice/2/d")" = "$(stat -c '%a %Y' "$work/twice/1/d")" ] ||
+    fail "a directory has kept its own mode or time"
+
+# A dangling link is not written through, and nothing is copied into itself.
+ln -s elsewhere "$work/twice/dangling"
+cap cp -r "$work/twice/dangling" capstan:/twice
+refuses 1 'dangling: is a symbolic link that leads nowhere' get /twice/f "$work/twice/dangling"
+refuses 1 'dangling: is a symbolic link that leads nowhere' put "$work/twice/1/f" /twice/dangling
+[ ! -e "$work/twice/elsewhere" ] || fail "a dangling link was followed"
+ln -s d "$work/twice/way"
+cap cp -r "$work/twice/way" capstan:/twice
+cap find /twice | sort >"$work/before"
+for to in /twice/d /twice/d/new/ twice/way/new /twice; do
+    refuses 1 'cannot be copied into itself' cp -r capstan:/twice/d "capstan:$to"
+done
+cap find /twice | sort | diff "$work/before" - || fail "a refused copy has made something"
 cap rm -r /twice
 cap cp capstan:/t/a/b/big - | cmp - "$tree/a/big" || fail "to a stream"
 echo streamed | cap cp - capstan:/streamed
@@ -94,6 +122,8 @@ for signal in TERM KILL; do
     interrupted $signal put - /replaced/file
     [ "$(cap get /replaced/file -)" = old ] || fail "SIG$signal has lost the old file"
 done
+interrupted KILL put - /replaced/new
+refuses 1 'No such file' stat /replaced/new
 cap put "$tree/a/big" /replaced/file
 [ "$(cap find /replaced -type f)" = /replaced/file ] || fail "litter: $(cap find /replaced)"
 cap stat --json /replaced/file | tr -d ' \n' | grep -q '"mode":"0604".*8192' ||
@@ -186,7 +216,10 @@ refuses 1 "is not a directory" cp capstan:/t/a/big capstan:/t/a/none \
 refuses 1 "is the file that was" cp capstan:/t/a/big capstan:/t/a/../a/big
 refuses 1 "is the file that was" cp capstan:/t/link capstan:/t/a/big
 cap cp capstan:/t/a/big - | cmp - "$tree/a/big" || fail "a file was emptied"
-refuses 1 "is what this copy makes" cp -r capstan:/t capstan:/t/a/b
+refuses 1 "cannot be copied into itself" cp -r capstan:/t capstan:/t/a/b
+ln -s /within "$work/way"
+cap cp -r "$work/way" capstan:/t/locked/../a
+refuses 1 "is what this copy makes" cp -rL capstan:/t/a capstan:/within/again
 # The rest is copied all the same.
 refuses 1 "No such file" cp capstan:/none capstan:/t/a/big capstan:/within
 cap stat /within/big >"$work/said"

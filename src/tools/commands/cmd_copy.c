@@ -6,6 +6,7 @@
  * links; cp is told by "capstan:", and copies them as they are.
  */
 #include <errno.h>
+#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,6 +28,17 @@ static bool is_remote(const char *path)
     return strncmp(path, REMOTE, strlen(REMOTE)) == 0;
 }
 
+/* The name that a source gets in a directory; "": its entries go right there.
+ * @return owned, or NULL. */
+static char *name_of(const char *source)
+{
+    char *name = listing_basename(source);
+
+    if (name != NULL && (strcmp(name, ".") == 0 || strcmp(name, "..") == 0))
+        *name = '\0';
+    return name;
+}
+
 /* Where a source goes: into the destination, or to its very name. */
 static char *destination(const char *source, const char *given, bool is_into)
 {
@@ -34,12 +46,41 @@ static char *destination(const char *source, const char *given, bool is_into)
 
     if (!is_into)
         return strdup(given);
-    name = listing_basename(source);
+    name = name_of(source);
     if (name == NULL)
         return NULL;
     path = listing_join(given, name);
     free(name);
     return path;
+}
+
+static int by_text(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+static const char *source_path(const struct tree_wish *wish, const char *operand)
+{
+    return wish->is_from_remote ? tool_remote(operand) : operand;
+}
+
+/* May two sources lead to one name? Only then are all names remembered. */
+static bool may_collide(const struct tree_wish *wish, char **sources, int count)
+{
+    bool are_apart = true;
+    void *names = NULL;
+
+    for (int i = 0; count > 1 && i < count && are_apart; i++) {
+        char *name = name_of(source_path(wish, sources[i]));
+        char **found =
+            name != NULL && *name != '\0' ? tsearch(name, &names, by_text) : NULL;
+
+        are_apart = found != NULL && *found == name;
+        if (!are_apart)
+            free(name);
+    }
+    tdestroy(names, free);
+    return !are_apart;
 }
 
 static int copy_all(struct tree *tree, const struct tree_wish *wish,
@@ -55,8 +96,7 @@ static int copy_all(struct tree *tree, const struct tree_wish *wish,
         return -1;
     }
     for (int i = 0; i < nsources && !tool_interrupted(); i++) {
-        const char *from =
-            wish->is_from_remote ? tool_remote(sources[i]) : sources[i];
+        const char *from = source_path(wish, sources[i]);
         char *to = destination(from, given, is_into);
 
         if (to == NULL)
@@ -68,12 +108,13 @@ static int copy_all(struct tree *tree, const struct tree_wish *wish,
 }
 
 /* What the three have in common, from the options on. */
-static int run(const struct tree_wish *wish, char **operands, int count)
+static int run(struct tree_wish *wish, char **operands, int count)
 {
     const char *last = operands[count - 1];
     struct tree *tree;
     int rc;
 
+    wish->is_merging = may_collide(wish, operands, count - 1);
     tool_catch_interrupts();
     rc = tree_open(wish, &tree);
     if (rc != TOOL_OK)

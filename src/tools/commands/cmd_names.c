@@ -148,7 +148,7 @@ int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
 
 int cmd_rm(const struct tool_command *command, int argc, char **argv)
 {
-    struct removal_wish wish = {.is_forced = false};
+    struct removal_wish wish = {.is_guarded = true};
     const struct option_row rows[] = {
         {'r', "recursive", NULL, "remove directories with all below them",
          OPTION_FLAG, &wish.is_recursive, 0, 0},

@@ -174,6 +174,7 @@ static void *work(void *argument)
     int rc = place_open(&place, dataset->directory, dataset->cluster);
 
     if (rc == 0) {
+        place.origins = &dataset->origins;
         while (rc == 0 && (file = take(dataset)) != NULL)
             rc = do_file(dataset, &place, file);
         place_close(&place);
@@ -315,18 +316,20 @@ static int save_classes(const struct dataset *dataset,
 }
 
 /* All parts are there: the index, then nothing else is needed. */
-static int finish(const struct dataset *dataset, struct index *total)
+static int finish(struct dataset *dataset, struct index *total)
 {
     struct place place;
     int rc;
 
     if (place_open(&place, dataset->directory, dataset->cluster) != 0)
         return -1;
+    place.origins = &dataset->origins;
     rc = merge(dataset, total);
     if (rc == 0) {
         rc = save_classes(dataset, &place, total);
         if (rc == 0)
             rc = save(&place, dataset->index, total);
+        place.origins = NULL; /* the parts are this command's own */
         if (rc == 0)
             remove_parts(dataset, &place);
         else
@@ -344,6 +347,7 @@ int dataset_run(struct dataset *dataset, struct index *total_out)
     for (size_t i = 0; i < dataset->count; i++)
         bytes += dataset->files[i].bytes;
     pthread_mutex_init(&dataset->lock, NULL);
+    dataset->origins = ORIGIN_INDEX_INIT;
     progress_start(&dataset->progress, bytes);
     run_threads(dataset);
     progress_stop(&dataset->progress);
@@ -353,6 +357,7 @@ int dataset_run(struct dataset *dataset, struct index *total_out)
     rc = dataset->has_failed || tool_interrupted() ? -1 : 0;
     if (rc == 0)
         rc = finish(dataset, total_out);
+    origin_index_fini(&dataset->origins);
     pthread_mutex_destroy(&dataset->lock);
     return rc;
 }

@@ -62,6 +62,7 @@ struct dataset {
     struct dataset_file *files;
     size_t count;
     struct place_entry *members; /* of all, if they have any */
+    struct origin_index origins;
 
     /* Under lock. */
     pthread_mutex_t lock;

@@ -9,19 +9,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
+#include "base/mountinfo.h"
 #include "tools/trees/walk.h"
 
 #define BUFFER_SIZE (4u << 20)
 #define REMOTE "capstan:"
+#define ASKING_SEC 5 /* for a cluster that the command does not need otherwise */
 
 int place_open(struct place *place, const char *directory,
                const struct tool_place *cluster)
 {
     bool is_remote = strncmp(directory, REMOTE, strlen(REMOTE)) == 0;
 
-    *place = (struct place){.session = NULL};
+    *place = (struct place){.cluster = cluster};
     if (is_remote && tool_session_open(cluster, &place->session) != TOOL_OK)
         return -1;
     place->directory = strdup(tool_remote(directory));
@@ -65,11 +68,62 @@ static int begin(const struct place *place, const char *name,
     return file->path != NULL ? 0 : -1;
 }
 
+/* A dataset on this machine needs no cluster. The user's is asked if there is one,
+ * and only when a file is at stake. */
+static struct capstan_session *open_cluster(const struct place *place,
+                                            const char *path)
+{
+    struct tool_place cluster = *place->cluster;
+    struct capstan_session *session = NULL;
+    char file[PATH_MAX];
+
+    tool_cluster_file(&cluster, file);
+    if (cluster.timeout_sec == 0)
+        cluster.timeout_sec = ASKING_SEC;
+    if (access(path, F_OK) == 0 && access(file, R_OK) == 0)
+        tool_session_open(&cluster, &session);
+    return session;
+}
+
+/* A file in the cluster is an origin only through a mount. */
+static void guard_begin(const struct place *place, const char *path,
+                        struct origin_guard *guard)
+{
+    *guard = (struct origin_guard){.is_lenient = place->session == NULL};
+    if (place->origins == NULL)
+        return;
+    if (place->session == NULL)
+        guard->session = open_cluster(place, path);
+    else if (mountinfo_has_type(MOUNTINFO_CAPSTAN))
+        guard->session = place->session;
+    if (guard->session != NULL)
+        guard->index = place->origins;
+}
+
+static void guard_end(const struct place *place, struct origin_guard *guard)
+{
+    origins_drop(guard);
+    if (guard->session != place->session)
+        capstan_session_close(&guard->session);
+}
+
+static int check_guarded(const struct place *place, const char *path,
+                         const struct origin_guard *guard, int rc)
+{
+    if (*guard->cause == '\0')
+        return check(place->session, path, rc);
+    tool_error(path, "%s", guard->cause);
+    return -1;
+}
+
 void place_file_discard(struct place_file *file)
 {
     file_close(&file->in);
     if (file->out != NULL)
         output_discard(file->out);
+    if (file->guard != NULL)
+        guard_end(file->place, file->guard);
+    free(file->guard);
     free(file->out);
     free(file->path);
     free(file->buffer);
@@ -136,16 +190,23 @@ int place_write_open(const struct place *place, const char *name,
 {
     const struct capstan_layout layout = {.mode = 0666};
     struct place_file file;
-    int rc = -ENOMEM;
+    int rc;
 
     if (begin(place, name, &file) != 0)
         return -1;
     file.buffer = malloc(BUFFER_SIZE);
-    file.out = file.buffer != NULL ? calloc(1, sizeof(*file.out)) : NULL;
-    if (file.out != NULL)
+    file.guard = file.buffer != NULL ? calloc(1, sizeof(*file.guard)) : NULL;
+    file.out = file.guard != NULL ? calloc(1, sizeof(*file.out)) : NULL;
+    if (file.out == NULL) {
+        rc = check_file(&file, -ENOMEM);
+    } else {
+        guard_begin(place, file.path, file.guard);
+        file.out->guard = file.guard;
         rc = output_overwrite(file.out, &(struct side){place->session}, file.path,
                               &layout, UINT64_MAX);
-    if (check_file(&file, rc) != 0) {
+        rc = check_guarded(place, file.path, file.guard, rc);
+    }
+    if (rc != 0) {
         place_file_discard(&file);
         return -1;
     }
@@ -233,13 +294,26 @@ int place_save(const struct place *place, const char *name, const void *data,
 
 int place_remove(const struct place *place, const char *name)
 {
+    const struct side side = {place->session};
     char *path = listing_join(place->directory, name);
-    int rc;
+    struct origin_guard guard;
+    struct capstan_stat st;
+    int rc = 0;
 
     if (path == NULL)
         return -1;
-    rc = side_unlink(&(struct side){place->session}, path);
-    rc = check(place->session, path, rc == -ENOENT ? 0 : rc);
+    guard_begin(place, path, &guard);
+    if (guard.index != NULL && (rc = side_stat(&side, path, false, &st)) == 0 &&
+        st.type == CAPSTAN_FILE) {
+        const struct origin_victim victim =
+            origin_victim_of(path, place->session != NULL, &st);
+
+        rc = origins_hold(&guard, &victim);
+    }
+    if (rc == 0)
+        rc = side_unlink(&side, path);
+    rc = check_guarded(place, path, &guard, rc == -ENOENT ? 0 : rc);
+    guard_end(place, &guard);
     free(path);
     return rc;
 }

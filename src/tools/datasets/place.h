@@ -21,6 +21,8 @@
 struct place {
     char *directory;
     struct capstan_session *session; /* NULL: on this machine */
+    const struct tool_place *cluster;
+    struct origin_index *origins; /* the caller's to set; NULL: none is guarded */
 };
 
 struct place_file {
@@ -28,6 +30,7 @@ struct place_file {
     char *path;
     struct side_file in;
     struct output *out; /* NULL: it is read */
+    struct origin_guard *guard; /* the same */
     uint64_t size; /* when read: of the file; when written: so far */
     char *buffer;  /* of what is not yet written */
     size_t used;
@@ -65,7 +68,8 @@ int place_read(struct place_file *file, uint64_t offset, void *buffer,
 /** A file that is read, for a scan; what fails is -EIO there, and said. */
 struct scan_source place_source(struct place_file *file);
 
-/** Begin a file; one that is there is replaced when this one is closed.
+/** Begin a file; one that is there is replaced when this one is closed. Files
+ *  that were imported from it are fetched first.
  *  @return 0 or -1. */
 int place_write_open(const struct place *place, const char *name,
                      struct place_file *file_out);
@@ -87,7 +91,8 @@ int place_load(const struct place *place, const char *name, void **data_out,
 int place_save(const struct place *place, const char *name, const void *data,
                size_t size);
 
-/** Remove a file; one that is not there is no error. @return 0 or -1. */
+/** Remove a file, guarded likewise; one that is not there is no error.
+ *  @return 0 or -1. */
 int place_remove(const struct place *place, const char *name);
 
 struct place_entries {

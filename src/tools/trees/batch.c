@@ -29,7 +29,7 @@ static void note_timeout(struct batch *batch, int rc)
 {
     if (rc == -ETIMEDOUT && *batch->timeout == '\0')
         snprintf(batch->timeout, sizeof(batch->timeout), "%s",
-                 side_cause(&batch->side, rc));
+                 side_shared_cause(&batch->side, rc));
 }
 
 static size_t parent_length(const char *path)

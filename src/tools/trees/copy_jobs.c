@@ -192,8 +192,12 @@ static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
         progress_add(jobs->progress, batch.files[i].rc == 0);
     }
     if (*batch.timeout != '\0') {
+        size_t first = 0;
+
+        while (first + 1 < count && !batch_has_timed_out(&batch, first))
+            first++;
         *jobs->is_timed_out = true;
-        tool_error(all[0]->from, "%s", batch.timeout);
+        tool_error(all[first]->from, "%s", batch.timeout);
     }
     batch_end(&batch);
 }
@@ -284,11 +288,6 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
     }
     tool_error(from, "%s", strerror(ENOMEM));
     jobs->is_failed = true;
-}
-
-void copy_jobs_wait(struct copy_jobs *jobs)
-{
-    jobs->is_failed |= crew_wait(jobs->crew) != 0;
 }
 
 int copy_jobs_end(struct copy_jobs **jobs_p)

@@ -19,6 +19,7 @@
 #include "tools/tool.h"
 
 #define NAME_TRIES 4096
+#define OWN_FDS "/proc/self/fd"
 
 /* The file may have become a FIFO since it was listed. @return as open(). */
 static int open_beneath(const char *path, const char *beneath)
@@ -192,7 +193,7 @@ static int begin(struct output *out, const struct side *side, const char *path,
     int rc = 0;
 
     out->file = (struct side_file){.side = *side, .fd = -1};
-    out->is_made = false;
+    out->is_made = out->is_new = false;
     *parent_out = 0;
     if (snprintf(out->path, PATH_MAX, "%s", path) >= PATH_MAX)
         return -ENAMETOOLONG;
@@ -221,6 +222,33 @@ int output_create(struct output *out, const struct side *side, const char *path,
         rc = out->file.fd >= 0 ? 0 : -errno;
     }
     out->is_made = rc == 0;
+    return rc;
+}
+
+/* Without privileges, linkat(2) takes such a file only through /proc. */
+static int open_unnamed(const char *path, uint32_t mode)
+{
+    char parent[PATH_MAX];
+
+    tool_path(parent, "%.*s.", (int)(basename(path) - path), path);
+    return access(OWN_FDS, X_OK) == 0
+               ? open(parent, O_TMPFILE | O_WRONLY | O_CLOEXEC, mode & 0777)
+               : -1;
+}
+
+int output_create_new(struct output *out, const struct side *side,
+                      const char *path, const struct capstan_layout *layout)
+{
+    int fd = side->session == NULL ? open_unnamed(path, layout->mode) : -1;
+    int rc = fd < 0 ? output_create(out, side, path, layout) : 0;
+
+    if (fd >= 0) {
+        out->file = (struct side_file){.side = *side, .fd = fd};
+        out->is_made = false;
+        *out->temporary = '\0';
+        tool_path(out->path, "%s", path);
+    }
+    out->is_new = true;
     return rc;
 }
 
@@ -261,6 +289,9 @@ int output_finish(struct output *out, bool is_durable)
 {
     if (is_durable && out->file.fd >= 0 && fsync(out->file.fd) != 0)
         return -errno;
+    /* Under a temporary name here, it may be on NFS, which writes at the close. */
+    if (out->is_new && (out->file.remote != NULL || *out->temporary == '\0'))
+        return 0;
     return file_close(&out->file);
 }
 
@@ -312,14 +343,36 @@ int file_rename(const struct side *side, const char *from, const char *to,
     return rename(from, to) == 0 ? 0 : -errno;
 }
 
+/* A link replaces nothing, so a name that was taken meanwhile needs a rename. */
+static int link_unnamed(struct output *out)
+{
+    char own[sizeof(OWN_FDS) + 16];
+    int rc;
+
+    snprintf(own, sizeof(own), OWN_FDS "/%d", out->file.fd);
+    if (linkat(AT_FDCWD, own, AT_FDCWD, out->path, AT_SYMLINK_FOLLOW) != 0) {
+        rc = errno == EEXIST ? repo_temporary_beside(out->path, out->temporary)
+                             : -errno;
+        if (rc != 0)
+            return rc;
+        if (linkat(AT_FDCWD, own, AT_FDCWD, out->temporary, AT_SYMLINK_FOLLOW) != 0)
+            return -errno;
+    }
+    out->is_made = true;
+    return 0;
+}
+
 int output_publish(struct output *out, unsigned flags)
 {
-    int rc = *out->temporary != '\0'
-                 ? file_rename(&out->file.side, out->temporary, out->path,
-                               (flags & OUTPUT_EXCLUSIVE) != 0)
-                 : 0;
+    int rc = out->is_new && *out->temporary == '\0' ? link_unnamed(out) : 0;
 
+    if (rc == 0 && *out->temporary != '\0')
+        rc = file_rename(&out->file.side, out->temporary, out->path,
+                         (flags & OUTPUT_EXCLUSIVE) != 0);
     if (rc != 0)
+        return rc;
+    *out->temporary = '\0';
+    if ((rc = file_close(&out->file)) != 0)
         return rc;
     out->is_made = false;
     return flags & OUTPUT_DURABLE ? file_sync_name(&out->file.side, out->path)

@@ -71,15 +71,22 @@ struct output {
     struct side_file file;
     struct origin_guard *guard; /* the caller's, for output_overwrite(); or NULL */
     bool is_made;             /* output_discard() removes it */
+    bool is_new;              /* by output_create_new() */
     struct capstan_stat stat; /* in a cluster: as output_create() has made it */
     char path[PATH_MAX];      /* the name that it gets */
-    char temporary[PATH_MAX]; /* "": it is written under that name */
+    char temporary[PATH_MAX]; /* "": it has that name, or none yet */
 };
 
 /** Begin a file that will take the place of whatever has this name.
  *  @param layout  its mode counts on both sides. */
 int output_create(struct output *out, const struct side *side, const char *path,
                   const struct capstan_layout *layout);
+
+/** The same for a free name. No old file is at stake, so the new one is closed
+ *  only when it has the name, and one sync serves both. On this machine it has
+ *  no name until then (O_TMPFILE), where the file system can do that. */
+int output_create_new(struct output *out, const struct side *side,
+                      const char *path, const struct capstan_layout *layout);
 
 /**
  * Begin a file as cp(1) does: a symbolic link is followed, and a file that is
@@ -89,7 +96,8 @@ int output_create(struct output *out, const struct side *side, const char *path,
  * caller's origins_drop().
  *
  * @param size  of the new file; UINT64_MAX: not known.
- * @return also the code of origins_hold(), with its cause in the guard.
+ * @return -ENOLINK for a dangling link; also the code of origins_hold(), with
+ *         its cause in the guard.
  */
 int output_overwrite(struct output *out, const struct side *side,
                      const char *path, const struct capstan_layout *layout,
@@ -97,7 +105,7 @@ int output_overwrite(struct output *out, const struct side *side,
 
 int output_set_time(struct output *out, int64_t mtime_ns);
 
-/** Close the file. In a cluster it is durable in any case. */
+/** End the writing. In a cluster the file becomes durable in any case. */
 int output_finish(struct output *out, bool is_durable);
 
 enum output_flags {

@@ -162,10 +162,9 @@ static int ask_origins(struct origin_guard *guard, size_t first, size_t behind)
 }
 
 /* With the lock. */
-static int learn_size(struct origin_guard *guard, uint64_t size)
+static void list_files(struct origin_guard *guard)
 {
     struct origin_index *index = guard->index;
-    size_t first;
 
     if (!index->is_listed) {
         index->is_listed = true;
@@ -174,12 +173,37 @@ static int learn_size(struct origin_guard *guard, uint64_t size)
             qsort(index->files, index->count, sizeof(*index->files),
                   by_size_and_name);
     }
+}
+
+/* With the lock. @return the index's code, or 0 if the guard goes on without. */
+static int judge_index(const struct origin_guard *guard)
+{
+    struct origin_index *index = guard->index;
+
+    if (index->rc == 0 || !guard->is_lenient || tool_interrupted())
+        return index->rc;
+    if (!index->has_warned)
+        tool_error("warning",
+                   "the cluster does not tell which of its files were imported "
+                   "from these, so none is fetched first: %s",
+                   strerror(capstan_errno(index->rc)));
+    index->has_warned = true;
+    return 0;
+}
+
+/* With the lock. */
+static int learn_size(struct origin_guard *guard, uint64_t size)
+{
+    struct origin_index *index = guard->index;
+    size_t first;
+
+    list_files(guard);
     first = lower_bound(index, size, 0);
     if (index->rc == 0 && first < index->count &&
         index->files[first].size == size &&
         index->files[first].place == PLACE_UNASKED)
         index->rc = ask_origins(guard, first, lower_bound(index, size + 1, 0));
-    return index->rc;
+    return judge_index(guard);
 }
 
 static bool depends_on(const struct dependent *file,
@@ -224,7 +248,8 @@ static int find_dependents(struct origin_guard *guard,
          i++) {
         const struct dependent *file = &index->files[i];
 
-        if (depends_on(file, victim) &&
+        if (!(guard->is_lenient && file->place == PLACE_UNSEEN) &&
+            depends_on(file, victim) &&
             (rc = mem_reserve(&guard->pins, &room, guard->count + 1,
                               sizeof(*guard->pins))) == 0)
             guard->pins[guard->count++] =
@@ -255,6 +280,20 @@ struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
                                   .ino = st->ino,
                                   .size = st->size,
                                   .mtime_ns = st->mtime_ns};
+}
+
+bool origins_may_exist(struct origin_guard *guard)
+{
+    bool may_exist;
+
+    if (guard->index == NULL)
+        return false;
+    pthread_mutex_lock(&guard->index->lock);
+    list_files(guard);
+    may_exist = judge_index(guard) != 0 ||
+                (guard->index->rc == 0 && guard->index->count > 0);
+    pthread_mutex_unlock(&guard->index->lock);
+    return may_exist;
 }
 
 bool origins_are_absent(struct origin_guard *guard,

@@ -23,7 +23,7 @@
 /* The user's files that have an origin, as they were at the first question. */
 struct origin_index {
     pthread_mutex_t lock;
-    bool is_listed;
+    bool is_listed, has_warned;
     int rc; /* not 0: the cluster has not told */
     struct dependent *files;
     size_t count, room;
@@ -34,10 +34,13 @@ struct origin_index {
 
 void origin_index_fini(struct origin_index *index);
 
-/* Set the first two and zero the rest. */
+/* Set the first three and zero the rest. */
 struct origin_guard {
     struct origin_index *index; /* NULL: nothing is guarded */
     struct capstan_session *session;
+    /* Only known dependents count, not those of repositories that this host does
+     * not see. If the cluster does not tell, that is a warning. */
+    bool is_lenient;
     struct origin_pin *pins;
     size_t count;
     char cause[CAPSTAN_ERROR_TEXT_MAX + 128];
@@ -55,6 +58,9 @@ struct origin_victim {
 
 struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
                                       const struct capstan_stat *stat_buf);
+
+/** False if it is certain that origins_hold() has nothing to do for any file. */
+bool origins_may_exist(struct origin_guard *guard);
 
 /** True if it is certain that origins_hold() would have nothing to do. */
 bool origins_are_absent(struct origin_guard *guard,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * output_overwrite(): a file that is there gets a successor, which looks like
- * it and takes its name at the end. A free name is written at once: nothing can
- * be lost there, and it saves the rename.
+ * it and takes its name at the end. A free name too gets its file only at the
+ * end, so that a kill leaves none that is cut short.
  *
  * A successor will not do for a file with several names, for one whose owner
  * cannot be kept, in a directory that may not be written, and without room for
@@ -38,31 +38,21 @@ struct old_file {
     bool is_sealed;
 };
 
-/* @param is_new  fail with -EEXIST; else empty what is there. */
+/* Empty what is there. */
 static int open_in_place(struct output *out, const struct side *side,
-                         const char *path, const struct capstan_layout *layout,
-                         bool is_new)
+                         const char *path, const struct capstan_layout *layout)
 {
-    int rc;
-
-    out->file = (struct side_file){.side = *side, .fd = -1};
     *out->temporary = '\0';
     tool_path(out->path, "%s", path);
-    if (side->session != NULL) {
-        rc = capstan_file_open(
-            side->session, path,
-            CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
-                (is_new ? CAPSTAN_OPEN_EXCL
-                        : CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE),
-            layout, &out->file.remote);
-    } else {
-        out->file.fd = open(
-            path, O_WRONLY | O_CREAT | O_CLOEXEC | (is_new ? O_EXCL : O_TRUNC),
-            layout->mode & 0777);
-        rc = out->file.fd >= 0 ? 0 : -errno;
-    }
-    out->is_made = rc == 0 && is_new;
-    return rc;
+    out->is_made = out->is_new = false;
+    if (side->session != NULL)
+        return capstan_file_open(side->session, path,
+                                 CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
+                                     CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE,
+                                 layout, &out->file.remote);
+    out->file.fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_TRUNC,
+                        layout->mode & 0777);
+    return out->file.fd >= 0 ? 0 : -errno;
 }
 
 static void parent_of(const char *path, char *parent)
@@ -78,7 +68,7 @@ static int statfs_parent(const char *path, struct statfs *fs_out)
     return statfs(parent, fs_out);
 }
 
-/* @return -ENOENT: old->path is where a dangling link leads. */
+/* @return -ENOENT: the name is free. -ENOLINK: it is a dangling link. */
 static int follow_links(struct old_file *old)
 {
     for (int links = 0; links <= CAPSTAN_LINKS_MAX; links++) {
@@ -87,6 +77,8 @@ static int follow_links(struct old_file *old)
         struct statfs fs;
         size_t kept;
 
+        if (rc == -ENOENT && links > 0)
+            return -ENOLINK;
         if (rc != 0 || old->stat.type != CAPSTAN_SYMLINK)
             return rc;
         old->is_descriptor = old->side->session == NULL &&
@@ -200,6 +192,7 @@ static const char *obstacle(const struct old_file *old, uint64_t size)
 struct sweep {
     const struct side *side;
     const char *parent;
+    bool is_by_age; /* else only those of this host's ended processes go */
     unsigned names;
 };
 
@@ -212,8 +205,9 @@ static int sweep_name(void *ctx, const struct capstan_dirent *found)
     if (repo_is_temporary(found->name)) {
         tool_path(path, "%s/%s", sweep->parent, found->name);
         if (side_stat(sweep->side, path, false, &st) == 0 &&
-            repo_is_abandoned(
-                &(struct repo_entry){.key = found->name, .mtime_ns = st.mtime_ns}))
+            repo_is_abandoned(&(struct repo_entry){
+                .key = found->name,
+                .mtime_ns = sweep->is_by_age ? st.mtime_ns : INT64_MAX}))
             side_unlink(sweep->side, path);
     }
     return ++sweep->names == SWEEP_NAMES;
@@ -221,20 +215,21 @@ static int sweep_name(void *ctx, const struct capstan_dirent *found)
 
 void file_sweep(const struct side *side, const char *directory)
 {
-    struct sweep sweep = {side, directory, 0};
+    struct sweep sweep = {side, directory, true, 0};
 
     side_each(side, directory, false, sweep_name, &sweep);
 }
 
 /* Not for each file of a directory. */
-static void sweep_beside(const struct old_file *old)
+static void sweep_beside(const struct old_file *old, bool is_by_age)
 {
     static _Thread_local char last[PATH_MAX];
     char parent[PATH_MAX];
+    struct sweep sweep = {old->side, parent, is_by_age, 0};
 
     parent_of(old->path, parent);
     if (strcmp(parent, last) != 0)
-        file_sweep(old->side, parent);
+        side_each(old->side, parent, false, sweep_name, &sweep);
     memcpy(last, parent, sizeof(last));
 }
 
@@ -326,7 +321,7 @@ static int replace(struct output *out, const struct old_file *old,
     int rc;
 
     if (size >= LARGE)
-        sweep_beside(old);
+        sweep_beside(old, true);
     why = obstacle(old, size);
     if ((rc = hold_dependents(out, old, why != NULL)) != 0)
         return rc;
@@ -343,27 +338,38 @@ static int replace(struct output *out, const struct old_file *old,
     tool_error(old->path,
                "%s, so it is overwritten in place; a failure now loses it",
                why);
-    return open_in_place(out, old->side, old->path, layout, false);
+    return open_in_place(out, old->side, old->path, layout);
+}
+
+/* Other hosts may be putting slow streams into the same directory. */
+static int create_new(struct output *out, const struct old_file *none,
+                      const struct capstan_layout *layout, uint64_t size)
+{
+    int rc = output_create_new(out, none->side, none->path, layout);
+
+    if (rc == 0 && size >= LARGE && *out->temporary != '\0')
+        sweep_beside(none, false);
+    return rc;
 }
 
 int output_overwrite(struct output *out, const struct side *side,
                      const char *path, const struct capstan_layout *layout,
                      uint64_t size)
 {
-    int rc = open_in_place(out, side, path, layout, true);
     struct old_file old = {.side = side};
+    int rc;
 
-    if (rc != -EEXIST)
-        return rc;
-    tool_path(old.path, "%s", path);
+    out->file = (struct side_file){.side = *side, .fd = -1};
+    if (snprintf(old.path, PATH_MAX, "%s", path) >= PATH_MAX)
+        return -ENAMETOOLONG;
     rc = follow_links(&old);
-    if (rc == -ENOENT) /* a dangling link, or it was removed just now */
-        return output_create(out, side, old.path, layout);
+    if (rc == -ENOENT && *basename(path) != '\0')
+        return create_new(out, &old, layout, size);
     if (rc != 0)
         return rc;
     if (old.is_descriptor ||
         (old.stat.type != CAPSTAN_FILE && old.stat.type != CAPSTAN_BLOCK))
-        return open_in_place(out, side, path, layout, false);
+        return open_in_place(out, side, path, layout);
     rc = check_writable(&old);
     return rc == 0 ? replace(out, &old, layout, size) : rc;
 }

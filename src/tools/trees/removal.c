@@ -5,7 +5,9 @@
  * included while it is walked; whoever removes the last of that removes the
  * directory, and so on upwards. A tree of a few entries is removed by the
  * caller alone: more sessions would take longer to open. One operand is gone
- * before the next is looked at, for that may lead to the same files.
+ * before the next is looked at, for that may lead to the same files. The walker
+ * itself removes the origins of imported files (origins.h); only where there are
+ * imports does it need the sizes and times that tell those.
  *
  * Possible failure modes are: an entry that cannot be removed (its directories
  * stay, without a further word); entries that others make meanwhile (the
@@ -23,8 +25,10 @@
 
 #include <capstan/namespace.h>
 
+#include "base/mountinfo.h"
 #include "tools/progress.h"
 #include "tools/trees/batch.h"
+#include "tools/trees/origins.h"
 #include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
@@ -52,6 +56,8 @@ struct removal {
     struct crew_trade trade;
     struct crew *crew; /* NULL: none yet */
     unsigned alone;    /* entries removed without it */
+    struct origin_index origins;
+    struct origin_guard guard;
     bool is_failed;
     bool has_slash;         /* the operand: only a directory is meant */
     struct doomed *at;      /* the directory that is walked */
@@ -196,7 +202,7 @@ static void add_job(struct removal *removal, struct job *job)
     if (removal->crew == NULL && removal->alone++ == ALONE_MAX)
         crew_start(&removal->trade, (unsigned)jobs, removal->session,
                    &removal->crew);
-    if (removal->crew != NULL && job->in != NULL)
+    if (removal->crew != NULL && job->in != NULL && removal->guard.count == 0)
         crew_add(removal->crew, job);
     else if (work(removal, removal->session, NULL, job) != 0)
         removal->is_failed = true;
@@ -224,6 +230,30 @@ static int fail(struct removal *removal, const char *path, const char *reason)
     return -1;
 }
 
+/* @param st  NULL: not known. @return 0, or -1: the file must stay. */
+static int hold_dependents(struct removal *removal, const char *path,
+                           const struct capstan_stat *st)
+{
+    struct origin_victim victim;
+    struct capstan_stat own;
+
+    if (!origins_may_exist(&removal->guard))
+        return 0;
+    if (st == NULL) {
+        int rc = capstan_lstat(removal->session, path, &own);
+
+        if (rc != 0 && !is_missing(rc))
+            return fail(removal, path, side_cause(&(struct side){removal->session}, rc));
+        st = rc == 0 ? &own : NULL;
+    }
+    if (st == NULL || st->type != CAPSTAN_FILE)
+        return 0;
+    victim = origin_victim_of(path, true, st);
+    return origins_hold(&removal->guard, &victim) == 0
+               ? 0
+               : fail(removal, path, removal->guard.cause);
+}
+
 static int found(void *ctx, const struct walk_entry *entry)
 {
     struct removal *removal = ctx;
@@ -234,14 +264,21 @@ static int found(void *ctx, const struct walk_entry *entry)
         return 0;
     if (entry->depth == 0 && removal->has_slash)
         return fail(removal, entry->path, strerror(ENOTDIR));
+    if (hold_dependents(removal, entry->path,
+                        entry->is_partial ? NULL : entry->stat) != 0) {
+        settle(removal, NULL, hold(removal), false);
+        return -1;
+    }
     job = malloc(sizeof(*job) + len);
     if (job == NULL) {
+        origins_drop(&removal->guard);
         settle(removal, NULL, hold(removal), false);
         return fail(removal, entry->path, strerror(ENOMEM));
     }
     memcpy(job->path, entry->path, len);
     job->in = hold(removal);
     add_job(removal, job);
+    origins_drop(&removal->guard);
     return 0;
 }
 
@@ -276,7 +313,7 @@ static void remove_tree(struct removal *removal, const char *path)
 {
     const struct walk walk = {.session = removal->session,
                               .depth_max = UINT_MAX,
-                              .skips_sizes = true,
+                              .skips_sizes = !origins_may_exist(&removal->guard),
                               .may_miss = removal->wish->is_forced,
                               .found = found,
                               .enter = enter,
@@ -308,6 +345,13 @@ int removal_start(const struct removal_wish *wish, struct removal **removal_out)
         return rc;
     }
     removal->wish = wish;
+    removal->origins = ORIGIN_INDEX_INIT;
+    /* To remove a file is the remedy for a copy that the guard has refused. */
+    removal->guard =
+        (struct origin_guard){.session = removal->session, .is_lenient = true};
+    /* A file in the cluster is an origin only through a mount. */
+    if (wish->is_guarded && mountinfo_has_type(MOUNTINFO_CAPSTAN))
+        removal->guard.index = &removal->origins;
     removal->trade = (struct crew_trade){.place = &wish->place,
                                          .ctx = removal,
                                          .work = work,
@@ -352,8 +396,10 @@ void removal_add(struct removal *removal, const char *path)
     if (bare == NULL) {
         fail(removal, path, reason != NULL ? reason : strerror(ENOMEM));
     } else if (!removal->wish->is_recursive) {
-        if (remove_entry(removal, removal->session, path) != 0)
+        if (hold_dependents(removal, path, NULL) != 0 ||
+            remove_entry(removal, removal->session, path) != 0)
             removal->is_failed = true;
+        origins_drop(&removal->guard);
     } else {
         remove_tree(removal, bare);
     }
@@ -369,6 +415,7 @@ int removal_end(struct removal **removal_p)
         removal->is_failed = true;
     progress_stop(&removal->progress);
     rc = removal->is_failed || tool_interrupted() ? -1 : 0;
+    origin_index_fini(&removal->origins);
     capstan_session_close(&removal->session);
     free(removal);
     *removal_p = NULL;

@@ -18,6 +18,7 @@ struct removal_wish {
     bool is_recursive;
     bool is_forced;  /* what does not exist is no error */
     bool is_verbose; /* say what was removed */
+    bool is_guarded; /* files that were imported from these are fetched first */
     uint64_t jobs;   /* entries at a time; 0: as many as are useful */
 };
 

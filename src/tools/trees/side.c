@@ -15,6 +15,7 @@
 #include <capstan/error.h>
 
 #include "base/clock.h"
+#include "repository/repository.h"
 #include "tools/tool.h"
 
 static int result(int rc)
@@ -274,26 +275,46 @@ static bool is_own_cause(const struct side *side, int code)
             strstr(capstan_session_error(side->session), "quota") == NULL);
 }
 
+/* The library's texts are "[CALL] OBJECT: [... TARGET:] ERROR[: DETAILS]". */
+const char *side_shared_cause(const struct side *side, int code)
+{
+    const char *text, *error, *target = NULL;
+
+    if (is_own_cause(side, code))
+        return strerror(capstan_errno(code));
+    text = capstan_session_error(side->session);
+    error = strstr(text, strerror(capstan_errno(code)));
+    if (error == NULL)
+        return text;
+    for (; (text = strstr(text, "target ")) != NULL && text < error; text++)
+        if (strncmp(text + 7 + strspn(text + 7, "0123456789"), " (", 2) == 0)
+            target = text;
+    return target != NULL ? target : error;
+}
+
 const char *side_cause(const struct side *side, int code)
 {
-    const char *text, *cause;
+    const char *text, *object, *cause;
 
     if (code == -ENOLINK)
         return "is a symbolic link that leads nowhere";
     if (code == -EDQUOT && side->session != NULL && is_own_cause(side, code))
         return "Disk quota exceeded: `capstan quota` shows the limit of bytes: "
                "remove files";
-    if (is_own_cause(side, code))
-        return strerror(capstan_errno(code));
+    /* A quota that the tools have looked up leaves an earlier file's text. */
+    if (is_own_cause(side, code) || code == -EDQUOT)
+        return side_shared_cause(side, code);
     text = capstan_session_error(side->session);
-    cause = strstr(text, ": ");
-    return *text == '/' && cause != NULL ? cause + 2 : text;
+    object = *text == '/' ? text : strstr(text, REPO_TEMPORARY);
+    cause = object != NULL ? strstr(object, ": ") : NULL;
+    return cause != NULL ? cause + 2 : text;
 }
 
 /* The library's text may begin with a temporary name. */
 int side_fail(const struct side *side, const char *path, int code)
 {
-    if (!is_own_cause(side, code) &&
+    if (!is_own_cause(side, code) && code != -EDQUOT &&
+        strstr(capstan_session_error(side->session), REPO_TEMPORARY) == NULL &&
         strstr(capstan_session_error(side->session), path) != NULL)
         tool_session_error(side->session, path);
     else

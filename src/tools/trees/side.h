@@ -64,7 +64,10 @@ int side_rmdir(const struct side *side, const char *path);
 /** Why the last call has given this code; valid until the next. */
 const char *side_cause(const struct side *side, int code);
 
-/** Say that, of `path`. @return -1. */
+/** The same for a cause that other files share: it names no file. */
+const char *side_shared_cause(const struct side *side, int code);
+
+/** Say side_cause() of `path`. @return -1. */
 int side_fail(const struct side *side, const char *path, int code);
 
 #endif

@@ -5,7 +5,8 @@
  * are there: such directories are remembered, and settled last to first.
  *
  * Possible failures: a directory that is copied into itself would never end, so
- * the walk does not enter what it made.
+ * that is refused. A clone or a followed link may still lead into the copy: the
+ * walk does not enter what it made.
  */
 #include "tools/trees/tree.h"
 
@@ -26,9 +27,11 @@ struct unsettled {
     struct capstan_stat stat;
 };
 
-/* Where an operand was copied to. */
+/* Where an entry was copied to; kept only while sources are merged. */
 struct destination {
-    struct capstan_stat source;
+    uint64_t source_ino;
+    int64_t source_ctime_ns; /* tells the file systems of this machine apart */
+    bool is_directory;
     const char *path; /* behind this struct */
 };
 
@@ -142,6 +145,19 @@ static void remember(struct tree *tree, const char *path,
         tree->is_failed = true;
 }
 
+/* The directory is meant, also if its name is a symbolic link. */
+static void remember_existing(struct tree *tree, const char *path,
+                              const struct capstan_stat *stat_buf)
+{
+    char *itself = listing_join(path, ".");
+
+    if (itself != NULL)
+        remember(tree, itself, stat_buf);
+    else
+        tree->is_failed = true;
+    free(itself);
+}
+
 static void settle(struct tree *tree)
 {
     while (tree->count > 0) {
@@ -178,6 +194,13 @@ static const char *key_of(const struct tree *tree, const struct walk_entry *entr
     const char *key = entry->path + strlen(tree->from_top);
 
     return key + (*key == '/');
+}
+
+/* @return owned, or NULL. */
+static char *destination_of(const struct tree *tree, const struct walk_entry *entry)
+{
+    return entry->depth > 0 ? listing_join(tree->to_top, key_of(tree, entry))
+                            : strdup(tree->to_top);
 }
 
 /* Of the file that a link or a special file is going to replace. */
@@ -243,13 +266,15 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
         return -1;
     }
     tree->is_in_new = is_new;
-    if (!is_new && tree->wish->is_to_remote) /* a killed batch leaves many */
+    if (!is_new) /* of what a killed command has left */
         file_sweep(&tree->to, to);
     if (is_first)
         tree->made = made.ino;
     made.mode &= ~(0700 & ~mode); /* the rights that the source does not have */
     if (is_limited || (is_new && is_kept))
         remember(tree, to, is_kept ? stat_buf : &made);
+    else if (is_kept && !tree->wish->is_careful && !tree->wish->is_linked)
+        remember_existing(tree, to, stat_buf);
     return 0;
 }
 
@@ -286,8 +311,7 @@ static int copy_entry(struct tree *tree, struct walk_entry entry)
             return -1;
         entry.stat = &whole;
     }
-    to = entry.depth > 0 ? listing_join(tree->to_top, key_of(tree, &entry))
-                         : strdup(tree->to_top);
+    to = destination_of(tree, &entry);
     rc = to == NULL                              ? -1
          : entry.stat->type == CAPSTAN_DIRECTORY ? make(tree, &entry, to)
                                                  : add_file(tree, &entry, to);
@@ -296,10 +320,83 @@ static int copy_entry(struct tree *tree, struct walk_entry entry)
     return rc;
 }
 
+static int by_path(const void *a, const void *b)
+{
+    return strcmp(((const struct destination *)a)->path,
+                  ((const struct destination *)b)->path);
+}
+
+/* @param own  its path is copied. @return that copy, the earlier entry that went
+ * there (then *is_first_out is false), or NULL without memory. */
+static const struct destination *claim(struct tree *tree,
+                                       const struct destination *own,
+                                       bool *is_first_out)
+{
+    size_t size = strlen(own->path) + 1;
+    struct destination *kept = malloc(sizeof(*kept) + size), **found;
+
+    if (kept == NULL)
+        return NULL;
+    *kept = *own;
+    kept->path = memcpy(kept + 1, own->path, size);
+    found = tsearch(kept, &tree->destinations, by_path);
+    *is_first_out = found != NULL && *found == kept;
+    if (!*is_first_out)
+        free(kept);
+    return found != NULL ? *found : NULL;
+}
+
+/* Directories of one name merge. Nothing else takes a name that the command has
+ * given already. @return false: the entry is left out. */
+static bool may_merge(struct tree *tree, const struct walk_entry *entry,
+                      const char *to)
+{
+    const struct capstan_stat *st = entry->stat;
+    const struct destination own = {st->ino, tree->from.session ? 0 : st->ctime_ns,
+                                    st->type == CAPSTAN_DIRECTORY, to};
+    bool is_first;
+    const struct destination *earlier = claim(tree, &own, &is_first);
+
+    if (earlier == NULL)
+        return check(tree, &tree->to, to, -ENOMEM) == 0;
+    if (is_first)
+        return true;
+    if (earlier->source_ino == own.source_ino &&
+        earlier->source_ctime_ns == own.source_ctime_ns) {
+        if (entry->depth == 0)
+            tool_error(entry->path, "is named more than once");
+        return false;
+    }
+    if (earlier->is_directory && own.is_directory)
+        return true;
+    if (!tree->wish->is_careful) {
+        tool_error(entry->path, "will not overwrite just-created %s", to);
+        tree->is_failed = true;
+    }
+    return false;
+}
+
+static bool is_left_out(struct tree *tree, const struct walk_entry *entry)
+{
+    char *to;
+    bool is_out;
+
+    if (!tree->wish->is_merging ||
+        (entry->stat->type == CAPSTAN_DIRECTORY && !tree->wish->is_recursive))
+        return false;
+    to = destination_of(tree, entry);
+    is_out = to == NULL || !may_merge(tree, entry, to);
+    tree->is_failed |= to == NULL;
+    free(to);
+    return is_out;
+}
+
 static int on_found(void *ctx, const struct walk_entry *entry)
 {
     struct tree *tree = ctx;
 
+    if (is_left_out(tree, entry))
+        return -1;
     if (entry->stat->type != CAPSTAN_DIRECTORY)
         return copy_entry(tree, *entry);
     if (!tree->wish->is_recursive)
@@ -347,49 +444,30 @@ static void tell_of_links(const struct tree *tree)
                    : ", and what they point to is not copied; -L copies it");
 }
 
-static int by_path(const void *a, const void *b)
+/* Is `to` this directory, or does it lie below it? */
+static bool is_inside(const struct side *side, const char *to, uint64_t directory)
 {
-    return strcmp(((const struct destination *)a)->path,
-                  ((const struct destination *)b)->path);
-}
+    size_t length = strnlen(to, PATH_MAX - 1);
+    struct capstan_stat st;
+    char path[PATH_MAX];
+    uint64_t below = 0;
 
-/* @return the earlier operand that went there, or NULL. */
-static const struct destination *claim(struct tree *tree, const char *to,
-                                       const struct capstan_stat *source)
-{
-    struct destination *own = malloc(sizeof(*own) + strlen(to) + 1), **found;
-
-    if (own == NULL)
-        return NULL;
-    *own = (struct destination){*source, memcpy(own + 1, to, strlen(to) + 1)};
-    found = tsearch(own, &tree->destinations, by_path);
-    if (found != NULL && *found == own)
-        return NULL;
-    free(own);
-    return found != NULL ? *found : NULL;
-}
-
-/* As with cp(1), directories of one name merge, and a file does not overwrite
- * one that the command has made. @return false: the operand is left out. */
-static bool may_copy(struct tree *tree, const char *from, const char *to,
-                     const struct capstan_stat *source)
-{
-    const struct destination *earlier = claim(tree, to, source);
-
-    if (earlier == NULL)
-        return true;
-    if (earlier->source.ino == source->ino &&
-        earlier->source.ctime_ns == source->ctime_ns) {
-        tool_error(from, "is named more than once");
-        return false;
+    tool_path(path, "%s", to);
+    if (side_stat(side, path, true, &st) == -ENOENT) {
+        while (length > 0 && to[length - 1] == '/')
+            path[--length] = '\0';
+        length = (size_t)(basename(path) - path);
+        path[length] = '\0';
+    } else {
+        length += (size_t)snprintf(path + length, PATH_MAX - length, "/");
     }
-    if (earlier->source.type == CAPSTAN_DIRECTORY) {
-        copy_jobs_wait(tree->jobs);
-        return true;
-    }
-    if (!tree->wish->is_careful) {
-        tool_error(from, "will not overwrite just-created %s", to);
-        tree->is_failed = true;
+    while (length + sizeof("../") < PATH_MAX &&
+           side_stat(side, length > 0 ? path : "/", true, &st) == 0 &&
+           st.ino != below) {
+        if (st.ino == directory)
+            return true;
+        below = st.ino;
+        length += (size_t)snprintf(path + length, PATH_MAX - length, "../");
     }
     return false;
 }
@@ -417,10 +495,16 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
               side_stat(&tree->from, from,
                         wish->is_followed || !wish->is_recursive, &stat_buf)) != 0)
         return;
+    if (stat_buf.type == CAPSTAN_DIRECTORY && wish->is_recursive &&
+        is_within(tree) && !wish->is_linked &&
+        is_inside(&tree->to, to, stat_buf.ino)) {
+        tool_error(from, "cannot be copied into itself, %s", to);
+        tree->is_failed = true;
+        return;
+    }
     if (is_stream(&tree->to, to))
         copy_jobs_add(tree->jobs, from, to, &stat_buf, false);
-    else if (may_copy(tree, from, to, &stat_buf) &&
-             walk_from(&walk, from, &stat_buf) != 0)
+    else if (walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
     if (tree->outward_links > 0)
         tell_of_links(tree);

@@ -26,6 +26,7 @@ struct tree_wish {
     bool is_followed; /* symbolic links on the way too, not only operands */
     bool is_kept;     /* mode, times and owner as they are */
     bool is_careful;  /* what is there already is left alone */
+    bool is_merging;  /* several sources may lead to one name */
     bool is_linked;   /* files are sealed and linked instead: a clone */
     bool is_read_only; /* with is_kept: directories lose write permission */
     uint64_t stripe_size;
@@ -39,8 +40,8 @@ struct tree;
  *  TOOL_USAGE. */
 int tree_open(const struct tree_wish *wish, struct tree **tree_out);
 
-/** Copy what is at `from` so that it is at `to`, unless an earlier call has put
- *  a file there. */
+/** Copy what is at `from` so that it is at `to`. With is_merging, what earlier
+ *  calls have copied is not overwritten. */
 void tree_copy(struct tree *tree, const char *from, const char *to);
 
 /** Is this path a directory, on the side that is copied to? @return 0, also where

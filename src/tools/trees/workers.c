@@ -6,16 +6,21 @@
  */
 #include "tools/trees/workers.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/fd.h"
 #include "tools/trees/batch.h"
 
 #define WAITING_MAX 4096
 #define BATCH_MIN 4  /* fewer jobs are done one by one */
 #define SHARE_MIN 32 /* of a batch, although other members then stay idle */
+/* Of a member: its session's own, the connections that it may always have, and
+ * the files on both sides. */
+#define MEMBER_DESCRIPTORS 12
 
 struct crew {
     const struct crew_trade *trade;
@@ -155,6 +160,28 @@ static int start_threads(struct crew *crew, unsigned count)
     return -1;
 }
 
+static unsigned count_descriptors(void)
+{
+    DIR *dir = opendir("/proc/self/fd");
+    unsigned count = 0;
+
+    if (dir == NULL)
+        return fd_peers() + MEMBER_DESCRIPTORS;
+    while (readdir(dir) != NULL)
+        count++;
+    closedir(dir);
+    return count;
+}
+
+/* Sessions spend up to half of all descriptors on connections. */
+static unsigned affordable(unsigned jobs)
+{
+    unsigned half = fd_limit() / 2 + fd_peers(), used = count_descriptors();
+    unsigned most = half > used ? (half - used) / MEMBER_DESCRIPTORS : 0;
+
+    return jobs <= most ? jobs : most > 0 ? most : 1;
+}
+
 int crew_start(const struct crew_trade *trade, unsigned jobs,
                struct capstan_session *session, struct crew **crew_out)
 {
@@ -171,6 +198,7 @@ int crew_start(const struct crew_trade *trade, unsigned jobs,
     pthread_cond_init(&crew->may_take, NULL);
     pthread_cond_init(&crew->may_add, NULL);
     pthread_cond_init(&crew->is_idle, NULL);
+    jobs = affordable(jobs);
     if (jobs == 1)
         rc = fit(crew, session, &crew->kit);
     else

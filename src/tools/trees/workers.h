@@ -40,7 +40,7 @@ struct crew;
 
 /**
  * @param trade    borrowed.
- * @param jobs     1 .. CREW_JOBS_MAX at a time.
+ * @param jobs     1 .. CREW_JOBS_MAX at a time; fewer if descriptors are short.
  * @param session  borrowed: with one job at a time no thread is started, and
  *                 crew_add() works with it, or crew_wait() on the last batch.
  * @return 0 or -1.
