@@ -23,11 +23,7 @@ background=
 cat "$work/out"
 [ $rc -eq 0 ] || fail "a call did not end as it should ($rc)"
 
-tries=0
-until "$capstan" fsck --json >"$work/fsck"; do
-    tries=$((tries + 1))
-    [ $tries -lt 10 ] || fail "fsck: $(cat "$work/fsck")"
-done
+"$capstan" fsck --json >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 python3 - "$work/fsck" <<'END' || fail "fsck --json"
 import json, sys
 whole = json.load(open(sys.argv[1]))

@@ -213,6 +213,25 @@ static void write_file(const char *path, size_t len)
     CU_ASSERT_EQUAL(capstan_file_close(&file), 0);
 }
 
+/* The home of a removed file reaches another column only after the second pass of
+ * the second check. */
+static void test_work_that_a_server_repeats_is_no_problem(void)
+{
+    unsigned home;
+
+    start();
+    write_file("/d/data", 20000);
+    home = ino_target(ino_of("/d/data")) - 1u;
+    sim.is_cut[home][(home + 1) % 4] = true;
+    sim_part(&sim, 25 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], "/d/data"), 0);
+    CU_ASSERT_EQUAL(check(false), 0);
+    CU_ASSERT_EQUAL(found[CAPSTAN_PROBLEM_ORPHAN], 1); /* it stays too long */
+    CU_ASSERT_EQUAL(check(false), 0);
+    CU_ASSERT_EQUAL(counts.problems, 0);
+    sim_fini(&sim);
+}
+
 /* A file over all four targets, and one of another target's: with the record
  * of the first gone, each target holds data of nothing. */
 static void test_data_without_an_inode_is_told_only(void)
@@ -306,6 +325,7 @@ int main(void)
         UNIT_TEST(test_a_whole_namespace_has_no_problem),
         UNIT_TEST(test_damage_is_found_and_repaired),
         UNIT_TEST(test_what_needs_a_guess_is_told_only),
+        UNIT_TEST(test_work_that_a_server_repeats_is_no_problem),
         UNIT_TEST(test_data_without_an_inode_is_told_only),
         UNIT_TEST(test_files_of_sums_are_checked),
     };

@@ -6,7 +6,8 @@
  * changes, locks and orphans, and its objects last, page by page; sorted by
  * number they are compared. What is wrong in a first pass and still wrong in a
  * second, some seconds later, is a problem: changes under way come and go
- * between the two.
+ * between the two. Servers need longer for changes and removals that a restart has
+ * interrupted, so there are more passes while one of these is left.
  *
  * Repair, only what needs no guess: an entry without an inode goes; an inode
  * without a name comes to /lost+found under its number; counts are counted
@@ -31,6 +32,7 @@
 #include <string.h>
 
 #define AGAIN_NS (3 * NS_PER_SEC)
+#define PASSES_MAX 6 /* outlast a server's call that times out, and its repeat */
 
 /* One record, with its text behind the texts' offset. */
 struct thing {
@@ -554,9 +556,10 @@ static bool was_before(const struct check *check, const struct suspect *suspect)
                    sizeof(*check->before), suspect_order) != NULL;
 }
 
-/* The suspects of the first pass are kept for the second. */
+/* The suspects of one pass are kept for the next. */
 static void keep_suspects(struct check *check)
 {
+    free(check->before);
     qsort(check->suspects, check->nsuspects, sizeof(*check->suspects),
           suspect_order);
     check->before = check->suspects;
@@ -595,14 +598,12 @@ static void wait_a_little(struct capstan_session *session)
         cli_turn(session, until);
 }
 
-static int run(struct check *check)
+/* Another pass, after which only the suspects of all passes are left. */
+static int look_again(struct check *check)
 {
-    int rc = collect(check);
+    size_t kept = 0;
+    int rc;
 
-    if (rc == 0)
-        rc = compare(check);
-    if (rc != 0 || check->nsuspects == 0)
-        return rc;
     keep_suspects(check);
     wait_a_little(check->session);
     rc = collect(check);
@@ -610,7 +611,33 @@ static int run(struct check *check)
         rc = compare(check);
     for (size_t i = 0; rc == 0 && i < check->nsuspects; i++)
         if (was_before(check, &check->suspects[i]))
-            tell(check, &check->suspects[i]);
+            check->suspects[kept++] = check->suspects[i];
+    check->nsuspects = kept;
+    return rc;
+}
+
+/* True if a suspect is work that its server repeats until it succeeds. */
+static bool may_settle(const struct check *check)
+{
+    for (size_t i = 0; i < check->nsuspects; i++)
+        if (check->suspects[i].kind == CAPSTAN_PROBLEM_UNSETTLED ||
+            check->suspects[i].kind == CAPSTAN_PROBLEM_ORPHAN)
+            return true;
+    return false;
+}
+
+static int run(struct check *check)
+{
+    int rc = collect(check);
+
+    if (rc == 0)
+        rc = compare(check);
+    if (rc == 0 && check->nsuspects > 0)
+        rc = look_again(check);
+    for (unsigned n = 2; rc == 0 && n < PASSES_MAX && may_settle(check); n++)
+        rc = look_again(check);
+    for (size_t i = 0; rc == 0 && i < check->nsuspects; i++)
+        tell(check, &check->suspects[i]);
     return rc;
 }
 
