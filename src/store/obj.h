@@ -83,8 +83,8 @@ struct obj_io {
     size_t length;
     void *memory; /* READ, WRITE: best inside the registered pool */
     uint64_t spare; /* ALLOCATE */
-    uint64_t mtime_ns; /* WRITE, TRUNCATE: the object's time of modification
-                          afterwards; 0: now */
+    uint64_t mtime_ns; /* WRITE, TRUNCATE, ALLOCATE: the object's time of
+                          modification afterwards; 0: now */
     /* WRITE: damage is written over, so the object's time stays. sums.h has the
      * bytes itself: it sees to it that they, and with `part` 1 their sums, are
      * right in all places. */
@@ -105,6 +105,7 @@ struct obj_io {
      * `memory` too, before and behind what is asked for. */
     bool has_margins;
     bool finds_data;  /* READ, of a driver: set data_out */
+    bool finds_reserved; /* STAT, of a driver: set reserved_out */
     bool wants_state; /* sums.h, STAT: read the header, if that takes it */
     uint8_t mark;     /* MARK: enum obj_mark */
     /* sums.h: enum obj_state. Open also if the header was not read, or if the
@@ -120,6 +121,11 @@ struct obj_io {
     /* finds_data: from the extent's end up to here are holes. A driver that does
      * not know leaves it alone. */
     uint64_t data_out;
+    /* finds_reserved: the first range from `offset` on whose storage was reserved
+     * and is not all written. A driver that does not know leaves it alone. */
+    struct obj_range {
+        uint64_t from, to; /* to 0: there is none */
+    } reserved_out;
     struct obj_io *next;   /* the store's */
     void *driver[6];       /* the store's */
 };

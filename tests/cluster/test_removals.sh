@@ -26,9 +26,16 @@ gives 0 "" put "$work/data" /data
 mount_up "$work/mnt"
 fallocate -l 32M "$work/mnt/reserved" || skip "the file system reserves no storage"
 truncate -s 1G "$work/mnt/holes" || fail truncate
+least=80
+if [ "$(stat -f -c %T "$root")" != tmpfs ]; then # which does not tell where they are
+    fallocate -o 512M -l 16M "$work/mnt/holes" || fail "a range in a sparse file"
+    fallocate -n -o 2G -l 16M "$work/mnt/holes" || fail "a range beyond the end"
+    least=144
+fi
 "$capstan" umount "$work/mnt" || fail umount
 before=$(stored_mib)
-[ "$before" -ge 80 ] || fail "two copies of 40 MiB take $before MiB"
+[ "$before" -ge $least ] || fail "two copies of $((least / 2)) MiB take $before MiB"
+"$capstan" stat --json /holes | grep '"size"\|mtime' >"$work/stat" || fail stat
 
 "$capstan" server remove s1 --rate 1M --wait 100 >"$work/first" 2>&1 &
 background=$!
@@ -46,6 +53,8 @@ gives 0 "2 servers, 8 targets" up
 gives 0 "" safe-to-stop s3
 
 after=$(stored_mib)
-[ "$after" -ge 80 ] && [ "$after" -le $((before + 4)) ] ||
+[ "$after" -ge $least ] && [ "$after" -le $((before + 4)) ] ||
     fail "$before MiB were stored, and now $after MiB"
 "$capstan" get /data - | cmp - "$work/data" || fail "other bytes"
+"$capstan" stat --json /holes | grep '"size"\|mtime' | diff "$work/stat" - ||
+    fail "the moves have changed a file's size or time"

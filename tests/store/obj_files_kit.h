@@ -13,6 +13,7 @@
 #define CUT_MAX ((uint64_t)20000)
 static unsigned cuts_waited_for; /* by the store's owner */
 #define ftruncate(fd, length) (cuts_waited_for++, ftruncate(fd, length))
+#include "store/files/reserved.c"
 #include "store/files/verbs.c"
 #undef ftruncate
 

@@ -112,6 +112,50 @@ static void ended(struct obj_io *io)
     CU_ASSERT(io->result <= 0);
 }
 
+static struct obj_range reserved_from(struct obj_store *store, uint64_t offset)
+{
+    struct obj_io io = {.verb = OBJ_STAT,
+                        .ino = INO,
+                        .offset = offset,
+                        .finds_reserved = true,
+                        .done = ended};
+
+    obj_submit(store, &io);
+    drain_to(store, 0);
+    return io.reserved_out;
+}
+
+/* Behind more extents than one call lists, and beyond the end. */
+static void test_reserved_ranges_are_found(void)
+{
+    const uint64_t mib = 1 << 20;
+    struct obj_store *store = fixture_open();
+    struct obj_range range;
+    struct statfs system;
+    char path[512], byte = 1;
+
+    for (uint64_t i = 0; i < 2 * EXTENTS; i++)
+        CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, i * mib, &byte, 1), 1);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_TRUNCATE, INO, 300 * mib, NULL, 0), 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_SYNC, INO, 0, NULL, 0), 0);
+    path_of(INO, path);
+    CU_ASSERT_EQUAL(statfs(path, &system), 0);
+    if (system.f_type == EXT4_SUPER_MAGIC) {
+        CU_ASSERT_EQUAL(reserved_from(store, 0).to, 0);
+        CU_ASSERT_EQUAL(do_io(store, OBJ_ALLOCATE, INO, 200 * mib, NULL, mib), 0);
+        CU_ASSERT_EQUAL(do_io(store, OBJ_ALLOCATE, INO, 400 * mib, NULL, mib), 0);
+        range = reserved_from(store, 0);
+        CU_ASSERT(range.from == 200 * mib && range.to == 201 * mib);
+        range = reserved_from(store, range.to);
+        CU_ASSERT(range.from == 400 * mib && range.to == 401 * mib);
+        CU_ASSERT_EQUAL(reserved_from(store, range.to).to, 0);
+    } else {
+        printf("left out: the directory is not on ext4 ... ");
+    }
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    obj_close(store);
+}
+
 static int64_t allocate_with_spare(struct obj_store *store, size_t length,
                                    uint64_t spare)
 {
@@ -391,6 +435,7 @@ static int run_tests(const char *name)
         UNIT_TEST(test_reading_makes_no_file),
         UNIT_TEST(test_storage_is_there_after_an_allocation),
         UNIT_TEST(test_storage_is_there_for_the_part_alone),
+        UNIT_TEST(test_reserved_ranges_are_found),
         UNIT_TEST(test_an_allocation_leaves_room),
         UNIT_TEST(test_a_fresh_number_is_not_looked_for),
         UNIT_TEST(test_a_walk_reads_a_directory_once),

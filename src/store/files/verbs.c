@@ -20,6 +20,7 @@
 #include "store/files/verbs.h"
 
 #include "base/log.h"
+#include "store/files/reserved.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -87,7 +88,8 @@ static void set_mtime(const struct obj_io *io)
 void end_op(struct files_store *store, struct obj_io *io, int64_t result)
 {
     if (io->mtime_ns != 0 && result >= 0 &&
-        (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE))
+        (io->verb == OBJ_WRITE || io->verb == OBJ_TRUNCATE ||
+         io->verb == OBJ_ALLOCATE))
         set_mtime(io);
     op_of(io)->file->running--;
     store->active--;
@@ -309,6 +311,8 @@ static void start_stat(struct files_store *store, struct obj_io *io)
     io->allocated_out = (uint64_t)st.st_blocks * 512;
     io->mtime_ns_out = (uint64_t)st.st_mtim.tv_sec * 1000000000u +
                        (uint64_t)st.st_mtim.tv_nsec;
+    if (io->finds_reserved)
+        io->reserved_out = reserved_find(file->fd, io->offset);
     end_op(store, io, 0);
 }
 

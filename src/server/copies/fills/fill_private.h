@@ -27,6 +27,7 @@ enum fill_stage {
     FILL_BEGIN, /* remove the copy's file, if there is none here */
     FILL_BYTES,
     FILL_END, /* set size and time */
+    FILL_RESERVE, /* after the size is set, which frees storage beyond it */
     FILL_SYNC,
 };
 
@@ -35,7 +36,7 @@ struct fill_item {
     uint8_t part;
     bool is_removal; /* the copy's file is removed, or cut to the size here */
     enum fill_stage stage;
-    uint64_t offset; /* of the next piece */
+    uint64_t offset; /* of the next piece, or reserved range */
     uint64_t size;   /* at the beginning: later changes reach the copy anyway */
     uint64_t unsynced; /* bytes sent since the last sync began */
     unsigned nsteps;   /* under way */

@@ -7,7 +7,8 @@
  * A copy that was away has most of an object. It is asked for digests of each
  * piece, and gets what differs; its file is never without what it had. An
  * empty file is not asked, and gets no zeros; holes are not even read for it. If
- * the file has storage for all its bytes here, so it gets there.
+ * the file has storage for all its bytes here, so it gets there. So do reserved
+ * ranges, once no server is of 0.3: these would give the file a new time.
  *
  * What differs may be damaged here and good there. So the bytes are read
  * through the checksums first, without the lane: these mend what is damaged,
@@ -37,7 +38,7 @@
 
 typedef void take_fn(struct fill_step *step);
 
-static take_fn take_presence, take_beginning, take_bytes, send_end;
+static take_fn take_presence, take_beginning, take_bytes, send_end, send_reserved;
 
 /* What a stage looks at here, and with whom it shares the lane meanwhile. */
 static const struct stage {
@@ -49,6 +50,7 @@ static const struct stage {
     [FILL_BEGIN] = {LANE_ALONE, OBJ_STAT, take_beginning},
     [FILL_BYTES] = {LANE_LOOK, OBJ_READ, take_bytes},
     [FILL_END] = {LANE_ALONE, OBJ_STAT, send_end},
+    [FILL_RESERVE] = {LANE_ALONE, OBJ_STAT, send_reserved},
 };
 
 static struct obj_store *engine(const struct fill *fill)
@@ -93,6 +95,14 @@ static void end_stage(struct fill_step *step)
     end_step(step);
 }
 
+/* The copy's file has its size. */
+static void end_bytes(struct fill_step *step)
+{
+    step->item->offset = 0;
+    step->item->stage = step->io.reserved_out.to != 0 ? FILL_RESERVE : FILL_SYNC;
+    end_step(step);
+}
+
 /*
  * Tell the copy.
  */
@@ -105,6 +115,11 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     step->is_sending = false;
     if (rc == -ENOTSUP && step->req.verb == PROTO_COPY_ALLOCATE)
         rc = 0; /* its file system reserves nothing */
+    if (rc == -ENOSPC && step->item->stage == FILL_RESERVE) {
+        log_warn("object %016llx: the copy has no room for its reserved storage",
+                 (unsigned long long)step->item->ino);
+        rc = 0; /* its bytes matter more */
+    }
     if (!peer_take(step->fill->peer, rc, call->text))
         return; /* the fill is no more */
     peer_confirm(step->fill->peer, step->req.mark);
@@ -117,7 +132,7 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
                step->item->stage == FILL_SYNC || step->item->is_removal)
         end_item(step);
     else if (step->req.verb == PROTO_COPY_TRUNCATE)
-        end_stage(step);
+        end_bytes(step);
     else
         end_step(step);
 }
@@ -167,6 +182,21 @@ static void send_end(struct fill_step *step)
     step->req.mtime_ns = step->io.mtime_ns_out;
     step->req.makes_file = true; /* also an empty file is made */
     send(step, PROTO_COPY_TRUNCATE);
+}
+
+static void send_reserved(struct fill_step *step)
+{
+    const struct obj_range *range = &step->io.reserved_out;
+
+    if (range->to == 0) {
+        end_stage(step);
+        return;
+    }
+    step->item->offset = range->to;
+    step->req.offset = range->from;
+    step->req.length = range->to - range->from;
+    step->req.mtime_ns = step->io.mtime_ns_out;
+    send(step, PROTO_COPY_ALLOCATE);
 }
 
 /* What was cut here while the copy was away may grow again while it is filled,
@@ -498,6 +528,10 @@ uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
                                .done = looked};
     if (item->stage == FILL_BYTES)
         take_piece(item, &step->io);
+    if (item->stage == FILL_RESERVE)
+        step->io.offset = item->offset;
+    step->io.finds_reserved =
+        item->stage >= FILL_END && part == 0 && fill->target->level >= LEVEL_1;
     bytes = step->io.length;
     step->hold.lane = lane_of(item->ino);
     step->hold.use = stage->use;

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Where a file has storage that fallocate(2) has reserved.
+ *
+ * Units    bytes.
+ * Threads  any.
+ * Failure  a file system that does not tell, as tmpfs, has reserved nothing.
+ */
+#ifndef CAPSTAN_STORE_FILES_RESERVED_H
+#define CAPSTAN_STORE_FILES_RESERVED_H
+
+#include "store/obj.h"
+
+/** The first such range from `offset` on, also beyond the file's end. It includes
+ *  written blocks that follow it without a hole. */
+struct obj_range reserved_find(int fd, uint64_t offset);
+
+#endif
