@@ -373,6 +373,9 @@ void cluster_hosts(const struct cluster *cluster, unsigned *hosts_out);
 /** Do two names or addresses have an address in common? It may block. */
 bool cluster_is_same_node(const char *a, const char *b);
 
+/** Is a name or address this machine's? It may block. */
+bool cluster_is_own_node(const char *node);
+
 /** The server with this name, or NULL. */
 const struct cluster_server *cluster_server(const struct cluster *cluster,
                                             const char *name);

@@ -86,6 +86,16 @@ bool cluster_is_same_node(const char *a, const char *b)
     return is_same;
 }
 
+bool cluster_is_own_node(const char *node)
+{
+    struct addrinfo *list = look_up(node);
+    bool is_own =
+        list != NULL && (is_loopback(list->ai_addr) || has_own_address(list));
+
+    forget(list);
+    return is_own;
+}
+
 /* Without memory, and for a name without an address, the spelling decides. */
 void cluster_hosts(const struct cluster *cluster, unsigned *hosts_out)
 {

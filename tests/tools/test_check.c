@@ -6,6 +6,7 @@
 #include "tools/status/copies.c"
 #include "tools/status/health.c"
 #include "tools/status/look.c"
+#include "tools/status/misplaced.c"
 
 #include "config.h"
 #include "tests/base/unit.h"
@@ -40,9 +41,18 @@ int capstan_cluster_copies(struct capstan_session *session,
                            struct capstan_copies *list, size_t n)
 {
     (void)session;
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
         list[i].count = 1;
+        list[i].copies[0] =
+            (struct capstan_copy){.node = "127.0.0.1", .directory = "/none"};
+    }
     return 0;
+}
+
+uint64_t capstan_session_cluster_id(const struct capstan_session *session)
+{
+    (void)session;
+    return 1;
 }
 
 const char *capstan_target_device(const struct capstan_session *session,

@@ -366,7 +366,8 @@ static void test_a_target_that_nobody_serves_says_what_it_waits_for(void)
     CU_ASSERT_STRING_EQUAL(
         redundancy(6, NULL),
         "lost: target 3: it waits for the copy on server s2, which has newer "
-        "data; start server s2; if the data of s2 are lost: capstan target "
+        "data; start server s2 (if it runs, capstan check there tells more)"
+        "; if the data of s2 are lost: capstan target "
         "promote --force 3");
     health_check(targets, 6, "/r", &troubles);
     expect(0, true,
@@ -410,7 +411,8 @@ static void test_no_server_that_runs_is_said_to_be_lost(void)
     CU_ASSERT_STRING_EQUAL(
         redundancy(6, NULL),
         "lost: target 3: it waits for the copy on server s2, which may have "
-        "newer data; start server s2; if the data of s2 are lost: capstan "
+        "newer data; start server s2 (if it runs, capstan check there tells more)"
+        "; if the data of s2 are lost: capstan "
         "target promote --force 3");
     copies[2].copies[0].state = CAPSTAN_COPY_EMPTY;
     copies[2].copies[0].is_empty = true;

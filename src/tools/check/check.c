@@ -26,6 +26,7 @@
 #include "tools/status/copies.h"
 #include "tools/status/health.h"
 #include "tools/status/look.h"
+#include "tools/status/misplaced.h"
 #include "tools/tool.h"
 
 #define CLOCK_NS NS_PER_SEC /* clocks may differ so much */
@@ -144,11 +145,22 @@ static bool has_network(const struct look *look)
  * What servers answer.
  */
 
-/* Is there a server, though it may refuse us? */
-static bool is_there(const struct capstan_answer *answer)
+static bool is_reply(int rc)
 {
-    return answer->rc == 0 || answer->rc == -EACCES ||
-           capstan_errno(answer->rc) == EPROTO;
+    return rc == 0 || rc == -EACCES || capstan_errno(rc) == EPROTO;
+}
+
+/* Is a server at the target's own entry, though it may refuse us, wait, or leave
+ * the target to another copy? What it said follows the text of a timeout. */
+static bool is_there(const struct health_target *target)
+{
+    const struct capstan_answer *answer = target->answer;
+
+    if (is_reply(answer->rc))
+        return true;
+    if (target->copies != NULL && target->copies->count > 1)
+        return is_reply(target->copies->copies[0].rc);
+    return answer->rc == -ETIMEDOUT && strstr(answer->error, "connected): ") != NULL;
 }
 
 static void ask(struct look *look)
@@ -162,11 +174,14 @@ static void ask(struct look *look)
                    &look->copies) != 0)
         check_add(look->check, "try again", "%s",
                   capstan_session_error(look->session));
+    else
+        misplaced_find(look->session, look->answers, look->copies,
+                       look->check->targets);
     for (size_t i = 0; look->copies != NULL && i < look->check->targets; i++)
         look->targets[i].copies = &look->copies[i];
     for (size_t i = 0; i < look->check->targets; i++) {
         capstan_target_info(look->session, i, &look->targets[i].where);
-        look->check->running += is_there(&look->answers[i]);
+        look->check->running += is_there(&look->targets[i]);
     }
 }
 
@@ -181,7 +196,8 @@ static void check_health(const struct look *look)
 
     for (size_t i = 0; asked != NULL && i < look->check->targets; i++)
         if (look->answers[i].rc != -ENXIO && /* check_names() has said it */
-            (look->check->running > 0 || look->answers[i].rc != -ECONNREFUSED))
+            (look->check->running > 0 || look->answers[i].rc != -ECONNREFUSED ||
+             copies_misplaced(look->targets[i].copies) != NULL))
             asked[n++] = look->targets[i];
     tool_path(root, "%s", look->check->file);
     if (is_ups)
@@ -247,7 +263,7 @@ static void check_targets(const struct look *look)
         const struct check_server *server =
             bsearch(&key, look->servers, look->nservers, sizeof(key), by_name);
 
-        if (!is_there(target->answer)) {
+        if (!is_there(target)) {
             if (!has_network(look) || server->is_here)
                 check_target(look->check, look->session, i, server);
         } else if (target->answer->rc == 0 && last != server) {

@@ -22,6 +22,7 @@
 #include "tools/status/fetches.h"
 #include "tools/status/layout.h"
 #include "tools/status/look.h"
+#include "tools/status/misplaced.h"
 #include "tools/status/overview.h"
 #include "tools/status/releases.h"
 #include "tools/upkeep/upkeep.h"
@@ -71,6 +72,7 @@ static int status_open(struct status *status)
                         &status->copies);
     if (rc != 0)
         return rc;
+    misplaced_find(status->session, status->answers, status->copies, count);
     for (size_t i = 0; i < count; i++) {
         capstan_target_primary(status->session, i, &status->targets[i].where);
         status->targets[i].answer = &status->answers[i];

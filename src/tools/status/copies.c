@@ -50,9 +50,22 @@ void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
         snprintf(text, COPIES_TEXT_MAX, "%s", words[copy->state]);
 }
 
+bool copies_is_misplaced(const struct capstan_copy *copy)
+{
+    return strstr(copy->error, COPIES_MISPLACED) != NULL;
+}
+
 /*
  * One target.
  */
+
+const struct capstan_copy *copies_misplaced(const struct capstan_copies *all)
+{
+    for (size_t i = 0; all != NULL && i < all->count; i++)
+        if (copies_is_misplaced(&all->copies[i]))
+            return &all->copies[i];
+    return NULL;
+}
 
 bool copies_is_refused(const struct capstan_answer *answer)
 {
@@ -210,7 +223,9 @@ bool copies_say_lost(const struct capstan_copies *all, const char *root,
         return true;
     }
     if (root == NULL)
-        snprintf(start, sizeof(start), "start server %s", missing);
+        snprintf(start, sizeof(start),
+                 "start server %s (if it runs, capstan check there tells more)",
+                 missing);
     snprintf(
         remedy, COPIES_TEXT_MAX,
         "%s; if the data of %s are lost: capstan target promote --force %u",
@@ -388,7 +403,8 @@ static void say_away(const struct capstan_copies *list, size_t count,
         for (size_t j = 0; list[i].count > 1 && j < list[i].count; j++) {
             const struct capstan_copy *copy = &list[i].copies[j];
 
-            snprintf(text, sizeof(text), ", server %s is away", copy->server);
+            snprintf(text, sizeof(text), ", server %s %s", copy->server,
+                     copies_is_misplaced(copy) ? "has a wrong disk" : "is away");
             if (copy->state == CAPSTAN_COPY_AWAY && copy->rc != -EACCES &&
                 strstr(out->text, text) == NULL)
                 extend(out->text, sizeof(out->text), text);
@@ -426,9 +442,12 @@ static void say_lost(const struct capstan_answer *answers,
                      const char *root, struct redundancy *out)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX] = "";
+    const struct capstan_copy *misplaced = copies_misplaced(&list[first]);
     char more[64] = "";
 
-    if (!copies_say_lost(&list[first], root, text, remedy))
+    if (misplaced != NULL)
+        snprintf(text, sizeof(text), "%s", misplaced->error);
+    else if (!copies_say_lost(&list[first], root, text, remedy))
         snprintf(text, sizeof(text), "%s", answers[first].error);
     if (out->targets > 1)
         snprintf(more, sizeof(more), ", and %zu more", out->targets - 1);

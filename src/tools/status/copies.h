@@ -22,6 +22,16 @@
 #define COPIES_ETCD_ROOM                                                       \
     "etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm: " \
     "see \"A full etcd\" in doc/operations.md"
+#define COPIES_MISPLACED " has a wrong disk: "
+#define COPIES_PUT_BACK                                                        \
+    "stop the servers whose disks are swapped, put each disk back, and start " \
+    "them; delete nothing"
+
+/** Has misplaced_find() found another copy's directory in its place? */
+bool copies_is_misplaced(const struct capstan_copy *copy);
+
+/** The first such copy of a target, or NULL. Allows NULL. */
+const struct capstan_copy *copies_misplaced(const struct capstan_copies *all);
 
 /** Do the target's witnesses say that its directory is not the one it had? */
 bool copies_is_refused(const struct capstan_answer *answer);

@@ -46,7 +46,8 @@ static const struct {
                      "scrub ends this",
                      true},
     [HEALTH_COPIES] = {"degraded", "a copy is lost, or is being filled",
-                       "capstan target show ID tells which, and how far it is",
+                       "capstan target show ID tells which, and how far it is; if it "
+                       "is away, capstan check on its host tells more",
                        true},
     [HEALTH_MENDED] = {"up", "damaged blocks were mended from another copy",
                        "look at the devices' health (smartctl); the servers' "
@@ -262,7 +263,8 @@ static void check_kind(const struct health_target *targets, size_t count,
         struct capstan_target where = targets[i].where;
 
         if (!has(targets[i].answer, health) ||
-            (health == HEALTH_COPIES && full_copy(&targets[i]) != NULL))
+            (health == HEALTH_COPIES && (full_copy(&targets[i]) != NULL ||
+                                         copies_misplaced(targets[i].copies))))
             continue;
         if (health == HEALTH_FULL || health == HEALTH_NEARLY_FULL)
             where.server = fullest_server(&targets[i]);
@@ -279,6 +281,34 @@ static void check_kind(const struct health_target *targets, size_t count,
              kinds[health].remedy);
 }
 
+/* Such a target gets no other advice: its data are not lost. */
+static void check_misplaced(const struct health_target *target,
+                            struct troubles *troubles)
+{
+    const struct capstan_copies *all = target->copies;
+    struct trouble *trouble;
+
+    if (copies_misplaced(all) == NULL)
+        return;
+    trouble = troubles_add(troubles, true);
+    snprintf(trouble->text, sizeof(trouble->text), "target %u: ", all->target);
+    for (size_t i = 0; i < all->count; i++) {
+        const struct capstan_copy *copy = &all->copies[i];
+        size_t len = strlen(trouble->text);
+
+        if (copies_is_misplaced(copy))
+            snprintf(trouble->text + len, sizeof(trouble->text) - len, "%s%s",
+                     copy != copies_misplaced(all) ? "; " : "", copy->error);
+    }
+    snprintf(trouble->remedy, sizeof(trouble->remedy), COPIES_PUT_BACK);
+}
+
+static bool is_down(const struct health_target *target)
+{
+    return has(target->answer, HEALTH_DOWN) &&
+           copies_misplaced(target->copies) == NULL;
+}
+
 static void advise_start(struct trouble *trouble,
                          const struct health_target *target, const char *root)
 {
@@ -290,6 +320,10 @@ static void advise_start(struct trouble *trouble,
                  target->where.node, target->where.id);
     else if (strstr(target->answer->error, "must tell whether") != NULL)
         snprintf(trouble->remedy, sizeof(trouble->remedy), "start all servers");
+    else if (strstr(target->answer->error, "another copy serves") != NULL)
+        snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "this cluster file is an earlier one: capstan join ETCD-HOST "
+                 "writes the present one");
     else if (capstan_errno(target->answer->rc) == EPROTO)
         snprintf(trouble->remedy, sizeof(trouble->remedy),
                  "install one version and one cluster file on all hosts, and "
@@ -330,7 +364,7 @@ static bool is_alike(const struct health_target *a,
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
 
-    if (!has(a->answer, HEALTH_DOWN) || !has(b->answer, HEALTH_DOWN) ||
+    if (!is_down(a) || !is_down(b) ||
         strcmp(a->where.server, b->where.server) != 0)
         return false;
     return a == b ||
@@ -374,7 +408,7 @@ static void check_down(const struct health_target *targets, size_t count,
     size_t servers = 0;
 
     for (size_t i = 0; i < count; i++) {
-        if (!has(targets[i].answer, HEALTH_DOWN) || is_told(targets, i))
+        if (!is_down(&targets[i]) || is_told(targets, i))
             continue;
         if (may_need_promote(&targets[i]) || ++servers <= SERVERS_MAX)
             tell_server(targets, count, i, root, troubles);
@@ -473,6 +507,8 @@ void health_check(const struct health_target *targets, size_t count,
                   const char *root, struct troubles *troubles_out)
 {
     troubles_out->count = troubles_out->faults = 0;
+    for (size_t i = 0; i < count; i++)
+        check_misplaced(&targets[i], troubles_out);
     check_down(targets, count, root, troubles_out);
     check_takeover(targets, count, root, troubles_out);
     check_etcd_space(targets, count, troubles_out);
