@@ -108,6 +108,16 @@ wait_clean() {
     done
 }
 
+# Removed files are freed, and no target counts as full; at most 60 s.
+wait_freed() {
+    tries=0
+    until [ "$(counter orphans)" = 0 ] && [ "$(counter is_full)" = 0 ]; do
+        tries=$((tries + 1))
+        [ $tries -lt 600 ] || fail "no space comes back: $("$capstan" status)"
+        sleep 0.1
+    done
+}
+
 # flip FILE OFFSET: another bit there
 flip() {
     python3 - "$1" "$2" <<'END'

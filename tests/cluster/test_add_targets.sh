@@ -72,12 +72,8 @@ same /new/f1 /new/f10 /old/f0
 gives 1 "No space left" put "$work/data" /old/more
 
 rm "$root/s1/filler"
-n=0
-until "$capstan" put "$work/data" /old/more 2>"$work/text"; do
-    grep -q "No space left" "$work/text" || fail "put: $(cat "$work/text")"
-    [ $((n += 1)) -lt 600 ] || fail "no room comes back"
-    sleep 0.1
-done
+wait_freed
+gives 0 "" put "$work/data" /old/more
 gives 0 "" mv /old/f0 /new/moved
 gives 0 "" mv /new/f1 /old/moved
 mount_up "$work/mount"

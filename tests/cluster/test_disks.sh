@@ -64,12 +64,13 @@ echo "ok: a missing disk"
 printf spoilt | dd of="$(find "$root/s2/t1/objects" -type f -size +500k | head -n 1)" \
     bs=1 seek=5000 conv=notrunc status=none
 cluster_up
-says 1 "damaged" scrub
+gives 1 "damaged" scrub
 "$capstan" down >/dev/null
 cluster_up
 says 1 "did not fit their checksums" status
 for file in a b c d; do "$capstan" put "$work/data" "/$file" || fail put; done
-says 0 "0 damaged" scrub
+wait_freed # replaced files stay for their readers
+gives 0 "0 damaged" scrub
 says 0 "all is well" status
 echo "ok: damage"
 
@@ -79,7 +80,7 @@ mv "$work/empty" "$root/s2/t1"
 start s1
 start s2
 says 1 "is empty, but the target has held data" status
-says 0 "its only copy" target promote --force 2
+gives 0 "its only copy" target promote --force 2
 says 0 "all is well" status
 "$capstan" mkdir /after && "$capstan" put "$work/data" /after/file || fail put
 stop_all

@@ -52,14 +52,8 @@ timeout 60 "$capstan" get /f0 - | cmp - "$work/data" ||
 for i in 0 1 2; do
     timeout 60 "$capstan" rm /f$i || fail "rm on full devices"
 done
-tries=0
-until timeout 60 "$capstan" put "$work/data" /again 2>"$work/text"; do
-    # Space comes back in the background.
-    grep -q "No space left" "$work/text" || fail "put: $(cat "$work/text")"
-    tries=$((tries + 1))
-    [ $tries -lt 600 ] || fail "no room after rm: $(cat "$work/text")"
-    sleep 0.1
-done
+wait_freed
+timeout 60 "$capstan" put "$work/data" /again || fail "no room after rm"
 timeout 60 "$capstan" get /again - | cmp - "$work/data" || fail "/again"
 timeout 60 "$capstan" mkdir /more || fail "mkdir when there is room again"
 echo "$n files, all there; room again after rm"

@@ -85,7 +85,8 @@ done
 "$hosts" run h1 env ETCD_UNSUPPORTED_ARCH=arm64 etcd --bcrypt-cost=4 --data-dir "$disk/etcd" \
     --listen-client-urls http://10.213.8.1:2379 --advertise-client-urls http://10.213.8.1:2379 \
     >"$work/etcd.log" 2>&1 </dev/null &
-on h1 0 "" sh -c 'until capstan secret --etcd 10.213.8.1:2379 "$0"; do sleep 0.5; done' "$work/secret"
+on h1 0 "" sh -c 'until grep "serving.* client" "$0"; do sleep 0.2; done' "$work/etcd.log"
+on h1 0 "" capstan secret --etcd 10.213.8.1:2379 "$work/secret"
 install=$(example doc/deploy.md | translate | sed "s,/usr/share/doc/capstan/examples,$work,")
 for host in h1 h2; do
     on $host 0 "" bash -ec "$install"

@@ -50,14 +50,8 @@ done
 for i in $(seq 0 $((n - 1))); do
     timeout 60 "$capstan" rm -r /d$i || fail "rm without inodes"
 done
-tries=0
-until timeout 60 "$capstan" put "$work/small" /again 2>"$work/text"; do
-    # Space comes back in the background.
-    grep -q "No space left" "$work/text" || fail "put: $(cat "$work/text")"
-    tries=$((tries + 1))
-    [ $tries -lt 600 ] || fail "no room after rm: $(cat "$work/text")"
-    sleep 0.1
-done
+wait_freed
+timeout 60 "$capstan" put "$work/small" /again || fail "no room after rm"
 timeout 60 "$capstan" get /again - | cmp - "$work/small" || fail "/again"
 [ "$(server_pid s1)" = "$pid" ] && kill -0 "$pid" || fail "the server died"
 echo "$n directories of 20 files; room again after rm"

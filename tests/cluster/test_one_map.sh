@@ -20,8 +20,9 @@ start() {
                 --election-timeout=100 --listen-client-urls http://127.0.0.1:2379 \
                 --advertise-client-urls http://127.0.0.1:2379 >>"$work/etcd.log" 2>&1 &
         else
+            : >"$work/$name.out"
             "$top_builddir/src/server/capstan-server" --cluster "$root/$name/cluster.yaml" \
-                --name "$name" >>"$root/$name.log" 2>&1 &
+                --name "$name" >>"$work/$name.out" 2>>"$root/$name.log" &
         fi
         echo $! >"$work/$name.pid"
         [ "$name" != etcd ] || soon python3 -c '
@@ -48,6 +49,11 @@ soon() {
         [ "$(date +%s)" -lt $deadline ] || fail "$*: $(cat "$work/said")"
         sleep 0.3
     done
+}
+
+# ready SERVER...: they have said so, as `systemctl start` waits for it
+ready() {
+    for name; do soon grep "ready:" "$work/$name.out"; done
 }
 
 empty_etcd() {
@@ -77,12 +83,13 @@ for n in 1 2; do
 done >>"$CAPSTAN_CLUSTER"
 for name in s1 s2; do cp "$CAPSTAN_CLUSTER" "$root/$name/cluster.yaml"; done
 start etcd s1 s2
+ready s1 s2
 put old
 
 join() {
     mkdir -p "$root/$1"
-    soon "$capstan" join 127.0.0.1 --cluster "$root/$1/cluster.yaml" --name "$1" \
-        --node 127.0.0.1 --directory "$root/$1/disk"
+    gives 0 "server $1 is in the map" join 127.0.0.1 --cluster "$root/$1/cluster.yaml" \
+        --name "$1" --node 127.0.0.1 --directory "$root/$1/disk"
     start "$1"
 }
 join s3
@@ -125,6 +132,7 @@ echo "ok: cancel, and target add"
 stop s1
 tar -cf "$work/backup.tar" -C "$root" s1 s2 s3
 start s1 s2 s3
+ready s1 s2 s3
 join s4
 gives 0 "is removed" server remove s2
 gives 0 "is removed" server remove s3

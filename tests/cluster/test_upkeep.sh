@@ -62,6 +62,7 @@ says "1 damaged (capstan scrub names them)" "$capstan" status || fail "$(cat "$w
 flip "$object" 5000
 says "block at 4096 of its object is damaged" "$capstan" scrub || fail "$(cat "$work/said")"
 "$capstan" rm /data || fail "rm"
-at_last says "0 objects" "$capstan" scrub
+wait_freed
+says "0 objects" "$capstan" scrub || fail "$(cat "$work/said")"
 upkeep --scrub-every 0
 status_holds "@scrub_every_seconds is None and @scrub_damaged == 0 and not @is_scrubbing" || fail "$(cat "$work/said")"
