@@ -63,6 +63,7 @@ def train(rank: int, is_killed: bool) -> None:
     """Appends to `seen` each step's number and the first tokens of its samples."""
     def note(_: Any, __: Any, inputs: dict[str, Any]) -> None:
         step = names["trainer"].state.global_step
+        assert inputs["input_ids"].shape[1] == 8  # --tokens is the model's context
         tokens = sum(gathered(inputs["input_ids"][:, 0].tolist()), [])
         if rank == 0:
             with open("seen", "a") as file:

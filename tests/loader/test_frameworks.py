@@ -8,6 +8,7 @@ import warnings
 
 sys.modules["mpi4py"] = None  # type: ignore
 import check_epochs  # noqa: E402
+import check_newcomers  # noqa: E402
 import check_states  # noqa: E402
 import check_trainers  # noqa: E402
 
@@ -17,7 +18,7 @@ if __name__ == "__main__":
     warnings.filterwarnings("ignore", category=DeprecationWarning)
     failed = []
     gc.freeze()
-    for module in check_epochs, check_states, check_trainers:
+    for module in check_epochs, check_newcomers, check_states, check_trainers:
         for name, check in list(vars(module).items()):
             if name.startswith("test_") and name in (sys.argv[1:] or [name]):
                 try:

@@ -8,6 +8,8 @@
 example doc/pytorch.md "Hugging Face's Trainer" >trainer_lines.py
 example doc/pytorch.md Lightning >lightning_lines.py
 example doc/checkpoints.md Weights >weights_line.py
+example doc/checkpoints.md "Resuming and rotating" >rotating_lines.py
+example doc/pytorch.md "Choosing a dataset class" >iterable_lines.py
 PATH=${capstan%/*}:$PATH
 export CAPSTAN_JOIN_SECONDS=300 OMP_NUM_THREADS=1 HF_HUB_OFFLINE=1
 # shellcheck disable=SC2086

@@ -49,6 +49,11 @@ def __getattr__(name):
     raise AttributeError(f"module 'capstan' has no attribute '{name}'")
 
 
+def __dir__() -> list[str]:
+    """pydoc and completion find the names that are not imported yet."""
+    return sorted({*globals(), *__all__})
+
+
 _local_name.guard()
 if _mpi.is_worker():
     if _mpi.is_launched():

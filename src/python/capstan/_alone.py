@@ -102,15 +102,35 @@ def _is_remote_file(path_of: Callable[[int], str], number: int) -> bool:
     return _client.is_remote(path_of(number))
 
 
+def _index_remedy(path: str) -> str:
+    """What to do about a dataset whose index is not found."""
+    if _client.is_remote(path):
+        try:
+            is_directory = _client.TYPES.get(
+                _client.session().stat(_client.strip(path)).type) == "directory"
+        except OSError:
+            is_directory = False
+    else:
+        is_directory = os.path.isdir(_local(path))
+    if is_directory:
+        return ("`capstan index' makes the index of data that are there, and `capstan pack' a "
+                "dataset of a folder of small files")
+    where = "the cluster" if _client.is_remote(path) else \
+        "this machine (the cluster's paths begin with capstan://)"
+    return (f"{path} is no directory of {where}. A dataset is a directory with an index, which "
+            "`capstan index' makes, not a file or a pattern")
+
+
 def _read_index(path: str, index: str | None, size: int = -1) -> bytes:
     name = _join(path, index or "index")
     try:
         with _open(name) as file:
             return file.read(size)
-    except FileNotFoundError as error:
+    except (FileNotFoundError, NotADirectoryError) as error:
+        code = error.errno or errno.ENOENT
         # Without a name it is the cluster file or the secret that is missing.
-        remedy = "; `capstan index' makes the index of data that are there" * bool(error.filename)
-        raise _lib.Error(-errno.ENOENT, f"cannot open {name}: {error}{remedy}") from error
+        cause = f"{os.strerror(code)}; {_index_remedy(path)}" if error.filename else error
+        raise _lib.Error(-code, f"cannot open {name}: {cause}") from error
     except OSError as error:
         raise _lib.Error(-(error.errno or errno.EIO),
                          f"cannot read {name}: {error}") from error
@@ -168,8 +188,8 @@ class Samples:
     def __init__(self, path: str | os.PathLike, index: str | None = None,
                  options: _lib.Options | None = None, rank: int = 0, ranks: int = 1,
                  check: bool = True) -> None:
+        self._handle = ctypes.c_void_p()  # first, for __del__()
         self.path, self._check = os.fsdecode(path), check
-        self._handle = ctypes.c_void_p()
         self._path_of = functools.partial(_file_path, self.path, self._handle)
         self._files_max = _FILES_MAX
         if options is not None and options.files_max > 0:

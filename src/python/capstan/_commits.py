@@ -128,8 +128,10 @@ def need_last(file: Any) -> Last:
     file.read_all(0, first)
     if is_unfinished(first.tobytes()):
         raise unfinished(file.path)
+    remedy = "; if torch.save() did, give torch.load() the file from fsspec.open()" \
+        if first.tobytes().startswith(b"PK\3\4") else ""
     raise Error(-errno.ENODATA, f"{file.path}: no complete checkpoint: neither "
-                                "save_checkpoint() nor StorageWriter wrote this file")
+                                f"save_checkpoint() nor StorageWriter wrote this file{remedy}")
 
 
 def check_intact(file: Any, last: Last) -> None:

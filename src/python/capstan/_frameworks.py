@@ -63,6 +63,17 @@ def stored_keys() -> list[str] | None:
     return None
 
 
+def is_batched_by_caller() -> bool:
+    """For __iter__(): is its own caller a DataLoader that stacks items by default_collate()?
+    A dataset in between may take the batches apart."""
+    frame: Any = sys._getframe(1).f_back
+    if frame is None or frame.f_globals.get("__name__") != "torch.utils.data._utils.fetch":
+        return False
+    fetcher = frame.f_locals.get("self")
+    return getattr(fetcher, "auto_collation", False) and \
+        getattr(fetcher, "collate_fn", None) is sys.modules["torch.utils.data"].default_collate
+
+
 def _accelerate() -> Iterator[tuple[str, Any, str]]:
     return _calling("accelerate", "data_loader", _LOADERS, _BY_ACCELERATE)
 

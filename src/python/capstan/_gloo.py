@@ -200,7 +200,8 @@ def _await_all(store: Any, key: str, size: int, patience: float, is_needed: bool
             break
         if waited > patience and not has_told:
             has_told = True
-            warnings.warn(f"a checkpoint waits for {size - count} of {size} ranks")
+            warnings.warn(f"a checkpoint waits for {size - count} of {size} ranks: all ranks must "
+                          'call the save, unless it has comm="self"')
         time.sleep(min(0.002 + waited / 8, 0.25))
         before, count = count, store.add(key, 0)
         if count != before:

@@ -95,6 +95,8 @@ def _check_alone() -> None:
 
 
 def _of_comm(comm: Any) -> Ranks:
+    if isinstance(comm, str) and comm == "self":
+        return Ranks(0, 1, "comm")
     if not hasattr(comm, "Get_rank"):
         dist = sys.modules.get("torch.distributed")
         is_group = dist is not None and (isinstance(comm, dist.ProcessGroup) or
@@ -102,7 +104,7 @@ def _of_comm(comm: Any) -> Ranks:
         found = _of_torch(comm) if is_group else None
         if found is None:
             raise TypeError(f"comm={comm!r}: neither a communicator of mpi4py nor a process "
-                            "group of torch.distributed")
+                            'group of torch.distributed, nor "self"')
         return found
     if comm.size == 1 and comm == _mpi.loaded().COMM_WORLD and (size := find().size) > 1:
         raise Error(-errno.EINVAL, (

@@ -91,14 +91,19 @@ class Dataset(torch.utils.data.Dataset):
 
 class ImageFolder(Dataset):
     """torchvision.datasets.ImageFolder of a tree that was packed: an item is
-    (transform(picture), target_transform(label)).
+    (transform(picture), target_transform(label)). `root` is torchvision's name for `path`.
 
     `targets`, `samples` and `imgs` are made when one is first asked for, which reads a tar
     header for each sample. Their paths are names, not files to open."""
 
-    def __init__(self, path: str | os.PathLike,
+    def __init__(self, path: str | os.PathLike | None = None,
                  transform: Callable[[Any], Any] | None = None,
-                 target_transform: Callable[[int | None], Any] | None = None, **options):
+                 target_transform: Callable[[int | None], Any] | None = None, *,
+                 root: str | os.PathLike | None = None, **options):
+        if path is None:
+            path, root = root, None
+        if path is None or root is not None:
+            raise TypeError("ImageFolder takes one directory, as path or root")
         super().__init__(path, transform, **options)
         self.target_transform = target_transform
         if not self.classes:  # read here, for all workers

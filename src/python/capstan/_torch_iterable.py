@@ -23,6 +23,7 @@ goes on afterwards, and is the one that state_dict() tells of.
 from __future__ import annotations
 
 import errno
+import functools
 import itertools
 import multiprocessing.context
 import os
@@ -32,7 +33,7 @@ from typing import Any, Callable, Iterator, Mapping, NamedTuple
 
 import torch.utils.data
 
-from capstan import _frameworks, _mpi, _ranks, dataset
+from capstan import _alone, _frameworks, _mpi, _ranks, dataset
 from capstan._lib import Error
 from capstan._shared_state import SharedState, rank_pid
 from capstan.dataset import Batch, Sample
@@ -100,6 +101,8 @@ class IterableDataset(torch.utils.data.IterableDataset):
     neither     a list with a uint8 tensor for each sample
 
     workers     processes that read and decode
+
+    The other options, such as batch_size, shuffle, seed and tail: `pydoc capstan.Dataset`.
 
     Ranks are looked for when an iteration begins. Each iteration takes the next `epochs`
     epochs. One that is left before its last item, by all ranks, does not count; its
@@ -206,6 +209,15 @@ class IterableDataset(torch.utils.data.IterableDataset):
             return self._options["batch"]  # also before ranks are known
         return self._job().batch
 
+    @functools.cached_property
+    def class_to_idx(self) -> dict[str, int]:
+        return _alone.Samples(self._path, self._options.get("index")).type.class_to_idx
+
+    @functools.cached_property
+    def classes(self) -> list[str]:
+        """Names of the classes: sample.label is a place in it."""
+        return list(self.class_to_idx)
+
     def _read_identity(self) -> dataset.Identity:
         return dataset.identify(self._path, self._options)
 
@@ -305,6 +317,9 @@ class IterableDataset(torch.utils.data.IterableDataset):
         """The next iteration goes on from there, to where it would have ended. Where
         a step has another number of samples now, the first may have some that were
         seen. A state within an epoch is refused if the index or the shuffle has changed."""
+        if "epoch" not in state:
+            raise KeyError("no 'epoch': this is not a dataset's state; load a StatefulDataLoader's "
+                           "state into a StatefulDataLoader")
         epoch, step, batch, seed = (dataset.count(state[name], name)
                                     for name in ("epoch", "step", "batch", "seed"))
         if "end" in state and torch.utils.data.get_worker_info() is None:
@@ -488,6 +503,10 @@ class IterableDataset(torch.utils.data.IterableDataset):
 
     def __iter__(self) -> Iterator[Any]:
         worker = torch.utils.data.get_worker_info()
+        if (worker is None or worker.id == 0) and _frameworks.is_batched_by_caller():
+            warnings.warn(f"{self._path}: the dataset makes batches, and the DataLoader stacks "
+                          "them in one more dimension: give the DataLoader batch_size=None, and "
+                          "the dataset the batch_size")
         if worker is None:
             return self._iterate()
         job = self._job()

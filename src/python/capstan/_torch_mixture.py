@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import collections
 import fractions
+import functools
 import math
 import os
 import zlib
@@ -117,6 +118,10 @@ class Mixture(IterableDataset):
                 raise ValueError(f"{path}: weight {weight} is less than one of an epoch's {total} "
                                  "samples: give a larger samples=")
         return quotas
+
+    @functools.cached_property
+    def class_to_idx(self) -> dict[str, int]:
+        raise AttributeError("a Mixture has no classes: each of its datasets numbers its own")
 
     def _read_identity(self) -> dataset.Identity:
         sources = [dataset.identify(path, self._options) for path in self._paths]

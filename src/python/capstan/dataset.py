@@ -350,6 +350,7 @@ class Dataset:
     The ranks are those of `comm`, a communicator of mpi4py or a process group; else of
     torch.distributed, else of the launcher. Without an MPI that has Capstan, as under
     torchrun, each reads its own samples by itself, and nothing here is collective.
+    With comm="self" this process gets all samples, whatever ranks there are.
     """
 
     def __init__(self, path: str | os.PathLike, *, comm: Any = None,
