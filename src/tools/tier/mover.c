@@ -20,7 +20,7 @@
 #include "base/clock.h"
 #include "tools/tier/actions.h"
 #include "tools/tier/background.h"
-#include "tools/tier/room.h"
+#include "tools/tier/eviction.h"
 
 #define JOBS 32
 #define IDLE_MAX 2 /* threads */
@@ -33,7 +33,7 @@
 
 struct mover {
     struct mover_options options;
-    struct room room;
+    struct eviction eviction;
     pthread_mutex_t lock; /* over the rest */
     unsigned threads, idle, prefetching;
     bool is_asking_ahead;
@@ -45,7 +45,7 @@ struct worker {
     struct repo *repo; /* opened anew after a failure: keys may have changed */
     struct capstan_fetch *fetch;
     struct capstan_fetch_info info;
-    uint64_t incoming, written; /* its part of the room's */
+    uint64_t incoming, written;        /* its part of the eviction's */
     char failure[CAPSTAN_FAILURE_MAX]; /* "": the file is queued again */
 };
 
@@ -117,12 +117,13 @@ static int fail_in_repository(struct worker *worker)
 static int enter(struct worker *worker, bool is_refused)
 {
     uint64_t rest = worker->info.size - worker->written;
-    struct room *room = &worker->mover->room;
-    uint64_t space = room->options->space;
+    struct eviction *eviction = &worker->mover->eviction;
+    uint64_t space = eviction->options->space;
     int rc;
 
-    room_count(room, &room->incoming, worker->written - worker->incoming);
-    rc = room_enter(room, &worker->info, rest, is_refused, is_stopped);
+    eviction_count(eviction, &eviction->incoming,
+                   worker->written - worker->incoming);
+    rc = eviction_enter(eviction, &worker->info, rest, is_refused, is_stopped);
     worker->incoming = worker->written + (rc == 0 ? rest : 0);
     if (rc == -EDEADLK)
         fail(worker,
@@ -146,7 +147,7 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
                        size_t length)
 {
     struct worker *worker = ctx;
-    struct room *room = &worker->mover->room;
+    struct eviction *eviction = &worker->mover->eviction;
     unsigned refusals = 0;
     int rc;
 
@@ -159,7 +160,7 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     if (rc != 0)
         return 1;
     worker->written = offset + length;
-    room_count(room, &room->written, length);
+    eviction_count(eviction, &eviction->written, length);
     return 0;
 }
 
@@ -198,7 +199,7 @@ static int copy_in(struct worker *worker)
 
 static void fetch(struct worker *worker)
 {
-    struct room *room = &worker->mover->room;
+    struct eviction *eviction = &worker->mover->eviction;
     const char *key = worker->info.origin.key;
     bool is_whole;
     int rc;
@@ -206,10 +207,10 @@ static void fetch(struct worker *worker)
     worker->incoming = worker->written = 0;
     worker->failure[0] = '\0';
     is_whole = copy_in(worker) == 0;
-    room_leave(room, worker->incoming, worker->written, is_whole);
+    eviction_leave(eviction, worker->incoming, worker->written, is_whole);
     rc = capstan_fetch_end(&worker->fetch, is_whole ? NULL : worker->failure);
     if (is_whole)
-        room_count(room, &room->ending, 0 - worker->written);
+        eviction_count(eviction, &eviction->ending, 0 - worker->written);
     if (is_whole && rc == 0)
         mover_log("fetched %" PRIu64 " %s", worker->written, key);
     else if (is_whole || worker->failure[0] != '\0')
@@ -246,7 +247,8 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
         !mover->is_asking_ahead && 4 * mover->prefetching < mover->options.jobs;
     mover->is_asking_ahead |= is_asking_ahead;
     pthread_mutex_unlock(&mover->lock);
-    wanted.ahead_bytes = is_asking_ahead ? room_for_prefetch(&mover->room) : 0;
+    wanted.ahead_bytes =
+        is_asking_ahead ? eviction_prefetch_bytes(&mover->eviction) : 0;
     rc = capstan_fetch_claim(worker->session, &wanted, &worker->fetch,
                              &worker->info);
     *is_prefetch_out = rc == 0 && !worker->info.is_awaited;
@@ -354,7 +356,8 @@ static void tend(struct mover *mover, struct capstan_session *session)
     start_thread(mover);
     pthread_mutex_unlock(&mover->lock);
     for (unsigned tick = 1; !tool_interrupted(); tick++, usleep(TICK_US)) {
-        if (room_tend(&mover->room, session) != 0 && !tool_interrupted() &&
+        if (eviction_tend(&mover->eviction, session) != 0 &&
+            !tool_interrupted() &&
             (logged_ns == 0 || tool_now_ns() - logged_ns > 600 * NS_PER_SEC)) {
             mover_log("cannot release: %s", capstan_session_error(session));
             logged_ns = tool_now_ns();
@@ -383,10 +386,10 @@ int mover_options_check(const struct mover_options *options)
 
 int mover_run(const struct mover_options *given)
 {
-    struct mover mover = {
-        .options = *given,
-        .lock = PTHREAD_MUTEX_INITIALIZER,
-        .room = {.options = &mover.options, .lock = PTHREAD_MUTEX_INITIALIZER}};
+    struct mover mover = {.options = *given,
+                          .lock = PTHREAD_MUTEX_INITIALIZER,
+                          .eviction = {.options = &mover.options,
+                                       .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;
     struct repo *repo = origin_open(given->repository, &given->how, NULL);
     struct capstan_session *session;
@@ -400,13 +403,13 @@ int mover_run(const struct mover_options *given)
     options->high = given->high != 0 ? given->high : 90;
     options->low = given->low != 0 ? given->low : options->high * 8 / 9;
     options->keep_unread = given->keep_unread != 0 ? given->keep_unread : 86400;
-    mover.room.moved_ns = tool_now_ns();
+    mover.eviction.moved_ns = tool_now_ns();
     mover_log(BACKGROUND_READY "%s", options->repository);
     is_archiving =
         options->archive != NULL &&
         pthread_create(&archiver, NULL, archive_by_age, options) == 0;
     tend(&mover, session);
-    room_end(&mover.room, session);
+    eviction_end(&mover.eviction, session);
     for (unsigned threads = 1; threads > 0; usleep(TICK_US)) {
         pthread_mutex_lock(&mover.lock);
         threads = mover.threads;

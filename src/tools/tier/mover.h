@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The mover of one user and one repository. Its threads claim wanted files and
- * copy them in (mover.c); the first thread releases files (room.c).
+ * copy them in (mover.c); the first thread releases files (eviction.c).
  *
  * Units    bytes, seconds.
  * Threads  each has a session of its own.

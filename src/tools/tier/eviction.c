@@ -8,7 +8,7 @@
  * Servers count reads in memory, until the owner asks. So every survey asks for
  * the unread files: after a restart they would be kept as if nobody had come.
  */
-#include "tools/tier/room.h"
+#include "tools/tier/eviction.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -45,9 +45,10 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-static uint64_t mark(const struct room *room, uint64_t percent)
+static uint64_t mark(const struct eviction *eviction, uint64_t percent)
 {
-    return room->space / 100 * percent + room->space % 100 * percent / 100;
+    return eviction->space / 100 * percent +
+           eviction->space % 100 * percent / 100;
 }
 
 struct devices {
@@ -96,25 +97,26 @@ static int measure_devices(struct capstan_session *session, struct devices *all)
 
 /* Bytes that are written meanwhile must not count as ours and as free. Nothing
  * goes for a write that would not fit anyway. */
-static int measure(struct room *room, struct capstan_session *session)
+static int measure(struct eviction *eviction, struct capstan_session *session)
 {
-    uint64_t ours, limit = room->options->space;
+    uint64_t ours, limit = eviction->options->space;
     struct devices devices;
 
-    pthread_mutex_lock(&room->lock);
-    ours = room->present + room->arrived + room->written;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    ours = eviction->present + eviction->arrived + eviction->written;
+    pthread_mutex_unlock(&eviction->lock);
     if (measure_devices(session, &devices) != 0)
         return -1;
-    pthread_mutex_lock(&room->lock);
-    room->is_pressed =
-        devices.lacking > 0 && devices.lacking <= less(ours, room->pinned);
-    room->space =
-        (room->is_pressed ? ours - devices.lacking : ours + devices.free) / 10 * 9;
-    if (limit != 0 && room->space > limit)
-        room->space = limit;
-    room->rounds++;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    eviction->is_pressed =
+        devices.lacking > 0 && devices.lacking <= less(ours, eviction->pinned);
+    eviction->space =
+        (eviction->is_pressed ? ours - devices.lacking : ours + devices.free) /
+        10 * 9;
+    if (limit != 0 && eviction->space > limit)
+        eviction->space = limit;
+    eviction->rounds++;
+    pthread_mutex_unlock(&eviction->lock);
     return 0;
 }
 
@@ -169,71 +171,72 @@ static int by_last_read(const void *a_p, const void *b_p)
     return (a->used_ns > b->used_ns) - (a->used_ns < b->used_ns);
 }
 
-static int survey_read(struct room *room, struct capstan_session *session,
-                       bool is_deep, uint64_t until_ns, struct survey *survey)
+static int survey_read(struct eviction *eviction,
+                       struct capstan_session *session, bool is_deep,
+                       uint64_t until_ns, struct survey *survey)
 {
     uint64_t present = 0, finished = 0, pinned = 0, newer = 0, seen;
     struct capstan_tier_stat st;
 
-    pthread_mutex_lock(&room->lock);
-    seen = room->arrived - room->ending;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    seen = eviction->arrived - eviction->ending;
+    pthread_mutex_unlock(&eviction->lock);
     if (capstan_tier_list(session, NULL, add_file, survey) != 0)
         return -1;
     for (size_t i = 0; i < survey->count && tool_now_ns() < until_ns; i++)
         if ((survey->files[i].is_unread ||
              (is_deep && !survey->files[i].is_pinned && !tool_interrupted())) &&
             capstan_tier_stat(session, survey->files[i].ino, &st) == 0)
-            judge(room->options, &st, &survey->files[i]);
+            judge(eviction->options, &st, &survey->files[i]);
     if (survey->count > 0)
         qsort(survey->files, survey->count, sizeof(struct file), by_last_read);
     for (size_t i = survey->count; i-- > 0;) {
         struct file *file = &survey->files[i];
 
-        file->is_finished =
-            !file->is_kept && (file->is_finished || newer > room->space / 2);
+        file->is_finished = !file->is_kept &&
+                            (file->is_finished || newer > eviction->space / 2);
         newer += file->is_kept ? 0 : file->size;
         present += file->size;
         finished += file->is_finished ? file->size : 0;
         pinned += file->is_pinned ? file->size : 0;
     }
-    pthread_mutex_lock(&room->lock);
-    room->arrived -= seen;
-    room->present = present;
-    room->finished = finished;
-    room->pinned = pinned;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    eviction->arrived -= seen;
+    eviction->present = present;
+    eviction->finished = finished;
+    eviction->pinned = pinned;
+    pthread_mutex_unlock(&eviction->lock);
     return 0;
 }
 
 /* With the lock. */
-static void note_release(struct room *room, uint64_t ino,
+static void note_release(struct eviction *eviction, uint64_t ino,
                          const struct capstan_tier_stat *st)
 {
-    memmove(room->wasted + 1, room->wasted,
-            sizeof(room->wasted) - sizeof(*room->wasted));
-    room->wasted[0] = ino;
+    memmove(eviction->wasted + 1, eviction->wasted,
+            sizeof(eviction->wasted) - sizeof(*eviction->wasted));
+    eviction->wasted[0] = ino;
     if (st->read_bytes >= st->size / WASTED_SHARE)
-        room->nwasted = 0;
-    else if (room->nwasted < ROOM_WASTED_MAX)
-        room->nwasted++;
-    room->present -= st->size;
-    room->moved_ns = tool_now_ns();
+        eviction->nwasted = 0;
+    else if (eviction->nwasted < EVICTION_WASTED_MAX)
+        eviction->nwasted++;
+    eviction->present -= st->size;
+    eviction->moved_ns = tool_now_ns();
 }
 
 /* With the lock. Would this file complete a third round of a few files? */
-static bool thrashes(const struct room *room, uint64_t ino)
+static bool thrashes(const struct eviction *eviction, uint64_t ino)
 {
     unsigned distinct = 0;
     bool is_among = false;
 
-    for (unsigned i = 0; i < room->nwasted; i++) {
+    for (unsigned i = 0; i < eviction->nwasted; i++) {
         unsigned first = 0;
 
-        while (room->wasted[first] != room->wasted[i])
+        while (eviction->wasted[first] != eviction->wasted[i])
             first++;
         distinct += first == i;
-        is_among |= room->wasted[i] == ino;
+        is_among |= eviction->wasted[i] == ino;
         if (is_among && distinct > 1 && i + 1 >= 3 * distinct - 2)
             return true;
     }
@@ -241,7 +244,7 @@ static bool thrashes(const struct room *room, uint64_t ino)
 }
 
 /* @return 0, -EBUSY (it is being read), or why it has to stay. */
-static int release(struct room *room, struct capstan_session *session,
+static int release(struct eviction *eviction, struct capstan_session *session,
                    struct origin_checker *checker, const struct file *file)
 {
     uint64_t start_ns = tool_now_ns();
@@ -255,199 +258,208 @@ static int release(struct room *room, struct capstan_session *session,
     rc = origin_check(checker, &st);
     if (rc == -EBADMSG) {
         /* The next survey reads it again, so that one has to wait. */
-        room->survey_took_ns += tool_now_ns() - start_ns;
+        eviction->survey_took_ns += tool_now_ns() - start_ns;
         mover_log("kept: %s; `capstan tier archive` makes another",
                   checker->error);
     }
-    if (rc == -ENOMEDIUM && !room->has_told_of_cold)
+    if (rc == -ENOMEDIUM && !eviction->has_told_of_cold)
         mover_log("kept, as all such files: %s", checker->error);
-    room->has_told_of_cold |= rc == -ENOMEDIUM;
+    eviction->has_told_of_cold |= rc == -ENOMEDIUM;
     if (rc == 0)
         rc = capstan_release(session, file->ino,
                              st.is_unread ? CAPSTAN_RELEASE_FORCE : 0);
     if (rc == 0)
         mover_log("released %" PRIu64 " %s", file->size, st.origin.key);
-    pthread_mutex_lock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
     if (rc != -EBUSY && file->is_finished)
-        room->finished -= file->size;
+        eviction->finished -= file->size;
     if (rc == 0)
-        note_release(room, file->ino, &st);
-    pthread_mutex_unlock(&room->lock);
+        note_release(eviction, file->ino, &st);
+    pthread_mutex_unlock(&eviction->lock);
     return rc;
 }
 
 /* @param is_draining  the high mark was passed; kept up to date. */
-static bool must_go(struct room *room, const struct file *file,
+static bool must_go(struct eviction *eviction, const struct file *file,
                     bool *is_draining)
 {
     uint64_t needed;
     bool is_urgent;
 
-    pthread_mutex_lock(&room->lock);
-    needed = room->present + room->incoming + room->awaited;
-    is_urgent = (room->awaited > 0 || room->is_pressed) && needed > room->space;
-    *is_draining =
-        needed + room->waiting >
-        mark(room, *is_draining ? room->options->low : room->options->high);
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    needed = eviction->present + eviction->incoming + eviction->awaited;
+    is_urgent = (eviction->awaited > 0 || eviction->is_pressed) &&
+                needed > eviction->space;
+    *is_draining = needed + eviction->waiting >
+                   mark(eviction, *is_draining ? eviction->options->low
+                                               : eviction->options->high);
+    pthread_mutex_unlock(&eviction->lock);
     return !file->is_kept &&
            (file->is_old || is_urgent || (*is_draining && file->is_finished));
 }
 
-static void release_due(struct room *room, struct capstan_session *session,
+static void release_due(struct eviction *eviction,
+                        struct capstan_session *session,
                         const struct survey *survey)
 {
     struct origin_checker checker = {
-        .options = mover_repo_options(room->options, tool_interrupted)};
+        .options = mover_repo_options(eviction->options, tool_interrupted)};
     bool is_draining = false;
 
     for (size_t i = 0; i < survey->count && !tool_interrupted(); i++)
-        if (must_go(room, &survey->files[i], &is_draining))
-            release(room, session, &checker, &survey->files[i]);
+        if (must_go(eviction, &survey->files[i], &is_draining))
+            release(eviction, session, &checker, &survey->files[i]);
     origin_checker_reset(&checker);
 }
 
 /* Might something have to go, or a queued prefetch get room? */
-static bool is_tight(struct room *room, struct capstan_session *session)
+static bool is_tight(struct eviction *eviction, struct capstan_session *session)
 {
     struct capstan_tier_summary queue;
     bool is_high;
 
-    pthread_mutex_lock(&room->lock);
-    is_high = room->present + room->arrived + room->incoming >
-              mark(room, room->options->high);
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    is_high = eviction->present + eviction->arrived + eviction->incoming >
+              mark(eviction, eviction->options->high);
+    pthread_mutex_unlock(&eviction->lock);
     return is_high || (capstan_tier_summary(session, &queue) == 0 &&
                        queue.queued > queue.fetching + queue.unserved &&
-                       room_for_prefetch(room) < queue.queued_bytes);
+                       eviction_prefetch_bytes(eviction) < queue.queued_bytes);
 }
 
-static int make_room(struct room *room, struct capstan_session *session,
+static int make_room(struct eviction *eviction, struct capstan_session *session,
                      bool is_deep)
 {
     uint64_t start_ns = tool_now_ns();
     struct survey survey = {.count = 0};
-    int rc = survey_read(room, session, is_deep, UINT64_MAX, &survey);
+    int rc = survey_read(eviction, session, is_deep, UINT64_MAX, &survey);
 
-    room->survey_took_ns = tool_now_ns() - start_ns;
-    if (rc == 0 && (rc = measure(room, session)) == 0)
-        release_due(room, session, &survey);
-    room->surveyed_ns = tool_now_ns();
+    eviction->survey_took_ns = tool_now_ns() - start_ns;
+    if (rc == 0 && (rc = measure(eviction, session)) == 0)
+        release_due(eviction, session, &survey);
+    eviction->surveyed_ns = tool_now_ns();
     free(survey.files);
     return rc;
 }
 
 /* Unless a fetch waits, surveys take a fifth of the time at most, and become
  * rarer the longer nothing has moved. */
-int room_tend(struct room *room, struct capstan_session *session)
+int eviction_tend(struct eviction *eviction, struct capstan_session *session)
 {
-    uint64_t age_ns = room->options->release_after * NS_PER_SEC / 2;
-    uint64_t now_ns = tool_now_ns(), since_ns = now_ns - room->surveyed_ns;
+    uint64_t age_ns = eviction->options->release_after * NS_PER_SEC / 2;
+    uint64_t now_ns = tool_now_ns(), since_ns = now_ns - eviction->surveyed_ns;
     uint64_t pause_ns;
     bool is_waited_for;
 
-    pthread_mutex_lock(&room->lock);
-    is_waited_for = room->waiting + room->awaited > 0;
-    pause_ns = less(now_ns, room->moved_ns) / 10;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    is_waited_for = eviction->waiting + eviction->awaited > 0;
+    pause_ns = less(now_ns, eviction->moved_ns) / 10;
+    pthread_mutex_unlock(&eviction->lock);
     if (!is_waited_for &&
-        now_ns - room->measured_ns <
+        now_ns - eviction->measured_ns <
             (pause_ns < NS_PER_SEC ? NS_PER_SEC / 5 : NS_PER_SEC))
         return 0;
-    room->measured_ns = now_ns;
-    if (measure(room, session) != 0)
+    eviction->measured_ns = now_ns;
+    if (measure(eviction, session) != 0)
         return -1;
-    if (is_waited_for || (room->is_pressed && since_ns >= NS_PER_SEC / 5))
-        return make_room(room, session, true);
-    if (since_ns < 4 * room->survey_took_ns)
+    if (is_waited_for || (eviction->is_pressed && since_ns >= NS_PER_SEC / 5))
+        return make_room(eviction, session, true);
+    if (since_ns < 4 * eviction->survey_took_ns)
         return 0;
     if (age_ns != 0 && since_ns >= age_ns)
-        return make_room(room, session, true);
-    if (since_ns >= SURVEY_EVERY_NS || room->surveyed_ns == 0)
-        return make_room(room, session, age_ns != 0 || is_tight(room, session));
-    return since_ns >= pause_ns && is_tight(room, session)
-               ? make_room(room, session, true)
+        return make_room(eviction, session, true);
+    if (since_ns >= SURVEY_EVERY_NS || eviction->surveyed_ns == 0)
+        return make_room(eviction, session,
+                         age_ns != 0 || is_tight(eviction, session));
+    return since_ns >= pause_ns && is_tight(eviction, session)
+               ? make_room(eviction, session, true)
                : 0;
 }
 
-void room_end(struct room *room, struct capstan_session *session)
+void eviction_end(struct eviction *eviction, struct capstan_session *session)
 {
     struct survey survey = {.count = 0};
 
     capstan_session_set_timeout(session, END_MS);
-    survey_read(room, session, false, tool_now_ns() + END_MS * NS_PER_MS,
+    survey_read(eviction, session, false, tool_now_ns() + END_MS * NS_PER_MS,
                 &survey);
     free(survey.files);
 }
 
-uint64_t room_for_prefetch(struct room *room)
+uint64_t eviction_prefetch_bytes(struct eviction *eviction)
 {
     uint64_t bytes;
 
-    pthread_mutex_lock(&room->lock);
-    bytes = less(mark(room, room->options->high) + room->finished,
-                 room->present + room->arrived + room->incoming +
-                     room->waiting + room->awaited);
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    bytes = less(mark(eviction, eviction->options->high) + eviction->finished,
+                 eviction->present + eviction->arrived + eviction->incoming +
+                     eviction->waiting + eviction->awaited);
+    pthread_mutex_unlock(&eviction->lock);
     return bytes;
 }
 
-int room_enter(struct room *room, const struct capstan_fetch_info *fetch,
-               uint64_t bytes, bool is_refused, bool (*is_stopped)(void))
+int eviction_enter(struct eviction *eviction,
+                   const struct capstan_fetch_info *fetch, uint64_t bytes,
+                   bool is_refused, bool (*is_stopped)(void))
 {
     bool is_awaited = fetch->is_awaited;
-    uint64_t *queue = is_awaited ? &room->awaited : &room->waiting;
+    uint64_t *queue = is_awaited ? &eviction->awaited : &eviction->waiting;
     uint64_t patience_ns = is_awaited ? PATIENCE_NS : PATIENCE_NS / 10;
     uint64_t start_ns = tool_now_ns(), first;
     int rc = -EAGAIN;
 
-    pthread_mutex_lock(&room->lock);
-    if (less(start_ns, room->moved_ns) > CALM_NS)
-        room->nwasted = 0;
-    first = room->rounds;
+    pthread_mutex_lock(&eviction->lock);
+    if (less(start_ns, eviction->moved_ns) > CALM_NS)
+        eviction->nwasted = 0;
+    first = eviction->rounds;
     *queue += bytes;
     while (rc == -EAGAIN) {
-        uint64_t used = room->present + room->arrived + room->incoming;
-        uint64_t now_ns = tool_now_ns(), rounds = room->rounds - first;
+        uint64_t used =
+            eviction->present + eviction->arrived + eviction->incoming;
+        uint64_t now_ns = tool_now_ns(), rounds = eviction->rounds - first;
 
-        if (used + bytes + (is_awaited ? 0 : room->awaited) <= room->space &&
+        if (used + bytes + (is_awaited ? 0 : eviction->awaited) <=
+                eviction->space &&
             (!is_refused || rounds >= 2)) {
-            room->incoming += bytes;
+            eviction->incoming += bytes;
             rc = 0;
-        } else if (is_awaited && !is_refused && thrashes(room, fetch->ino)) {
+        } else if (is_awaited && !is_refused &&
+                   thrashes(eviction, fetch->ino)) {
             rc = -EDEADLK;
-        } else if (rounds >= 4 && (room->pinned + bytes > room->space ||
-                                   (now_ns - start_ns > patience_ns &&
-                                    now_ns - room->moved_ns > patience_ns))) {
+        } else if (rounds >= 4 &&
+                   (eviction->pinned + bytes > eviction->space ||
+                    (now_ns - start_ns > patience_ns &&
+                     now_ns - eviction->moved_ns > patience_ns))) {
             rc = -ENOSPC;
         } else {
-            pthread_mutex_unlock(&room->lock);
+            pthread_mutex_unlock(&eviction->lock);
             usleep(10000);
             rc = is_stopped() ? -ECANCELED : -EAGAIN;
-            pthread_mutex_lock(&room->lock);
+            pthread_mutex_lock(&eviction->lock);
         }
     }
     *queue -= bytes;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_unlock(&eviction->lock);
     return rc;
 }
 
-void room_count(struct room *room, uint64_t *number, uint64_t amount)
+void eviction_count(struct eviction *eviction, uint64_t *number,
+                    uint64_t amount)
 {
-    pthread_mutex_lock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
     *number += amount;
-    if (number == &room->written)
-        room->moved_ns = tool_now_ns();
-    pthread_mutex_unlock(&room->lock);
+    if (number == &eviction->written)
+        eviction->moved_ns = tool_now_ns();
+    pthread_mutex_unlock(&eviction->lock);
 }
 
-void room_leave(struct room *room, uint64_t incoming, uint64_t written,
-                bool is_whole)
+void eviction_leave(struct eviction *eviction, uint64_t incoming,
+                    uint64_t written, bool is_whole)
 {
-    pthread_mutex_lock(&room->lock);
-    room->incoming -= incoming;
-    room->written -= written;
-    room->arrived += is_whole ? written : 0;
-    room->ending += is_whole ? written : 0;
-    pthread_mutex_unlock(&room->lock);
+    pthread_mutex_lock(&eviction->lock);
+    eviction->incoming -= incoming;
+    eviction->written -= written;
+    eviction->arrived += is_whole ? written : 0;
+    eviction->ending += is_whole ? written : 0;
+    pthread_mutex_unlock(&eviction->lock);
 }

@@ -4,9 +4,9 @@
  *
  * The user's files that have an origin could have what they take now, plus what
  * can be written until the fullest target is full. Their *space* is nine tenths
- * of that, so that writers always find some, and at most --space. The marks then
- * mean the same on a device that other data fill. Files go in the order of their
- * last read:
+ * of that, so that writers always find some, and at most --space. The marks
+ * then mean the same on a device that other data fill. Files go in the order of
+ * their last read:
  *
  *  - above the high mark, or for a prefetch, those that are *finished*: read
  *    whole, idle for ten minutes, or followed by reads of half the space;
@@ -20,21 +20,22 @@
  * next such fetch fails, for it would go on for every read.
  *
  * Units    bytes, nanoseconds.
- * Threads  room_tend() on one, the rest on any.
+ * Threads  eviction_tend() on one, the rest on any.
  * Failure  logged; the next round tries again.
  */
-#ifndef CAPSTAN_TOOLS_ROOM_H
-#define CAPSTAN_TOOLS_ROOM_H
+#ifndef CAPSTAN_TOOLS_EVICTION_H
+#define CAPSTAN_TOOLS_EVICTION_H
 
 #include <pthread.h>
 
 #include "tools/tier/mover.h"
 
-#define ROOM_WASTED_MAX 22 /* shows up to eight files that thrash */
+#define EVICTION_WASTED_MAX 22 /* shows up to eight files that thrash */
 
-struct room {
+struct eviction {
     const struct mover_options *options;
-    uint64_t measured_ns, surveyed_ns, survey_took_ns; /* room_tend()'s own */
+    uint64_t measured_ns, surveyed_ns,
+        survey_took_ns; /* eviction_tend()'s own */
     bool has_told_of_cold;                             /* likewise */
     pthread_mutex_t lock; /* over the rest */
     uint64_t space;
@@ -46,37 +47,39 @@ struct room {
     uint64_t incoming; /* sizes of the fetches that were let in */
     uint64_t written;  /* of those */
     uint64_t waiting, awaited; /* not let in yet: prefetches, and others */
-    uint64_t rounds;           /* of room_tend() that have measured the space */
+    uint64_t rounds; /* of eviction_tend() that have measured the space */
     uint64_t moved_ns;         /* the last write or release */
     bool is_pressed;           /* writers wait for room */
     /* The last releases, newest first, while all were of hardly read files */
-    uint64_t wasted[ROOM_WASTED_MAX];
+    uint64_t wasted[EVICTION_WASTED_MAX];
     unsigned nwasted;
 };
 
 /** Measure, and release what is due. Call it often. @return 0 or -1. */
-int room_tend(struct room *room, struct capstan_session *session);
+int eviction_tend(struct eviction *eviction, struct capstan_session *session);
 
 /** A last survey, before the servers may stop. */
-void room_end(struct room *room, struct capstan_session *session);
+void eviction_end(struct eviction *eviction, struct capstan_session *session);
 
 /** The largest file that may be prefetched now. */
-uint64_t room_for_prefetch(struct room *room);
+uint64_t eviction_prefetch_bytes(struct eviction *eviction);
 
 /** Wait until so many more bytes fit, and count them as incoming.
  *  @param is_refused  a target has said ENOSPC: measure first.
  *  @param is_stopped  asked often meanwhile.
  *  @return 0, -ENOSPC (nothing can be released), -EDEADLK (it thrashes),
  *          -ECANCELED. */
-int room_enter(struct room *room, const struct capstan_fetch_info *fetch,
-               uint64_t bytes, bool is_refused, bool (*is_stopped)(void));
+int eviction_enter(struct eviction *eviction,
+                   const struct capstan_fetch_info *fetch, uint64_t bytes,
+                   bool is_refused, bool (*is_stopped)(void));
 
-/** Add to one of the room's numbers; a negative amount wraps. */
-void room_count(struct room *room, uint64_t *number, uint64_t amount);
+/** Add to one of the eviction's numbers; a negative amount wraps. */
+void eviction_count(struct eviction *eviction, uint64_t *number,
+                    uint64_t amount);
 
 /** A fetch writes no more. If it is whole it counts as ending; the caller takes
  *  it off that number. */
-void room_leave(struct room *room, uint64_t incoming, uint64_t written,
-                bool is_whole);
+void eviction_leave(struct eviction *eviction, uint64_t incoming,
+                    uint64_t written, bool is_whole);
 
 #endif
