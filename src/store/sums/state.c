@@ -100,7 +100,7 @@ static void write_seal(struct sum_op *op, const struct sums_seal *seal)
     store_submit(op->store, header_transfer(op, object));
 }
 
-/* The header is also the intent of the cut. */
+/* The header is also the intent of the cut, and of a fetch's first write. */
 static void make_absent(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -109,6 +109,8 @@ static void make_absent(struct sum_op *op)
     op->cuts = user->mark == OBJ_RELEASE || user->turn > object->seal.turn;
     if (op->cuts)
         sums_regions_add(&object->dirty, 0, object->size);
+    if (op->cuts && user->mark == OBJ_BEGIN_FETCH && user->length > 0)
+        sums_regions_add(&object->dirty, 0, 1);
     write_seal(op, &(struct sums_seal){OBJ_ABSENT, user->turn, 0});
 }
 
