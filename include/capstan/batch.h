@@ -5,7 +5,8 @@
  * and sync them in groups.
  *
  * A batch takes only the plain case. Where a file's `rc` is not 0 afterwards, use
- * the ordinary calls for that file: they succeed, or name the cause.
+ * the ordinary calls for that file: they succeed, or name the cause. Batches of
+ * fetches are in capstan/tier.h.
  *
  *     files[i] = (struct capstan_batch_file){.dir = dir, .name = "a",
  *                   .temporary = ".a.new", .bytes = bytes, .length = length};

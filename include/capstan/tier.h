@@ -226,6 +226,38 @@ int capstan_fetch_renew(struct capstan_fetch *fetch);
  */
 int capstan_fetch_end(struct capstan_fetch **fetch_p, const char *failure);
 
+/*
+ * Batches of prefetches. As in capstan/batch.h, each step has the requests of
+ * all files under way together, so that they share the target's flushes. Each
+ * file remains a fetch of its own: write it by capstan_fetch_write(), and give
+ * it up by capstan_fetch_end().
+ */
+#define CAPSTAN_FETCH_BATCH_MAX 32
+
+struct capstan_batch_fetch {
+    struct capstan_fetch *fetch; /* NULL: it has ended */
+    struct capstan_fetch_info info;
+    int rc;                          /* set by capstan_fetch_end_batch() */
+    char error[CAPSTAN_FAILURE_MAX]; /* likewise, if `rc` is not 0 */
+};
+
+/**
+ * Add to the fetch in batch[0] the prefetches that are queued now at the same
+ * target. This waits for no file to be queued. It takes only files of one
+ * column for which no reader waits, and only if batch[0] is one too.
+ *
+ * @param count       entries of `batch`; CAPSTAN_FETCH_BATCH_MAX at most are used.
+ * @param size_bytes  of the largest file to take.
+ * @return how many entries have a fetch now, with the first. A file that fails
+ *         here is left out, as after capstan_fetch_claim().
+ */
+size_t capstan_fetch_claim_batch(struct capstan_batch_fetch *batch, size_t count,
+                                 uint64_t size_bytes);
+
+/** End the fetches of a batch that have not ended, each as capstan_fetch_end()
+ *  without a failure. Those to which nothing was written are queued again. */
+void capstan_fetch_end_batch(struct capstan_batch_fetch *batch, size_t count);
+
 /* Of all users and all targets that answer. */
 struct capstan_tier_summary {
     uint64_t queued; /* files to fetch, including those under way */

@@ -30,6 +30,25 @@ must_be absent /cold/big
 faults 'big:bytes=8 cut'
 reads /cold/big "$work/source/big"
 
+# Small files go in batches. One that stands still holds up no other.
+mkdir "$work/many"
+for i in $(seq 100 199); do echo "file $i" >"$work/many/$i"; done
+syncs '100 0 0' "$work/many" capstan:/many-source
+syncs '100 0 0' capstan:/many-source $url-many
+imports '100 0 0' $url-many /many
+faults 'GET.*-many/150 hold'
+refuses 0 '100 fetched' tier fetch /many &
+fetcher=$!
+soon 'a small file that stands still' test -e "$s3/held"
+soon 'the other small files' sh -c "[ \$('$capstan' tier status /many | grep -c ^unread) -ge 99 ]"
+must_be queued /many/150
+rm "$s3/held"
+wait $fetcher || fail "tier fetch has miscounted"
+cap mover --stop $url-many
+cap get -r /many "$work/many-back"
+diff -r "$work/many" "$work/many-back" || fail "a batch has brought other bytes"
+cap rm -r /many
+
 # A directory's mover makes room with its own files, and leaves those of S3 alone.
 cap mover --stop $url
 cap tier release /aged

@@ -15,7 +15,7 @@
  * and nothing more is done); anything else (the readers are told, and the bytes
  * written so far are freed).
  */
-#include "client/tier/tier.h"
+#include "client/tier/fetch.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -35,21 +35,6 @@
 static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
                   CAPSTAN_FAILURE_MAX == PROTO_TEXT_MAX,
               "as the wire has them");
-
-struct capstan_fetch {
-    struct capstan_session *session;
-    struct capstan_fetch *prev, *next; /* in the session's list */
-    struct capstan_file *file;
-    struct inode inode;
-    struct capstan_fetch_info info;
-    uint64_t repository;
-    uint64_t written;
-    bool has_bytes; /* a write was tried, so columns may hold bytes */
-    uint32_t crc;
-    uint64_t renew_ns; /* time of the lease's next renewal */
-    bool is_leased;
-    struct cli_call renewal;
-};
 
 /* A question that a silent target has not answered is left to wait, from one
  * claim to the next: only so does its link look for another copy. */
@@ -149,40 +134,48 @@ int capstan_fetch_renew(struct capstan_fetch *fetch)
  * The end.
  */
 
-static int step(struct capstan_fetch *fetch, enum proto_fetch what,
-                const char *text)
-{
-    struct capstan_session *session = fetch->session;
-    struct cli_call call = step_call(fetch, what, text);
-
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "end of a fetch");
-    return 0;
-}
-
 static void stop_lease(struct capstan_fetch *fetch)
 {
     cli_call_stop(fetch->session, &fetch->renewal);
     fetch->is_leased = false;
 }
 
+struct cli_call cli_fetch_last_call(struct capstan_fetch *fetch,
+                                    enum proto_fetch what, const char *text)
+{
+    stop_lease(fetch);
+    return step_call(fetch, what, text);
+}
+
+static int last_step(struct capstan_fetch *fetch, enum proto_fetch what,
+                     const char *text)
+{
+    struct capstan_session *session = fetch->session;
+    struct cli_call call = cli_fetch_last_call(fetch, what, text);
+
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "end of a fetch");
+    return 0;
+}
+
 /* Columns that are sealed in this turn refuse the cut. */
 static int give_up(struct capstan_fetch *fetch, const char *text)
 {
-    int rc;
+    int rc = last_step(
+        fetch, text[0] != '\0' ? PROTO_FETCH_FAIL : PROTO_FETCH_PUT_BACK, text);
 
-    stop_lease(fetch);
-    rc = step(fetch, text[0] != '\0' ? PROTO_FETCH_FAIL : PROTO_FETCH_PUT_BACK,
-              text);
     if (rc == 0 && fetch->has_bytes)
         cli_mark(fetch->session, &fetch->inode, PROTO_MARK_RELEASE,
                  CLI_ALL_COLUMNS, NULL);
     return rc;
 }
 
-/* Tell the readers the session's text, which stays. @return rc. */
-static int fail(struct capstan_fetch *fetch, int rc, bool is_passing)
+int cli_fetch_fail(struct capstan_fetch *fetch, int rc)
 {
+    unsigned ncolumns = layout_columns(&fetch->inode.layout);
+    bool is_passing =
+        fetch->file != NULL &&
+        cli_unsynced_lost(fetch->file->unsynced, ncolumns) < ncolumns;
     char text[CAPSTAN_ERROR_TEXT_MAX];
 
     memcpy(text, fetch->session->error, sizeof(text));
@@ -192,7 +185,7 @@ static int fail(struct capstan_fetch *fetch, int rc, bool is_passing)
     return rc;
 }
 
-static int check_bytes(const struct capstan_fetch *fetch)
+int cli_fetch_check(const struct capstan_fetch *fetch)
 {
     const struct capstan_origin *origin = &fetch->info.origin;
 
@@ -208,23 +201,18 @@ static int check_bytes(const struct capstan_fetch *fetch)
 /* No column is sealed before all are known to have lost nothing. */
 static int complete(struct capstan_fetch *fetch)
 {
-    unsigned ncolumns = layout_columns(&fetch->inode.layout);
-    int rc = check_bytes(fetch);
+    int rc = cli_fetch_check(fetch);
 
     if (rc == 0)
         rc = capstan_file_sync(fetch->file);
     if (rc == 0)
         rc = cli_mark(fetch->session, &fetch->inode, PROTO_MARK_END_FETCH,
                       CLI_ALL_COLUMNS, NULL);
-    if (rc != 0)
-        return fail(fetch, rc,
-                    cli_unsynced_lost(fetch->file->unsynced, ncolumns) <
-                        ncolumns);
-    stop_lease(fetch);
-    return step(fetch, PROTO_FETCH_DONE, "");
+    return rc == 0 ? last_step(fetch, PROTO_FETCH_DONE, "")
+                   : cli_fetch_fail(fetch, rc);
 }
 
-static void destroy(struct capstan_fetch *fetch)
+void cli_fetch_destroy(struct capstan_fetch *fetch)
 {
     stop_lease(fetch);
     capstan_file_close(&fetch->file);
@@ -241,7 +229,7 @@ int capstan_fetch_end(struct capstan_fetch **fetch_p, const char *failure)
     if (fetch == NULL || rc != 0)
         return rc;
     rc = failure == NULL ? complete(fetch) : give_up(fetch, failure);
-    destroy(fetch);
+    cli_fetch_destroy(fetch);
     return rc;
 }
 
@@ -352,18 +340,23 @@ static int take_claim(void *ctx, const union proto_rep *rep)
     return cli_origin_take(&claim->origin, &origin, &fetch->info.origin);
 }
 
+struct cli_call cli_fetch_claim_call(struct capstan_fetch *fetch,
+                                     uint16_t target, uint64_t ahead_bytes)
+{
+    return (struct cli_call){.target = target,
+                             .opcode = PROTO_OP_fetch_claim,
+                             .req.fetch_claim = {fetch->repository, ahead_bytes,
+                                                 ++fetch->session->next_lock},
+                             .take = take_claim,
+                             .take_ctx = fetch};
+}
+
 /* The first sign of life also ends the questions that targets still hold. */
 static int claim_at(struct capstan_fetch *fetch, uint16_t target,
                     uint64_t ahead_bytes)
 {
     struct capstan_session *session = fetch->session;
-    struct cli_call call = {
-        .target = target,
-        .opcode = PROTO_OP_fetch_claim,
-        .req.fetch_claim = {fetch->repository, ahead_bytes,
-                            ++session->next_lock},
-        .take = take_claim,
-        .take_ctx = fetch};
+    struct cli_call call = cli_fetch_claim_call(fetch, target, ahead_bytes);
 
     fetch->renew_ns = 0;
     if (cli_call(session, &call, cli_deadline(session)) == 0)
@@ -393,19 +386,42 @@ static int find_work(struct capstan_fetch *fetch,
     return rc == -EAGAIN ? cli_fail(session, rc, "no file is queued") : rc;
 }
 
-static int begin(struct capstan_fetch *fetch)
+int cli_fetch_open(struct capstan_fetch *fetch)
 {
     struct capstan_session *session = fetch->session;
-    int rc = cli_open_fetched(session, &fetch->inode, &fetch->file);
 
     fetch->renewal = step_call(fetch, PROTO_FETCH_RENEW, "");
     fetch->is_leased = true;
+    if (fetch->renew_ns == UINT64_MAX)
+        fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
+    return cli_open_fetched(session, &fetch->inode, &fetch->file);
+}
+
+static int begin(struct capstan_fetch *fetch)
+{
+    int rc = cli_fetch_open(fetch);
+
     if (rc == 0)
-        rc = cli_mark(session, &fetch->inode, PROTO_MARK_BEGIN_FETCH,
+        rc = cli_mark(fetch->session, &fetch->inode, PROTO_MARK_BEGIN_FETCH,
                       CLI_ALL_COLUMNS, NULL);
     if (rc == 0)
         return 0;
-    return rc == -ESTALE ? -EAGAIN : fail(fetch, rc, false);
+    return rc == -ESTALE ? -EAGAIN : cli_fetch_fail(fetch, rc);
+}
+
+struct capstan_fetch *cli_fetch_create(struct capstan_session *session,
+                                       uint64_t repository)
+{
+    struct capstan_fetch *fetch = mem_calloc(1, sizeof(*fetch));
+
+    if (fetch == NULL)
+        return NULL;
+    fetch->session = session;
+    fetch->repository = repository;
+    fetch->renewal.is_done = true;
+    fetch->renew_ns = UINT64_MAX;
+    DL_APPEND(session->fetches, fetch);
+    return fetch;
 }
 
 static bool make_asks(struct capstan_session *session)
@@ -431,19 +447,14 @@ int capstan_fetch_claim(struct capstan_session *session,
     if (rc != 0)
         return rc;
     if (session->asks != NULL || make_asks(session))
-        fetch = mem_calloc(1, sizeof(*fetch));
+        fetch = cli_fetch_create(session, cli_repository(claim->repository));
     if (fetch == NULL)
         return cli_fail(session, -ENOMEM, "claim");
-    fetch->session = session;
-    fetch->repository = cli_repository(claim->repository);
-    fetch->renewal.is_done = true;
-    fetch->renew_ns = UINT64_MAX;
-    DL_APPEND(session->fetches, fetch);
     rc = find_work(fetch, claim);
     if (rc == 0)
         rc = begin(fetch);
     if (rc != 0) {
-        destroy(fetch);
+        cli_fetch_destroy(fetch);
         return rc;
     }
     *fetch_out = fetch;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan/tier.h from inside: seal.c (what an owner does with a file), fetch.c
+ * capstan/tier.h from inside: seal.c (what an owner does with a file), fetch.h
  * (a mover) and lists.c (questions to all targets).
  *
  * Threads  the session's owner.

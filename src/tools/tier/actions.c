@@ -21,6 +21,7 @@ struct job {
     uint64_t ino, size; /* as the walk saw them */
     struct capstan_stat stat;
     bool is_named;    /* on the command line, not found in a directory */
+    bool is_queued;   /* FETCH: it was absent, and a prefetch is asked for */
     const char *real; /* ARCHIVE: the path without links; it follows `path` */
     char path[];
 };
@@ -246,6 +247,8 @@ static enum outcome do_job(struct run *run, struct capstan_session *session,
 
     if (task->is_stopped)
         return SKIPPED;
+    if (job->is_queued)
+        return act(task, session, kit, job);
     if (capstan_tier_stat(session, job->ino, st) != 0) {
         tool_session_error(session, job->path);
         return FAILED;
@@ -302,6 +305,42 @@ static void drop(void *ctx, void *job)
 {
     (void)ctx;
     free(job);
+}
+
+static uint64_t weigh(void *ctx, const void *job)
+{
+    const struct tier_task *task = ((struct run *)ctx)->task;
+
+    return task->action == TIER_FETCH && !task->is_dry
+               ? ((const struct job *)job)->size
+               : CREW_ALONE;
+}
+
+/* Movers take prefetches in batches, and awaited files one by one. So queue all
+ * before waiting for the first. Failures are left to work(). */
+static int fetch_many(void *ctx, struct capstan_session *session, void *kit,
+                      void **jobs, size_t count)
+{
+    const struct tier_task *task = ((struct run *)ctx)->task;
+    struct capstan_tier_stat st;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < count && !tool_interrupted(); i++) {
+        struct job *job = jobs[i];
+
+        rc = capstan_tier_stat(session, job->ino, &st);
+        if (rc == 0 && judge(task, kit, job, &st) == DONE) {
+            rc = capstan_want(session, job->ino, 0);
+            job->is_queued = rc == 0;
+        }
+    }
+    rc = 0;
+    for (size_t i = 0; i < count; i++)
+        if (tool_interrupted())
+            drop(ctx, jobs[i]);
+        else
+            rc |= work(ctx, session, kit, jobs[i]);
+    return tool_interrupted() ? -1 : rc;
 }
 
 static int fail(struct run *run, const char *path, int code)
@@ -389,7 +428,7 @@ static int add_job(struct run *run, const struct walk_entry *entry,
     if (job == NULL)
         return fail(run, entry->path, ENOMEM);
     *job = (struct job){entry->stat->ino, entry->stat->size, *entry->stat,
-                        entry->depth == 0, job->path + size};
+                        entry->depth == 0, false, job->path + size};
     memcpy(mempcpy(job->path, entry->path, size), real, strlen(real) + 1);
     progress_more(&run->task->progress, job->size);
     crew_add(run->crew, job);
@@ -476,7 +515,9 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
                                      .fit = kit_create,
                                      .unfit = kit_destroy,
                                      .work = work,
-                                     .drop = drop};
+                                     .drop = drop,
+                                     .weigh = weigh,
+                                     .work_many = fetch_many};
     bool is_listing = task->is_dry || task->action == TIER_STATUS;
     int64_t start_ns = (int64_t)clock_wall(clock_real());
     int rc;

@@ -4,6 +4,12 @@
  * large files hold up no others until --jobs are at work. Only one thread at a
  * time asks for prefetches, so that their room is not given twice, and they
  * leave three quarters of the threads to readers that wait.
+ *
+ * A small prefetch takes others along that are queued already. The thread
+ * copies such a batch file by file, and ends all together. A reader may begin
+ * to wait for one of them, so a batch ends after BATCH_NS wherever it stands,
+ * and the files not yet begun are queued again. Batches are sized to take half
+ * that time: from a slow repository, files come one by one on all threads.
  */
 #include "tools/tier/mover.h"
 
@@ -30,6 +36,8 @@
 #define PATIENCE_SEC 60 /* with a store that is silent */
 #define COARSE_NS (2100 * (int64_t)NS_PER_MS)
 #define ARCHIVE_EVERY_SEC 3600
+#define SMALL_BYTES (256u << 10) /* a larger file is fetched by itself */
+#define BATCH_NS (200 * NS_PER_MS)
 
 struct mover {
     struct mover_options options;
@@ -37,15 +45,21 @@ struct mover {
     pthread_mutex_t lock; /* over the rest */
     unsigned threads, idle, prefetching;
     bool is_asking_ahead;
+    uint64_t batch_files; /* to claim for the next batch */
 };
 
 struct worker {
     struct mover *mover;
     struct capstan_session *session;
     struct repo *repo; /* opened anew after a failure: keys may have changed */
-    struct capstan_fetch *fetch;
+    struct capstan_batch_fetch batch[CAPSTAN_FETCH_BATCH_MAX];
+    bool is_whole[CAPSTAN_FETCH_BATCH_MAX]; /* copied, and not ended yet */
+    size_t count;                           /* of the batch; mostly 1 */
+    uint64_t due_ns;                        /* when the batch has to end */
+    struct capstan_fetch
+        *fetch; /* being copied, and meanwhile not in the batch */
     struct capstan_fetch_info info;
-    uint64_t incoming, written;        /* its part of the eviction's */
+    uint64_t incoming, written;        /* its part of eviction's counts */
     char failure[CAPSTAN_FAILURE_MAX]; /* "": the file is queued again */
 };
 
@@ -76,9 +90,37 @@ struct repo_options mover_repo_options(const struct mover_options *options,
     return how;
 }
 
-/* Called during every wait, it also keeps the lease. */
+/* Make the copied files present, and give back those that were not begun. */
+static void end_batch(struct worker *worker)
+{
+    struct eviction *eviction = &worker->mover->eviction;
+
+    capstan_fetch_end_batch(worker->batch, worker->count);
+    for (size_t i = 0; i < worker->count; i++) {
+        const struct capstan_batch_fetch *file = &worker->batch[i];
+
+        if (!worker->is_whole[i])
+            continue;
+        worker->is_whole[i] = false;
+        eviction_count(eviction, &eviction->ending, 0 - file->info.size);
+        if (file->rc == 0)
+            mover_log("fetched %" PRIu64 " %s", file->info.size,
+                      file->info.origin.key);
+        else
+            mover_log("failed %s: %s", file->info.origin.key, file->error);
+    }
+}
+
+static void end_batch_if_due(struct worker *worker)
+{
+    if (tool_interrupted() || tool_now_ns() >= worker->due_ns)
+        end_batch(worker);
+}
+
+/* Called during every wait, it also keeps the leases and the batch's time. */
 static bool is_stopped(void)
 {
+    end_batch_if_due(this_worker);
     return tool_interrupted() ||
            (this_worker->fetch != NULL &&
             capstan_fetch_renew(this_worker->fetch) == -ESTALE);
@@ -166,12 +208,14 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
 
 /* Some file systems keep times in steps of one or two seconds. A file that is
  * read sooner could change again under the same time. */
-static void outwait_time(int64_t mtime_ns)
+static void outwait_time(struct worker *worker, int64_t mtime_ns)
 {
     int64_t age_ns = (int64_t)clock_wall(clock_real()) - mtime_ns;
 
-    if (mtime_ns % (int64_t)NS_PER_SEC == 0 && llabs(age_ns) < COARSE_NS)
-        usleep((useconds_t)((COARSE_NS - age_ns) / 1000));
+    if (mtime_ns % (int64_t)NS_PER_SEC != 0 || llabs(age_ns) >= COARSE_NS)
+        return;
+    end_batch(worker);
+    usleep((useconds_t)((COARSE_NS - age_ns) / 1000));
 }
 
 /* @return 0 if the file is whole. */
@@ -190,33 +234,83 @@ static int copy_in(struct worker *worker)
                     false, &entry) != 0)
         return fail_in_repository(worker);
     if (!worker->repo->ops->is_flat && !worker->info.origin.is_archive)
-        outwait_time(entry.mtime_ns);
+        outwait_time(worker, entry.mtime_ns);
     if (enter(worker, false) != 0)
         return -1;
     rc = repo_stream(worker->repo, &entry, write_chunk, worker);
     return rc < 0 ? fail_in_repository(worker) : rc;
 }
 
-static void fetch(struct worker *worker)
+/* A file that fails ends at once; a whole one waits for the end of the batch.
+ */
+static void copy_file(struct worker *worker, size_t index)
 {
-    struct eviction *eviction = &worker->mover->eviction;
-    const char *key = worker->info.origin.key;
+    struct capstan_batch_fetch *file = &worker->batch[index];
     bool is_whole;
-    int rc;
 
+    worker->fetch = file->fetch;
+    worker->info = file->info;
+    file->fetch = NULL;
     worker->incoming = worker->written = 0;
     worker->failure[0] = '\0';
     is_whole = copy_in(worker) == 0;
-    eviction_leave(eviction, worker->incoming, worker->written, is_whole);
-    rc = capstan_fetch_end(&worker->fetch, is_whole ? NULL : worker->failure);
-    if (is_whole)
-        eviction_count(eviction, &eviction->ending, 0 - worker->written);
-    if (is_whole && rc == 0)
-        mover_log("fetched %" PRIu64 " %s", worker->written, key);
-    else if (is_whole || worker->failure[0] != '\0')
-        mover_log("failed %s: %s", key,
-                  is_whole ? capstan_session_error(worker->session)
-                           : worker->failure);
+    eviction_leave(&worker->mover->eviction, worker->incoming, worker->written,
+                   is_whole);
+    if (is_whole) {
+        worker->is_whole[index] = true;
+        file->fetch = worker->fetch;
+        worker->fetch = NULL;
+        return;
+    }
+    capstan_fetch_end(&worker->fetch, worker->failure);
+    if (worker->failure[0] != '\0')
+        mover_log("failed %s: %s", worker->info.origin.key, worker->failure);
+}
+
+/* Each prefetching thread may fill its part of the room. */
+static size_t batch_files(struct mover *mover)
+{
+    uint64_t files = eviction_prefetch_bytes(&mover->eviction) /
+                     ((mover->options.jobs + 3) / 4) / SMALL_BYTES;
+
+    pthread_mutex_lock(&mover->lock);
+    if (files > mover->batch_files)
+        files = mover->batch_files;
+    pthread_mutex_unlock(&mover->lock);
+    return files > 1 ? files : 1;
+}
+
+/* A batch doubles at most, so a short queue costs few claims in vain. */
+static void size_next_batch(struct mover *mover, size_t copied,
+                            uint64_t took_ns)
+{
+    uint64_t files = copied * (BATCH_NS / 2) / (took_ns + 1);
+
+    pthread_mutex_lock(&mover->lock);
+    mover->batch_files = files < 2 * copied ? files : 2 * copied;
+    pthread_mutex_unlock(&mover->lock);
+}
+
+/* Fetch the file that is claimed in batch[0], and those that can go with it. */
+static void fetch(struct worker *worker)
+{
+    const struct capstan_fetch_info *first = &worker->batch[0].info;
+    bool is_batched = !first->is_awaited && first->size <= SMALL_BYTES;
+    uint64_t start_ns;
+    size_t copied = 0;
+
+    worker->count = capstan_fetch_claim_batch(
+        worker->batch, is_batched ? batch_files(worker->mover) : 1,
+        SMALL_BYTES);
+    start_ns = tool_now_ns();
+    worker->due_ns = start_ns + BATCH_NS;
+    while (copied < worker->count && worker->batch[copied].fetch != NULL) {
+        copy_file(worker, copied++);
+        end_batch_if_due(worker);
+    }
+    if (is_batched)
+        size_next_batch(worker->mover, copied, tool_now_ns() - start_ns);
+    end_batch(worker);
 }
 
 static void *work(void *arg);
@@ -249,9 +343,9 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     pthread_mutex_unlock(&mover->lock);
     wanted.ahead_bytes =
         is_asking_ahead ? eviction_prefetch_bytes(&mover->eviction) : 0;
-    rc = capstan_fetch_claim(worker->session, &wanted, &worker->fetch,
-                             &worker->info);
-    *is_prefetch_out = rc == 0 && !worker->info.is_awaited;
+    rc = capstan_fetch_claim(worker->session, &wanted, &worker->batch[0].fetch,
+                             &worker->batch[0].info);
+    *is_prefetch_out = rc == 0 && !worker->batch[0].info.is_awaited;
     pthread_mutex_lock(&mover->lock);
     mover->is_asking_ahead &= !is_asking_ahead;
     mover->prefetching += *is_prefetch_out;

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The steps of a fetch, which fetch.c takes for one file and batch/fetching.c
+ * for many at once.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  the session's owner.
+ * Failure  as public; the text is set.
+ */
+#ifndef CAPSTAN_CLIENT_FETCH_H
+#define CAPSTAN_CLIENT_FETCH_H
+
+#include "client/tier/tier.h"
+
+struct capstan_fetch {
+    struct capstan_session *session;
+    struct capstan_fetch *prev, *next; /* in the session's list */
+    struct capstan_file *file;
+    struct inode inode;
+    struct capstan_fetch_info info;
+    uint64_t repository;
+    uint64_t written;
+    bool has_bytes; /* a write was tried, so columns may hold bytes */
+    uint32_t crc;
+    uint64_t renew_ns; /* time of the lease's next renewal */
+    bool is_leased;
+    struct cli_call renewal;
+};
+
+/** A fetch that has no file yet. @return NULL: no memory. */
+struct capstan_fetch *cli_fetch_create(struct capstan_session *session,
+                                       uint64_t repository);
+
+/** The home is not told: a lease that it still has runs out. */
+void cli_fetch_destroy(struct capstan_fetch *fetch);
+
+/** A FETCH_CLAIM, whose answer gives the fetch its file. */
+struct cli_call cli_fetch_claim_call(struct capstan_fetch *fetch,
+                                     uint16_t target, uint64_t ahead_bytes);
+
+/** After the claim: open the file, and renew the lease from now on. */
+int cli_fetch_open(struct capstan_fetch *fetch);
+
+/** Stop renewing the lease. @return the FETCH_STEP that ends it. */
+struct cli_call cli_fetch_last_call(struct capstan_fetch *fetch,
+                                    enum proto_fetch what, const char *text);
+
+/** Have the bytes the file's size and checksum? @return 0 or -EIO. */
+int cli_fetch_check(const struct capstan_fetch *fetch);
+
+/** Give up, and tell the readers the session's text, which stays. If a column
+ *  has lost power, the file is queued again instead. @return rc. */
+int cli_fetch_fail(struct capstan_fetch *fetch, int rc);
+
+#endif
