@@ -132,6 +132,7 @@ def test_tokens_among_other_files() -> None:
 def test_text_is_tokens_of_one_byte() -> None:
     write("corpus.txt", b"abcde")
     write("README.md", b"words")
+    refused("--tokens", "2", ".", says="give their --type")
     index("--tokens", "2", "--type", "u1", ".", says=("README.md",))
     assert list(map(bytes, samples())) == [b"abc", b"cde"]
     refused("--tokens", "1", "--type", "u2", ".", says="not tokens")

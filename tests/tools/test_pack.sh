@@ -158,6 +158,7 @@ printf '%s\n' gnu fox elk >names
 classes zoo/gnu zoo/fox zoo/elk
 echo elk >names
 refused "lacks classes: gnu" --classes names some
+refused "must be on this machine" --classes capstan:///names some
 files yolo/images/1.png yolo/images/2.png yolo/labels/1.txt yolo/labels/2.txt \
     yolo/data.yaml
 "$capstan" pack yolo out >said 2>&1

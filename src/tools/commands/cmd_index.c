@@ -67,6 +67,12 @@ static int prepare(struct dataset *dataset, char **names, size_t count,
 
     if (choose_files(dataset, names, count) != 0)
         return -1;
+    if ((int)dataset->format == 0 && scanner->tokens > 0) {
+        tool_error(dataset->directory,
+                   "no npy or Megatron files in it; for files of bare tokens give "
+                   "their --type, such as u2");
+        return -1;
+    }
     if ((int)dataset->format == 0) {
         tool_error(
             dataset->directory,
