@@ -285,6 +285,18 @@ static int inherit_there(const struct old_file *old,
                : rc;
 }
 
+/* The successor can then take the old file's pages, as after a truncation. In a
+ * virtual machine, pages that were long unused cost several times as much. */
+static void drop_pages(const struct old_file *old)
+{
+    int fd = open(old->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    if (fd < 0)
+        return;
+    posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    close(fd);
+}
+
 static int create_successor(struct output *out, const struct old_file *old,
                             struct capstan_layout layout)
 {
@@ -300,6 +312,8 @@ static int create_successor(struct output *out, const struct old_file *old,
     rc = output_create(out, old->side, old->path, &layout);
     if (rc != 0)
         return rc;
+    if (!is_remote && !old->is_sealed && old->stat.size >= LARGE)
+        drop_pages(old);
     return is_remote ? inherit_there(old, &out->stat)
                      : inherit_here(old, out->file.fd);
 }
