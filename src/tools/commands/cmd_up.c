@@ -147,6 +147,7 @@ int up_command(const struct up_options *options)
         return rc;
     memset(&up, 0, sizeof(up));
     tool_catch_interrupts();
+    up.has_shrunk = options->has_shrunk;
     up.wait_ns = options->wait_sec * 1000000000u;
     up.deadline_ns = tool_now_ns() + up.wait_ns;
     if (deploy_root(options->root, up.root) != 0 || deploy_root_make(up.root) != 0)

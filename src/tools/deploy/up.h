@@ -22,6 +22,7 @@ struct up {
     struct hosts_answer answers[HOSTS_MAX];
     unsigned missing; /* hosts that the cluster does without */
     bool changes_servers; /* on hosts; it does without some, also with one copy */
+    bool has_shrunk;  /* as the option */
     bool is_made;     /* by this run */
     bool seeks_cards; /* the hosts are to tell of them when they start */
     bool may_drop_rdma;      /* we chose it, not the user */
@@ -132,6 +133,10 @@ enum up_outcome up_wait(struct up *up);
 /** @param alive  set for each server of this machine.
  *  @return how many live; on several hosts all: none is known to be away. */
 unsigned up_count_alive(const struct up *up, bool *alive);
+
+/** A server of this machine is found dead at the end of a removal: has another
+ *  removal taken it out of the map meanwhile? Reads the shape anew. */
+bool up_has_left(struct up *up, unsigned server);
 
 /** May something be missing? Not before all targets have been served once. */
 bool up_may_lack(const struct up *up);

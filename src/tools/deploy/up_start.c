@@ -155,8 +155,13 @@ static enum up_outcome start_missing(struct up *up)
     if (deploy_targets_replace(up->root, &up->shape, 1, up->shape.servers) != 0)
         return UP_FAILED;
     for (unsigned i = 0; i < up->shape.servers; i++) {
-        if (!deploy_has(&up->shape, i + 1) || deploy_pid(up->root, i + 1) != 0)
+        if (!deploy_has(&up->shape, i + 1) || deploy_pid(up->root, i + 1) != 0 ||
+            up_has_left(up, i + 1))
             continue;
+        if (up->program[0] == '\0' && /* all ran when they were counted */
+            deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                                up->program) != 0)
+            return UP_FAILED;
         up->pids[i] = deploy_start(up->root, i + 1, up->program);
         if (up->pids[i] < 0) {
             up->pids[i] = 0;

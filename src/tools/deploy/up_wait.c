@@ -16,6 +16,7 @@
 #include <capstan/cluster.h>
 
 #include "tools/deploy/missing.h"
+#include "tools/deploy/raise.h"
 #include "tools/tool.h"
 
 #define EXIT_IN_USE 3 /* capstan-server: an address is in use */
@@ -33,6 +34,12 @@ unsigned up_count_alive(const struct up *up, bool *alive)
         n += alive[i];
     }
     return n;
+}
+
+bool up_has_left(struct up *up, unsigned server)
+{
+    return up->has_shrunk && copies_pull_map(up->root) == 0 &&
+           up_read_shape(up) == 0 && !deploy_has(&up->shape, server);
 }
 
 /* Has a server of this machine ended? Says so, unless it is one that may be
@@ -57,7 +64,7 @@ static enum up_outcome check_servers(struct up *up)
             return UP_FAILED;
         }
         if (up->pids[i] == 0 && deploy_has(&up->shape, i + 1) &&
-            deploy_pid(up->root, i + 1) == 0) {
+            deploy_pid(up->root, i + 1) == 0 && !up_has_left(up, i + 1)) {
             tool_error(name, "the server has ended");
             deploy_show_log(up->root, i + 1);
             return UP_FAILED;
