@@ -65,10 +65,8 @@ refuses 0 'is named more than once' put -r "$work/twice/1/d" "$work/twice/2/d" "
 [ "$(for name in f d/first d/second; do cap get /twice/$name -; done | xargs)" = '1 1 2' ] ||
     fail "operands of one name"
 echo 2 | tee "$work/twice/2/d/first" >"$work/twice/2/d/third"
-refuses 1 '2/d/first: will not overwrite just-created /twice/d/first' \
-    put -r "$work/twice/1/d" "$work/twice/2/d" /twice
-refuses 1 'will not overwrite just-created /twice/f' put -r "$work/twice/1/d/.." "$work/twice/2/f" /twice
-[ "$(for name in f d/first d/third; do cap get /twice/$name -; done | xargs)" = '1 1 2' ] ||
+cap put -r "$work/twice/1/d/.." "$work/twice/2/d" "$work/twice/2/f" /twice
+[ "$(for name in f d/first d/third; do cap get /twice/$name -; done | xargs)" = '2 2 2' ] ||
     fail "entries of one name"
 
 # -p also counts for directories that exist.

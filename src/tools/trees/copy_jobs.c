@@ -290,6 +290,11 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
     jobs->is_failed = true;
 }
 
+void copy_jobs_wait(struct copy_jobs *jobs)
+{
+    jobs->is_failed |= crew_wait(jobs->crew) != 0;
+}
+
 int copy_jobs_end(struct copy_jobs **jobs_p)
 {
     struct copy_jobs *jobs = *jobs_p;

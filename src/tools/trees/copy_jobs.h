@@ -37,6 +37,9 @@ int copy_jobs_start(const struct tree_wish *wish,
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
                    const struct capstan_stat *stat_buf, bool is_free);
 
+/** Wait for those so far. */
+void copy_jobs_wait(struct copy_jobs *jobs);
+
 /** Wait for all. *jobs_p becomes NULL. @return 0 or -1. */
 int copy_jobs_end(struct copy_jobs **jobs_p);
 

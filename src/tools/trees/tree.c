@@ -27,7 +27,7 @@ struct unsettled {
     struct capstan_stat stat;
 };
 
-/* Where an entry was copied to; kept only while sources are merged. */
+/* Where an operand was copied to; kept only while sources are merged. */
 struct destination {
     uint64_t source_ino;
     int64_t source_ctime_ns; /* tells the file systems of this machine apart */
@@ -346,8 +346,8 @@ static const struct destination *claim(struct tree *tree,
     return found != NULL ? *found : NULL;
 }
 
-/* Directories of one name merge. Nothing else takes a name that the command has
- * given already. @return false: the entry is left out. */
+/* As with cp(1), directories of one name merge, and no other operand takes the
+ * name of an earlier one. @return false: the operand is left out. */
 static bool may_merge(struct tree *tree, const struct walk_entry *entry,
                       const char *to)
 {
@@ -363,8 +363,7 @@ static bool may_merge(struct tree *tree, const struct walk_entry *entry,
         return true;
     if (earlier->source_ino == own.source_ino &&
         earlier->source_ctime_ns == own.source_ctime_ns) {
-        if (entry->depth == 0)
-            tool_error(entry->path, "is named more than once");
+        tool_error(entry->path, "is named more than once");
         return false;
     }
     if (earlier->is_directory && own.is_directory)
@@ -381,9 +380,10 @@ static bool is_left_out(struct tree *tree, const struct walk_entry *entry)
     char *to;
     bool is_out;
 
-    if (!tree->wish->is_merging ||
+    if (!tree->wish->is_merging || entry->depth > 0 ||
         (entry->stat->type == CAPSTAN_DIRECTORY && !tree->wish->is_recursive))
         return false;
+    copy_jobs_wait(tree->jobs); /* within merged directories the later file wins */
     to = destination_of(tree, entry);
     is_out = to == NULL || !may_merge(tree, entry, to);
     tree->is_failed |= to == NULL;

@@ -40,8 +40,8 @@ struct tree;
  *  TOOL_USAGE. */
 int tree_open(const struct tree_wish *wish, struct tree **tree_out);
 
-/** Copy what is at `from` so that it is at `to`. With is_merging, what earlier
- *  calls have copied is not overwritten. */
+/** Copy what is at `from` so that it is at `to`. With is_merging, it is left
+ *  out if an earlier call has had that `to`, unless both are directories. */
 void tree_copy(struct tree *tree, const char *from, const char *to);
 
 /** Is this path a directory, on the side that is copied to? @return 0, also where
