@@ -27,7 +27,7 @@
 #define SURVEY_EVERY_NS (60 * NS_PER_SEC)
 #define PATIENCE_NS (15 * NS_PER_SEC) /* of a fetch, while nothing moves */
 #define CALM_NS (5 * NS_PER_SEC)      /* without a fetch: nothing thrashes */
-#define WASTED_SHARE 4 /* less than this part of a file was read: hardly read */
+#define WASTED_SHARE 2 /* less than this part of a file was read: hardly read */
 
 struct file {
     uint64_t ino, size;
