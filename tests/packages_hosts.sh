@@ -142,8 +142,31 @@ disturbed() {
 }
 disturbed cable
 disturbed server
+
+# The ranks may be between two files when the host goes. This job is not.
+cat >$home/unsynced.py <<'END'
+import os, time
+from mpi4py import MPI
+file = MPI.File.Open(MPI.COMM_WORLD, "capstan:/data/unsynced", MPI.MODE_CREATE | MPI.MODE_RDWR)
+file.Sync()
+file.Write_at(0, bytes(32 << 20))
+open("written", "w").close()
+while os.path.exists("written"):
+    time.sleep(0.1)
+try:
+    file.Sync()
+except MPI.Exception as error:
+    print(error)
+file.Set_size(0)
+file.Close()
+END
+user h4 'mpirun -n 1 python3 unsynced.py' >$home/unsynced.log 2>&1 &
+writer=$!
+until_true test -e $home/written || fail "nothing is written"
 disturbed host
-grep -q "h2): .* started anew after changes that had not been synced" $home/job.log ||
+rm $home/written
+wait "$writer" || fail "the job whose sync has failed cannot go on"
+grep -q "h2): .* started anew after changes that had not been synced" $home/unsynced.log ||
     fail "the job is not told what a host's loss of power may cost"
 user h3 'grep -x "from h3" /mnt/data/moved'
 on h3 umount /mnt
