@@ -467,6 +467,28 @@ static void test_a_server_is_started_recognised_and_killed(void)
     root_remove();
 }
 
+/* As a wrapper script does, but without end. */
+static void test_a_server_is_recognised_while_it_execs(void)
+{
+    const bool all[1] = {true};
+    char program[PATH_MAX];
+    unsigned misses = 0;
+    pid_t pid;
+
+    root_make("root");
+    write_text("wrapper", "#!/bin/sh\nexec \"$0\" \"$@\"\n");
+    tool_path(program, "%s/wrapper", root);
+    CU_ASSERT_EQUAL(chmod(program, 0700), 0);
+    pid = deploy_start(root, 1, program);
+    CU_ASSERT_TRUE_FATAL(pid > 0);
+    for (unsigned i = 0; i < 2000; i++)
+        misses += deploy_pid(root, 1) != pid;
+    CU_ASSERT_EQUAL(misses, 0);
+    CU_ASSERT_EQUAL(deploy_stop(root, all, 1, 0), 0);
+    CU_ASSERT_EQUAL(deploy_pid(root, 1), 0);
+    root_remove();
+}
+
 static void test_the_lock_keeps_others_out(void)
 {
     int fd;
@@ -517,6 +539,7 @@ int main(void)
         UNIT_TEST(test_only_the_right_command_line_is_ours),
         UNIT_TEST(test_a_pid_that_was_given_away_is_not_signalled),
         UNIT_TEST(test_a_server_is_started_recognised_and_killed),
+        UNIT_TEST(test_a_server_is_recognised_while_it_execs),
         UNIT_TEST(test_the_lock_keeps_others_out),
         UNIT_TEST(test_the_root_is_absolute_and_short_enough),
     };

@@ -26,6 +26,7 @@
 #define LOG_HEAD 65536 /* the line that says "ready" comes early */
 #define LOG_TAIL_BYTES 4000
 #define KILL_WAIT_SEC 10 /* a process in the kernel's hands takes its time */
+#define EXEC_WAIT_NS 10000000000u
 
 static const struct timespec pause_20ms = {0, 20000000};
 
@@ -52,18 +53,40 @@ static bool is_ours(const char *args, size_t len, const char *root,
     return memmem(args, len, want, (size_t)want_len) != NULL;
 }
 
-static bool is_process(pid_t pid, const char *root, const char *name)
+static ssize_t read_proc(pid_t pid, const char *file, char *text, size_t room)
 {
-    char path[PATH_MAX], args[3 * PATH_MAX];
+    char path[PATH_MAX];
     ssize_t len;
     int fd;
 
-    tool_path(path, "/proc/%d/cmdline", (int)pid);
+    tool_path(path, "/proc/%d/%s", (int)pid, file);
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return false;
-    len = read(fd, args, sizeof(args));
+        return -1;
+    len = read(fd, text, room);
     close(fd);
+    return len;
+}
+
+/* A process that has ended has none, nor has a thread of the kernel. */
+static bool has_memory(pid_t pid)
+{
+    char pages;
+
+    return read_proc(pid, "statm", &pages, 1) == 1 && pages != '0';
+}
+
+/* During exec a living process has no command line, also for a moment after its
+ * descriptors with O_CLOEXEC were closed. */
+static bool is_process(pid_t pid, const char *root, const char *name)
+{
+    uint64_t deadline_ns = tool_now_ns() + EXEC_WAIT_NS;
+    char args[3 * PATH_MAX];
+    ssize_t len;
+
+    while ((len = read_proc(pid, "cmdline", args, sizeof(args))) == 0 &&
+           has_memory(pid) && tool_now_ns() < deadline_ns)
+        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
     return len > 0 && is_ours(args, (size_t)len, root, name);
 }
 
