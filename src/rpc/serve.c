@@ -199,10 +199,11 @@ static bool is_fresh(struct rpc *rpc, struct rpc_session *session,
         rpc_count(rpc, COUNTER_malformed);
         return false;
     }
-    if (slot->state == SLOT_EMPTY)
+    if (slot->number == header->request)
+        rpc_count(rpc, COUNTER_repeats);
+    if (slot->state == SLOT_EMPTY) /* a read, say, is done again */
         return true;
     if (slot->number == header->request) {
-        rpc_count(rpc, COUNTER_repeats);
         if (slot->state == SLOT_KEPT)
             send_kept(rpc, session, slot);
         return false;

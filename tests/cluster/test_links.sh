@@ -45,15 +45,13 @@ mpi_run 5 300 "$build/tests/mpi/conformance" --start "$seed" \
 
 head -c 16M /dev/urandom >"$jobs_tmp/file"
 capstan put "$jobs_tmp/file" /file
-read_once() {
-    local before
-    before=$(cluster_counter bytes_sent)
-    mpi_run 6 200 /usr/bin/python3 -c 'from mpi4py import MPI
+sent=$(cluster_counter bytes_sent) repeats=$(cluster_counter repeats)
+mpi_run 6 200 /usr/bin/python3 -c 'from mpi4py import MPI
 MPI.File.Open(MPI.COMM_WORLD, "capstan:/file").Read_at_all(0, bytearray(16 << 20))'
-    [ $(($(cluster_counter bytes_sent) - before)) -lt $((17 << 20)) ]
-}
-# A request that is repeated on a busy machine sends its bytes again.
-read_once || read_once || { echo "bytes left the servers twice"; exit 1; }
+sent=$(($(cluster_counter bytes_sent) - sent)) repeats=$(($(cluster_counter repeats) - repeats))
+echo "$sent bytes left the servers, and $repeats requests were repeated"
+# A request that is repeated on a busy machine sends its bytes again, up to 8 MiB.
+[ $sent -lt $(((17 + 8 * repeats) << 20)) ] || { echo "bytes left the servers twice"; exit 1; }
 links_limit 100
 cat >"$jobs_tmp/lose.py" <<'END'
 """Kill processes when the first bytes of a shared read have reached rank 0."""

@@ -18,6 +18,7 @@ static void test_a_call_is_answered(void)
     CU_ASSERT_EQUAL(tracked.rc, 0);
     CU_ASSERT_EQUAL(tracked.bytes, 5);
     CU_ASSERT_EQUAL(world.server.effects[5], 1);
+    CU_ASSERT_EQUAL(world.server.counters.value[COUNTER_repeats], 0);
     world_fini(&world);
 }
 
@@ -78,6 +79,7 @@ static void test_a_busy_server_is_asked_again(void)
     world.server.refuse_busy = 300;
     run_many(&world, tracked);
     CU_ASSERT(world.server.counters.value[COUNTER_busy] >= 300);
+    CU_ASSERT(world.server.counters.value[COUNTER_repeats] >= 300);
     world_fini(&world);
 }
 
