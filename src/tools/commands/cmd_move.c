@@ -13,6 +13,7 @@
 #include "tools/options.h"
 #include "tools/progress.h"
 #include "tools/trees/listing.h"
+#include "tools/trees/origins.h"
 
 /* @return 0, also where there is nothing, or -1 (said). */
 static int look(struct capstan_session *session, const char *path,
@@ -29,18 +30,40 @@ static int look(struct capstan_session *session, const char *path,
     return 0;
 }
 
+/* Fetch what was imported from the file that is replaced. If that cannot be looked
+ * at, the rename says why. @return 0 or -1 (said). */
+static int hold_dependents(struct origin_guard *guard, const char *path)
+{
+    struct origin_victim victim;
+    struct capstan_stat there;
+
+    if (guard->index == NULL || capstan_lstat(guard->session, path, &there) != 0 ||
+        there.type != CAPSTAN_FILE)
+        return 0;
+    victim = origin_victim_of(path, true, &there);
+    if (origins_hold(guard, &victim) == 0)
+        return 0;
+    tool_error(path, "%s", guard->cause);
+    return -1;
+}
+
 /* Into the destination if it is a directory, else to its very name. */
-static int move_one(struct capstan_session *session, const char *from,
+static int move_one(struct origin_guard *guard, const char *from,
                     const char *to, bool is_into, unsigned flags)
 {
     char *name = is_into ? listing_basename(from) : NULL;
     char *path = name != NULL ? listing_join(to, name) : NULL;
     int rc = is_into && path == NULL ? -1 : 0;
 
+    if (path != NULL)
+        to = path;
+    if (rc == 0)
+        rc = hold_dependents(guard, to);
     if (rc == 0) {
-        rc = capstan_rename(session, from, path != NULL ? path : to, flags);
+        rc = capstan_rename(guard->session, from, to, flags);
         if (rc != 0)
-            tool_session_error(session, from);
+            tool_session_error(guard->session, from);
+        origins_drop(guard);
     }
     free(name);
     free(path);
@@ -51,6 +74,8 @@ static int move_all(struct capstan_session *session, char **operands, int count,
                     unsigned flags)
 {
     const char *to = tool_remote(operands[count - 1]);
+    struct origin_index origins = ORIGIN_INDEX_INIT;
+    struct origin_guard guard = {.session = session, .is_lenient = true};
     int rc = TOOL_OK;
     bool is_into;
 
@@ -60,10 +85,12 @@ static int move_all(struct capstan_session *session, char **operands, int count,
         tool_error(to, "is not a directory");
         return TOOL_FAILED;
     }
+    if ((flags & CAPSTAN_RENAME_NOREPLACE) == 0 && origins_may_be_in_cluster())
+        guard.index = &origins;
     for (int i = 0; i < count - 1; i++)
-        if (move_one(session, tool_remote(operands[i]), to, is_into, flags) !=
-            0)
+        if (move_one(&guard, tool_remote(operands[i]), to, is_into, flags) != 0)
             rc = TOOL_FAILED;
+    origin_index_fini(&origins);
     return rc;
 }
 

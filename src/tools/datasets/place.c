@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "base/mountinfo.h"
 #include "tools/trees/walk.h"
 
 #define BUFFER_SIZE (4u << 20)
@@ -94,7 +93,7 @@ static void guard_begin(const struct place *place, const char *path,
         return;
     if (place->session == NULL)
         guard->session = open_cluster(place, path);
-    else if (mountinfo_has_type(MOUNTINFO_CAPSTAN))
+    else if (origins_may_be_in_cluster())
         guard->session = place->session;
     if (guard->session != NULL)
         guard->index = place->origins;

@@ -30,6 +30,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/mountinfo.h"
 #include "tools/tool.h"
 
 enum origin_place { PLACE_UNASKED, PLACE_NAMED, PLACE_MOUNTED, PLACE_UNSEEN };
@@ -280,6 +281,11 @@ struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
                                   .ino = st->ino,
                                   .size = st->size,
                                   .mtime_ns = st->mtime_ns};
+}
+
+bool origins_may_be_in_cluster(void)
+{
+    return mountinfo_has_type(MOUNTINFO_CAPSTAN);
 }
 
 bool origins_may_exist(struct origin_guard *guard)

@@ -59,6 +59,9 @@ struct origin_victim {
 struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
                                       const struct capstan_stat *stat_buf);
 
+/** A file in the cluster is an origin only through a mount. Has this host one? */
+bool origins_may_be_in_cluster(void);
+
 /** False if it is certain that origins_hold() has nothing to do for any file. */
 bool origins_may_exist(struct origin_guard *guard);
 

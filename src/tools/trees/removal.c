@@ -25,7 +25,6 @@
 
 #include <capstan/namespace.h>
 
-#include "base/mountinfo.h"
 #include "tools/progress.h"
 #include "tools/trees/batch.h"
 #include "tools/trees/origins.h"
@@ -349,8 +348,7 @@ int removal_start(const struct removal_wish *wish, struct removal **removal_out)
     /* To remove a file is the remedy for a copy that the guard has refused. */
     removal->guard =
         (struct origin_guard){.session = removal->session, .is_lenient = true};
-    /* A file in the cluster is an origin only through a mount. */
-    if (wish->is_guarded && mountinfo_has_type(MOUNTINFO_CAPSTAN))
+    if (wish->is_guarded && origins_may_be_in_cluster())
         removal->guard.index = &removal->origins;
     removal->trade = (struct crew_trade){.place = &wish->place,
                                          .ctx = removal,

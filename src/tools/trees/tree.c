@@ -14,10 +14,10 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <search.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/mountinfo.h"
 #include "tools/trees/copy_jobs.h"
 #include "tools/trees/file.h"
 #include "tools/trees/walk.h"
@@ -90,8 +90,7 @@ int tree_open(const struct tree_wish *wish, struct tree **tree_out)
     tree->to.session = wish->is_to_remote ? tree->session : NULL;
     tree->origins = ORIGIN_INDEX_INIT;
     tree->guard.session = tree->session;
-    /* A file in the cluster is an origin only through a mount. */
-    if (!wish->is_to_remote || mountinfo_has_type(MOUNTINFO_CAPSTAN))
+    if (!wish->is_to_remote || origins_may_be_in_cluster())
         tree->guard.index = &tree->origins;
     if (wish->is_linked)
         progress_start_count(&tree->progress, "linked");
