@@ -25,6 +25,11 @@ lists() { # DIRECTORY NAMES: all below it
     [ "$names" = "$2" ] || fail "$1 has '$names', not '$2'"
 }
 
+# Local files get their times from a clock that lags by up to a tick of the kernel.
+next_tick() {
+    sleep 0.05
+}
+
 quietly() {
     (syncs "$@") 2>"$work/said" && [ ! -s "$work/said" ] ||
         fail "sync $*: $(cat "$work/said")"
@@ -37,6 +42,7 @@ quietly '4 0 0' both capstan:/both
 put 2 /both/a
 quietly '1 3 0' capstan:/both both
 put ours /both/a
+next_tick
 echo theirs | tee both/a >both/b
 rm both/gone
 put new /both/c
@@ -52,6 +58,7 @@ quietly '1 2 0' --overwrite capstan:/both both
 has ours both/a
 put renamed /both/next
 cap mv /both/next /both/a
+next_tick
 echo later >both/a
 refuses 0 'both/a: replaced: was newer than its source' sync capstan:/both both
 rm -r both
@@ -132,22 +139,24 @@ if "$capstan" mount scratch/mnt >/dev/null 2>&1; then
     mkdir own
     for name in synced deleted put; do echo "old $name" >own/$name; done
     mkdir own/below
-    for name in removed below/removed index; do echo "old $name" >own/$name; done
-    quietly '6 0 0' own capstan:/own
+    for name in removed below/removed index replaced; do echo "old $name" >own/$name; done
+    quietly '7 0 0' own capstan:/own
     cp -r own own-old
-    imports '6 0 0' --no-mover scratch/mnt/own /from-own
+    imports '7 0 0' --no-mover scratch/mnt/own /from-own
     echo 'new, synced' >own/synced
     rm own/deleted
     cap mover --background scratch/mnt/own
     must_be absent /from-own/synced
-    quietly '1 4 1' --delete own capstan:/own
+    quietly '1 5 1' --delete own capstan:/own
     must_be absent /from-own/put
     put 'new put' /own/put
+    must_be absent /from-own/replaced
+    cap mv /own/put /own/replaced
     cap rm /own/removed
     cap rm -r /own/below
     must_be absent /from-own/index
     cap pack --shards 1 --format raw own-old capstan:/own
-    for name in synced deleted put removed below/removed index; do
+    for name in synced deleted put removed below/removed index replaced; do
         reads /from-own/$name own-old/$name
     done
     cap mover --stop scratch/mnt/own
