@@ -139,15 +139,17 @@ if "$capstan" mount scratch/mnt >/dev/null 2>&1; then
     mkdir own
     for name in synced deleted put; do echo "old $name" >own/$name; done
     mkdir own/below
-    for name in removed below/removed index replaced; do echo "old $name" >own/$name; done
-    quietly '7 0 0' own capstan:/own
+    for name in removed below/removed index replaced stays; do echo "old $name" >own/$name; done
+    quietly '8 0 0' own capstan:/own
     cp -r own own-old
-    imports '7 0 0' --no-mover scratch/mnt/own /from-own
+    imports '8 0 0' --no-mover scratch/mnt/own /from-own
     echo 'new, synced' >own/synced
     rm own/deleted
+    refuses 1 'stays: kept, for it is the only copy' mv /own/put /own/stays
+    reads /own/stays own-old/stays
     cap mover --background scratch/mnt/own
     must_be absent /from-own/synced
-    quietly '1 5 1' --delete own capstan:/own
+    quietly '1 6 1' --delete own capstan:/own
     must_be absent /from-own/put
     put 'new put' /own/put
     must_be absent /from-own/replaced

@@ -30,15 +30,21 @@ static int look(struct capstan_session *session, const char *path,
     return 0;
 }
 
-/* Fetch what was imported from the file that is replaced. If that cannot be looked
- * at, the rename says why. @return 0 or -1 (said). */
+/* Fetch what was imported from the file that is replaced. @return 0 or -1 (said). */
 static int hold_dependents(struct origin_guard *guard, const char *path)
 {
     struct origin_victim victim;
     struct capstan_stat there;
+    int rc;
 
-    if (guard->index == NULL || capstan_lstat(guard->session, path, &there) != 0 ||
-        there.type != CAPSTAN_FILE)
+    if (guard->index == NULL)
+        return 0;
+    rc = capstan_lstat(guard->session, path, &there);
+    if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR) {
+        tool_session_error(guard->session, path);
+        return -1;
+    }
+    if (rc != 0 || there.type != CAPSTAN_FILE)
         return 0;
     victim = origin_victim_of(path, true, &there);
     if (origins_hold(guard, &victim) == 0)
