@@ -21,12 +21,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "base/own_xattrs.h"
 
 #define SET_UID 04000u
 #define SET_GID 02000u
 #define GROUP_EXEC 010u
+#define OPEN_EXEC 040 /* Linux's __FMODE_EXEC: the open is for execve(2) */
 
 static struct open_file *opened(const struct fuse_file_info *info)
 {
@@ -129,6 +131,21 @@ static int open_ino(fuse_req_t req, struct capstan_session *session,
     return capstan_inode_open(session, ino, flags, file, stat);
 }
 
+/* Opens a program for execve(2). The kernel checks only that somebody has an x
+ * bit. Root's mount runs a program that the caller may not read. */
+static int open_program(fuse_req_t req, fuse_ino_t ino, unsigned flags,
+                        struct capstan_file **file, struct capstan_stat *stat)
+{
+    struct capstan_session *session = fs_enter(req);
+    int rc = capstan_inode_access(session, ino, X_OK);
+
+    if (rc != 0)
+        return rc;
+    if (fs_of(req)->is_shared)
+        fs_enter_checked(req);
+    return capstan_inode_open(session, ino, flags, file, stat);
+}
+
 /* @return false: the program was interrupted. Movers hear of an opening whose
  * reads they will not see, but the program does not wait for that. */
 static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
@@ -171,7 +188,9 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     } else if (rc == 0 && is_cut) { /* Linux allows a writer O_RDONLY | O_TRUNC */
         rc = capstan_inode_setattr(session, ino, &to_nothing, NULL);
     }
-    if (rc == 0)
+    if (rc == 0 && (info->flags & OPEN_EXEC))
+        rc = open_program(req, ino, flags, &file, &stat);
+    else if (rc == 0)
         rc = open_ino(req, session, ino, flags, &file, &stat);
     if (rc == 0)
         rc = keep(req, file, &stat, is_cut, info);
