@@ -82,8 +82,8 @@ void capstan_releases_free(struct capstan_releases **releases_p);
  */
 int capstan_upgrade_finish(struct capstan_session *session);
 
-/** The same if the first target has been raised and others have not, such as
- *  targets that were added; else nothing. */
+/** Raise targets that are below the first target's level, such as added ones,
+ *  to that level. Returns as capstan_upgrade_finish() does. */
 int capstan_upgrade_resume(struct capstan_session *session);
 
 #ifdef __cplusplus

@@ -13,13 +13,14 @@
 enum level {
     LEVEL_0, /* release 0.3 */
     LEVEL_1, /* release 0.4: wide directories, used columns, leases of mounts, packs */
-    LEVEL_MAX = LEVEL_1,
+    LEVEL_2, /* release 0.5 */
+    LEVEL_MAX = LEVEL_2,
 };
 
 /** The first release that knows a level, as in base/release.h. */
 static inline unsigned level_release(unsigned level)
 {
-    return level >= LEVEL_1 ? 4000 : 3000;
+    return level >= LEVEL_2 ? 5000 : level == LEVEL_1 ? 4000 : 3000;
 }
 
 #endif

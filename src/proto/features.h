@@ -21,7 +21,8 @@
     X(4, columns) /* minds a file's used columns; answers USE_COLUMNS and      \
                      READDIR_NAMES */                                          \
     X(8, goodbye) /* knows GOODBYE, in both directions */                      \
-    X(9, versions) /* answers OBJ_VERSION */
+    X(9, versions) /* answers OBJ_VERSION */                                   \
+    X(26, level_2) /* knows the formats of that level */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

@@ -1,15 +1,22 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# Two releases side by side: `old' is the previous one (tests/lib/previous.sh), `new' is this
-# tree. To be sourced by sh, before the other libraries of tests.
+# Two releases side by side: `old' is $OLD_RELEASE, or else the previous one
+# (tests/lib/previous.sh), and `new' is this tree. To be sourced by sh, before the other
+# libraries of tests.
 #
 #   tool old|new              print the path of its `capstan'
 #   as old|new COMMAND...     run with that release's MPI-IO, libraries and Python package,
 #                             for the cluster at $root
 . "$top_srcdir/tests/lib/previous.sh"
 
-previous_build "$top_srcdir" || case $? in
+export OLD_RELEASE="${OLD_RELEASE:-$PREVIOUS_RELEASE}"
+previous_build "$top_srcdir" "$OLD_RELEASE" || case $? in
 77) echo "skipped: $previous_lacks"; exit 77 ;;
 *) echo "FAIL: $previous_lacks"; exit 1 ;;
+esac
+# For scripts that source this after HOME has changed.
+case $OLD_RELEASE in
+"$PREVIOUS_RELEASE") export CAPSTAN_TEST_PREVIOUS="$previous" ;;
+*) export CAPSTAN_TEST_OLDEST="$previous" ;;
 esac
 
 build_of() {

@@ -22,6 +22,7 @@ is_whole "after the first start"
 loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
 
 gives 0 "The upgrade is finished" upgrade finish
+gives 0 '"level": 2' upgrade --json
 "$capstan" down --root "$root" || fail "down"
 cluster_up
 all_in_sync

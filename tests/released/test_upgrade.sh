@@ -15,6 +15,8 @@ root=$HOSTS_STATE/disk/root
 old=$(tool old)
 old_server=$previous/build/src/server/capstan-server
 release=$("$capstan" --version | cut -d ' ' -f 2)
+level=1
+[ "$OLD_RELEASE" != 0.3.0 ] || level=0
 loads=
 
 # start_job old|new
@@ -81,29 +83,28 @@ kill_server() {
 }
 
 hosts_up 4
-export CAPSTAN_TEST_PREVIOUS="$previous"
 on h4 0 "" "$old" up --hosts h1,h2,h3 --agent "$hosts agent" --root "$root" --copies 2 \
     --targets 3 --wait 100
 start_job old
 start_job new
 start_mount
 goes_on "on the old servers"
-upgrade 0 "Servers of release $PREVIOUS_RELEASE: s1, s2, s3"
-upgrade 1 "server s1 still runs release $PREVIOUS_RELEASE" finish
+upgrade 0 "Servers of release $OLD_RELEASE: s1, s2, s3"
+upgrade 1 "server s1 still runs release $OLD_RELEASE" finish
 
 upgrade 0 "Servers of release $release: s1" servers s1
 goes_on "with one new server"
 on h4 0 "The upgrade is not finished" "$capstan" status --root "$root"
-says "^Servers of release $PREVIOUS_RELEASE: s2, s3$"
-says "^Clients of release $PREVIOUS_RELEASE on: [0-9.]*\.4$"
+says "^Servers of release $OLD_RELEASE: s2, s3$"
+says "^Clients of release $OLD_RELEASE on: ([0-9.]*\.4|(.*, )?h4.*)$"
 says "^Clients of release $release on: (.*, )?h4"
 says "capstan upgrade servers"
-on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
+[ "$level" = 1 ] || on h4 1 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     kill_server 2
     goes_on "without an old server"
-    upgrade 0 "Servers of release $PREVIOUS_RELEASE: s2, s3" servers --program "$old_server" s2
+    upgrade 0 "Servers of release $OLD_RELEASE: s2, s3" servers --program "$old_server" s2
     kill_server 1
     goes_on "without the new server"
     upgrade 0 "Servers of release $release: s1" servers s1
@@ -112,9 +113,11 @@ fi
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
 says "capstan upgrade finish"
 goes_on "on the new servers"
-on h4 1 "capstan upgrade finish" "$capstan" mkdir --root "$root" --names 100000 /wide
+upgrade 0 "\"level\": $level" --json
+[ "$level" = 1 ] ||
+    on h4 1 "capstan upgrade finish" "$capstan" mkdir --root "$root" --names 100000 /wide
 
-upgrade 0 "Servers of release $PREVIOUS_RELEASE: s2" servers --program "$old_server" s2
+upgrade 0 "Servers of release $OLD_RELEASE: s2" servers --program "$old_server" s2
 for target in 1 2 3 4 5 6 7 8 9; do
     on h4 0 "" "$capstan" target show --root "$root" $target
     if grep -qw s2 "$work/said"; then
@@ -122,15 +125,16 @@ for target in 1 2 3 4 5 6 7 8 9; do
     fi
 done
 goes_on "after a server has gone back, and serves all that it has"
-upgrade 1 "server s2 still runs release $PREVIOUS_RELEASE" finish
+upgrade 1 "server s2 still runs release $OLD_RELEASE" finish
 upgrade 0 "Servers of release $release: s1, s2, s3" servers
 
 upgrade 0 "The upgrade is finished" finish
 upgrade 0 '"is_upgrading": false' --json
+says '"level": 2'
 on h4 0 "" "$capstan" mkdir --root "$root" --names 100000 /wide
 goes_on "after the finish"
 
-upgrade 1 "the cluster needs 0.4.0 or later" servers --program "$old_server" s2
+upgrade 1 "the cluster needs 0.5.0 or later" servers --program "$old_server" s2
 upgrade 1 "is no capstan-server" servers --program /bin/true
 if [ "${CAPSTAN_TEST_SHORT:-0}" != 1 ]; then
     on h4 0 "" "$capstan" safe-to-stop --root "$root" --handover s2

@@ -239,14 +239,15 @@ void capstan_releases_free(struct capstan_releases **releases_p)
 }
 
 static int check_servers(struct capstan_session *session,
-                         const struct capstan_releases *releases)
+                         const struct capstan_releases *releases,
+                         uint32_t level)
 {
     char text[RELEASE_TEXT_MAX];
 
     for (size_t i = 0; i < releases->nservers; i++) {
         const struct capstan_server_release *server = &releases->servers[i];
 
-        if (server->release != 0 && server->level_max < LEVEL_MAX)
+        if (server->release != 0 && server->level_max < level)
             return cli_fail(session, -ENOTSUP,
                             "server %s still runs release %s", server->server,
                             release_text(server->release, text));
@@ -262,40 +263,47 @@ static int check_servers(struct capstan_session *session,
     return 0;
 }
 
-static int raise_target(struct capstan_session *session, uint16_t id)
+static int raise_target(struct capstan_session *session, uint16_t id,
+                        uint32_t level)
 {
     struct cli_call call = {.target = id,
                             .opcode = PROTO_OP_raise_level,
-                            .req.raise_level.level = LEVEL_MAX};
+                            .req.raise_level.level = level};
 
     if (cli_call(session, &call, cli_deadline(session)) == 0)
         return 0;
     return cli_call_fail(session, &call, "raise the level");
 }
 
-int capstan_upgrade_finish(struct capstan_session *session)
+static int raise_all(struct capstan_session *session, uint32_t level)
 {
     struct capstan_releases *releases = NULL;
     int rc = capstan_releases_ask(session, 0, &releases);
 
     if (rc == 0)
-        rc = check_servers(session, releases);
+        rc = check_servers(session, releases, level);
     capstan_releases_free(&releases);
     for (unsigned i = 0; rc == 0 && i < session->cluster->ntargets; i++)
-        rc = raise_target(session, session->cluster->target_ids[i]);
+        rc = raise_target(session, session->cluster->target_ids[i], level);
     return rc;
+}
+
+int capstan_upgrade_finish(struct capstan_session *session)
+{
+    return raise_all(session, LEVEL_MAX);
 }
 
 int capstan_upgrade_resume(struct capstan_session *session)
 {
     struct capstan_releases *releases;
     int rc = capstan_releases_ask(session, CAPSTAN_RELEASES_QUICK, &releases);
+    uint32_t level;
     bool is_due;
 
     if (rc != 0)
         return rc;
-    is_due = releases->level_first == LEVEL_MAX &&
-             releases->level_least < LEVEL_MAX;
+    level = releases->level_first;
+    is_due = releases->level_least < level && level <= LEVEL_MAX;
     capstan_releases_free(&releases);
-    return is_due ? capstan_upgrade_finish(session) : 0;
+    return is_due ? raise_all(session, level) : 0;
 }

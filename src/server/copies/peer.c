@@ -373,7 +373,8 @@ static bool is_too_old(const struct peer *peer)
 
     return target->level >= LEVEL_1 &&
            !rpc_has_feature(target->rpc, peer->self->id, peer->self->copy + 1u,
-                            PROTO_FEATURE_level_1);
+                            target->level >= LEVEL_2 ? PROTO_FEATURE_level_2
+                                                     : PROTO_FEATURE_level_1);
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)

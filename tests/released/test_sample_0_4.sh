@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# A cluster of version 0.4 (commit c427c213, disk format 4) opens whole, before and after
+# `upgrade finish': three servers, two copies, packs, a wide directory, a hard link, a sparse
+# file, a quota, a read-only clone, absent files with their repositories and movers, a dataset
+# and a checkpoint. The map in etcd names /srv/sample and fixed ports, so the test has its
+# own mounts and network.
+if [ -z "$IS_UNSHARED" ]; then
+    [ "$(id -u)" = 0 ] || as_root=--map-root-user
+    unshare $as_root --mount --net true ||
+        { echo "skipped: no mount and network namespaces here"; exit 77; }
+    IS_UNSHARED=1 exec unshare $as_root --mount --net sh "$0"
+fi
+sample=$top_srcdir/tests/released/sample-0.4
+. "$top_srcdir/tests/released/samples.sh"
+root=/srv/sample/cluster
+unpack_at_srv
+
+cluster_up
+all_in_sync
+gives 0 "The upgrade is not finished" status
+gives 0 '"level": 1' upgrade --json
+is_whole "after the first start"
+loads capstan:/set 24 capstan:/checkpoint 'len(state) > 0'
+
+gives 0 "The upgrade is finished" upgrade finish
+gives 0 '"level": 2' upgrade --json
+"$capstan" down --root "$root" || fail "down"
+cluster_up
+all_in_sync
+for id in 1 2 3 4 5; do
+    "$capstan" target handover $id || fail "handover of target $id"
+done
+all_in_sync
+is_whole "at the new level, on the other copies"
+[ "${CAPSTAN_TEST_SHORT:-0}" = 1 ] || grows s4
