@@ -12,6 +12,7 @@
  * place (-ESTALE).
  */
 #include "client/files/file.h"
+#include "client/io/io.h"
 
 #include <string.h>
 
@@ -75,10 +76,8 @@ static int add(struct capstan_file *file, uint64_t *offset, const void *memory,
                size_t length)
 {
     int rc = capstan_file_size(file, offset);
-    size_t done;
 
-    return rc != 0 ? rc
-                   : capstan_file_write(file, *offset, memory, length, &done);
+    return rc != 0 ? rc : cli_write_in_order(file, *offset, memory, length);
 }
 
 static int look_again(struct capstan_file *file, uint64_t *offset,

@@ -12,9 +12,11 @@
  * A write beyond the first stripe of a stuffed file begins with IO_STRIPE. A
  * read that finds bytes missing, or that wants bytes a stuffed file does not
  * have, lets what is under way end and asks for record and size (IO_SIZE). If
- * the file turns out to be striped now, it reads all again from all columns;
- * else what is missing below the size is a hole, and is zeroed. The end of the
- * file is what that one question told, for the whole operation.
+ * the file turns out to be striped now, or bytes are missing below its size, it
+ * reads all again, since the file may have grown meanwhile. What is missing
+ * then is a hole, and is zeroed. The end of the file is what that one question
+ * told, for the whole operation; a file on one column ends where a read found
+ * its object to end.
  *
  * The size of a sealed file is known beforehand. A read that finds it absent, by
  * its record or by a column's answer, waits for a mover (IO_WANT) and then reads
@@ -262,6 +264,23 @@ static bool is_missing(const struct io_part *part)
            io_part_is_short(part);
 }
 
+/* True if the file's size is that of one object, which each answer tells. */
+static bool is_one_object(const struct capstan_request *request)
+{
+    return !request->is_sealed &&
+           (!request->is_spread || request->map.columns == 1);
+}
+
+/* Settle a part that lacks bytes, once the size is known. */
+static void end_short(struct capstan_request *request, struct io_part *part)
+{
+    if (!is_one_object(request))
+        io_part_fill(part, request->eof);
+    else if (part->object_size < request->eof)
+        request->eof = part->object_size;
+    part->state = IO_PART_FREE;
+}
+
 static void collect_part(struct capstan_request *request, struct io_part *part)
 {
     part->state = IO_PART_FREE;
@@ -279,7 +298,7 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
         if (!io_part_is_short(part))
             return;
         if (request->has_eof) {
-            io_part_fill(part, request->eof);
+            end_short(request, part);
         } else {
             part->state = IO_PART_SHORT;
             request->is_short = true;
@@ -394,18 +413,21 @@ static enum io_state take_sealed(struct capstan_request *request,
     return io_first_state(request);
 }
 
-static void fill_short(struct capstan_request *request)
+/* True if a part that was read before the size lacks bytes below it. */
+static bool has_gap(const struct capstan_request *request)
 {
-    struct io_part *part;
-    unsigned i;
+    for (unsigned i = 0; i < request->nparts; i++)
+        if (request->parts[i].state == IO_PART_SHORT &&
+            io_part_has_gap(&request->parts[i], request->eof))
+            return true;
+    return false;
+}
 
-    for (i = 0; i < request->nparts; i++) {
-        part = &request->parts[i];
-        if (part->state != IO_PART_SHORT)
-            continue;
-        io_part_fill(part, request->eof);
-        part->state = IO_PART_FREE;
-    }
+static void end_short_parts(struct capstan_request *request)
+{
+    for (unsigned i = 0; i < request->nparts; i++)
+        if (request->parts[i].state == IO_PART_SHORT)
+            end_short(request, &request->parts[i]);
 }
 
 static enum io_state take_size(struct capstan_request *request)
@@ -425,8 +447,10 @@ static enum io_state take_size(struct capstan_request *request)
         request->file->inode = size->inode;
         request->is_spread = true;
         restart(request);
+    } else if (!is_one_object(request) && has_gap(request)) {
+        restart(request);
     } else {
-        fill_short(request);
+        end_short_parts(request);
     }
     cli_size_stop(request->session, size);
     free(size);

@@ -148,6 +148,11 @@ void io_request_fail(struct capstan_request *request, int rc, const char *said,
 int cli_read_leased(struct capstan_file *file, const struct capstan_run *run,
                     struct capstan_request **request_out);
 
+/** Write one stripe after the other, so that a reader of a growing file never
+ *  finds a later byte without the earlier ones. @return as capstan_file_write. */
+int cli_write_in_order(struct capstan_file *file, uint64_t offset,
+                       const void *memory, size_t length);
+
 /** End a request now, as if its time were over. */
 void cli_request_stop(struct capstan_request *request);
 
@@ -181,6 +186,9 @@ bool io_part_is_short(const struct io_part *part);
 
 /** Zero what was missing and lies below the end of the file. */
 void io_part_fill(const struct io_part *part, uint64_t eof);
+
+/** True if an answered read lacks bytes below `eof`. */
+bool io_part_has_gap(const struct io_part *part, uint64_t eof);
 
 /** The first byte of a part, for texts. */
 uint64_t io_part_offset(const struct io_part *part);

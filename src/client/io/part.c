@@ -668,6 +668,15 @@ bool io_part_is_short(const struct io_part *part)
     return bytes_there(part, part->object_size) < bytes_there(part, UINT64_MAX);
 }
 
+bool io_part_has_gap(const struct io_part *part, uint64_t eof)
+{
+    const struct split_map *map = &part->request->map;
+
+    return bytes_there(part, part->object_size) <
+           bytes_there(part, layout_object_size(map->stripe_size, map->columns,
+                                                part->column, eof));
+}
+
 void io_part_fill(const struct io_part *part, uint64_t eof)
 {
     struct split_piece piece;

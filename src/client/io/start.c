@@ -410,9 +410,39 @@ int capstan_file_read(struct capstan_file *file, uint64_t offset, void *memory,
     return one_extent(file, offset, memory, length, false, done_out);
 }
 
+int cli_write_in_order(struct capstan_file *file, uint64_t offset,
+                       const void *memory, size_t length)
+{
+    const struct layout *layout = &file->inode.layout;
+    char *at = (char *)(uintptr_t)memory;
+    size_t part, done;
+    int rc;
+
+    do {
+        part = layout->stripe_size - offset % layout->stripe_size;
+        if (part > length || layout->width == 1)
+            part = length;
+        rc = one_extent(file, offset, at, part, true, &done);
+        offset += part;
+        at += part;
+        length -= part;
+    } while (rc == 0 && length > 0);
+    return rc;
+}
+
+/* A write of at most one stripe has two pieces at most, so order costs it
+ * little. */
 int capstan_file_write(struct capstan_file *file, uint64_t offset,
                        const void *memory, size_t length, size_t *done_out)
 {
+    if (length <= file->inode.layout.stripe_size &&
+        offset <= INT64_MAX - length) {
+        int rc = cli_write_in_order(file, offset, memory, length);
+
+        if (rc == 0)
+            *done_out = length;
+        return rc;
+    }
     return one_extent(file, offset, (void *)(uintptr_t)memory, length, true,
                       done_out);
 }
