@@ -31,6 +31,23 @@ extern "C" {
  *  file for 10 s, in which capstan_keep_open_start() can name it. */
 void capstan_session_set_mount(struct capstan_session *session);
 
+/**
+ * As capstan_session_set_mount(), and have capstan_lookup_at() and
+ * capstan_lookup_opened() take a lease on each directory and symbolic link that
+ * they find. Until it ends, no other client renames, replaces or unlinks that
+ * entry; rmdir can remove it.
+ *
+ * @param mount  a random number, not 0, that all sessions of the mount share.
+ *               Their changes do not wait for each other's leases, and a rename
+ *               carries a lease over to the new name.
+ * @param ms     how long a lease lasts; servers give 1,000 at most.
+ */
+void capstan_session_lease_entries(struct capstan_session *session,
+                                   uint64_t mount, unsigned ms);
+
+/** The time that is left of the last such lookup's lease; 0 if it got none. */
+uint64_t capstan_entry_lease_ns(const struct capstan_session *session);
+
 /* Flags of a lock. */
 #define CAPSTAN_LOCK_SHARED 1u
 #define CAPSTAN_LOCK_FLOCK 2u   /* meets only other locks with this flag */

@@ -145,8 +145,8 @@ void capstan_session_set_directory(struct capstan_session *session,
                                    uint64_t ino);
 
 /**
- * Forget what was looked up. A session remembers directories, and who may search
- * them, for a second; a program with several sessions can so make a change that
+ * Forget what was looked up. A session remembers who may search a directory for
+ * a second; a program with several sessions can so make a change of rights that
  * it made through one of them count for the others at once.
  */
 void capstan_session_forget(struct capstan_session *session);

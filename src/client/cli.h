@@ -43,7 +43,7 @@
 #define CLI_DIRS_TTL_NS NS_PER_SEC
 #define CLI_AHEAD_MAX 4096u /* bytes of a file that come when it is opened */
 #define CLI_AWAY_NS NS_PER_SEC /* a program that is away longer computes */
-#define CLI_MOVED_NS (10 * NS_PER_MS) /* how old ".." of `directory` may be */
+#define CLI_FIRST_LEASE_MS 140u /* on an entry; renewals are longer */
 #define CLI_PAUSE_NS (2 * NS_PER_MS) /* before a frozen name is asked again */
 
 struct cli_dirs;
@@ -101,6 +101,9 @@ struct capstan_session {
     char link[SYMLINK_MAX + 1]; /* text of the link looked up last */
     size_t link_len;
     struct cli_dirs *dirs;
+    uint64_t unleased_until_ns; /* a server gives no leases on entries */
+    unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */
+    uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
     struct capstan_file *files;       /* open ones */
     struct capstan_request *requests; /* under way, all files */
     struct capstan_gather *gathers;   /* until their end is handed over */

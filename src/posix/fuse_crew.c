@@ -63,6 +63,8 @@ struct member {
 struct crew {
     struct fuse_session *fuse;
     const struct capstan_options *options;
+    uint64_t holder; /* of all sessions' leases on entries */
+    unsigned lease_ms;
     int epoll;
     int ended;              /* an eventfd in it, readable at the end */
     atomic_bool is_failing; /* a session could not be opened */
@@ -266,7 +268,8 @@ static int open_session(struct member *member)
         free(face->buffer);
         face->buffer = NULL;
     } else {
-        capstan_session_set_mount(face->session);
+        capstan_session_lease_entries(face->session, face->crew->holder,
+                                      face->crew->lease_ms);
     }
     return rc;
 }
@@ -401,7 +404,7 @@ static void crew_free(struct crew *crew)
 }
 
 int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
-               struct crew **crew_out)
+               unsigned lease_ms, struct crew **crew_out)
 {
     struct crew *crew = mem_calloc(1, sizeof(*crew));
     int rc = -ENOMEM;
@@ -410,10 +413,12 @@ int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
         return rc;
     crew->fuse = fuse;
     crew->options = options;
+    crew->lease_ms = lease_ms;
     pthread_mutex_init(&crew->lock, NULL);
     for (unsigned i = 0; i < CREW_MAX; i++)
         member_init(crew, i);
-    rc = open_epoll(crew);
+    rc = getentropy(&crew->holder, sizeof(crew->holder)) == 0 ? open_epoll(crew)
+                                                              : -errno;
     if (rc == 0)
         rc = catch_wake();
     if (rc != 0)

@@ -41,11 +41,12 @@ struct crew_member {
  *
  * @param fuse     borrowed until crew_wait() has returned.
  * @param options  of the sessions; borrowed as well.
+ * @param lease_ms of the sessions' leases on entries.
  * @return 0, -ENOMEM, or what capstan_session_open() says of the first session
  *         (capstan_open_error() has the text).
  */
 int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
-               struct crew **crew_out);
+               unsigned lease_ms, struct crew **crew_out);
 
 /** Wait until the mount has ended and all threads with it; frees the crew. */
 void crew_wait(struct crew **crew_p);

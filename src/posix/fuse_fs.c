@@ -7,12 +7,16 @@
  */
 #include "posix/fuse_fs.h"
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "posix/attr.h"
 #include "posix/fuse_behind.h"
 #include "posix/fuse_pages.h"
 
 #include <unistd.h>
+
+/* The kernel counts an entry's time in ticks, and from when its caller runs. */
+#define LEASE_MARGIN_SEC 0.04
 
 static void set_cred(fuse_req_t req, struct capstan_session *session,
                      bool is_checked)
@@ -134,23 +138,49 @@ int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
     return capstan_inode_stat(fs_enter(req), stat->ino, stat);
 }
 
+/* True if the kernel may keep an entry of this type only under a lease. */
+static bool needs_lease(const struct capstan_stat *stat)
+{
+    return stat->type == CAPSTAN_DIRECTORY || stat->type == CAPSTAN_SYMLINK;
+}
+
+unsigned fs_lease_ms(const struct fuse_fs *fs)
+{
+    double sec = fs->cache_sec > KEEP_SEC ? fs->cache_sec : KEEP_SEC;
+
+    return (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000);
+}
+
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   uint64_t dir, const struct capstan_stat *stat)
 {
     *entry_out = (struct fuse_entry_param){
         .ino = stat->ino,
         .attr_timeout = stat->is_partial ? 0 : fs->cache_sec,
-        .entry_timeout = fs_name_time(fs, dir),
+        .entry_timeout = needs_lease(stat) ? 0 : fs_name_time(fs, dir),
     };
     attr_set(&entry_out->attr, stat);
 }
 
-void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
-                    const struct capstan_stat *stat)
+/* How long the kernel may keep the entry of a directory or a symbolic link. */
+static double leased_time(struct fuse_fs *fs, uint64_t dir,
+                          const struct capstan_stat *stat, uint64_t lease_ns)
+{
+    double left_sec = (double)lease_ns / (double)NS_PER_SEC - LEASE_MARGIN_SEC;
+    double sec = keep_time(&fs->keep, dir, stat);
+
+    if (sec < fs_name_time(fs, dir))
+        sec = fs_name_time(fs, dir);
+    if (left_sec <= 0)
+        return 0;
+    return sec < left_sec ? sec : left_sec;
+}
+
+void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
+                     const struct capstan_stat *stat, uint64_t lease_ns)
 {
     struct fuse_fs *fs = fs_of(req);
     struct fuse_entry_param entry;
-    double kept_sec;
 
     if (rc != 0) {
         fs_reply(req, rc);
@@ -158,10 +188,15 @@ void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
     }
     fs_entry_set(fs, &entry, dir, stat);
     keep_see(&fs->keep, stat);
-    kept_sec = keep_time(&fs->keep, dir, stat);
-    if (kept_sec > entry.entry_timeout)
-        entry.entry_timeout = kept_sec;
+    if (needs_lease(stat))
+        entry.entry_timeout = leased_time(fs, dir, stat, lease_ns);
     fuse_reply_entry(req, &entry);
+}
+
+void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
+                    const struct capstan_stat *stat)
+{
+    fs_reply_leased(req, rc, dir, stat, 0);
 }
 
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)

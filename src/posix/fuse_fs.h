@@ -105,11 +105,18 @@ void fs_reply(fuse_req_t req, int rc);
 /** Answer with a node, found or made in `dir`. */
 void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
                     const struct capstan_stat *stat);
+/** The same after a lookup, whose lease has `lease_ns` left. The kernel keeps
+ *  the entry of a directory or a symbolic link no longer than that. */
+void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
+                     const struct capstan_stat *stat, uint64_t lease_ns);
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);
 
 /** An inode in the kernel's words, as an entry of `dir`. */
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
                   uint64_t dir, const struct capstan_stat *stat);
+
+/** The length of the leases that the mount's lookups ask for. */
+unsigned fs_lease_ms(const struct fuse_fs *fs);
 
 /** How long the kernel may keep the names of a directory, and its misses. */
 double fs_name_time(struct fuse_fs *fs, uint64_t dir);

@@ -4,10 +4,10 @@
  * question for each of its directories.
  *
  * They are names of directories, in directories that everyone may search: there
- * the question could not have been refused. What a name stands for may then be
- * KEEP_SEC old, as in a session of the library, which keeps directories for a
- * second. One that was removed meanwhile is noticed at once: what is asked of
- * it is answered with ESTALE, and the kernel walks the path anew.
+ * the question could not have been refused. The mount has a lease on such a
+ * name, so nobody renames it meanwhile. One that was removed is noticed at once:
+ * what is asked of it is answered with ESTALE, and the kernel walks the path
+ * anew.
  *
  * Units    seconds, nanoseconds.
  * Threads  any.

@@ -197,7 +197,7 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
         fail("mount", strerror(ENOMEM));
         goto end_mount;
     }
-    if (crew_start(fuse, &options, &crew) != 0) {
+    if (crew_start(fuse, &options, fs_lease_ms(fs), &crew) != 0) {
         fail("mount", capstan_open_error());
         goto end_mount;
     }

@@ -9,6 +9,8 @@
 #include "posix/fuse_fs.h"
 #include "posix/fuse_open.h"
 
+#include <capstan/mount.h>
+
 #include <errno.h>
 #include <string.h>
 
@@ -95,7 +97,8 @@ static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
         if (stat.type == CAPSTAN_FILE)
             pages_named(fs, stat.ino, dir, name);
     }
-    fs_reply_entry(req, rc, dir, &stat);
+    fs_reply_leased(req, rc, dir, &stat,
+                    capstan_entry_lease_ns(crew_self()->session));
 }
 
 static void op_mkdir(fuse_req_t req, fuse_ino_t dir, const char *name,

@@ -22,6 +22,7 @@
                      READDIR_NAMES */                                          \
     X(8, goodbye) /* knows GOODBYE, in both directions */                      \
     X(9, versions) /* answers OBJ_VERSION */                                   \
+    X(10, entry_leases) /* knows LOOKUP_LEASED and ENTRY_LOCK_FOR */           \
     X(26, level_2) /* knows the formats of that level */
 
 enum proto_feature {

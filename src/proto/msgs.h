@@ -91,6 +91,8 @@
     X(114, keep_open, PROTO_NEEDS(mounts))                                     \
     X(115, use_columns, PROTO_NEEDS(columns))                                  \
     X(116, readdir_names, PROTO_NEEDS(columns))                                \
+    X(117, lookup_leased, PROTO_NEEDS(entry_leases))                           \
+    X(118, entry_lock_for, PROTO_ONCE | PROTO_NEEDS(entry_leases))             \
     X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))                         \
     X(145, obj_version, PROTO_NEEDS(versions))
 
@@ -124,6 +126,9 @@
     U32(want)                                                                  \
     U8(may)                                                                    \
     BYTES(cred, PROTO_CRED_MAX) /* proto_cred_*(); may be empty if !may */
+/* As lookup, with a lease on the entry of a directory or symbolic link. */
+#define PROTO_REQ_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
+    PROTO_REQ_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms)
 #define PROTO_REQ_create(U8, U16, U32, U64, INODE, BYTES)                      \
     U64(parent)                                                                \
     BYTES(text, 255)                                                           \
@@ -280,6 +285,9 @@
     BYTES(text, 255)                                                           \
     U64(ino) /* that it must stand for; 0: only lock */                        \
     U64(id)
+/* As entry_lock, without waiting for the leases of `holder`. */
+#define PROTO_REQ_entry_lock_for(U8, U16, U32, U64, INODE, BYTES)              \
+    PROTO_REQ_entry_lock(U8, U16, U32, U64, INODE, BYTES) U64(holder)
 #define PROTO_REQ_entry_settle(U8, U16, U32, U64, INODE, BYTES)                \
     PROTO_STEP(U16, U64)                                                       \
     U64(parent)                                                                \
@@ -466,6 +474,8 @@
     U64(object_size) /* of the home's column */                                \
     U64(object_mtime_ns)                                                       \
     BYTES(data, PROTO_INLINE_MAX) /* a link's text; a small file's bytes */
+#define PROTO_REP_lookup_leased(U8, U16, U32, U64, INODE, BYTES)               \
+    PROTO_REP_lookup(U8, U16, U32, U64, INODE, BYTES) U16(lease_ms) /* or 0 */
 #define PROTO_REP_create(U8, U16, U32, U64, INODE, BYTES)                      \
     INODE(inode) U8(is_new) U8(is_away) /* as lookup */
 #define PROTO_REP_mkdir(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
@@ -521,6 +531,7 @@
 #define PROTO_REP_xattr_set(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_hold(U8, U16, U32, U64, INODE, BYTES) U64(lease_ns)
 #define PROTO_REP_entry_lock(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_entry_lock_for(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_entry_settle(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_inode_settle(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_is_linked(U8, U16, U32, U64, INODE, BYTES) U8(is_linked)

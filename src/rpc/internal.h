@@ -163,7 +163,8 @@ struct rpc_session {
     uint64_t join_number; /* to be answered */
     uint32_t claimed;     /* its user, once it was known */
     struct rpc_identity *caller; /* NULL: it is trusted, or not yet known */
-    uint64_t features; /* these four are what the caller has told in JOIN */
+    uint64_t features; /* these five are what the caller has told in JOIN */
+    uint64_t holder;
     uint32_t release;
     bool is_server;
     char host[PROTO_HOST_MAX + 1]; /* "": it has told none */
@@ -234,6 +235,7 @@ struct rpc {
     struct rpc_request *requests_free;
     struct rpc_message **reserved; /* request i's small message */
     unsigned active;
+    uint64_t holder; /* of a mount's leases on entries; else 0 */
     bool is_mount;
     bool is_draining;
     bool is_redirecting;

@@ -37,6 +37,7 @@ enum more_kind {
     MORE_FEATURES = 6, /* u64: proto/features.h, both ways */
     MORE_PROGRAM = 7,  /* u32 release, u8 is it a server, its host's name */
     MORE_FORGOTTEN = 8, /* an answer: u64, ns since replies were forgotten */
+    MORE_HOLDER = 9, /* u64: under which the caller holds leases on entries */
 };
 
 /*
@@ -118,6 +119,7 @@ static void program_take(const struct proto_bytes *more,
     size_t len = 0;
 
     session->features = number_find(more, MORE_FEATURES);
+    session->holder = number_find(more, MORE_HOLDER);
     session->release = RELEASE_UNTOLD;
     if (more_find(more, MORE_PROGRAM, 0, &record) && record.len >= 5) {
         in = (struct wire_in){record.data, record.data + record.len};
@@ -168,8 +170,9 @@ static int get_credential(struct rpc *rpc, const struct auth_bond *bond,
     return rpc->mute_rc;
 }
 
-void rpc_be_mount(struct rpc *rpc)
+void rpc_be_mount(struct rpc *rpc, uint64_t holder)
 {
+    rpc->holder = holder;
     rpc->is_mount = true;
 }
 
@@ -195,6 +198,7 @@ int join_prove(const struct rpc_link *link, uint8_t *room,
     number_put(&out, MORE_TERM, link->term);
     number_put(&out, MORE_FEATURES,
                PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0));
+    number_put(&out, MORE_HOLDER, rpc->holder);
     program_put(rpc, &out);
     *more_out = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     return 0;

@@ -106,6 +106,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->import.parent, CHANGES_NAMES);
         break;
     case PROTO_OP_lookup:
+    case PROTO_OP_lookup_leased:
         add(list, req->lookup.parent, PASS_EXEC);
         break;
     case PROTO_OP_create:

@@ -138,6 +138,7 @@ struct rpc_request {
     union proto_req body; /* byte fields live until rpc_reply() */
     uint32_t user;        /* on whose behalf, as the caller says */
     uint64_t features;    /* the caller's: proto/features.h */
+    uint64_t holder;      /* of its leases on entries: the client or its mount */
     /* Who the caller is; NULL: one who may act for others. Lives as long. */
     const struct rpc_identity *caller;
     const uint8_t *passes; /* that it shows, PASS_SIZE bytes each */
@@ -260,8 +261,9 @@ void rpc_call_counts(const struct rpc *rpc, uint64_t *sent_out,
 void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
                const char *text);
 
-/** Tell servers from the next JOIN on that this caller is a mount. */
-void rpc_be_mount(struct rpc *rpc);
+/** Tell servers from the next JOIN on that this caller is a mount, whose
+ *  sessions hold leases on entries together as `holder`. */
+void rpc_be_mount(struct rpc *rpc, uint64_t holder);
 
 /** Does some server take us for one that may act for others? */
 bool rpc_is_trusted(const struct rpc *rpc);

@@ -287,6 +287,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->body = req;
     request->user = (uint32_t)header->epoch;
     request->features = session->features;
+    request->holder = session->holder != 0 ? session->holder : session->client;
     request->caller = session->caller;
     request->npasses = header->flags / PROTO_FLAG_PASS;
     request->passes = body + header->body;

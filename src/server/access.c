@@ -204,6 +204,7 @@ static void set_identity(const struct access *access,
 
     switch (request->opcode) {
     case PROTO_OP_lookup:
+    case PROTO_OP_lookup_leased:
         body->lookup.cred = cred;
         break;
     case PROTO_OP_getattr:
@@ -376,6 +377,7 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     access->count = 0;
     switch (request->opcode) {
     case PROTO_OP_lookup:
+    case PROTO_OP_lookup_leased:
     case PROTO_OP_getattr:
         if (rep->lookup.is_away)
             add_reached(access, request, rep->lookup.inode.ino,

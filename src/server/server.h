@@ -51,6 +51,7 @@ struct plan_task;
 struct change_task;
 struct changes;
 struct check_page;
+struct entry_leases;
 struct orphans;
 struct reaper;
 struct scrub;
@@ -86,6 +87,7 @@ struct srv_target {
     struct names_exec *exec;
     unsigned level; /* base/level.h: formats of higher ones are not written */
     struct reply_cache *replies; /* names thread */
+    struct entry_leases *entry_leases; /* names thread */
     struct counters counters;
     struct data *data; /* reads and writes */
     unsigned ncorrupt_logged;

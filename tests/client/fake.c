@@ -168,6 +168,16 @@ static int serve_lookup(struct fake_target *target, const union proto_req *req,
     return 0;
 }
 
+static int serve_lookup_leased(struct fake_target *target,
+                               const union proto_req *req, union proto_rep *rep)
+{
+    int rc = serve_lookup(target, req, rep);
+
+    if (rc == 0 && rep->lookup.inode.type == INODE_DIR)
+        rep->lookup_leased.lease_ms = req->lookup_leased.lease_ms;
+    return rc;
+}
+
 /* All inodes are of target 1, as their numbers say. */
 static int serve_getattr(struct fake_target *target, const union proto_req *req,
                          union proto_rep *rep)
@@ -409,6 +419,7 @@ static int serve_stats(struct fake_target *target, const union proto_req *req,
 
 static serve_fn *const handlers[FAKE_OPCODES] = {
     [PROTO_OP_lookup] = serve_lookup,
+    [PROTO_OP_lookup_leased] = serve_lookup_leased,
     [PROTO_OP_getattr] = serve_getattr,
     [PROTO_OP_setattr] = serve_setattr,
     [PROTO_OP_dir_state] = serve_dir_state,

@@ -93,10 +93,12 @@ static void test_a_hot_path_costs_one_call(void)
     fake_count_anew(fake);
     CU_ASSERT_EQUAL(capstan_stat(fake->session, "/a/b/c", &stat), 0);
     CU_ASSERT_EQUAL(fake->served[PROTO_OP_lookup], 1);
+    CU_ASSERT_EQUAL(fake->served[PROTO_OP_lookup_leased], 0);
     CU_ASSERT_EQUAL(stat.type, CAPSTAN_DIRECTORY);
     clock_virtual_set(&fake->clock, fake->clock.now_ns + 2 * NS_PER_SEC);
     CU_ASSERT_EQUAL(capstan_stat(fake->session, "/a/b/c", &stat), 0);
-    CU_ASSERT_EQUAL(fake->served[PROTO_OP_lookup], 4);
+    CU_ASSERT_EQUAL(fake->served[PROTO_OP_lookup], 2);
+    CU_ASSERT_EQUAL(fake->served[PROTO_OP_lookup_leased], 2);
     fake_destroy(fake);
 }
 

@@ -68,8 +68,11 @@ int capstan_session_open(const struct capstan_options *options,
     return 0;
 }
 
-void capstan_session_set_mount(struct capstan_session *session)
+void capstan_session_lease_entries(struct capstan_session *session,
+                                   uint64_t mount, unsigned ms)
 {
+    (void)mount;
+    (void)ms;
 }
 
 void capstan_session_close(struct capstan_session **session_p)
@@ -106,7 +109,7 @@ static void start(struct crew **crew_out)
     progressed = processed = closed = slow = 0;
     sem_init(&answer, 0, 0);
     CU_ASSERT_EQUAL_FATAL(pipe(requests), 0);
-    CU_ASSERT_EQUAL_FATAL(crew_start(NULL, NULL, crew_out), 0);
+    CU_ASSERT_EQUAL_FATAL(crew_start(NULL, NULL, 0, crew_out), 0);
 }
 
 static void stop(struct crew **crew_p)

@@ -7,7 +7,6 @@
  *
  *     test_namespace [SEED [COUNT [v]]]    seeds SEED .. SEED + COUNT - 1
  */
-#include "client/paths/dirs.h"
 #include "sim/audit.h"
 #include "sim/tree.h"
 #include "tests/base/unit.h"
@@ -17,6 +16,7 @@
 #include <string.h>
 
 #define STEPS 120
+#define ROUGH_NS (60 * NS_PER_SEC)
 
 struct player {
     struct sim_cluster sim;
@@ -24,6 +24,7 @@ struct player {
     struct rng rng;
     uint64_t seed;
     unsigned long kills;
+    uint64_t calm_ns; /* a step that lasts until then gets a pause of kills */
     unsigned step;
     bool is_verbose;
     char what[160];
@@ -47,13 +48,6 @@ static void check(struct player *p, const char *why, long long got,
 static struct capstan_session *any_client(struct player *p)
 {
     return p->sim.clients[rng_below(&p->rng, p->sim.config.nclients)];
-}
-
-/* Another client may remember a directory for a second. */
-static void forget_caches(struct player *p)
-{
-    for (unsigned i = 0; i < p->sim.config.nclients; i++)
-        cli_dirs_drop(p->sim.clients[i]->dirs);
 }
 
 /* A path of up to three names, of few letters. */
@@ -261,6 +255,19 @@ static void configure(struct player *p, struct sim_config *config)
         config->kill_ms = 100 + (unsigned)rng_below(&p->rng, 3000);
 }
 
+/* A target changes the entry of a directory or a link only once it has served
+ * for a lease, which frequent kills would never allow. */
+static void pause_kills(void *ctx, struct sim_server *server)
+{
+    struct player *p = ctx;
+
+    (void)server;
+    if (p->sim.clock.now_ns < p->calm_ns)
+        return;
+    p->sim.next_kill_ns = p->sim.clock.now_ns + 10 * NS_PER_SEC;
+    p->calm_ns = p->sim.next_kill_ns + ROUGH_NS;
+}
+
 static void play(struct player *p, uint64_t seed)
 {
     struct sim_config config = {.seed = seed, .stripe_size = 4096};
@@ -270,13 +277,15 @@ static void play(struct player *p, uint64_t seed)
     rng_init(&p->rng, seed);
     configure(p, &config);
     sim_init(&p->sim, &config);
+    p->sim.watch = pause_kills;
+    p->sim.watch_ctx = p;
     tree_init(&p->tree);
     for (p->step = 0; p->step < STEPS; p->step++) {
+        p->calm_ns = p->sim.clock.now_ns + ROUGH_NS;
         plays[rng_below(&p->rng, sizeof(plays) / sizeof(plays[0]))](p);
         if (p->is_verbose)
             printf("%u at %.6f s: %s\n", p->step,
                    (double)p->sim.clock.now_ns / NS_PER_SEC, p->what);
-        forget_caches(p);
     }
     p->kills += p->sim.kills;
     p->sim.config.kill_ms = 0;

@@ -60,12 +60,13 @@ static int look_name(struct capstan_session *session,
                      const struct cli_name *name, uint64_t deadline_ns,
                      void *ctx)
 {
+    struct cli_found *found = &((struct look *)ctx)->found;
     char what[NAME_LEN_MAX + 1];
 
     memcpy(what, name->text, name->len);
     what[name->len] = '\0';
-    return cli_lookup(session, name, deadline_ns, what,
-                      &((struct look *)ctx)->found);
+    found->lease_ms = session->mount_lease_ms;
+    return cli_lookup(session, name, deadline_ns, what, found);
 }
 
 static int look_up(struct capstan_session *session, uint64_t dir,
@@ -76,6 +77,9 @@ static int look_up(struct capstan_session *session, uint64_t dir,
 
     if (strcmp(name, "..") != 0 && strcmp(name, ".") != 0)
         return cli_name_act(session, "lookup", dir, name, look_name, look);
+    /* Others may have moved it. A mount only lists the number that it gets. */
+    if (name[1] == '.' && session->mount_lease_ms == 0)
+        cli_attrs_forget(session->dirs, dir);
     rc = cli_dir_attrs(session, dir, cli_deadline(session), name, &inode);
     if (rc != 0)
         return rc;
@@ -91,6 +95,7 @@ static int look_at(struct capstan_session *session, uint64_t dir,
 
     if (rc == 0)
         rc = look_up(session, dir, name, look);
+    session->mount_leased_ns = rc == 0 ? look->found.leased_ns : 0;
     if (rc != 0)
         return look->found.is_dir_gone ? -ESTALE : rc;
     if (!(flags & CAPSTAN_LOOKUP_QUICK))

@@ -35,7 +35,22 @@ struct capstan_lease_call {
 
 void capstan_session_set_mount(struct capstan_session *session)
 {
-    rpc_be_mount(session->rpc);
+    rpc_be_mount(session->rpc, 0);
+}
+
+void capstan_session_lease_entries(struct capstan_session *session,
+                                   uint64_t mount, unsigned ms)
+{
+    rpc_be_mount(session->rpc, mount);
+    session->mount_lease_ms =
+        ms < PROTO_ENTRY_LEASE_MS ? ms : PROTO_ENTRY_LEASE_MS;
+}
+
+uint64_t capstan_entry_lease_ns(const struct capstan_session *session)
+{
+    uint64_t now = clock_now(session->clock);
+
+    return session->mount_leased_ns > now ? session->mount_leased_ns - now : 0;
 }
 
 static struct capstan_lease_call *call_create(struct capstan_session *session,

@@ -415,10 +415,11 @@ int cli_rename_name(struct capstan_session *session,
         rc = judge_rename(session, args, name, deadline_ns, &inode, &victim);
     if (rc == 0)
         rc = rename_call(session, args, name, &inode, victim, deadline_ns);
-    if (rc != 0)
-        return rc;
+    /* Also after a failure: a rename that has timed out can still happen. */
     forget(session, name);
-    forget(session, &args->from);
-    cli_attrs_forget(session->dirs, inode.ino);
-    return 0;
+    if (inode.ino != 0) {
+        forget(session, &args->from);
+        cli_attrs_forget(session->dirs, inode.ino);
+    }
+    return rc;
 }

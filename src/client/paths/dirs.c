@@ -121,7 +121,7 @@ void cli_dirs_forget(struct cli_dirs *dirs, uint64_t parent, const char *text,
 }
 
 void cli_dirs_put(struct cli_dirs *dirs, uint64_t parent, const char *text,
-                  size_t len, const struct cli_dir *dir, uint64_t now)
+                  size_t len, const struct cli_dir *dir, uint64_t until_ns)
 {
     struct key key = key_of(parent, text, len);
     struct entry *entry;
@@ -137,7 +137,7 @@ void cli_dirs_put(struct cli_dirs *dirs, uint64_t parent, const char *text,
     entry->dir.link = entry->bytes + key.len;
     if (dir->link_len > 0)
         memcpy(entry->bytes + key.len, dir->link, dir->link_len);
-    entry->until_ns = now + CLI_DIRS_TTL_NS;
+    entry->until_ns = until_ns;
     HASH_ADD_KEYPTR(hh, dirs->entries, entry->bytes, key.len, entry);
     if (entry->hh.tbl == NULL)
         free(entry);
@@ -149,14 +149,19 @@ bool cli_dirs_find(struct cli_dirs *dirs, uint64_t parent, const char *text,
     struct key key = key_of(parent, text, len);
     struct entry *entry = entry_find(dirs, &key);
 
-    if (entry == NULL)
+    if (entry == NULL || now >= entry->until_ns)
         return false;
-    if (now >= entry->until_ns) {
-        entry_forget(dirs, entry);
-        return false;
-    }
     *dir_out = entry->dir;
     return true;
+}
+
+bool cli_dirs_is_in_use(struct cli_dirs *dirs, uint64_t parent,
+                        const char *text, size_t len, uint64_t now)
+{
+    struct key key = key_of(parent, text, len);
+    const struct entry *entry = entry_find(dirs, &key);
+
+    return entry != NULL && now < entry->until_ns + CLI_DIRS_TTL_NS;
 }
 
 static struct attrs *attrs_find(struct cli_dirs *dirs, uint64_t ino)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a session remembers of the namespace, for CLI_DIRS_TTL_NS: directories
- * and symbolic links by name, and the attributes of directories by number.
+ * What a session remembers of the namespace: directories and symbolic links by
+ * name, while it has a lease on them, and the attributes of directories by
+ * number, for CLI_DIRS_TTL_NS.
  * Files are never remembered, but for a hint which number a name had.
  *
  * Units    nanoseconds.
@@ -36,11 +37,15 @@ struct cli_dir {
     size_t link_len;
 };
 
-/** Remember a name that stands for a directory or a symbolic link. */
+/** Remember a name that stands for a directory or a symbolic link, until its
+ *  lease ends. */
 void cli_dirs_put(struct cli_dirs *dirs, uint64_t parent, const char *text,
-                  size_t len, const struct cli_dir *dir, uint64_t now);
+                  size_t len, const struct cli_dir *dir, uint64_t until_ns);
 bool cli_dirs_find(struct cli_dirs *dirs, uint64_t parent, const char *text,
                    size_t len, uint64_t now, struct cli_dir *dir_out);
+/** True if the name is remembered, or its lease has ended only recently. */
+bool cli_dirs_is_in_use(struct cli_dirs *dirs, uint64_t parent,
+                        const char *text, size_t len, uint64_t now);
 /** Forget a name, whatever it is. */
 void cli_dirs_forget(struct cli_dirs *dirs, uint64_t parent, const char *text,
                      size_t len);

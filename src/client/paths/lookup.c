@@ -16,6 +16,7 @@
 #include <string.h>
 
 #define STICKY 01000u
+#define OLD_SERVER_NS (10 * NS_PER_SEC) /* between tries at one without leases */
 
 static int take_found(struct capstan_session *session, struct cli_found *found,
                       const struct proto_rep_getattr *rep)
@@ -77,8 +78,9 @@ int cli_getattr(struct capstan_session *session, uint64_t ino,
 }
 
 static void remember(struct capstan_session *session,
-                     const struct cli_name *name, const struct inode *inode)
+                     const struct cli_name *name, const struct cli_found *found)
 {
+    const struct inode *inode = &found->inode;
     struct cli_dir dir = {.ino = inode->ino, .type = inode->type};
     uint64_t now = clock_now(session->clock);
 
@@ -86,14 +88,36 @@ static void remember(struct capstan_session *session,
         dir.link = session->link;
         dir.link_len = session->link_len;
     }
-    if (inode->type == INODE_DIR || inode->type == INODE_SYMLINK)
+    if (found->leased_ns != 0)
         cli_dirs_put(session->dirs, name->parent, name->text, name->len, &dir,
-                     now);
-    else
+                     found->leased_ns);
+    else if (inode->type != INODE_DIR && inode->type != INODE_SYMLINK)
         cli_hint_put(session->dirs, name->parent, name->text, name->len,
                      inode->ino);
     if (inode->type == INODE_DIR)
         cli_attrs_put(session->dirs, inode, now);
+}
+
+/* Send LOOKUP, with a lease if one is wanted and servers give them. The lease
+ * counts from before the request, so it ends here first. */
+static int call_lookup(struct capstan_session *session, struct cli_call *call,
+                       uint64_t deadline_ns, struct cli_found *found)
+{
+    uint64_t now = clock_now(session->clock);
+
+    found->leased_ns = 0;
+    if (found->lease_ms == 0 || now < session->unleased_until_ns)
+        return cli_call(session, call, deadline_ns);
+    call->opcode = PROTO_OP_lookup_leased;
+    call->req.lookup_leased.lease_ms = (uint16_t)found->lease_ms;
+    if (cli_call(session, call, deadline_ns) == -ENOTSUP) {
+        session->unleased_until_ns = now + OLD_SERVER_NS;
+        call->opcode = PROTO_OP_lookup;
+        return cli_call(session, call, deadline_ns);
+    }
+    if (call->rc == 0 && call->rep.lookup_leased.lease_ms != 0)
+        found->leased_ns = now + call->rep.lookup_leased.lease_ms * NS_PER_MS;
+    return call->rc;
 }
 
 int cli_lookup(struct capstan_session *session, const struct cli_name *name,
@@ -112,7 +136,7 @@ int cli_lookup(struct capstan_session *session, const struct cli_name *name,
 
     if (name->len == 0)
         return cli_getattr(session, name->parent, deadline_ns, what, found);
-    if (cli_call(session, &call, deadline_ns) != 0) {
+    if (call_lookup(session, &call, deadline_ns, found) != 0) {
         found->is_dir_gone = call.rc == -ERR_GONE;
         rc = cli_call_fail(session, &call, what);
         return found->is_dir_gone ? -ENOENT : rc;
@@ -123,7 +147,7 @@ int cli_lookup(struct capstan_session *session, const struct cli_name *name,
         if (rc != 0)
             return rc == -ESTALE ? -ENOENT : rc;
     }
-    remember(session, name, &found->inode);
+    remember(session, name, found);
     return 0;
 }
 

@@ -26,11 +26,13 @@ struct cli_found {
     uint32_t want;
     uint32_t data_len; /* a stuffed file: its first bytes, `want' at most */
     unsigned may;      /* CRED_*: what the inode must allow */
+    unsigned lease_ms; /* wanted on the entry of a directory or link; or 0 */
+    uint64_t leased_ns; /* until when that entry stays; 0: no lease */
     bool is_dir_gone;  /* set with -ENOENT: the directory was removed */
 };
 
-/** Find a name, wherever its inode is kept; remembers directories. The text of
- *  a symbolic link is then in session->link.
+/** Find a name, wherever its inode is kept; remembers leased entries. The text
+ *  of a symbolic link is then in session->link.
  *  @return 0, -ENOENT, -EACCES (may). */
 int cli_lookup(struct capstan_session *session, const struct cli_name *name,
                uint64_t deadline_ns, const char *what,

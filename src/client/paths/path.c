@@ -29,6 +29,8 @@ struct walk {
     uint64_t dir;      /* where it begins */
     unsigned links;    /* followed so far */
     bool is_cached;
+    bool is_rooted; /* it has come from the root */
+    unsigned depth; /* steps down that no ".." has undone */
     char text[PATH_LEN_MAX + 1];
 };
 
@@ -89,6 +91,7 @@ static int follow(struct walk *walk, const char *text, size_t len)
         if (from == NULL)
             return leave(walk, link, len);
         walk->dir = INO_ROOT;
+        walk->is_rooted = true;
     }
     snprintf(rest, sizeof(rest), "%s", walk->at);
     if (snprintf(walk->text, sizeof(walk->text), "%s%s%s", from,
@@ -109,18 +112,20 @@ static int leave_root(struct walk *walk)
     return leave(walk, prefix, slash == prefix ? 1 : (size_t)(slash - prefix));
 }
 
+/* Step to the parent. Leases cover only the entries that the walk came by, so
+ * above its start it asks: others may have moved those directories. */
 static int go_up(struct walk *walk)
 {
     struct capstan_session *session = walk->session;
-    uint64_t now = clock_now(session->clock);
     struct inode inode;
     int rc;
 
     if (walk->dir == INO_ROOT)
         return leave_root(walk);
-    if (walk->dir == session->directory) /* others may have moved it */
-        cli_attrs_find(session->dirs, walk->dir,
-                       now + CLI_DIRS_TTL_NS - CLI_MOVED_NS, &inode);
+    if (walk->depth > 0)
+        walk->depth--;
+    else if (!walk->is_rooted)
+        cli_attrs_forget(session->dirs, walk->dir);
     rc = cli_dir_attrs(walk->session, walk->dir, walk->deadline_ns, walk->what,
                        &inode);
     if (rc == 0)
@@ -128,7 +133,8 @@ static int go_up(struct walk *walk)
     return rc;
 }
 
-/* Step into a name that is not the last. */
+/* Step into a name that is not the last. The first lease on it is short, so
+ * that a command which ends at once holds up no rename for long. */
 static int go_down(struct walk *walk, const char *text, size_t len)
 {
     struct capstan_session *session = walk->session;
@@ -145,8 +151,13 @@ static int go_down(struct walk *walk, const char *text, size_t len)
         if (dir.type == INODE_SYMLINK)
             return follow(walk, dir.link, dir.link_len);
         walk->dir = dir.ino;
+        walk->depth++;
         return 0;
     }
+    found.lease_ms = cli_dirs_is_in_use(session->dirs, walk->dir, text, len,
+                                        clock_now(session->clock))
+                         ? PROTO_ENTRY_LEASE_MS
+                         : CLI_FIRST_LEASE_MS;
     rc = cli_lookup(session, &name, walk->deadline_ns, walk->what, &found);
     if (rc != 0)
         return rc;
@@ -155,6 +166,7 @@ static int go_down(struct walk *walk, const char *text, size_t len)
     if (found.inode.type != INODE_DIR)
         return fail(walk, -ENOTDIR);
     walk->dir = found.inode.ino;
+    walk->depth++;
     return 0;
 }
 
@@ -214,6 +226,8 @@ static int start(struct walk *walk, const char *text)
     walk->session->way_out[0] = '\0';
     walk->links = 0;
     walk->is_cached = false;
+    walk->is_rooted = *text == '/';
+    walk->depth = 0;
     walk->at = walk->text;
     if (len > PATH_LEN_MAX)
         return fail(walk, -ENAMETOOLONG);

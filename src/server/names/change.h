@@ -42,7 +42,7 @@ struct change_ask {
         struct proto_req_freeze freeze;
         struct proto_req_thaw thaw;
         struct proto_req_getattr getattr;
-        struct proto_req_entry_lock entry_lock;
+        struct proto_req_entry_lock_for entry_lock;
         struct proto_req_entry_settle entry_settle;
         struct proto_req_inode_settle inode_settle;
     } req;
@@ -59,6 +59,8 @@ struct change_task {
     struct names_intent intent; /* its texts lie below */
     char texts[2][NAME_LEN_MAX];
     unsigned rename_flags;
+    uint64_t holder; /* the caller, whose own leases on entries need no wait */
+    bool is_mount;   /* and it is a mount with such leases */
     uint64_t floor;
     uint64_t wanted; /* that name or new name stands for: `only', `victim' */
     uint64_t orphan; /* a file that lost its last name here */
@@ -111,7 +113,7 @@ int change_begin(struct change_task *task, struct names *names);
 int change_commit(struct change_task *task, struct names *names);
 
 /** What a part does: FREEZE, THAW, ENTRY_LOCK, ENTRY_SETTLE, INODE_SETTLE. */
-int change_part(struct names *names, uint16_t opcode,
+int change_part(struct srv_target *target, struct names *names, uint16_t opcode,
                 const union proto_req *req);
 
 /** A part on the reactor, after its transaction: a file may have gone. */

@@ -12,6 +12,7 @@
  */
 #include "base/err.h"
 #include "server/names/change.h"
+#include "server/names/entry_leases.h"
 
 #include <string.h>
 
@@ -64,7 +65,7 @@ static void run_ask(struct names_op *op, struct names *names)
     if (ask->opcode == PROTO_OP_getattr)
         op->rc = names_inode_get(names, req->getattr.ino, &ask->inode);
     else
-        op->rc = change_part(names, ask->opcode, req);
+        op->rc = change_part(ask->task->target, names, ask->opcode, req);
 }
 
 static void ask_op_done(struct names_op *op)
@@ -90,6 +91,12 @@ static void ask_call_done(struct rpc_call *call, int rc,
 {
     struct change_ask *ask = call->ctx;
 
+    if (rc == -ENOTSUP && ask->opcode == PROTO_OP_entry_lock_for &&
+        !ask->task->target->is_closing) { /* a server without leases */
+        ask->opcode = PROTO_OP_entry_lock;
+        send(ask, call->target);
+        return;
+    }
     note_silence(call, rc);
     if (rc == 0 && ask->opcode == PROTO_OP_getattr)
         ask->inode = rep->getattr.inode;
@@ -208,9 +215,12 @@ static uint16_t owner_of(const struct change_task *task,
 static void ask_lock(struct change_task *task, const struct name *name,
                      uint64_t ino)
 {
-    struct change_ask *ask = new_ask(task, PROTO_OP_entry_lock);
+    bool is_leased = ino != 0 && entry_is_leased(task->intent.type);
+    struct change_ask *ask = new_ask(task, is_leased ? PROTO_OP_entry_lock_for
+                                                     : PROTO_OP_entry_lock);
 
-    ask->req.entry_lock = (struct proto_req_entry_lock){
+    ask->req.entry_lock = (struct proto_req_entry_lock_for){
+        .holder = task->holder,
         .parent = name->parent,
         .text = bytes_of(name),
         .ino = ino,

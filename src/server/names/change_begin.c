@@ -12,6 +12,7 @@
  */
 #include "base/err.h"
 #include "server/names/change.h"
+#include "server/names/entry_leases.h"
 
 uint16_t change_owner(const struct srv_target *target, const struct name *name)
 {
@@ -54,6 +55,17 @@ static int begin_intent(struct change_task *task, struct names *names)
     return rc;
 }
 
+/* End the leases on an entry that is to change. @return 0, -ERR_BUSY. */
+static int recall(const struct change_task *task, const struct name *name,
+                  uint64_t ino, enum inode_type type)
+{
+    struct entry_binding binding = {name, ino, task->holder};
+
+    if (ino == 0 || !entry_is_leased(type))
+        return 0;
+    return entry_leases_recall(task->target->entry_leases, &binding);
+}
+
 /*
  * unlink
  */
@@ -87,6 +99,8 @@ static int begin_unlink(struct change_task *task, struct names *names)
 
     if (rc == 0)
         rc = change_check_wanted(task, inode.ino);
+    if (rc == 0 && inode.type != INODE_DIR)
+        rc = recall(task, &intent->name, inode.ino, inode.type);
     if (rc != 0)
         return rc;
     intent->victim = inode.ino;
@@ -257,9 +271,25 @@ static int move_from(const struct change_task *task, struct names *names)
     const struct names_intent *intent = &task->intent;
     bool is_exchange = (intent->flags & NAMES_IS_EXCHANGE) != 0;
 
+    if (is_exchange)
+        entry_leases_carry(task->target->entry_leases,
+                           &(struct entry_binding){&intent->from,
+                                                   intent->victim, task->holder},
+                           intent->victim_type);
     return names_rename_from(names, &intent->from, intent->id,
                              is_exchange ? intent->victim : 0,
                              intent->victim_type, intent->now_ns);
+}
+
+/* The new name stands for what moves. */
+static int move_to(const struct change_task *task, struct names *names)
+{
+    const struct names_intent *intent = &task->intent;
+    struct entry_binding binding = {&intent->name, intent->ino, task->holder};
+
+    if (task->is_mount)
+        entry_leases_carry(task->target->entry_leases, &binding, intent->type);
+    return names_rename_to(names, intent);
 }
 
 static int rename_at_once(struct change_task *task, struct names *names)
@@ -271,12 +301,28 @@ static int rename_at_once(struct change_task *task, struct names *names)
         rc = names_rename_lock(names, &intent->from, intent->ino, intent->id);
     if (rc != 0)
         return rc;
-    rc = names_rename_to(names, intent);
+    rc = move_to(task, names);
     if (rc == 0)
         rc = move_from(task, names);
     if (rc == 0)
         rc = settle_local(task, names);
     return finish_at_once(task, names, rc);
+}
+
+/* Recall both entries at once, so that their waits overlap. A directory that
+ * is replaced is removed, and needs no wait: its users get errors. An old name
+ * at another target is recalled there, by ENTRY_LOCK. */
+static int recall_for_rename(const struct change_task *task)
+{
+    const struct names_intent *intent = &task->intent;
+    int from_rc = 0, rc = 0;
+
+    if (change_owner(task->target, &intent->from) ==
+        task->target->config.target)
+        from_rc = recall(task, &intent->from, intent->ino, intent->type);
+    if (intent->victim_type != INODE_DIR || (intent->flags & NAMES_IS_EXCHANGE))
+        rc = recall(task, &intent->name, intent->victim, intent->victim_type);
+    return rc != 0 ? rc : from_rc;
 }
 
 static int begin_rename(struct change_task *task, struct names *names)
@@ -296,6 +342,9 @@ static int begin_rename(struct change_task *task, struct names *names)
         task->rep.rename.victim = 0;
         return finish_at_once(task, names, 0);
     }
+    rc = recall_for_rename(task);
+    if (rc != 0)
+        return rc;
     if (is_local(task, names))
         return rename_at_once(task, names);
     if (change_moves_directory(task))
@@ -326,7 +375,7 @@ int change_begin(struct change_task *task, struct names *names)
 static int commit_rename(struct change_task *task, struct names *names)
 {
     const struct srv_target *target = task->target;
-    int rc = names_rename_to(names, &task->intent);
+    int rc = move_to(task, names);
 
     if (rc == 0 &&
         change_owner(target, &task->intent.from) == target->config.target)

@@ -12,26 +12,41 @@
 #include "base/err.h"
 #include "server/mounts/mounts.h"
 #include "server/names/change.h"
+#include "server/names/entry_leases.h"
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 #include "server/names/task.h"
 
-static int lock_entry(struct names *names,
-                      const struct proto_req_entry_lock *req)
+/* Lock a name. The old name of a rename first waits for others' leases. */
+static int lock_entry(struct srv_target *target, struct names *names,
+                      const struct proto_req_entry_lock *req, uint64_t holder)
 {
     struct name name = name_of(req->parent, &req->text);
+    struct entry_binding binding = {&name, req->ino, holder};
+    struct inode inode;
+    int rc;
 
-    return req->ino == 0 ? names_lock(names, &name, req->id)
-                         : names_rename_lock(names, &name, req->ino, req->id);
+    if (req->ino == 0)
+        return names_lock(names, &name, req->id);
+    rc = names_lookup(names, &name, &inode);
+    if (rc == 0 && inode.ino == req->ino && entry_is_leased(inode.type))
+        rc = entry_leases_recall(target->entry_leases, &binding);
+    if (rc != 0 && rc != -ENOENT)
+        return rc;
+    return names_rename_lock(names, &name, req->ino, req->id);
 }
 
-static int settle_entry(struct names *names,
+static int settle_entry(struct srv_target *target, struct names *names,
                         const struct proto_req_entry_settle *req)
 {
     struct name name = name_of(req->parent, &req->text);
 
     if (!req->is_committed)
         return names_unlock(names, &name, req->id);
+    if (req->ino != 0) /* an exchange, perhaps by a mount */
+        entry_leases_carry(target->entry_leases,
+                           &(struct entry_binding){&name, req->ino, 0},
+                           req->type);
     return names_rename_from(names, &name, req->id, req->ino, req->type,
                              req->now_ns);
 }
@@ -55,7 +70,7 @@ static int settle_inode(struct names *names,
     return names_settle(names, &step);
 }
 
-int change_part(struct names *names, uint16_t opcode,
+int change_part(struct srv_target *target, struct names *names, uint16_t opcode,
                 const union proto_req *req)
 {
     switch (opcode) {
@@ -64,9 +79,12 @@ int change_part(struct names *names, uint16_t opcode,
     case PROTO_OP_thaw:
         return names_thaw(names, req->thaw.dir);
     case PROTO_OP_entry_lock:
-        return lock_entry(names, &req->entry_lock);
+        return lock_entry(target, names, &req->entry_lock, 0);
+    case PROTO_OP_entry_lock_for: /* which begins alike */
+        return lock_entry(target, names, &req->entry_lock,
+                          req->entry_lock_for.holder);
     case PROTO_OP_entry_settle:
-        return settle_entry(names, &req->entry_settle);
+        return settle_entry(target, names, &req->entry_settle);
     case PROTO_OP_inode_settle:
         return settle_inode(names, &req->inode_settle);
     default:
@@ -97,7 +115,8 @@ static void run_part(struct names_op *op, struct names *names)
 {
     const struct names_task *task = (struct names_task *)op;
 
-    op->rc = change_part(names, task->request->opcode, &task->request->body);
+    op->rc = change_part(task->target, names, task->request->opcode,
+                         &task->request->body);
     op->is_broken = false;
 }
 

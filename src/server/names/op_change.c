@@ -26,6 +26,10 @@
  *   answered with the first cause; "busy, later" if that is a target's silence,
  *   since nothing has happened and the client may have more time than we had.
  *
+ * - Another client holds a lease on an entry that is to move or go
+ *   (entry_leases.h): "busy, later" until the lease has ended. A locked name
+ *   gets no lease, so one look before each name is locked suffices.
+ *
  * - A target that the request names is known not to be reached (unreached.h):
  *   "busy, later" at once, and nothing is locked. Each "busy" that a silent
  *   target causes names it.
@@ -48,6 +52,7 @@
 #include "base/mem.h"
 #include "server/mounts/mounts.h"
 #include "server/names/change.h"
+#include "server/names/entry_leases.h"
 #include "server/names/orphans.h"
 #include "server/names/reaper.h"
 
@@ -384,6 +389,8 @@ static void start(struct srv_target *target, struct rpc_request *request,
     task->request = request;
     task->rename_flags = rename_flags;
     task->wanted = wanted;
+    task->holder = request->holder;
+    task->is_mount = request->holder != request->client;
     task->keeps_victim =
         intent->kind == NAMES_RENAME || mounts_are_present(&target->mounts);
     task->unreached = unreached_part(target, intent);
@@ -531,7 +538,9 @@ int changes_init(struct srv_target *target)
     target->leader_terms = mem_calloc(last_id + 1, sizeof(uint64_t));
     target->changes = mem_calloc(1, sizeof(*target->changes) +
                                         n * sizeof(target->changes->tasks[0]));
-    if (target->changes == NULL || target->leader_terms == NULL)
+    target->entry_leases = entry_leases_create(target->clock);
+    if (target->changes == NULL || target->leader_terms == NULL ||
+        target->entry_leases == NULL)
         return -ENOMEM;
     for (i = 0; i < n; i++) {
         target->changes->tasks[i].next = target->changes_free;
@@ -544,6 +553,7 @@ void changes_fini(struct srv_target *target)
 {
     free(target->changes);
     free(target->leader_terms);
+    entry_leases_destroy(&target->entry_leases);
 }
 
 int changes_poll(struct srv_target *target, uint64_t now)

@@ -68,6 +68,7 @@ static struct inode *opened_inode(struct names_task *task)
 {
     switch (task->request->opcode) {
     case PROTO_OP_lookup:
+    case PROTO_OP_lookup_leased:
         return &task->rep.lookup.inode;
     case PROTO_OP_getattr:
         return &task->rep.getattr.inode;

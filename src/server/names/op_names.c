@@ -21,6 +21,7 @@
 #include "base/mem.h"
 #include "server/access.h"
 #include "server/data/data.h"
+#include "server/names/entry_leases.h"
 #include "server/names/task.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
@@ -226,6 +227,42 @@ static int why_missing(struct names *names, uint64_t dir)
     return state.frozen != NAMES_ALIVE ? -ERR_GONE : -ENOENT;
 }
 
+/* True if the caller caches entries without asking for a lease: a client of
+ * release 0.3 or 0.4 that is no mount. */
+static bool caches_unasked(const struct rpc_request *request)
+{
+    return (request->features &
+            (1ull << PROTO_FEATURE_entry_leases | PROTO_IS_MOUNT)) == 0;
+}
+
+/* Give the caller its lease on an entry, unless that is about to change. An old
+ * client cannot do without one, so it is told to come again. */
+static int lease_entry(struct names_task *task, struct names *names,
+                       const struct name *name)
+{
+    const struct rpc_request *request = task->request;
+    const struct inode *inode = &task->rep.lookup.inode;
+    bool is_asked = request->opcode == PROTO_OP_lookup_leased;
+    unsigned ms = is_asked ? request->body.lookup_leased.lease_ms : 0;
+    struct entry_binding binding = {name, inode->ino, request->holder};
+    int rc;
+
+    if (ms > PROTO_ENTRY_LEASE_MS)
+        ms = PROTO_ENTRY_LEASE_MS;
+    if (!is_asked && caches_unasked(request))
+        ms = ENTRY_LEASE_UNASKED_MS;
+    if (ms == 0 || !entry_is_leased(inode->type))
+        return 0;
+    rc = names_lock_check(names, name);
+    if (rc == 0 &&
+        !entry_leases_grant(task->target->entry_leases, &binding, ms))
+        rc = -ERR_BUSY;
+    if (!is_asked)
+        return rc;
+    task->rep.lookup_leased.lease_ms = rc == 0 ? (uint16_t)ms : 0;
+    return rc == -ERR_BUSY ? 0 : rc;
+}
+
 static void run_lookup(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -236,6 +273,8 @@ static void run_lookup(struct names_op *op, struct names *names)
     op->rc = names_lookup(names, &name, &rep->inode);
     if (op->rc == -ENOENT)
         op->rc = why_missing(names, req->parent);
+    if (op->rc == 0)
+        op->rc = lease_entry(task, names, &name);
     if (op->rc != 0)
         return;
     rep->is_away = !names_is_home(names, rep->inode.ino);
@@ -307,9 +346,9 @@ static void data_read(struct obj_io *io)
 
 static uint32_t want_of(const struct names_task *task)
 {
-    uint32_t want = task->request->opcode == PROTO_OP_lookup
-                        ? task->request->body.lookup.want
-                        : task->request->body.getattr.want;
+    uint32_t want = task->request->opcode == PROTO_OP_getattr
+                        ? task->request->body.getattr.want
+                        : task->request->body.lookup.want;
 
     return want < PROTO_INLINE_MAX ? want : PROTO_INLINE_MAX;
 }

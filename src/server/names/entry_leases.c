@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A set-associative table, keyed by a hash of name and inode.
+ *
+ * A record knows its latest holder, and when the leases of all others end. A
+ * new record takes the place in its set that ends first. The leases of the old
+ * one go to the set's overflow, which every new record inherits, so no lease is
+ * ever forgotten.
+ */
+#include "server/names/entry_leases.h"
+
+#include "base/err.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "proto/proto.h"
+
+#include <stdlib.h>
+
+#define SETS 512u
+#define WAYS 8u
+
+/* Callers repeat a request that was "busy" after 500 ms at most. */
+#define RETRY_NS (700 * NS_PER_MS)
+
+struct holders {
+    uint64_t latest;
+    uint64_t latest_ns; /* the end of its lease */
+    uint64_t others_ns; /* and of all others */
+};
+
+struct leased_entry {
+    uint64_t key;
+    uint64_t recalled_ns; /* no lease is granted until then */
+    struct holders holders;
+};
+
+struct lease_set {
+    struct leased_entry ways[WAYS];
+    struct holders overflow;
+};
+
+struct entry_leases {
+    const struct clock *clock;
+    uint64_t former_ns; /* the end of leases from before the target's start */
+    struct lease_set sets[SETS];
+};
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+struct entry_leases *entry_leases_create(const struct clock *clock)
+{
+    struct entry_leases *leases = mem_calloc(1, sizeof(*leases));
+
+    if (leases == NULL)
+        return NULL;
+    leases->clock = clock;
+    leases->former_ns = clock_now(clock) + ENTRY_LEASE_UNASKED_MS * NS_PER_MS;
+    return leases;
+}
+
+void entry_leases_destroy(struct entry_leases **leases_p)
+{
+    free(*leases_p);
+    *leases_p = NULL;
+}
+
+static void holders_add(struct holders *holders, uint64_t holder,
+                        uint64_t until_ns)
+{
+    if (holder != holders->latest) {
+        holders->others_ns = later(holders->others_ns, holders->latest_ns);
+        holders->latest = holder;
+        holders->latest_ns = 0;
+    }
+    holders->latest_ns = later(holders->latest_ns, until_ns);
+}
+
+/* When the leases of all but one holder end. */
+static uint64_t holders_end(const struct holders *holders, uint64_t but)
+{
+    return but != 0 && but == holders->latest
+               ? holders->others_ns
+               : later(holders->others_ns, holders->latest_ns);
+}
+
+static uint64_t entry_end(const struct leased_entry *entry)
+{
+    return later(entry->recalled_ns, holders_end(&entry->holders, 0));
+}
+
+/* Find the record of an entry, or make one. */
+static struct leased_entry *entry_get(struct entry_leases *leases,
+                                      const struct entry_binding *binding,
+                                      uint64_t now)
+{
+    const struct name *name = binding->name;
+    uint64_t key =
+        hash_name(name->parent, name->text, name->len) ^ hash_ino(binding->ino);
+    struct lease_set *set = &leases->sets[key % SETS];
+    struct leased_entry *oldest = set->ways;
+
+    for (struct leased_entry *way = set->ways; way < set->ways + WAYS; way++) {
+        if (way->key == key)
+            return way;
+        if (entry_end(way) < entry_end(oldest))
+            oldest = way;
+    }
+    if (oldest->holders.latest_ns > now)
+        holders_add(&set->overflow, oldest->holders.latest,
+                    oldest->holders.latest_ns);
+    set->overflow.others_ns =
+        later(set->overflow.others_ns, oldest->holders.others_ns);
+    *oldest = (struct leased_entry){.key = key, .holders = set->overflow};
+    return oldest;
+}
+
+bool entry_leases_grant(struct entry_leases *leases,
+                        const struct entry_binding *binding, unsigned ms)
+{
+    uint64_t now = clock_now(leases->clock);
+    struct leased_entry *entry = entry_get(leases, binding, now);
+
+    if (now < entry->recalled_ns)
+        return false;
+    holders_add(&entry->holders, binding->holder, now + ms * NS_PER_MS);
+    return true;
+}
+
+void entry_leases_carry(struct entry_leases *leases,
+                        const struct entry_binding *binding,
+                        enum inode_type type)
+{
+    uint64_t now = clock_now(leases->clock);
+
+    if (entry_is_leased(type))
+        holders_add(&entry_get(leases, binding, now)->holders, binding->holder,
+                    now + PROTO_ENTRY_LEASE_MS * NS_PER_MS);
+}
+
+int entry_leases_recall(struct entry_leases *leases,
+                        const struct entry_binding *binding)
+{
+    uint64_t now = clock_now(leases->clock);
+    struct leased_entry *entry = entry_get(leases, binding, now);
+    uint64_t end_ns =
+        later(leases->former_ns, holders_end(&entry->holders, binding->holder));
+
+    entry->recalled_ns = later(now, end_ns) + RETRY_NS;
+    return now < end_ns ? -ERR_BUSY : 0;
+}
