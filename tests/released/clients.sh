@@ -4,6 +4,7 @@
 #   servers old|new           start a new cluster of that release at $root
 #   clients old|new           the conformance program, the model test on a mount and with the
 #                             preload library, tools and Python
+#   renames_are_followed      an old MPI program writes into a directory that is renamed
 #   mixed_job_is_refused      ranks of both releases open no file together
 #
 # MIXED_SEEDS: of each model (4; 20 without CAPSTAN_TEST_SHORT).
@@ -58,6 +59,23 @@ servers() {
     rm -rf "$root"
     SLURM_JOB_ID='' "$(tool "$1")" up --root "$root" --servers 2 --targets 5 --wait 100 ||
         fail "$1 capstan up"
+}
+
+renames_are_followed() {
+    as old ranks -n 1 /usr/bin/python3 -c '
+import subprocess, sys
+from mpi4py import MPI
+for step in range(2):
+    subprocess.run([sys.argv[1], "mkdir", "/new"], check=True)
+    file = MPI.File.Open(MPI.COMM_SELF, "capstan:/new/data", MPI.MODE_WRONLY | MPI.MODE_CREATE)
+    file.Write(b"%d" % step)
+    file.Close()
+    subprocess.run([sys.argv[1], "mv", "/new", "/step%d" % step], check=True)' "$(tool old)" ||
+        fail "the old job"
+    for step in 0 1; do
+        [ "$("$capstan" get --root "$root" /step$step/data -)" = $step ] ||
+            fail "the old job has written into a renamed directory"
+    done
 }
 
 mixed_job_is_refused() {

@@ -10,6 +10,7 @@ servers new
 gives 0 "" mkdir --root "$root" --names 100000 /wide
 gives 0 "" put --root "$root" "$work"/tree/* /wide
 clients old
+renames_are_followed
 for command in "ls /wide" "stat /wide/1.bin" "stat /wide/none" "mkdir /wide/new" \
     "mv /tree /wide/tree" "rm -r /wide"; do
     # shellcheck disable=SC2086

@@ -39,5 +39,6 @@ gives 0 "width        10" stat --root "$root" /wide
 gives 1 "is narrow" mkdir --root "$root" -p --names 100000 /
 gives 0 "" put --root "$root" "$work"/tree/* /wide
 clients old
+renames_are_followed
 as old "$(tool old)" get /wide/5.bin - | cmp - "$work/tree/5.bin" || fail "a wide directory"
 mixed_job_is_refused
