@@ -8,6 +8,7 @@
 
 struct adio_io {
     struct capstan_request *request;
+    struct adc_ticket ticket;
 };
 
 /* @return our runs in the library's form, or NULL; ended with free(). */
@@ -43,9 +44,12 @@ static int start(struct adio_file *file, const struct run *runs, size_t nruns,
         goto err_memory;
     }
     adc_enter();
+    io->ticket = adc_plug_join();
     rc = start_list(adc_file(file), list, nruns, &io->request);
-    if (rc != 0)
+    if (rc != 0) {
         adc_fail(file, rc, error);
+        adc_plug_leave();
+    }
     adc_leave();
     if (rc != 0)
         goto err_memory;
@@ -79,12 +83,16 @@ int adc_test(struct adio_file *file, struct adio_io **io_p,
 {
     struct adio_io *io = *io_p;
     uint64_t bytes = 0;
-    int rc;
+    int rc = 0;
 
+    *done_out = false;
     adc_enter();
-    rc = capstan_request_test(&io->request, done_out, &bytes);
+    if (!adc_plug_holds(&io->ticket))
+        rc = capstan_request_test(&io->request, done_out, &bytes);
     if (rc != 0)
         adc_fail(file, rc, error);
+    if (*done_out || rc != 0)
+        adc_plug_leave();
     adc_leave();
     if (!*done_out && rc == 0)
         return 0;

@@ -39,6 +39,9 @@ void adc_leave(void);
 void adc_finalize(void);
 void adc_progress(void);
 
+/** Unplug all sessions; locked. */
+void adc_unplug_sessions(void);
+
 /** The session of a cluster; locked. */
 int adc_session_need(const char *path, const char *cluster_file,
                      struct capstan_session **session_out,
@@ -49,6 +52,28 @@ int adc_session_need(const char *path, const char *cluster_file,
 int adc_fail_in(const struct capstan_session *session, const char *path,
                 int code, struct adio_error *error);
 int adc_fail(struct adio_file *file, int code, struct adio_error *error);
+
+/* --- plug.c --- */
+
+void adc_plug(struct adio_file *file);
+
+/* What a transfer knows of plugs. */
+struct adc_ticket {
+    uint64_t plug;   /* in which it began, or 0 */
+    uint64_t nended; /* transfers that had ended at its start or last test */
+};
+
+/** A transfer is about to start; locked. */
+struct adc_ticket adc_plug_join(void);
+
+/** A transfer of adc_plug_join() is over; locked. */
+void adc_plug_leave(void);
+
+/** It is tested; locked. @return true: it goes on waiting for others. */
+bool adc_plug_holds(struct adc_ticket *ticket);
+
+/** End the timer's thread; not locked. */
+void adc_plug_stop(void);
 
 /* --- lists.c --- */
 

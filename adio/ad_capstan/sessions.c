@@ -89,8 +89,15 @@ int adc_session_need(const char *path, const char *cluster_file,
     return 0;
 }
 
+void adc_unplug_sessions(void)
+{
+    for (struct link *link = shared.links; link != NULL; link = link->next)
+        capstan_session_unplug(link->session);
+}
+
 void adc_finalize(void)
 {
+    adc_plug_stop();
     adc_enter();
     while (shared.links != NULL) {
         struct link *link = shared.links;

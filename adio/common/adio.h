@@ -158,6 +158,9 @@ struct adio_driver {
     int (*iwritelist)(struct adio_file *file, const struct run *runs,
                       size_t nruns, struct adio_io **io_out,
                       struct adio_error *error);
+    /** More may follow the next ireadlist or iwritelist: it may wait for them
+     *  for a millisecond at most. Default: nothing. */
+    void (*plug)(struct adio_file *file);
     /** Could all of these runs be read at once by imapread()? Default: no. */
     bool (*may_map)(struct adio_file *file, const struct run *runs,
                     size_t nruns);

@@ -145,6 +145,10 @@ static void no_plan(struct adio_file *file, const struct run *runs,
     (void)nruns;
 }
 
+static void no_plug(struct adio_file *file)
+{
+}
+
 static void no_finalize(void)
 {
 }
@@ -278,6 +282,7 @@ void adio_driver_complete(struct adio_driver *driver)
     FILL(imapread, no_imapread);
     FILL(idle, yield_core);
     FILL(finalize, no_finalize);
+    FILL(plug, no_plug);
     FILL(plan, no_plan);
     FILL(lock, no_lock);
     FILL(unlock, no_unlock);

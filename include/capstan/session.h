@@ -83,6 +83,19 @@ int capstan_session_progress(struct capstan_session *session);
  */
 int capstan_session_wait(struct capstan_session *session, uint32_t timeout_us);
 
+/**
+ * Announce several reads or writes. Those that are started from now on wait, and
+ * then reach each server as one message, which costs a fraction of one each.
+ *
+ * The plug ends, and they leave, at capstan_session_unplug(), at
+ * capstan_session_progress(), at any call that waits for a server, and when one of
+ * them is tested. Call one of these before you compute.
+ */
+void capstan_session_plug(struct capstan_session *session);
+
+/** Send what has waited since capstan_session_plug(), without blocking. */
+void capstan_session_unplug(struct capstan_session *session);
+
 /** Change the longest time for requests started from now on. */
 void capstan_session_set_timeout(struct capstan_session *session,
                                  uint32_t timeout_ms);

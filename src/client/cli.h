@@ -44,6 +44,7 @@
 #define CLI_AHEAD_MAX 4096u /* bytes of a file that come when it is opened */
 #define CLI_AWAY_NS NS_PER_SEC /* a program that is away longer computes */
 #define CLI_FIRST_LEASE_MS 140u /* on an entry; renewals are longer */
+#define CLI_IDLE_NS (20 * NS_PER_US) /* a turn that found nothing holds so long */
 #define CLI_PAUSE_NS (2 * NS_PER_MS) /* before a frozen name is asked again */
 
 struct cli_dirs;
@@ -90,6 +91,10 @@ struct capstan_session {
     bool no_sums;
     uint64_t timeout_ns;
     uint64_t left_ns; /* when the program was last in here; 0: never */
+    bool is_plugged;  /* capstan_session_plug() */
+    uint64_t plugs;   /* so far */
+    uint64_t turns;   /* of cli_progress() */
+    uint64_t idle_until_ns; /* the last turn found nothing, which holds so long */
     struct cred cred;
     bool says_checked; /* cred.is_checked, if servers believe it */
     uint8_t cred_bytes[PROTO_CRED_MAX]; /* as requests carry it */
@@ -175,6 +180,9 @@ uint64_t cli_deadline(const struct capstan_session *session);
 
 /** Move calls and requests on without blocking. @return things done. */
 int cli_progress(struct capstan_session *session);
+
+/** The same, but requests that wait in the plug go on waiting. */
+int cli_progress_plugged(struct capstan_session *session);
 
 /** Move on; if there was nothing to do, wait for something until until_ns. */
 void cli_turn(struct capstan_session *session, uint64_t until_ns);

@@ -48,6 +48,7 @@ struct face_pending {
 
 static pthread_mutex_t pending_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct face_pending *first; /* changed under that lock */
+static struct face_pending **end = &first;
 
 /* One step. Under the file's lock. @return true when it is over. */
 static bool step(struct face_pending *pending)
@@ -85,6 +86,13 @@ static void complete(struct face_pending *pending)
     __atomic_sub_fetch(&face->npending, 1, __ATOMIC_ACQ_REL);
 }
 
+static void unlist(struct face_pending **link)
+{
+    *link = (*link)->next;
+    if (*link == NULL)
+        end = link;
+}
+
 /* Is a collective all that is under way? */
 static bool is_alone(const struct face_pending *pending)
 {
@@ -113,7 +121,7 @@ static int walk(void)
             link = &pending->next;
             continue;
         }
-        *link = pending->next;
+        unlist(link);
         complete(pending);
         nover++;
     }
@@ -136,12 +144,9 @@ bool face_is_busy(void)
 
 static void append(struct face_pending *pending)
 {
-    struct face_pending **link = &first;
-
     pthread_mutex_lock(&pending_lock);
-    while (*link != NULL)
-        link = &(*link)->next;
-    *link = pending;
+    *end = pending;
+    end = &pending->next;
     pthread_mutex_unlock(&pending_lock);
     face_process.shell->wake();
 }
@@ -159,7 +164,7 @@ void face_forget_pending(const struct face_file *face)
     pthread_mutex_lock(&pending_lock);
     while (*link != NULL)
         if ((*link)->face == face)
-            *link = (*link)->next;
+            unlist(link);
         else
             link = &(*link)->next;
     pthread_mutex_unlock(&pending_lock);
@@ -197,6 +202,8 @@ static void start_alone(struct face_pending *pending, struct adio_file *adio)
                      &pending->error);
         return;
     }
+    if (__atomic_load_n(&first, __ATOMIC_RELAXED) != NULL)
+        adio->driver->plug(adio); /* one that is alone leaves at once */
     if (pending->verb == COLL_READ)
         rc = adio->driver->ireadlist(adio, list->runs, list->nruns,
                                      &pending->io, &pending->error);

@@ -63,9 +63,6 @@ typedef void net_done_fn(struct net_op *op, int rc);
  */
 struct net_op {
     net_done_fn *done;
-    /* Of a message, not 0: others follow at once, so it may wait for them until
-     * the next poll or sleep, as with MSG_MORE. */
-    unsigned has_more;
     void *driver[12]; /* the driver's own */
 };
 

@@ -23,6 +23,7 @@
     X(8, goodbye) /* knows GOODBYE, in both directions */                      \
     X(9, versions) /* answers OBJ_VERSION */                                   \
     X(10, entry_leases) /* knows LOOKUP_LEASED and ENTRY_LOCK_FOR */           \
+    X(15, bundles) /* takes several messages as one: rpc/bundle.c */           \
     X(26, level_2) /* knows the formats of that level */
 
 enum proto_feature {

@@ -38,7 +38,8 @@ unsigned proto_op_flags(unsigned opcode)
     }
 }
 
-#define CHECK_AT 52 /* in the header */
+#define BODY_AT 48  /* in the header */
+#define CHECK_AT 52
 
 /* The sum of a whole message, its own field taken as 0. */
 static uint32_t message_check(const uint8_t *at, size_t len)
@@ -48,6 +49,17 @@ static uint32_t message_check(const uint8_t *at, size_t len)
 
     crc = crc32c(crc, zeros, sizeof(zeros));
     return crc32c(crc, at + CHECK_AT + 4, len - CHECK_AT - 4);
+}
+
+size_t proto_message_len(const uint8_t *at, size_t len)
+{
+    struct wire_in in = {at + BODY_AT, at + PROTO_HEADER_SIZE};
+    uint32_t body = 0;
+
+    if (len < PROTO_HEADER_SIZE)
+        return len;
+    wire_get_u32(&in, &body);
+    return body < len - PROTO_HEADER_SIZE ? PROTO_HEADER_SIZE + body : len;
 }
 
 void proto_header_encode(const struct proto_header *header, uint8_t *at)

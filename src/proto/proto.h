@@ -225,6 +225,10 @@ const char *proto_op_name(unsigned opcode);
 /** PROTO_ONCE, PROTO_FREE, PROTO_PROMPT and PROTO_NEEDS(), or'ed. */
 unsigned proto_op_flags(unsigned opcode);
 
+/** The length of the first message in `len` bytes, as its header claims; `len`
+ *  if no other can follow. */
+size_t proto_message_len(const uint8_t *at, size_t len);
+
 /** Write PROTO_HEADER_SIZE bytes in front of the body, which is there: the
  *  check is computed over both. */
 void proto_header_encode(const struct proto_header *header, uint8_t *at);

@@ -60,6 +60,8 @@ struct rpc_message {
     bool is_large;
     bool forget_peer; /* remove the peer when it is sent */
     bool is_answer;   /* leaves only when answers may */
+    struct rpc_message **owner; /* a bundle: its link's or session's pointer */
+    uint64_t losses;            /* a bundle: net_losses() when it was begun */
     struct rpc_message *prev, *next;
 };
 
@@ -68,6 +70,7 @@ struct rpc_message_pool {
     struct net_mr *mr;
     struct rpc_message *all;
     struct rpc_message *free;
+    size_t nused;
 };
 
 enum link_state {
@@ -126,6 +129,7 @@ struct rpc_link {
     uint64_t retry_step_ns;
     struct rpc_call *calls;           /* all */
     struct rpc_call *slot[RPC_SLOTS]; /* sent ones */
+    struct rpc_message *bundle;       /* requests that wait for more, or NULL */
     bool has_unsent;
     bool has_joined; /* once */
     bool is_resting; /* was ready when its idle connection was closed */
@@ -154,6 +158,7 @@ struct rpc_session {
     uint64_t forgotten_ns; /* the rpc's, when this began without replies */
     struct rpc_session **list; /* NULL: something is under way */
     struct rpc_session *prev, *next;
+    struct rpc_message *bundle; /* answers that wait for more, or NULL */
     unsigned active;
     bool is_joined;       /* it has our list of targets, and is known */
     bool is_known;        /* over this connection; then caller tells as whom */
@@ -210,7 +215,8 @@ struct rpc {
     struct rpc_message *unsent; /* refused by the net with -EAGAIN */
     struct rpc_message *held;   /* answers that may not leave yet */
     unsigned nheld;
-    bool is_bursting;       /* rpc_set_burst() */
+    struct rpc_message *bundles; /* of all links and sessions */
+    bool is_bursting;            /* rpc_set_burst() */
     struct rpc_link *links; /* one a target, in the cluster's order */
     unsigned nlinks;
     struct rpc_link *busy; /* those with calls, and some whose last has ended */
@@ -256,6 +262,11 @@ struct rpc_message *message_get(struct rpc *rpc, bool is_large);
 void message_put(struct rpc_message *message);
 /** Send and forget; a full queue is tried again by message_flush(). */
 void message_send(struct rpc_message *message, uint64_t peer);
+/** The two halves of message_send(). @return false: it is held. */
+bool message_address(struct rpc_message *message, uint64_t peer);
+void message_transmit(struct rpc_message *message);
+/** End a message as one that the net could not send. */
+void message_fail(struct rpc_message *message, int rc);
 int message_flush(struct rpc *rpc);
 /** Send GOODBYE to a peer that is about to be removed, if it can go at once.
  */
@@ -281,6 +292,18 @@ static inline size_t message_room(const struct rpc_message *message)
     return (message->is_large ? PROTO_MESSAGE_MAX : RPC_SMALL_SIZE) -
            PROTO_HEADER_SIZE;
 }
+
+/* bundle.c; `owner` is the field `bundle` of a link or session. */
+/** As message_send(), behind what the owner has gathered.
+ *  @param has_more  others may follow in this burst, and the peer takes bundles. */
+void bundle_send(struct rpc_message **owner, struct rpc_message *message,
+                 uint64_t peer, bool has_more);
+void bundle_flush(struct rpc_message **owner);
+void bundle_drop(struct rpc_message **owner);
+
+/* rpc.c; the requests of a bundle share the buffer in which they came. */
+void inbound_get(void *buffer);
+void inbound_put(struct rpc *rpc, void *buffer);
 
 /* link.c */
 int links_init(struct rpc *rpc);
@@ -429,9 +452,9 @@ void serve_welcome(struct rpc *rpc, const struct proto_header *to,
                    const struct rpc_session *session,
                    const union proto_rep *rep);
 void serve_fini(struct rpc *rpc);
-/** A request arrived. @return true when the buffer was kept. */
-bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
-                   void *buffer);
+/** A request arrived. @param body  lies in the buffer. */
+void serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
+                   const uint8_t *body, void *buffer);
 
 /* session.c */
 struct rpc_session *session_find(struct rpc *rpc, uint64_t id);

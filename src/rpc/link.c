@@ -251,8 +251,32 @@ static uint64_t resend_wait(const struct rpc_call *call)
     return RPC_RESEND_NS << (silent < 3 ? silent : 3);
 }
 
+static bool has_feature(const struct rpc_link *link, unsigned feature)
+{
+    return (link->features >> feature & 1) != 0;
+}
+
+/* Offered bytes follow their request at once, so that one goes alone. */
+static void post(struct rpc_link *link, const struct rpc_call *call,
+                 struct rpc_message *message, bool has_more)
+{
+    struct rpc *rpc = link->rpc;
+
+    if (call->offer.len > 0 && call->tries == 1) {
+        bundle_flush(&link->bundle);
+        net_offer(rpc->config.net, link->peer, call->offer.key,
+                  call->offer.addr, call->offer.len);
+        message_send(message, link->peer);
+        return;
+    }
+    bundle_send(&link->bundle, message, link->peer,
+                has_more && rpc->config.serve == NULL &&
+                    has_feature(link, PROTO_FEATURE_bundles));
+}
+
 /* @return 0, -EAGAIN (no message free: later), or why it can never be sent. */
-static int send_call(struct rpc_link *link, struct rpc_call *call)
+static int send_call(struct rpc_link *link, struct rpc_call *call,
+                     bool has_more)
 {
     struct rpc *rpc = link->rpc;
     struct proto_header header = {0};
@@ -300,10 +324,7 @@ static int send_call(struct rpc_link *link, struct rpc_call *call)
     call->tries++;
     call->is_sent = true;
     *slot_of(call) = call;
-    if (call->offer.len > 0 && call->tries == 1)
-        net_offer(rpc->config.net, link->peer, call->offer.key,
-                  call->offer.addr, call->offer.len);
-    message_send(message, link->peer);
+    post(link, call, message, has_more);
     return 0;
 }
 
@@ -353,7 +374,7 @@ static int pump(struct rpc_link *link)
             link->has_unsent = true;
             break;
         }
-        rc = send_call(link, call);
+        rc = send_call(link, call, true);
         moved += rc != -EAGAIN;
         if (rc != 0 || link->state != LINK_READY) {
             link->has_unsent = true;
@@ -362,6 +383,8 @@ static int pump(struct rpc_link *link)
             break;
         }
     }
+    if (moved > 0)
+        bundle_flush(&link->bundle);
     return moved;
 }
 
@@ -620,11 +643,6 @@ static void put_off(struct rpc_link *link, struct rpc_call *call)
     call->resend_ns = rpc_later(link->rpc, wait_ns);
 }
 
-static bool has_feature(const struct rpc_link *link, unsigned feature)
-{
-    return (link->features >> feature & 1) != 0;
-}
-
 /* A server takes a message that it does not know for a malformed one. */
 static bool is_too_new(const struct rpc_link *link, const struct rpc_call *call)
 {
@@ -716,7 +734,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
                                                : call->deadline_ns);
     if (link->state == LINK_READY && rpc->unsent == NULL &&
         may_leave(link, call) && may_go(call, window_end(link)))
-        send_call(link, call);
+        send_call(link, call, rpc->is_bursting || call->has_more);
 }
 
 const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)

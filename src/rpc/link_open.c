@@ -30,6 +30,7 @@ void link_drop_peer(struct rpc_link *link)
     struct rpc *rpc = link->rpc;
 
     if (link->peer != NET_PEER_NONE) {
+        bundle_drop(&link->bundle);
         message_withdraw(rpc, link, 0);
         net_peer_remove(rpc->config.net, link->peer);
         rpc->nconnected--;

@@ -18,8 +18,6 @@
 
 #include <utlist.h>
 
-#define BUSY_REQUESTS 8
-
 static int pool_make(struct rpc *rpc, struct rpc_message_pool *pool,
                      size_t count, size_t size)
 {
@@ -89,6 +87,7 @@ static struct rpc_message *message_make(struct rpc *rpc,
 
     if (bytes == NULL)
         return NULL;
+    pool->nused++;
     message = &pool->all[pool_index(&pool->buffers, bytes)];
     *message = (struct rpc_message){
         .rpc = rpc, .bytes = bytes, .is_large = pool == &rpc->large};
@@ -103,6 +102,7 @@ struct rpc_message *message_get(struct rpc *rpc, bool is_large)
     if (message == NULL)
         return message_make(rpc, pool);
     LL_DELETE(pool->free, message);
+    pool->nused++;
     message->link = NULL;
     message->session = 0;
     message->forget_peer = message->is_answer = false;
@@ -118,6 +118,7 @@ void message_put(struct rpc_message *message)
     if (message->forget_peer)
         net_peer_remove(rpc->config.net, message->peer);
     LL_PREPEND(pool->free, message);
+    pool->nused--;
 }
 
 static void sent(struct net_op *op, int rc)
@@ -137,6 +138,11 @@ static void sent(struct net_op *op, int rc)
         link_sent(message->link, message->connection);
     }
     message_put(message);
+}
+
+void message_fail(struct rpc_message *message, int rc)
+{
+    sent(&message->op, rc);
 }
 
 static int try_send(struct rpc_message *message)
@@ -205,7 +211,9 @@ void message_redirect(struct rpc *rpc)
         DL_DELETE(rpc->held, message);
         rpc->nheld--;
         session = session_find(rpc, message->session);
-        rc = proto_header_decode(message->bytes, message->len, &header);
+        rc = proto_header_decode(
+            message->bytes, proto_message_len(message->bytes, message->len),
+            &header);
         message_put(message);
         if (session != NULL && rc == 0)
             serve_refuse(rpc, &header, session->peer, -ERR_SESSION, NULL,
@@ -213,24 +221,33 @@ void message_redirect(struct rpc *rpc)
     }
 }
 
-void message_send(struct rpc_message *message, uint64_t peer)
+bool message_address(struct rpc_message *message, uint64_t peer)
 {
-    struct rpc *rpc = message->rpc;
-    int rc = -EAGAIN;
-
     if (must_wait(message)) {
         hold(message);
-        return;
+        return false;
     }
     message->peer = peer;
     if (message->link != NULL)
         message->connection = message->link->connection;
-    if (rpc->unsent == NULL)
-        rc = try_send(message);
+    return true;
+}
+
+void message_transmit(struct rpc_message *message)
+{
+    struct rpc *rpc = message->rpc;
+    int rc = rpc->unsent == NULL ? try_send(message) : -EAGAIN;
+
     if (rc == -EAGAIN)
         DL_APPEND(rpc->unsent, message);
     else if (rc != 0)
         sent(&message->op, rc);
+}
+
+void message_send(struct rpc_message *message, uint64_t peer)
+{
+    if (message_address(message, peer))
+        message_transmit(message);
 }
 
 int message_flush(struct rpc *rpc)
@@ -284,15 +301,6 @@ void message_withdraw(struct rpc *rpc, const struct rpc_link *link,
     }
 }
 
-/* A busy server ends many requests in one turn, and one packet costs as much as
- * a message. Reads and what goes between copies never wait. */
-static bool has_more(const struct rpc *rpc, unsigned opcode)
-{
-    return rpc->is_bursting ||
-           (rpc->active >= BUSY_REQUESTS && opcode != PROTO_OP_read &&
-            opcode != PROTO_OP_gather && !(proto_op_flags(opcode) & PROTO_FREE));
-}
-
 void message_seal(struct rpc_message *message, struct proto_header *header,
                   size_t body_len)
 {
@@ -301,5 +309,4 @@ void message_seal(struct rpc_message *message, struct proto_header *header,
     header->body = (uint32_t)body_len;
     proto_header_encode(header, message->bytes);
     message->len = PROTO_HEADER_SIZE + body_len;
-    message->op.has_more = has_more(message->rpc, header->opcode);
 }

@@ -68,27 +68,68 @@ static bool split_passes(struct proto_header *header)
     return true;
 }
 
+/* Once the first header is decoded, its place counts the buffer's users. */
+static unsigned users_of(const void *buffer)
+{
+    unsigned users;
+
+    memcpy(&users, buffer, sizeof(users));
+    return users;
+}
+
+static void set_users(void *buffer, unsigned users)
+{
+    memcpy(buffer, &users, sizeof(users));
+}
+
+void inbound_get(void *buffer)
+{
+    set_users(buffer, users_of(buffer) + 1);
+}
+
+void inbound_put(struct rpc *rpc, void *buffer)
+{
+    if (users_of(buffer) == 1)
+        net_release(rpc->config.net, buffer);
+    else
+        set_users(buffer, users_of(buffer) - 1);
+}
+
+/* @return false: it is malformed, so nothing tells where the next begins. */
+static bool receive_one(struct rpc *rpc, void *buffer, size_t at, size_t len)
+{
+    const uint8_t *bytes = (const uint8_t *)buffer + at;
+    struct proto_header header;
+    int rc = proto_header_decode(bytes, len, &header);
+
+    if (at == 0)
+        set_users(buffer, 1);
+    if (rc == -ERR_PROTOCOL || header.body > len - PROTO_HEADER_SIZE ||
+        (rc == 0 && !split_passes(&header))) {
+        rpc_count(rpc, COUNTER_malformed);
+        log_debug("dropped a malformed message of %zu bytes", len);
+        return false;
+    }
+    if (header.flags & PROTO_FLAG_REPLY)
+        link_receive(rpc, &header, rc, bytes + PROTO_HEADER_SIZE);
+    else
+        serve_receive(rpc, &header, rc, bytes + PROTO_HEADER_SIZE, buffer);
+    return true;
+}
+
 void rpc_receive(void *ctx, struct net *net, void *buffer, size_t len)
 {
     struct rpc *rpc = *(struct rpc **)ctx;
-    struct proto_header header;
-    int rc;
+    size_t at = 0, n;
 
     if (rpc == NULL) {
         net_release(net, buffer);
         return;
     }
-    rc = proto_header_decode(buffer, len, &header);
-    if (rc == -ERR_PROTOCOL || header.body > len - PROTO_HEADER_SIZE ||
-        (rc == 0 && !split_passes(&header))) {
-        rpc_count(rpc, COUNTER_malformed);
-        log_debug("dropped a malformed message of %zu bytes", len);
-    } else if (header.flags & PROTO_FLAG_REPLY) {
-        link_receive(rpc, &header, rc, (uint8_t *)buffer + PROTO_HEADER_SIZE);
-    } else if (serve_receive(rpc, &header, rc, buffer)) {
-        return;
-    }
-    net_release(net, buffer);
+    do
+        n = proto_message_len((uint8_t *)buffer + at, len - at);
+    while (receive_one(rpc, buffer, at, n) && (at += n) < len);
+    inbound_put(rpc, buffer);
 }
 
 int rpc_poll(struct rpc *rpc)
@@ -145,6 +186,8 @@ bool rpc_take_doubt(struct rpc *rpc)
 void rpc_set_burst(struct rpc *rpc, bool is_bursting)
 {
     rpc->is_bursting = is_bursting;
+    if (!is_bursting)
+        rpc_flush(rpc);
 }
 
 unsigned rpc_active(const struct rpc *rpc)

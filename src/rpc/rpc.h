@@ -73,6 +73,7 @@ struct rpc_call {
         uint64_t key, addr;
         size_t len; /* 0: nothing */
     } offer;
+    bool has_more; /* others follow: it may wait for them, as in a burst */
     char text[PROTO_TEXT_MAX]; /* on failure: what the server said, or "" */
     uint64_t epoch;            /* the answer's; 0: there was none */
     /* below: rpc's own */
@@ -293,8 +294,12 @@ uint64_t rpc_request_peer(const struct rpc_request *request);
  */
 void rpc_drain(struct rpc *rpc, bool is_draining);
 
-/** While this is set, calls may wait for the next rpc_poll(), and leave together. */
+/** While this is set, a client's calls and the answers to clients leave in
+ *  bundles: at the latest when it is cleared, or at rpc_flush(). */
 void rpc_set_burst(struct rpc *rpc, bool is_bursting);
+
+/** Send the bundles that wait for more. rpc_poll() does not. */
+void rpc_flush(struct rpc *rpc);
 
 /** Requests being served. */
 unsigned rpc_active(const struct rpc *rpc);

@@ -236,11 +236,11 @@ static int admit(struct rpc *rpc, struct rpc_slot *slot, unsigned opcode,
     return 0;
 }
 
-/* @return true when the buffer was kept. */
+/* @return true when it was taken as a request. */
 static bool serve_session(struct rpc *rpc, struct rpc_session *session,
-                          const struct proto_header *header, void *buffer)
+                          const struct proto_header *header,
+                          const uint8_t *body, void *buffer)
 {
-    const uint8_t *body = (const uint8_t *)buffer + PROTO_HEADER_SIZE;
     struct rpc_request *request = NULL;
     struct rpc_slot *slot;
     union proto_req req;
@@ -294,6 +294,7 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     request->session = session;
     request->rpc = rpc;
     request->buffer = buffer;
+    inbound_get(buffer);
     if (request->opcode == PROTO_OP_map)
         map_serve(rpc, request);
     else if (request->opcode == PROTO_OP_release)
@@ -303,24 +304,21 @@ static bool serve_session(struct rpc *rpc, struct rpc_session *session,
     return true;
 }
 
-bool serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
-                   void *buffer)
+void serve_receive(struct rpc *rpc, const struct proto_header *header, int rc,
+                   const uint8_t *body, void *buffer)
 {
     struct rpc_session *session;
 
     if (rpc->config.serve == NULL)
-        return false;
+        return;
     if (header->opcode == PROTO_OP_hello && (rc == 0 || rc == -ERR_VERSION)) {
-        serve_hello(rpc, header, rc, (uint8_t *)buffer + PROTO_HEADER_SIZE);
-        return false;
+        serve_hello(rpc, header, rc, body);
+        return;
     }
+    /* Without a session there is nobody to answer; the client will say HELLO. */
     session = rc == 0 ? session_find(rpc, header->session) : NULL;
-    if (session == NULL)
-        return false; /* nobody to answer; the client will say HELLO */
-    if (serve_session(rpc, session, header, buffer))
-        return true;
-    session_touch(rpc, session);
-    return false;
+    if (session != NULL && !serve_session(rpc, session, header, body, buffer))
+        session_touch(rpc, session);
 }
 
 /* Encode into the reserved message, or a large one; busy if there is none. */
@@ -373,6 +371,13 @@ static void settle_slot(struct rpc_request *request, int rc,
     slot->state = SLOT_KEPT;
 }
 
+/* May other answers to this client follow in the same turn? */
+static bool has_more(const struct rpc *rpc, const struct rpc_session *session)
+{
+    return rpc->is_bursting && session->active > 0 && !session->is_server &&
+           (session->features >> PROTO_FEATURE_bundles & 1) != 0;
+}
+
 void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
                const char *text)
 {
@@ -405,12 +410,13 @@ void rpc_reply(struct rpc_request *request, int rc, const union proto_rep *rep,
     message->is_answer = (proto_op_flags(request->opcode) & PROTO_FREE) == 0;
     settle_slot(request, rc, message);
     message->session = session->id;
-    net_release(rpc->config.net, request->buffer);
+    inbound_put(rpc, request->buffer);
     session->active--;
     session_touch(rpc, session);
     rpc->active--;
-    DL_APPEND(rpc->requests_free, request);
-    message_send(message, session->peer);
+    DL_PREPEND(rpc->requests_free, request);
+    bundle_send(&session->bundle, message, session->peer,
+                has_more(rpc, session));
 }
 
 uint64_t rpc_request_peer(const struct rpc_request *request)

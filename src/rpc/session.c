@@ -137,6 +137,7 @@ static void mark_ended(struct rpc *rpc, struct rpc_session *session)
 static void drop_peer(struct rpc *rpc, struct rpc_session *session)
 {
     mark_ended(rpc, session);
+    bundle_drop(&session->bundle);
     message_withdraw(rpc, NULL, session->id);
     net_peer_remove(rpc->config.net, session->peer);
 }

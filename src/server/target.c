@@ -651,20 +651,10 @@ static int move_data(struct srv_target *target)
     return n;
 }
 
-int srv_target_poll(struct srv_target *target)
+static int turn(struct srv_target *target)
 {
-    int n;
+    int n = rpc_poll(target->rpc);
 
-    if (target->copies != NULL && target->copies->is_deposed &&
-        copies_lack_device(target->copies))
-        target->has_failed = true;
-    else if (must_change(target))
-        target_open_again(target, target->secondary != NULL);
-    else if (witness_is_overruled(target->witness))
-        target_open_again(target, false);
-    if (target->has_failed)
-        return 0;
-    n = rpc_poll(target->rpc);
     /* Another copy serves the target by now: what ended without it must not be
      * answered. */
     if (target->copies != NULL && must_change(target))
@@ -683,6 +673,25 @@ int srv_target_poll(struct srv_target *target)
         n += object_tasks_poll(target);
     n += move_data(target);
     n += poll_timers(target);
+    return n;
+}
+
+int srv_target_poll(struct srv_target *target)
+{
+    int n;
+
+    if (target->copies != NULL && target->copies->is_deposed &&
+        copies_lack_device(target->copies))
+        target->has_failed = true;
+    else if (must_change(target))
+        target_open_again(target, target->secondary != NULL);
+    else if (witness_is_overruled(target->witness))
+        target_open_again(target, false);
+    if (target->has_failed)
+        return 0;
+    rpc_set_burst(target->rpc, true);
+    n = turn(target);
+    rpc_set_burst(target->rpc, false);
     return n;
 }
 

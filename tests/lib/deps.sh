@@ -50,7 +50,7 @@ DEPS_TESTS=(
     # tests/lint.sh
     cppcheck shellcheck flake8 mypy
     # instructions of operations
-    valgrind
+    valgrind strace
     # devices of files, formatted
     e2fsprogs mount
     # files for pandas

@@ -569,6 +569,11 @@ static void pump(struct capstan_request *request)
              request->state != IO_DONE);
 }
 
+void cli_request_begin(struct capstan_request *request)
+{
+    pump(request);
+}
+
 /* Calls end by their deadlines; this is for a bug in that. */
 static bool is_overdue(const struct capstan_request *request, uint64_t now)
 {

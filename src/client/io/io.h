@@ -90,6 +90,8 @@ struct capstan_request {
     struct window *window; /* IO_AHEAD: it has the bytes, or will */
     int rc;
     uint64_t guard_ns; /* everything started so far ends before this */
+    uint64_t plug;       /* the session's `plugs` if it began in one; else 0 */
+    uint64_t turns_seen; /* the session's, at its start or last test */
 
     struct run *runs; /* a copy, without empty ones; mem is an address */
     size_t nruns;
@@ -129,6 +131,16 @@ struct capstan_request {
 
 /** Move every request on whose calls brought something. @return how many. */
 int cli_requests_pump(struct capstan_session *session);
+
+/** May its messages wait for others: capstan_session_plug()? */
+static inline bool io_is_plugged(const struct capstan_request *request)
+{
+    return request->session->is_plugged &&
+           request->plug == request->session->plugs;
+}
+
+/** Send what a new request can send. */
+void cli_request_begin(struct capstan_request *request);
 
 /** When one that waits for a mover asks again. */
 uint64_t cli_requests_next_timer(const struct capstan_session *session);

@@ -403,7 +403,7 @@ static void compute_sums(struct io_part *part, struct proto_req_write *req)
 
 static bool compare_sum(void *ctx, const struct fragment *fragment)
 {
-    uint32_t crc = htole32(crc32c(0, fragment->memory, fragment->length));
+    uint32_t crc = htole32(crc32c_ahead(0, fragment->memory, fragment->length));
     struct sums *sums = ctx;
 
     sums->bad_offset = fragment->offset;
@@ -479,6 +479,7 @@ static void repeat(struct io_part *part)
     struct capstan_session *session = part->request->session;
 
     part->is_repeated = true;
+    part->call.has_more = false;
     if (!part->request->is_write && part->req.read.sums_kind != PROTO_SUMS_NONE)
         part->req.read.sums_kind |= PROTO_SUMS_CHECKED;
     session->sums_repeats++;
@@ -639,6 +640,7 @@ int io_part_send(struct io_part *part)
     call->deadline_ns = cli_deadline(request->session);
     call->done = on_done;
     call->ctx = part;
+    call->has_more = io_is_plugged(request);
     request->guard_ns = call->deadline_ns;
     part->state = IO_PART_SENT;
     cli_rpc_start(request->session, call);

@@ -21,6 +21,7 @@
 #include <utlist.h>
 
 #define PARTS_PER_COLUMN 4u /* in flight to one target at most */
+#define PLUGGED_MAX (256u << 10) /* bytes: a longer transfer gains nothing */
 #define MASK_RUNS_MAX 16u   /* runs looked at to tell the columns */
 
 /* @return 0, or -EFBIG: beyond offset 2^63, or more bytes than that. */
@@ -266,7 +267,11 @@ static int begin(const struct capstan_request *like,
     file->active++;
     DL_APPEND(like->session->requests, request);
     *request_out = request;
-    cli_requests_pump(like->session);
+    request->turns_seen = like->session->turns;
+    if (like->session->is_plugged && !like->is_leased &&
+        request->total <= PLUGGED_MAX)
+        request->plug = like->session->plugs;
+    cli_request_begin(request);
     return 0;
 }
 
@@ -338,6 +343,16 @@ static int end(struct capstan_request **request_p, uint64_t *bytes_out)
     return rc;
 }
 
+/* A program that tests many requests in a row needs one look at the net for all:
+ * has another test just found nothing there? */
+static bool is_up_to_date(const struct capstan_request *request)
+{
+    const struct capstan_session *session = request->session;
+
+    return request->turns_seen != session->turns &&
+           session->left_ns < session->idle_until_ns;
+}
+
 int capstan_request_test(struct capstan_request **request_p, bool *done_out,
                          uint64_t *bytes_out)
 {
@@ -347,8 +362,11 @@ int capstan_request_test(struct capstan_request **request_p, bool *done_out,
     *done_out = false;
     if (rc != 0)
         return rc;
-    if (request->state != IO_DONE)
+    if (request->state != IO_DONE && io_is_plugged(request))
         cli_progress(request->session);
+    else if (request->state != IO_DONE && !is_up_to_date(request))
+        cli_progress_plugged(request->session);
+    request->turns_seen = request->session->turns;
     *done_out = request->state == IO_DONE;
     return *done_out ? end(request_p, bytes_out) : 0;
 }

@@ -48,6 +48,7 @@ static int wait_in_net(struct capstan_session *session, uint64_t until_ns)
     int moved = net_wait(session->net, until_ns);
 
     session->left_ns = clock_now(session->clock);
+    session->idle_until_ns = 0;
     return moved;
 }
 
@@ -84,6 +85,19 @@ int capstan_session_wait(struct capstan_session *session, uint32_t timeout_us)
 int capstan_session_progress(struct capstan_session *session)
 {
     return cli_is_ours(session) ? cli_progress(session) : 0;
+}
+
+void capstan_session_plug(struct capstan_session *session)
+{
+    session->plugs += !session->is_plugged;
+    session->is_plugged = true;
+}
+
+void capstan_session_unplug(struct capstan_session *session)
+{
+    session->is_plugged = false;
+    if (cli_is_ours(session))
+        rpc_flush(session->rpc);
 }
 
 bool cli_shows_passes(const struct capstan_session *session)
@@ -157,6 +171,12 @@ void cli_rpc_start(struct capstan_session *session, struct rpc_call *call)
 
 int cli_progress(struct capstan_session *session)
 {
+    capstan_session_unplug(session);
+    return cli_progress_plugged(session);
+}
+
+int cli_progress_plugged(struct capstan_session *session)
+{
     uint64_t started = session->started;
     const struct cli_part *part;
     int done;
@@ -165,7 +185,10 @@ int cli_progress(struct capstan_session *session)
     done = rpc_poll(session->rpc);
     for (part = session->parts; part->pump != NULL; part++)
         done += part->pump(session);
-    return done + (session->started != started);
+    done += session->started != started;
+    session->turns++;
+    session->idle_until_ns = done == 0 ? session->left_ns + CLI_IDLE_NS : 0;
+    return done;
 }
 
 void cli_turn(struct capstan_session *session, uint64_t until_ns)

@@ -27,8 +27,7 @@
 #include <sys/socket.h>
 #include <sys/uio.h>
 
-#define FRAMES_AT_ONCE 16
-#define FOLLOWED_MAX (64u << 10) /* a longer write fills packets of its own */
+#define FRAMES_AT_ONCE 64
 
 /* --- Frames --- */
 

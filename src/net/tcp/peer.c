@@ -245,9 +245,7 @@ int tcp_start(struct tcp_net *net, uint64_t id, const struct tcp_out *what,
         wait_in_line(net, peer, out);
     } else {
         tcp_out_start(link, out);
-        tcp_out_go(net, link,
-                   what->kind == TCP_WRITE ||
-                       (what->kind == TCP_MESSAGE && what->op->has_more != 0));
+        tcp_out_go(net, link, what->kind == TCP_WRITE);
     }
     return 0;
 }

@@ -137,7 +137,8 @@ static void plan_read(const struct sum_op *op, struct read_plan *plan)
     plan->has_head = op->at != plan->first;
     plan->has_tail = op->span_end != plan->past && op->span_end < op->size;
     plan->is_bounced = (plan->has_head || plan->has_tail) &&
-                       plan->past - plan->first <= BOUNCE_SIZE;
+                       plan->past - plan->first <=
+                           (op->user->has_margins ? SUMS_BLOCK : BOUNCE_SIZE);
     plan->is_whole = (plan->has_head || plan->has_tail) && !plan->is_bounced &&
                      op->user->has_margins;
     plan->from = plan->has_head ? plan->first + SUMS_BLOCK : op->at;

@@ -287,7 +287,7 @@ static void leave(struct sum_op *op, int64_t result)
     if (!op->is_active)
         object->nwaiting--;
     store->nactive--;
-    DL_APPEND(store->ops_free, op);
+    DL_PREPEND(store->ops_free, op); /* its buffer is in the cache */
 }
 
 void op_end(struct sum_op *op, int64_t result)
