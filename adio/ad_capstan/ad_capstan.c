@@ -14,6 +14,7 @@
 #include "adio/ad_capstan/priv.h"
 
 #include "base/mem.h"
+#include "base/own_xattrs.h"
 
 #include <capstan/cluster.h>
 #include <capstan/namespace.h>
@@ -23,8 +24,13 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
 
 #define LISTED_PIECE 4096 /* a server reads its devices in units of this */
 #define REMOTE_PIECE 64   /* read in a list it costs less than a second hop */
@@ -144,6 +150,31 @@ static int open_at(struct adc_opened *opened, const struct capstan_place *place,
     return rc;
 }
 
+/* Servers do not know that a mount is read-only. @return 0 or -EROFS. */
+static int check_writable(const struct capstan_place *place, const char *path,
+                          struct adio_error *error)
+{
+    char copy[PATH_MAX];
+
+    if (place->cluster_file[0] == '\0' || access(path, W_OK) == 0)
+        return 0;
+    snprintf(copy, sizeof(copy), "%s", path);
+    if ((errno == ENOENT && access(dirname(copy), W_OK) == 0) || errno != EROFS)
+        return 0;
+    adio_error_set(error, -EROFS, "%s", path);
+    return -EROFS;
+}
+
+/* Makes this node's mount drop what it has cached of the file. An open would do
+ * that too, but its close would end the program's fcntl(2) locks. */
+static void refresh_mount(const struct adio_file *file)
+{
+    const struct adc_opened *opened = file->driver_data;
+
+    if (opened->mount_path != NULL)
+        getxattr(opened->mount_path, OWN_XATTR_REFRESH, NULL, 0);
+}
+
 static int open_any(find_fn *find, struct adio_file *file, const char *path,
                     unsigned flags, const struct adio_create *create,
                     struct adio_error *error)
@@ -158,8 +189,12 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
         return rc;
     }
     rc = place_of(find, path, &place, error);
+    if (rc == 0 && (flags & ADIO_WRITE))
+        rc = check_writable(&place, path, error);
     if (rc == 0)
         rc = open_at(opened, &place, path, open_flags(flags), &layout, error);
+    if (rc == 0 && (flags & ADIO_WRITE) && place.cluster_file[0] != '\0')
+        opened->mount_path = realpath(path, NULL);
     if (rc == 0)
         file->driver_data = opened;
     else
@@ -191,6 +226,7 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
         adc_fail(file, rc, error);
     adc_leave();
     file->driver_data = NULL;
+    free(opened->mount_path);
     free(opened);
     return rc;
 }
@@ -201,6 +237,8 @@ static int delete_at(find_fn *find, const char *path, struct adio_error *error)
     struct capstan_place place;
     int rc = place_of(find, path, &place, error);
 
+    if (rc == 0)
+        rc = check_writable(&place, path, error);
     if (rc != 0)
         return rc;
     adc_enter();
@@ -305,6 +343,7 @@ static int ad_flush(struct adio_file *file, struct adio_error *error)
     if (rc != 0)
         adc_fail(file, rc, error);
     adc_leave();
+    refresh_mount(file);
     return rc;
 }
 
@@ -315,6 +354,8 @@ static void ad_written(struct adio_file *file, struct adio_written *written_out)
     adc_enter();
     capstan_unsynced_take(adc_file(file), written_out->word);
     adc_leave();
+    if (file->rank != 0) /* rank 0 does it in ad_flush() */
+        refresh_mount(file);
 }
 
 static void ad_written_by(struct adio_file *file,

@@ -20,6 +20,7 @@
 struct adc_opened {
     struct capstan_file *file;
     struct capstan_session *session;
+    char *mount_path; /* of a file that is written past a mount; else NULL */
 };
 
 static inline struct capstan_file *adc_file(struct adio_file *file)

@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <capstan/file.h>
 #include <capstan/session.h>
 
 #ifdef __cplusplus
@@ -107,6 +108,21 @@ int capstan_lease_call_test(struct capstan_lease_call **call_p,
 
 /** Give a call up, before its session closes. A NULL *call_p is allowed. */
 void capstan_lease_call_cancel(struct capstan_lease_call **call_p);
+
+/**
+ * Wait for the lock that capstan_file_append() takes, and keep it: the caller then
+ * appends in several steps, by capstan_file_append_locked().
+ *
+ * @param lock_out  set on success only; ended by capstan_lock_end().
+ * @return 0, -ETIMEDOUT, -ENOMEM.
+ */
+int capstan_file_lock_appends(struct capstan_file *file,
+                              struct capstan_lock **lock_out);
+
+/** Append while a session of this program holds that lock.
+ *  @return as capstan_file_write(). */
+int capstan_file_append_locked(struct capstan_file *file, const void *memory,
+                               size_t length);
 
 #ifdef __cplusplus
 }

@@ -26,6 +26,10 @@
 /* With 16 hex digits behind it: see tools/sync/record.h. */
 #define OWN_XATTR_SYNC OWN_XATTR "sync."
 
+/* Never stored. A mount that is asked for it drops what it has cached of the
+ * file. */
+#define OWN_XATTR_REFRESH OWN_XATTR "refresh"
+
 /** Take them out of a list of names. @return its new length. */
 static inline size_t own_xattrs_hide(char *names, size_t length)
 {

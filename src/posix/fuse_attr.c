@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "posix/attr.h"
+#include "posix/fuse_set_id.h"
 
 #include <errno.h>
 
@@ -24,11 +25,25 @@ static bool take_stat(fuse_req_t req, fuse_ino_t ino,
 {
     struct fuse_fs *fs = fs_of(req);
 
-    if (fs->is_close_to_open || is_for_sealed_read(info))
+    if ((fs->is_close_to_open && fs->cache_sec > 0) || is_for_sealed_read(info))
         return pages_take_stat(fs, ino, stat_out);
     return info == NULL &&
            recent_take(&fs->recent, fuse_req_ctx(req)->pid,
                        atomic_load(&fs->changes), ino, stat_out, NULL);
+}
+
+static int ask_stat(fuse_req_t req, fuse_ino_t ino, struct capstan_stat *stat_out)
+{
+    struct fuse_fs *fs = fs_of(req);
+    uint64_t changes = atomic_load(&fs->changes);
+    int rc;
+
+    if (dir_attrs_get(&fs->dir_attrs, changes, ino, stat_out))
+        return 0;
+    rc = capstan_inode_stat(fs_enter(req), ino, stat_out);
+    if (rc == 0)
+        dir_attrs_put(&fs->dir_attrs, changes, stat_out);
+    return rc;
 }
 
 static void op_getattr(fuse_req_t req, fuse_ino_t ino,
@@ -41,7 +56,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino,
 
     behind_drain(fs->behind, ino);
     if (!take_stat(req, ino, info, &stat))
-        rc = capstan_inode_stat(fs_enter(req), ino, &stat);
+        rc = ask_stat(req, ino, &stat);
     if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
         rc = 0;
     if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {
@@ -87,23 +102,49 @@ static void change_of(const struct stat *attr, int to_set,
         change_out->valid &= ~(unsigned)CAPSTAN_SET_MTIME;
 }
 
+static int apply(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info,
+                 const struct capstan_change *change,
+                 struct capstan_stat *stat_out)
+{
+    if (info != NULL && change->valid == CAPSTAN_SET_SIZE)
+        return fs_file_resize(req, info, change->size, stat_out);
+    return capstan_inode_setattr(fs_enter(req), ino, change, stat_out);
+}
+
+/* Before a write, or with a truncation, the kernel clears the setuid and setgid
+ * bits in the name of the writer. A truncation clears them by itself. */
+static int apply_for_writer(fuse_req_t req, fuse_ino_t ino,
+                            struct fuse_file_info *info,
+                            struct capstan_change *change,
+                            struct capstan_stat *stat_out)
+{
+    unsigned rest = change->valid ^ CAPSTAN_SET_MODE;
+
+    if ((rest != 0 && rest != CAPSTAN_SET_SIZE) ||
+        !set_id_is_dropped_by(req, ino, change->mode, info != NULL))
+        return -EPERM;
+    if (rest == 0)
+        return capstan_inode_setattr(fs_enter_checked(req), ino, change, stat_out);
+    change->valid = rest;
+    return apply(req, ino, info, change, stat_out);
+}
+
 static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
                        int to_set, struct fuse_file_info *info)
 {
-    struct capstan_session *session;
     struct capstan_change change;
     struct capstan_stat stat;
     int rc;
 
     behind_drain(fs_of(req)->behind, ino);
-    session = fs_enter_change(req);
+    fs_changed(fs_of(req));
     change_of(attr, to_set, &change);
-    if (info != NULL && change.valid == CAPSTAN_SET_SIZE)
-        rc = fs_file_resize(req, info, change.size, &stat);
-    else
-        rc = capstan_inode_setattr(session, ino, &change, &stat);
-    known_forget(&fs_of(req)->known, ino);
-    fs_of(req)->changes++; /* attributes that were asked for meanwhile are old */
+    rc = apply(req, ino, info, &change, &stat);
+    if (rc == -EPERM)
+        rc = apply_for_writer(req, ino, info, &change, &stat);
+    fs_changed(fs_of(req));
+    if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
+        opens_mark_set_id(fs_of(req)->opens, ino);
     if (rc == 0 && stat.type == CAPSTAN_DIRECTORY) {
         fs_directory_changed(req);
         if (keep_see(&fs_of(req)->keep, &stat))

@@ -302,6 +302,45 @@ void behind_drain(struct behind *behind, uint64_t ino)
     file_put(behind, file);
 }
 
+/* The next file after `file`, or the first, with the caller among its users. */
+static struct behind_file *file_next(struct behind *behind,
+                                     const struct behind_file *file)
+{
+    struct behind_file *next;
+
+    pthread_mutex_lock(&behind->lock);
+    next = file != NULL ? file->hh.next : behind->files;
+    if (next != NULL)
+        next->users++;
+    pthread_mutex_unlock(&behind->lock);
+    return next;
+}
+
+void behind_drain_all(struct behind *behind)
+{
+    struct behind_file *file = behind != NULL ? file_next(behind, NULL) : NULL;
+
+    while (file != NULL) {
+        struct behind_file *next = file_next(behind, file);
+
+        behind_drain(behind, file->ino);
+        file_put(behind, file);
+        file = next;
+    }
+}
+
+bool behind_is_empty(struct behind *behind)
+{
+    bool is_empty;
+
+    if (behind == NULL)
+        return true;
+    pthread_mutex_lock(&behind->lock);
+    is_empty = behind->nbuffers == behind->nspares;
+    pthread_mutex_unlock(&behind->lock);
+    return is_empty;
+}
+
 uint64_t behind_mark(struct behind *behind)
 {
     return behind != NULL ? behind->ended : 0;

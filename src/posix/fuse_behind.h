@@ -52,6 +52,12 @@ bool behind_write(fuse_req_t req, struct open_file *file, const char *data,
  *  changes the identity of the thread's session: call it before fs_enter(). */
 void behind_drain(struct behind *behind, uint64_t ino);
 
+/** The same for all files. */
+void behind_drain_all(struct behind *behind);
+
+/** True if no write is buffered or being sent. */
+bool behind_is_empty(struct behind *behind);
+
 /** @return 0, or the error of a write since this opening began. */
 int behind_error(const struct open_file *file);
 

@@ -11,6 +11,8 @@
  * At this limit the kernel holds back that of all other files. */
 #define MAX_BACKGROUND 512u
 #define READ_AHEAD_KB 4096 /* four reads at once, on as many targets */
+#define MINOR_MAX_PAGES 28u /* Linux 4.20: requests may be larger than this: */
+#define OLD_REQUEST_PAGES 32u
 
 int channel_mount(struct fuse_session *fuse, const char *point)
 {
@@ -28,13 +30,10 @@ void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn)
                       FUSE_CAP_SPLICE_MOVE | FUSE_CAP_WRITEBACK_CACHE |
                       FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
 
-    /* without a cache the attributes of a listing would be thrown away */
-    if (fs->cache_sec > 0)
-        want |= FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
-    /* Openings judge the pages, not times; listings always bring attributes. */
+    /* Openings judge the pages, not times. */
     if (fs->is_close_to_open) {
         refuse |= FUSE_CAP_AUTO_INVAL_DATA;
-        want &= ~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_READDIRPLUS_AUTO);
+        want &= ~(unsigned)FUSE_CAP_AUTO_INVAL_DATA;
         want |= FUSE_CAP_CACHE_SYMLINKS;
     }
     conn->want &= ~refuse;
@@ -43,6 +42,8 @@ void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn)
     conn->max_read = CREW_IO_MAX;
     conn->max_background = MAX_BACKGROUND;
     conn->time_gran = 1;
+    if (conn->proto_minor < MINOR_MAX_PAGES)
+        fs->appends.request_max = OLD_REQUEST_PAGES * (size_t)getpagesize();
     if (!fs->is_mmap_direct)
         fs->has_pages = true;
 }

@@ -13,8 +13,10 @@
 #include "posix/fuse_channel.h"
 #include "posix/fuse_lock.h"
 #include "posix/fuse_open.h"
+#include "posix/fuse_set_id.h"
 
 #include "base/log.h"
+#include "base/mem.h"
 
 #include <capstan/cache.h>
 #include <capstan/tier.h>
@@ -25,9 +27,6 @@
 
 #include "base/own_xattrs.h"
 
-#define SET_UID 04000u
-#define SET_GID 02000u
-#define GROUP_EXEC 010u
 #define OPEN_EXEC 040 /* Linux's __FMODE_EXEC: the open is for execve(2) */
 
 static struct open_file *opened(const struct fuse_file_info *info)
@@ -64,7 +63,7 @@ static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
 
 /* Remember an opened file. @return as pages_open(); the file is then closed. */
 static int keep(fuse_req_t req, struct capstan_file *file,
-                const struct capstan_stat *stat, bool is_fresh,
+                const struct capstan_stat *stat, enum pages_source source,
                 struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(req);
@@ -74,9 +73,11 @@ static int keep(fuse_req_t req, struct capstan_file *file,
 
     if (rc != 0)
         return rc;
-    open_file->is_set_id = (stat->mode & (SET_UID | SET_GID)) != 0;
+    open_file->is_set_id = (stat->mode & (S_ISUID | S_ISGID)) != 0;
+    open_file->may_have_caps = fs->is_shared && !capstan_file_lacks_xattrs(file);
+    open_file->is_sync = (info->flags & O_DSYNC) != 0;
     info->fh = (uintptr_t)open_file;
-    rc = pages_open(req, open_file, stat, is_fresh, info);
+    rc = pages_open(req, open_file, stat, source, info);
     if (rc != 0) {
         end_open(fs, open_file, false);
         return rc;
@@ -112,25 +113,6 @@ static int open_recent(fuse_req_t req, struct capstan_session *session,
     return rc;
 }
 
-static int open_ino(fuse_req_t req, struct capstan_session *session,
-                    fuse_ino_t ino, unsigned flags, struct capstan_file **file,
-                    struct capstan_stat *stat)
-{
-    int rc = -ENOENT;
-
-    *stat = (struct capstan_stat){.ino = ino};
-    if (!(flags & CAPSTAN_OPEN_TRUNCATE)) {
-        rc = known_open(&fs_of(req)->known, session, ino, flags, file,
-                        &stat->mode);
-        if (rc == -ENOENT)
-            rc = open_recent(req, session, flags, file, stat);
-    }
-    if (rc != -ENOENT)
-        return rc;
-    crew_busy();
-    return capstan_inode_open(session, ino, flags, file, stat);
-}
-
 /* Opens a program for execve(2). The kernel checks only that somebody has an x
  * bit. Root's mount runs a program that the caller may not read. */
 static int open_program(fuse_req_t req, fuse_ino_t ino, unsigned flags,
@@ -144,6 +126,28 @@ static int open_program(fuse_req_t req, fuse_ino_t ino, unsigned flags,
     if (fs_of(req)->is_shared)
         fs_enter_checked(req);
     return capstan_inode_open(session, ino, flags, file, stat);
+}
+
+static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
+                    struct fuse_file_info *info)
+{
+    struct capstan_session *session = crew_self()->session;
+    enum pages_source source = info->flags & O_TRUNC ? PAGES_FRESH : PAGES_ASKED;
+    struct capstan_stat stat = {.ino = ino};
+    struct capstan_file *file;
+    int rc = -ENOENT;
+
+    if (!(info->flags & (O_TRUNC | OPEN_EXEC)))
+        rc = open_recent(req, session, flags, &file, &stat);
+    if (rc != -ENOENT) {
+        source = PAGES_LOOKED_UP;
+    } else if (info->flags & OPEN_EXEC) {
+        rc = open_program(req, ino, flags, &file, &stat);
+    } else {
+        crew_busy();
+        rc = capstan_inode_open(session, ino, flags, &file, &stat);
+    }
+    return rc != 0 ? rc : keep(req, file, &stat, source, info);
 }
 
 /* @return false: the program was interrupted. Movers hear of an opening whose
@@ -172,29 +176,21 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
     unsigned flags = access_of(info->flags) | CAPSTAN_OPEN_NOSYNC;
     bool is_cut = (info->flags & O_TRUNC) != 0, is_announced = false;
     struct capstan_session *session;
-    struct capstan_file *file;
-    struct capstan_stat stat;
-    int rc = is_cut || (flags & CAPSTAN_OPEN_WRITE) ? pages_check_name(req, ino)
-                                                    : 0;
+    int rc = 0;
 
     behind_drain(fs_of(req)->behind, ino);
     session = is_cut ? fs_enter_change(req) : fs_enter_short(req);
-    if (rc == 0 && is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
+    if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
         flags |= CAPSTAN_OPEN_TRUNCATE;
         /* Not CAPSTAN_OPEN_ANNOUNCE: this thread may close its file late. */
         rc = capstan_xattr_set(session, ino, OWN_XATTR_WRITING, "", 0, 0);
         is_announced = rc == 0;
         rc = rc == -ETIMEDOUT ? rc : 0;
-    } else if (rc == 0 && is_cut) { /* Linux allows a writer O_RDONLY | O_TRUNC */
+    } else if (is_cut) { /* Linux allows a writer O_RDONLY | O_TRUNC */
         rc = capstan_inode_setattr(session, ino, &to_nothing, NULL);
     }
-    if (rc == 0 && (info->flags & OPEN_EXEC))
-        rc = open_program(req, ino, flags, &file, &stat);
-    else if (rc == 0)
-        rc = open_ino(req, session, ino, flags, &file, &stat);
     if (rc == 0)
-        rc = keep(req, file, &stat, is_cut, info);
-    pages_answered(req, rc);
+        rc = open_ino(req, ino, flags, info);
     if (rc == -EPERM)
         log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
                  (unsigned long long)ino);
@@ -206,18 +202,6 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
         return;
     if (is_announced && rc != -ETIMEDOUT)
         capstan_xattr_remove(session, ino, OWN_XATTR_WRITING);
-}
-
-/* The next opening need not ask. */
-static void keep_known(fuse_req_t req, const struct open_file *open_file,
-                       const struct capstan_stat *stat)
-{
-    struct known *known = &fs_of(req)->known;
-    struct capstan_opened *copy = NULL;
-
-    if (known_is_on(known) &&
-        capstan_file_opened(open_file->files[crew_self()->index], &copy) == 0)
-        known_keep(known, stat, copy);
 }
 
 static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
@@ -242,18 +226,16 @@ static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
     if (rc == 0 && (rc = fs_settle(req, mark, &stat)) != 0)
         capstan_file_close(&file);
     if (rc == 0)
-        rc = keep(req, file, &stat, true, info);
-    pages_answered(req, rc);
+        rc = keep(req, file, &stat, PAGES_FRESH, info);
+    fs_changed(fs);
     if (rc != 0) {
-        fs_reply(req, rc);
+        fs_reply(req, fs_make_result(req, dir, rc));
         return;
     }
     opens_named(fs_of(req)->opens, stat.ino, dir, name);
-    keep_known(req, opened(info), &stat);
-    pages_named(fs, stat.ino, dir, name);
     if (capstan_file_lacks_xattrs(file))
         pages_set_lack(fs, stat.ino, PAGES_LACKS_XATTRS);
-    fs_entry_set(fs, &entry, dir, &stat);
+    fs_entry_set(fs, &entry, &stat);
     if (fuse_reply_create(req, &entry, info) != 0)
         end_open(fs, opened(info), false);
 }
@@ -282,67 +264,167 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
         fuse_reply_buf(req, self->buffer, done);
 }
 
-/* A file that others may run as its owner is that no longer once somebody else
- * has written to it. */
-static void drop_set_id(fuse_req_t req, struct open_file *file)
+static int sync_file(fuse_req_t req, struct open_file *open_file)
 {
-    struct capstan_change change = {.valid = CAPSTAN_SET_MODE};
-    struct capstan_session *session;
-    struct capstan_stat stat;
+    struct capstan_file *file;
+    int rc = usable_file(open_file, &file);
 
-    if (!file->is_set_id || fuse_req_ctx(req)->uid == 0)
-        return;
-    session = fs_enter_checked(req);
-    if (capstan_inode_stat(session, file->ino, &stat) != 0)
-        return;
-    change.mode = stat.mode & ~SET_UID;
-    if (stat.mode & GROUP_EXEC)
-        change.mode &= ~SET_GID;
-    if (stat.mode == change.mode ||
-        capstan_inode_setattr(session, file->ino, &change, NULL) == 0)
-        file->is_set_id = false;
+    crew_busy();
+    /* what is written from here on is not in it */
+    open_file->is_dirty = false;
+    behind_drain(fs_of(req)->behind, open_file->ino);
+    if (rc == 0)
+        rc = capstan_file_sync(file);
+    if (rc != 0 && rc != -ESTALE)
+        open_file->is_dirty = true;
+    if (behind_error(open_file) != 0)
+        return behind_error(open_file);
+    return rc == -ESTALE ? 0 : rc; /* removed: there is nothing to keep */
 }
 
 /* No close follows the write of a mapped page, to tell of its error. */
-static bool may_wait(const struct open_file *file,
+static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
                      const struct fuse_file_info *info)
 {
-    return !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) && !info->writepage &&
-           !file->is_set_id;
+    return file->behind.file != NULL && !info->writepage &&
+           !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) &&
+           !pages_are_bypassed(fs, file);
+}
+
+/* Prepares a change of the file's bytes that is not buffered. */
+static void begin_write(fuse_req_t req, struct open_file *file)
+{
+    behind_drain(fs_of(req)->behind, file->ino);
+    set_id_drop(req, file);
+    fs_enter_writer(req);
+    file->is_dirty = true;
+}
+
+struct write_answer {
+    fuse_req_t req;
+    size_t size;
+};
+
+static void answer_write(void *ctx)
+{
+    struct write_answer *answer = ctx;
+
+    fuse_reply_write(answer->req, answer->size);
+    free(answer);
+}
+
+/* Not every kernel drops the pages that a write past them has made stale. */
+static void reply_write(fuse_req_t req, const struct open_file *file,
+                        const struct fuse_file_info *info, off_t offset, size_t size)
+{
+    struct write_answer *answer = NULL;
+
+    if (!info->writepage && pages_are_bypassed(fs_of(req), file))
+        answer = mem_calloc(1, sizeof(*answer));
+    if (answer == NULL) {
+        fuse_reply_write(req, size);
+        return;
+    }
+    *answer = (struct write_answer){req, size};
+    pages_drop_then(fs_of(req), file->ino, (uint64_t)offset, answer_write, answer);
+}
+
+/* The kernel syncs only after writes through the page cache. O_SYNC includes the
+ * bit of O_DSYNC, and RWF_DSYNC sets it. */
+static bool must_sync(const struct open_file *file,
+                      const struct fuse_file_info *info)
+{
+    return (info->flags & O_DSYNC) &&
+           (!file->pages.is_cached || (info->flags & O_DIRECT));
 }
 
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
                      size_t size, off_t offset, struct fuse_file_info *info)
 {
     struct open_file *open_file = opened(info);
+    struct fuse_fs *fs = fs_of(req);
+    struct append_hold *hold = NULL;
     struct capstan_file *file;
     size_t done = size;
     int rc = usable_file(open_file, &file);
 
-    atomic_fetch_add(&fs_of(req)->changes, 1);
+    fs_changed(fs);
     if (rc == 0)
         rc = behind_error(open_file);
-    if (rc == 0 && open_file->behind.file != NULL && may_wait(open_file, info)) {
+    if (rc == 0 && may_wait(fs, open_file, info)) {
+        set_id_drop(req, open_file);
         open_file->is_dirty = true;
         if (behind_write(req, open_file, data, size, (uint64_t)offset))
             return;
     }
     if (rc == 0) {
-        behind_drain(fs_of(req)->behind, ino);
-        drop_set_id(req, open_file);
-        fs_enter_writer(req);
-        open_file->is_dirty = true;
+        begin_write(req, open_file);
         if ((info->flags & O_APPEND) && !info->writepage)
-            rc = capstan_file_append(file, data, size, NULL);
+            rc = append_write(&fs->appends, file, data, size, &hold);
         else
             rc = capstan_file_write(file, (uint64_t)offset, data, size, &done);
     }
+    if (rc == 0 && must_sync(open_file, info))
+        rc = sync_file(req, open_file);
     if (rc != 0) {
-        pages_spoil(fs_of(req), ino);
+        pages_spoil(fs, ino);
         fs_reply(req, rc);
     } else {
-        fuse_reply_write(req, done);
+        reply_write(req, open_file, info, offset, done);
     }
+    append_hold(&fs->appends, hold);
+}
+
+/* Copies through the thread's buffer, up to the source's end or a signal. */
+static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_at,
+                      struct capstan_file *to, uint64_t to_at, size_t length,
+                      size_t *done)
+{
+    void *buffer = crew_self()->buffer;
+    size_t part, got = 0, put = 0;
+    int rc;
+
+    capstan_session_set_nowait(crew_self()->session, true);
+    do {
+        part = length - *done < CREW_IO_MAX ? length - *done : CREW_IO_MAX;
+        rc = capstan_file_read(from, from_at + *done, buffer, part, &got);
+        if (rc == 0 && got > 0)
+            rc = capstan_file_write(to, to_at + *done, buffer, got, &put);
+        if (rc == 0)
+            *done += got;
+    } while (rc == 0 && got == part && *done < length &&
+             !fuse_req_interrupted(req));
+    return rc;
+}
+
+/* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
+ * for a source that is read through it, and for an absent one, which is sealed. */
+static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
+                               struct fuse_file_info *from_info, fuse_ino_t to_ino,
+                               off_t to_at, struct fuse_file_info *to_info,
+                               size_t length, int flags)
+{
+    struct open_file *source = opened(from_info), *target = opened(to_info);
+    struct capstan_file *from = NULL, *to = NULL;
+    size_t done = 0;
+    int rc = source->pages.is_cached || target->behind.file != NULL
+                 ? -EOPNOTSUPP
+                 : usable_file(source, &from);
+
+    fs_changed(fs_of(req));
+    if (rc == 0)
+        rc = usable_file(target, &to);
+    if (rc == 0) {
+        begin_write(req, target);
+        rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
+                        &done);
+    }
+    if (done > 0)
+        rc = target->is_sync ? sync_file(req, target) : 0;
+    if (rc != 0)
+        fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
+    else
+        fuse_reply_write(req, done);
 }
 
 /* The kernel has looked at offset and length, and whether it may be written. */
@@ -357,10 +439,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 
     atomic_fetch_add(&fs_of(req)->changes, 1);
     if (rc == 0) {
-        behind_drain(fs_of(req)->behind, ino);
-        drop_set_id(req, open_file);
-        fs_enter_writer(req);
-        open_file->is_dirty = true;
+        begin_write(req, open_file);
         rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
                                    flags);
     }
@@ -382,27 +461,10 @@ int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
     return rc;
 }
 
-static int sync_file(fuse_req_t req, struct open_file *open_file)
-{
-    struct capstan_file *file;
-    int rc = usable_file(open_file, &file);
-
-    crew_busy();
-    /* what is written from here on is not in it */
-    open_file->is_dirty = false;
-    behind_drain(fs_of(req)->behind, open_file->ino);
-    if (rc == 0)
-        rc = capstan_file_sync(file);
-    if (rc != 0 && rc != -ESTALE)
-        open_file->is_dirty = true;
-    if (behind_error(open_file) != 0)
-        return behind_error(open_file);
-    return rc == -ESTALE ? 0 : rc; /* removed: there is nothing to keep */
-}
-
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
                      struct fuse_file_info *info)
 {
+    append_end(&fs_of(req)->appends, ino);
     fs_reply(req, sync_file(req, opened(info)));
 }
 
@@ -413,6 +475,8 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 
     bool is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
 
+    if (open_file->flags & CAPSTAN_OPEN_WRITE)
+        append_end(&fs_of(req)->appends, ino);
     if (!is_due && open_file->behind.file != NULL)
         behind_drain(fs_of(req)->behind, ino);
     fs_locks_close(req, info,
@@ -439,6 +503,7 @@ void fs_file_ops(struct fuse_lowlevel_ops *ops)
     ops->read = op_read;
     ops->write = op_write;
     ops->fallocate = op_fallocate;
+    ops->copy_file_range = op_copy_file_range;
     ops->fsync = op_fsync;
     ops->flush = op_flush;
     ops->release = op_release;

@@ -8,11 +8,11 @@
 #include "posix/fuse_fs.h"
 
 #include "base/clock.h"
-#include "base/hash.h"
 #include "posix/attr.h"
 #include "posix/fuse_behind.h"
 #include "posix/fuse_pages.h"
 
+#include <errno.h>
 #include <unistd.h>
 
 /* The kernel counts an entry's time in ticks, and from when its caller runs. */
@@ -94,12 +94,21 @@ void fs_enter_writer(fuse_req_t req)
 void fs_directory_changed(fuse_req_t req)
 {
     atomic_fetch_add(&fs_of(req)->epoch, 1);
+    fs_changed(fs_of(req));
 }
 
 struct capstan_session *fs_enter_change(fuse_req_t req)
 {
     atomic_fetch_add(&fs_of(req)->changes, 1);
     return fs_enter(req);
+}
+
+int fs_make_result(fuse_req_t req, uint64_t dir, int rc)
+{
+    return rc == -ENOENT &&
+                   capstan_inode_access(fs_enter_checked(req), dir, 0) == -ESTALE
+               ? -ESTALE
+               : rc;
 }
 
 void fs_reply(fuse_req_t req, int rc)
@@ -117,15 +126,20 @@ void fs_know_dir(fuse_req_t req, uint64_t dir)
         keep_see(&fs->keep, &stat);
 }
 
-/* The kernel lets every user through a name that it has kept. And locks guard
- * names too: SQLite must find the journal that a dead holder has just left. */
-double fs_name_time(struct fuse_fs *fs, uint64_t dir)
+/* The kernel lets every user through a name that it has kept. */
+static double name_time(struct fuse_fs *fs, uint64_t dir)
 {
-    if (fs->is_close_to_open &&
-        (fs->lock_dirs[hash_ino(dir) % FS_LOCK_SLOTS] > 0 ||
-         (fs->is_shared && !keep_is_open(&fs->keep, dir))))
-        return 0;
-    return fs->cache_sec;
+    return fs->is_shared && !keep_is_open(&fs->keep, dir) ? 0 : fs->cache_sec;
+}
+
+/* How long the kernel may keep attributes. It runs a program by those that it
+ * has, and those of directories are in fuse_dir_attrs.h. */
+static double attr_time(const struct fuse_fs *fs, const struct capstan_stat *stat)
+{
+    return stat->is_partial || stat->type == CAPSTAN_DIRECTORY ||
+                   (stat->mode & (S_ISUID | S_ISGID))
+               ? 0
+               : fs->cache_sec;
 }
 
 int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
@@ -152,12 +166,11 @@ unsigned fs_lease_ms(const struct fuse_fs *fs)
 }
 
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
-                  uint64_t dir, const struct capstan_stat *stat)
+                  const struct capstan_stat *stat)
 {
     *entry_out = (struct fuse_entry_param){
         .ino = stat->ino,
-        .attr_timeout = stat->is_partial ? 0 : fs->cache_sec,
-        .entry_timeout = needs_lease(stat) ? 0 : fs_name_time(fs, dir),
+        .attr_timeout = attr_time(fs, stat),
     };
     attr_set(&entry_out->attr, stat);
 }
@@ -169,8 +182,8 @@ static double leased_time(struct fuse_fs *fs, uint64_t dir,
     double left_sec = (double)lease_ns / (double)NS_PER_SEC - LEASE_MARGIN_SEC;
     double sec = keep_time(&fs->keep, dir, stat);
 
-    if (sec < fs_name_time(fs, dir))
-        sec = fs_name_time(fs, dir);
+    if (sec < name_time(fs, dir))
+        sec = name_time(fs, dir);
     if (left_sec <= 0)
         return 0;
     return sec < left_sec ? sec : left_sec;
@@ -186,7 +199,7 @@ void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
         fs_reply(req, rc);
         return;
     }
-    fs_entry_set(fs, &entry, dir, stat);
+    fs_entry_set(fs, &entry, stat);
     keep_see(&fs->keep, stat);
     if (needs_lease(stat))
         entry.entry_timeout = leased_time(fs, dir, stat, lease_ns);
@@ -208,7 +221,7 @@ void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)
         return;
     }
     attr_set(&attr, stat);
-    fuse_reply_attr(req, &attr, fs_of(req)->cache_sec);
+    fuse_reply_attr(req, &attr, attr_time(fs_of(req), stat));
 }
 
 void fs_ops(struct fuse_lowlevel_ops *ops_out)

@@ -5,9 +5,10 @@
  * inode, so nothing need be remembered of what the kernel has looked up.
  *
  * An operation is one function of a table: it sets the session's identity to
- * the caller's (fs_enter), makes its call and answers. The kernel is told to
- * keep neither names nor attributes (unless the mount has cache_sec), and files
- * are read past its page cache: what another client has done is seen at once.
+ * the caller's (fs_enter), makes its call and answers. Files are read past the
+ * page cache, and the kernel keeps no attributes unless the mount has cache_sec:
+ * what another client has done is seen at once. In no mode does the kernel keep
+ * the name of a file, or that a name is missing (doc/decisions.md).
  * Sealed files and --close-to-open differ: fuse_pages.h, fuse_behind.h.
  *
  * Threads  the crew's: everything here is either the caller's own or locked.
@@ -27,9 +28,10 @@
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
+#include "posix/fuse_append.h"
 #include "posix/fuse_crew.h"
+#include "posix/fuse_dir_attrs.h"
 #include "posix/fuse_keep.h"
-#include "posix/fuse_known.h"
 #include "posix/fuse_recent.h"
 
 #define FS_LOCK_SLOTS 1024u
@@ -41,7 +43,7 @@ struct opens;
 struct pages;
 
 struct fuse_fs {
-    double cache_sec;    /* how long the kernel may keep names and attributes */
+    double cache_sec;    /* how long attributes may be cached */
     bool is_lazy;        /* close(2) does not wait for the device */
     bool has_no_locks;   /* those of flock(2) and fcntl(2) are refused */
     bool has_pages;      /* reads and writes go through the page cache */
@@ -51,7 +53,6 @@ struct fuse_fs {
     struct leases *leases;
     /* Open files that have asked for locks, by a hash of their inode. */
     atomic_uint lock_users[FS_LOCK_SLOTS];
-    atomic_uint lock_dirs[FS_LOCK_SLOTS]; /* and of their directory */
     struct opens *opens;
     struct absent_reads *absent;
     bool is_close_to_open;
@@ -61,8 +62,9 @@ struct fuse_fs {
     struct behind *behind; /* NULL unless is_close_to_open */
     struct recent recent;
     struct keep keep;
-    struct known known;
-    atomic_uint_fast64_t changes; /* operations that changed something */
+    struct dir_attrs dir_attrs;
+    struct appends appends;
+    atomic_uint_fast64_t changes; /* operations that changed or locked */
     atomic_uint_fast64_t epoch;   /* and those that other sessions, which
                                      remember directories, must hear of */
 };
@@ -90,6 +92,13 @@ struct capstan_cred fs_writer(fuse_req_t req);
 /** As fs_enter(), for an operation that changes something. */
 struct capstan_session *fs_enter_change(fuse_req_t req);
 
+/** A change has ended, or a lock was granted: before the answer. Attributes that
+ *  were asked for earlier are not used any more. */
+static inline void fs_changed(struct fuse_fs *fs)
+{
+    atomic_fetch_add(&fs->changes, 1);
+}
+
 /** A directory, or who may search it, was changed: before the answer. */
 void fs_directory_changed(fuse_req_t req);
 
@@ -98,6 +107,10 @@ static inline uint32_t fs_mode(mode_t mode)
 {
     return (mode & 07777) | CAPSTAN_MODE_EXACT;
 }
+
+/** The result of making a name in `dir`: ESTALE instead of ENOENT if that was
+ *  removed, so that the kernel walks the path anew. */
+int fs_make_result(fuse_req_t req, uint64_t dir, int rc);
 
 /** Answer with 0 or an error of the library. */
 void fs_reply(fuse_req_t req, int rc);
@@ -111,15 +124,12 @@ void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
                      const struct capstan_stat *stat, uint64_t lease_ns);
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);
 
-/** An inode in the kernel's words, as an entry of `dir`. */
+/** An inode in the kernel's words, as an entry that it does not keep. */
 void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
-                  uint64_t dir, const struct capstan_stat *stat);
+                  const struct capstan_stat *stat);
 
 /** The length of the leases that the mount's lookups ask for. */
 unsigned fs_lease_ms(const struct fuse_fs *fs);
-
-/** How long the kernel may keep the names of a directory, and its misses. */
-double fs_name_time(struct fuse_fs *fs, uint64_t dir);
 
 /** Find out who may search a directory, unless that is known: once a second. */
 void fs_know_dir(fuse_req_t req, uint64_t dir);

@@ -6,13 +6,14 @@
 #include "posix/fuse_keep.h"
 
 #include "base/clock.h"
-#include "base/hash.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #define KNOWN_NS NS_PER_SEC
 #define SEARCH 0111u
+#define TARGET_STEP 263u /* keeps the like numbers of different targets apart */
 
 void keep_init(struct keep *keep)
 {
@@ -27,7 +28,7 @@ static uint64_t now(void)
 
 static struct keep_slot *slot_of(struct keep *keep, uint64_t ino)
 {
-    return &keep->slots[(ino ^ (ino >> 48)) % KEEP_SLOTS];
+    return &keep->slots[(ino + (ino >> 48) * TARGET_STEP) % KEEP_SLOTS];
 }
 
 bool keep_see(struct keep *keep, const struct capstan_stat *stat)
@@ -41,7 +42,7 @@ bool keep_see(struct keep *keep, const struct capstan_stat *stat)
     pthread_mutex_lock(&keep->lock);
     was_closed = slot->ino == stat->ino && !slot->is_open;
     if (slot->ino != stat->ino) {
-        slot->name = 0;
+        slot->parent = 0;
         slot->is_removed = false;
     }
     slot->ino = stat->ino;
@@ -111,8 +112,41 @@ void keep_named(struct keep *keep, const struct capstan_stat *stat,
 
     keep_see(keep, stat);
     pthread_mutex_lock(&keep->lock);
-    if (slot->ino == stat->ino)
-        slot->name = hash_name(parent, name, strlen(name));
+    if (slot->ino == stat->ino) {
+        slot->parent = parent;
+        snprintf(slot->name, sizeof(slot->name), "%s", name);
+    }
+    pthread_mutex_unlock(&keep->lock);
+}
+
+bool keep_name_of(struct keep *keep, uint64_t ino, uint64_t *parent_out,
+                  char name_out[KEEP_NAME_ROOM])
+{
+    const struct keep_slot *slot = slot_of(keep, ino);
+    bool is_known;
+
+    pthread_mutex_lock(&keep->lock);
+    is_known = slot->ino == ino && slot->parent != 0;
+    if (is_known) {
+        *parent_out = slot->parent;
+        memcpy(name_out, slot->name, KEEP_NAME_ROOM);
+    }
+    pthread_mutex_unlock(&keep->lock);
+    return is_known;
+}
+
+static bool has_name(const struct keep_slot *slot, uint64_t parent,
+                     const char *name)
+{
+    return slot->parent == parent && strcmp(slot->name, name) == 0;
+}
+
+void keep_unname(struct keep *keep, uint64_t parent, const char *name)
+{
+    pthread_mutex_lock(&keep->lock);
+    for (unsigned i = 0; i < KEEP_SLOTS; i++)
+        if (has_name(&keep->slots[i], parent, name))
+            keep->slots[i].parent = 0;
     pthread_mutex_unlock(&keep->lock);
 }
 
@@ -120,11 +154,9 @@ void keep_named(struct keep *keep, const struct capstan_stat *stat,
  * nobody will ask. */
 void keep_remove(struct keep *keep, uint64_t parent, const char *name)
 {
-    uint64_t hash = hash_name(parent, name, strlen(name));
-
     pthread_mutex_lock(&keep->lock);
     for (unsigned i = 0; i < KEEP_SLOTS; i++)
-        if (keep->slots[i].name == hash)
+        if (has_name(&keep->slots[i], parent, name))
             keep->slots[i].is_removed = true;
     pthread_mutex_unlock(&keep->lock);
 }

@@ -25,6 +25,7 @@
 
 #define KEEP_SEC 0.1
 #define KEEP_SLOTS 1024u /* directories, by their number modulo this */
+#define KEEP_NAME_ROOM 256u
 #define KEEP_THREADS 64u
 #define KEEP_TIMES 2u /* open(2) trusts what it kept once more */
 
@@ -36,7 +37,8 @@ struct keep {
         uint64_t until_ns; /* so long is it known */
         bool is_open;      /* everyone may search it */
         bool is_removed;   /* through this mount */
-        uint64_t name;     /* hash of the name it was last seen under; or 0 */
+        uint64_t parent;   /* where it was last seen; or 0 */
+        char name[KEEP_NAME_ROOM];
         struct capstan_stat stat;
     } slots[KEEP_SLOTS];
     struct {
@@ -74,6 +76,13 @@ double keep_time(struct keep *keep, uint64_t dir,
 /** A directory was found under this name. */
 void keep_named(struct keep *keep, const struct capstan_stat *stat,
                 uint64_t parent, const char *name);
+
+/** The name under which a directory was last found. @return false: unknown. */
+bool keep_name_of(struct keep *keep, uint64_t ino, uint64_t *parent_out,
+                  char name_out[KEEP_NAME_ROOM]);
+
+/** What had this name was renamed through this mount. */
+void keep_unname(struct keep *keep, uint64_t parent, const char *name);
 
 /** What had this name was removed; if a directory, keep_removed() tells of it. */
 void keep_remove(struct keep *keep, uint64_t parent, const char *name);

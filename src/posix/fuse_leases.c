@@ -5,8 +5,6 @@
  * opening costs no message. The session is opened when it is first needed.
  *
  * The thread must never wait for one server, or leases at the others would end.
- * The kernel drops a page only after its read has ended, so each granted lock
- * drops its file's pages in a thread of its own.
  */
 #include "posix/fuse_leases.h"
 
@@ -40,8 +38,6 @@ struct leases {
     pthread_cond_t changed;
     struct lock_request *arrived;
     uint64_t end_ns; /* 0: the mount goes on */
-    unsigned grants; /* threads that drop pages */
-    pthread_cond_t granted;
 };
 
 static struct capstan_session *need_session(struct leases *leases)
@@ -147,39 +143,20 @@ void leases_submit(struct leases *leases, struct lock_request *request)
     pthread_mutex_unlock(&leases->lock);
 }
 
-static void *drop_and_answer(void *ctx)
+static void answer_grant(void *ctx)
 {
     struct lock_request *request = ctx;
-    struct fuse_fs *fs = fs_of(request->req);
-    struct leases *leases = fs->leases;
 
-    pages_drop(fs, request->ino);
     fs_reply(request->req, 0);
     free(request);
-    pthread_mutex_lock(&leases->lock);
-    leases->grants--;
-    pthread_cond_signal(&leases->granted);
-    pthread_mutex_unlock(&leases->lock);
-    return NULL;
 }
 
 void leases_grant(struct lock_request *request)
 {
     struct fuse_fs *fs = fs_of(request->req);
-    pthread_t thread;
 
-    if (!fs->has_pages && fs->cache_sec == 0) {
-        fs_reply(request->req, 0);
-        free(request);
-        return;
-    }
-    pthread_mutex_lock(&fs->leases->lock);
-    fs->leases->grants++;
-    pthread_mutex_unlock(&fs->leases->lock);
-    if (pthread_create(&thread, NULL, drop_and_answer, request) == 0)
-        pthread_detach(thread);
-    else
-        drop_and_answer(request);
+    fs_changed(fs);
+    pages_drop_then(fs, request->ino, 0, answer_grant, request);
 }
 
 int leases_start(struct fuse_fs *fs, const struct capstan_options *options)
@@ -192,8 +169,7 @@ int leases_start(struct fuse_fs *fs, const struct capstan_options *options)
     *leases = (struct leases){.options = options,
                               .locked.fs = fs,
                               .lock = PTHREAD_MUTEX_INITIALIZER,
-                              .changed = PTHREAD_COND_INITIALIZER,
-                              .granted = PTHREAD_COND_INITIALIZER};
+                              .changed = PTHREAD_COND_INITIALIZER};
     rc = -pthread_create(&leases->thread, NULL, serve, leases);
     if (rc == 0)
         fs->leases = leases;
@@ -213,10 +189,7 @@ void leases_stop(struct fuse_fs *fs)
     pthread_cond_signal(&leases->changed);
     pthread_mutex_unlock(&leases->lock);
     pthread_join(leases->thread, NULL);
-    pthread_mutex_lock(&leases->lock);
-    while (leases->grants > 0)
-        pthread_cond_wait(&leases->granted, &leases->lock);
-    pthread_mutex_unlock(&leases->lock);
+    pages_await_drops(fs->pages);
     free(leases);
     fs->leases = NULL;
 }

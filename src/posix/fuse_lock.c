@@ -38,19 +38,24 @@ static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
     user = mem_calloc(1, sizeof(*user));
     if (user == NULL)
         return NULL;
-    user->dir_users =
-        &fs->lock_dirs[hash_ino(pages_dir(fs, file)) % FS_LOCK_SLOTS];
-    atomic_fetch_add(user->dir_users, 1);
     atomic_fetch_add(users_of(fs, file->ino), 1);
     if (atomic_compare_exchange_strong(&file->lock_user, &other, user))
         return user;
     atomic_fetch_sub(users_of(fs, file->ino), 1);
-    atomic_fetch_sub(user->dir_users, 1);
     free(user);
     return other;
 }
 
-/* Buffered writes go first: the next holder must find them. */
+static void hand_over(void *ctx)
+{
+    struct lock_request *request = ctx;
+
+    leases_submit(fs_of(request->req)->leases, request);
+}
+
+/* Buffered writes go first, and changed pages of mappings, which the kernel
+ * writes when it drops them: the next holder must find them. An exclusive lock
+ * is also given up by asking for a shared one. */
 static void submit(const struct lock_request *filled,
                    const struct fuse_file_info *info)
 {
@@ -70,7 +75,13 @@ static void submit(const struct lock_request *filled,
     request->ino = opened(info)->ino;
     request->lock.owner = info->lock_owner;
     request->lock.user = user;
-    leases_submit(fs->leases, request);
+    if ((request->verb == LOCK_UNSET ||
+         (request->verb == LOCK_SET &&
+          (request->lock.range.flags & FILE_LOCK_SHARED))) &&
+        pages_may_be_dirty(fs, request->ino))
+        pages_drop_then(fs, request->ino, 0, hand_over, request);
+    else
+        hand_over(request);
 }
 
 static void change_lock(struct lock_request *request,
@@ -154,7 +165,6 @@ void fs_locks_release(struct fuse_fs *fs, struct open_file *file)
     if (user == NULL)
         return;
     behind_drain(fs->behind, file->ino);
-    atomic_fetch_sub(user->dir_users, 1);
     user->release = (struct lock_request){
         .verb = LOCK_RELEASE, .ino = file->ino, .lock.user = user};
     leases_submit(fs->leases, &user->release);

@@ -48,7 +48,6 @@ struct lock_user {
     /* Any thread reads it: the end of its locks' lease; 0: it holds none;
      * LOCK_USER_LOST for ever once they were lost. */
     atomic_uint_fast64_t until_ns;
-    atomic_uint *dir_users; /* where it counts in the mount's lock_dirs */
 };
 
 /* Zeroed, but for `fs`, it is empty. */

@@ -34,14 +34,15 @@
 #include <unistd.h>
 
 #define USAGE 2
-#define CLOSE_TO_OPEN_SEC 1.0 /* for names and attributes */
+#define CLOSE_TO_OPEN_SEC 1.0 /* for attributes */
 #define WAIT_SEC 60u /* for a daemon to end */
 
 struct wish {
     const char *cluster;
     const char *log;
     uint32_t timeout_ms;
-    double cache_sec;
+    const char *mount_options; /* for the kernel; may be NULL */
+    double cache_sec;          /* negative: by the mode */
     bool is_foreground;
     bool has_pages;
     bool is_lazy;
@@ -136,6 +137,8 @@ static void settle(const struct wish *wish, int ready)
     close(ready);
 }
 
+/* The kernel lets everybody open a device file, so those need the option `dev`. A
+ * later option overrides an earlier one. */
 static struct fuse_session *new_session(const struct wish *wish,
                                         struct fuse_fs *fs)
 {
@@ -148,9 +151,10 @@ static struct fuse_session *new_session(const struct wish *wish,
     ops.init = on_init;
     if (asprintf(&fsname, "fsname=" MOUNTINFO_SOURCE "%s", wish->cluster) < 0 ||
         fuse_opt_add_opt_escaped(&escaped, fsname) != 0 ||
-        asprintf(&options, "%s,subtype=capstan,max_read=%u%s", escaped,
-                 CREW_IO_MAX,
-                 geteuid() == 0 ? ",allow_other,dev,suid" : "") < 0 ||
+        asprintf(&options, "%s,subtype=capstan,max_read=%u%s%s%s", escaped,
+                 CREW_IO_MAX, geteuid() == 0 ? ",allow_other,nodev,suid" : "",
+                 wish->mount_options != NULL ? "," : "",
+                 wish->mount_options != NULL ? wish->mount_options : "") < 0 ||
         fuse_opt_add_arg(&args, "capstan-fuse") != 0 ||
         fuse_opt_add_arg(&args, "-o") != 0 ||
         fuse_opt_add_arg(&args, options) != 0)
@@ -228,8 +232,8 @@ static int serve_all(struct wish *wish, int ready)
     static struct fuse_fs fs;
     int rc;
 
-    if (wish->is_close_to_open && wish->cache_sec == 0)
-        wish->cache_sec = CLOSE_TO_OPEN_SEC;
+    if (wish->cache_sec < 0)
+        wish->cache_sec = wish->is_close_to_open ? CLOSE_TO_OPEN_SEC : 0;
     fs.cache_sec = wish->cache_sec;
     fs.is_close_to_open = wish->is_close_to_open;
     fs.is_shared = geteuid() == 0;
@@ -237,15 +241,15 @@ static int serve_all(struct wish *wish, int ready)
     fs.is_lazy = wish->is_lazy;
     fs.has_no_locks = wish->has_no_locks;
     be_frugal();
-    if (opens_create(wish->cache_sec > 0, &fs.opens) != 0)
+    if (opens_create(&fs.opens) != 0)
         return fail("mount", strerror(ENOMEM));
     recent_init(&fs.recent);
     keep_init(&fs.keep);
-    known_init(&fs.known, wish->cache_sec);
+    dir_attrs_init(&fs.dir_attrs, wish->cache_sec);
+    appends_init(&fs.appends);
     rc = serve(wish, &fs, ready);
     opens_destroy(&fs.opens);
     pages_destroy(&fs.pages);
-    known_fini(&fs.known);
     recent_fini(&fs.recent);
     return rc;
 }
@@ -309,7 +313,7 @@ static int usage(void)
           "[--cache SECONDS]\n"
           "           [--pages] [--lazy] [--no-locks] [--log FILE] "
           "[--foreground]\n"
-          "           [--close-to-open] DIR\n"
+          "           [--close-to-open] [--options LIST] DIR\n"
           "       capstan-fuse --umount DIR\n"
           "'capstan mount --help' says more.\n",
           stderr);
@@ -330,6 +334,9 @@ static bool take_option(struct wish *wish, int option)
         return true;
     case 'k':
         wish->cache_sec = strtod(optarg, NULL);
+        return true;
+    case 'm':
+        wish->mount_options = optarg;
         return true;
     case 'f':
         wish->is_foreground = true;
@@ -361,6 +368,7 @@ int main(int argc, char **argv)
         {"log", required_argument, NULL, 'l'},
         {"timeout", required_argument, NULL, 't'},
         {"cache", required_argument, NULL, 'k'},
+        {"options", required_argument, NULL, 'm'},
         {"foreground", no_argument, NULL, 'f'},
         {"pages", no_argument, NULL, 'p'},
         {"close-to-open", no_argument, NULL, 'o'},
@@ -368,7 +376,7 @@ int main(int argc, char **argv)
         {"no-locks", no_argument, NULL, 'n'},
         {"umount", no_argument, NULL, 'u'},
         {NULL, 0, NULL, 0}};
-    static struct wish wish;
+    static struct wish wish = {.cache_sec = -1};
     int option;
 
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)

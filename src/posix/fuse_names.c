@@ -14,6 +14,8 @@
 #include <errno.h>
 #include <string.h>
 
+#define REMADE_DEPTH_MAX 32u /* of directories that were removed together */
+
 #ifndef RENAME_NOREPLACE
 #define RENAME_NOREPLACE 1
 #define RENAME_EXCHANGE 2
@@ -42,29 +44,39 @@ static int look_up(fuse_req_t req, fuse_ino_t dir, const char *name,
     return rc;
 }
 
-/* For whoever opens it: this thread at once, or anybody while the kernel keeps
- * the name. */
-static void remember(fuse_req_t req, uint64_t changes,
-                     const struct capstan_stat *stat,
-                     struct capstan_opened *opened)
+/* Looks a name up in `dir`, or if that was removed, in the directory that has its
+ * path now. @return -ESTALE if that path is not known. */
+static int look_up_remade(fuse_req_t req, uint64_t dir, const char *name,
+                          unsigned depth, struct capstan_stat *stat_out)
 {
-    struct fuse_fs *fs = fs_of(req);
-    bool is_kept = known_is_on(&fs->known);
+    struct capstan_session *session = fs_enter_checked(req);
+    char dir_name[KEEP_NAME_ROOM];
+    uint64_t parent;
+    int rc = capstan_lookup_at(session, dir, name, CAPSTAN_LOOKUP_QUICK, stat_out);
 
-    if (is_kept)
-        known_keep(&fs->known, stat, opened);
-    recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, stat,
-                is_kept ? NULL : opened);
+    if (rc != -ESTALE || depth == REMADE_DEPTH_MAX ||
+        !keep_name_of(&fs_of(req)->keep, dir, &parent, dir_name))
+        return rc;
+    rc = look_up_remade(req, parent, dir_name, depth + 1, stat_out);
+    if (rc != 0)
+        return rc;
+    return stat_out->type != CAPSTAN_DIRECTORY
+               ? -ESTALE
+               : capstan_lookup_at(session, stat_out->ino, name,
+                                   CAPSTAN_LOOKUP_QUICK, stat_out);
 }
 
-/* With --close-to-open the kernel keeps that there is no such name. */
-static void reply_miss(fuse_req_t req, fuse_ino_t dir)
+/* The answer to a lookup in a removed directory. After ESTALE the kernel walks
+ * the path anew, but not for mkdir(2), mknod(2), link(2) and symlink(2). They
+ * need ENOENT here, and get their ESTALE from the request that follows. */
+static int removed_dir_error(fuse_req_t req, uint64_t dir, const char *name)
 {
-    const struct fuse_entry_param miss = {
-        .entry_timeout = fs_name_time(fs_of(req), dir)};
+    struct capstan_stat stat;
 
-    pages_answered(req, -ENOENT);
-    fuse_reply_entry(req, &miss);
+    if (look_up_remade(req, dir, name, 0, &stat) == -ENOENT)
+        return -ENOENT;
+    return keep_is_stale(&fs_of(req)->keep, fuse_req_ctx(req)->pid, dir) ? -ESTALE
+                                                                         : -ENOENT;
 }
 
 static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
@@ -78,27 +90,28 @@ static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
 
     if (rc == 0 && (rc = gone(fs_settle(req, mark, &stat))) != 0)
         capstan_opened_free(&opened);
-    if (fs->is_close_to_open && fs->is_shared && (rc == 0 || rc == -ENOENT))
+    if (rc == -ESTALE)
+        rc = removed_dir_error(req, dir, name);
+    if (rc == 0 && fs->cache_sec > 0 && fs->is_shared && stat.type != CAPSTAN_FILE)
         fs_know_dir(req, dir);
-    if (fs->is_close_to_open && rc == -ENOENT) {
-        reply_miss(req, dir);
-        return;
-    }
-    if (rc == -ESTALE && !keep_is_stale(&fs->keep, fuse_req_ctx(req)->pid, dir))
-        rc = -ENOENT;
     if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
         fs_know_dir(req, dir); /* nobody looks the root up */
     if (rc == 0) {
-        remember(req, changes, &stat, opened);
+        recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
         if (stat.type == CAPSTAN_DIRECTORY)
             keep_named(&fs->keep, &stat, dir, name);
         else
             opens_named(fs->opens, stat.ino, dir, name);
-        if (stat.type == CAPSTAN_FILE)
-            pages_named(fs, stat.ino, dir, name);
     }
     fs_reply_leased(req, rc, dir, &stat,
                     capstan_entry_lease_ns(crew_self()->session));
+}
+
+static void reply_made(fuse_req_t req, int rc, uint64_t dir,
+                       const struct capstan_stat *stat)
+{
+    fs_changed(fs_of(req));
+    fs_reply_entry(req, fs_make_result(req, dir, rc), dir, stat);
 }
 
 static void op_mkdir(fuse_req_t req, fuse_ino_t dir, const char *name,
@@ -110,7 +123,7 @@ static void op_mkdir(fuse_req_t req, fuse_ino_t dir, const char *name,
 
     if (rc == 0)
         keep_named(&fs_of(req)->keep, &stat, dir, name);
-    fs_reply_entry(req, rc, dir, &stat);
+    reply_made(req, rc, dir, &stat);
 }
 
 static void op_mknod(fuse_req_t req, fuse_ino_t dir, const char *name,
@@ -120,7 +133,7 @@ static void op_mknod(fuse_req_t req, fuse_ino_t dir, const char *name,
     int rc = capstan_mknod_at(fs_enter_change(req), dir, name,
                               attr_type_of(mode), fs_mode(mode), rdev, &stat);
 
-    fs_reply_entry(req, rc, dir, &stat);
+    reply_made(req, rc, dir, &stat);
 }
 
 static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t dir,
@@ -129,7 +142,7 @@ static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t dir,
     struct capstan_stat stat;
     int rc = capstan_symlink_at(fs_enter_change(req), text, dir, name, &stat);
 
-    fs_reply_entry(req, rc, dir, &stat);
+    reply_made(req, rc, dir, &stat);
 }
 
 static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t dir,
@@ -140,7 +153,7 @@ static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t dir,
 
     behind_drain(fs_of(req)->behind, ino);
     rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
-    fs_reply_entry(req, rc, dir, &stat);
+    reply_made(req, rc, dir, &stat);
 }
 
 static void op_readlink(fuse_req_t req, fuse_ino_t ino)
@@ -160,8 +173,12 @@ static void op_readlink(fuse_req_t req, fuse_ino_t ino)
 
 static void op_unlink(fuse_req_t req, fuse_ino_t dir, const char *name)
 {
+    int rc;
+
     opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
-    fs_reply(req, capstan_unlink_at(fs_enter_change(req), dir, name));
+    rc = capstan_unlink_at(fs_enter_change(req), dir, name);
+    fs_changed(fs_of(req));
+    fs_reply(req, rc);
 }
 
 static void op_rmdir(fuse_req_t req, fuse_ino_t dir, const char *name)
@@ -172,6 +189,20 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t dir, const char *name)
         keep_remove(&fs_of(req)->keep, dir, name);
     fs_directory_changed(req);
     fs_reply(req, rc);
+}
+
+/* A rename publishes, so buffered writes go first. The kernel has just looked the
+ * name up, which drained a file. A directory may hold any of the files. */
+static void drain_if_directory(fuse_req_t req, uint64_t dir, const char *name)
+{
+    struct behind *behind = fs_of(req)->behind;
+    struct capstan_stat stat;
+
+    if (!behind_is_empty(behind) &&
+        capstan_lookup_at(fs_enter_checked(req), dir, name, CAPSTAN_LOOKUP_QUICK,
+                          &stat) == 0 &&
+        stat.type == CAPSTAN_DIRECTORY)
+        behind_drain_all(behind);
 }
 
 static void op_rename(fuse_req_t req, fuse_ino_t from_dir, const char *from,
@@ -188,14 +219,18 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_dir, const char *from,
         ours |= CAPSTAN_RENAME_NOREPLACE;
     if (flags & RENAME_EXCHANGE)
         ours |= CAPSTAN_RENAME_EXCHANGE;
+    drain_if_directory(req, from_dir, from);
     if (flags == 0)
         opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
     rc = capstan_rename_at(fs_enter_change(req), from_dir, from, to_dir, to,
                            ours);
     if (rc == 0 && flags == 0)
         keep_remove(&fs_of(req)->keep, to_dir, to);
+    keep_unname(&fs_of(req)->keep, from_dir, from);
+    if (flags & RENAME_EXCHANGE)
+        keep_unname(&fs_of(req)->keep, to_dir, to);
     fs_directory_changed(req);
-    fs_reply(req, rc);
+    fs_reply(req, fs_make_result(req, to_dir, rc));
 }
 
 void fs_names_ops(struct fuse_lowlevel_ops *ops)

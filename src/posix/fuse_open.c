@@ -41,19 +41,17 @@ struct open_node {
 struct opens {
     pthread_mutex_t lock;
     struct open_node *nodes;
-    bool are_names_kept; /* by the kernel, which then does not ask for them */
     /* What was looked up is often opened next: by its number modulo this. */
     struct seen seen[SEEN_SLOTS];
 };
 
-int opens_create(bool are_names_kept, struct opens **opens_out)
+int opens_create(struct opens **opens_out)
 {
     struct opens *opens = mem_calloc(1, sizeof(*opens));
 
     if (opens == NULL)
         return -ENOMEM;
     pthread_mutex_init(&opens->lock, NULL);
-    opens->are_names_kept = are_names_kept;
     *opens_out = opens;
     return 0;
 }
@@ -213,6 +211,18 @@ uint64_t *opens_list(struct opens *opens, uint64_t before_ns, size_t *count_out)
     return inos;
 }
 
+void opens_mark_set_id(struct opens *opens, uint64_t ino)
+{
+    struct open_node *node;
+
+    pthread_mutex_lock(&opens->lock);
+    node = find(opens, ino);
+    for (struct open_file *file = node != NULL ? node->files : NULL; file != NULL;
+         file = file->next)
+        file->is_set_id = true;
+    pthread_mutex_unlock(&opens->lock);
+}
+
 static void see(struct seen *seen, uint64_t ino, uint64_t dir, const char *name)
 {
     seen->ino = ino;
@@ -243,7 +253,7 @@ static bool is_named(struct opens *opens, uint64_t dir, const char *name)
     pthread_mutex_lock(&opens->lock);
     HASH_ITER(hh, opens->nodes, node, next)
     {
-        is_one = opens->are_names_kept || node->seen.dir == 0 ||
+        is_one = node->seen.dir == 0 ||
                  (node->seen.dir == dir && strcmp(node->seen.name, name) == 0);
         if (is_one)
             break;

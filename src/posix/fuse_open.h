@@ -36,14 +36,15 @@ struct open_file {
     struct behind_open behind;
     atomic_bool is_dirty;  /* written, and not brought to the device since */
     atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
+    atomic_bool may_have_caps; /* it had extended attributes when opened */
+    bool is_sync;              /* opened with O_SYNC or O_DSYNC */
     struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */
     struct capstan_opened *opened;        /* for those that have none yet */
     struct capstan_unsynced unsynced; /* by all of files: any may be synced */
 };
 
-/** @param are_names_kept  the kernel may keep names: opens_named() then does
- * not tell of all. @return 0 or -ENOMEM. */
-int opens_create(bool are_names_kept, struct opens **opens_out);
+/** @return 0 or -ENOMEM. */
+int opens_create(struct opens **opens_out);
 void opens_destroy(struct opens **opens_p);
 
 /**
@@ -65,6 +66,9 @@ int opens_file(struct open_file *file, struct capstan_file **file_out);
 /** The inodes that have been open since before a time of clock_real().
  *  @return their numbers, to be freed; none without memory. */
 uint64_t *opens_list(struct opens *opens, uint64_t before_ns, size_t *count_out);
+
+/** The inode has got a setuid or setgid bit, which its writers must clear. */
+void opens_mark_set_id(struct opens *opens, uint64_t ino);
 
 /** An inode was seen under this name. */
 void opens_named(struct opens *opens, uint64_t ino, uint64_t dir,

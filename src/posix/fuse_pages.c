@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A node lives while its file is open. If the kernel may keep pages or a name of
- * the file, it lives on until the kernel forgets the inode. Losing a node only
- * costs the pages.
+ * A node lives while its file is open. If the kernel may keep pages of the file,
+ * it lives on until the kernel forgets the inode. Losing a node only costs the
+ * pages.
  *
  * The rule is that all pages were read after the node's version was taken. An
  * opening that finds another version tells the kernel to drop the pages, which
@@ -13,6 +13,9 @@
  * With --close-to-open a lone opening that only writes goes past the page cache,
  * which saves a copy and leaves the memory to readers. So do all openings that
  * come while it lasts, since not every kernel keeps pages right beside it.
+ *
+ * In every mode an opening for appends goes past it, for the kernel would end a
+ * request at the edge of a page.
  */
 #include "posix/fuse_pages.h"
 
@@ -24,17 +27,14 @@
 #include <capstan/tier.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
-#include <stdio.h>
-#include <string.h>
 
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
 #define STAT_NS (NS_PER_SEC / 100) /* an opening's attributes serve so long */
 #define USE_NS NS_PER_SEC          /* between two notes to movers, for a file */
-#define THREADS 1024u              /* by their number modulo this */
-#define NAME_ROOM 256
 
 /* What an opening has seen, for the GETATTR that follows. */
 struct seen_stat {
@@ -48,21 +48,21 @@ struct pages_node {
     UT_hash_handle hh;
     uint64_t version;
     uint64_t spoils;
-    unsigned opens, writers, direct_writers;
+    unsigned opens, cached_opens, writers, direct_writers;
+    unsigned updaters; /* openings for both reading and writing */
     bool has_pages;   /* perhaps; if not, `version` says nothing */
     bool is_kept;     /* beyond the last close */
     uint64_t used_ns; /* when servers last heard of a read; 0: never */
     enum pages_lack lack;
     uint64_t lack_ns; /* until then */
     struct seen_stat *seen;
-    uint64_t dir;
-    char *name;
 };
 
 struct pages {
     pthread_mutex_t lock; /* no server is asked under it */
     struct pages_node *nodes;
-    _Atomic pid_t retrying[THREADS]; /* whose last opening got ESTALE, plus 1 */
+    unsigned drops; /* threads that drop pages */
+    pthread_cond_t dropped;
 };
 
 static uint64_t now(void)
@@ -106,7 +106,6 @@ static void drop(struct pages *pages, struct pages_node *node)
 {
     HASH_DEL(pages->nodes, node);
     forget_stat(node);
-    free(node->name);
     free(node);
 }
 
@@ -115,7 +114,8 @@ struct pages *pages_create(void)
     struct pages *pages = mem_calloc(1, sizeof(*pages));
 
     if (pages != NULL)
-        pthread_mutex_init(&pages->lock, NULL);
+        *pages = (struct pages){.lock = PTHREAD_MUTEX_INITIALIZER,
+                                .dropped = PTHREAD_COND_INITIALIZER};
     return pages;
 }
 
@@ -155,88 +155,6 @@ void fs_pages_ops(struct fuse_lowlevel_ops *ops)
 }
 
 /*
- * Names.
- */
-
-static _Atomic pid_t *retrying_slot(fuse_req_t req)
-{
-    return &fs_of(req)->pages->retrying[(unsigned)fuse_req_ctx(req)->pid % THREADS];
-}
-
-static bool is_retry(fuse_req_t req)
-{
-    return *retrying_slot(req) == fuse_req_ctx(req)->pid + 1;
-}
-
-void pages_answered(fuse_req_t req, int rc)
-{
-    pid_t thread = fuse_req_ctx(req)->pid + 1;
-
-    if (rc == -ESTALE)
-        *retrying_slot(req) = thread;
-    else
-        atomic_compare_exchange_strong(retrying_slot(req), &thread, 0);
-}
-
-void pages_named(struct fuse_fs *fs, uint64_t ino, uint64_t dir,
-                 const char *name)
-{
-    struct pages_node *node;
-
-    if (!fs->is_close_to_open)
-        return;
-    pthread_mutex_lock(&fs->pages->lock);
-    node = need(fs->pages, ino);
-    if (node != NULL) {
-        free(node->name);
-        node->name = strdup(name);
-        node->dir = dir;
-        node->is_kept = true;
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
-}
-
-uint64_t pages_dir(struct fuse_fs *fs, const struct open_file *file)
-{
-    uint64_t dir;
-
-    pthread_mutex_lock(&fs->pages->lock);
-    dir = file->pages.node->dir;
-    pthread_mutex_unlock(&fs->pages->lock);
-    return dir;
-}
-
-int pages_check_name(fuse_req_t req, uint64_t ino)
-{
-    struct fuse_fs *fs = fs_of(req);
-    struct capstan_opened *opened;
-    const struct pages_node *node;
-    struct capstan_stat stat;
-    char name[NAME_ROOM];
-    uint64_t dir = 0;
-    int rc;
-
-    if (!fs->is_close_to_open || is_retry(req))
-        return 0;
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
-    if (node != NULL && node->name != NULL) {
-        snprintf(name, sizeof(name), "%s", node->name);
-        dir = node->dir;
-    }
-    pthread_mutex_unlock(&fs->pages->lock);
-    if (dir == 0)
-        return -ESTALE;
-    rc = capstan_lookup_opened(fs_enter_checked(req), dir, name,
-                               CAPSTAN_LOOKUP_QUICK, &stat, &opened);
-    if (rc == 0) /* the opening then knows of a new mode, or a seal */
-        known_keep(&fs->known, &stat, opened);
-    if (rc == -ETIMEDOUT)
-        return rc;
-    return rc == 0 && stat.ino == ino ? 0 : -ESTALE;
-}
-
-/*
  * Opening.
  */
 
@@ -245,7 +163,7 @@ struct opening {
     struct capstan_file *handle; /* of this thread */
     struct capstan_stat stat;
     uint64_t changes;
-    bool is_cached; /* read(2) and write(2) go through the page cache */
+    int flags; /* of open(2) */
     bool is_fresh;
     bool had_pages;
 };
@@ -255,27 +173,43 @@ static bool is_writer(const struct open_file *file)
     return (file->flags & CAPSTAN_OPEN_WRITE) != 0;
 }
 
+static bool is_updater(const struct open_file *file)
+{
+    return file->flags == (CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE);
+}
+
+/* True if the opening goes past the page cache. Without is_mmap_direct that would
+ * forbid shared mappings, which need an opening for reading. */
+static bool is_direct(const struct fuse_fs *fs, const struct pages_node *node,
+                      const struct opening *opening)
+{
+    bool only_writes = opening->file->flags == CAPSTAN_OPEN_WRITE;
+
+    if (!fs->has_pages)
+        return true;
+    if ((opening->flags & O_APPEND) && is_writer(opening->file))
+        return only_writes || fs->is_mmap_direct;
+    return fs->is_close_to_open && fs->is_mmap_direct &&
+           (node->direct_writers > 0 || (node->opens == 0 && only_writes));
+}
+
 /* With the lock: count the opening, and choose its way. */
 static void join(const struct fuse_fs *fs, struct pages_node *node,
                  struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
-    bool is_direct =
-        !fs->has_pages ||
-        (fs->is_close_to_open && fs->is_mmap_direct &&
-         (node->direct_writers > 0 ||
-          (node->opens == 0 && opening->file->flags == CAPSTAN_OPEN_WRITE)));
 
-    opening->is_cached = ours->is_sealed || !is_direct;
+    ours->is_cached = ours->is_sealed || !is_direct(fs, node, opening);
     opening->had_pages = node->has_pages;
     ours->node = node;
     ours->spoils = node->spoils;
-    ours->is_direct_writer = !opening->is_cached && is_writer(opening->file);
     node->opens++;
+    node->cached_opens += ours->is_cached;
     node->writers += is_writer(opening->file);
-    node->direct_writers += ours->is_direct_writer;
+    node->direct_writers += !ours->is_cached && is_writer(opening->file);
+    node->updaters += is_updater(opening->file);
     node->is_kept |= ours->is_sealed || fs->is_close_to_open;
-    node->has_pages |= opening->is_cached && is_writer(opening->file);
+    node->has_pages |= ours->is_cached && is_writer(opening->file);
     forget_stat(node);
 }
 
@@ -283,27 +217,24 @@ static int ask_version(fuse_req_t req, struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
     bool is_close_to_open = fs_of(req)->is_close_to_open;
-    int rc;
 
     if (ours->is_sealed) {
         ours->version = CAPSTAN_VERSION_SEALED;
         return 0;
     }
     if (opening->is_fresh ||
-        !(opening->had_pages || (is_close_to_open && opening->is_cached)))
+        !(opening->had_pages || (is_close_to_open && ours->is_cached)))
         return 0;
     crew_busy();
-    rc = capstan_file_version(opening->handle, &ours->version, &opening->stat);
-    if (rc == 0 && is_close_to_open && opening->stat.nlink == 0 && !is_retry(req))
-        return -ESTALE;
-    return rc;
+    return capstan_file_version(opening->handle, &ours->version, &opening->stat);
 }
 
 /* With the lock. A writer may have changed the file since it was asked. */
 static void keep_stat(struct pages_node *node, const struct opening *opening)
 {
     if (opening->stat.type != CAPSTAN_FILE || opening->stat.is_partial ||
-        !opening->is_cached || node->writers > 0 || node->seen != NULL)
+        !opening->file->pages.is_cached || node->writers > 0 ||
+        node->seen != NULL)
         return;
     node->seen = mem_calloc(1, sizeof(*node->seen));
     if (node->seen != NULL)
@@ -328,8 +259,15 @@ static bool judge(struct pages_node *node, const struct opening *opening)
     return stays;
 }
 
+static bool is_unchanged(const struct capstan_stat *before,
+                         const struct capstan_stat *after)
+{
+    return before->size == after->size && before->mtime_ns == after->mtime_ns &&
+           before->ctime_ns == after->ctime_ns;
+}
+
 int pages_open(fuse_req_t req, struct open_file *file,
-               const struct capstan_stat *stat, bool is_fresh,
+               const struct capstan_stat *stat, enum pages_source source,
                struct fuse_file_info *info)
 {
     struct fuse_fs *fs = fs_of(req);
@@ -337,7 +275,8 @@ int pages_open(fuse_req_t req, struct open_file *file,
                               .handle = file->files[crew_self()->index],
                               .stat = *stat,
                               .changes = fs->changes,
-                              .is_fresh = is_fresh};
+                              .flags = info->flags,
+                              .is_fresh = source == PAGES_FRESH};
     struct pages_node *node;
     int rc;
 
@@ -353,9 +292,10 @@ int pages_open(fuse_req_t req, struct open_file *file,
     pthread_mutex_lock(&fs->pages->lock);
     info->keep_cache = judge(node, &opening);
     pthread_mutex_unlock(&fs->pages->lock);
-    info->direct_io = !opening.is_cached;
+    info->direct_io = !file->pages.is_cached;
     /* The size that the kernel has kept may be of before the last close. */
-    if (fs->is_close_to_open && !is_fresh &&
+    if (fs->is_close_to_open && !opening.is_fresh &&
+        !(source == PAGES_LOOKED_UP && is_unchanged(stat, &opening.stat)) &&
         !(file->pages.is_sealed && info->keep_cache))
         fuse_lowlevel_notify_inval_inode(fs->fuse, file->ino, -1, 0);
     return 0;
@@ -419,7 +359,9 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
     if (was_open)
         commit(&file->pages);
     node->writers -= is_writer(file);
-    node->direct_writers -= file->pages.is_direct_writer;
+    node->cached_opens -= file->pages.is_cached;
+    node->direct_writers -= !file->pages.is_cached && is_writer(file);
+    node->updaters -= is_updater(file);
     if (--node->opens == 0)
         forget_stat(node);
     if (node->opens == 0 && !node->is_kept)
@@ -462,19 +404,102 @@ void pages_spoil(struct fuse_fs *fs, uint64_t ino)
     pthread_mutex_unlock(&fs->pages->lock);
 }
 
-void pages_drop(struct fuse_fs *fs, uint64_t ino)
+struct page_drop {
+    struct fuse_fs *fs;
+    uint64_t ino;
+    uint64_t offset;
+    void (*then)(void *ctx);
+    void *ctx;
+};
+
+static void run_drop(const struct page_drop *job)
+{
+    struct pages *pages = job->fs->pages;
+
+    fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->ino, (off_t)job->offset, 0);
+    job->then(job->ctx);
+    pthread_mutex_lock(&pages->lock);
+    pages->drops--;
+    pthread_cond_signal(&pages->dropped);
+    pthread_mutex_unlock(&pages->lock);
+}
+
+static void *drop_thread(void *job)
+{
+    run_drop(job);
+    free(job);
+    return NULL;
+}
+
+/* Counts a drop. @return false: the kernel keeps nothing that can change. */
+static bool begin_drop(struct fuse_fs *fs, uint64_t ino)
 {
     struct pages_node *node;
-    bool is_sealed;
+    bool is_needed;
 
     pthread_mutex_lock(&fs->pages->lock);
     node = find(fs->pages, ino);
-    is_sealed = node != NULL && node->version == CAPSTAN_VERSION_SEALED;
+    is_needed = node != NULL && node->version != CAPSTAN_VERSION_SEALED &&
+                (node->has_pages || fs->has_pages || fs->cache_sec > 0);
     if (node != NULL)
         forget_stat(node);
+    fs->pages->drops += is_needed;
     pthread_mutex_unlock(&fs->pages->lock);
-    if (!is_sealed)
-        fuse_lowlevel_notify_inval_inode(fs->fuse, ino, 0, 0);
+    return is_needed;
+}
+
+void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
+                     void (*then)(void *ctx), void *ctx)
+{
+    const struct page_drop job = {fs, ino, offset, then, ctx};
+    struct page_drop *copy;
+    pthread_t thread;
+
+    if (!begin_drop(fs, ino)) {
+        then(ctx);
+        return;
+    }
+    copy = mem_calloc(1, sizeof(*copy));
+    if (copy != NULL)
+        *copy = job;
+    if (copy != NULL && pthread_create(&thread, NULL, drop_thread, copy) == 0) {
+        pthread_detach(thread);
+        return;
+    }
+    free(copy);
+    run_drop(&job);
+}
+
+void pages_await_drops(struct pages *pages)
+{
+    pthread_mutex_lock(&pages->lock);
+    while (pages->drops > 0)
+        pthread_cond_wait(&pages->dropped, &pages->lock);
+    pthread_mutex_unlock(&pages->lock);
+}
+
+bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino)
+{
+    const struct pages_node *node;
+    bool may_be;
+
+    pthread_mutex_lock(&fs->pages->lock);
+    node = find(fs->pages, ino);
+    may_be = node != NULL && node->has_pages && node->updaters > 0;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return may_be;
+}
+
+bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file)
+{
+    bool are_bypassed;
+
+    if (!fs->has_pages || file->pages.is_cached)
+        return false;
+    pthread_mutex_lock(&fs->pages->lock);
+    are_bypassed = file->pages.node->cached_opens > 0;
+    pthread_mutex_unlock(&fs->pages->lock);
+    return are_bypassed;
 }
 
 enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino)

@@ -9,7 +9,7 @@
  * question, and neither does one that has no pages.
  *
  * Units    seconds, nanoseconds.
- * Threads  any of the crew's; pages_spoil() and pages_drop() any; create and
+ * Threads  any of the crew's; pages_spoil() and pages_drop_then() any; create and
  *          destroy the main thread.
  * Failure  without a version, as from servers of release 0.3, the pages go.
  */
@@ -29,7 +29,7 @@ struct pages_open {
     uint64_t spoils;    /* of the node, before that */
     atomic_bool is_due; /* the node has not got this version yet */
     bool is_sealed;
-    bool is_direct_writer;
+    bool is_cached; /* read(2) and write(2) go through the page cache */
     bool is_use; /* movers are to be told of this opening */
 };
 
@@ -37,17 +37,21 @@ struct pages_open {
 struct pages *pages_create(void);
 void pages_destroy(struct pages **pages_p);
 
+/* How an opening came by the file's attributes. */
+enum pages_source {
+    PAGES_ASKED,     /* by its number; the kernel's may be old */
+    PAGES_LOOKED_UP, /* from the lookup that the kernel made for it */
+    PAGES_FRESH,     /* it has made or emptied the file, or answers with them */
+};
+
 /**
  * Set direct_io and keep_cache for the answer to an opening. The file's writes
  * have been drained.
  *
- * @param stat      as the opening found it; type 0 if it did not ask.
- * @param is_fresh  the opening has made or emptied the file, or looked it up.
- * @return 0, -ESTALE (the kernel is to look the name up again), -ENOMEM, or as
- *         capstan_file_version().
+ * @return 0, -ENOMEM, or as capstan_file_version().
  */
 int pages_open(fuse_req_t req, struct open_file *file,
-               const struct capstan_stat *stat, bool is_fresh,
+               const struct capstan_stat *stat, enum pages_source source,
                struct fuse_file_info *info);
 
 /** Before a read is served. */
@@ -64,31 +68,27 @@ bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
 /** The pages may hold bytes that the file has not: the next opening drops them. */
 void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 
-/** Drop pages and attributes of an open file now, unless it is sealed. Waits for
- *  the reads that are under way, so the crew must be free to serve them. */
-void pages_drop(struct fuse_fs *fs, uint64_t ino);
-
-/*
- * With --close-to-open; else these do nothing.
+/**
+ * Drop the attributes of an open file, and its pages from an offset on, unless it
+ * is sealed; then call `then`. The kernel first writes changed pages and waits for
+ * reads, which the crew must be free to serve. So this takes a thread of its own,
+ * if there is anything to drop.
  */
+void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
+                     void (*then)(void *ctx), void *ctx);
 
-/** The kernel is told that a name stands for this file. */
-void pages_named(struct fuse_fs *fs, uint64_t ino, uint64_t dir,
-                 const char *name);
+/** Wait for the end of those threads. */
+void pages_await_drops(struct pages *pages);
 
-/** The directory in which an open file was last seen, or 0. */
-uint64_t pages_dir(struct fuse_fs *fs, const struct open_file *file);
+/** True if the file has pages, and is open in a way that lets mappings write. */
+bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino);
 
-/** Before an opening for writing: a name that the kernel has kept may stand for
- *  another file by now. @return 0, or -ESTALE: it is to look again. */
-int pages_check_name(fuse_req_t req, uint64_t ino);
+/** True if another opening reads this file through the page cache, and this one
+ *  writes past it. */
+bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file);
 
-/** The caller's opening ends with this code, or its name was not found. The
- *  kernel repeats an opening after ESTALE, but only once. */
-void pages_answered(fuse_req_t req, int rc);
-
-/** The kernel asks before writes and chown(2) whether a file has capabilities, and
- *  `ls -l` for its label. What it lacks is remembered as long as attributes are. */
+/** The kernel asks before writes and chown(2) whether a file has capabilities.
+ *  With --close-to-open, what it lacks is remembered as long as attributes are. */
 enum pages_lack { PAGES_LACKS_NOTHING, PAGES_LACKS_CAPS, PAGES_LACKS_XATTRS };
 
 enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino);

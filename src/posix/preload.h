@@ -11,8 +11,8 @@
  * kernel's to give, dup and fork copy it, and poll says it is ready. Three more
  * things follow from it: its offset is the file's offset, shared by all who
  * share the description; its name (struct px_name) tells a program after exec
- * what it has inherited; and who writes to it past this library, by a call that
- * is not wrapped, is refused by the seal rather than losing the bytes.
+ * what it has inherited; and a call that is not wrapped gets EBADF, for the
+ * memory file is open for neither reading nor writing.
  *
  * Threads  any. The session is one, used under one lock. A signal handler that
  *          comes while its own thread is in here is refused (-EDEADLK).

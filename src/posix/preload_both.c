@@ -176,6 +176,13 @@ PX_EXPORT ssize_t splice(int in, off_t *in_at, int out, off_t *out_at,
     return px_result(-EINVAL, 0);
 }
 
+/* The C library would sync the memory file, with success. */
+PX_EXPORT int aio_fsync(int operation, struct aiocb *request)
+{
+    return px_has(request->aio_fildes) ? (int)px_result(-EBADF, 0)
+                                       : px_real()->aio_fsync(operation, request);
+}
+
 /* These two return the error. Advice is always taken. */
 PX_EXPORT int posix_fadvise(int fd, off_t at, off_t len, int advice)
 {
@@ -194,6 +201,7 @@ PX_EXPORT int posix_fallocate(int fd, off_t at, off_t len)
 }
 
 __asm__(".globl copy_file_range64\n.set copy_file_range64, copy_file_range\n"
+        ".globl aio_fsync64\n.set aio_fsync64, aio_fsync\n"
         ".globl sendfile64\n.set sendfile64, sendfile\n"
         ".globl posix_fadvise64\n.set posix_fadvise64, posix_fadvise\n"
         ".globl posix_fallocate64\n.set posix_fallocate64, posix_fallocate\n");

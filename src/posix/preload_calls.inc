@@ -235,6 +235,7 @@ HAND(ssize_t, sendfile, (int out, int in, off_t *at, size_t len))
 HAND(ssize_t, splice,
      (int in, off_t *in_at, int out, off_t *out_at, size_t len, unsigned flags))
 HAND(int, posix_fadvise, (int fd, off_t at, off_t len, int advice))
+HAND(int, aio_fsync, (int operation, struct aiocb *request))
 HAND(int, posix_fallocate, (int fd, off_t at, off_t len))
 
 /* --- by number: preload_syscall.c ------------------------------------------

@@ -154,10 +154,27 @@ static int set(int fd, struct px_open *open)
     return before != NULL ? drop(before) : 0;
 }
 
+/* Opens the memory file anew, under the same number, with Linux's access mode 3.
+ * That allows neither reading nor writing, but keeps an offset.
+ * @return 0, also without /proc, or a code. */
+static int deny_access(int fd, int flags)
+{
+    char path[32];
+    int denied, rc;
+
+    snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    denied = px_real()->open(path, O_ACCMODE | O_CLOEXEC);
+    if (denied < 0)
+        return errno == ENOENT ? 0 : -errno;
+    rc = px_real()->dup3(denied, fd, flags & O_CLOEXEC) < 0 ? -errno : 0;
+    px_real()->close(denied);
+    return rc;
+}
+
 static int make_fd(const struct px_open *open, int flags)
 {
     char name[64 + CAPSTAN_PASS_MAX];
-    int fd;
+    int fd, rc = -EMFILE;
 
     snprintf(name, sizeof(name), NAME_FORMAT "%s",
              (unsigned long long)open->ino, (unsigned)open->flags,
@@ -167,9 +184,11 @@ static int make_fd(const struct px_open *open, int flags)
     if (fd < 0)
         return -errno;
     if (is_number(fd) && px_real()->fcntl(fd, F_ADD_SEALS, SEALS) == 0)
+        rc = deny_access(fd, flags);
+    if (rc == 0)
         return fd;
     px_real()->close(fd);
-    return -EMFILE;
+    return rc;
 }
 
 int px_fd_new(struct px_open *open, int flags)

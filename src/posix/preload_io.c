@@ -213,22 +213,19 @@ static long read_pieces(struct capstan_file *file, const struct iovec *iov,
     return sum;
 }
 
-/* at < 0: append, and *end_out is where the file then ends. */
 static long write_pieces(struct capstan_file *file, const struct iovec *iov,
-                         int count, off_t at, uint64_t *end_out)
+                         int count, uint64_t at)
 {
     long sum = 0;
 
     for (int i = 0; i < count; i++) {
         size_t len = iov[i].iov_len < PX_IO_MAX ? iov[i].iov_len : PX_IO_MAX;
-        size_t done = len;
+        size_t done = 0;
         int rc = 0;
 
-        if (len > 0 && at < 0)
-            rc = capstan_file_append(file, iov[i].iov_base, len, end_out);
-        else if (len > 0)
-            rc = capstan_file_write(file, (uint64_t)at + (uint64_t)sum,
-                                    iov[i].iov_base, len, &done);
+        if (len > 0)
+            rc = capstan_file_write(file, at + (uint64_t)sum, iov[i].iov_base,
+                                    len, &done);
         if (rc != 0)
             return sum > 0 ? sum : rc;
         sum += (long)done;
@@ -236,6 +233,44 @@ static long write_pieces(struct capstan_file *file, const struct iovec *iov,
             break;
     }
     return sum;
+}
+
+/* Appends all pieces as one, so that nobody else's bytes come between them.
+ * @param end_out  where the file then ends. */
+static long append_pieces(struct capstan_file *file, const struct iovec *iov,
+                          int count, uint64_t *end_out)
+{
+    size_t sum = 0, at = 0;
+    char *copy = NULL;
+    int rc;
+
+    for (int i = 0; i < count; i++)
+        sum += iov[i].iov_len;
+    if (sum == 0)
+        return 0;
+    if (sum > PX_IO_MAX)
+        sum = PX_IO_MAX;
+    if (count > 1 && (copy = malloc(sum)) == NULL)
+        return -ENOMEM;
+    for (int i = 0; copy != NULL && at < sum; i++) {
+        size_t len = iov[i].iov_len < sum - at ? iov[i].iov_len : sum - at;
+
+        if (len > 0)
+            memcpy(copy + at, iov[i].iov_base, len);
+        at += len;
+    }
+    rc = capstan_file_append(file, copy != NULL ? copy : iov->iov_base, sum, end_out);
+    free(copy);
+    return rc != 0 ? rc : (long)sum;
+}
+
+/* With O_SYNC or O_DSYNC, a write returns when it is on the device. */
+static long sync_if_asked(const struct px_open *open, long written)
+{
+    int rc = written > 0 && (open->flags & O_DSYNC) ? capstan_file_sync(open->file)
+                                                    : 0;
+
+    return rc != 0 && rc != -ESTALE ? rc : written;
 }
 
 static long check_pieces(const struct iovec *iov, int count)
@@ -275,10 +310,12 @@ static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
     if (rc == 0 && fd >= 0 && !is_append)
         at = px_real()->lseek(fd, 0, SEEK_CUR);
     capstan_session_set_nowait(session, true);
-    if (rc == 0)
-        rc = is_write
-                 ? write_pieces(file, iov, count, is_append ? -1 : at, &end)
-                 : read_pieces(file, iov, count, (uint64_t)at);
+    if (rc == 0 && is_append)
+        rc = append_pieces(file, iov, count, &end);
+    else if (rc == 0)
+        rc = (is_write ? write_pieces : read_pieces)(file, iov, count, (uint64_t)at);
+    if (is_write)
+        rc = sync_if_asked(open, rc);
     capstan_session_set_nowait(session, false);
     if (rc > 0 && fd >= 0)
         px_real()->lseek(fd, is_append ? (off_t)end : at + rc, SEEK_SET);

@@ -239,7 +239,8 @@ static int get_flags(int fd)
 
     if (open == NULL)
         return px_real()->fcntl(fd, F_GETFL);
-    flags = open->flags & (O_ACCMODE | STATUS_FLAGS | O_DIRECTORY | O_PATH);
+    flags = open->flags &
+            (O_ACCMODE | STATUS_FLAGS | O_SYNC | O_DIRECTORY | O_PATH);
     px_put(open);
     return flags;
 }

@@ -9,6 +9,7 @@
 #ifndef CAPSTAN_POSIX_PRELOAD_REAL_H
 #define CAPSTAN_POSIX_PRELOAD_REAL_H
 
+#include <aio.h>
 #include <dirent.h>
 #include <spawn.h>
 #include <stdint.h>

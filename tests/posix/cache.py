@@ -5,6 +5,7 @@
 
 ONE and TWO are mounts of that kind. CAPSTAN_ROOT names the cluster.
 """
+import concurrent.futures
 import contextlib
 import ctypes
 import errno
@@ -14,6 +15,7 @@ import mmap
 import os
 import random
 import resource
+import shutil
 import signal
 import subprocess
 import sys
@@ -253,11 +255,120 @@ def kept_names_open_no_directory() -> None:
     os.close(top)
 
 
-def listings_bring_attributes() -> None:
+def a_listing_of_attributes_costs_one_request_a_file() -> None:
     os.mkdir(one("many"))
     for number in range(200):
         os.mknod(one(f"many/{number}"))
-    assert counted("names_ops", lambda: [entry.stat() for entry in os.scandir(two("many"))]) < 150
+    assert counted("names_ops", lambda: subprocess.check_output(["ls", "-l", two("many")])) < 300
+
+
+def names_are_current() -> None:
+    """Each call follows a look at the name, and the other mount's change of it."""
+    write(one("last"), b"best")
+    assert os.path.exists(two("last")) and not os.path.exists(two("best"))
+    os.rename(one("last"), one("best"))
+    assert os.path.exists(two("best"))
+    fails(errno.ENOENT, lambda: os.chmod(two("last"), 0))
+    write(two("last"), b"next", "xb")
+    assert read(one("best")) + read(one("last")) == b"bestnext"
+    os.listdir(two(""))
+    os.link(one("best"), one("backup"))
+    os.rename(one("last"), one("best"))
+    assert read(two("best")) == b"next"
+    assert os.stat(two("best")).st_ino != os.stat(two("backup")).st_ino
+
+
+def a_lock_shows_removed_directories() -> None:
+    def by_flock() -> None:
+        fcntl.flock(guard, fcntl.LOCK_EX)
+
+    with open(two("guard"), "wb") as guard:
+        for lock in by_flock, lambda: open(two("guard.lock"), "xb").close():
+            os.mkdir(one("marker"))
+            assert os.path.exists(two("marker"))
+            os.rmdir(one("marker"))
+            lock()
+            assert not os.path.exists(two("marker"))
+
+
+def a_rename_sends_buffered_writes() -> None:
+    os.mkdir(one("draft"))
+    with open(one("draft/new"), "wb", buffering=0) as file:
+        file.write(b"one")
+        os.rename(one("draft/new"), one("draft/state"))
+        assert read(two("draft/state")) == b"one"
+        file.write(b"two")
+        os.rename(one("draft"), one("final"))
+        assert read(two("final/state")) == b"onetwo"
+
+
+def a_remade_directory_is_found() -> None:
+    calls: list[Callable[[str], object]] = [
+        os.mkdir, os.mkfifo, lambda path: os.symlink("x", path), lambda path: write(path, b""),
+        lambda path: os.link(two("linked"), path), lambda path: os.rename(two("linked"), path)]
+    write(one("linked"), b"")
+    os.makedirs(one("out/deep"))
+    for call in calls:
+        os.listdir(two("out/deep"))
+        shutil.rmtree(one("out"))
+        os.makedirs(one("out/deep"))
+        call(two("out/deep/new"))
+        assert os.listdir(one("out/deep")) == ["new"]
+
+
+def a_new_name_replaces_a_future_time() -> None:
+    os.mkdir(one("future"))
+    os.utime(one("future"), (2**32, 2**32))
+    assert os.stat(one("future")).st_mtime == 2**32
+    os.mknod(one("future/file"))
+    assert os.stat(one("future")).st_mtime < 2**32
+
+
+def appends_are_whole() -> None:
+    for size, count in (300, 100), (3 * MIB // 2, 4):
+        records = {one: b"1" * size + b"\n", two: b"2" * size + b"\n"}
+        write(one("records"), b"")
+
+        def append(mount: Callable[[str], str]) -> None:
+            with open(mount("records"), "rb", 0) as reader, open(mount("records"), "ab", 0) as file:
+                for _ in range(count):
+                    file.write(records[mount])
+                    assert b"\0" not in os.pread(reader.fileno(), 16 * PAGE, 0)
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(append, records))
+        assert sorted(read(two("records")).splitlines(True)) == sorted([*records.values()] * count)
+
+
+def synchronous_writes_are_synced() -> None:
+    for flags in os.O_DSYNC, os.O_SYNC | os.O_APPEND:
+        fd = os.open(one("journal"), os.O_WRONLY | os.O_CREAT | flags)
+        assert counted("syncs", lambda: [os.write(fd, b"x") for _ in range(20)]) >= 20
+        os.close(fd)
+
+
+def locks_hand_mapped_pages_over() -> None:
+    write(one("table"), bytes(PAGE))
+    with open(one("table"), "r+b") as first, open(two("table"), "r+b") as second:
+        sides = [(file, mmap.mmap(file.fileno(), 0)) for file in (first, second)]
+        for turn in range(10):
+            file, pages = sides[turn % 2]
+            fcntl.flock(file, fcntl.LOCK_EX)
+            assert pages[0] == turn
+            pages[0] += 1
+            fcntl.flock(file, fcntl.LOCK_UN)
+        for _, pages in sides:
+            pages.close()
+
+
+def copies_are_of_current_bytes() -> None:
+    write(one("source"), bytes(2 * MIB + 1))
+    with open(two("source"), "rb") as source, open(two("copy"), "wb") as copy:
+        for _ in range(2):
+            data = os.urandom(2 * MIB + 1)
+            write(one("source"), data, "r+b")
+            assert os.copy_file_range(source.fileno(), copy.fileno(), 3 * MIB, 0, 0) == len(data)
+            assert read(one("copy")) == data
 
 
 def listings_tell_of_labels() -> None:
@@ -335,11 +446,17 @@ def two_mounts_keep_their_promise() -> None:
         assert read(there) == model, where
 
 
-TESTS = [sealed_files_are_read_once, cached_openings_count_as_use, mapped_pages_survive_an_open]
-if WAY == "close-to-open":
+TESTS = [sealed_files_are_read_once, cached_openings_count_as_use, mapped_pages_survive_an_open,
+         a_listing_of_attributes_costs_one_request_a_file, names_are_current,
+         a_lock_shows_removed_directories, a_rename_sends_buffered_writes,
+         a_remade_directory_is_found, a_new_name_replaces_a_future_time, appends_are_whole,
+         synchronous_writes_are_synced, locks_hand_mapped_pages_over]
+if WAY == "default":
+    TESTS += [copies_are_of_current_bytes]
+else:
     TESTS += [unchanged_files_are_read_once, small_writes_are_merged, writes_arrive_without_a_close,
               errors_are_not_lost, locks_hand_writes_over, kept_names_do_no_harm,
-              kept_names_open_no_directory, listings_bring_attributes, listings_tell_of_labels]
+              kept_names_open_no_directory, listings_tell_of_labels]
 os.umask(0o022)
 os.mkdir(one(""))
 for test in *TESTS, two_mounts_keep_their_promise:

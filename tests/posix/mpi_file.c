@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Files by name through MPI-IO: mpi_file [write PATH TEXT | read PATH TEXT |
- * delete PATH | drop PATH ...]. What is read has to be TEXT; to drop is to
- * delete on close.
+ * delete PATH | drop PATH | watch PATH TEXT ...]. What is read has to be TEXT; to
+ * drop is to delete on close; to watch is to write beside a POSIX reader.
  */
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <mpi.h>
 
@@ -53,6 +55,22 @@ static void read_file(const char *path, const char *wanted)
     }
 }
 
+static void watch_file(const char *path, const char *wanted)
+{
+    int fd = open(path, O_RDONLY);
+    char text[256] = "";
+
+    if (read(fd, text, sizeof(text) - 1) <= 0)
+        MPI_Abort(MPI_COMM_WORLD, 1);
+    MPI_Barrier(MPI_COMM_WORLD);
+    write_file(path, wanted);
+    if (pread(fd, text, sizeof(text) - 1, 0) <= 0 || strcmp(text, wanted) != 0) {
+        fprintf(stderr, "read(2) of %s gives \"%s\"\n", path, text);
+        MPI_Abort(MPI_COMM_WORLD, 1);
+    }
+    close(fd);
+}
+
 static void drop_file(const char *path)
 {
     MPI_File file;
@@ -76,6 +94,8 @@ int main(int argc, char **argv)
         } else if (i + 2 < argc) {
             if (strcmp(argv[i], "write") == 0)
                 write_file(argv[i + 1], argv[i + 2]);
+            else if (strcmp(argv[i], "watch") == 0)
+                watch_file(argv[i + 1], argv[i + 2]);
             else
                 read_file(argv[i + 1], argv[i + 2]);
             i++;

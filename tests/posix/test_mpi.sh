@@ -94,6 +94,15 @@ if [ -w /dev/fuse ]; then
     echo "ok: pnetcdf on a mount"
     links "$work/m" env
     echo "ok: links on a mount"
+    mount_up "$work/cached" --close-to-open
+    mpi 2 "$top_builddir/tests/posix/mpi_file" write "$work/cached/f" one \
+        watch "$work/cached/f" two >"$work/out" 2>&1 || fail "a cache: $(cat "$work/out")"
+    mount_up "$work/ro" -o ro
+    for job in "write $work/ro/f x" "write $work/ro/new x" "delete $work/ro/f"; do
+        # shellcheck disable=SC2086 # a list of words
+        ! mpi 1 "$top_builddir/tests/posix/mpi_file" $job >"$work/out" 2>&1 &&
+            grep -qi "read.only" "$work/out" || fail "$job: $(cat "$work/out")"
+    done
 fi
 mpi 4 env LD_PRELOAD="$preload" "$program" /capstan/three.nc >"$work/out" 2>&1 ||
     fail "with the preload library: $(cat "$work/out")"

@@ -95,12 +95,12 @@ int capstan_lookup_at(struct capstan_session *session, uint64_t dir,
     return name_stands_for == 0 ? -ENOENT : 0;
 }
 
-static void begin(bool are_names_kept)
+static void begin(void)
 {
     memset(files, 0, sizeof(files));
     lookups = 0;
     member.index = 0;
-    CU_ASSERT_EQUAL_FATAL(opens_create(are_names_kept, &opens), 0);
+    CU_ASSERT_EQUAL_FATAL(opens_create(&opens), 0);
 }
 
 static struct open_file *open_one(uint64_t ino)
@@ -134,7 +134,7 @@ static void test_a_name_seen_after_opening_is_held(void)
 {
     struct open_file *one, *two;
 
-    begin(false);
+    begin();
     one = open_one(11);
     two = open_one(11);
     opens_named(opens, 11, DIR, "a");
@@ -147,7 +147,7 @@ static void test_a_name_seen_before_opening_is_held(void)
 {
     struct open_file *one;
 
-    begin(false);
+    begin();
     opens_named(opens, 11, DIR, "a");
     one = open_one(11);
     remove_name(11);
@@ -161,7 +161,7 @@ static void test_of_two_that_had_the_name_the_one_that_has_it_is_held(void)
 {
     struct open_file *one, *two;
 
-    begin(false);
+    begin();
     one = open_one(11);
     opens_named(opens, 11, DIR, "a");
     two = open_one(12);
@@ -176,7 +176,7 @@ static void test_a_file_of_which_no_name_was_seen_is_held(void)
 {
     struct open_file *one;
 
-    begin(false);
+    begin();
     one = open_one(11);
     remove_name(11);
     CU_ASSERT_EQUAL(count_open(1, 11), 1);
@@ -187,7 +187,7 @@ static void test_names_of_other_files_are_not_asked_for(void)
 {
     struct open_file *one;
 
-    begin(false);
+    begin();
     one = open_one(11);
     opens_named(opens, 11, DIR, "b");
     remove_name(12);
@@ -199,26 +199,11 @@ static void test_names_of_other_files_are_not_asked_for(void)
     end(one, NULL);
 }
 
-/* With names in the kernel's keeping a file may have others than we know. */
-static void test_when_the_kernel_keeps_names_every_name_is_asked_for(void)
-{
-    struct open_file *one;
-
-    begin(true);
-    remove_name(11);
-    CU_ASSERT_EQUAL(lookups, 0); /* nothing is open */
-    one = open_one(11);
-    opens_named(opens, 11, DIR, "b");
-    remove_name(11);
-    CU_ASSERT_EQUAL(count_open(1, 11), 1);
-    end(one, NULL);
-}
-
 static void test_a_name_that_is_gone_holds_nothing(void)
 {
     struct open_file *one;
 
-    begin(false);
+    begin();
     one = open_one(11);
     opens_named(opens, 11, DIR, "a");
     remove_name(0);
@@ -234,7 +219,6 @@ int main(void)
         UNIT_TEST(test_of_two_that_had_the_name_the_one_that_has_it_is_held),
         UNIT_TEST(test_a_file_of_which_no_name_was_seen_is_held),
         UNIT_TEST(test_names_of_other_files_are_not_asked_for),
-        UNIT_TEST(test_when_the_kernel_keeps_names_every_name_is_asked_for),
         UNIT_TEST(test_a_name_that_is_gone_holds_nothing),
     };
 

@@ -11,6 +11,10 @@
  * are compared. If others are there, another client has appended at the same
  * place (-ESTALE).
  */
+#pragma GCC visibility push(default)
+#include <capstan/mount.h>
+#pragma GCC visibility pop
+
 #include "client/files/file.h"
 #include "client/io/io.h"
 
@@ -19,7 +23,8 @@
 #define APPEND_AT ((uint64_t)INT64_MAX - 1)
 #define LOOK_BYTES ((size_t)64 << 10)
 
-static int take_lock(struct capstan_file *file, struct capstan_lock **lock_out)
+int capstan_file_lock_appends(struct capstan_file *file,
+                              struct capstan_lock **lock_out)
 {
     struct capstan_session *session = file->session;
     uint64_t deadline = cli_deadline(session);
@@ -80,6 +85,14 @@ static int add(struct capstan_file *file, uint64_t *offset, const void *memory,
     return rc != 0 ? rc : cli_write_in_order(file, *offset, memory, length);
 }
 
+int capstan_file_append_locked(struct capstan_file *file, const void *memory,
+                               size_t length)
+{
+    uint64_t offset;
+
+    return add(file, &offset, memory, length);
+}
+
 static int look_again(struct capstan_file *file, uint64_t *offset,
                       const void *memory, size_t length)
 {
@@ -91,7 +104,7 @@ static int locked(struct capstan_file *file, step_fn *step, uint64_t *offset,
                   const void *memory, size_t length, bool *was_locked_out)
 {
     struct capstan_lock *lock;
-    int rc = take_lock(file, &lock), unlocked;
+    int rc = capstan_file_lock_appends(file, &lock), unlocked;
 
     if (rc != 0)
         return rc;

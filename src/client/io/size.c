@@ -133,7 +133,9 @@ static void see_state(struct cli_size *size,
 {
     struct inode *inode = &size->inode;
 
-    if (rep->changed_ns != 0 && (int64_t)rep->changed_ns > inode->mtime_ns)
+    /* Setting a time resets changed_ns, so any change replaces a future one. */
+    if (rep->changed_ns != 0 && ((int64_t)rep->changed_ns > inode->mtime_ns ||
+                                 inode->mtime_ns > inode->ctime_ns))
         inode->mtime_ns = (int64_t)rep->changed_ns;
     if (rep->changed_ns != 0 && (int64_t)rep->changed_ns > inode->ctime_ns)
         inode->ctime_ns = (int64_t)rep->changed_ns;

@@ -12,7 +12,8 @@
 #include "tools/deploy/deploy.h"
 #include "tools/options.h"
 
-#define ARGS_MAX 20
+#define ARGS_MAX 24
+#define CACHE_SEC_MAX 86400
 
 struct up_options {
     struct tool_place place;
@@ -21,7 +22,8 @@ struct up_options {
     bool has_pages;
     bool is_lazy;
     bool has_no_locks;
-    uint64_t cache_sec;
+    const char *cache_sec;
+    const char *mount_options;
     const char *log;
 };
 
@@ -68,20 +70,63 @@ static int true_cluster_file(const struct tool_place *place, char *path)
     return TOOL_FAILED;
 }
 
+static bool check_seconds(const char *text)
+{
+    char *end;
+    double seconds = strtod(text, &end);
+
+    if (end != text && *end == '\0' && strspn(text, "0123456789.") == strlen(text) &&
+        seconds <= CACHE_SEC_MAX)
+        return true;
+    tool_error("--cache", "'%s' is not a number from 0 to %d", text, CACHE_SEC_MAX);
+    return false;
+}
+
+static bool is_mount_option(const char *name, size_t length)
+{
+    static const char *const names[] = {
+        "ro",     "rw",   "suid",  "nosuid",  "dev",    "nodev",
+        "noexec", "exec", "async", "sync", "dirsync", "noatime"};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        if (strlen(names[i]) == length && strncmp(names[i], name, length) == 0)
+            return true;
+    return false;
+}
+
+/* libfuse takes further options, which would change the mount's promises. */
+static bool check_mount_options(const char *list)
+{
+    for (;; list += strcspn(list, ",") + 1) {
+        size_t length = strcspn(list, ",");
+
+        if (!is_mount_option(list, length)) {
+            tool_error("--options", "'%.*s' is not known", (int)length, list);
+            return false;
+        }
+        if (list[length] == '\0')
+            return true;
+    }
+}
+
 int cmd_mount(const struct tool_command *command, int argc, char **argv)
 {
-    struct up_options wish = {.cache_sec = 0};
+    struct up_options wish = {.cache_sec = NULL};
     const struct option_row rows[] = {
         {'f', "foreground", NULL, "stay until it is unmounted", OPTION_FLAG,
          &wish.is_foreground, 0, 0},
         {0, "close-to-open", NULL,
-         "cache pages and names and write behind, as NFS does: an open sees what "
-         "was written before a close",
+         "cache pages and write behind, as NFS does: an open sees what was "
+         "written before a close",
          OPTION_FLAG, &wish.is_close_to_open, 0, 0},
         {0, "cache", "SECONDS",
-         "let the kernel keep names and attributes so long; what others change "
-         "is then seen later (0)",
-         OPTION_SIZE, &wish.cache_sec, 0, 86400},
+         "cache the attributes of directories and open files so long, such as "
+         "0.5 (0; with --close-to-open 1)",
+         OPTION_TEXT, &wish.cache_sec, 0, 0},
+        {'o', "options", "LIST",
+         "options of mount(8), with commas: ro, nosuid, noexec, dev, sync, their "
+         "opposites, dirsync and noatime",
+         OPTION_TEXT, &wish.mount_options, 0, 0},
         {0, "pages", NULL,
          "read and write through the page cache while a file is open; "
          "--close-to-open does more",
@@ -97,22 +142,27 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &wish.log, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
-    char cluster[PATH_MAX], timeout[24], cache[24];
+    char cluster[PATH_MAX], timeout[24];
     struct args args = {.count = 1};
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
+    if ((wish.cache_sec != NULL && !check_seconds(wish.cache_sec)) ||
+        (wish.mount_options != NULL && !check_mount_options(wish.mount_options)))
+        return TOOL_USAGE;
     rc = true_cluster_file(&wish.place, cluster);
     if (rc != TOOL_OK)
         return rc;
     snprintf(timeout, sizeof(timeout), "%llu",
              (unsigned long long)wish.place.timeout_sec);
-    snprintf(cache, sizeof(cache), "%llu", (unsigned long long)wish.cache_sec);
     add(&args, "--cluster", cluster);
     add(&args, "--timeout", timeout);
-    add(&args, "--cache", cache);
+    if (wish.cache_sec != NULL)
+        add(&args, "--cache", wish.cache_sec);
+    if (wish.mount_options != NULL)
+        add(&args, "--options", wish.mount_options);
     if (wish.log != NULL)
         add(&args, "--log", wish.log);
     if (wish.is_close_to_open)
