@@ -50,6 +50,21 @@ int capstan_samples_open(const void *index, size_t size,
                          uint32_t rank, uint32_t ranks,
                          struct capstan_samples **samples_out);
 
+/**
+ * Take an index that processes share, in three steps. One process puts its bytes
+ * into capstan_samples_room(size) bytes of memory, aligned to 8, and calls
+ * capstan_samples_prepare(). Then each process that maps this memory calls
+ * capstan_samples_attach(), which borrows it until the close, and only reads it.
+ *
+ * @return as capstan_samples_open().
+ */
+size_t capstan_samples_room(size_t size);
+int capstan_samples_prepare(void *memory, size_t size);
+int capstan_samples_attach(const void *memory,
+                           const struct capstan_loader_options *options,
+                           uint32_t rank, uint32_t ranks,
+                           struct capstan_samples **samples_out);
+
 /** *samples_p becomes NULL. */
 void capstan_samples_close(struct capstan_samples **samples_p);
 

@@ -62,19 +62,19 @@ static int make_plan(struct capstan_samples *samples,
     return rc;
 }
 
-int capstan_samples_open(const void *index, size_t size,
-                         const struct capstan_loader_options *options,
-                         uint32_t rank, uint32_t ranks,
-                         struct capstan_samples **samples_out)
+/* Takes the index, also on failure. */
+static int create(struct index *index,
+                  const struct capstan_loader_options *options, uint32_t rank,
+                  uint32_t ranks, struct capstan_samples **samples_out)
 {
     struct capstan_samples *samples = mem_calloc(1, sizeof(*samples));
-    int rc =
-        samples != NULL ? index_decode(index, size, &samples->index) : -ENOMEM;
+    int rc = 0;
 
-    if (rc != 0) {
-        free(samples);
-        return rc;
+    if (samples == NULL) {
+        index_fini(index);
+        return -ENOMEM;
     }
+    samples->index = *index;
     if (samples->index.format == INDEX_HDF5)
         rc = -ENOTSUP;
     else if (rank >= ranks || samples->index.nrows == 0)
@@ -92,6 +92,45 @@ int capstan_samples_open(const void *index, size_t size,
     else
         capstan_samples_close(&samples);
     return rc;
+}
+
+int capstan_samples_open(const void *index, size_t size,
+                         const struct capstan_loader_options *options,
+                         uint32_t rank, uint32_t ranks,
+                         struct capstan_samples **samples_out)
+{
+    struct index decoded;
+    int rc = index_decode(index, size, &decoded);
+
+    return rc != 0 ? rc : create(&decoded, options, rank, ranks, samples_out);
+}
+
+size_t capstan_samples_room(size_t size)
+{
+    return INDEX_ROOM(size);
+}
+
+int capstan_samples_prepare(void *memory, size_t size)
+{
+    struct index index;
+    uint32_t longest;
+    int rc = index_settle(memory, size);
+
+    if (rc != 0)
+        return rc;
+    index_attach(memory, &index);
+    return index_check(&index, 0, index.nrows, &longest);
+}
+
+int capstan_samples_attach(const void *memory,
+                           const struct capstan_loader_options *options,
+                           uint32_t rank, uint32_t ranks,
+                           struct capstan_samples **samples_out)
+{
+    struct index index;
+
+    index_attach((void *)(uintptr_t)memory, &index);
+    return create(&index, options, rank, ranks, samples_out);
 }
 
 void capstan_samples_close(struct capstan_samples **samples_p)

@@ -22,7 +22,7 @@ from typing import Any, Callable, Generator, Sequence
 
 import numpy
 
-from capstan import _client, _lib, _types
+from capstan import _client, _lib, _shared_index, _types
 
 _FILES_MAX = 65536  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
@@ -113,6 +113,10 @@ def _index_remedy(path: str) -> str:
     else:
         is_directory = os.path.isdir(_local(path))
     if is_directory:
+        names = [name for name, _ in _client.session().list(_client.strip(path))] \
+            if _client.is_remote(path) else sorted(os.listdir(_local(path)))
+        if others := [name for name in names if name.endswith(".index")]:
+            return f"give index= one of {', '.join(others)}"
         return ("`capstan index' makes the index of data that are there, and `capstan pack' a "
                 "dataset of a folder of small files")
     where = "the cluster" if _client.is_remote(path) else \
@@ -121,11 +125,11 @@ def _index_remedy(path: str) -> str:
             "`capstan index' makes, not a file or a pattern")
 
 
-def _read_index(path: str, index: str | None, size: int = -1) -> bytes:
+def _read_index(path: str, index: str | None, read: Callable[[Any], Any]) -> Any:
     name = _join(path, index or "index")
     try:
         with _open(name) as file:
-            return file.read(size)
+            return read(file)
     except (FileNotFoundError, NotADirectoryError) as error:
         code = error.errno or errno.ENOENT
         # Without a name it is the cluster file or the secret that is missing.
@@ -142,7 +146,7 @@ def _summary(header: bytes) -> tuple[int, int]:
 
 def summary(path: str | os.PathLike, index: str | None = None) -> tuple[int, int]:
     """How many samples there are, and the index's CRC32C, by its header."""
-    data = _read_index(os.fsdecode(path), index, 64)
+    data = _read_index(os.fsdecode(path), index, lambda file: file.read(64))
     if len(data) < 64 or data[:8] != b"CAPINDEX":
         raise _lib.Error(-errno.EPROTO, f"{os.fsdecode(path)}: not an index, or damaged")
     return _summary(data)
@@ -201,9 +205,9 @@ class Samples:
         self._pid, self._lock = os.getpid(), threading.Lock()
         self._index = index
         self.reads = 0
-        data = _read_index(self.path, index)
-        rc = _lib.library.capstan_samples_open(data, len(data), options, rank, ranks,
-                                               self._handle)
+        rc, data, self._memory = _read_index(self.path, index, _shared_index.load)
+        rc = rc or _lib.library.capstan_samples_attach(self._memory.ctypes.data, options, rank,
+                                                       ranks, self._handle)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: {_why_refused(rc, data, options, ranks)}")
         self.index_sum = _summary(data)[1]

@@ -132,8 +132,10 @@ def _load() -> ctypes.CDLL:
         ctypes.POINTER(CSample), ctypes.c_char_p, ctypes.c_size_t, size_p]
     samples_p, u32, u64 = ctypes.POINTER(CSample), ctypes.c_uint32, ctypes.c_uint64
     for name, result, arguments in (
-            ("open", ctypes.c_int, [pointer, ctypes.c_size_t, ctypes.POINTER(Options),
-                                    u32, u32, ctypes.POINTER(pointer)]),
+            ("room", ctypes.c_size_t, [ctypes.c_size_t]),
+            ("prepare", ctypes.c_int, [pointer, ctypes.c_size_t]),
+            ("attach", ctypes.c_int, [pointer, ctypes.POINTER(Options), u32, u32,
+                                      ctypes.POINTER(pointer)]),
             ("close", None, [ctypes.POINTER(pointer)]),
             ("count", u64, [pointer]),
             ("steps", u64, [pointer]),
