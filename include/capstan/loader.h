@@ -166,6 +166,10 @@ uint64_t capstan_loader_steps(const struct capstan_loader *loader);
  *     {"mds": {"column_names": [...], "column_encodings": [...],
  *              "column_sizes": [...]}}
  *     {"json": {}}        a JSON value in UTF-8: a line of JSON Lines
+ *     {"type": "<f4", "shape": [784], "label": {"type": "<i8", "shape": []}}
+ *                         a row of x.npy, followed by that of y.npy
+ *     {"table": {"columns": [...]}}
+ *                         a converted row, laid out as capstan/_rows.py says
  *
  * A type is named as NumPy names it; one of several fields is a list of [NAME,
  * TYPE] or [NAME, TYPE, SHAPE]. -1 in a shape: as many as the sample has.

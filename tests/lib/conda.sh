@@ -13,7 +13,7 @@
 # with their packages. CAPSTAN_TEST_CONDA_name gives a ready one instead, and
 # CAPSTAN_TEST_CONDA does so for `torch`.
 
-CONDA_DEFAULT=torch
+CONDA_DEFAULT="torch tables"
 conda_root=${XDG_CACHE_HOME:-$HOME/.cache}/capstan/conda
 conda_seconds=400 # within a test's own limit
 
@@ -22,6 +22,7 @@ conda_packages() {
     torch)
         echo python=3.12 pip numpy pillow openmpi=5 mpi4py pytorch-cpu=2.13 lightning=2.6 \
             torchdata=0.11 accelerate=1 transformers=5 safetensors ;;
+    tables) echo python=3.12 numpy pillow pyarrow pandas datasets pyyaml ;;
     openmpi) echo python=3.12 openmpi=5 mpi4py ;;
     mpich) echo python=3.12 mpich=4 mpi4py numpy ;;
     botocore) echo python=3.12 botocore ;;

@@ -234,6 +234,56 @@ def test_a_row_alone_in_its_file_is_no_file() -> None:
     assert [sample.name for sample in samples()] == [None] * 3
 
 
+def test_labels_are_the_rows_of_y() -> None:
+    x = numpy.arange(7 * 6, dtype="f4").reshape(7, 2, 3)
+    for names, order, y in ((("x", "y"), "C", numpy.arange(7) - 3),
+                            (("X_train", "y_train"), "F", numpy.arange(7, dtype=">f4")),
+                            (("a/trainX", "a/trainY"), "C", x + 1),
+                            (("1_images", "1_labels"), "F", numpy.asfortranarray(x.astype("u1"))),
+                            (("data", "labels"), "C", numpy.array(list("abcdefg")))):
+        path = names[0].replace("/", "")
+        os.makedirs(path + "/a")
+        numpy.save(f"{path}/{names[0]}", numpy.asarray(x, order=order))
+        numpy.save(f"{path}/{names[1]}", y)
+        index(path, says=(f"taken as labels: {names[1]}.npy",))
+        assert values(path) == x.tolist()
+        assert [numpy.asarray(sample.label).tolist() for sample in samples(path)] == y.tolist()
+        with capstan.Dataset(path, batch=1, shuffle="none", independent=False) as data:
+            assert [bytes(batch[0]) for batch in data] == list(map(bytes, samples(path)))
+    assert type(samples("x")[0].label) is int
+
+
+def test_labels_that_do_not_fit() -> None:
+    for name, first in ("x1", 0), ("y1", 10), ("x2", 3), ("y2", 13):
+        numpy.save(name, numpy.arange(first, first + 3))
+    index(".", says=("all pairs form one dataset",))
+    assert [sample.label for sample in samples()] == [n + 10 for n in values()] == [*range(10, 16)]
+    index(".", "x1.npy", "y1.npy", "x2.npy", says=("not taken as labels: y1.npy",))
+    assert len(samples()) == 9 and samples()[0].label is None
+    for y, cause in (numpy.arange(4), "has 4 rows, and x1.npy has 3"), \
+            (numpy.zeros((3, 513)), "labels of up to 4096"):
+        numpy.save("y1", y)
+        refused(".", says=cause)
+    index("--output", "y.index", ".", "y1.npy")
+    index(".", "x1.npy")
+    assert [sample.number for sample in next(capstan.Dataset(".", batch=3, seed=5))] == \
+        [sample.number for sample in next(capstan.Dataset(".", batch=3, seed=5, index="y.index"))]
+
+
+def test_labels_are_the_numbers_in_cls() -> None:
+    for i, text in enumerate([b"7", b"-1\r\n", b"\xef\xbb\xbf 12", b"cat", b"\xff", None]):
+        write(f"in/{i}.jpg", b"picture")
+        if text is not None:
+            write(f"in/{i}.{'CLS' if i == 1 else 'cls'}", text)
+    subprocess.run([program, "pack", "in", "out"], check=True, capture_output=True)
+    assert [sample.label for sample in samples("out")] == [7, -1, 12, None, None, None]
+    shutil.copytree("in", "deep/part")
+    assert b"remove index.classes" in subprocess.check_output([program, "pack", "deep", "both"])
+    assert samples("both")[0].label == 0
+    os.remove("both/index.classes")
+    assert samples("both")[0].label == 7
+
+
 def test_classes_of_named_directories() -> None:
     for name in "val/b/1.wav", "val/c/1.wav", "val/LICENSE", "train/a/1.wav":
         write(name, b"sound")

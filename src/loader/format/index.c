@@ -171,9 +171,12 @@ bool index_has_prefix(const char *name)
     return false;
 }
 
-/* "shard-000000" and "shard-000000.tfrecord". */
+/* "shard-000000", "shard-000000.tfrecord" and "shard-0123456789ab.jsonl". */
 static bool is_packed_shard(const char *name)
 {
+    if (strncmp(name, "shard-", 6) == 0 &&
+        strspn(name + 6, "0123456789abcdef") == 12 && name[18] == '.')
+        return true;
     return strncmp(name, "shard-", 6) == 0 &&
            strspn(name + 6, "0123456789") == 6 &&
            (name[12] == '\0' || strcmp(name + 12, ".tfrecord") == 0);
@@ -258,6 +261,17 @@ const struct index_piece *index_pieces(const struct index *index,
     return (row->offset & INDEX_PIECED) != 0
                ? &index->pieces[row->offset & ~INDEX_PIECED]
                : NULL;
+}
+
+unsigned index_dimensions(const struct index *index,
+                          const struct index_piece *strided)
+{
+    const struct index_piece *piece = strided + 1;
+
+    while (piece < index->pieces + index->npieces &&
+           piece->kind == INDEX_PIECE_DIMENSION)
+        piece++;
+    return (unsigned)(piece - strided - 1);
 }
 
 uint64_t index_element_at(const struct index_piece *strided, unsigned ndims,
@@ -664,26 +678,38 @@ static bool header_fits(const struct index *index,
            text[1] != '\0' && tar_frame_size(text + 1) == piece->length;
 }
 
-/* Do the dimensions behind strided piece i make up the sample, in its file? */
-static bool strided_fits(const struct index *index, uint64_t i,
-                         const struct index_row *row,
-                         const struct index_file *file)
+/* The bytes of a strided piece; 0: they are too many, or not in the file. */
+static uint64_t strided_length(const struct index_piece *first, unsigned ndims,
+                               const struct index_file *file)
 {
-    const struct index_piece *first = &index->pieces[i];
     uint64_t length = first->length, last = first->offset, reach;
 
-    while (length < row->length) {
-        const struct index_piece *piece = &index->pieces[++i];
+    for (unsigned k = 1; k <= ndims; k++) {
+        const struct index_piece *piece = &first[k];
 
-        if (i >= index->npieces || piece->kind != INDEX_PIECE_DIMENSION ||
-            piece->length < 2 ||
+        if (length > INDEX_SAMPLE_MAX || piece->length < 2 ||
             __builtin_mul_overflow(piece->offset, piece->length - 1, &reach) ||
             __builtin_add_overflow(last, reach, &last))
-            return false;
+            return 0;
         length *= piece->length;
     }
-    return length > 0 && length == row->length &&
-           fits(file, last, first->length);
+    return fits(file, last, first->length) ? length : 0;
+}
+
+static bool piece_fits(const struct index *index,
+                       const struct index_piece *piece,
+                       const struct index_file *file)
+{
+    switch (piece->kind) {
+    case INDEX_PIECE_FILE:
+        return fits(file, piece->offset, piece->length);
+    case INDEX_PIECE_HEADER:
+        return header_fits(index, piece);
+    case INDEX_PIECE_LITERAL:
+        return piece->length <= sizeof(piece->offset);
+    default:
+        return piece->kind == INDEX_PIECE_ZEROS;
+    }
 }
 
 /* Do the pieces from there on make up the sample? */
@@ -692,8 +718,15 @@ static bool pieces_fit(const struct index *index, const struct index_row *row,
 {
     uint64_t i = row->offset & ~INDEX_PIECED, left = row->length;
 
-    if (i < index->npieces && index->pieces[i].kind == INDEX_PIECE_STRIDED)
-        return strided_fits(index, i, row, file);
+    if (i < index->npieces && index->pieces[i].kind == INDEX_PIECE_STRIDED) {
+        unsigned ndims = index_dimensions(index, &index->pieces[i]);
+        uint64_t length = strided_length(&index->pieces[i], ndims, file);
+
+        if (length == 0 || length > left)
+            return false;
+        left -= length;
+        i += 1 + (uint64_t)ndims;
+    }
     while (left > 0) {
         const struct index_piece *piece;
 
@@ -701,10 +734,7 @@ static bool pieces_fit(const struct index *index, const struct index_row *row,
             return false;
         piece = &index->pieces[i++];
         if (piece->length == 0 || piece->length > left ||
-            piece->kind > INDEX_PIECE_HEADER ||
-            (piece->kind == INDEX_PIECE_FILE &&
-             !fits(file, piece->offset, piece->length)) ||
-            (piece->kind == INDEX_PIECE_HEADER && !header_fits(index, piece)))
+            !piece_fits(index, piece, file))
             return false;
         left -= piece->length;
     }

@@ -36,7 +36,8 @@
  * samples may overlap: each begins at or behind where the one before it does.
  *
  * A row of an array in Fortran's order is one strided piece, followed by its
- * dimensions, the slowest first: as many as multiply to the sample's length.
+ * dimensions, the slowest first. A label from another file follows its row as
+ * literal pieces.
  *
  * An index that was decoded is one block of memory, which processes can share:
  * one of them settles it, then each attaches itself and checks a part.
@@ -87,9 +88,10 @@ struct index_row {
 enum index_piece_kind {
     INDEX_PIECE_FILE,
     INDEX_PIECE_ZEROS,
-    INDEX_PIECE_HEADER,   /* of a tar member, as tar_frame_encode() makes it */
-    INDEX_PIECE_STRIDED,  /* the first element of an array */
-    INDEX_PIECE_DIMENSION /* offset: the stride in bytes; length: how many */
+    INDEX_PIECE_HEADER,    /* of a tar member, as tar_frame_encode() makes it */
+    INDEX_PIECE_STRIDED,   /* the first element of an array */
+    INDEX_PIECE_DIMENSION, /* offset: the stride in bytes; length: how many */
+    INDEX_PIECE_LITERAL    /* offset: up to 8 bytes, the lowest first */
 };
 
 struct index_piece {
@@ -156,6 +158,10 @@ int index_add_text(struct index *index, const char *name, uint64_t size,
 const struct index_piece *index_pieces(const struct index *index,
                                        const struct index_row *row);
 
+/** How many dimensions follow a strided piece of the index. */
+unsigned index_dimensions(const struct index *index,
+                          const struct index_piece *strided);
+
 /** Where element number i of a strided piece lies in its file.
  *  @param ndims  pieces behind it that are its dimensions. */
 uint64_t index_element_at(const struct index_piece *strided, unsigned ndims,
@@ -177,7 +183,8 @@ const char *index_name(const struct index *index, uint32_t file);
 bool index_has_prefix(const char *name);
 
 /** Is each sample a file of its own, whose name is the sample's? Not so in tar
- *  files and the shards of `capstan pack`, even if one has a single sample. */
+ *  files and the shards of `capstan pack` and capstan.convert, even if one has
+ *  a single sample. */
 bool index_samples_are_files(const struct index *index);
 
 /** Add all files and rows of another. @return as index_add_file(). */

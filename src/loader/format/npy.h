@@ -41,4 +41,9 @@ int npy_read(struct window *window, struct npy *npy_out, const char **why_out);
 int npy_scan_fortran(const struct scan_source *source, const struct npy *npy,
                      struct index *index);
 
+/** Put the bytes of an array that is_fortran into C's order.
+ *  @return ended with free(3); NULL: no memory. */
+unsigned char *npy_from_fortran(const struct npy *npy,
+                                const unsigned char *stored);
+
 #endif

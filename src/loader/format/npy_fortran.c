@@ -9,7 +9,10 @@
  */
 #include "loader/format/npy.h"
 
+#include "base/mem.h"
+
 #include <errno.h>
+#include <string.h>
 
 struct layout {
     /* The element, then each dimension of a row that is longer than 1. */
@@ -89,4 +92,21 @@ int npy_scan_fortran(const struct scan_source *source, const struct npy *npy,
     }
     window_fini(&window);
     return rc;
+}
+
+unsigned char *npy_from_fortran(const struct npy *npy,
+                                const unsigned char *stored)
+{
+    struct layout layout = layout_of(npy);
+    uint64_t bytes = npy->row.bytes, columns = npy->length / bytes;
+    unsigned char *rows = mem_calloc(npy->rows + 1, npy->length), *to = rows;
+
+    for (uint64_t row = 0; rows != NULL && row < npy->rows; row++) {
+        layout.pieces[0].offset = row * bytes;
+        for (uint64_t i = 0; i < columns; i++, to += bytes)
+            memcpy(to,
+                   stored + index_element_at(layout.pieces, layout.count - 1, i),
+                   bytes);
+    }
+    return rows;
 }

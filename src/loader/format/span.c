@@ -43,24 +43,30 @@ static void write_piece(const struct index *index,
         memset(to, 0, piece->length);
         return;
     }
+    if (piece->kind == INDEX_PIECE_LITERAL) {
+        for (uint32_t i = 0; i < piece->length; i++)
+            to[i] = (unsigned char)(piece->offset >> 8 * i);
+        return;
+    }
     name = index_header_name(index, piece, &size);
     /* Its length was checked, and a sample is not too long for a header. */
     tar_frame_encode(to, name, size);
 }
 
-/* A span for each element. */
+/* A span for each element. @param to_inout  moved behind the last. */
 static int add_strided(struct spans *spans, const struct index_piece *strided,
-                       uint64_t length, uint64_t to)
+                       unsigned ndims, uint64_t *to_inout)
 {
-    uint64_t count = length / strided->length;
-    unsigned ndims = 0;
+    uint64_t count = 1;
     int rc = 0;
 
-    for (uint64_t product = 1; product < count;)
-        product *= strided[++ndims].length;
-    for (uint64_t i = 0; rc == 0 && i < count; i++)
+    for (unsigned k = 1; k <= ndims; k++)
+        count *= strided[k].length;
+    for (uint64_t i = 0; rc == 0 && i < count; i++) {
         rc = add(spans, index_element_at(strided, ndims, i), strided->length,
-                 to + i * strided->length);
+                 *to_inout);
+        *to_inout += strided->length;
+    }
     return rc;
 }
 
@@ -73,8 +79,12 @@ int spans_add(struct spans *spans, const struct index *index,
 
     if (piece == NULL)
         return add(spans, row->offset, row->length, to);
-    if (piece->kind == INDEX_PIECE_STRIDED)
-        return add_strided(spans, piece, row->length, to);
+    if (piece->kind == INDEX_PIECE_STRIDED) {
+        unsigned ndims = index_dimensions(index, piece);
+
+        rc = add_strided(spans, piece, ndims, &to);
+        piece += 1 + ndims;
+    }
     for (; rc == 0 && to < end; piece++) {
         if (piece->kind == INDEX_PIECE_FILE)
             rc = add(spans, piece->offset, piece->length, to);

@@ -141,7 +141,8 @@ static void say_how(struct note *note)
         return;
     snprintf(note->text + length, sizeof(note->text) - length,
              "; `capstan index' makes the index of data that are there, "
-             "`capstan pack' that of new ones");
+             "`capstan pack' that of new ones. For one of several splits, give "
+             "the option index, such as train.index");
 }
 
 /* Step 2. */

@@ -4,6 +4,8 @@
     {"type": "<f4", "shape": [3, 32]}     numbers, as NumPy names them; -1: any number
     {"mds": {"column_names": [...], "column_encodings": [...], "column_sizes": [...]}}
     {"json": {}}                          a line of JSON Lines
+    {"type": ..., "label": {"type": ...}} numbers, followed by those of their label
+    {"table": {"columns": [...]}}         a row that capstan.convert has stored: _rows.py
 
 A sample of MosaicML's shards is a u32 length for each column whose size is null, then
 the columns, each in its encoding.
@@ -14,6 +16,7 @@ import decimal
 import functools
 import io
 import json
+import math
 from typing import Any, Callable
 
 import numpy
@@ -52,6 +55,20 @@ class Type:
         depth = next(iter(self._directories), "").count("/") + 1  # the same for all
         return self._directories.get("/".join(key.split("/")[:-1][:depth]))
 
+    def label_of(self, sample: Any) -> Any:
+        """Sample.label: by its directory if the dataset has classes, else by its .cls."""
+        key = sample.key
+        if key is None:
+            return None
+        if self._directories:
+            return self.label(key)
+        if sample.is_file:
+            return None
+        try:
+            return int(sample.fields()["cls"].tobytes().decode("utf-8-sig"))
+        except (KeyError, ValueError):
+            return None
+
     def fields(self, array: numpy.ndarray) -> dict[str, numpy.ndarray] | None:
         return None
 
@@ -68,6 +85,58 @@ class Numbers(Type):
 
     def value(self, array: numpy.ndarray) -> numpy.ndarray:
         return array.view(self.dtype).reshape(self.shape)
+
+
+class Labelled(Numbers):
+    """Rows of x.npy, each followed by that of y.npy."""
+
+    def __init__(self, description: dict[str, Any]):
+        super().__init__(description)
+        self._label = Numbers(description["label"])
+        self._size = self.dtype.itemsize * math.prod(self.shape)
+
+    def value(self, array: numpy.ndarray) -> numpy.ndarray:
+        return super().value(array[:self._size])
+
+    def fields(self, array: numpy.ndarray) -> dict[str, numpy.ndarray]:
+        return {"x": self.value(array), "y": self._label.value(array[self._size:].copy())}
+
+    def label_of(self, sample: Any) -> Any:
+        label = self._label.value(sample.array[self._size:].copy())
+        return label if label.shape else label.item()
+
+
+class Table(Type):
+    """Rows that capstan.convert has stored."""
+
+    def __init__(self, description: dict[str, Any]):
+        self._description = description
+        self.class_to_idx = {name: i for i, name in enumerate(description.get("classes", ()))}
+
+    def __reduce__(self) -> Any:  # decoders cannot be pickled
+        return Table, (self._description,)
+
+    def _decoder(self, as_arrays: bool) -> Callable[[numpy.ndarray], dict[str, Any]]:
+        from capstan import _rows
+        return _rows.Decoder(self._description["columns"], as_arrays)
+
+    @functools.cached_property
+    def _values(self) -> Callable[[numpy.ndarray], dict[str, Any]]:
+        return self._decoder(False)
+
+    @functools.cached_property
+    def _arrays(self) -> Callable[[numpy.ndarray], dict[str, Any]]:
+        return self._decoder(True)
+
+    def value(self, array: numpy.ndarray) -> dict[str, Any]:
+        return self._values(array)
+
+    def fields(self, array: numpy.ndarray) -> dict[str, Any]:
+        return self._arrays(array)
+
+    def label_of(self, sample: Any) -> Any:
+        column = self._description.get("label")
+        return None if column is None else self._values(sample.array)[column]
 
 
 class Json(Type):
@@ -187,6 +256,10 @@ def parse(text: bytes, find_classes: Callable[[], dict[str, int]]) -> Type:
         kind: Type = Columns(description["mds"])
     elif "json" in description:
         kind = Json()
+    elif "table" in description:
+        kind = Table(description["table"])
+    elif "label" in description:
+        kind = Labelled(description)
     else:
         kind = Numbers(description) if description else Type()
     kind.find_classes = find_classes

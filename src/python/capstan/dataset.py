@@ -125,12 +125,11 @@ class Sample:
         return self._file if self._file is not None else self.key
 
     @property
-    def label(self) -> int | None:
+    def label(self) -> Any:
         """The number of its class, as torchvision's ImageFolder counts: its
-        directory's place in `classes`. None: it has none."""
-        if not self._type.class_to_idx or self.key is None:
-            return None
-        return self._type.label(self.key)
+        directory's place in `classes`. Without those, the number in its .cls, its row
+        of y.npy, or the label column of a converted table. None: it has none."""
+        return self._type.label_of(self)
 
     @property
     def value(self) -> Any:

@@ -90,7 +90,7 @@ static int prepare(struct dataset *dataset, char **names, size_t count,
         return refuse("--tokens",
                       "goes with formats npy, megatron and records");
     for (size_t i = 0; i < dataset->count; i++)
-        dataset->files[i].origin = origin;
+        dataset->files[i].origin = origin + dataset->has_labels;
     return 0;
 }
 
@@ -164,6 +164,8 @@ static int take_record(const struct wish *wish, struct dataset *dataset)
 
 static int check(const struct wish *wish, struct dataset *dataset)
 {
+    const struct scanner *scanner = dataset->context;
+
     if (wish->filter.map != NULL)
         return refuse("--map",
                       "changes samples, and those of an index stay as "
@@ -174,6 +176,7 @@ static int check(const struct wish *wish, struct dataset *dataset)
     if (wish->select != NULL && dataset->format != INDEX_RAW)
         return refuse("--select", "goes with --format raw");
     dataset->class_list = wish->classes;
+    dataset->may_have_labels = scanner->tokens == 0;
     return take_record(wish, dataset);
 }
 

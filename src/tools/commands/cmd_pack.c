@@ -8,9 +8,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
 
 #include "base/hash.h"
 #include "tools/datasets/classes.h"
+#include "tools/datasets/content.h"
+#include "tools/datasets/excerpt.h"
+#include "tools/datasets/filetype.h"
 #include "tools/datasets/shard.h"
 #include "tools/options.h"
 
@@ -185,6 +190,35 @@ static int find_classes(struct dataset *dataset, const struct sources *sources,
     return rc;
 }
 
+/* Tell of tables and archives, if they are most of the bytes: each would be one
+ * sample. A few beside other data are metadata. */
+static void say_unconverted(const struct sources *sources, const char *from)
+{
+    struct excerpt names = {.count = 0};
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < sources->count; i++)
+        if (content_needs_converting(sources->list[i].path)) {
+            excerpt_add(&names, sources->list[i].original);
+            bytes += sources->list[i].length;
+        }
+    if (bytes > sources->bytes / 2)
+        excerpt_say(&names, from, "packed as whole files",
+                    CONTENT_CONVERT " makes samples of their rows or members");
+}
+
+/* Directories give the labels where there are classes, which may surprise. */
+static void say_labels(const struct dataset *dataset,
+                       const struct sources *sources)
+{
+    for (size_t i = 0; dataset->classes != NULL && i < sources->count; i++)
+        if (strcasecmp(filetype_extension(sources->list[i].name), "cls") == 0) {
+            printf("labels are those of the directories; for those in the .cls "
+                   "files, remove index" CLASSES_SUFFIX "\n");
+            return;
+        }
+}
+
 static int run(struct dataset *dataset, const struct wish *wish,
                const char *from)
 {
@@ -203,6 +237,7 @@ static int run(struct dataset *dataset, const struct wish *wish,
 
     if (rc != 0)
         return -1;
+    say_unconverted(&sources, from);
     if (size == 0)
         size = (sources.bytes + wish->shards - 1) / wish->shards;
     if (size == 0) /* all are empty */
@@ -220,6 +255,7 @@ static int run(struct dataset *dataset, const struct wish *wish,
     if (rc == 0) {
         say(dataset, &total, &sources);
         filter_say(&counts);
+        say_labels(dataset, &sources);
         index_fini(&total);
     }
     for (size_t i = 0; i < dataset->count; i++)
@@ -251,6 +287,15 @@ static int take_key(struct wish *wish, enum index_format format,
         }
     tool_error("--key", "'%s' is none of auto, first, last", text);
     return -1;
+}
+
+/* A list of names may be saved as CSV too. */
+static bool is_table_file(const char *from)
+{
+    struct stat info;
+
+    return content_needs_converting(from) && !content_is_csv(from) &&
+           (stat(from, &info) != 0 || !S_ISDIR(info.st_mode));
 }
 
 int cmd_pack(const struct tool_command *command, int argc, char **argv)
@@ -288,6 +333,12 @@ int cmd_pack(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
+    if (is_table_file(argv[first])) {
+        tool_error(argv[first],
+                   "is no directory or list of files; " CONTENT_CONVERT
+                   " makes a dataset of it");
+        return TOOL_FAILED;
+    }
     if (tool_remote(argv[first]) != argv[first] && *argv[first] != '\0') {
         tool_error(argv[first], "pack reads files of this machine; give the "
                                 "directory's path below a `capstan mount`");

@@ -9,13 +9,14 @@
 #include "tools/datasets/candidate.h"
 #include "tools/datasets/classes.h"
 #include "tools/datasets/excerpt.h"
+#include "tools/datasets/labels.h"
 
 /* Where names say which files are data, so many others are looked into, to tell
  * why they are left out: there may be a million pictures beside some shards. */
 #define LOOKS_MAX 100
 /* Where none does, one of so many shows the format, or there is none. */
 #define FORMAT_LOOKS_MAX 1000
-#define WHY_SIZE 256
+#define WHY_SIZE 320
 /* More files than these beside directories are no strays, but the data. */
 #define STRAYS_MAX 100
 #define REASONS_MAX 20 /* more than there are */
@@ -31,8 +32,10 @@
 
 static void free_all(struct candidates *all)
 {
-    for (size_t i = 0; i < all->count; i++)
+    for (size_t i = 0; i < all->count; i++) {
         free(all->list[i].entry.name);
+        free(all->list[i].entry.labels);
+    }
     free(all->list);
     *all = (struct candidates){.list = NULL};
 }
@@ -215,6 +218,9 @@ static const char *reason_of(const struct candidate *candidate,
         return "a directory beside data: name it, to have what is in it, too";
     if (candidate->content.is_table)
         return CONTENT_TABLE;
+    if (strcmp(candidate->entry.name, "convert.json") == 0)
+        return "capstan.convert has made an index of each split here, and this "
+               "one would take the shards of all splits";
     if (candidate->why != NULL)
         return candidate->why;
     if ((int)format == 0 && candidate->named == INDEX_JSONL)
@@ -232,6 +238,8 @@ static const char *reason_of(const struct candidate *candidate,
                  index_format_name(format));
     else if (candidate->entry.has_size && candidate->entry.size == 0)
         return "empty";
+    else if (content_is_csv(candidate->entry.name))
+        return "CSV, of which " CONTENT_CONVERT " makes a dataset";
     else
         snprintf(text, WHY_SIZE, "not %s",
                  (int)dataset->format != 0 ? index_format_name(dataset->format)
@@ -329,7 +337,7 @@ static int take(struct dataset *dataset, struct candidates *all)
         dataset->members[members++] = *entry;
         part->nmembers++;
         part->bytes += size;
-        entry->name = NULL;
+        entry->name = entry->labels = NULL;
     }
     return 0;
 }
@@ -413,8 +421,11 @@ int choose_files(struct dataset *dataset, char **names, size_t count)
         rc = fall_back(dataset, &place, &top, &deep, &chosen);
     if (rc == 0) {
         say_left_out(dataset, chosen);
-        rc = take(dataset, chosen);
+        if (dataset->format == INDEX_NPY && dataset->may_have_labels)
+            rc = labels_pair(dataset, chosen);
     }
+    if (rc == 0)
+        rc = take(dataset, chosen);
     free_all(&top);
     free_all(&deep);
     place_close(&place);

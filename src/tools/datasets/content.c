@@ -43,6 +43,40 @@ static bool has_suffix(const char *name, const char *suffix)
     return length >= tail && strcmp(name + length - tail, suffix) == 0;
 }
 
+static bool has_any_suffix(const char *name, const char *stem,
+                           const char *const *endings)
+{
+    char suffix[32];
+
+    for (; *endings != NULL; endings++) {
+        snprintf(suffix, sizeof(suffix), "%s%s", stem, *endings);
+        if (has_suffix(name, suffix))
+            return true;
+    }
+    return false;
+}
+
+/* The first is that of a file without compression. */
+static const char *const compressions[] = {"",    ".gz",  ".zst", ".zstd",
+                                           ".xz", ".bz2", ".lz4", NULL};
+
+bool content_is_csv(const char *name)
+{
+    return has_any_suffix(name, ".csv", compressions) ||
+           has_any_suffix(name, ".tsv", compressions);
+}
+
+bool content_needs_converting(const char *name)
+{
+    static const char *const others[] = {".parquet", ".arrow", ".feather",
+                                         ".tgz", NULL};
+
+    return content_is_csv(name) || has_any_suffix(name, "", others) ||
+           has_any_suffix(name, ".tar", compressions + 1) ||
+           has_any_suffix(name, ".json", compressions + 1) ||
+           has_any_suffix(name, ".jsonl", compressions + 1);
+}
+
 /* "x.tfrecord", "x.tfrecords", "x.tfrecord-00000-of-00010", "x.tfrecord.3"; not
  * "x.tfrecord.gz" or "x.tfrecord.idx". */
 static bool is_tfrecord_name(const char *name)

@@ -22,19 +22,28 @@ struct content {
     size_t mark_length; /* bytes that show it to be compressed, or a pickle */
 };
 
+#define CONTENT_CONVERT "`python3 -m capstan.convert SOURCE DEST'"
+
 #define CONTENT_TABLE                                                          \
-    "Parquet or Arrow, whose rows are no runs of bytes: read it by PyArrow "   \
-    "with filesystem=fsspec.filesystem(\"capstan\"), or by Hugging Face's "    \
-    "datasets with capstan:/// names"
+    "Parquet or Arrow, whose rows are no runs of bytes: " CONTENT_CONVERT      \
+    " makes a dataset of it. Or read it by PyArrow with "                      \
+    "filesystem=fsspec.filesystem(\"capstan\")"
 
 /* For both of these. */
 #define CONTENT_PACKED                                                         \
     "compressed by %s, and samples cannot be read out of that: first unpack "  \
-    "it by `%s <OLD >NEW'"
+    "it by `%s <OLD >NEW'. " CONTENT_CONVERT " takes tar, JSON Lines and CSV " \
+    "with gzip, zstd, xz, bzip2 or lz4"
 
 /** @param name  of the file. @return 0 or -1. */
 int content_read(const char *name, struct place_file *file,
                  struct content *content_out);
+
+/** Is it named as CSV is, also with compression? */
+bool content_is_csv(const char *name);
+
+/** Is it named as a file that capstan.convert takes, and no index can? */
+bool content_needs_converting(const char *name);
 
 /** Are these tokens of Megatron's, with their index beside them? */
 bool content_is_megatron(const struct place *place, const char *name);

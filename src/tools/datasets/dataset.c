@@ -372,8 +372,10 @@ void dataset_fini(struct dataset *dataset)
         if (dataset->files[i].nmembers == 0)
             free(dataset->files[i].name);
     }
-    for (size_t i = 0; i < members; i++)
+    for (size_t i = 0; i < members; i++) {
         free(dataset->members[i].name);
+        free(dataset->members[i].labels);
+    }
     free(dataset->members);
     free(dataset->files);
 }

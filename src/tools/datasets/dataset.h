@@ -55,6 +55,8 @@ struct dataset {
     enum strays_select select;
     uint64_t token_bytes; /* of records that are tokens; else 0 */
     bool has_operands;    /* the data were named */
+    bool may_have_labels; /* x.npy is paired with y.npy */
+    bool has_labels;      /* all data files are: labels.h */
     size_t root;          /* bytes in front of the class in names of files */
     unsigned threads;
     dataset_make_fn make;

@@ -54,6 +54,7 @@ struct place_entry {
     bool has_size; /* to ask takes a round trip */
     bool is_directory;
     bool is_operand; /* the user named this very file */
+    char *labels;    /* of a dataset's member: the file of its labels, or NULL */
 };
 
 /** The same for a file that was listed: its size is not asked for again. */

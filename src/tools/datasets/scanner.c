@@ -21,6 +21,7 @@
 #include "loader/format/npy.h"
 #include "loader/format/scan.h"
 #include "tools/datasets/content.h"
+#include "tools/datasets/labels.h"
 
 /* A data file that is scanned. */
 struct job {
@@ -28,6 +29,7 @@ struct job {
     const struct scanner *scanner;
     const struct place *place;
     const char *name;
+    const char *labels; /* the file that has them, or NULL */
     struct place_file data;
     struct scan_source source;
     struct index *part;
@@ -384,6 +386,8 @@ static int scan(struct job *job)
     job->source = place_source(&job->data);
     if (rc == 0)
         rc = scan_format(job);
+    if (rc == 0 && job->labels != NULL)
+        rc = labels_attach(job->place, job->labels, job->part, &job->type);
     if (rc == 0)
         rc = keep_type(job);
     if (rc != 0)
@@ -399,6 +403,7 @@ static int scan_one(struct dataset *dataset, const struct place *place,
                       .scanner = dataset->context,
                       .place = place,
                       .name = member->name,
+                      .labels = member->labels,
                       .part = part};
     uint64_t first = part->nrows;
     int rc = place_read_open_listed(place, member, &job.data);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "loader/format/tar.h"
+#include "tools/datasets/content.h"
 #include "tools/datasets/lists.h"
 #include "tools/datasets/samples.h"
 #include "tools/tool.h"
@@ -228,8 +229,11 @@ static int read_list(struct sources *sources, const char *from,
         return -1;
     if (list.wrong == 0)
         return 0;
-    tool_error(from, "nothing is packed: %llu of its names are no files",
-               (unsigned long long)list.wrong);
+    tool_error(from, "nothing is packed: %llu of its names are no files%s",
+               (unsigned long long)list.wrong,
+               content_is_csv(from) ? "; " CONTENT_CONVERT
+                                      " makes a dataset of a table"
+                                    : "");
     return -1;
 }
 

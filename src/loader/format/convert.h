@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The inner loops of the Python module capstan.convert. libcapstan_samples
+ * exports them for that module alone; they are no public interface.
+ *
+ * Units    bytes.
+ * Threads  no state.
+ * Failure  only capstan_convert_scan() can fail.
+ */
+#ifndef CAPSTAN_LOADER_CONVERT_H
+#define CAPSTAN_LOADER_CONVERT_H
+
+#include "loader/format/group.h"
+
+/* Row i has the bytes of `data` from begins[i] up to ends[i]. */
+struct convert_segment {
+    const unsigned char *data;
+    const int64_t *begins;
+    const int64_t *ends;
+};
+
+struct convert_batch {
+    const struct convert_segment *segments;
+    uint64_t nsegments;
+    uint64_t first, past; /* the rows to be joined */
+    uint64_t offset;      /* of the first one in its file */
+};
+
+struct convert_scan {
+    void *index; /* encoded, of one file; ended with capstan_convert_free() */
+    size_t size;
+    struct group_counts counts; /* of a tar file */
+    uint64_t at;                /* on failure: the byte of tar, or the line */
+    const char *why;            /* on failure: static, or NULL */
+};
+
+/* What a cell of CSV can spell. Only a null is of the first kind. */
+enum convert_cell {
+    CELL_NULL = 1 << 0,
+    CELL_INT = 1 << 1,
+    CELL_FLOAT = 1 << 2,
+    CELL_FLOAT_COMMA = 1 << 3,
+    CELL_BOOL = 1 << 4,
+    CELL_DATE = 1 << 5,
+    CELL_TIMESTAMP = 1 << 6,
+    CELL_TIMESTAMP_ZONE = 1 << 7
+};
+
+#pragma GCC visibility push(default)
+
+/** Join the segments of each row, and write the rows one behind the other.
+ *  @param rows_out  their entries for an index, little-endian. */
+void capstan_convert_join(const struct convert_batch *batch,
+                          unsigned char *data_out, struct index_row *rows_out);
+
+/** Those of `kinds`, bits of enum convert_cell, that fit all cells.
+ *  @param nulls  the spellings that fit every kind, ended by NULL. */
+unsigned capstan_convert_kinds(const struct convert_segment *cells,
+                               uint64_t count, const char *const *nulls,
+                               unsigned kinds);
+
+/** Find the samples of a tar file or of JSON Lines.
+ *  @return as group_scan() and jsonl_scan(). */
+int capstan_convert_scan(const struct scan_source *source,
+                         enum index_format format,
+                         struct convert_scan *scan_out);
+
+void capstan_convert_free(void *index);
+
+/** As crc32c(). */
+uint32_t capstan_convert_sum(uint32_t crc, const void *data, size_t length);
+
+#pragma GCC visibility pop
+
+#endif

@@ -1,0 +1,232 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""Writes shards, and joins their parts into an index as src/loader/format/index.h has it.
+
+A shard's part holds its entries for the index: the samples, the pieces and the texts, then a
+summary as JSON, and that summary's length as u64. The part gets its name after the shard, so it
+proves that the shard is whole. Neither a part nor an index is ever in memory as a whole.
+"""
+from __future__ import annotations
+
+import ctypes
+import errno
+import json
+import os
+import struct
+from typing import Any, Iterator, NamedTuple, Sequence
+
+import numpy
+
+from capstan import _lib
+from capstan._rows import CSV_NULLS
+from capstan.convert import files
+from capstan.convert.files import Refused
+
+SAMPLE_MAX, TYPE_MAX = 0x7fffffff, 1 << 20
+# A sample's last field is its CRC32C, and a piece's is its kind.
+ENTRY = numpy.dtype([("offset", "<u8"), ("length", "<u4"), ("last", "<u4")])
+_HEADER, _FILE = struct.Struct("<8sIIQQQIIQQ"), struct.Struct("<QQII")
+_PIECED, _PIECE_HEADER = numpy.uint64(1 << 63), 2
+_READ = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p,
+                         ctypes.c_size_t)
+
+
+# The structs of src/loader/format/convert.h.
+class _Batch(ctypes.Structure):
+    _fields_ = [("segments", ctypes.c_void_p),
+                *((name, ctypes.c_uint64) for name in ("nsegments", "first", "past", "offset"))]
+
+
+class _Source(ctypes.Structure):
+    _fields_ = [("read", _READ), ("context", ctypes.c_void_p), ("size", ctypes.c_uint64)]
+
+
+class _Scan(ctypes.Structure):
+    _fields_ = [("index", ctypes.c_void_p), ("size", ctypes.c_size_t),
+                ("counts", ctypes.c_uint64 * 6), ("at", ctypes.c_uint64), ("why", ctypes.c_char_p)]
+
+
+_library = _lib.library
+_library.capstan_convert_sum.restype = ctypes.c_uint32
+_library.capstan_convert_sum.argtypes = [ctypes.c_uint32, ctypes.c_char_p, ctypes.c_size_t]
+_library.capstan_convert_join.argtypes = [ctypes.POINTER(_Batch), ctypes.c_void_p, ctypes.c_void_p]
+_library.capstan_convert_free.argtypes = [ctypes.c_void_p]
+_library.capstan_convert_kinds.argtypes = [ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p,
+                                           ctypes.c_uint]
+_NULLS = (ctypes.c_char_p * (len(CSV_NULLS) + 1))(*map(str.encode, CSV_NULLS))
+
+
+class Segment(NamedTuple):
+    """Row i has the bytes data[offsets[i]:offsets[i + 1]]. Offsets are int64."""
+    data: numpy.ndarray
+    offsets: numpy.ndarray
+
+
+def _for_c(segments: Sequence[Segment]) -> numpy.ndarray:
+    table = numpy.empty((len(segments), 3), numpy.uintp)
+    table[:, :2] = [(data.ctypes.data, offsets.ctypes.data) for data, offsets in segments]
+    table[:, 2] = table[:, 1] + 8
+    return table
+
+
+def fitting_kinds(cells: Segment, kinds: int) -> int:
+    """Those bits of enum convert_cell that fit all these cells of CSV."""
+    table = _for_c([cells])
+    return _library.capstan_convert_kinds(table.ctypes.data, len(cells.offsets) - 1, _NULLS, kinds)
+
+
+class Scanned(NamedTuple):
+    samples: numpy.ndarray
+    pieces: bytes
+    texts: bytes
+    counts: list[int]  # struct group_counts
+
+
+class ScanFailed(Exception):
+    """Its arguments are the byte of a tar file or the line of JSON Lines, and the cause."""
+
+
+def scan(file: Any, size: int, format: int) -> Scanned:
+    """Find the samples of a tar file or of JSON Lines, as `capstan index' does."""
+    failures: list[Exception] = []
+
+    def read(_: Any, offset: int, buffer: int, length: int) -> int:
+        memory = numpy.ctypeslib.as_array(ctypes.cast(buffer, ctypes.POINTER(ctypes.c_uint8)),
+                                          (length,))
+        try:
+            file.seek(offset)
+            return 0 if file.readinto(memory) == length else -errno.EPROTO
+        except Exception as error:  # it cannot pass through C
+            failures.append(error)
+            return -errno.EIO
+
+    found = _Scan()
+    rc = _library.capstan_convert_scan(ctypes.byref(_Source(_READ(read), None, size)), format,
+                                       ctypes.byref(found))
+    if failures:
+        raise failures[0]
+    if rc != 0:
+        causes = {-errno.EPROTO: "not tar, cut short or damaged",
+                  -errno.EFBIG: "a sample beyond 2 GiB"}
+        raise ScanFailed(found.at, (found.why or b"").decode() or causes.get(rc, os.strerror(-rc)))
+    index = ctypes.string_at(found.index, found.size)
+    _library.capstan_convert_free(found.index)
+    _, _, _, _, samples, _, _, pieces, _, _ = _HEADER.unpack_from(index)
+    begin = _HEADER.size + _FILE.size
+    middle = begin + samples * ENTRY.itemsize
+    end = middle + pieces * ENTRY.itemsize
+    return Scanned(numpy.frombuffer(index, ENTRY, samples, begin).copy(), index[middle:end],
+                   index[end + len("-"):], list(found.counts))
+
+
+class Shard:
+    """A shard and its part while they are written."""
+
+    def __init__(self, data: files.Output, part: files.Output):
+        self.data, self._part = data, part
+        self._counts = {"samples": 0, "pieces": 0, "texts": 0}
+        self._buffer = numpy.empty(files.BLOCK_SIZE, numpy.uint8)
+
+    def add(self, samples: numpy.ndarray, pieces: bytes = b"", texts: bytes = b"") -> None:
+        """Add entries. Only the last call may have pieces."""
+        for data in samples.view(numpy.uint8), pieces, texts:
+            self._part.write(data)
+        self._counts["samples"] += len(samples)
+        self._counts.update(pieces=len(pieces) // ENTRY.itemsize, texts=len(texts))
+
+    def write_rows(self, segments: Sequence[Segment]) -> None:
+        """Write each row as a sample, which consists of its bytes of all segments."""
+        ends = numpy.zeros(len(segments[0].offsets), numpy.int64)
+        for segment in segments:
+            ends += segment.offsets
+        if numpy.diff(ends).max(initial=0) > SAMPLE_MAX:
+            raise Refused("it has a row beyond 2 GiB")
+        table = _for_c(segments)
+        first = 0
+        while first < len(ends) - 1:
+            past = int(numpy.searchsorted(ends, ends[first] + files.BLOCK_SIZE, "right")) - 1
+            past = max(past, first + 1)
+            size = int(ends[past] - ends[first])
+            if size > len(self._buffer):
+                self._buffer = numpy.empty(size, numpy.uint8)
+            entries = numpy.empty(past - first, ENTRY)
+            batch = _Batch(table.ctypes.data, len(table), first, past, self.data.size)
+            _library.capstan_convert_join(batch, self._buffer.ctypes.data, entries.ctypes.data)
+            self.data.write(self._buffer[:size])
+            self.add(entries)
+            first = past
+
+    def finish(self, notes: dict[str, Any]) -> None:
+        summary = json.dumps({**self._counts, "size": self.data.size, "notes": notes}).encode()
+        self._part.write(summary + struct.pack("<Q", len(summary)))
+
+
+class Part(NamedTuple):
+    path: str
+    shard: str  # its name in the dataset
+    samples: int
+    pieces: int
+    texts: int
+    size: int  # of the shard
+    notes: dict[str, Any]
+
+
+def read_part(path: str, shard: str) -> Part:
+    with files.open_file(path) as file:
+        try:
+            end = file.seek(-8, os.SEEK_END)
+            length, = struct.unpack("<Q", file.read(8))
+            file.seek(end - length)
+            return Part(path, shard, **json.loads(file.read(length)))
+        except (ValueError, OverflowError, OSError) as error:
+            raise Refused(f"{path}: cannot be read ({error}); remove it, and convert again") \
+                from error
+
+
+def _blocks(part: Part, begin: int, size: int) -> Iterator[bytes]:
+    if size == 0:
+        return
+    with files.open_file(part.path) as file:
+        file.seek(begin)
+        for at in range(0, size, files.BLOCK_SIZE):
+            yield file.read(min(size - at, files.BLOCK_SIZE))
+
+
+def _body(parts: list[Part], type_text: bytes) -> Iterator[bytes]:
+    """All that follows the header. Numbers of pieces and offsets of texts move."""
+    samples = names = pieces = texts = 0
+    for part in parts:
+        yield _FILE.pack(part.size, samples, names, len(part.shard))
+        samples, names = samples + part.samples, names + len(part.shard)
+    for part in parts:
+        for block in _blocks(part, 0, part.samples * ENTRY.itemsize):
+            if part.pieces:
+                entries = numpy.frombuffer(block, ENTRY).copy()
+                entries["offset"][entries["offset"] >= _PIECED] += numpy.uint64(pieces)
+                block = entries.tobytes()
+            yield block
+        pieces += part.pieces
+    for part in parts:
+        for block in _blocks(part, part.samples * ENTRY.itemsize, part.pieces * ENTRY.itemsize):
+            entries = numpy.frombuffer(block, ENTRY).copy()
+            entries["offset"][entries["last"] == _PIECE_HEADER] += numpy.uint64(texts)
+            yield entries.tobytes()
+        texts += part.texts
+    yield "".join(part.shard for part in parts).encode()
+    for part in parts:
+        yield from _blocks(part, (part.samples + part.pieces) * ENTRY.itemsize, part.texts)
+    yield type_text
+
+
+def write_index(output: files.Output, parts: list[Part], format: int, kind: Any) -> None:
+    """`kind` is what capstan_loader_type() will say, or None."""
+    type_text = b"" if kind is None else json.dumps(kind).encode() + b"\0"
+    output.write(bytes(_HEADER.size))
+    crc = 0
+    for block in _body(parts, type_text):
+        crc = _library.capstan_convert_sum(crc, block, len(block))
+        output.write(block)
+    pieces = sum(part.pieces for part in parts)
+    names = sum(len(part.shard) + part.texts for part in parts) + len(type_text)
+    output.overwrite(0, _HEADER.pack(
+        b"CAPINDEX", 3 if type_text else 2 if pieces else 1, format, len(parts),
+        sum(part.samples for part in parts), names, crc, pieces, 0, 0))

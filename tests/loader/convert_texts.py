@@ -1,0 +1,197 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""CSV, JSON and tar, as people save them."""
+from __future__ import annotations
+
+import bz2
+import csv
+import datetime
+import gzip
+import io
+import json
+import lzma
+import os
+import random
+import subprocess
+import tarfile
+from typing import Any, Callable
+
+import pandas
+import pyarrow as pa
+import pyarrow.csv
+
+from capstan.convert import files
+from converting import (ROUNDS, SEED, assert_same, convert, read, refused, samples, values, write)
+
+COMPRESSORS: dict[str, Callable[[bytes], bytes]] = {
+    "": bytes, ".gz": lambda data: gzip.compress(data[:9]) + gzip.compress(data[9:]),
+    ".zst": lambda data: b"\x50\x2a\x4d\x18\0\0\0\0" + pa.compress(data, "zstd", True),
+    ".xz": lzma.compress, ".bz2": bz2.compress, ".lz4": lambda data: pa.compress(data, "lz4", True)}
+
+
+def draw_text(rng: random.Random) -> str:
+    return "t" + "".join(rng.choices(["a", "é", '"', ",", ";", "\t", "\n", "\r\n", " ", "1"],
+                                     k=rng.choice([0, 3, 40])))
+
+
+def test_random_csv_comes_back_equal() -> None:
+    """Blocks and pieces are small, so that they end anywhere."""
+    draws: list[Callable[[random.Random], Any]] = [
+        draw_text, draw_text, lambda rng: rng.randint(-1 << 70, 1 << 70),
+        lambda rng: rng.uniform(-1, 1) * 10.0 ** rng.randint(-30, 30),
+        lambda rng: rng.random() < 0.5, lambda rng: datetime.date(2024, 2, rng.randint(1, 29)),
+        lambda rng: datetime.datetime(1950, 1, 2, 3, 4, 5, rng.choice([0, 999]))]
+    block_size = files.BLOCK_SIZE
+    for round in range(ROUNDS):
+        rng = random.Random(f"{SEED} {round}")
+        chosen = rng.choices(draws, k=rng.randint(2, 5))
+        rows = [{f"c {i}": draw(rng) if rng.random() < 0.9 else None
+                 for i, draw in enumerate(chosen)} for _ in range(rng.choice([1, 30, 300]))]
+        text = io.StringIO()
+        writer = csv.DictWriter(text, rows[0], delimiter=rng.choice(",;\t|"))
+        writer.writeheader()
+        writer.writerows(rows)
+        suffix = rng.choice(["", "", "", *COMPRESSORS])
+        data = text.getvalue()[:rng.choice([-2, None])].encode(
+            rng.choice(["utf-8", "utf-8", "utf-8-sig", "utf-16"]))
+        write("a.csv" + suffix, COMPRESSORS[suffix](data))
+        files.BLOCK_SIZE = rng.choice([2000, block_size])
+        convert("a.csv" + suffix, "--shard-size", rng.choice(["2K", "1M"]))
+        files.BLOCK_SIZE = block_size
+        assert_same(values(), rows)
+
+
+def test_csv_of_pyarrow_and_pandas() -> None:
+    table = pa.table({"text": ["", None, "NA", "a"], "zip": ["007", "1", "2", "3"],
+                      "x": [1.0, None, 2.5, float("inf")],
+                      "at": pa.array([1, None, 10**18 + 1, -1], pa.timestamp("ns", "UTC"))})
+    pyarrow.csv.write_csv(table, "a.csv")
+    convert("a.csv")
+    assert_same(values(), table.to_pylist())
+    pandas.DataFrame([[1.5, "a"], [None, "b"]]).to_csv("b.csv")
+    convert("b.csv")
+    assert_same(values(), [{"": 0, "0": 1.5, "1": "a"}, {"": 1, "0": None, "1": "b"}])
+
+
+def test_spellings_of_cells() -> None:
+    utc = datetime.timezone.utc
+    cells = {" +1 ": 1, "-.5e-3": -.0005, "1.": 1.0, "-Inf": float("-inf"), "TRUE": True,
+             "N/A": None, "2000-02-29": datetime.date(2000, 2, 29),
+             "2024-01-02T03:04": datetime.datetime(2024, 1, 2, 3, 4),
+             "2024-01-02 03:04:05.6-0130": datetime.datetime(2024, 1, 2, 4, 34, 5, 600000, utc),
+             "1960-01-02T03:04:05+01": datetime.datetime(1960, 1, 2, 2, 4, 5, 0, utc)}
+    cells.update((text, text) for text in (
+        "0x1F", "1_0", "-", ".", "1e", "12e4567", "1.2.3", "٣", "01/02/2024", "1900-02-29",
+        "0000-01-01", "2024-13-01", "2024-01-02 24:00", "2024-01-02 03:04:05.", "2024-01-02Z",
+        "2024-01-02 03:04+01:", "1" * 5000))
+    write("a.csv", ",".join(f"c{i}" for i in range(len(cells))) + "\n" + ",".join(cells))
+    convert("a.csv")
+    assert_same(list(values()[0].values()), list(cells.values()))
+
+
+def test_a_late_row_decides_the_type() -> None:
+    write("in/train.csv", "a,b,c,d,d\n" + "1,2,,2024-02-28, 5\n" * 900 + "1.5,x,,2024-02-30,NA\n")
+    write("in/test.csv", "a,b,c\n1,2,true\n")
+    write("in/test2.csv", "a,b,c\n")
+    write("in/test3.csv", "")
+    convert("in", "--shard-size", "4K")
+    assert len(os.listdir("out")) > 6
+    found = values("train.index")
+    assert_same([found[0], found[-1], *values("test.index")], [
+        {"a": 1.0, "b": "2", "c": None, "d": "2024-02-28", "d.1": 5},
+        {"a": 1.5, "b": "x", "c": None, "d": "2024-02-30", "d.1": None},
+        {"a": 1.0, "b": "2", "c": True}])
+
+
+def test_csv_that_needs_an_option_names_it() -> None:
+    wanted = [{"a": 1.5, "b": 2, "c": "é"}] * 3
+    for text, encoding, says, *remedy in (
+            ("a,b,c\n" + "1.5,2,é\n" * 3, "cp1252", "line 2: not UTF-8", "--encoding", "cp1252"),
+            ("a,b,c\n" + "1.5,2,é\n" * 3, "utf-16-le", "no text", "--encoding", "utf-16-le"),
+            ("Report\n\na,b,c\n" + "1.5,2,é\n" * 3, "utf-8", "line 3:", "--skip-rows", "2"),
+            ("Report,,\na,b,c\n" + "1.5,2,é\n" * 3, "utf-8", "a title", "--skip-rows", "1"),
+            ("Report\na;b;c\n" + "1.5;2;é\n" * 3, "utf-8", "one column", "--skip-rows", "1"),
+            ("1.5,2,é\n" * 3, "utf-8", "no header", "--names", "a,b,c")):
+        write("a.csv", text.encode(encoding))
+        assert remedy[0] in refused("a.csv", says=says)
+        convert("a.csv", *remedy)
+        assert_same(values(), wanted)
+    write("a.csv", "sep=;\r\na;b;c\r\n" + "1,5;2;é\r\n\r\n" * 3)
+    convert("a.csv", says="kept as text: a. If 1,5 is a number there")
+    assert values()[0]["a"] == "1,5"
+    convert("a.csv", "--decimal-comma")
+    assert_same(values(), wanted)
+    write("a.tsv", 'n\ttext\n1\tfine\n2\t"she said\n3\tno more\n')
+    assert "--no-quotes" in refused("a.tsv", says="a.tsv: line 3: a quote is not closed")
+    convert("a.tsv", "--no-quotes")
+    assert [row["text"] for row in values()] == ["fine", '"she said', "no more"]
+    write("a.csv", "a,b\n" + "1,2\n" * 3000 + "3")
+    refused("a.csv", "--shard-size", "2K", says="a.csv: line 3002: it has 1 columns, not 2")
+
+
+def test_json_as_it_is_saved() -> None:
+    rng = random.Random(SEED)
+    rows = [{"text": draw_text(rng), "n": [i, 1 << 70, None, 1e-9]} for i in range(200)]
+    rows += [{"other": "long" * 2000}]
+    lines = "\r\n".join(json.dumps(row, ensure_ascii=False) for row in rows)
+    block_size, files.BLOCK_SIZE = files.BLOCK_SIZE, rng.randint(500, 2000)
+    for name, data in (*((f"a.jsonl{suffix}", compress(lines.encode()))
+                         for suffix, compress in COMPRESSORS.items()),
+                       ("a.json.gz", gzip.compress(lines.encode("utf-8-sig"))),
+                       ("a.ndjson", lines.encode("utf-16")), ("a.json", json.dumps(rows).encode()),
+                       ("a.json", json.dumps(rows, indent=1, ensure_ascii=False).encode())):
+        write(name, data)
+        convert(name, "--shard-size", "4K")
+        assert_same(values(), rows)
+    for name, data, cause in (
+            ("a.jsonl", lines[:-5].encode(), "line 201: no JSON value"),
+            ("a.jsonl", '{}\n{"a": "é"}'.encode("cp1252"), "line 2: not UTF-8; --encoding"),
+            ("a.json", json.dumps(rows).encode()[:-1], "line 1: no JSON, or cut short"),
+            ("a.json", b'{"a": {"0": 1, "1": 2}}', "it is one JSON document")):
+        write(name, data)
+        refused(name, "--shard-size", "4K", says=f"{name}: {cause}")
+    files.BLOCK_SIZE = block_size
+    write("one.jsonl.gz", gzip.compress(b"{}"))
+    convert("one.jsonl.gz")
+    assert [(sample.value, sample.name) for sample in samples()] == [({}, None)]
+
+
+def archive(keys: range) -> bytes:
+    """The labels lie apart from their pictures, and one picture is a hard link."""
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w") as tar:
+        for extension, key in ((extension, key) for extension in ("jpg", "cls") for key in keys):
+            member, content = tarfile.TarInfo(f"{key}.{extension}"), b"%d\n" % key
+            if (extension, key) == ("jpg", keys[-1]):
+                member.type, member.linkname, content = tarfile.LNKTYPE, f"{keys[0]}.jpg", b""
+            member.size = len(content)
+            tar.addfile(member, io.BytesIO(content))
+    return data.getvalue()
+
+
+def test_archives_load_as_if_they_were_unpacked() -> None:
+    for i, (suffix, compress) in enumerate(COMPRESSORS.items()):
+        write(f"plain/{i}.tar", archive(range(5 * i, 5 * i + 5)))
+        write(f"in/{i}.tar{suffix}", compress(read(f"plain/{i}.tar")))
+    write("in/0.csv", "url\nhttps://example.org\n")
+    write("in/9.tgz", gzip.compress(bytes(1024)))
+    subprocess.run(["capstan", "index", "plain"], check=True, capture_output=True)
+    convert("in", says="left out: 0.csv: another format")
+    assert list(map(bytes, samples())) == list(map(bytes, samples(path="plain")))
+    assert [sample.label for sample in samples()] == list(range(30))
+
+
+def test_damaged_streams_are_named() -> None:
+    for name, data in ("a.tar", archive(range(50))), ("a.jsonl", b'{"a": 1}\n' * 900), \
+            ("a.csv", b"a,b\n" + b"1,2\n" * 900):
+        for suffix, compress in list(COMPRESSORS.items())[1:]:
+            write(name + suffix, compress(data)[:-5])
+            refused(name + suffix, says=f"{name}{suffix}: damaged")
+        packed = bytearray(gzip.compress(data))
+        packed[-6] ^= 1
+        write(name + ".gz", packed)
+        refused(name + ".gz", says=f"{name}.gz: damaged")
+    for size, cause in (1537, "about byte"), (2000, "damaged: the archive is cut short"):
+        write("a.tgz", gzip.compress(archive(range(50))[:size]))
+        refused("a.tgz", says="a.tgz: " + cause)
+    write("a.tgz", gzip.compress(archive(range(50))[:2048]))
+    convert("a.tgz", says="no end mark, and may be cut short: a.tgz")
