@@ -37,8 +37,8 @@ struct s3_config {
     bool is_fips, is_dualstack;
     unsigned attempts; /* 0: not configured */
     /* Learned from replies: Content-MD5 is required; conditional writes are not
-     * supported. */
-    atomic_bool needs_md5, lacks_conditions;
+     * supported; they want an ETag without quotes, as Ceph's gateway does. */
+    atomic_bool needs_md5, lacks_conditions, needs_bare_etags;
     pthread_mutex_t lock; /* guards the fields below */
     struct s3_keys keys;
     bool has_process; /* the keys come from credential_process */

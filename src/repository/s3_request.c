@@ -32,7 +32,7 @@ struct attempt {
     char path[S3_VALUE_MAX + 400 + 3 * S3_KEY_MAX + 2];
     char hash[S3_HASH_MAX];
     struct s3_keys keys;
-    bool has_md5, has_condition, has_new_keys;
+    bool has_md5, has_condition, has_bare_etag, has_new_keys;
     char code[64];      /* of the reply's error */
     uint64_t silent_ns; /* of all attempts that timed out */
     struct curl_slist *list;
@@ -220,7 +220,10 @@ static void add_headers(struct attempt *attempt)
     if (request->body != NULL)
         add_header(attempt, "content-type:application/octet-stream");
     add_header(attempt, "host:%s", strstr(connection->origin, "://") + 3);
-    if (attempt->has_condition && *request->etag != '\0')
+    if (attempt->has_condition && attempt->has_bare_etag)
+        add_header(attempt, "if-match:%.*s",
+                   (int)strcspn(request->etag + 1, "\""), request->etag + 1);
+    else if (attempt->has_condition && *request->etag != '\0')
         add_header(attempt, "if-match:%s", request->etag);
     else if (attempt->has_condition)
         add_header(attempt, "if-none-match:*");
@@ -427,6 +430,12 @@ static int send_once(struct attempt *attempt)
                             : reply_error(attempt);
 }
 
+static bool has_quoted_write(const struct attempt *attempt)
+{
+    return attempt->has_condition && attempt->request->body != NULL &&
+           *attempt->request->etag == '"';
+}
+
 /* Change what the store has refused, each thing once. MD5 takes time, so only
  * the buckets that ask for it get it. */
 static bool adapt(struct attempt *attempt, int rc)
@@ -437,6 +446,8 @@ static bool adapt(struct attempt *attempt, int rc)
 
     if (rc == -EACCES && status != 0 && !attempt->has_new_keys)
         return attempt->has_new_keys = s3_config_replace(config, &attempt->keys);
+    if (status == 412 && has_quoted_write(attempt) && !attempt->has_bare_etag)
+        return attempt->has_bare_etag = true;
     if (rc != -EIO || request->body == NULL)
         return false;
     if (status == 400 && !attempt->has_md5 && !strcmp(request->method, "PUT"))
@@ -458,9 +469,12 @@ static int try_once(struct attempt *attempt)
     attempt->has_condition =
         request->etag != NULL &&
         (is_write ? !config->lacks_conditions : *request->etag != '\0');
+    attempt->has_bare_etag = config->needs_bare_etags && has_quoted_write(attempt);
     do
         rc = send_once(attempt);
     while (adapt(attempt, rc));
+    if (rc == 0 && attempt->has_bare_etag)
+        config->needs_bare_etags = true;
     if (rc == 0 && attempt->has_md5)
         config->needs_md5 = true;
     if (rc == 0 && is_write && request->etag != NULL && !attempt->has_condition)

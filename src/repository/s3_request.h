@@ -3,7 +3,8 @@
  * Signed requests to one bucket, over a connection that is kept. A request is
  * repeated after 5xx, 429 and broken connections, with growing pauses. It is
  * also repeated if its keys were refused and others are found, if the bucket
- * wants Content-MD5, and if the store knows no conditional writes.
+ * wants Content-MD5, if the store knows no conditional writes, and if it wants
+ * their ETag without quotes.
  *
  * Units    bytes.
  * Threads  one for each connection.

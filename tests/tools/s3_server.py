@@ -14,7 +14,7 @@ It checks signatures and bodies. Files in DIR steer it:
     rules     words that make it another kind of bucket: `lock` (Object Lock), `cold`
               (GLACIER), `unlisted` (no right to list), `virtual` (only BUCKET.localhost),
               `pays` (requester pays), `kms` (demands the key "k"), `plain` (no
-              conditional writes), `expired-USER`
+              conditional writes), `bare` (their ETags have no quotes, as Ceph's), `expired-USER`
 """
 import base64
 import hashlib
@@ -113,6 +113,7 @@ class Handler(BaseHTTPRequestHandler):
         is_last = method in ("PUT", "POST") and "partNumber" not in query
         md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
         there = etag(objects[path][0]) if path in objects else None
+        wanted = there[1:-1] if there and "bare" in self.rules else there
         user = header("authorization", "=/").split("=")[1].split("/")[0]
         key = header("x-amz-server-side-encryption-aws-kms-key-id")
         for rule, is_broken, status, code in [
@@ -128,7 +129,7 @@ class Handler(BaseHTTPRequestHandler):
                 ("cold", method == "GET" and there, 403, "InvalidObjectState"),
                 ("plain", is_last and (header("if-match") or header("if-none-match")),
                  501, "NotImplemented"),
-                ("", is_last and (header("if-match", there) != there or
+                ("", is_last and (header("if-match", wanted) != wanted or
                                   (header("if-none-match") and there)), 412, "PreconditionFailed")]:
             if is_broken and (not rule or rule in self.rules):
                 return status, code
