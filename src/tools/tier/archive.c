@@ -70,21 +70,45 @@ static size_t chunk_at(uint64_t offset, uint64_t size)
                                                  : repo_chunk_size(size);
 }
 
-/* A symbolic link among the key's directories is refused. */
-static int make_directories(struct repo *repo, char *key)
+/* Those who may enter a directory in the cluster may use its counterpart, as far
+ * as the umask allows. Others must not see its files there either. */
+static uint32_t directory_mode(const struct archive *archive, const char *path,
+                               unsigned depth)
 {
+    const char *end = path;
+    struct capstan_stat st;
+    char own[PATH_MAX];
+
+    if (path == NULL || depth == 0)
+        return 0777;
+    while (depth-- > 0 && *end != '\0')
+        end = strchrnul(end + 1, '/');
+    tool_path(own, "%.*s", (int)(end - path), path);
+    return capstan_stat(archive->session, own, &st) == 0 ? (st.mode & 011) * 7
+                                                         : 0;
+}
+
+/* A symbolic link among the key's directories is refused.
+ * @param path  of the file in the cluster, or NULL. */
+static int make_directories(const struct archive *archive, char *key,
+                            const char *path)
+{
+    struct repo *repo = archive->repo;
+    unsigned depth = 0;
     int rc = 0;
 
     for (char *end = key; rc == 0 && !repo->ops->is_flat &&
                           (end = strchr(end + 1, '/')) != NULL;
-         *end = '/') {
-        struct repo_entry entry = {
-            .key = key, .type = REPO_DIRECTORY, .mode = 0700};
+         *end = '/', depth++) {
+        struct repo_entry entry = {.key = key, .type = REPO_DIRECTORY};
 
         *end = '\0';
-        rc = repo->ops->make(repo, &entry);
-        if (rc == 0 && (rc = repo->ops->stat(repo, &entry)) == 0 &&
-            entry.type != REPO_DIRECTORY)
+        if ((rc = repo->ops->stat(repo, &entry)) == -ENOENT) {
+            entry.mode = directory_mode(archive, path, depth);
+            if ((rc = repo->ops->make(repo, &entry)) == 0)
+                rc = repo->ops->stat(repo, &entry);
+        }
+        if (rc == 0 && entry.type != REPO_DIRECTORY)
             rc = repo_fail(repo, -ENOTDIR, key, "%s", strerror(ENOTDIR));
     }
     return rc;
@@ -107,16 +131,18 @@ static void name_own(const struct archive *archive, const char *name, char *key)
 }
 
 /* Write it under a free key, and read it back. */
-static int put_text(struct repo *repo, char *key, const char *text, size_t size)
+static int put_text(const struct archive *archive, char *key, const char *text,
+                    size_t size)
 {
+    struct repo *repo = archive->repo;
     struct repo_entry entry = {.key = key,
                                .text = "",
                                .type = REPO_FILE,
-                               .mode = 0644,
+                               .mode = 0666,
                                .size = size,
                                .mtime_ns = (int64_t)clock_wall(clock_real()),
                                .if_match = ""};
-    int rc = make_directories(repo, key);
+    int rc = make_directories(archive, key, NULL);
 
     for (size_t at = 0; rc == 0 && at < size; at += chunk_at(at, size))
         rc = repo->ops->write(repo, &entry, at, text + at, chunk_at(at, size));
@@ -136,7 +162,7 @@ static int begin(struct archive *archive)
 
     name_own(archive, "README", key);
     if (!archive->is_begun && seems_free(repo, rc = repo->ops->stat(repo, &entry)))
-        rc = put_text(repo, key, manifest_readme, strlen(manifest_readme));
+        rc = put_text(archive, key, manifest_readme, strlen(manifest_readme));
     archive->is_begun = rc == 0;
     return rc;
 }
@@ -182,7 +208,7 @@ int archive_manifest(struct archive *archive, struct manifest *manifest)
                  ending);
         name_own(archive, name, key);
         if (!is_last(archive, ending))
-            rc = put_text(repo, key, text, size);
+            rc = put_text(archive, key, text, size);
     }
     if (rc != 0)
         tool_error("the manifest",
@@ -350,7 +376,8 @@ static int upload_sealed(struct upload *upload, uint64_t ino)
     int rc;
 
     if (origin_of(archive->repo, &upload->entry, &origin) != 0 ||
-        make_directories(archive->repo, upload->key) != 0 || begin(archive) != 0)
+        make_directories(archive, upload->key, upload->path) != 0 ||
+        begin(archive) != 0)
         return fail_in_repository(upload);
     if (capstan_inode_open(archive->session, ino, CAPSTAN_OPEN_READ,
                            &upload->file, NULL) != 0 ||
@@ -358,7 +385,7 @@ static int upload_sealed(struct upload *upload, uint64_t ino)
         capstan_inode_stat(archive->session, ino, &st) != 0)
         return fail_in_cluster(upload);
     upload->entry.size = st.size;
-    upload->entry.mode = (st.mode & 0644) | 0400;
+    upload->entry.mode = (st.mode & 0664) | 0400;
     upload->entry.mtime_ns = st.mtime_ns;
     upload->buffer = malloc(chunk_at(0, st.size) + 1);
     if (upload->buffer == NULL) {
