@@ -26,6 +26,10 @@
 /* With 16 hex digits behind it: see tools/sync/record.h. */
 #define OWN_XATTR_SYNC OWN_XATTR "sync."
 
+/* Put in front of the value of these two when the file is replaced, or its time
+ * is set: size and time then prove nothing. Release 0.4 skips it. */
+#define OWN_XATTR_TOUCHED ' '
+
 /* Never stored. A mount that is asked for it drops what it has cached of the
  * file. */
 #define OWN_XATTR_REFRESH OWN_XATTR "refresh"

@@ -91,4 +91,12 @@ int cli_setattr(struct capstan_session *session, uint64_t ino,
                 const struct capstan_change *change, uint64_t deadline_ns,
                 const char *what, struct cli_found *found);
 
+/** Mark the file's records of `capstan sync` with OWN_XATTR_TOUCHED, as far as
+ *  that is allowed. */
+void cli_touch_records(struct capstan_session *session, uint64_t ino);
+
+/** capstan_inherit_xattrs(). @param is_touched  false: the bytes are the same. */
+int cli_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
+                       uint64_t to_ino, bool is_touched);
+
 #endif

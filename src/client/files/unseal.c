@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "client/cli.h"
+#include "client/files/names.h"
 
 #include <capstan/tier.h>
 
@@ -77,17 +78,21 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
     return rc;
 }
 
-/* Owner and group where that is allowed; set-id bits only with both. */
+/* Owner and group where that is allowed; set-id bits only with both. The times
+ * come first, so that the records of `capstan sync` stay untouched. */
 static int copy_attributes(struct unseal *u, uint64_t ino)
 {
-    struct capstan_change change = {.valid = CAPSTAN_SET_GID,
+    struct capstan_change change = {.valid = CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,
                                     .mode = u->stat.mode,
                                     .uid = u->stat.uid,
                                     .gid = u->stat.gid,
                                     .atime_ns = u->stat.atime_ns,
                                     .mtime_ns = u->stat.mtime_ns};
-    int rc = capstan_inherit_xattrs(u->session, u->stat.ino, ino);
+    int rc = capstan_inode_setattr(u->session, ino, &change, NULL);
 
+    if (rc == 0)
+        rc = cli_inherit_xattrs(u->session, u->stat.ino, ino, u->is_emptied);
+    change.valid = CAPSTAN_SET_GID;
     if (rc == 0)
         rc = capstan_inode_setattr(u->session, ino, &change, NULL);
     change.valid = CAPSTAN_SET_UID;
@@ -97,7 +102,7 @@ static int copy_attributes(struct unseal *u, uint64_t ino)
         change.mode &= 0777;
     else if (rc != 0)
         return rc;
-    change.valid = CAPSTAN_SET_MODE | CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME;
+    change.valid = CAPSTAN_SET_MODE;
     return capstan_inode_setattr(u->session, ino, &change, NULL);
 }
 

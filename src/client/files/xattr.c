@@ -7,7 +7,7 @@
  * Possible failure modes are: a room that is too small (-ERANGE; room 0 only
  * asks for the length); names and values over their limits.
  */
-#include "client/paths/lookup.h"
+#include "client/files/names.h"
 
 #include "base/err.h"
 #include "base/origin.h"
@@ -148,7 +148,7 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
 
 struct predecessor {
     bool has_xattrs;
-    char import[CAPSTAN_XATTR_MAX]; /* as OWN_XATTR_IMPORTED has it, or "" */
+    char import[CAPSTAN_XATTR_MAX]; /* the mark, then OWN_XATTR_IMPORTED or "" */
 };
 
 static int take_predecessor(void *ctx, const union proto_rep *rep)
@@ -163,7 +163,7 @@ static int take_predecessor(void *ctx, const union proto_rep *rep)
     if (origin_decode(got->origin.data, got->origin.len, &origin) != 0)
         return -ERR_PROTOCOL;
     if (!(origin.flags & ORIGIN_IS_ARCHIVE))
-        snprintf(old->import, sizeof(old->import),
+        snprintf(old->import + 1, sizeof(old->import) - 1,
                  "%" PRIu64 " %" PRId64 " %s\n%s/%s", got->inode.size,
                  got->inode.mtime_ns, origin.version,
                  strcmp(origin.repository, "/") == 0 ? "" : origin.repository,
@@ -171,31 +171,51 @@ static int take_predecessor(void *ctx, const union proto_rep *rep)
     return 0;
 }
 
-static int copy_all(struct capstan_session *session, uint64_t from_ino,
-                    uint64_t to_ino)
+static bool is_sync_record(const char *name)
 {
-    char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX];
-    size_t total = 0, len;
+    return strncmp(name, OWN_XATTR_SYNC, strlen(OWN_XATTR_SYNC)) == 0 ||
+           strcmp(name, OWN_XATTR_IMPORTED) == 0;
+}
+
+/* @param to_ino  may be from_ino; then only the marks are written. */
+static int copy_all(struct capstan_session *session, uint64_t from_ino,
+                    uint64_t to_ino, bool is_touched)
+{
+    char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX + 1];
+    size_t total = 0, len = 0;
     int rc = get(session, from_ino, "", names, sizeof(names), &total);
 
+    *value = OWN_XATTR_TOUCHED;
     for (const char *name = names; rc == 0 && name < names + total;
          name += strlen(name) + 1) {
-        if (strcmp(name, OWN_XATTR_WRITING) == 0)
+        bool is_marked = is_touched && is_sync_record(name);
+
+        if (strcmp(name, OWN_XATTR_WRITING) == 0 ||
+            (from_ino == to_ino && !is_marked))
             continue;
-        rc = get(session, from_ino, name, value, sizeof(value), &len);
-        if (rc == 0)
-            rc = capstan_xattr_set(session, to_ino, name, value, len, 0);
+        rc = get(session, from_ino, name, value + 1, CAPSTAN_XATTR_MAX, &len);
+        is_marked = is_marked && rc == 0 && len > 0 &&
+                    len < CAPSTAN_XATTR_MAX && value[1] != OWN_XATTR_TOUCHED;
+        if (rc == 0 && (is_marked || from_ino != to_ino))
+            rc = capstan_xattr_set(session, to_ino, name, value + !is_marked,
+                                   len + is_marked, 0);
         if (rc == -EPERM || rc == -EACCES || rc == -ENODATA)
             rc = 0;
     }
     return rc;
 }
 
-/* A file that has gone, or may not be read, has nothing to hand on. */
-int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
-                           uint64_t to_ino)
+void cli_touch_records(struct capstan_session *session, uint64_t ino)
 {
-    struct predecessor old = {.has_xattrs = false};
+    copy_all(session, ino, ino, true);
+}
+
+/* A file that has gone, or may not be read, has nothing to hand on. */
+int cli_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
+                       uint64_t to_ino, bool is_touched)
+{
+    struct predecessor old = {.import = {OWN_XATTR_TOUCHED}};
+    const char *import = old.import + !is_touched;
     struct cli_call call = {.opcode = PROTO_OP_tier_get,
                             .req.tier_get = {from_ino, false, cli_cred(session)},
                             .take = take_predecessor,
@@ -205,11 +225,17 @@ int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
     if (rc == 0)
         rc = call_home(session, &call, from_ino);
     if (rc == 0 && old.has_xattrs)
-        rc = copy_all(session, from_ino, to_ino);
+        rc = copy_all(session, from_ino, to_ino, is_touched);
     if (rc != 0)
         return rc == -ESTALE || rc == -ENOENT || rc == -EACCES ? 0 : rc;
-    if (*old.import != '\0')
-        rc = capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, old.import,
-                               strlen(old.import), 0);
+    if (old.import[1] != '\0')
+        rc = capstan_xattr_set(session, to_ino, OWN_XATTR_IMPORTED, import,
+                               strlen(import), 0);
     return rc == -ENOSPC || rc == -EACCES ? 0 : rc;
+}
+
+int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
+                           uint64_t to_ino)
+{
+    return cli_inherit_xattrs(session, from_ino, to_ino, true);
 }

@@ -149,6 +149,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
         value[len] = '\0';
         marks->has_record = found == own ? decode(value, record)
                                          : decode_import(value, path, record);
+        record->is_touched = *value == OWN_XATTR_TOUCHED;
     }
     return is_no_failure(rc) ? 0 : rc;
 }

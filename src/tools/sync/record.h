@@ -26,6 +26,8 @@ struct record {
     bool is_export; /* else it was copied into the cluster */
     /* The source was so young that it could change and keep its time. */
     bool is_racy;
+    /* The cluster's file may have other bytes under its recorded time. */
+    bool is_touched;
     /* An export is recorded before it is published, and may never be. */
     bool has_replaced;
     struct file_version inside, outside, replaced;
