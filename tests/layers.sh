@@ -50,7 +50,7 @@ src/tools/upkeep   base tools tools/copies tools/upkeep capstan
 src/tools/trees    base repository tools tools/trees capstan
 src/tools/datasets base loader/format tools tools/trees tools/datasets capstan
 src/tools/tier     base repository tools tools/status tools/deploy tools/trees tools/tier capstan
-src/tools/sync     base repository tools tools/deploy tools/trees tools/tier tools/sync capstan
+src/tools/sync     base repository tools tools/deploy tools/trees tools/datasets tools/tier tools/sync capstan
 src/tools/commands base auth map registry repository loader/format tools tools/status tools/copies tools/deploy tools/check tools/upkeep tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/loader     loader

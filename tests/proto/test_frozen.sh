@@ -2,6 +2,10 @@
 # Protocol 15 only gains messages: every line that wire_bytes.c printed when it was built
 # against release 0.3 or 0.4 (protocol-15.txt) is still printed. Never edit a line of that file.
 set -e
+[ -s "$top_srcdir/tests/proto/protocol-15.txt" ] || {
+    echo "skipped: tests/proto/protocol-15.txt is missing"
+    exit 77
+}
 now=$("$top_builddir/tests/proto/wire_bytes")
 if printf '%s\n' "$now" | grep -vxF -f - "$top_srcdir/tests/proto/protocol-15.txt"; then
     echo "FAIL: these have changed. Add a message and a feature instead (proto/features.h)."

@@ -9,6 +9,7 @@
 #   watch ARG...                  start sync --watch; sets $watcher
 #   same DIR DIR                  names, bytes and files' times are equal
 #   with NAME=VALUE COMMAND...    run it with this variable
+#   without_privileges            from now on modes bind $capstan, also for user 0
 #   s3_up                         start s3_server.py in $s3; sets AWS's variables
 #   faults LINE...                its next faults; those before must have struck
 #   s3_round_trip URL             what any S3 server must do with a tree
@@ -86,6 +87,15 @@ with() {
     shift
     "$@"
     export "$variable=$before"
+}
+
+without_privileges() {
+    [ "$(id -u)" = 0 ] || return 0
+    printf '#!/bin/sh\nexec setpriv --bounding-set -dac_override,-dac_read_search "%s" "$@"\n' \
+        "$capstan" >"$work/limited"
+    chmod +x "$work/limited"
+    "$work/limited" --version >/dev/null 2>&1 || skip "setpriv cannot drop privileges"
+    capstan=$work/limited
 }
 
 faults() {

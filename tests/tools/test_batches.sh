@@ -7,7 +7,7 @@ set -eu
 . "$top_srcdir/tests/tools/tier_lib.sh"
 
 umask 022
-cluster_up --servers 2
+cluster_up # one target, so that the counts do not depend on where a file lies
 cd "$work"
 
 write_tree() { # DIRECTORY SEED: `latest` is written last
@@ -29,6 +29,30 @@ has_bytes() { # PATH DIRECTORY
     cap get -r -j 1 "$1" got
     diff -r "$2" got || fail "$1 differs from $2"
 }
+
+# --- a file in a batch takes fewer requests than one by itself ---------------------
+takes() { # REQUESTS ARG...: at most, for 200 files
+    wanted=$1 before=$(counter requests)
+    shift
+    cap "$@" -j 1 >/dev/null
+    taken=$(($(counter requests) - before))
+    echo "$*: $taken requests"
+    [ "$taken" -le "$wanted" ] || fail "$*: more than $wanted requests"
+}
+mkdir many
+(cd many && seq 200 | xargs -n 200 sh -c 'for name; do echo 1 >"$name"; done' sh)
+takes 900 put -r many /many
+takes 1300 put -r many /
+takes 300 get -r /many many-got
+takes 1100 cp -r capstan:/many capstan:/many-copied
+takes 1300 sync many capstan:/many-synced
+takes 100 sync many capstan:/many-synced
+takes 900 sync capstan:/many-synced many-synced
+takes 900 clone /many /many-cloned
+takes 300 import --no-mover many /many-imported
+takes 300 rm -r /many-copied
+cap down --purge --root "$root"
+cluster_up --servers 2
 
 # --- put, cp and get --------------------------------------------------------------
 write_tree tree 1
@@ -85,7 +109,7 @@ echo edited | cap put - /run/1/f1
 refuses 1 '/run/1/f1: conflict' sync -j 1 run capstan:/run
 said 'latest: held back'
 reads /run/latest latest-4
-reads /run/2/f59 run/2/f59
+reads /run/2/f59 out/2/f59
 [ -z "$(cap find /run -name '.capstan-*')" ] || fail "temporary names are left"
 
 # --- few descriptors mean fewer jobs ----------------------------------------------

@@ -71,22 +71,19 @@ refuses 1 'latest: conflict' sync capstan:/run s3://bucket/run
 syncs '1 0 0' s3://bucket/run/latest capstan:/one
 
 # --- --watch ----------------------------------------------------------------------
-cap mkdir /job /next /dcp /open /busy
+cap mkdir /job /next /dcp /busy
 cap put big /next/model
 write 1 /next/optimizer /next/state
 cap mv /next /job/last
-write 1 /dcp/shard /dcp/.metadata /open/last.ckpt
+write 1 /dcp/shard /dcp/.metadata
 : >"$s3/log"
 watch capstan:/dcp dcp
 others=$watcher
-watch capstan:/open open
-others="$others $watcher"
-trap 'kill -9 $others 2>/dev/null || :; "$capstan" umount "$work/mnt" 2>/dev/null || :; sync_end' EXIT
+trap 'kill -9 $others 2>/dev/null || :; sync_end' EXIT
 watch capstan:/job s3://bucket/job
 first=$watcher
 soon 'the first checkpoint' has_changed 'last/model last/optimizer last/state'
 soon 'the first marker' has_text 1 dcp/.metadata
-soon 'the first file' has_text 1 open/last.ckpt
 : >"$s3/log"
 
 # A file that seems old, and so waits for nothing: when it is out, all before it was seen.
@@ -112,16 +109,10 @@ soon 'the first table' has_text 0 busy/table
 writer=$!
 others="$others $writer"
 
-# The marker is removed first, as PyTorch's are; a writer pauses; a directory is swapped.
+# The marker is removed first, as PyTorch's are; a directory is swapped.
 cap rm /dcp/.metadata
 write 2 /dcp/shard
 sentinel dcp
-mkdir mnt
-if "$capstan" mount mnt >/dev/null 2>&1; then
-    exec 3>mnt/open/last.ckpt
-    printf half >&3
-    sentinel open
-fi
 cap mkdir /next
 cap put big /next/model
 write 2 /next/optimizer /next/state
@@ -131,15 +122,6 @@ soon 'the second checkpoint' has_changed '-last/state last/model last/optimizer 
 soon 'a look at /dcp' test -e dcp/sentinel-dcp
 has_text 1 dcp/shard || fail "a new shard stands under the old marker"
 write 2 /dcp/.metadata
-if [ -e sentinel-open ]; then
-    soon 'a look at /open' test -e open/sentinel-open
-    has_text 1 open/last.ckpt || fail "half a file has replaced a whole one"
-    refuses 1 'has not closed it' sync capstan:/open open
-    echo ' and the rest' >&3
-    exec 3>&-
-    soon 'the closed file' has_text 'half and the rest' open/last.ckpt
-    cap umount mnt
-fi
 soon 'the second marker' has_text 2 dcp/.metadata
 has_text 2 dcp/shard || fail "the marker came before its shard"
 soon 'a file beside a restless one' has_text 9 busy/last.ckpt

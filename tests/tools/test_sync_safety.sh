@@ -125,46 +125,6 @@ refuses 1 'belongs to an archive' sync --delete capstan:/coarse store
 refuses 1 'belongs to an archive' sync --delete capstan:/both "$(echo store/archive/*)"
 : >store/extra
 quietly '0 1 1' --delete --exclude /archive capstan:/coarse store
-mkdir -p scratch/mnt
-if "$capstan" mount scratch/mnt >/dev/null 2>&1; then
-    trap '"$capstan" umount "$work/scratch/mnt" || :; sync_end' EXIT
-    refuses 1 'one side lies inside the other' sync --delete capstan:/both scratch
-    refuses 1 'one side lies inside the other' sync --delete scratch/mnt/both capstan:/
-    refuses 1 'one side lies inside the other' sync --watch capstan:/both scratch/mnt/both/sub
-    has more scratch/mnt/both/a
-    [ "$(python3 -c 'import os; print(os.listxattr("scratch/mnt/both/a"))')" = '[]' ] ||
-        fail "a mount lists records"
-
-    # A repository on the mount. The cluster's own names lead to the origins too.
-    mkdir own
-    for name in synced deleted put; do echo "old $name" >own/$name; done
-    mkdir own/below
-    for name in removed below/removed index replaced stays; do echo "old $name" >own/$name; done
-    quietly '8 0 0' own capstan:/own
-    cp -r own own-old
-    imports '8 0 0' --no-mover scratch/mnt/own /from-own
-    echo 'new, synced' >own/synced
-    rm own/deleted
-    refuses 1 'stays: kept, for it is the only copy' mv /own/put /own/stays
-    reads /own/stays own-old/stays
-    cap mover --background scratch/mnt/own
-    must_be absent /from-own/synced
-    quietly '1 6 1' --delete own capstan:/own
-    must_be absent /from-own/put
-    put 'new put' /own/put
-    must_be absent /from-own/replaced
-    cap mv /own/put /own/replaced
-    cap rm /own/removed
-    cap rm -r /own/below
-    must_be absent /from-own/index
-    cap pack --shards 1 --format raw own-old capstan:/own
-    for name in synced deleted put removed below/removed index replaced; do
-        reads /from-own/$name own-old/$name
-    done
-    cap mover --stop scratch/mnt/own
-else
-    echo "left out: no mount"
-fi
 
 # --- names that are no directories ------------------------------------------------
 for name in s3:/b/run S3://b/run remote:b/run; do
@@ -316,16 +276,9 @@ mkdir -p disk/lost+found
 for i in $(seq 40); do echo 1 >"disk/private-$i"; done
 chmod 0 disk/*
 echo 1 >disk/shard
-printf '#!/bin/sh\nexec setpriv --bounding-set -dac_override,-dac_read_search "%s" "$@"\n' \
-    "$capstan" >limited
-chmod +x limited
-admin=$capstan
-[ "$(id -u)" != 0 ] || capstan=$work/limited
-if "$capstan" --version >/dev/null 2>&1; then
-    refuses 1 'lost+found: Permission denied' sync disk capstan:/disk
-    reads /disk/shard disk/shard
-    quietly '0 1 0' --exclude lost+found --exclude 'private-*' disk capstan:/disk
-    quietly '0 1 0' capstan:/disk disk
-fi
-capstan=$admin
+without_privileges
+refuses 1 'lost+found: Permission denied' sync disk capstan:/disk
+reads /disk/shard disk/shard
+quietly '0 1 0' --exclude lost+found --exclude 'private-*' disk capstan:/disk
+quietly '0 1 0' capstan:/disk disk
 chmod 700 disk/lost+found

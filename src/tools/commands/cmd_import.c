@@ -38,11 +38,15 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
-    if (rc != OPTIONS_RUN || (rc = mover_options_check(&mover)) != OPTIONS_RUN)
+    if (rc == OPTIONS_RUN && (rc = mover_options_check(&mover)) == OPTIONS_RUN &&
+        (origin_repository(argv[first], mover.repository) != 0 ||
+         background_check(&options->place, mover.repository) != 0 ||
+         patterns_anchor(&options->patterns, argv[first]) != 0))
+        rc = TOOL_FAILED;
+    if (rc != OPTIONS_RUN) {
+        patterns_fini(&options->patterns);
         return rc;
-    if (origin_repository(argv[first], mover.repository) != 0 ||
-        background_check(&options->place, mover.repository) != 0)
-        return TOOL_FAILED;
+    }
     import.typed = argv[first];
     import.how = mover.how;
     import.how.is_stopped = tool_interrupted;

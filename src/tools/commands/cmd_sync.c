@@ -213,17 +213,19 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     int first, ready_fd = -1,
                rc = options_parse(command, rows, argc, argv, &first);
 
-    if (rc != OPTIONS_RUN)
-        return rc;
-    options->source = argv[first];
-    options->destination = argv[first + 1];
-    rc = check_options(options, share);
-    if (rc != OPTIONS_RUN)
-        return rc;
-    if (options->is_watching && (ready_fd = sync_detach()) < 0)
-        return TOOL_FAILED;
-    tool_catch_interrupts();
-    rc = sync_command(&sync, ready_fd);
+    if (rc == OPTIONS_RUN) {
+        options->source = argv[first];
+        options->destination = argv[first + 1];
+        rc = check_options(options, share);
+    }
+    if (rc == OPTIONS_RUN &&
+        (patterns_anchor(&options->patterns, options->source) != 0 ||
+         (options->is_watching && (ready_fd = sync_detach()) < 0)))
+        rc = TOOL_FAILED;
+    if (rc == OPTIONS_RUN) {
+        tool_catch_interrupts();
+        rc = sync_command(&sync, ready_fd);
+    }
     patterns_fini(&options->patterns);
     tool_end_if_interrupted();
     return rc;

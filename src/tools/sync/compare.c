@@ -34,7 +34,7 @@ struct comparison {
     struct worker *worker;
     struct sync *sync;
     struct item *item;
-    bool is_export;
+    bool is_export, is_verifying;
     struct repo_entry inside, outside; /* of a missing one, `key` is NULL */
     bool has_times;                    /* S3 was asked for the file's own */
     struct record record;
@@ -49,7 +49,7 @@ bool compare_looks_same(const struct pass *pass, const struct item *item)
     const struct repo_entry *from = &item->entry, *to;
 
     if (item->there == NULL || item->may_be_renamed ||
-        sync->options.is_verifying ||
+        (sync->options.is_verifying && !sync->is_compared) ||
         sync->from->ops->is_flat || sync->to->ops->is_flat)
         return false;
     to = &item->there->entry;
@@ -195,7 +195,8 @@ static int has_changed_inside(struct worker *worker,
     rc = record_read(worker->session, inside->ino, path, &record, &marks);
     if (rc != 0)
         return pass_fail_inside(worker, inside->key, rc);
-    return marks.has_record && (inside->size != record.inside.size ||
+    return marks.has_record && (record.is_touched ||
+                                inside->size != record.inside.size ||
                                 inside->mtime_ns != record.inside.mtime_ns);
 }
 
@@ -211,7 +212,7 @@ static int compare_link(struct worker *worker, struct item *item)
     if (to != NULL && to->type == REPO_SYMLINK &&
         strcmp(to->text, item->entry.text) == 0)
         return leave_unchanged(sync, item);
-    if (to == NULL || sync->import != NULL || options->is_overwriting)
+    if (to == NULL || options->is_overwriting)
         return copy(item, NULL);
     if (options->is_updating)
         return is_newer ? skip(worker, item, NULL) : copy(item, NULL);
@@ -262,7 +263,8 @@ static bool is_outside(const struct comparison *c,
 
 static bool is_inside_as_recorded(const struct comparison *c)
 {
-    return c->marks.has_record && c->inside.size == c->record.inside.size &&
+    return c->marks.has_record && !c->record.is_touched &&
+           c->inside.size == c->record.inside.size &&
            c->inside.mtime_ns == c->record.inside.mtime_ns;
 }
 
@@ -349,7 +351,7 @@ static bool is_origin_behind_links(struct comparison *c,
     return c->is_export && !repo->ops->is_flat &&
            repo->ops->stat(repo, &followed.outside) == 0 &&
            match_origin(&followed, has) == ORIGIN_SAME &&
-           (!c->sync->options.is_verifying ||
+           (!c->is_verifying ||
             (repo_stream(c->worker->from, &followed.inside, repo_sum_chunk,
                          &sum) == 0 &&
              repo_verify(repo, &followed.outside, c->inside.size, sum) == 0));
@@ -440,7 +442,7 @@ static int compare_alike(struct comparison *c, bool is_as_recorded)
     bool is_flat = outside_of(c)->ops->is_flat;
     bool is_doubted = is_in_doubt(c, is_as_recorded);
     bool is_racy = !is_flat && file_time_is_racy(c->outside.mtime_ns);
-    int rc = is_doubted || c->sync->options.is_verifying ? compare_bytes(c) : 1;
+    int rc = is_doubted || c->is_verifying ? compare_bytes(c) : 1;
 
     if (rc < 0)
         return -1;
@@ -462,7 +464,7 @@ static int compare_imported(struct comparison *c, enum origin_match match)
 {
     int rc = 1;
 
-    if (match == ORIGIN_SAME && c->sync->options.is_verifying)
+    if (match == ORIGIN_SAME && c->is_verifying)
         rc = compare_bytes(c);
     if (rc < 0)
         return -1;
@@ -532,6 +534,8 @@ static int check_closed(const struct comparison *c)
         options->is_watching || options->is_overwriting)
         return 0;
     item->state = ITEM_FAILED;
+    if (publish_is_table(item->entry.key))
+        item->hold = HOLD_NOTHING;
     repo_fail(c->is_export ? c->worker->from : c->worker->to, -ESTALE,
               item->entry.key,
               "a program has emptied it and has not closed it; if that program "
@@ -550,6 +554,9 @@ int compare_item(struct worker *worker, void *job)
     if (worker == NULL)
         return -1;
     c.sync = worker->pass->sync;
+    c.is_verifying = c.sync->options.is_verifying && !c.sync->is_compared;
+    if (c.sync->import != NULL)
+        return c.sync->import->compare(c.sync, worker->session, worker->to, item);
     if (item->entry.type == REPO_SYMLINK)
         return compare_link(worker, item);
     if (compare_looks_same(worker->pass, item))

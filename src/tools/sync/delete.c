@@ -43,15 +43,19 @@ static int may_delete(struct sync *sync, const struct item *there)
         return 0;
     return sync->import == NULL || is_directory(there)
                ? 1
-               : sync->may_delete(sync, there);
+               : sync->import->may_delete(sync, there);
 }
 
 /* --include selects files, so it selects no empty directory. */
 static bool is_unselected(const struct pass *pass, size_t index)
 {
+    const struct patterns *patterns = &pass->sync->options.patterns;
     const struct item *item = &pass->there.items[index];
 
-    return pass->sync->options.patterns.has_include && is_directory(item) &&
+    if (item->state == ITEM_DUE &&
+        patterns_spare(patterns, item->entry.key, is_directory(item)))
+        return true;
+    return patterns->has_include && is_directory(item) &&
            (index + 1 == pass->there.count || item[1].parent != index);
 }
 
@@ -72,32 +76,6 @@ static int spare(struct pass *pass)
             pass->there.items[item->parent].state = ITEM_DONE;
     }
     return 0;
-}
-
-/* A mount shows the cluster's inode numbers, and reading changes no time. */
-static bool has_top_of(const struct inventory *inventory, struct repo *other)
-{
-    struct repo_entry top = {.key = ""};
-
-    if (other->ops->stat(other, &top) != 0 || top.ino == 0)
-        return false;
-    for (size_t i = 0; i < inventory->count; i++) {
-        const struct item *item = &inventory->items[i];
-
-        if (is_directory(item) && !item->is_excluded &&
-            item->entry.ino == top.ino && item->entry.atime_ns == top.atime_ns)
-            return true;
-    }
-    return false;
-}
-
-bool delete_sides_overlap(struct pass *pass)
-{
-    struct sync *sync = pass->sync;
-
-    return !sync->from->ops->is_flat && !sync->to->ops->is_flat &&
-           (has_top_of(&pass->there, sync->from) ||
-            has_top_of(pass->source, sync->to));
 }
 
 /* A target, a root of `capstan up`, and a member of etcd. */
@@ -186,9 +164,6 @@ static bool find_objection(struct pass *pass, char *why)
                lies_in_cluster(pass->outside)) {
         snprintf(why, REPO_ERROR_MAX, "%s lies in the directories of a cluster",
                  options->destination);
-    } else if (all > 0 && delete_sides_overlap(pass)) {
-        snprintf(why, REPO_ERROR_MAX,
-                 "one side lies inside the other, through a mount");
     } else if (files > 0 && !has_files(pass->source)) {
         snprintf(why, REPO_ERROR_MAX,
                  "%s has no files, as if it were not mounted or not filled yet",
@@ -331,6 +306,68 @@ int delete_obstacle(struct pass *pass, struct item *there)
         return refuse(pass, there, "is a directory on one side only",
                       "--delete replaces it");
     return remove_due(pass, there, behind, true);
+}
+
+/* Has this source brought the marker? Of an export that cannot be told.
+ * @return 1, 0 or -1. */
+static int is_of_source(struct pass *pass, const struct item *marker)
+{
+    struct record_marks marks = {.has_record = false};
+    struct sync *sync = pass->sync;
+    char path[PASS_PATH_MAX];
+    struct record record;
+    int rc;
+
+    if (sync->import != NULL || sync->options.is_from_cluster ||
+        pass->is_deleting)
+        return may_delete(sync, marker);
+    pass_outside_path(pass, marker->entry.key, path);
+    rc = record_read(sync->session, marker->entry.ino, path, &record, &marks);
+    return rc == 0 ? marks.has_record
+                   : pass_fail_inside(&pass->self, marker->entry.key, rc);
+}
+
+static int clear_marker(struct pass *pass, struct item *marker)
+{
+    size_t directory = inventory_directory_of(pass->source, marker->entry.key);
+    struct item *behind, *item = inventory_below(pass->source, directory, &behind);
+    struct sync *sync = pass->sync;
+    int rc = 0, is_ours = 0;
+
+    for (; item != behind; item++) {
+        if (item->parent != directory || item->state != ITEM_COPY ||
+            !publish_is_rewrite(item) ||
+            item->there->entry.mtime_ns > marker->entry.mtime_ns)
+            continue;
+        if (is_ours == 0 && (is_ours = is_of_source(pass, marker)) == 0)
+            return 0;
+        if (rc == 0 && is_ours > 0 && pass->is_deleting &&
+            remove_item(&pass->self, marker) == 0)
+            return 0;
+        if (sync->options.is_overwriting)
+            return is_ours > 0 && !pass->is_deleting ? 0 : -1;
+        repo_fail(sync->to, -EINVAL, item->entry.key,
+                  "not replaced under the marker %.200s, which has left the "
+                  "source; --delete removes it, and --exclude ignores it",
+                  basename(marker->entry.key));
+        rc = sync_fail(sync, sync->to);
+        item->state = ITEM_FAILED;
+    }
+    return rc;
+}
+
+int delete_stale_markers(struct pass *pass)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < pass->there.count; i++) {
+        struct item *item = &pass->there.items[i];
+
+        if (item->state == ITEM_DUE && !is_directory(item) &&
+            publish_is_marker(item->entry.key))
+            rc |= clear_marker(pass, item);
+    }
+    return rc;
 }
 
 int delete_rest(struct pass *pass)

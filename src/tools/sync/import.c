@@ -3,20 +3,29 @@
  * Origins name a directory by its real path. If it is typed through a symbolic
  * link, such as `current`, an extended attribute of the destination lists the
  * directories that this link has led to: the files of all are this import's.
+ *
+ * A symbolic link has no origin and no extended attributes. One that an import
+ * has made is known by its atime, which reading does not change: see
+ * link_stamp(). A new directory of an archive has an attribute until it gets its
+ * mode and time, so that no other directory is changed.
  */
 #include "tools/sync/import.h"
 
 #include <argz.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/hash.h"
+#include "base/own_xattrs.h"
 #include "tools/tier/archive_tree.h"
 #include "tools/tier/origin.h"
 
+#define UNFINISHED OWN_XATTR "unfinished"
 #define LINK_LOCKS 256
 #define ALIASES_MAX 3000 /* bytes; the oldest are forgotten */
 
@@ -40,7 +49,6 @@ struct arrival {
     const struct item *item;
     struct archive_name *name; /* NULL: it is of no archive */
     struct capstan_origin origin;
-    bool is_pinned;
     uint64_t ino; /* not 0: of its hard link; then its own */
 };
 
@@ -55,6 +63,25 @@ static int fail(struct sync *sync, const struct arrival *file, int code)
     return sync_fail(sync, file->to);
 }
 
+/* Less than a second before the link's time, by a hash of its name. */
+static int64_t link_stamp(const struct repo_entry *link)
+{
+    const char *name = basename(link->key);
+
+    return link->mtime_ns - 1 -
+           (int64_t)(hash_name(0, name, strlen(name)) % NS_PER_SEC);
+}
+
+static int stamp_link(struct arrival *file, const char *path)
+{
+    const struct capstan_change change = {
+        .valid = CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,
+        .atime_ns = link_stamp(&file->item->entry),
+        .mtime_ns = file->item->entry.mtime_ns};
+
+    return capstan_setattr(file->session, path, CAPSTAN_NOFOLLOW, &change);
+}
+
 static int make_name(struct arrival *file, const char *path)
 {
     const struct repo_entry *entry = &file->item->entry;
@@ -67,6 +94,10 @@ static int make_name(struct arrival *file, const char *path)
     uint64_t dir;
     int rc = capstan_resolve_parent(file->session, path, &dir, name);
 
+    if (rc == 0 && entry->type == REPO_SYMLINK) {
+        rc = capstan_symlink(file->session, entry->text, path);
+        return rc == 0 ? stamp_link(file, path) : rc;
+    }
     if (rc == 0 && file->ino != 0)
         rc = capstan_link_at(file->session, file->ino, dir, name, &st);
     else if (rc == 0)
@@ -74,7 +105,27 @@ static int make_name(struct arrival *file, const char *path)
     if (rc != 0)
         return rc;
     file->ino = st.ino;
-    return file->is_pinned ? capstan_pin(file->session, st.ino, true) : 0;
+    return file->item->is_pinned ? capstan_pin(file->session, st.ino, true) : 0;
+}
+
+/* @return -EEXIST: the name has another file than the one that was compared. */
+static int replace(struct arrival *file, const char *temporary, const char *path)
+{
+    const struct item *there = file->item->there;
+    struct capstan_stat now = {.ino = 0};
+    int rc = make_name(file, temporary);
+
+    if (rc == 0 && there != NULL &&
+        (rc = capstan_lstat(file->session, path, &now)) == -ENOENT)
+        rc = 0;
+    if (rc == 0 && now.ino != 0 && now.ino != there->entry.ino)
+        rc = -EEXIST;
+    if (rc == 0)
+        rc = capstan_rename(file->session, temporary, path,
+                            now.ino == 0 ? CAPSTAN_RENAME_NOREPLACE : 0);
+    if (rc == -EEXIST)
+        capstan_unlink(file->session, temporary);
+    return rc;
 }
 
 static int make_file(struct sync *sync, struct arrival *file)
@@ -86,11 +137,12 @@ static int make_file(struct sync *sync, struct arrival *file)
     if (repo_path(file->to, item->entry.key, path) != 0 ||
         repo_temporary_path(file->to, item->entry.key, temporary) != 0)
         return sync_fail(sync, file->to);
-    rc = make_name(file, item->there == NULL ? path : temporary);
-    if (rc == 0 && item->there != NULL)
-        rc = capstan_rename(file->session, temporary, path, 0);
-    if (rc != 0 && rc != -EEXIST) /* another import was quicker */
+    rc = item->there == NULL && item->entry.type == REPO_FILE
+             ? make_name(file, path)
+             : replace(file, temporary, path);
+    if (rc != 0 && rc != -EEXIST) /* a user or another import was quicker */
         return fail(sync, file, rc);
+    progress_add(&sync->progress, 1);
     sync_count(sync, rc == 0 ? SYNC_COPIED : SYNC_UNCHANGED, &item->entry);
     return 0;
 }
@@ -110,35 +162,6 @@ static bool is_same(const struct arrival *file, const struct capstan_origin *old
         return origin_compare(old, &file->origin) == ORIGIN_SAME;
     return strcmp(old->repository, file->origin.repository) == 0 &&
            strcmp(old->key, file->origin.key) == 0;
-}
-
-static int bring(struct import *import, struct arrival *file)
-{
-    const struct item *item = file->item, *there = item->there;
-    struct capstan_tier_stat old = {.size = 0};
-    struct sync *sync = &import->sync;
-    bool is_taken = there != NULL && there->entry.type == REPO_FILE;
-    int rc = is_taken ? capstan_tier_stat(file->session, there->entry.ino, &old)
-                      : 0;
-
-    if (rc != 0)
-        return fail(sync, file, rc);
-    file->is_pinned = old.is_pinned;
-    if (is_taken && old.size == item->entry.size && is_same(file, &old.origin)) {
-        file->ino = there->entry.ino;
-        sync_count(sync, SYNC_UNCHANGED, &item->entry);
-    } else if (is_taken && !origin_is_import(&old.origin) &&
-               !is_in_tree(import, item->entry.key, &old.origin)) {
-        tool_error(item->entry.key,
-                   "skipped: %s has a file of this name that was not imported",
-                   sync->options.destination);
-        sync_count(sync, SYNC_SKIPPED, &item->entry);
-    } else if (sync->options.is_dry) {
-        sync_count(sync, SYNC_COPIED, &item->entry);
-    } else {
-        return make_file(sync, file);
-    }
-    return 0;
 }
 
 static int find_origin(struct sync *sync, struct arrival *file)
@@ -162,31 +185,154 @@ static int find_origin(struct sync *sync, struct arrival *file)
     return 0;
 }
 
-static int import_file(struct sync *sync, struct capstan_session *session,
-                       struct repo *to, const struct item *item)
+/* A file that a user has renamed is that user's. */
+static bool is_imported(const struct import *import, const char *key,
+                        const struct capstan_origin *old)
 {
-    struct import *import = (struct import *)sync;
-    struct arrival file = {
+    if (!old->is_archive && strcmp(old->key, key) != 0 &&
+        strcmp(old->repository, import->sync.options.source) == 0)
+        return false;
+    return origin_is_import(old) || is_in_tree(import, key, old);
+}
+
+static pthread_mutex_t *lock_of(struct import *import,
+                                const struct archive_name *first)
+{
+    return &import->locks[(size_t)(first - import->tree.names) % LINK_LOCKS];
+}
+
+/* What becomes of a name that is taken. */
+static enum sync_event judge(struct import *import, struct arrival *file,
+                             const struct capstan_tier_stat *old)
+{
+    const struct repo_entry *entry = &file->item->entry;
+    const struct repo_entry *there = &file->item->there->entry;
+    bool is_stamped = there->atime_ns == link_stamp(there);
+    char path[PATH_MAX];
+
+    if (there->type == REPO_SYMLINK && entry->type == REPO_SYMLINK &&
+        strcmp(there->text, entry->text) == 0) {
+        /* Release 0.4 gave links their time, but no stamp. */
+        if (!is_stamped && there->mtime_ns == entry->mtime_ns &&
+            !import->sync.options.is_dry &&
+            repo_path(file->to, entry->key, path) == 0)
+            stamp_link(file, path);
+        return SYNC_UNCHANGED;
+    }
+    if (there->type != REPO_FILE)
+        return there->type == REPO_SYMLINK && is_stamped ? SYNC_COPIED
+                                                         : SYNC_SKIPPED;
+    if (entry->type == REPO_SYMLINK) /* --delete decides */
+        return SYNC_COPIED;
+    if (old->size != entry->size || !is_same(file, &old->origin))
+        return is_imported(import, entry->key, &old->origin) ? SYNC_COPIED
+                                                             : SYNC_SKIPPED;
+    if (file->name != NULL && file->name->first != NULL) {
+        pthread_mutex_lock(lock_of(import, file->name->first));
+        file->name->first->ino = there->ino;
+        pthread_mutex_unlock(lock_of(import, file->name->first));
+    }
+    return SYNC_UNCHANGED;
+}
+
+/* Its mover could not fetch a file that this user may not read. */
+static int check_readable(struct sync *sync, const struct arrival *file)
+{
+    const struct repo_entry *entry = &file->item->entry;
+    char path[PATH_MAX];
+
+    if (sync->from->ops->is_flat || file->name != NULL ||
+        entry->type != REPO_FILE || (entry->mode & 0444) == 0444)
+        return 0;
+    tool_path(path, "%s/%s", sync->from->top, entry->key);
+    if (faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0 || errno != EACCES)
+        return 0;
+    sync_tell(sync, sync->from, entry->key, "%s", strerror(EACCES));
+    sync_count(sync, SYNC_FAILED, entry);
+    return -1;
+}
+
+static struct arrival arrival_of(struct import *import,
+                                 struct capstan_session *session,
+                                 struct repo *to, const struct item *item)
+{
+    return (struct arrival){
         .session = session,
         .to = to,
         .item = item,
-        .name = archive_tree_find(&import->tree, item->entry.key, NULL)};
-    struct archive_name *first = file.name != NULL ? file.name->first : NULL;
-    pthread_mutex_t *lock;
+        .name = item->entry.type == REPO_FILE
+                    ? archive_tree_find(&import->tree, item->entry.key, NULL)
+                    : NULL};
+}
+
+static int compare(struct sync *sync, struct capstan_session *session,
+                   struct repo *to, struct item *item)
+{
+    struct import *import = (struct import *)sync;
+    struct arrival file = arrival_of(import, session, to, item);
+    struct capstan_tier_stat old = {.size = 0};
+    enum sync_event event = SYNC_COPIED;
     int rc;
 
-    progress_add(&sync->progress, 1);
     import->cold += item->entry.is_cold;
-    if (find_origin(sync, &file) != 0)
+    if (item->there != NULL && item->there->entry.type == REPO_FILE &&
+        item->entry.type == REPO_FILE) {
+        if (find_origin(sync, &file) != 0)
+            return -1;
+        if ((rc = capstan_tier_stat(session, item->there->entry.ino, &old)) != 0)
+            return fail(sync, &file, rc);
+    }
+    if (item->there != NULL)
+        event = judge(import, &file, &old);
+    if (event == SYNC_COPIED && check_readable(sync, &file) != 0)
+        return -1;
+    item->is_pinned = old.is_pinned;
+    item->state = event == SYNC_COPIED ? ITEM_COPY : ITEM_DONE;
+    if (event == SYNC_SKIPPED)
+        tool_error(item->entry.key,
+                   "skipped: %s has a %s of this name that was not imported",
+                   sync->options.destination,
+                   item->there->entry.type == REPO_SYMLINK ? "link" : "file");
+    if (event != SYNC_COPIED) {
+        progress_add(&sync->progress, 1);
+        sync_count(sync, event, &item->entry);
+    }
+    return 0;
+}
+
+static int mark_directory(struct import *import, struct arrival *file)
+{
+    char path[PATH_MAX];
+    uint64_t ino;
+    int rc;
+
+    if (import->tree.nmanifests == 0)
+        return 0;
+    tool_path(path, "%s/%s", file->to->top, file->item->entry.key);
+    if ((rc = capstan_resolve(file->session, path, 0, &ino)) == 0)
+        rc = capstan_xattr_set(file->session, ino, UNFINISHED, "", 0, 0);
+    return rc == 0 ? 0 : fail(&import->sync, file, rc);
+}
+
+static int make(struct sync *sync, struct capstan_session *session,
+                struct repo *to, const struct item *item)
+{
+    struct import *import = (struct import *)sync;
+    struct arrival file = arrival_of(import, session, to, item);
+    struct archive_name *first = file.name != NULL ? file.name->first : NULL;
+    int rc;
+
+    if (item->entry.type == REPO_DIRECTORY)
+        return mark_directory(import, &file);
+    if (item->entry.type == REPO_FILE && find_origin(sync, &file) != 0)
         return -1;
     if (first == NULL)
-        return bring(import, &file);
-    lock = &import->locks[(size_t)(first - import->tree.names) % LINK_LOCKS];
-    pthread_mutex_lock(lock);
+        return make_file(sync, &file);
+    pthread_mutex_lock(lock_of(import, first));
     file.ino = first->ino;
-    rc = bring(import, &file);
+    rc = make_file(sync, &file);
     first->ino = rc == 0 ? file.ino : first->ino;
-    pthread_mutex_unlock(lock);
+    pthread_mutex_unlock(lock_of(import, first));
     return rc;
 }
 
@@ -305,8 +451,7 @@ static void write_aliases(const struct import *import,
  * The run.
  */
 
-/* The deepest first, for a mode may close a directory. Those of other users
- * stay as they are. */
+/* The deepest first, for a mode may close a directory. */
 static int restore_directories(const struct import *import,
                                struct capstan_session *session)
 {
@@ -319,6 +464,7 @@ static int restore_directories(const struct import *import,
             .valid = CAPSTAN_SET_MODE | CAPSTAN_SET_MTIME,
             .mode = name->entry.mode,
             .mtime_ns = name->entry.mtime_ns};
+        uint64_t ino;
         int rc;
 
         if (!name->is_shown || !name->is_described ||
@@ -327,8 +473,13 @@ static int restore_directories(const struct import *import,
             continue;
         tool_path(path, "%s/%s", tool_remote(options->destination),
                   name->entry.path);
-        rc = capstan_setattr(session, path, CAPSTAN_NOFOLLOW, &change);
-        if (rc != 0 && rc != -ENOENT && rc != -EPERM) {
+        rc = capstan_resolve(session, path, CAPSTAN_NOFOLLOW, &ino);
+        if (rc == 0)
+            rc = capstan_xattr_remove(session, ino, UNFINISHED);
+        if (rc == 0)
+            rc = capstan_inode_setattr(session, ino, &change, NULL);
+        if (rc != 0 && rc != -ENOENT && rc != -ENODATA && rc != -EPERM &&
+            rc != -EACCES) {
             tool_session_error(session, path);
             return TOOL_FAILED;
         }
@@ -391,9 +542,9 @@ static int run(struct import *import, struct capstan_session *session)
 int import_run(const struct import_options *options,
                struct sync_counts *counts_out)
 {
+    static const struct sync_importer importer = {compare, make, may_delete};
     struct import import = {.sync = {.options = options->sync,
-                                     .import = import_file,
-                                     .may_delete = may_delete,
+                                     .import = &importer,
                                      .lock = PTHREAD_MUTEX_INITIALIZER},
                             .options = options,
                             .tree.only = options->manifest};

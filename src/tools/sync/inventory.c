@@ -79,16 +79,37 @@ size_t inventory_above(const struct inventory *all, size_t directory)
     return directory < all->count ? all->items[directory].parent : SIZE_MAX;
 }
 
+size_t inventory_directory_of(const struct inventory *all, const char *key)
+{
+    const char *slash = strrchr(key, '/');
+    const struct item *directory;
+    char path[PATH_MAX];
+
+    if (slash == NULL)
+        return all->count;
+    tool_path(path, "%.*s", (int)(slash - key), key);
+    directory = inventory_find_kind(all, path, true);
+    return directory != NULL ? (size_t)(directory - all->items) : SIZE_MAX;
+}
+
+struct item *inventory_below(const struct inventory *all, size_t directory,
+                             struct item **behind_out)
+{
+    if (directory == SIZE_MAX || all->count == 0)
+        return *behind_out = NULL;
+    *behind_out = directory == all->count
+                      ? all->items + all->count
+                      : inventory_behind(all, &all->items[directory]);
+    return all->items + (directory == all->count ? 0 : directory + 1);
+}
+
 size_t inventory_count_in(const struct inventory *all, size_t directory)
 {
-    bool is_top = directory == all->count;
+    struct item *behind, *item = inventory_below(all, directory, &behind);
     size_t count = 0;
 
-    for (size_t i = is_top ? 0 : directory + 1;
-         i < all->count &&
-         (is_top || is_below(&all->items[i], &all->items[directory]));
-         i++)
-        count += all->items[i].parent == directory;
+    for (; item != behind; item++)
+        count += item->parent == directory;
     return count;
 }
 

@@ -15,6 +15,7 @@
  */
 #include "tools/sync/pass.h"
 
+#include <argz.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -214,6 +215,7 @@ static void visit(struct pass *pass, struct item *item)
     const struct repo_entry *entry = &item->entry;
     struct sync *sync = pass->sync;
 
+    item->hold = HOLD_MARKERS;
     if (sync->options.shares > 0 &&
         (is_second(pass, item) || !is_of_share(sync, item))) {
         item->state = ITEM_LEFT;
@@ -233,10 +235,11 @@ static void visit(struct pass *pass, struct item *item)
     } else if (entry->type == REPO_SYMLINK) {
         sync->counts.outward_links += walk_link_leaves(entry->key, entry->text);
         pass->is_failed |= compare_item(&pass->self, item) != 0;
-    } else if (sync->import != NULL ||
-               (item->there == NULL && !sync->options.is_from_cluster)) {
+    } else if (sync->import != NULL && item->there == NULL) {
+        pass->is_failed |= compare_item(&pass->self, item) != 0;
+    } else if (item->there == NULL && !sync->options.is_from_cluster) {
         item->state = ITEM_COPY;
-    } else if (compare_looks_same(pass, item)) {
+    } else if (sync->import == NULL && compare_looks_same(pass, item)) {
         compare_item(&pass->self, item);
     } else {
         pass_add(pass, compare_item, item);
@@ -289,6 +292,9 @@ static int make_directory(struct pass *pass, struct item *item)
                                         (size_t)(item - pass->source->items));
         if (sync->to->ops->make(sync->to, &entry) != 0)
             return sync_fail(sync, sync->to);
+        if (sync->import != NULL &&
+            sync->import->make(sync, sync->session, sync->to, item) != 0)
+            return -1;
     }
     item->state = ITEM_DONE;
     return 0;
@@ -339,27 +345,23 @@ static void prepare_all(struct pass *pass)
     }
 }
 
-static int import_item(struct worker *worker, void *item)
+/* Only one process can replace a checkpoint in order: the controlling one. */
+static void leave_checkpoints(struct pass *pass)
 {
-    if (worker == NULL)
-        return -1;
-    return worker->pass->sync->import(worker->pass->sync, worker->session,
-                                      worker->to, item);
-}
+    for (size_t i = 0; i < pass->there.count; i++) {
+        const struct repo_entry *marker = &pass->there.items[i].entry;
+        struct item *item, *behind;
 
-static void copy_all(struct pass *pass)
-{
-    for (size_t i = 0; pass->sync->import != NULL && i < pass->source->count;
-         i++) {
-        struct item *item = &pass->source->items[i];
-
-        if (item->state == ITEM_COPY && item->entry.type == REPO_FILE) {
-            item->state = ITEM_DONE;
-            pass_add(pass, import_item, item);
-        }
+        if (marker->type == REPO_DIRECTORY || !publish_is_marker(marker->key))
+            continue;
+        item = inventory_below(pass->source,
+                               inventory_directory_of(pass->source, marker->key),
+                               &behind);
+        for (; item != behind; item++)
+            if (item->state == ITEM_COPY && publish_is_rewrite(item) &&
+                !(pass->sync->options.is_verifying && item->loss != NULL))
+                item->state = ITEM_LEFT;
     }
-    pass_wait(pass);
-    pass->is_failed |= publish_all(pass) != 0;
 }
 
 /* What cannot be read there stays. It is a failure only if the source has
@@ -391,6 +393,10 @@ static int list_destination(struct pass *pass)
     to->pass_over_ctx = pass;
     rc = inventory_read(to, &options, &pass->there);
     to->pass_over = NULL;
+    if ((rc == 0 || rc == -ENOENT) && overlap_check(pass) != 0) {
+        inventory_fini(&pass->there);
+        return -1;
+    }
     if (rc == -ENOENT && (to->ops->is_flat || sync->options.is_dry))
         return 0;
     /* A host that does not see the directory must not make one of its own. */
@@ -425,11 +431,6 @@ static void run(struct pass *pass, enum sync_extent extent)
     for (size_t i = 0; i < pass->source->count; i++)
         match(pass, &pass->source->items[i]);
     pass->is_failed |= delete_check(pass) != 0;
-    if (extent == SYNC_CHECK && delete_sides_overlap(pass)) {
-        tool_error("--watch",
-                   "one side lies inside the other, through a mount");
-        pass->is_failed = true;
-    }
     if (extent == SYNC_CHECK)
         return;
     if (extent == SYNC_ALL) {
@@ -440,11 +441,15 @@ static void run(struct pass *pass, enum sync_extent extent)
         pass->is_failed = true;
         return;
     }
+    if (sync->options.shares > 0)
+        leave_checkpoints(pass);
+    else if (!sync->options.is_watching)
+        pass->is_failed |= delete_stale_markers(pass) != 0;
     if (sync->options.shares == 0)
         prepare_all(pass);
     if (extent != SYNC_ALL || sync_is_stopped(sync))
         return;
-    copy_all(pass);
+    pass->is_failed |= publish_all(pass) != 0;
     if (pass->is_deleting && !pass->is_failed && !pass->is_incomplete &&
         sync->counts.failed == sync->failed_before && !sync_is_stopped(sync))
         pass->is_failed |= delete_rest(pass) != 0;
@@ -480,11 +485,24 @@ int sync_pass(struct sync *sync, struct inventory *source,
     return pass.is_failed || sync_is_stopped(sync) ? -1 : 0;
 }
 
+/* The keys of the source that cannot be read, as argz(3) has them. */
+struct gaps {
+    struct sync *sync;
+    char *keys;
+    size_t length;
+    bool is_short; /* of memory */
+};
+
 /* What is not listed must not count as deleted. --watch says it once. */
 static void pass_over(void *ctx, const struct repo *repo, const char *key)
 {
-    struct sync *sync = ctx;
+    struct gaps *gaps = ctx;
+    struct sync *sync = gaps->sync;
 
+    if (*key != '\0' && patterns_exclude(&sync->options.patterns, key, true))
+        return;
+    if (strcmp(key, "lost+found") != 0)
+        gaps->is_short |= argz_add(&gaps->keys, &gaps->length, key) != 0;
     if (++sync->unread <= sync->unread_said)
         return;
     sync->unread_said = sync->unread;
@@ -518,16 +536,58 @@ static void try_single_file(struct sync *sync)
     }
 }
 
+static void mark_gap(struct inventory *source, const char *key)
+{
+    size_t directory = SIZE_MAX;
+    char path[PATH_MAX + 2];
+
+    snprintf(path, sizeof(path), "%s/.", key);
+    while ((directory = inventory_directory_of(source, path)) == SIZE_MAX)
+        *strrchr(path, '/') = '\0';
+    *(directory < source->count ? &source->items[directory].has_gap
+                                : &source->has_gap) = true;
+}
+
+/* --watch and --if-exists expect that listed names may be missing. */
+static void find_listed(struct gaps *gaps, const struct inventory *source)
+{
+    const struct sync_options *options = &gaps->sync->options;
+    const struct patterns *patterns = &options->patterns;
+
+    if (options->is_watching || options->may_miss || options->shares > 0)
+        return;
+    for (size_t i = 0; i < patterns->name_count; i++) {
+        const char *key = patterns->names[i];
+
+        if (*key == '\0' || inventory_find(source, key) != NULL ||
+            patterns_exclude(patterns, key, false))
+            continue;
+        repo_fail(gaps->sync->from, -ENOENT, key,
+                  "is listed by --files-from, but is not there");
+        pass_over(gaps, gaps->sync->from, key);
+    }
+}
+
 static int read_source(struct sync *sync, struct inventory *source_out)
 {
     const struct inventory_options options = {&sync->options.patterns, false,
                                               sync->only};
+    struct gaps gaps = {.sync = sync};
+    int rc;
 
     sync->unread = 0;
     sync->from->is_following = sync->options.is_following || sync->only != NULL;
     sync->from->pass_over = pass_over;
-    sync->from->pass_over_ctx = sync;
-    return inventory_read(sync->from, &options, source_out);
+    sync->from->pass_over_ctx = &gaps;
+    rc = inventory_read(sync->from, &options, source_out);
+    sync->from->pass_over = NULL;
+    if (rc == 0)
+        find_listed(&gaps, source_out);
+    for (char *key = NULL; (key = argz_next(gaps.keys, gaps.length, key));)
+        mark_gap(source_out, key);
+    source_out->has_gap |= gaps.is_short;
+    free(gaps.keys);
+    return rc;
 }
 
 int sync_list(struct sync *sync, struct inventory *source_out)

@@ -8,6 +8,7 @@
  *     publish.c    gives the copies their names in order
  *     transfer.c   copies one file; transfer_batch.c many small ones at once
  *     delete.c     --delete and its guards
+ *     overlap.c    refuses sides that lie inside each other
  *
  * Units, threads and failure as sync.h.
  */
@@ -95,6 +96,10 @@ bool publish_is_marker(const char *key);
 bool publish_is_rewrite(const struct item *item);
 bool publish_is_log(const char *key);
 
+/** Is this a name of rows of text, which are a log if a program is adding to
+ *  them? Unlike a log, it may be data: half of it never replaces a whole one. */
+bool publish_is_table(const char *key);
+
 /* A copy that lacks only its name. */
 struct transfer {
     struct item *item;
@@ -114,13 +119,16 @@ void transfer_begin(const struct pass *pass, struct transfer *transfer);
  *  @return 0, or the failure's code. */
 int transfer_stage(struct worker *worker, struct transfer *transfer);
 
-/** Of an export: free the worker; any other may commit. @return 0 or -1. */
+/** Free the worker; any other may commit. @return 0 or -1. */
 int transfer_park(struct worker *worker, struct transfer *transfer);
 
 /** Before an item of the destination is replaced or deleted: origins_hold().
  *  @param there  may be NULL. @return 0, or as repo_fail() of `to`. */
 int transfer_hold(struct worker *worker, struct repo *to,
                   const struct item *there);
+
+/** See that the destination is as it was listed. @return 0 or -1. */
+int transfer_check(struct worker *worker, struct item *item);
 
 /** Remove the file that an item is going to replace. @return 0 or -1. */
 int transfer_withdraw(struct worker *worker, struct item *item);
@@ -179,7 +187,12 @@ int delete_allows(struct pass *pass, struct item *there, const char *what);
 /** Delete what is still due in the destination. @return 0 or -1. */
 int delete_rest(struct pass *pass);
 
-/** Is one side inside the other, through a mount of the cluster? */
-bool delete_sides_overlap(struct pass *pass);
+/** Before files are rewritten beside a marker that has left the source: delete
+ *  that marker, or else fail those files. @return 0 or -1. */
+int delete_stale_markers(struct pass *pass);
+
+/** Once both are listed: fail if one side lies inside the other, through a
+ *  mount of the cluster. @return 0 or -1. */
+int overlap_check(struct pass *pass);
 
 #endif

@@ -1,172 +1,242 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/*
- * A pattern becomes an extended regular expression. It is matched against a
- * file's key, and against a directory's key with a slash behind it.
- */
 #include "tools/sync/patterns.h"
 
 #include <errno.h>
 #include <limits.h>
-#include <regex.h>
+#include <search.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-/* The program's locale is C, so the tail of a UTF-8 character is spelt out. */
-#define ONE_CHARACTER "[^/\x80-\xbf][\x80-\xbf]*"
+#include "base/mem.h"
+#include "tools/datasets/lists.h"
+#include "tools/sync/glob.h"
 
-struct pattern {
-    const char *text;
-    bool is_include;
-    bool is_everything;
-    regex_t regex;
-    struct pattern *next;
+#define WRONG                                                                  \
+    "is empty, or has a wrong [...] or {...}; {{...}} and escapes such as "    \
+    "\\d are unsupported"
+
+struct listed {
+    const char *key; /* behind this struct */
+    bool has_below;
 };
 
-static void write_literal(FILE *regex, char c)
+struct list_reader {
+    struct patterns *patterns;
+    const char *path;
+    bool has_names; /* else patterns */
+};
+
+static int no_memory(void)
 {
-    if (strchr("\\^$.|?*+()[{", c) != NULL)
-        fputc('\\', regex);
-    fputc(c, regex);
+    tool_error("sync", "%s", strerror(ENOMEM));
+    return -1;
 }
 
-/* @param at  the opening bracket. @return the closing one, or NULL. */
-static const char *write_class(FILE *regex, const char *at)
+static int add_rule(struct patterns *all, const char *text, bool is_include)
 {
-    bool is_negated = at[1] == '!' || at[1] == '^';
-    const char *first = at + 1 + is_negated, *end = first + (*first == ']');
+    struct pattern rule = {.is_include = is_include};
 
-    for (; *end != ']'; end++) {
-        if (*end == '\0' || *end == '\\')
-            return NULL;
-        if (strncmp(end, "[:", 2) == 0 && strstr(end, ":]") != NULL)
-            end = strstr(end, ":]") + 1;
-    }
-    fprintf(regex, "[%s%.*s]", is_negated ? "^" : "", (int)(end - first),
-            first);
-    return end;
+    if (mem_reserve(&all->rules, &all->room, all->count + 1, sizeof(rule)) ||
+        (rule.text = strdup(text)) == NULL)
+        return no_memory();
+    all->rules[all->count++] = rule;
+    all->has_include |= is_include;
+    return 0;
 }
 
-/* @return false: a bracket or a brace is not closed, or is one of rclone's
- * with a regular expression in it: {{.*}} or [\d]. */
-static bool translate(FILE *regex, const char *at)
+static int add_name(struct patterns *all, const char *text)
 {
-    unsigned braces = 0;
-
-    at += strncmp(at, "./", 2) == 0;
-    fputs(*at == '/' ? "^" : "(^|/)", regex);
-    for (at += *at == '/'; *at != '\0'; at++) {
-        if (strncmp(at, "**/", 3) == 0) {
-            fputs("(.*/)?", regex);
-            at += 2;
-        } else if (strncmp(at, "**", 2) == 0) {
-            fputs(".*", regex);
-            at++;
-        } else if (*at == '*' || *at == '?') {
-            fputs(*at == '*' ? "[^/]*" : ONE_CHARACTER, regex);
-        } else if (strncmp(at, "{{", 2) == 0) {
-            return false;
-        } else if (*at == '[') {
-            if ((at = write_class(regex, at)) == NULL)
-                return false;
-        } else if (*at == '{' || (braces > 0 && strchr(",}", *at) != NULL)) {
-            fputc(*at == '{' ? '(' : *at == ',' ? '|' : ')', regex);
-            braces = braces + (*at == '{') - (*at == '}');
-        } else {
-            at += *at == '\\' && at[1] != '\0';
-            write_literal(regex, *at);
-        }
-    }
-    fputs(at[-1] == '/' ? "" : "(/|$)", regex);
-    return braces == 0;
+    if (mem_reserve(&all->names, &all->name_room, all->name_count + 1,
+                    sizeof(*all->names)) != 0 ||
+        (all->names[all->name_count] = strdup(text)) == NULL)
+        return no_memory();
+    all->name_count++;
+    return 0;
 }
 
-/* @return 0, -EINVAL or -ENOMEM. */
-static int compile(struct pattern *pattern)
+/* Blanks and comments are rclone's; "- " and "+ " are rsync's, "!" is git's. */
+static int take_line(void *ctx, char *text, size_t line)
 {
-    char *text = NULL;
-    size_t size;
-    FILE *regex = open_memstream(&text, &size);
-    int rc;
+    const struct list_reader *reader = ctx;
+    size_t length = strlen(text += strspn(text, " \t"));
+    bool is_negated = *text == '!' || strncmp(text, "+ ", 2) == 0;
 
-    if (regex == NULL)
-        return -ENOMEM;
-    rc =
-        *pattern->text != '\0' && translate(regex, pattern->text) ? 0 : -EINVAL;
-    if (fclose(regex) != 0)
-        rc = -ENOMEM;
-    if (rc == 0 &&
-        regcomp(&pattern->regex, text, REG_EXTENDED | REG_NOSUB) != 0)
-        rc = -EINVAL;
-    free(text);
-    return rc;
+    while (length > 0 && strchr(" \t\r", text[length - 1]) != NULL)
+        text[--length] = '\0';
+    if (strchr("#;", *text) != NULL)
+        return 0;
+    if (reader->has_names)
+        return add_name(reader->patterns, text);
+    text += strncmp(text, "- ", 2) == 0 ? 2 : 0;
+    if (!is_negated && glob_is_valid(text))
+        return add_rule(reader->patterns, text, false);
+    tool_error(reader->path, "line %zu: '%s': %s", line, text,
+               is_negated ? "exceptions are unsupported; a \\ in front makes "
+                            "it a pattern"
+                          : WRONG);
+    return -1;
 }
 
 int patterns_take(struct option_each *each, const char *name, const char *text)
 {
-    struct patterns *patterns = (struct patterns *)each;
-    struct pattern *pattern = malloc(sizeof(*pattern)),
-                   **end = &patterns->first;
-    int rc = -ENOMEM;
+    struct list_reader reader = {(struct patterns *)each, text,
+                                 strcmp(name, "files-from") == 0};
 
-    if (pattern != NULL) {
-        *pattern =
-            (struct pattern){.text = text,
-                             .is_include = strcmp(name, "include") == 0,
-                             .is_everything = text[strspn(text, "*")] == '\0'};
-        rc = compile(pattern);
+    reader.patterns->has_list |= reader.has_names;
+    if (strstr(name, "-from") != NULL)
+        return names_read(text, take_line, &reader);
+    if (glob_is_valid(text))
+        return add_rule(reader.patterns, text, strcmp(name, "include") == 0);
+    fprintf(stderr, "capstan: --%s: '%s': %s\n", name, text, WRONG);
+    return -1;
+}
+
+static int by_key(const void *a, const void *b)
+{
+    return strcmp(((const struct listed *)a)->key,
+                  ((const struct listed *)b)->key);
+}
+
+static struct listed *find(const struct patterns *all, const char *key)
+{
+    struct listed **found =
+        tfind(&(struct listed){.key = key}, &all->listed, by_key);
+
+    return found != NULL ? *found : NULL;
+}
+
+/* Cut the last name off. @return false: there is none. */
+static bool go_up(char *key)
+{
+    char *slash = strrchr(key, '/');
+    bool has_name = *key != '\0';
+
+    *(slash != NULL ? slash : key) = '\0';
+    return has_name;
+}
+
+static int insert(struct patterns *all, char *key)
+{
+    struct listed *node;
+
+    for (bool is_above = false;; is_above = true) {
+        if ((node = find(all, key)) != NULL) {
+            node->has_below |= is_above;
+            return 0;
+        }
+        if ((node = malloc(sizeof(*node) + strlen(key) + 1)) == NULL)
+            return no_memory();
+        *node =
+            (struct listed){memcpy(node + 1, key, strlen(key) + 1), is_above};
+        if (tsearch(node, &all->listed, by_key) == NULL) {
+            free(node);
+            return no_memory();
+        }
+        if (!go_up(key))
+            return 0;
     }
-    if (rc != 0) {
-        fprintf(stderr, "capstan: --%s: '%s': %s\n", name, text,
-                rc == -ENOMEM ? strerror(ENOMEM)
-                              : "is empty, or has a wrong [...] or {...}; "
-                                "{{...}} and a \\ in [...] are unsupported");
-        free(pattern);
-        return -1;
+}
+
+/* @return what follows an absolute `top` in the name, or the name. */
+static const char *below(const char *name, const char *top)
+{
+    size_t length = strlen(top);
+
+    while (length > 0 && top[length - 1] == '/')
+        length--;
+    return (*top == '/' || strstr(top, "://") != NULL) &&
+                   strncmp(name, top, length) == 0 && strchr("/", name[length])
+               ? name + length
+               : name;
+}
+
+/* Drop empty names and ".". @param key  may be the start of `name`. */
+static void normalize(const char *name, char *key)
+{
+    char *end = key;
+
+    for (size_t length; *name != '\0'; name += length + (name[length] == '/')) {
+        length = strcspn(name, "/");
+        if (length == 0 || (length == 1 && *name == '.'))
+            continue;
+        if (end > key)
+            *end++ = '/';
+        end = (char *)memmove(end, name, length) + length;
     }
-    while (*end != NULL)
-        end = &(*end)->next;
-    *end = pattern;
-    patterns->has_include |= pattern->is_include;
+    *end = '\0';
+}
+
+int patterns_anchor(struct patterns *all, const char *source)
+{
+    char real[PATH_MAX], key[PATH_MAX];
+
+    if (all->name_count > 0 && realpath(source, real) == NULL)
+        *real = '\0';
+    for (size_t i = 0; i < all->name_count; i++) {
+        const char *name = tool_remote(all->names[i]);
+        const char *rest = below(name, tool_remote(source));
+
+        normalize(rest != name ? rest : below(name, real), all->names[i]);
+        tool_path(key, "%s", all->names[i]);
+        if (insert(all, key) != 0)
+            return -1;
+    }
     return 0;
 }
 
-void patterns_fini(struct patterns *patterns)
+void patterns_fini(struct patterns *all)
 {
-    while (patterns->first != NULL) {
-        struct pattern *pattern = patterns->first;
-
-        patterns->first = pattern->next;
-        regfree(&pattern->regex);
-        free(pattern);
-    }
-    patterns->has_include = false;
+    while (all->count > 0)
+        free(all->rules[--all->count].text);
+    while (all->name_count > 0)
+        free(all->names[--all->name_count]);
+    free(all->rules);
+    free(all->names);
+    tdestroy(all->listed, free);
 }
 
-bool patterns_exclude(const struct patterns *patterns, const char *key,
-                      bool is_directory)
+static bool is_listed(const struct patterns *all, const char *key)
 {
-    bool is_default_out = patterns->has_include && !is_directory;
+    const struct listed *node = find(all, key);
+    char above[PATH_MAX];
+
+    if (node != NULL)
+        return true;
+    for (tool_path(above, "%s", key); node == NULL && go_up(above);)
+        node = find(all, above);
+    return node != NULL && !node->has_below;
+}
+
+static bool is_out(const struct patterns *all, const char *key,
+                   bool is_directory, bool is_loose)
+{
+    bool is_default_out = all->has_include && !is_directory;
     char path[PATH_MAX + 1];
 
-    if (patterns->first == NULL)
-        return false;
-    snprintf(path, sizeof(path), "%s%s", key, is_directory ? "/" : "");
-    for (const struct pattern *at = patterns->first; at != NULL;
-         at = at->next) {
-        if (at->is_everything && !at->is_include)
-            is_default_out |= !patterns->has_include;
+    if (all->count > 0)
+        snprintf(path, sizeof(path), "%s%s", key, is_directory ? "/" : "");
+    for (size_t i = 0; i < all->count; i++) {
+        const struct pattern *at = &all->rules[i];
+
+        if (!at->is_include && at->text[strspn(at->text, "*")] == '\0')
+            is_default_out |= !all->has_include;
         else if (at->is_include && is_directory)
             return false; /* something below it may match */
-        else if (regexec(&at->regex, path, 0, NULL, 0) == 0)
+        else if (glob_matches(at->text, path, is_loose && !at->is_include))
             return !at->is_include;
     }
     return is_default_out;
 }
 
-void patterns_each(const struct patterns *patterns, patterns_each_fn *each,
-                   void *ctx)
+bool patterns_exclude(const struct patterns *all, const char *key,
+                      bool is_directory)
 {
-    for (const struct pattern *at = patterns->first; at != NULL; at = at->next)
-        each(ctx, at->is_include ? "--include" : "--exclude", at->text);
+    return (all->has_list && !is_listed(all, key)) ||
+           is_out(all, key, is_directory, false);
+}
+
+bool patterns_spare(const struct patterns *all, const char *key,
+                    bool is_directory)
+{
+    return is_out(all, key, is_directory, true);
 }

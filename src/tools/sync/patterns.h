@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * --include and --exclude, with rclone's patterns: `*` and `?` within a name,
- * `**` across names, `[a-z]`, `{a,b}`, and a backslash to quote. A pattern
- * matches the end of a path, in whole names, or with a slash in front the whole
- * path. With a slash at its end it matches only directories. What matches a
- * directory matches all below it.
+ * The files that --include, --exclude, --exclude-from and --files-from select.
  *
- * The first pattern that matches decides, but `--exclude '*'` counts last. If
- * there is an --include, files that match nothing are left out.
+ * The first pattern (glob.h) that matches decides, but `--exclude '*'` counts
+ * last. If there is an --include, files that match nothing are left out. So are
+ * files that a list of names lacks. A listed directory stands for all below it,
+ * unless a name below it is listed too, as by find(1).
  *
  * Units    -
- * Threads  any, once the command line is read.
- * Failure  a wrong pattern is explained on stderr.
+ * Threads  any, after patterns_anchor().
+ * Failure  a wrong pattern or list is explained on stderr.
  */
 #ifndef CAPSTAN_TOOLS_PATTERNS_H
 #define CAPSTAN_TOOLS_PATTERNS_H
@@ -21,27 +19,34 @@
 
 #include "tools/options.h"
 
-struct pattern;
+struct pattern {
+    char *text;
+    bool is_include;
+};
 
 struct patterns {
     struct option_each option; /* first; its `take` is patterns_take() */
-    struct pattern *first;
-    bool has_include;
+    struct pattern *rules;
+    size_t count, room;
+    bool has_include, has_list;
+    char **names; /* of --files-from; keys after patterns_anchor() */
+    size_t name_count, name_room;
+    void *listed; /* those and the directories above them, for tsearch(3) */
 };
 
-/** Add a pattern. @param name  "include" or "exclude". @param text  borrowed.
- *  @return 0 or -1. */
+/** Take an option. @param name  without its dashes. @return 0 or -1. */
 int patterns_take(struct option_each *each, const char *name, const char *text);
+
+/** Turn the listed names into keys. @param source  as typed. @return 0, -1. */
+int patterns_anchor(struct patterns *patterns, const char *source);
 void patterns_fini(struct patterns *patterns);
 
 /** A directory is excluded only if all below it is. */
 bool patterns_exclude(const struct patterns *patterns, const char *key,
                       bool is_directory);
 
-typedef void patterns_each_fn(void *ctx, const char *option, const char *text);
-
-/** Pass on the patterns as they were given. */
-void patterns_each(const struct patterns *patterns, patterns_each_fn *each,
-                   void *ctx);
+/** True if --delete keeps it: the patterns exclude it as git reads them. */
+bool patterns_spare(const struct patterns *patterns, const char *key,
+                    bool is_directory);
 
 #endif

@@ -4,10 +4,12 @@
  * declares a checkpoint complete, so copies begin in the order of their times.
  *
  *   - A marker is the youngest file of its directory, or has a well-known name.
- *     It waits for all older files at and below that directory, and one of
- * those names is not published if any of them has failed.
+ *     It waits for all older files at and below that directory. One of those
+ *     names is not published if any of them has failed or cannot be listed.
+ *   - A copy of a tree may have lost its times. So, but for --watch, such a name
+ *     also waits for the younger files beside it, and from S3 for all below it.
  *   - With --watch, every file waits for all older ones.
- *   - An export that rewrites files under an old marker first stages them, then
+ *   - A pass that rewrites files under an old marker first stages them, then
  *     removes the marker, and then publishes them. So old and new files never
  *     stand together under it, and a failure leaves the old checkpoint whole.
  *
@@ -36,6 +38,7 @@ struct step {
     struct item *item;
     struct transfer *transfer; /* staged ahead */
     struct step *next_marker;  /* of the same directory */
+    int64_t order_ns;          /* its time; of a marker, maybe a later one */
     size_t awaited;            /* a marker's older steps that have not ended */
     bool is_named, is_marker, must_withdraw, is_over;
 };
@@ -46,6 +49,8 @@ struct folder {
     size_t count, rewrites;        /* so far, while the steps are planned */
     size_t youngest, last_rewrite; /* in the directory itself */
     size_t first_failure, first_failed_rewrite;
+    int64_t files_ns, marker_ns; /* the latest that its markers await; theirs */
+    bool has_gap;
     bool is_frozen; /* its marker stays, and so must the files under it */
 };
 
@@ -90,10 +95,21 @@ bool publish_is_marker(const char *key)
 bool publish_is_log(const char *key)
 {
     static const char *const names[] = {
-        "*.log", "*.out", "*.err", "log", "log.txt", "events.out.tfevents.*",
+        "*.log",   "*.log.[0-9]*", "*.out",   "*.err",   "log",
+        "log.txt", "*stdout",      "*stderr", "*.wandb", "events.out.tfevents.*",
         NULL};
 
     return has_name(key, names);
+}
+
+bool publish_is_table(const char *key)
+{
+    static const char *const names[] = {"*.jsonl", "*.ndjson", "*.csv",
+                                        "*.tsv",   "*.txt",    NULL};
+    static const char *const shards[] = {"part-*", "*shard*", "*-of-*", NULL};
+
+    return has_name(key, names) && !has_name(key, shards) &&
+           !publish_is_marker(key);
 }
 
 bool publish_is_rewrite(const struct item *item)
@@ -128,14 +144,16 @@ static int by_age(const void *a_p, const void *b_p)
     size_t a_len = strlen(a->item->entry.key),
            b_len = strlen(b->item->entry.key);
 
-    if (a_ns != b_ns)
-        return a_ns < b_ns ? -1 : 1;
+    if (a->order_ns != b->order_ns)
+        return a->order_ns < b->order_ns ? -1 : 1;
     if (a->is_named != b->is_named)
         return a->is_named ? 1 : -1;
     a_len -= strlen(basename(a->item->entry.key));
     b_len -= strlen(basename(b->item->entry.key));
     if (a->is_named && a_len != b_len)
         return a_len > b_len ? -1 : 1;
+    if (a_ns != b_ns)
+        return a_ns < b_ns ? -1 : 1;
     return (a->item > b->item) - (a->item < b->item);
 }
 
@@ -146,22 +164,60 @@ static bool takes_part(const struct item *item)
             item->hold != HOLD_NOTHING);
 }
 
+static void raise_time(int64_t *latest_ns, int64_t time_ns)
+{
+    if (time_ns > *latest_ns)
+        *latest_ns = time_ns;
+}
+
+/* A marker that waits longer takes the markers above it along. */
+static void postpone_markers(struct queue *queue)
+{
+    bool is_flat = queue->pass->sync->from->ops->is_flat;
+    struct step *step, *behind = queue->steps + queue->count;
+
+    for (step = queue->steps; step < behind; step++)
+        for (struct folder *at = folder_of(step);
+             at != NULL && !step->is_named && !publish_is_log(step->item->entry.key);
+             at = is_flat ? above(queue, at) : NULL)
+            raise_time(&at->files_ns, step->order_ns);
+    for (step = queue->steps; step < behind; step++)
+        for (struct folder *at = folder_of(step); at != NULL && step->is_named;
+             at = above(queue, at))
+            if (folder_of(step)->files_ns > step->order_ns)
+                raise_time(&at->files_ns, folder_of(step)->files_ns);
+    for (step = queue->steps; step < behind; step++)
+        if (step->is_named) {
+            raise_time(&folder_of(step)->marker_ns, step->order_ns);
+            raise_time(&step->order_ns, folder_of(step)->files_ns);
+        }
+}
+
 static void collect(struct queue *queue)
 {
     const struct inventory *source = queue->pass->source;
 
     for (size_t i = 0; i <= source->count; i++)
         queue->folders[i] = (struct folder){.first_failure = NONE,
-                                            .first_failed_rewrite = NONE};
+                                            .first_failed_rewrite = NONE,
+                                            .files_ns = INT64_MIN,
+                                            .marker_ns = INT64_MIN};
+    queue->folders[source->count].has_gap = source->has_gap;
     for (size_t i = 0; i < source->count; i++) {
         struct item *item = &source->items[i];
 
+        for (struct folder *at = &queue->folders[i]; item->has_gap && at != NULL;
+             at = above(queue, at))
+            at->has_gap = true;
         if (takes_part(item))
             queue->steps[queue->count++] =
                 (struct step){.queue = queue,
                               .item = item,
+                              .order_ns = item->entry.mtime_ns,
                               .is_named = publish_is_marker(item->entry.key)};
     }
+    if (!queue->pass->sync->options.is_watching)
+        postpone_markers(queue);
     qsort(queue->steps, queue->count, sizeof(*queue->steps), by_age);
     for (size_t i = 0; i < queue->count; i++) {
         folder_of(&queue->steps[i])->youngest = i;
@@ -177,8 +233,7 @@ static void plan(struct step *step)
     struct folder *folder = folder_of(step);
     size_t index = index_of(step);
 
-    step->must_withdraw = options->is_from_cluster && !options->is_dry &&
-                          is_rewrite && folder->rewrites > 0 &&
+    step->must_withdraw = !options->is_dry && is_rewrite && folder->rewrites > 0 &&
                           (step->is_named || (options->is_watching &&
                                               folder->last_rewrite == index));
     step->is_marker =
@@ -235,7 +290,7 @@ static bool is_held(const struct step *step)
     size_t index = index_of(step);
 
     if (step->queue->barrier < index ||
-        (step->is_named && folder->first_failure < index) ||
+        (step->is_named && (folder->first_failure < index || folder->has_gap)) ||
         (step->must_withdraw && folder->first_failed_rewrite < index))
         return true;
     while (folder != NULL && !folder->is_frozen)
@@ -268,20 +323,37 @@ static bool may_go(struct step *step, bool is_waiting)
     return false;
 }
 
-/* A log, or a new file that has gone, is no part of what was written after it.
- * A file that will fail again must not stop the export for ever. */
-static void judge_failure(struct worker *worker, struct item *item, int code)
+static bool is_after_markers(const struct step *step)
 {
-    struct repo_entry now = item->entry;
+    const struct folder *at = folder_of(step);
 
-    if (code == -ESTALE &&
-        (publish_is_log(now.key) ||
-         (worker->pass->sync->options.is_watching &&
-          !publish_is_rewrite(item) &&
-          worker->from->ops->stat(worker->from, &now) == -ENOENT)))
-        item->hold = HOLD_NOTHING;
-    else if (code != -EACCES && item->history.failures < PATIENCE)
-        item->hold = HOLD_ALL;
+    while (at != NULL && at->marker_ns < step->item->entry.mtime_ns)
+        at = above(step->queue, at);
+    return at == NULL;
+}
+
+/* Of a file that has changed during its copy: true for a log, and for a new file
+ * that is younger than all markers or, with --watch, has gone. */
+static bool is_no_part(struct worker *worker, const struct step *step)
+{
+    struct repo_entry now = step->item->entry;
+
+    if (publish_is_log(now.key) || publish_is_table(now.key))
+        return true;
+    if (publish_is_rewrite(step->item))
+        return false;
+    return worker->pass->sync->options.is_watching
+               ? worker->from->ops->stat(worker->from, &now) == -ENOENT
+               : is_after_markers(step);
+}
+
+/* A file that will fail again must not stop the export for ever. */
+static void judge_failure(struct worker *worker, struct step *step, int code)
+{
+    if (code == -ESTALE && is_no_part(worker, step))
+        step->item->hold = HOLD_NOTHING;
+    else if (code != -EACCES && step->item->history.failures < PATIENCE)
+        step->item->hold = HOLD_ALL;
 }
 
 /* @return false: the step is to end. */
@@ -297,7 +369,7 @@ static bool stage(struct worker *worker, struct step *step,
     if (worker->pass->sync->options.is_dry)
         return true;
     if ((rc = transfer_stage(worker, transfer)) != 0)
-        judge_failure(worker, step->item, rc);
+        judge_failure(worker, step, rc);
     return rc == 0;
 }
 
@@ -323,7 +395,8 @@ static int stage_job(struct worker *worker, void *job)
         return 0;
     transfer->item = step->item;
     step->transfer = transfer;
-    if (stage(worker, step, transfer) && transfer_park(worker, transfer) == 0)
+    if (stage(worker, step, transfer) && transfer_check(worker, step->item) == 0 &&
+        transfer_park(worker, transfer) == 0)
         return 0;
     return finish(worker, step, transfer);
 }
@@ -501,7 +574,7 @@ static void run(struct queue *queue)
 
         if (item->state != ITEM_COPY)
             end(&queue->steps[i]);
-        else if (item->entry.type == REPO_FILE)
+        else if (item->entry.type == REPO_FILE && !queue->pass->sync->import)
             progress_more(&queue->pass->sync->progress, item->entry.size);
     }
     while (first < queue->count &&

@@ -13,7 +13,8 @@
  *
  * The first two hold in the last pass too, which then fails. A file that is
  * being written also holds back all that is younger. Logs, and small files that
- * change all the time, hold back nothing.
+ * change all the time, hold back nothing. An open file counts as a log if it is
+ * a table, or has stayed open for a minute and a marker was written meanwhile.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -29,6 +30,7 @@
 struct signs {
     bool has_open, has_growing, has_lost_marker, has_marker;
     int64_t marker_ns; /* of one that is exported and has not changed */
+    int64_t newest_ns; /* of any marker */
 };
 
 struct survey {
@@ -41,8 +43,39 @@ struct survey {
 static bool is_chatter(const struct item *item)
 {
     return publish_is_log(item->entry.key) ||
+           (item->history.open_looks > 0 && publish_is_table(item->entry.key)) ||
            (item->history.streak >= CHATTER_LOOKS &&
             !item->history.is_growing && !publish_is_marker(item->entry.key));
+}
+
+static void survey_times(struct survey *survey, struct item *item)
+{
+    struct signs *signs = &survey->signs[item->parent];
+    struct item_history *history = &item->history;
+
+    if (item->entry.type != REPO_DIRECTORY && publish_is_marker(item->entry.key) &&
+        item->entry.mtime_ns > signs->newest_ns)
+        signs->newest_ns = item->entry.mtime_ns;
+    if (item->state == ITEM_WAITING) /* it was not asked */
+        return;
+    if (!item->is_open) {
+        history->open_looks = 0;
+    } else if (history->open_looks == 0) {
+        history->open_looks = 1;
+        history->opened_ns = item->entry.mtime_ns;
+    }
+}
+
+static bool is_open_log(const struct survey *survey, const struct item *item)
+{
+    if (!item->is_open || publish_is_marker(item->entry.key))
+        return false;
+    for (size_t at = item->parent;
+         at != SIZE_MAX && item->history.open_looks >= WATCH_PATIENCE_LOOKS;
+         at = inventory_above(survey->pass->source, at))
+        if (survey->signs[at].newest_ns > item->history.opened_ns)
+            return true;
+    return publish_is_table(item->entry.key);
 }
 
 static void survey_item(struct survey *survey, struct item *item)
@@ -52,7 +85,7 @@ static void survey_item(struct survey *survey, struct item *item)
     if (repo_is_temporary(item->entry.key)) {
         signs->has_growing |= item->history.rests < WATCH_PATIENCE_LOOKS;
     } else if (item->state == ITEM_COPY && item->is_open) {
-        signs->has_open |= item->there != NULL;
+        signs->has_open |= item->there != NULL && !is_open_log(survey, item);
     } else if (item->state == ITEM_WAITING) {
         survey->has_restless |= publish_is_rewrite(item);
         if (is_chatter(item))
@@ -69,20 +102,11 @@ static void survey_item(struct survey *survey, struct item *item)
 
 static void survey_lost(struct survey *survey, const char *key)
 {
-    const struct inventory *source = survey->pass->source;
-    size_t length = (size_t)(basename(key) - key);
-    const struct item *directory;
-    char path[PATH_MAX];
+    size_t directory = inventory_directory_of(survey->pass->source, key);
 
-    if (inventory_find_kind(&survey->pass->there, key, false) == NULL)
-        return;
-    tool_path(path, "%.*s", length > 0 ? (int)length - 1 : 0, key);
-    directory = inventory_find_kind(source, path, true);
-    if (length == 0 || directory != NULL)
-        survey
-            ->signs[length == 0 ? source->count
-                                : (size_t)(directory - source->items)]
-            .has_lost_marker = true;
+    if (directory != SIZE_MAX &&
+        inventory_find_kind(&survey->pass->there, key, false) != NULL)
+        survey->signs[directory].has_lost_marker = true;
 }
 
 /* @return why a rewritten file has to wait even in the last pass, or NULL. */
@@ -124,7 +148,8 @@ static enum item_hold find_hold(const struct survey *survey,
 {
     bool is_patient = item->history.rests < WATCH_PATIENCE_LOOKS;
 
-    if (survey->has_rewrite || (item->is_open && is_patient))
+    if (survey->has_rewrite ||
+        (item->is_open && item->history.open_looks < WATCH_PATIENCE_LOOKS))
         return HOLD_ALL;
     if ((is_patient && (survey->signs[item->parent].has_growing ||
                         awaits_marker(survey, item))) ||
@@ -146,6 +171,8 @@ static void settle(const struct survey *survey, struct item *item)
     if (item->hold == HOLD_NOTHING)
         return;
     item->state = ITEM_WAITING;
+    if (is_open_log(survey, item))
+        item->hold = HOLD_NOTHING;
     if (why != NULL && is_last) {
         sync_tell(sync, sync->from, item->entry.key,
                   "not exported over the old one: %s", why);
@@ -168,6 +195,8 @@ int settle_all(struct pass *pass)
         tool_error("--watch", "%s", strerror(ENOMEM));
         return -1;
     }
+    for (size_t i = 0; i < source->count; i++)
+        survey_times(&survey, &source->items[i]);
     for (size_t i = 0; i < source->count; i++)
         survey_item(&survey, &source->items[i]);
     for (size_t i = 0; i < watch->lost_count; i++)

@@ -44,7 +44,7 @@ static void write_path(FILE *script, const char *path)
     write_word(script, realpath(path, whole) != NULL ? whole : path);
 }
 
-static void write_option(void *script, const char *option, const char *text)
+static void write_option(FILE *script, const char *option, const char *text)
 {
     if (text == NULL)
         return;
@@ -62,7 +62,22 @@ static void write_options(FILE *script, const struct sync_options *options)
             options->s3.is_requester_paying ? " --requester-pays" : "");
     write_option(script, "--sse", options->s3.sse);
     write_option(script, "--sse-kms-key-id", options->s3.kms_key);
-    patterns_each(&options->patterns, write_option, script);
+    for (size_t i = 0; i < options->patterns.count; i++) {
+        const struct pattern *rule = &options->patterns.rules[i];
+
+        write_option(script, rule->is_include ? "--include" : "--exclude",
+                     rule->text);
+    }
+    if (options->patterns.has_list)
+        write_option(script, "--files-from", "-");
+}
+
+static void write_input(FILE *script, const struct patterns *patterns)
+{
+    fputs(patterns->has_list ? " <<'END'\n" : " </dev/null\n", script);
+    for (size_t i = 0; i < patterns->name_count; i++)
+        fprintf(script, "./%s\n", patterns->names[i]);
+    fputs(patterns->has_list ? "END\n" : "", script);
 }
 
 static void write_script(FILE *script, const struct sync *sync, unsigned share,
@@ -91,7 +106,7 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
             write_word(script, names[i]);
         else
             write_path(script, names[i]);
-    fputs(" </dev/null\n", script);
+    write_input(script, &options->patterns);
 }
 
 /* @return 0, or -1 if a host has not done all of its share. */
@@ -137,7 +152,7 @@ int sync_spread(struct sync *sync)
              sync->options.agent != NULL ? sync->options.agent : "");
     rc = sync_once(sync, SYNC_OUTLINE);
     if (rc == 0 && sync->only == NULL && run_hosts(sync, &hosts) == 0)
-        sync->options.is_verifying = false; /* they have done it */
+        sync->is_compared = true;
     else if (rc == 0 && sync->only == NULL && !tool_interrupted())
         tool_error("--hosts",
                    "not all have finished; this host copies the rest");

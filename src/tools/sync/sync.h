@@ -44,6 +44,10 @@ struct sync_options {
      &(options)->patterns.option, 0, 0},                                       \
     {0, "exclude", "PATTERN", "neither take nor delete what matches",          \
      OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
+    {0, "exclude-from", "FILE", "exclude the patterns in FILE, one a line",    \
+     OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
+    {0, "files-from", "FILE", "take only the paths in FILE, one a line",       \
+     OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
     {0, "max-delete", "N", "delete nothing if more than N files would go",     \
      OPTION_SIZE, &(options)->delete_max, 0, INT64_MAX},                       \
     {'L', "copy-links", NULL, "take what symbolic links lead to", OPTION_FLAG, \
@@ -57,22 +61,29 @@ struct sync_counts {
 
 struct sync;
 
-/** Bring a file over in another way than by copying, and count it.
- *  @param to  the worker's own. @return 0 or -1. */
-typedef int sync_import_fn(struct sync *sync, struct capstan_session *session,
-                           struct repo *to, const struct item *item);
+/* How `capstan import` makes absent files instead of copies. Each call takes a
+ * worker's session and its own `to`, and says and counts its failure as -1. */
+struct sync_importer {
+    /** Decide on a file or link of the source: set its state, and count it
+     *  unless that is ITEM_COPY. */
+    int (*compare)(struct sync *sync, struct capstan_session *session,
+                   struct repo *to, struct item *item);
+    /** Make a file, link or directory; count a file or link. */
+    int (*make)(struct sync *sync, struct capstan_session *session,
+                struct repo *to, const struct item *item);
+    /** May --delete take this file of the destination? @return 1, 0 or -1. */
+    int (*may_delete)(struct sync *sync, const struct item *there);
+};
 
 struct sync {
     struct sync_options options;
-    sync_import_fn *import; /* NULL: files are copied */
-    /** With `import`: may --delete take this file of the destination?
-     *  @return 1, 0, or -1 (said). */
-    int (*may_delete)(struct sync *sync, const struct item *there);
+    const struct sync_importer *import; /* NULL: files are copied */
     struct capstan_session *session;
     struct repo *from, *to; /* a `from` that is set beforehand is borrowed */
     struct repo_options how;
     const char *only;    /* the source is this file of `from` */
     struct repo *parent; /* then `from`; owned */
+    bool is_compared;             /* --verify: other hosts have done that */
     bool is_missing;              /* the source, with --if-exists */
     uint64_t unread, unread_said; /* parts of the source that cannot be listed */
     uint64_t failed_before;       /* this pass */

@@ -120,6 +120,8 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
     struct repo_entry *entry = &transfer->entry;
     int rc;
 
+    if (sync->import != NULL)
+        return 0;
     transfer_begin(worker->pass, transfer);
     if (entry->type != REPO_FILE)
         return 0;
@@ -134,7 +136,7 @@ int transfer_park(struct worker *worker, struct transfer *transfer)
 {
     struct repo *fresh = NULL;
 
-    if (transfer->entry.type != REPO_FILE)
+    if (transfer->entry.type != REPO_FILE || worker->pass->sync->import != NULL)
         return 0;
     if (transfer->tail != NULL) {
         if ((transfer->own_tail = malloc(transfer->tail_length + 1)) == NULL)
@@ -144,7 +146,7 @@ int transfer_park(struct worker *worker, struct transfer *transfer)
         if (transfer->tail_length == transfer->entry.size)
             return 0;
     }
-    fresh = pass_reopen(worker->pass, worker->pass->sync->to, NULL);
+    fresh = pass_reopen(worker->pass, worker->pass->sync->to, worker->session);
     if (fresh == NULL)
         goto err_memory;
     transfer->parked = worker->to;
@@ -156,10 +158,23 @@ err_memory:
     return sync_fail(worker->pass->sync, worker->to);
 }
 
+/* A parked file of the cluster is reached by the session of whoever has it. A
+ * job that is dropped may have none: a later sync removes its file. */
+static struct repo *destination_of(struct worker *worker, struct transfer *transfer)
+{
+    if (transfer->parked == NULL)
+        return worker != NULL ? worker->to : NULL;
+    if (!transfer->record.is_export)
+        directory_adopt(transfer->parked, worker != NULL ? worker->session : NULL);
+    return transfer->parked;
+}
+
 void transfer_end(struct worker *worker, struct transfer *transfer)
 {
-    if (transfer->parked == NULL && worker != NULL)
-        worker->to->ops->abort(worker->to);
+    struct repo *to = destination_of(worker, transfer);
+
+    if (to != NULL)
+        to->ops->abort(to);
     repo_close(transfer->parked);
     free(transfer->own_tail);
     transfer->parked = NULL;
@@ -244,18 +259,29 @@ int transfer_hold(struct worker *worker, struct repo *to,
                    : repo_fail(to, rc, there->entry.key, "%s", worker->guard.cause);
 }
 
+int transfer_check(struct worker *worker, struct item *item)
+{
+    struct sync *sync = worker->pass->sync;
+    int rc = sync->options.is_overwriting || item->there == NULL
+                 ? 0
+                 : check_there(worker->to, &item->there->entry);
+
+    if (rc == -EEXIST)
+        compare_conflict(worker, item, "has changed meanwhile");
+    else if (rc != 0)
+        sync_fail(sync, worker->to);
+    return rc == 0 ? 0 : -1;
+}
+
 int transfer_withdraw(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
     struct repo *to = worker->to;
-    int rc =
-        sync->options.is_overwriting ? 0 : check_there(to, &item->there->entry);
+    int rc;
 
-    if (rc == -EEXIST) {
-        compare_conflict(worker, item, "has changed meanwhile");
+    if (transfer_check(worker, item) != 0)
         return -1;
-    }
-    if (rc == 0 && (rc = transfer_hold(worker, to, item->there)) == 0) {
+    if ((rc = transfer_hold(worker, to, item->there)) == 0) {
         transfer_tell_loss(sync, item);
         rc = to->ops->remove(to, &item->there->entry);
         origins_drop(&worker->guard);
@@ -320,13 +346,15 @@ int transfer_conclude(struct worker *worker, struct transfer *transfer,
 
 int transfer_commit(struct worker *worker, struct transfer *transfer)
 {
-    struct repo *to = transfer->parked != NULL ? transfer->parked : worker->to;
+    struct repo *to = destination_of(worker, transfer);
     const struct item *there = transfer->item->there;
     struct sync *sync = worker->pass->sync;
     int rc;
 
     if (sync->options.is_dry) {
         transfer_tell_loss(sync, transfer->item);
+    } else if (sync->import != NULL) {
+        return sync->import->make(sync, worker->session, to, transfer->item);
     } else {
         if (transfer_hold(worker, to, there) != 0)
             return sync_fail(sync, to);

@@ -31,7 +31,7 @@ uint64_t transfer_batch_weigh(const struct pass *pass, const struct item *item)
     const struct sync *sync = pass->sync;
 
     if (sync->from->ops->is_flat || sync->to->ops->is_flat ||
-        sync->options.is_dry || sync->options.is_watching ||
+        sync->options.is_dry || sync->options.is_watching || sync->import ||
         item->entry.type != REPO_FILE || item->is_crowded ||
         (item->there != NULL && item->there->entry.type != REPO_FILE))
         return CREW_ALONE;

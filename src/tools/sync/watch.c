@@ -73,6 +73,11 @@ static void carry_over(const struct sync *sync, const struct item *old,
 
     if (old != NULL)
         *history = old->history;
+    if (history->open_looks > 0 && old != NULL)
+        history->open_looks = old->entry.ino == item->entry.ino &&
+                                      old->entry.size <= item->entry.size
+                                  ? one_more(history->open_looks)
+                                  : 0;
     if (old != NULL && repo_is_same_version(&old->entry, &item->entry)) {
         history->streak = 0;
         history->rests = one_more(history->rests);
@@ -220,10 +225,8 @@ int sync_watch(struct sync *sync, int ready_fd)
     struct export_record record;
     int rc;
 
-    /* A wrong name or secret is to fail the command, not its background. The
-     * first check may make the destination, inside the source. */
+    /* A wrong name or secret is to fail the command, not its background. */
     if (sync_once(sync, SYNC_CHECK) != 0 ||
-        (!sync->to->ops->is_flat && sync_once(sync, SYNC_CHECK) != 0) ||
         exports_register(&options->place, options->source, options->destination,
                          &record) != 0)
         return -1;

@@ -323,6 +323,14 @@ struct repo *directory_open(struct capstan_session *session, const char *path,
     return &dir->repo;
 }
 
+void directory_adopt(struct repo *repo, struct capstan_session *session)
+{
+    struct directory *dir = (struct directory *)repo;
+
+    dir->side.session = dir->writing.file.side.session = session;
+    dir->writing.is_made &= session != NULL;
+}
+
 uint64_t directory_written_ino(const struct repo *repo)
 {
     return ((const struct directory *)repo)->written_ino;

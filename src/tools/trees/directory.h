@@ -16,6 +16,9 @@
 struct repo *directory_open(struct capstan_session *session, const char *path,
                             repo_stopped_fn *is_stopped);
 
+/** In a cluster: go on with another session. NULL: leave the staged file. */
+void directory_adopt(struct repo *repo, struct capstan_session *session);
+
 /** In a cluster: the inode of the file that write() has begun last. */
 uint64_t directory_written_ino(const struct repo *repo);
 
