@@ -90,7 +90,7 @@ microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c
 yaml.h         src/map/cluster_where[.]c
 hdf5.h         src/loader/hdf5/ tests/
-fuse           src/posix/fuse_
+fuse           src/posix/fuse_ benchmarks/fuse_alone[.]c
 ompi/          src/mpiio/component/
 opal/          src/mpiio/component/
 orte/          src/mpiio/component/

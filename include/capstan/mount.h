@@ -124,6 +124,29 @@ int capstan_file_lock_appends(struct capstan_file *file,
 int capstan_file_append_locked(struct capstan_file *file, const void *memory,
                                size_t length);
 
+/*
+ * For a thread that keeps requests under way, and takes new ones from other threads:
+ *
+ *     capstan_session_watch(session, event_fd);
+ *     for (;;) {
+ *         moved = capstan_session_progress(session);
+ *         ...                      end what is done, start what has come
+ *         if (moved == 0 && nothing has come)
+ *             capstan_session_sleep(session, 20000);
+ *     }
+ */
+
+/** Let each write to an eventfd end a sleep, for the session's life. Nobody need
+ *  read it. @return 0 or -errno. */
+int capstan_session_watch(struct capstan_session *session, int event_fd);
+
+/** Sleep until the session has work, the eventfd is written, or the time is over.
+ *  It may end sooner. A write from before the last progress does not end it. */
+void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us);
+
+/** True if capstan_request_wait() would return at once. Moves nothing on. */
+bool capstan_request_is_done(const struct capstan_request *request);
+
 #ifdef __cplusplus
 }
 #endif

@@ -202,7 +202,7 @@ static bool is_short(const struct fuse_buf *buf)
            header.opcode == FUSE_RELEASE || header.opcode == FUSE_GETATTR ||
            header.opcode == FUSE_FORGET || header.opcode == FUSE_BATCH_FORGET ||
            header.opcode == FUSE_IOCTL || header.opcode == FUSE_RELEASEDIR ||
-           header.opcode == FUSE_GETXATTR;
+           header.opcode == FUSE_GETXATTR || header.opcode == FUSE_READ;
 }
 
 void crew_busy(void)

@@ -2,18 +2,19 @@
 /*
  * Open files on a mount: data.
  *
- * A read or write of the kernel (up to 1 MiB) is one call of the library: read
- * into the thread's own buffer, written from where the request lies. close(2)
+ * A write of the kernel (up to 1 MiB) is one call of the library, from where the
+ * request lies; reads are in fuse_read.h. close(2)
  * of a written file brings it to the device, as the library's close does. With
  * --close-to-open most writes are buffered instead (fuse_behind.h).
  *
  * Possible failure modes are the library's; a read beyond the end is short.
  */
-#include "posix/fuse_absent.h"
 #include "posix/fuse_channel.h"
 #include "posix/fuse_lock.h"
 #include "posix/fuse_open.h"
+#include "posix/fuse_read.h"
 #include "posix/fuse_set_id.h"
+#include "posix/read_queue.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -56,6 +57,7 @@ static unsigned access_of(int flags)
 /* @param was_open  the kernel has taken the answer to its opening. */
 static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
 {
+    read_queue_close(file->queued);
     behind_close(fs->behind, file);
     pages_close(fs, file, was_open);
     opens_end(fs->opens, file);
@@ -243,25 +245,15 @@ static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *info)
 {
-    struct crew_member *self = crew_self();
-    struct capstan_file *file;
-    size_t done = 0;
-    int rc = usable_file(opened(info), &file);
+    int rc = fs_locks_check(opened(info));
 
-    if (size > CREW_IO_MAX)
-        size = CREW_IO_MAX;
+    if (rc != 0) {
+        fs_reply(req, rc);
+        return;
+    }
     behind_drain(fs_of(req)->behind, ino);
     pages_read(req, opened(info), info);
-    capstan_session_set_nowait(self->session, true);
-    if (rc == 0)
-        rc = capstan_file_read(file, (uint64_t)offset, self->buffer, size,
-                               &done);
-    if (rc == -ENODATA)
-        absent_read(req, file, (uint64_t)offset, size);
-    else if (rc != 0)
-        fs_reply(req, rc);
-    else
-        fuse_reply_buf(req, self->buffer, done);
+    fs_read(req, opened(info), (uint64_t)offset, size);
 }
 
 static int sync_file(fuse_req_t req, struct open_file *open_file)

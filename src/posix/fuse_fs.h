@@ -37,10 +37,10 @@
 #define FS_LOCK_SLOTS 1024u
 
 struct behind;
-struct absent_reads;
 struct leases;
 struct opens;
 struct pages;
+struct reads;
 
 struct fuse_fs {
     double cache_sec;    /* how long attributes may be cached */
@@ -54,7 +54,7 @@ struct fuse_fs {
     /* Open files that have asked for locks, by a hash of their inode. */
     atomic_uint lock_users[FS_LOCK_SLOTS];
     struct opens *opens;
-    struct absent_reads *absent;
+    struct reads *reads;
     bool is_close_to_open;
     bool is_shared;     /* other users may use the mount */
     const char *device; /* its number, as "0:52" */

@@ -13,11 +13,11 @@
  * signal while programs have files open (the mount is detached, their calls
  * fail).
  */
-#include "posix/fuse_absent.h"
 #include "posix/fuse_channel.h"
 #include "posix/fuse_leases.h"
 #include "posix/fuse_open.h"
 #include "posix/fuse_point.h"
+#include "posix/fuse_read.h"
 
 #include "base/fd.h"
 #include "base/mountinfo.h"
@@ -191,11 +191,11 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
         fail("mount", "no thread for signals");
         goto end_mount;
     }
-    fs->absent = absent_create(&options);
+    fs->reads = reads_create(&options);
     fs->pages = pages_create();
     if (fs->is_close_to_open)
         fs->behind = behind_create(fs, &options);
-    if (fs->absent == NULL || fs->pages == NULL ||
+    if (fs->reads == NULL || fs->pages == NULL ||
         (fs->is_close_to_open && fs->behind == NULL) ||
         leases_start(fs, &options) != 0) {
         fail("mount", strerror(ENOMEM));
@@ -211,7 +211,7 @@ static int serve(struct wish *wish, struct fuse_fs *fs, int ready)
 end_mount:
     behind_destroy(&fs->behind);
     leases_stop(fs);
-    absent_destroy(&fs->absent);
+    reads_destroy(&fs->reads);
     fuse_session_unmount(fuse);
 end_session:
     fuse_session_destroy(fuse);

@@ -39,6 +39,7 @@ struct open_file {
     atomic_bool may_have_caps; /* it had extended attributes when opened */
     bool is_sync;              /* opened with O_SYNC or O_DSYNC */
     struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */
+    _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
     struct capstan_opened *opened;        /* for those that have none yet */
     struct capstan_unsynced unsynced; /* by all of files: any may be synced */
 };

@@ -14,7 +14,8 @@
  * what it has inherited; and a call that is not wrapped gets EBADF, for the
  * memory file is open for neither reading nor writing.
  *
- * Threads  any. The session is one, used under one lock. A signal handler that
+ * Threads  any. The session is one, used under one lock; concurrent reads go
+ *          past it (preload_queue.c). A signal handler that
  *          comes while its own thread is in here is refused (-EDEADLK).
  * Failure  px_ functions return a count or 0, or a negative code; errno is set
  *          in one place, px_result().
@@ -24,6 +25,9 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <linux/aio_abi.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -46,6 +50,9 @@ struct px_open {
     bool is_directory;
     struct capstan_file *file; /* by the session's lock; NULL: open it first */
     struct capstan_unsynced unsynced; /* file's; a fork copies it */
+    _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
+    _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
+    pthread_mutex_t offset_lock; /* held by a call that moves the offset */
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[]; /* of a directory, when it was opened; "" after exec */
 };
@@ -54,6 +61,11 @@ struct px_open {
 
 /** Is the calling thread in the library already? Then the call is not ours. */
 bool px_is_inside(void);
+
+void px_set_inside(bool value);
+
+/** True if the process is the user who opened its session. */
+bool px_is_first_user(void);
 
 /** Take the session, opened when first needed. @return 0, or a code: nothing is
  *  taken. */
@@ -237,6 +249,9 @@ int px_open(struct px_way *way, int flags, mode_t mode);
 int px_file(struct capstan_session *session, struct px_open *open,
             struct capstan_file **file_out);
 
+/** In a child of fork: the threads that were reading are gone. */
+void px_forget_readers(void);
+
 struct iovec;
 long px_readv(int fd, struct px_open *open, const struct iovec *iov, int count);
 long px_writev(int fd, struct px_open *open, const struct iovec *iov,
@@ -258,6 +273,33 @@ long px_close(int fd, struct px_open *open);
 long px_copy(int in, off_t *in_offset, int out, off_t *out_offset, size_t len);
 void *px_mmap(struct px_open *open, void *address, size_t len, int protection,
               int flags, off_t offset);
+
+/* --- preload_queue.c ------------------------------------------------------ */
+
+/** The file in the read queue. @return NULL: read it through the session. */
+struct queued_file *px_queued_file(struct px_open *open);
+
+/** Read through the queue, and wait. */
+long px_queued_read(struct queued_file *file, void *data, size_t len,
+                    uint64_t offset);
+
+/** In a child of fork: the queue is the parent's. */
+void px_queue_forget(void);
+
+/* --- preload_aio.c -------------------------------------------------------- */
+
+/** io_submit(2) and io_destroy(2), for any context. */
+long px_aio_submit(aio_context_t context, long count, struct iocb **iocbs);
+long px_aio_destroy(aio_context_t context);
+
+/** Put the events of our requests in the place of the kernel's stand-ins. */
+void px_aio_take(struct io_event *events, long count);
+
+/** Tell the kernel of the requests that have ended. */
+void px_aio_post(void);
+
+/** In a child of fork, which inherits no context. */
+void px_aio_forget(void);
 
 /* --- preload_names.c ------------------------------------------------------ */
 

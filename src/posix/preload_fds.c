@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "posix/preload_real.h"
+#include "posix/read_queue.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -111,8 +112,11 @@ struct px_open *px_get(int fd)
 static int end(struct px_open *open)
 {
     struct capstan_session *session;
+    struct capstan_opened *opened = open->opened;
     int rc = 0;
 
+    capstan_opened_free(&opened);
+    read_queue_close(open->queued);
     if (open->file != NULL && px_enter(&session) == 0) {
         rc = capstan_file_close(&open->file);
         px_leave();
@@ -258,8 +262,11 @@ void px_forget_files(void)
     for (int fd = 0; fd <= table.top; fd++) {
         struct px_open *open = atomic_load(&table.fds[fd]);
 
-        if (open != NULL)
-            open->file = NULL;
+        if (open == NULL)
+            continue;
+        open->file = NULL;
+        open->queued = NULL;
+        pthread_mutex_init(&open->offset_lock, NULL);
     }
 }
 
@@ -313,6 +320,7 @@ static bool adopt(int fd)
     if (open == NULL)
         return false;
     open->users = 1;
+    pthread_mutex_init(&open->offset_lock, NULL);
     open->ino = ino;
     open->flags = (int)flags & ~(O_CREAT | O_EXCL | O_TRUNC);
     open->is_directory = is_directory != 0;

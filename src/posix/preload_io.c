@@ -3,9 +3,9 @@
  * Opening, reading and writing below the prefix.
  *
  * The happy path: the offset is the descriptor's own in the kernel; a read asks
- * the cluster for it and moves it on by what came. All of that happens inside
- * the session's lock, so that threads that share a descriptor read one after
- * the other.
+ * the cluster for it and moves it on by what came. All of that happens under
+ * the file's offset_lock, so that threads that share a descriptor read one after
+ * the other. A thread that finds another one reading uses the read queue.
  *
  * Possible failure modes are the library's; a file that was inherited, or
  * opened before a fork, and is gone (-ESTALE).
@@ -74,6 +74,7 @@ static struct px_open *new_open(const struct px_way *way, int flags)
     if (open == NULL)
         return NULL;
     open->users = 1;
+    pthread_mutex_init(&open->offset_lock, NULL);
     open->flags = flags;
     memcpy(open->name, name, strlen(name) + 1);
     return open;
@@ -99,6 +100,17 @@ static int open_number(struct capstan_session *session, const char *path,
     return is_path ? 0 : capstan_inode_access(session, stat.ino, 4);
 }
 
+/* Prepares for the read queue, which then need not wait for the session. */
+static void share(struct px_open *open)
+{
+    struct capstan_opened *opened;
+
+    capstan_file_share(open->file, &open->unsynced);
+    if ((open->flags & O_ACCMODE) != O_WRONLY && open->opened == NULL &&
+        capstan_file_opened(open->file, &opened) == 0)
+        open->opened = opened;
+}
+
 static int open_file(struct capstan_session *session, const char *path,
                      struct px_open *open, mode_t mode)
 {
@@ -109,7 +121,7 @@ static int open_file(struct capstan_session *session, const char *path,
     if (rc != 0)
         return rc;
     open->ino = capstan_file_ino(open->file);
-    capstan_file_share(open->file, &open->unsynced);
+    share(open);
     return 0;
 }
 
@@ -171,7 +183,7 @@ static int open_again(struct capstan_session *session, struct px_open *open)
                             &open->file, NULL);
     capstan_session_set_cred(session, NULL);
     if (rc == 0)
-        capstan_file_share(open->file, &open->unsynced);
+        share(open);
     return rc;
 }
 
@@ -354,14 +366,66 @@ static int await_fetch(struct px_open *open)
     return rc;
 }
 
-static long transfer(int fd, struct px_open *open, const struct iovec *iov,
-                     int count, off_t at, bool is_write)
+static long transfer_in_session(int fd, struct px_open *open,
+                                const struct iovec *iov, int count, off_t at,
+                                bool is_write)
 {
     long rc;
 
     do
         rc = transfer_once(fd, open, iov, count, at, is_write);
     while (rc == -ENODATA && (rc = await_fetch(open)) == 0);
+    return rc;
+}
+
+static atomic_uint readers; /* threads in read_one() */
+
+void px_forget_readers(void)
+{
+    readers = 0;
+}
+
+/* A lone reader uses the session, which saves waking a thread twice. */
+static long read_one(int fd, struct px_open *open, const struct iovec *iov, off_t at)
+{
+    struct queued_file *queued = NULL;
+    long rc;
+
+    if (readers++ > 0 && at >= 0 && iov->iov_len <= PX_IO_MAX)
+        queued = px_queued_file(open);
+    if (queued == NULL) {
+        rc = transfer_in_session(fd, open, iov, 1, at, false);
+    } else {
+        if (fd >= 0)
+            at = px_real()->lseek(fd, 0, SEEK_CUR);
+        rc = px_queued_read(queued, iov->iov_base, iov->iov_len, (uint64_t)at);
+        if (rc > 0 && fd >= 0)
+            px_real()->lseek(fd, at + rc, SEEK_SET);
+    }
+    readers--;
+    return rc;
+}
+
+/* A signal handler must not wait for an offset_lock of its own thread. */
+static __thread bool has_offset_lock __attribute__((tls_model("initial-exec")));
+
+static long transfer(int fd, struct px_open *open, const struct iovec *iov,
+                     int count, off_t at, bool is_write)
+{
+    bool locks = fd >= 0 && !has_offset_lock;
+    long rc;
+
+    if (locks) {
+        has_offset_lock = true;
+        pthread_mutex_lock(&open->offset_lock);
+    }
+    rc = !is_write && count == 1
+             ? read_one(fd, open, iov, at)
+             : transfer_in_session(fd, open, iov, count, at, is_write);
+    if (locks) {
+        pthread_mutex_unlock(&open->offset_lock);
+        has_offset_lock = false;
+    }
     return rc;
 }
 

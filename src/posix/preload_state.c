@@ -27,6 +27,7 @@ static struct {
     pthread_mutex_t lock;
     struct capstan_session *session;
     pid_t pid; /* of the process that opened it */
+    uid_t first_uid;
     uid_t uid; /* whose rights it has */
     gid_t gid;
     bool has_failed;    /* and said why */
@@ -42,6 +43,16 @@ bool px_is_inside(void)
     return is_inside;
 }
 
+void px_set_inside(bool value)
+{
+    is_inside = value;
+}
+
+bool px_is_first_user(void)
+{
+    return geteuid() == state.first_uid;
+}
+
 static int open_session(void)
 {
     const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
@@ -49,7 +60,7 @@ static int open_session(void)
 
     if (rc == 0) {
         state.pid = getpid();
-        state.uid = geteuid();
+        state.first_uid = state.uid = geteuid();
         state.gid = getegid();
         px_show_passes(state.session);
         px_cwd_show_pass(state.session);
@@ -199,6 +210,9 @@ static void in_child(void)
     pthread_mutex_init(&state.lock, NULL);
     is_inside = true;
     px_forget_files();
+    px_forget_readers();
+    px_queue_forget();
+    px_aio_forget();
     capstan_session_close(
         &state.session); /* frees; the fabric is the parent's */
     is_inside = false;

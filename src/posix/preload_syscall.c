@@ -16,11 +16,24 @@
 
 enum { ARGS = 6 };
 
+static long get_events(long number, const long args[ARGS])
+{
+    long count = px_real()->syscall(number, args[0], args[1], args[2], args[3],
+                                    args[4], args[5]);
+    int saved_errno = errno;
+
+    if (count > 0)
+        px_aio_take((struct io_event *)args[3], count);
+    errno = saved_errno;
+    return count;
+}
+
 static long dispatch(long number, const long args[ARGS])
 {
     int fd = (int)args[0];
     const char *path = (const char *)args[1];
     unsigned flags = (unsigned)args[2];
+    int saved_errno = errno;
 
     switch (number) {
     case SYS_copy_file_range:
@@ -41,6 +54,15 @@ static long dispatch(long number, const long args[ARGS])
         return fallocate(fd, (int)args[1], (off_t)args[2], (off_t)args[3]);
     case SYS_sendfile:
         return sendfile(fd, (int)args[1], (off_t *)args[2], (size_t)args[3]);
+    case SYS_io_submit:
+        return px_result(px_aio_submit((aio_context_t)args[0], args[1],
+                                       (struct iocb **)args[2]),
+                         saved_errno);
+    case SYS_io_getevents:
+    case SYS_io_pgetevents:
+        return get_events(number, args);
+    case SYS_io_destroy:
+        return px_result(px_aio_destroy((aio_context_t)args[0]), saved_errno);
     default:
         return px_real()->syscall(number, args[0], args[1], args[2], args[3],
                                   args[4], args[5]);

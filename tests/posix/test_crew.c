@@ -141,7 +141,7 @@ static void test_a_request_is_served_and_another_thread_waits(void)
     struct crew *crew;
 
     start(&crew);
-    ask(FUSE_READ);
+    ask(FUSE_WRITE);
     until(&processed, 1);
     stop(&crew);
     CU_ASSERT_EQUAL(closed, 2);

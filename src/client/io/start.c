@@ -9,6 +9,10 @@
  * Possible failure modes are: a file not opened for it, runs beyond what a file
  * can hold, no memory: nothing was started then.
  */
+#pragma GCC visibility push(default)
+#include <capstan/mount.h>
+#pragma GCC visibility pop
+
 #include "client/io/io.h"
 
 #include "base/mem.h"
@@ -369,6 +373,11 @@ int capstan_request_test(struct capstan_request **request_p, bool *done_out,
     request->turns_seen = request->session->turns;
     *done_out = request->state == IO_DONE;
     return *done_out ? end(request_p, bytes_out) : 0;
+}
+
+bool capstan_request_is_done(const struct capstan_request *request)
+{
+    return request->state == IO_DONE;
 }
 
 int capstan_request_wait(struct capstan_request **request_p,

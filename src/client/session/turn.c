@@ -8,12 +8,19 @@
  * Possible failure modes are: a session used by a child after fork, whose
  * endpoint is the parent's: every call refuses.
  */
+#pragma GCC visibility push(default)
+#include <capstan/mount.h>
+#pragma GCC visibility pop
+
 #include "client/cli.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+#define SLEEP_MAX_US 100000u /* as net_sleep() allows */
+#define POLL_US 100u         /* where no event can end a sleep */
 
 bool cli_is_ours(const struct capstan_session *session)
 {
@@ -80,6 +87,27 @@ int capstan_session_wait(struct capstan_session *session, uint32_t timeout_us)
         return moved;
     until_ns = clock_now(session->clock) + timeout_us * NS_PER_US;
     return wait_in_net(session, next_timer(session, until_ns));
+}
+
+int capstan_session_watch(struct capstan_session *session, int event_fd)
+{
+    return net_caps(session->net)->has_wait_fd ? net_watch(session->net, event_fd) : 0;
+}
+
+void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us)
+{
+    bool can_sleep = net_caps(session->net)->has_wait_fd;
+    uint32_t most_us = can_sleep ? SLEEP_MAX_US : POLL_US;
+    uint64_t now = clock_now(session->clock);
+    uint64_t until_ns = next_timer(
+        session, now + (timeout_us < most_us ? timeout_us : most_us) * NS_PER_US);
+
+    if (until_ns <= now || !cli_is_ours(session))
+        return;
+    if (can_sleep)
+        net_sleep(session->net, (int)((until_ns - now + NS_PER_US - 1) / NS_PER_US));
+    else
+        wait_in_net(session, until_ns);
 }
 
 int capstan_session_progress(struct capstan_session *session)
