@@ -388,8 +388,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .allocate = ad_allocate, .flush = ad_flush, .written = ad_written,     \
         .written_by = ad_written_by, .layout = ad_layout,                      \
         .ireadlist = adc_ireadlist, .iwritelist = adc_iwritelist,              \
-        .plan = adc_plan, .plug = adc_plug, .test = adc_test,                  \
-        .idle = adc_idle,                                                      \
+        .plug = adc_plug, .test = adc_test, .idle = adc_idle,                  \
         .lock = adc_lock, .unlock = adc_unlock,                                \
         .pointer_step = adc_pointer_step,                                      \
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \

@@ -103,20 +103,6 @@ int adc_test(struct adio_file *file, struct adio_io **io_p,
     return rc;
 }
 
-void adc_plan(struct adio_file *file, const struct run *runs,
-              size_t nruns)
-{
-    struct capstan_run *list = convert(runs, nruns);
-    uint64_t bytes;
-
-    if (list == NULL)
-        return;
-    adc_enter();
-    capstan_file_plan(adc_file(file), list, nruns, &bytes);
-    adc_leave();
-    free(list);
-}
-
 void adc_idle(struct adio_file *file)
 {
     adc_enter();

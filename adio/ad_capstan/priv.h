@@ -87,10 +87,6 @@ int adc_iwritelist(struct adio_file *file, const struct run *runs,
 int adc_test(struct adio_file *file, struct adio_io **io_p,
              bool *done_out, uint64_t *bytes_out,
              struct adio_error *error);
-
-/** Whatever becomes of it, nobody waits for more than what is read anyway. */
-void adc_plan(struct adio_file *file, const struct run *runs,
-              size_t nruns);
 void adc_idle(struct adio_file *file);
 
 /* --- locks.c --- */

@@ -12,11 +12,10 @@
  * process exclude each other as two processes do.
  */
 #include "adio/ad_posix/posix_fs.h"
-#include "adio/ad_posix/posix_map.h"
+#include "adio/ad_posix/posix_io.h"
 #include "adio/ad_posix/posix_pipe.h"
 #include "adio/common/adio.h"
 #include "base/env.h"
-#include "base/guarded.h"
 #include "base/mem.h"
 
 #include <errno.h>
@@ -35,16 +34,12 @@
 
 struct adio_io {
     struct posix_io io;
-    const struct posix_map *map; /* NULL: by system calls */
-    struct posix_turn turn;      /* of a pipe */
+    struct posix_turn turn; /* of a pipe */
 };
 
 struct posix_file {
     int fd;
     enum posix_fs fs;
-    bool is_mappable;
-    bool may_ask; /* what is in memory */
-    struct posix_map map;
     bool is_pipe;
     struct posix_pipe pipe;
 };
@@ -129,9 +124,6 @@ static int posix_open(struct adio_file *file, const char *path, unsigned flags,
         return rc;
     }
     posix->fs = posix_fs_of(posix->fd);
-    posix->is_mappable = posix->fs == POSIX_FS_COHERENT && !posix->is_pipe &&
-                         (flags & ADIO_READ) != 0;
-    posix->may_ask = posix_map_may_ask(posix->fd);
     file->driver_data = posix;
     return 0;
 }
@@ -142,7 +134,6 @@ static int posix_close(struct adio_file *file, struct adio_error *error)
     int fd = posix->fd;
     int rc = 0;
 
-    posix_map_close(&posix->map);
     free(posix);
     file->driver_data = NULL;
     if (close(fd) != 0) {
@@ -258,44 +249,13 @@ static int posix_iwritelist(struct adio_file *file, const struct run *runs,
     return start_io(file, true, runs, nruns, io_out, error);
 }
 
-static bool posix_may_map(struct adio_file *file, const struct run *runs,
-                          size_t nruns)
-{
-    struct posix_file *posix = file->driver_data;
-    enum adio_toggle wanted = file->hints.map_reads;
-
-    if (!posix->is_mappable || wanted == ADIO_DISABLE ||
-        (wanted == ADIO_AUTOMATIC && !posix->may_ask) ||
-        !guarded_is_possible() ||
-        !posix_map_cover(&posix->map, posix->fd, runs, nruns))
-        return false;
-    return wanted == ADIO_ENABLE ||
-           posix_map_is_resident(&posix->map, runs, nruns, posix->map.end);
-}
-
-static int posix_imapread(struct adio_file *file, const struct run *runs,
-                          size_t nruns, struct adio_io **io_out,
-                          struct adio_error *error)
-{
-    struct posix_file *posix = file->driver_data;
-    int rc = start_io(file, false, runs, nruns, io_out, error);
-
-    if (rc != 0)
-        return rc;
-    (*io_out)->map = &posix->map;
-    posix_map_start(&posix->map, &(*io_out)->io, posix->fd, runs, nruns);
-    return 0;
-}
-
 static int move_on(struct posix_file *posix, struct adio_io *io, bool *done_out)
 {
     if (posix->is_pipe) {
         *done_out = posix_pipe_test(&posix->pipe, &io->turn);
         return io->turn.code;
     }
-    return io->map != NULL
-               ? posix_map_move(io->map, &io->io, SLICE_BYTES, done_out)
-               : posix_io_move(&io->io, SLICE_BYTES, done_out);
+    return posix_io_move(&io->io, SLICE_BYTES, done_out);
 }
 
 static int posix_test(struct adio_file *file, struct adio_io **io_p,
@@ -303,14 +263,11 @@ static int posix_test(struct adio_file *file, struct adio_io **io_p,
                       struct adio_error *error)
 {
     struct posix_io *io = &(*io_p)->io;
-    const struct posix_map *map = (*io_p)->map;
     int rc = move_on(file->driver_data, *io_p, done_out);
 
     if (!*done_out)
         return 0;
-    if (rc != 0 && map != NULL) {
-        adio_error_set(error, rc, "%s: mapped pages gave way", file->path);
-    } else if (rc != 0 && io->is_pipe) {
+    if (rc != 0 && io->is_pipe) {
         adio_error_set(error, rc, "%s: %s", file->path,
                        io->is_write ? "write" : "read");
     } else if (rc != 0) {
@@ -376,8 +333,8 @@ static int posix_unlock(struct adio_file *file, struct adio_lock *lock,
 }
 
 /* For vectors, all that lies between: their blocks are usually near. */
-static void posix_plan(struct adio_file *file, const struct run *runs,
-                       size_t nruns)
+static void posix_advise(struct adio_file *file, const struct run *runs,
+                         size_t nruns)
 {
     for (size_t i = 0; i < nruns; i++)
         posix_fadvise(fd_of(file), (off_t)runs[i].offset,
@@ -411,12 +368,9 @@ const struct adio_driver *ad_posix(void)
         .layout = posix_layout,
         .ireadlist = posix_ireadlist,
         .iwritelist = posix_iwritelist,
-        .may_map = posix_may_map,
-        .imapread = posix_imapread,
         .test = posix_test,
         .idle = posix_idle,
-        .plan = posix_plan,
-        .finalize = guarded_fini,
+        .advise = posix_advise,
         .lock = posix_lock,
         .unlock = posix_unlock,
     };

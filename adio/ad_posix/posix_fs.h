@@ -11,8 +11,6 @@
 enum posix_fs {
     POSIX_FS_ANYWHERE, /* on other machines too */
     POSIX_FS_LOCAL,    /* on this machine alone */
-    POSIX_FS_COHERENT, /* and a mapping is the same pages that a read looks at
-                        */
 };
 
 /** Of which kind is the file system of an open file? */

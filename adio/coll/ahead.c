@@ -12,7 +12,6 @@
 #include "adio/coll/ahead.h"
 
 #include "adio/coll/direct.h"
-#include "adio/coll/mapped.h"
 
 #include <string.h>
 
@@ -22,7 +21,7 @@ static bool is_where_expected(const struct coll_op *op)
     const struct coll_plan *plan = &op->context->plan;
     uint64_t step = op->local.begin - plan->begin;
 
-    return step == 0 || (step == plan->step && !plan->is_mapped);
+    return step == 0 || step == plan->step;
 }
 
 bool coll_ahead_is_expected(const struct coll_op *op)
@@ -38,13 +37,8 @@ bool coll_ahead_is_expected(const struct coll_op *op)
 
 enum coll_state coll_ahead_step(struct coll_op *op)
 {
-    bool is_mapped = op->context->plan.is_mapped;
-
-    if (!op->is_entered && is_mapped && !coll_mapped_is_possible(op))
-        return COLL_CLASSIFY;
-    if (!coll_direct_move(op, is_mapped))
+    if (!coll_direct_move(op))
         return COLL_AHEAD;
-    op->local.is_mapped = is_mapped && op->failed.code == 0;
     op->local.is_ahead = op->failed.code == 0;
     op->failed = (struct adio_error){0};
     if (op->error.code != 0)
@@ -59,10 +53,9 @@ void coll_ahead_end(struct coll_op *op)
     struct coll_plan *plan = &op->context->plan;
 
     op->explain.plans_reused = 1;
-    op->explain.strategy =
-        plan->is_mapped ? ADIO_STRATEGY_SHARE : ADIO_STRATEGY_DIRECT;
+    op->explain.strategy = ADIO_STRATEGY_DIRECT;
     memcpy(op->explain.why, plan->why, sizeof(op->explain.why));
-    plan->is_set = plan->is_mapped || coll_is_disjoint(&op->all);
+    plan->is_set = coll_is_disjoint(&op->all);
     plan->begin = op->local.begin;
 }
 
@@ -73,7 +66,6 @@ void coll_ahead_remember(struct coll_op *op)
 
     *plan = (struct coll_plan){
         .is_set = true,
-        .is_mapped = op->is_mapped,
         .verb = op->verb,
         .bytes = op->local.bytes,
         .shape = op->shape,

@@ -23,7 +23,6 @@
 #include "adio/coll/ahead.h"
 #include "adio/coll/core/combine.h"
 #include "adio/coll/core/memory.h"
-#include "adio/coll/mapped.h"
 #include "adio/coll/shm/cover.h"
 #include "adio/coll/shm/overlap.h"
 #include "adio/coll/shm/ring.h"
@@ -149,8 +148,6 @@ static const char *how_mixed(const struct coll_summary *all)
  * for all. */
 enum coll_state coll_classify_way(struct coll_op *op)
 {
-    if (op->context->ring != NULL && op->all.is_mapped)
-        return coll_mapped_begin(op);
     if (op->context->ring != NULL &&
         (coll_has_no_holes(&op->all) || coll_is_one_list(op)))
         return coll_cover_is_possible(op) ? COLL_COVER : COLL_STREAM;
@@ -161,7 +158,6 @@ enum coll_state coll_classify_way(struct coll_op *op)
  * moves its own before it asks the others (ahead.c). */
 static enum coll_state remembered(struct coll_op *op, enum coll_state direct)
 {
-    op->all.is_mapped = 0;
     coll_ahead_remember(op);
     return direct;
 }
@@ -258,11 +254,8 @@ enum coll_state coll_classify_step(struct coll_op *op)
 {
     enum coll_state next;
 
-    if (!op->is_entered) {
+    if (!op->is_entered)
         op->local.is_same = coll_exchange_is_same(op);
-        if (!op->local.is_ahead)
-            op->local.is_mapped = coll_mapped_is_possible(op);
-    }
     if (!is_combined(op))
         return COLL_CLASSIFY;
     if (op->all.failing != COLL_NOBODY) {
@@ -282,14 +275,12 @@ enum coll_state coll_classify_step(struct coll_op *op)
     }
     coll_lay_realm(op, op->all.begin, op->all.end);
     next = choose(op);
-    coll_mapped_note(op);
     op->is_asked = op->all.is_same && is_same_realm(op);
     if (op->explain.strategy == ADIO_STRATEGY_SHARE ||
         op->explain.strategy == ADIO_STRATEGY_TWO_PHASE)
         op->explain.aggregators = op->realm.owners;
     if (op->local.is_ahead && op->explain.strategy == ADIO_STRATEGY_DIRECT)
         return COLL_AGREE; /* this rank's part is done */
-    if (!(op->local.is_ahead && op->is_mapped))
-        op->bytes = 0;
+    op->bytes = 0;
     return next;
 }

@@ -23,7 +23,6 @@
 #include "adio/coll/classify.h"
 #include "adio/coll/core/combine.h"
 #include "adio/coll/direct.h"
-#include "adio/coll/mapped.h"
 #include "adio/coll/op_pool.h"
 #include "adio/coll/share/share.h"
 #include "adio/coll/shm/cover.h"
@@ -49,12 +48,9 @@ static bool is_agreed(struct coll_op *op)
 /* Some rank failed at what others can do too. */
 static enum coll_state make_good(struct coll_op *op)
 {
-    if (op->is_mapped)
-        coll_mapped_undo(op);
-    else if (op->is_covering)
-        coll_cover_undo(op);
-    else
+    if (!op->is_covering)
         return COLL_TAKEOVER;
+    coll_cover_undo(op);
     return coll_classify_way(op);
 }
 
@@ -74,13 +70,8 @@ static enum coll_state agree_step(struct coll_op *op)
     if (!is_agreed(op))
         return COLL_AGREE;
     op->explain.rounds = (uint32_t)op->agree_all[1];
-    if (op->agree_all[0] == 0 && op->agree_all[2] == 0) {
-        if (op->is_mapped) {
-            coll_mapped_end(op);
-            coll_ahead_remember(op);
-        }
+    if (op->agree_all[0] == 0 && op->agree_all[2] == 0)
         return coll_twophase_goes_on(op) ? COLL_REQUEST : COLL_OVER;
-    }
     if (op->agree_all[2] != 0)
         return make_good(op);
     op->failing = size - (int)op->agree_all[0];
@@ -104,7 +95,7 @@ static const struct {
     unsigned next; /* states that may follow */
 } states[] = {
     [COLL_CLASSIFY] = {coll_classify_step, TRACE_CLASSIFY,
-                       TO(TEXT) | TO(DIRECT) | TO(MAPPED) | TO(COVER) |
+                       TO(TEXT) | TO(DIRECT) | TO(COVER) |
                            TO(STREAM) | TO(READY) | TO(REQUEST) | TO(AGREE) |
                            TO(OVER)},
     [COLL_AHEAD] = {coll_ahead_step, TRACE_AHEAD, TO(CLASSIFY)},
@@ -113,7 +104,6 @@ static const struct {
     [COLL_READY] = {coll_ready_step, TRACE_READY,
                     TO(SHARE) | TO(DIRECT) | TO(REQUEST) | TO(MOVE)},
     [COLL_SHARE] = {coll_share_step, TRACE_SHARE, TO(AGREE)},
-    [COLL_MAPPED] = {coll_mapped_step, TRACE_MAPPED, TO(AGREE)},
     [COLL_COVER] = {coll_cover_step, TRACE_COVER, TO(AGREE)},
     [COLL_STREAM] = {coll_stream_step, TRACE_STREAM, TO(AGREE) | TO(OVER)},
     [COLL_REQUEST] = {coll_request_step, TRACE_REQUEST, TO(MOVE) | TO(ASSIGN)},
@@ -244,8 +234,6 @@ static void explain(struct coll_op *op)
         last->plans_reused_total + op->explain.plans_reused;
     op->explain.bytes_storage_total =
         last->bytes_storage_total + op->explain.bytes_storage;
-    op->explain.bytes_mapped_total =
-        last->bytes_mapped_total + op->explain.bytes_mapped;
     op->explain.bytes_delivered_total = last->bytes_delivered_total + op->bytes;
     *last = op->explain;
 }

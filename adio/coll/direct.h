@@ -11,10 +11,8 @@
 
 #include "adio/coll/core/op.h"
 
-#define COLL_MAPPED_BYTES (256u << 10) /* fewer are not worth a mapping */
-
 /** This rank's own part by itself. @return true when that is over. */
-bool coll_direct_move(struct coll_op *op, bool is_mapped);
+bool coll_direct_move(struct coll_op *op);
 
 /** The step of COLL_DIRECT. */
 enum coll_state coll_direct_step(struct coll_op *op);

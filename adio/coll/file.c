@@ -156,7 +156,6 @@ void coll_rest(struct adio_file *file)
     PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
     context->windows = (struct coll_windows){0};
     context->plan.is_set = false;
-    context->read.is_set = false;
 }
 
 void coll_forget(struct adio_file *file)

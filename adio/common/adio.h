@@ -161,17 +161,6 @@ struct adio_driver {
     /** More may follow the next ireadlist or iwritelist: it may wait for them
      *  for a millisecond at most. Default: nothing. */
     void (*plug)(struct adio_file *file);
-    /** Could all of these runs be read at once by imapread()? Default: no. */
-    bool (*may_map)(struct adio_file *file, const struct run *runs,
-                    size_t nruns);
-    /**
-     * As ireadlist, after may_map said yes: out of memory that the processes of
-     * the node share (a page cache, mapped), nothing is asked of storage. It
-     * ends with -EAGAIN where that memory gave way: read in another way then.
-     */
-    int (*imapread)(struct adio_file *file, const struct run *runs,
-                    size_t nruns, struct adio_io **io_out,
-                    struct adio_error *error);
     /**
      * Move on; when *done_out is true the io is over and freed, *io_p is NULL,
      * *bytes_out is what was really moved, and the return value is its end.
@@ -187,7 +176,8 @@ struct adio_driver {
                      struct adio_error *error);
     /** These runs will be read soon, whatever their memory: advice, to have them
      *  in memory by then; default: nothing. */
-    void (*plan)(struct adio_file *file, const struct run *runs, size_t nruns);
+    void (*advise)(struct adio_file *file, const struct run *runs,
+                   size_t nruns);
     /** Wait a little for something to move on; default: yields the core. */
     void (*idle)(struct adio_file *file);
     /** End what the process shares between files; none is open any more. */
@@ -264,9 +254,9 @@ struct adio_hints {
     uint32_t striping_factor;
     enum adio_strategy strategy; /* capstan_strategy */
     bool is_reporting; /* capstan_report: print a summary at close */
-    bool is_planning;  /* capstan_access_plan: a view says what is read next */
+    bool is_planning;  /* capstan_access_plan: accepted; no effect */
     bool is_unsealing; /* capstan_unseal */
-    enum adio_toggle map_reads; /* capstan_map_reads */
+    enum adio_toggle map_reads; /* capstan_map_reads: the same */
     bool is_traced;             /* CAPSTAN_TRACE */
 };
 
@@ -278,7 +268,7 @@ struct adio_explain {
     uint32_t rounds;
     uint32_t takeovers;       /* realms of others that this rank moved */
     uint64_t bytes_storage;   /* this rank moved to or from storage */
-    uint64_t bytes_mapped;    /* this rank copied from a mapped page cache */
+    uint64_t bytes_mapped;    /* 0; programs may ask for it */
     uint64_t bytes_delivered; /* this rank wanted and got */
     uint64_t bytes_exchanged; /* this rank sent to other ranks */
     uint64_t bytes_between_nodes; /* of them, of a read, to other nodes */

@@ -99,22 +99,6 @@ static int no_list(struct adio_file *file, const struct run *runs, size_t nruns,
     return unsupported(file->driver, file->path, "transfer", error);
 }
 
-static bool never_map(struct adio_file *file, const struct run *runs,
-                      size_t nruns)
-{
-    (void)file;
-    (void)runs;
-    (void)nruns;
-    return false;
-}
-
-static int no_imapread(struct adio_file *file, const struct run *runs,
-                       size_t nruns, struct adio_io **io_out,
-                       struct adio_error *error)
-{
-    return unsupported(file->driver, file->path, "read by a mapping", error);
-}
-
 static int no_lock(struct adio_file *file, struct adio_lock *lock,
                    struct adio_error *error)
 {
@@ -137,8 +121,8 @@ static int no_prepare(const char *path, struct adio_place *place_out,
     return 0;
 }
 
-static void no_plan(struct adio_file *file, const struct run *runs,
-                    size_t nruns)
+static void no_advise(struct adio_file *file, const struct run *runs,
+                      size_t nruns)
 {
     (void)file;
     (void)runs;
@@ -278,12 +262,10 @@ void adio_driver_complete(struct adio_driver *driver)
     FILL(written, none_written);
     FILL(written_by, ignore_written);
     FILL(layout, no_layout);
-    FILL(may_map, never_map);
-    FILL(imapread, no_imapread);
     FILL(idle, yield_core);
     FILL(finalize, no_finalize);
     FILL(plug, no_plug);
-    FILL(plan, no_plan);
+    FILL(advise, no_advise);
     FILL(lock, no_lock);
     FILL(unlock, no_unlock);
     FILL(pointer_step, pointer_window_step);

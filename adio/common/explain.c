@@ -96,24 +96,22 @@ bool explain_is_same(const struct adio_explain *a, const struct adio_explain *b,
 void explain_report(struct adio_file *file)
 {
     const struct adio_explain *explain = &file->explain;
-    uint64_t mine[3] = {
+    uint64_t mine[2] = {
         explain->bytes_storage_total,
-        explain->bytes_mapped_total,
         explain->bytes_delivered_total,
     };
-    uint64_t all[3] = {0};
+    uint64_t all[2] = {0};
 
-    PMPI_Reduce(mine, all, 3, MPI_UINT64_T, MPI_SUM, 0, file->comm);
+    PMPI_Reduce(mine, all, 2, MPI_UINT64_T, MPI_SUM, 0, file->comm);
     if (file->rank != 0)
         return;
     fprintf(stderr,
             "capstan: %s: %d ranks, %" PRIu64 " collectives, %" PRIu64
             " bytes from or to storage, %" PRIu64
-            " bytes copied from a mapped page cache, %" PRIu64
             " bytes delivered; last: %s, %" PRIu32 " aggregators, %" PRIu32
             " rounds, %s\n",
             file->display, file->size, explain->collectives, all[0], all[1],
-            all[2], hints_strategy_name(explain->strategy),
+            hints_strategy_name(explain->strategy),
             explain->aggregators, explain->rounds,
             explain->why[0] != '\0' ? explain->why : "-");
 }

@@ -142,7 +142,7 @@ static void *read_rest(void *argument)
         struct run run = run_of(&read->pieces[i]);
 
         if (!read->is_gathered[i] && adio.driver->igather == NULL)
-            adio.driver->plan(&adio, &run, 1);
+            adio.driver->advise(&adio, &run, 1);
     }
     for (size_t i = 0; rc == 0 && i < read->count; i++) {
         struct adio_file adio = as_adio(read->pieces[i].file);

@@ -130,14 +130,11 @@ int capstan_request_wait(struct capstan_request **request_p,
                          uint64_t *bytes_out);
 
 /**
- * Tell the servers what will be read soon, in that order, so that they have it in
- * memory by then, some 64 MiB each at most. Advice: it changes no result. The runs'
- * memory is not looked at.
+ * Have the file fetched if it is absent (capstan/tier.h), without waiting for
+ * that. The runs are not looked at.
  *
- * @param bytes_out  how much they fetch into their page cache: nothing where their
- *                   devices go past it.
- * @return 0, -EBADF (not opened to read), -ENOTSUP (an older server),
- *         -ETIMEDOUT, -ENOMEM.
+ * @param bytes_out  set to 0.
+ * @return 0, -EBADF (not opened to read) or -ETIMEDOUT.
  */
 int capstan_file_plan(struct capstan_file *file, const struct capstan_run *runs,
                       size_t nruns, uint64_t *bytes_out);

@@ -85,9 +85,7 @@ struct capstan_loader_options {
                             and the caller's do not fit, fewer are read ahead */
     uint32_t files_max;  /* files that stay open, for each batch read; 0: up to
                             65536 in all, or 64 each for collective reads */
-    uint32_t plan; /* batches of which the storage is told before they are read,
-                      where it has use for that (hint capstan_access_plan); 0:
-                      none; at most 1024 */
+    uint32_t plan;       /* no effect; at most 1024 */
     enum capstan_progress progress;
     int is_unchecked;   /* do not compare samples with the index's CRC32C */
     int is_independent; /* 1: each rank reads its own samples; -1: all ranks read

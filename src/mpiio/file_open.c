@@ -189,5 +189,4 @@ int face_delete(const char *path)
 void face_fini(void)
 {
     ad_capstan()->finalize();
-    ad_posix()->finalize();
 }

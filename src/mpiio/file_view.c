@@ -175,23 +175,6 @@ static int set_view(struct face_file *face, MPI_Offset disp,
     return 0;
 }
 
-/* With capstan_access_plan, what a view shows is what this rank reads next: the
- * driver is told the bytes of one filetype. A plan that cannot be made is none. */
-static void tell_plan(struct adio_file *adio)
-{
-    struct run_list list = {0};
-    struct flat *bytes;
-
-    if (!adio->hints.is_planning || adio->view->filetype->size == 0 ||
-        face_flatten(MPI_BYTE, &bytes) != 0)
-        return;
-    if (view_runs(adio->view, 0, NULL, bytes, adio->view->filetype->size,
-                  &list) == 0)
-        adio->driver->plan(adio, list.runs, list.nruns);
-    run_list_fini(&list);
-    flat_put(&bytes);
-}
-
 int face_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
                   MPI_Datatype filetype, const char *datarep, void *info)
 {
@@ -202,11 +185,9 @@ int face_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,
     face_drain(face);
     pthread_mutex_lock(&face->lock);
     if (set_view(face, disp, etype, filetype, datarep, &has_hints, &error) ==
-        0) {
-        if (has_hints)
-            face_share_info(fh, info);
-        tell_plan(face->adio);
-    }
+            0 &&
+        has_hints)
+        face_share_info(fh, info);
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }

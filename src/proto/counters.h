@@ -69,7 +69,7 @@
       "was merged")                                                            \
     COUNTERS_LATENCY(X, reads, "reads")                                        \
     COUNTERS_LATENCY(X, writes, "writes")                                      \
-    X(plan_bytes, "bytes", "bytes fetched into the page cache, as planned")    \
+    X(plan_bytes, "bytes", "always 0")                                         \
     X(sums_on_the_way, "requests", "writes whose bytes came damaged")          \
     X(sums_headers, "objects", "objects summed again for a damaged header")    \
     X(node_of_device, "node", "NUMA node of the device, and 1; 0: not known")  \

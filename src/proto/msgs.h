@@ -331,7 +331,7 @@
     U64(ino)    /* the last that was read */                                   \
     U64(offset) /* in it, or 0: it is done */                                  \
     U64(budget) /* bytes to read, about */
-/* What will be read soon; a hint. As read. */
+/* As read. Sent by clients of 0.3 and 0.4; it has no effect. */
 #define PROTO_REQ_plan(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(ino)                                                                   \
     U32(stripe_size)                                                           \

@@ -27,6 +27,12 @@
 
 static_assert(COUNTER_COUNT <= PROTO_COUNTERS_MAX, "counters fit a reply");
 
+/* Advice from clients of 0.3 and 0.4: no byte is fetched for it. */
+static void op_plan(struct srv_target *target, struct rpc_request *request)
+{
+    rpc_reply(request, 0, &(union proto_rep){.plan = {0}}, NULL);
+}
+
 static op_fn *const handlers[] = {
     [PROTO_OP_ping] = op_ping,
     [PROTO_OP_origin] = op_origin,

@@ -47,7 +47,6 @@ struct data;
 struct names_task;
 struct listing;
 struct object_task;
-struct plan_task;
 struct change_task;
 struct changes;
 struct check_page;
@@ -96,7 +95,6 @@ struct srv_target {
     struct names_task *names_all, *names_free;
     struct object_task *objects_all, *objects_free;
     struct object_task *grows; /* see op_object.c */
-    struct plan_task *plans_all, *plans_free;
     unsigned ncuts; /* objects that are being cut */
     struct listing *listings_all, *listings_free;
     struct access *access; /* NULL: all callers may act for others */
@@ -148,7 +146,6 @@ op_fn op_record_get, op_record_put, op_over_quota;           /* op_records.c */
 op_fn op_usage;                                              /* op_usage.c */
 op_fn op_raise_level;                                        /* op_level.c */
 op_fn op_file_locks, op_keep_open;                           /* mounts.c */
-op_fn op_plan;                                               /* op_plan.c */
 op_fn op_hold;                                               /* op_hold.c */
 op_fn op_readdir;                                            /* op_readdir.c */
 op_fn op_gather;                                           /* op_gather.c */
@@ -172,8 +169,6 @@ int listings_init(struct srv_target *target);
 void listings_fini(struct srv_target *target);
 int object_tasks_init(struct srv_target *target);
 void object_tasks_fini(struct srv_target *target);
-int plan_tasks_init(struct srv_target *target);
-void plan_tasks_fini(struct srv_target *target);
 int changes_init(struct srv_target *target);
 void changes_fini(struct srv_target *target);
 int scrub_create(struct srv_target *target);

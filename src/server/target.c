@@ -259,8 +259,6 @@ static int make_tasks(struct srv_target *target)
     if (rc == 0)
         rc = object_tasks_init(target);
     if (rc == 0)
-        rc = plan_tasks_init(target);
-    if (rc == 0)
         rc = listings_init(target);
     if (rc == 0)
         rc = changes_init(target);
@@ -523,7 +521,6 @@ static void close_parts(struct srv_target *target)
     fetch_queue_destroy(&target->fetch_queue);
     changes_fini(target);
     listings_fini(target);
-    plan_tasks_fini(target);
     object_tasks_fini(target);
     names_tasks_fini(target);
     reply_cache_destroy(&target->replies);

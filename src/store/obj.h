@@ -39,8 +39,7 @@ enum obj_verb {
     OBJ_DESTROY,  /* free it; no error if there is none */
     OBJ_ALLOCATE, /* storage for `length` bytes from `offset` on, with `spare`
                      bytes of the device left over; size and bytes stay */
-    OBJ_ADVISE,   /* these bytes will be read soon: fetch them into the page
-                     cache. result: how many; 0: they do not go through it */
+    OBJ_ADVISE,   /* begin to write the dirty pages back; result: 0 */
     OBJ_INSPECT,  /* is what is kept beside the bytes sound? result: 0,
                      -ERR_CORRUPT or -ENOTSUP (a format of the future). Object 0
                      stands for what the store keeps of itself */

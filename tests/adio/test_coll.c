@@ -741,8 +741,6 @@ int main(int argc, char **argv)
     test_share(test.seed, atoi(argv[2]));
     test_windows(test.seed);
     test_faults(test.seed);
-    if (test.driver == ad_posix())
-        test_mapped(test.seed);
     failures = sum_of((unsigned)test.failures);
     if (test.rank == 0) {
         file_delete();

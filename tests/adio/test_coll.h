@@ -47,8 +47,6 @@ struct fault {
     int test_countdown;  /* the n-th end fails */
     int short_countdown; /* the n-th end moves a byte less */
     bool is_lasting;     /* what failed once fails for good */
-    bool is_cutting;     /* a mapped read starts: the file is cut to `cut` */
-    uint64_t cut;
     int code;
     bool has_struck;
     struct adio_layout layout;
@@ -59,8 +57,7 @@ extern struct fault fault;
 /** test.driver with `fault` in front. */
 const struct adio_driver *fault_driver(void);
 
-/** A file opened on all ranks; hints may be changed between operations. Reads
- *  are not mapped unless a test says so. */
+/** A file opened on all ranks; hints may be changed between operations. */
 void file_open(struct adio_file *file);
 void file_close(struct adio_file *file);
 
@@ -120,7 +117,6 @@ void test_routes(uint64_t seed);             /* test_coll_route.c */
 void test_share(uint64_t seed, int rounds);  /* test_coll_share.c */
 void test_windows(uint64_t seed);            /* test_coll_window.c */
 void test_faults(uint64_t seed);             /* test_coll_fault.c */
-void test_mapped(uint64_t seed);             /* test_coll_mapped.c */
 
 /** Nodes that CAPSTAN_NODE_RANKS makes of this machine. */
 uint64_t nodes_here(void);

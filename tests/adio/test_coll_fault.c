@@ -61,19 +61,6 @@ static int fault_iwritelist(struct adio_file *file, const struct run *runs,
     return rc != 0 ? rc : real->iwritelist(file, runs, nruns, io_out, error);
 }
 
-static int fault_imapread(struct adio_file *file, const struct run *runs,
-                          size_t nruns, struct adio_io **io_out,
-                          struct adio_error *error)
-{
-    int rc = start_fails(file, error);
-
-    if (rc != 0)
-        return rc;
-    if (fault.is_cutting)
-        CHECK(real->resize(file, fault.cut, error) == 0);
-    return real->imapread(file, runs, nruns, io_out, error);
-}
-
 static int fault_test(struct adio_file *file, struct adio_io **io_p,
                       bool *done_out, uint64_t *bytes_out,
                       struct adio_error *error)
@@ -104,7 +91,6 @@ const struct adio_driver *fault_driver(void)
     driver = *real;
     driver.ireadlist = fault_ireadlist;
     driver.iwritelist = fault_iwritelist;
-    driver.imapread = fault_imapread;
     driver.test = fault_test;
     driver.layout = fault_layout;
     return &driver;

@@ -85,7 +85,6 @@ static void choose_hints(struct adio_file *file, struct rng *common)
     file->hints.cb_buffer_size = buffers[rng_below(common, 5)];
     file->hints.cb_nodes = (uint32_t)rng_below(common, (unsigned)test.size + 2);
     file->hints.cb_read = (enum adio_toggle)rng_below(common, 3);
-    file->hints.map_reads = ADIO_DISABLE;
     if (rng_chance(common, 30)) { /* where nothing else is asked for */
         memset(&file->hints, 0, sizeof(file->hints));
         file->hints.map_reads = (enum adio_toggle)rng_below(common, 3);
@@ -99,13 +98,6 @@ static void choose_hints(struct adio_file *file, struct rng *common)
         fault.layout.stripe_size = 1u << (10 + rng_below(common, 6));
         fault.layout.width = 1 + (uint32_t)rng_below(common, 5);
     }
-}
-
-/* Has every rank copied its own from the page cache? */
-static bool is_mapped(const struct adio_file *file)
-{
-    return sum_of(file->explain.bytes_mapped) ==
-           sum_of(file->explain.bytes_delivered);
 }
 
 /* Share and two-phase promise that a byte leaves storage once. */
@@ -123,7 +115,7 @@ static void check_storage(const struct adio_file *file,
         CHECK(moved >= wanted && moved <= 2 * wanted);
     else if (file->explain.strategy == ADIO_STRATEGY_SHARE ||
              file->explain.strategy == ADIO_STRATEGY_TWO_PHASE)
-        CHECK(moved == wanted || (moved == 0 && is_mapped(file)));
+        CHECK(moved == wanted);
     free(map);
 }
 

@@ -181,7 +181,7 @@ static void test_only_what_is_known_is_local(void)
     int in_memory = memfd_create("test", 0);
     int of_kernel = open("/proc/self/status", O_RDONLY);
 
-    CU_ASSERT_EQUAL(posix_fs_of(in_memory), POSIX_FS_COHERENT);
+    CU_ASSERT_EQUAL(posix_fs_of(in_memory), POSIX_FS_LOCAL);
     CU_ASSERT_EQUAL(posix_fs_of(of_kernel), POSIX_FS_ANYWHERE);
     CU_ASSERT_EQUAL(posix_fs_of(-1), POSIX_FS_ANYWHERE);
     close(in_memory);

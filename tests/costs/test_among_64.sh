@@ -7,6 +7,7 @@
 # client two and the server three.
 #
 # Also: reads that a program has started are answered while it computes.
+# shellcheck disable=SC2154
 . "$top_srcdir/tests/mpi/lib.sh"
 
 capstan=$top_builddir/src/tools/capstan
@@ -17,14 +18,6 @@ rounds=50
 fail() {
     echo "FAIL: $*" >&2
     exit 1
-}
-
-up() {
-    timeout 60 "$capstan" up --root "$work/root" --servers 1 --targets 2 "$@" \
-        >"$work/up.log" 2>&1 || fail "up: $(cat "$work/up.log")"
-    eval "$("$capstan" env --root "$work/root")"
-    mpi 1 "$program" fill || fail "writes"
-    mpi 1 "$program" compute || fail "reads beside a program that computes"
 }
 
 # at_most WHO LIMIT: of the calls in $work/WHO, for each read.
@@ -39,7 +32,12 @@ at_most() {
 trap '"$capstan" down --root "$work/root" >/dev/null 2>&1; rm -rf "$work"' EXIT
 trap 'exit 130' HUP INT TERM
 export CAPSTAN_NO_SHORTCUT=1
-up
+timeout 60 "$capstan" up --root "$work/root" --servers 1 --targets 2 \
+    >"$work/up.log" 2>&1 || fail "up: $(cat "$work/up.log")"
+eval "$("$capstan" env --root "$work/root")"
+mpi 1 "$program" fill || fail "writes"
+mpi 1 "$program" compute || fail "reads beside a program that computes"
+
 strace -o /dev/null true || skip "strace cannot count system calls here"
 export ASAN_OPTIONS="${ASAN_OPTIONS:-}:detect_leaks=0" # that needs ptrace itself
 

@@ -44,14 +44,6 @@ each() {
     done
 }
 
-# May files here be read out of a mapping (posix_fs.c)?
-may_map() {
-    case $(stat -f -c %T "$work") in
-    ext* | xfs | btrfs | tmpfs | f2fs) return 0 ;;
-    *) return 1 ;;
-    esac
-}
-
 skip() {
     echo "skipped: $*"
     exit 77

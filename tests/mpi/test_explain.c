@@ -190,7 +190,7 @@ static void explain_all(const char *name, bool is_printing)
     check_totals(file, 5, 4 * all + MINE, 5 * MINE);
     if (is_printing && test.rank == 0)
         printf("expected: capstan: %s: %d ranks, 5 collectives, %llu bytes "
-               "from or to storage, 0 bytes copied from a mapped page cache, "
+               "from or to storage, "
                "%llu bytes delivered; last: independent, 0 aggregators, 0 "
                "rounds, " WHY_OFF "\n",
                test_path(name), test.size, 4 * all + MINE, 5 * all);
@@ -198,11 +198,9 @@ static void explain_all(const char *name, bool is_printing)
     free(buffer);
 }
 
-/* All ranks read the same, each out of a mapping, or as if there were none. */
-static void explain_mapped(bool may_map)
+/* The hint is accepted, and changes nothing. */
+static void explain_map_reads(void)
 {
-    bool is_mapped = may_map && test.size > 1;
-    unsigned long long mapped = is_mapped ? MINE : 0;
     char *buffer = calloc(MINE, 1);
     MPI_File file;
 
@@ -214,15 +212,11 @@ static void explain_mapped(bool may_map)
     for (unsigned i = 1; i <= 2; i++) {
         OK(MPI_File_read_at_all(file, 0, buffer, MINE, MPI_BYTE,
                                 MPI_STATUS_IGNORE));
-        CHECK(is_number(file, "capstan_last_bytes_mapped", mapped));
-        CHECK(is_number(file, "capstan_total_bytes_mapped", i * mapped));
+        CHECK(is_number(file, "capstan_last_bytes_mapped", 0));
+        CHECK(is_number(file, "capstan_total_bytes_mapped", 0));
         CHECK(is_number(file, "capstan_last_bytes_delivered", MINE));
-        CHECK(sum_of(number_of(file, "capstan_last_bytes_storage")) ==
-              (is_mapped ? 0 : MINE));
+        CHECK(sum_of(number_of(file, "capstan_last_bytes_storage")) == MINE);
     }
-    if (is_mapped)
-        CHECK(is_text(file, "capstan_last_why",
-                      "all ranks read the same, from the mapped page cache"));
     OK(MPI_File_close(&file));
     free(buffer);
 }
@@ -232,7 +226,7 @@ int main(int argc, char **argv)
     test_start(&argc, &argv);
     explain_all("explained", true);
     explain_all("again", false);
-    explain_mapped(argc > 2);
+    explain_map_reads();
     MPI_Finalize();
     return 0;
 }

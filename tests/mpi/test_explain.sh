@@ -12,12 +12,10 @@ fail() {
     exit 1
 }
 
-mapped=
-! may_map || mapped=mapped
 export CAPSTAN_REPORT=1 CAPSTAN_REPROT=1 CAPSTAN_TRACE="$work/trace.json"
 for n in ${CAPSTAN_TEST_RANKS:-1 4 7}; do
     rm -f "$CAPSTAN_TRACE"
-    mpi "$n" "$top_builddir/tests/mpi/test_explain" "$files" $mapped \
+    mpi "$n" "$top_builddir/tests/mpi/test_explain" "$files" \
         >"$work/expected" 2>"$work/out" || fail "$n ranks"
     line=$(sed -n 's/^expected: //p' "$work/expected")
     [ "$(grep -cFx "$line" "$work/out")" = 1 ] ||
@@ -30,7 +28,7 @@ for n in ${CAPSTAN_TEST_RANKS:-1 4 7}; do
         fail "$n ranks: CAPSTAN_REPROT is not warned of once"
     ! grep -qE 'access_style|romio_nonsense' "$work/out" ||
         fail "a foreign hint is warned of"
-    python3 - "$CAPSTAN_TRACE" "$n" "$mapped" >"$work/out" 2>&1 <<'END' || fail "trace, $n ranks"
+    python3 - "$CAPSTAN_TRACE" "$n" >"$work/out" 2>&1 <<'END' || fail "trace, $n ranks"
 import collections, json, sys
 
 with open(sys.argv[1], encoding="utf-8") as file:
@@ -52,7 +50,6 @@ for rank in range(ranks):
 words = {e["name"].split()[0] for e in spans}
 assert {"classify", "direct", "exchange", "move", "agree", "read",
         "deliver"} <= words, words
-assert ("mapped" in words) == (ranks > 1 and sys.argv[3] != ""), words
 
 def overlap(a, b):
     return min(a["ts"] + a["dur"], b["ts"] + b["dur"]) - max(a["ts"], b["ts"])
@@ -83,7 +80,7 @@ done
 prefix=$files$(printf 'Zo\303\253 "\\\351\t')
 for before in '' '\n' '[]' 'notes [1]\n'; do
     printf '%b' "$before" >"$CAPSTAN_TRACE"
-    mpi 1 "$top_builddir/tests/mpi/test_explain" "$prefix" $mapped >"$work/out" 2>&1 ||
+    mpi 1 "$top_builddir/tests/mpi/test_explain" "$prefix" >"$work/out" 2>&1 ||
         fail "a trace that held '$before'"
     case $before in
     notes*)

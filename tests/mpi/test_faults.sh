@@ -49,21 +49,12 @@ posix_writes() {
     done
 }
 
-# A device that fails, on one rank and on all: check_posix RANKS HINT CASE...
-# where the hint says whether reads are mapped; of these the last ones worked.
+# A device that fails, on one rank and on all: check_posix RANKS CASE...
 check_posix() {
-    n=$1 hint=$2
-    shift 2
-    echo "capstan_map_reads $hint" >"$work/hints"
-    probe_run "$n" env LD_PRELOAD="$preload" CAPSTAN_REPORT=1 \
-        ROMIO_HINTS="$work/hints" "$probe" "$work/file" "$@" ||
-        fail "posix, mapped reads: $hint, $n ranks"
-    nmapped=$(grep -c " [1-9][0-9]* bytes copied" "$work/out")
-    if [ "$hint" = enable ] && may_map; then
-        [ "$nmapped" -gt 0 ] || fail "nothing was mapped"
-    else
-        [ "$nmapped" -eq 0 ] || fail "reads were mapped"
-    fi
+    n=$1
+    shift
+    probe_run "$n" env LD_PRELOAD="$preload" "$probe" "$work/file" "$@" ||
+        fail "posix, $n ranks"
     grep -q "file.* at [0-9]*: Input/output error" "$work/out" ||
         fail "the text does not name file, offset and cause"
     grep ": as expected" "$work/out"
@@ -203,9 +194,7 @@ done
 [ $# -eq 0 ] || exit 0
 for n in ${CAPSTAN_TEST_RANKS:-4 7}; do
     # shellcheck disable=SC2046
-    check_posix "$n" disable $(posix_reads) $(posix_writes)
-    # shellcheck disable=SC2046
-    check_posix "$n" enable $(posix_reads)
+    check_posix "$n" $(posix_reads) $(posix_writes)
 done
 for n in ${CAPSTAN_TEST_RANKS:-4}; do
     check_capstan "$n"

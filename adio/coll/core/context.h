@@ -35,7 +35,6 @@ enum coll_tag {
  */
 struct coll_plan {
     bool is_set;
-    bool is_mapped;
     enum coll_verb verb;
     uint64_t bytes; /* of the next two, so that a start need not compare runs */
     uint64_t shape;
@@ -53,14 +52,6 @@ struct coll_asked {
     uint64_t hash;
     struct coll_realm realm;
     struct coll_exchange *exchange; /* its wishes */
-};
-
-/* The last read that share or two-phase was chosen for: the same once more is
- * worth a mapping. */
-struct coll_read {
-    bool is_set;
-    uint64_t bytes;
-    uint64_t hash;
 };
 
 /* What the file's operations have measured of links and storage. */
@@ -93,7 +84,6 @@ struct coll_context {
     struct coll_windows windows;
     struct coll_plan plan;
     struct coll_asked asked;
-    struct coll_read read;
     struct coll_ring *ring; /* NULL: ranks of several nodes, or one rank */
     bool is_traced;
     struct coll_trace *trace; /* may be NULL all the same: no memory */

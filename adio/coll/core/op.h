@@ -23,7 +23,6 @@ enum coll_state {
     COLL_ASSIGN,   /* share/share.h */
     COLL_READY,
     COLL_SHARE,
-    COLL_MAPPED,   /* mapped.h */
     COLL_COVER,    /* shm/cover.h */
     COLL_STREAM,   /* shm/stream.h */
     COLL_REQUEST,  /* twophase/twophase.h */
@@ -78,8 +77,6 @@ struct coll_op {
     bool is_asked;            /* as the last time: no exchange */
     bool is_exchanged;        /* aggregators know what is wanted */
     bool is_met;              /* CLASSIFY was at the ring */
-    bool is_mapped;           /* each copies its own from mapped memory */
-    bool is_copying;          /* AHEAD: this rank does, whatever others do */
     bool is_covering;         /* each has written its part of what all write */
     bool is_undone;           /* which failed: not again */
     struct run part;          /* COVER: what this rank writes of it */

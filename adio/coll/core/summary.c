@@ -83,7 +83,6 @@ static void combine(const struct coll_summary *left, struct coll_summary *right)
     both.is_ahead = left->is_ahead && right->is_ahead;
     both.is_tangled = left->is_tangled || right->is_tangled;
     both.is_same = left->is_same && right->is_same;
-    both.is_mapped = left->is_mapped && right->is_mapped;
     if (right->begin < both.begin)
         both.begin = right->begin;
     if (right->end > both.end)

@@ -35,7 +35,6 @@ struct coll_summary {
     uint64_t is_ahead;   /* every rank has moved its own as the last time */
     uint64_t is_tangled; /* a rank's own runs interleave or overlap */
     uint64_t is_same;    /* every rank asks for what it asked for last time */
-    uint64_t is_mapped;  /* every rank can copy its own from mapped memory */
     uint64_t failing;    /* lowest rank with an error, or COLL_NOBODY */
     /* The lowest rank's word goes, so that ranks with other hints agree. */
     uint64_t strategy;

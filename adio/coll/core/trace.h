@@ -23,7 +23,6 @@
     X(CLASSIFY, "classify")                                                    \
     X(AHEAD, "ahead")                                                          \
     X(DIRECT, "direct")                                                        \
-    X(MAPPED, "mapped")                                                        \
     X(COVER, "cover")                                                          \
     X(ASSIGN, "assign")                                                        \
     X(READY, "ready")                                                          \

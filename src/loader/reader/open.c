@@ -194,10 +194,8 @@ static void make_plan(struct capstan_loader *loader)
     int rc = plan_init(&loader->plan, &loader->index, &shape);
 
     loader->has_plan = rc == 0;
-    if (rc == 0) {
+    if (rc == 0)
         loader->has_single = plan_is_single(&loader->plan);
-        rc = tell_init(loader, &shape);
-    }
     if (rc != 0)
         note_set(&loader->note, rc, "%s",
                  rc == -ENOMEM ? "no memory for a plan" : "weights too large");
@@ -343,10 +341,8 @@ void capstan_loader_close(struct capstan_loader **loader_p)
         pump_stop(loader);
     for (uint32_t i = 0; i < loader->nslots; i++)
         slot_fini(loader, &loader->slots[i]);
-    if (loader->has_plan) {
-        tell_fini(loader);
+    if (loader->has_plan)
         plan_fini(&loader->plan);
-    }
     file_cache_fini(loader);
     broadcast_fini(loader);
     load_fini(loader);

@@ -11,7 +11,6 @@
  *   broadcast.c    one rank of a group reads, and sends to the others
  *   source.c  finds who reads rows that are no plain bytes
  *   files.c   files that are open for one batch
- *   tell.c    tells the storage what will be read after that
  *   loader.c  what the caller sees
  *   launch.c  how the process was started
  *
@@ -179,18 +178,6 @@ struct block {
     int file; /* until all have mapped it; -1: none */
 };
 
-/* Batches of which the storage is told before they are read. */
-struct tell {
-    bool is_on;
-    struct plan plan; /* of the epoch that it is at */
-    uint64_t next;    /* counted as batches; at this place: */
-    uint64_t epoch, step;
-    struct open_files files;
-    uint64_t *numbers; /* room for a batch, as all below */
-    MPI_Aint *offsets;
-    int *lengths;
-};
-
 struct capstan_loader {
     struct capstan_loader_options options;
     char *dataset;
@@ -222,7 +209,6 @@ struct capstan_loader {
     uint64_t next_need;    /* slot.need of the next batch to be gated; 0: not
                               known yet */
     uint64_t kept; /* batches before it were released when the last was gated */
-    struct tell tell;
     struct prefetch prefetch;
     struct file_cache cache;
     struct broadcast broadcast;
@@ -269,15 +255,6 @@ uint64_t slot_aligned(uint64_t length);
 /** Memory of a step, on the rank that gets most: the same on all ranks. */
 uint64_t slot_need(struct capstan_loader *loader, uint64_t epoch,
                    uint64_t step);
-
-/** Get ready to tell, if that is wanted. @return 0 or -ENOMEM. */
-int tell_init(struct capstan_loader *loader, const struct plan_shape *shape);
-
-/** Tell what comes up to options.plan batches behind the one just started.
- * Local; whatever fails ends telling, and nothing else. */
-void tell_ahead(struct capstan_loader *loader);
-
-void tell_fini(struct capstan_loader *loader);
 
 /** Compare each sample with its sum. */
 void slot_check(const struct capstan_loader *loader, struct slot *slot);

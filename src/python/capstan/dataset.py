@@ -327,7 +327,7 @@ class Dataset:
     depth       batches read ahead
     memory_max  bytes of this rank's buffers (0: 1 GiB): fewer batches are read
                 ahead where so many do not fit
-    plan        batches of which servers are told before they are read
+    plan        has no effect
     progress    "auto", "thread", "caller"
     independent True: each rank reads its own samples; False: all ranks read
                 together, file by file; None: the ranks of a group read in turn

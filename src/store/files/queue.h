@@ -25,7 +25,6 @@ enum task_kind {
     TASK_SYNC,     /* a file's bytes and length, or a directory's entries */
     TASK_SYNC_ALL, /* the file system of the directory `fd` */
     TASK_ALLOCATE, /* the file keeps its size */
-    TASK_FETCH,    /* into the page cache */
     TASK_WRITE_BACK, /* begin to write the file's dirty pages */
     TASK_OPEN,     /* a file below the directory `fd`. result: its descriptor */
     TASK_UNLINK,   /* a file below the directory `fd` */

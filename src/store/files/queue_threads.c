@@ -103,8 +103,6 @@ int task_run(const struct task *task)
     case TASK_ALLOCATE:
         n = fallocate(task->fd, FALLOC_FL_KEEP_SIZE, offset, length);
         break;
-    case TASK_FETCH:
-        return -posix_fadvise(task->fd, offset, length, POSIX_FADV_WILLNEED);
     case TASK_WRITE_BACK:
         n = sync_file_range(task->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
         break;

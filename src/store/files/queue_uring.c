@@ -93,8 +93,7 @@ static int probe(struct ring *ring)
 {
     static const int needed[] = {IORING_OP_READ,   IORING_OP_WRITE,
                                  IORING_OP_FSYNC,  IORING_OP_FALLOCATE,
-                                 IORING_OP_OPENAT, IORING_OP_FADVISE,
-                                 IORING_OP_SYNC_FILE_RANGE};
+                                 IORING_OP_OPENAT, IORING_OP_SYNC_FILE_RANGE};
     struct io_uring_probe *found = io_uring_get_probe_ring(&ring->uring);
     int rc = found == NULL ? -EOPNOTSUPP : 0;
 
@@ -273,10 +272,6 @@ static void prepare(const struct ring *ring, struct io_uring_sqe *entry,
     case TASK_ALLOCATE:
         io_uring_prep_fallocate(entry, task->fd, FALLOC_FL_KEEP_SIZE,
                                 (off_t)task->offset, length);
-        break;
-    case TASK_FETCH:
-        io_uring_prep_fadvise(entry, task->fd, task->offset, length,
-                              POSIX_FADV_WILLNEED);
         break;
     case TASK_WRITE_BACK:
         io_uring_prep_sync_file_range(entry, task->fd, 0, 0, SYNC_FILE_RANGE_WRITE);

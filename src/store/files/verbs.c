@@ -440,19 +440,11 @@ static void start_advise(struct files_store *store, struct obj_io *io)
 {
     int fd = op_of(io)->file->fd;
 
-    if (fd < 0 || store->is_direct)
+    if (fd < 0)
         end_op(store, io, 0);
-    else if (io == &store->write_back)
+    else
         add_task(store, &(struct task){
                             .kind = TASK_WRITE_BACK, .fd = fd, .tag = (uintptr_t)io});
-    else if (store->is_memory)
-        end_op(store, io, (int64_t)io->length);
-    else
-        add_task(store, &(struct task){.kind = TASK_FETCH,
-                                       .fd = fd,
-                                       .offset = io->offset,
-                                       .length = io->length,
-                                       .tag = (uintptr_t)io});
 }
 
 /*
@@ -669,7 +661,7 @@ void verb_go_on(struct files_store *store, struct obj_io *io, int result)
         end_allocate(store, io, result);
         break;
     case OBJ_ADVISE: /* advice cannot fail */
-        end_op(store, io, result == 0 ? (int64_t)io->length : 0);
+        end_op(store, io, 0);
         break;
     case OBJ_TRUNCATE:
         end_truncate(store, io, result);

@@ -213,7 +213,6 @@ static int64_t carry_out(struct obj_mem_disk *disk, struct obj_io *io)
     case OBJ_ALLOCATE:
         return do_allocate(disk, io);
     case OBJ_ADVISE:
-        return (int64_t)io->length;
     case OBJ_INSPECT:
         return 0;
     case OBJ_MARK:
