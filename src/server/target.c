@@ -48,6 +48,7 @@
 #define ROOT_MODE 0755u   /* of a new root directory, which is ours */
 #define RECEIVES_SPARE 32 /* for answers to our own calls, and HELLO */
 #define DATA_STEPS 2      /* in a turn */
+#define DATA_STEPS_MAX 10 /* while jobs wait for buffers that come free */
 
 /* A device fetches a piece while the last one travels. Memory is there at once:
  * then pieces only cost, unless the buffers are pinned. */
@@ -633,12 +634,15 @@ static int poll_timers(struct srv_target *target)
 }
 
 /* The end of one step begins the next: a read asks for the object's size, then
- * for its bytes. Both in one turn, for a turn looks at the net again. */
+ * for its bytes. Both in one turn, for a turn looks at the net again, and
+ * takes in more requests. */
 static int move_data(struct srv_target *target)
 {
     int n = 0, before;
 
-    for (unsigned i = 0; i < DATA_STEPS; i++) {
+    for (unsigned i = 0; i < DATA_STEPS_MAX; i++) {
+        if (i >= DATA_STEPS && target->data->nlines == 0)
+            break;
         before = n;
         n += data_poll(target);
         n += obj_poll(target->objects);

@@ -47,8 +47,6 @@
 #include <stdio.h>
 
 #define CORRUPT_LOGGED_MAX 100 /* of a target; all are counted */
-/* Read from the page cache, so much is still in the CPU's when it is sent. */
-#define STEP_BYTES (192u << 10)
 
 static int make_slots(struct data *data)
 {
@@ -449,11 +447,10 @@ static bool has_share(struct data *data)
 }
 
 /* Who has read ahead may be computing, and take nothing for long: half of the
- * buffers are for those who wait. @return the bytes that it has begun to read. */
-static size_t serve(struct data *data, struct job *job)
+ * buffers are for those who wait. */
+static void serve(struct data *data, struct job *job)
 {
     struct slot *slot;
-    size_t bytes;
 
     if (is_late(job))
         job_fail(job, -ERR_BUSY, NULL);
@@ -461,35 +458,31 @@ static size_t serve(struct data *data, struct job *job)
         job_fail(job, -EAGAIN, NULL);
     if (job->is_over) {
         job_settle(job);
-        return 0;
+        return;
     }
     slot = slot_get(data, job, share_of(data, job->client));
     if (!slot_gather(slot)) {
         slot_put(slot); /* the job is over, and ends with its last slot */
-        return 0;
+        return;
     }
     if (!job->is_over && !job->is_inline && job->nslots < JOB_SLOTS_MAX)
         job_want_slot(job);
-    bytes = job->verb == OBJ_READ ? slot->bytes : 0;
     (*slot->step)(slot);
-    return bytes;
 }
 
-/* Until every buffer is held, nobody in line may have one, or a step's bytes are
- * being read. @return how many were served. */
+/* Until every buffer is held, or nobody in line may have one. @return how many
+ * were served. */
 static int serve_lines(struct data *data)
 {
     unsigned nrefused = 0;
-    size_t bytes = 0;
     int n = 0;
 
-    while (data->slots_free != NULL && nrefused < data->nlines &&
-           bytes < STEP_BYTES) {
+    while (data->slots_free != NULL && nrefused < data->nlines) {
         if (has_share(data)) {
             append_line(data, take_line(data));
             nrefused++;
         } else {
-            bytes += serve(data, take_job(data));
+            serve(data, take_job(data));
             nrefused = 0;
             n++;
         }
