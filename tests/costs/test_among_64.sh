@@ -49,6 +49,7 @@ mpi 1 strace -f -c -e trace=$calls -o "$work/mpi" "$program" mpi $rounds ||
 at_most mpi 0.5
 
 # On tmpfs each read is a call of its own; elsewhere io_uring takes many at once.
+: >"$work/attach"
 strace -f -c -e trace=$calls -o "$work/server" -p "$(cat "$work/root/s1.pid")" \
     2>"$work/attach" &
 tracer=$!
