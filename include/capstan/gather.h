@@ -33,6 +33,13 @@ struct capstan_piece {
     uint64_t done; /* set on success: bytes below the end of the file */
 };
 
+/* A checksum that the caller knows of a piece, as from a dataset's index. */
+struct capstan_piece_sum {
+    uint64_t length; /* of the piece's beginning that it covers; 0: none is known */
+    uint32_t crc32c;
+    bool has_matched; /* set on success: those bytes were found to have it */
+};
+
 /**
  * Open files for reading, with their look-ups under way at the same time.
  *
@@ -44,6 +51,10 @@ struct capstan_piece {
 int capstan_file_open_many(struct capstan_session *session,
                            const char *const *paths, size_t count,
                            struct capstan_file **files_out, size_t *failed_out);
+
+/** The target that has a byte of a file. Pieces of one target come fastest if they
+ *  also follow each other in memory: they need no copy then. */
+unsigned capstan_file_target(const struct capstan_file *file, uint64_t offset);
 
 /** Read pieces and wait. Those of one file are best given in a row.
  *  @return as capstan_file_readv(), and -ENOMEM. */
@@ -62,6 +73,23 @@ int capstan_gather_read(struct capstan_session *session,
 int capstan_gather_start(struct capstan_session *session,
                          struct capstan_piece *pieces, size_t count,
                          struct capstan_gather **gather_out);
+
+/**
+ * As capstan_gather_start(), at less cost for pieces whose CRC32C is known: that
+ * one comparison replaces those of their blocks, at both ends.
+ *
+ * A piece without has_matched was read as capstan_file_read() would, which also
+ * mends damaged blocks. Whether it has the known sum is for the caller to find. Of
+ * a piece with has_matched, bytes that the sum does not cover may be damaged: they
+ * are for padding.
+ *
+ * @param sums  one for each piece, borrowed as they are; NULL: none is known.
+ * @return as capstan_gather_start(), and -EINVAL (a sum is longer than its piece).
+ */
+int capstan_gather_start_summed(struct capstan_session *session,
+                                struct capstan_piece *pieces,
+                                struct capstan_piece_sum *sums, size_t count,
+                                struct capstan_gather **gather_out);
 
 /**
  * Has it ended? Moves the session on. When *done_out is true, *gather_p is NULL

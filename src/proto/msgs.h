@@ -94,7 +94,8 @@
     X(117, lookup_leased, PROTO_NEEDS(entry_leases))                           \
     X(118, entry_lock_for, PROTO_ONCE | PROTO_NEEDS(entry_leases))             \
     X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))                         \
-    X(145, obj_version, PROTO_NEEDS(versions))
+    X(145, obj_version, PROTO_NEEDS(versions))                                 \
+    X(165, gather_unchecked, PROTO_NEEDS(unchecked))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -188,6 +189,9 @@
     U8(wants_sums) /* one for each fragment, in the reply */                   \
     BYTES(extents, (PROTO_EXTENTS_MAX * PROTO_EXTENT_SIZE))                    \
     BYTES(passes, PROTO_GATHER_FILES_MAX * 40u) /* in the extents' order */
+/* The same for a client that knows a checksum of each extent's sample, and compares
+ * it: the server need not. wants_sums is ignored, and the reply has none. */
+#define PROTO_REQ_gather_unchecked PROTO_REQ_gather
 #define PROTO_REQ_write(U8, U16, U32, U64, INODE, BYTES)                       \
     U64(ino)                                                                   \
     U32(stripe_size)                                                           \
@@ -498,6 +502,7 @@
     BYTES(data, PROTO_INLINE_MAX)
 #define PROTO_REP_gather(U8, U16, U32, U64, INODE, BYTES)                      \
     U64(bytes) BYTES(sums, 4 * PROTO_SUMS_MAX)
+#define PROTO_REP_gather_unchecked PROTO_REP_gather
 #define PROTO_REP_write(U8, U16, U32, U64, INODE, BYTES) U64(bytes)
 #define PROTO_REP_obj_stat(U8, U16, U32, U64, INODE, BYTES)                    \
     U64(size) U64(mtime_ns)

@@ -54,6 +54,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_thaw] = op_part,
     [PROTO_OP_read] = op_read,
     [PROTO_OP_gather] = op_gather,
+    [PROTO_OP_gather_unchecked] = op_gather,
     [PROTO_OP_write] = op_write,
     [PROTO_OP_obj_stat] = op_obj_stat,
     [PROTO_OP_obj_truncate] = op_obj_truncate,

@@ -99,7 +99,10 @@ struct obj_io {
      * READ sets them; WRITE takes those of whole blocks as given, and passes
      * them on to the store below if all blocks are whole. */
     uint32_t *sums;
-    bool is_compared_later; /* READ: the caller compares the whole blocks */
+    bool is_compared_later; /* READ: the caller checks the whole blocks */
+    /* sums.h, READ, without `sums`: the caller has a checksum of its own. Only the
+     * bytes asked for are read, and none is compared. */
+    bool is_unchecked;
     /* READ: the rest of the first and of the last block may be written to
      * `memory` too, before and behind what is asked for. */
     bool has_margins;

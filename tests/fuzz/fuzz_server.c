@@ -318,6 +318,7 @@ static void fill(struct fuzz *f, uint16_t opcode, union proto_req *req)
         fill_io(f, opcode, req);
         break;
     case PROTO_OP_gather:
+    case PROTO_OP_gather_unchecked:
         fill_gather(f, &req->gather);
         break;
     case PROTO_OP_obj_stat:

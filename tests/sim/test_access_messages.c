@@ -144,6 +144,7 @@ static union proto_req request(uint16_t opcode)
                                                .type = INODE_FILE};
         break;
     case PROTO_OP_gather:
+    case PROTO_OP_gather_unchecked:
         proto_extent_encode(&(struct proto_extent){ino.file, 0, 0, 1}, extent);
         req.gather.extents = (struct proto_bytes){extent, sizeof(extent)};
         req.gather.span = 1;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Gathers and capstan_file_open_many() on a simulated cluster: their bytes, their
  * requests, and their failures. */
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "client/cli.h"
+#include "client/io/gather.h"
 #include "client/io/pack.h"
 #include "sim/sim_cluster.h"
 #include "tests/base/unit.h"
@@ -30,6 +32,7 @@ static struct model {
     uint32_t from, to; /* were written; the rest is a hole */
 } models[FILES_MAX];
 static struct capstan_piece pieces[PIECES_MAX];
+static struct capstan_piece_sum sums[PIECES_MAX];
 static unsigned file_of[PIECES_MAX];
 static uint8_t memory[4 << 20];
 
@@ -158,6 +161,44 @@ static uint64_t read_and_compare(unsigned count)
     return reader()->started - before;
 }
 
+/* Let the caller know the sum that a piece should have. */
+static void set_sum(unsigned i)
+{
+    sums[i] = (struct capstan_piece_sum){.length = pieces[i].length};
+    for (uint64_t at = 0; at < pieces[i].length; at++) {
+        uint8_t byte = byte_at(file_of[i], pieces[i].offset + at);
+
+        sums[i].crc32c = crc32c(sums[i].crc32c, &byte, 1);
+    }
+}
+
+static int read_summed(unsigned count)
+{
+    struct capstan_gather *gather = NULL;
+    int rc = capstan_gather_start_summed(reader(), pieces, sums, count, &gather);
+
+    return rc != 0 ? rc : capstan_gather_wait(&gather);
+}
+
+/* Of some pieces no sum is known, and of some a wrong one. */
+static void read_with_any_sums(unsigned count)
+{
+    static bool is_wrong[PIECES_MAX];
+
+    for (unsigned i = 0; i < count; i++) {
+        set_sum(i);
+        is_wrong[i] = below(4) == 0;
+        if (is_wrong[i] && below(2) == 0)
+            sums[i].length = 0;
+        sums[i].crc32c ^= is_wrong[i];
+        sums[i].has_matched = true;
+    }
+    CU_ASSERT_EQUAL(read_summed(count), 0);
+    compare(count);
+    for (unsigned i = 0; i < count; i++)
+        CU_ASSERT(!sums[i].has_matched || !is_wrong[i]);
+}
+
 /* One piece of each file, all over it. */
 static unsigned set_one_each(uint32_t length)
 {
@@ -216,6 +257,8 @@ static void play(uint64_t seed, bool pins_memory)
 
     start((struct sim_config){.seed = seed,
                               .pins_memory = pins_memory,
+                              .is_buffered = seed % 3 != 0,
+                              .flip_percent = faults,
                               .drop_percent = faults,
                               .duplicate_percent = faults,
                               .reorder_percent = faults,
@@ -239,7 +282,10 @@ static void play(uint64_t seed, bool pins_memory)
                 length = size - offset;
             set_piece(i, file, offset, length);
         }
-        read_and_compare(count);
+        if (round % 4 < 2)
+            read_and_compare(count);
+        else
+            read_with_any_sums(count);
     }
     stop();
 }
@@ -322,6 +368,90 @@ static void test_damage_names_its_file(void)
         CU_ASSERT_EQUAL(capstan_gather_read(reader(), pieces, nfiles),
                         -ERR_CORRUPT);
         CU_ASSERT_PTR_NOT_NULL(strstr(capstan_session_error(reader()), "/f7:"));
+    }
+    stop();
+}
+
+static unsigned count_matched(unsigned count)
+{
+    unsigned matched = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        matched += sums[i].has_matched;
+    return matched;
+}
+
+/* Damage byte 99 of file 7 where it is served, and ask for the first stripe of all. */
+static void damage_and_ask(void)
+{
+    unsigned target = capstan_file_target(files[7], 99);
+
+    CU_ASSERT(obj_mem_disk_flip_at(sim.servers[target - 1].disk,
+                                   capstan_file_ino(files[7]), 0, 99, 1));
+    for (unsigned i = 0; i < nfiles; i++) {
+        set_piece(i, i, 0, STRIPE);
+        set_sum(i);
+    }
+}
+
+static void test_a_known_sum_finds_damage_and_has_it_mended(void)
+{
+    for (unsigned turn = 0; turn < 4; turn++) {
+        unsigned ncopies = 1 + turn / 2;
+
+        start((struct sim_config){
+            .seed = 40 + turn, .ncopies = ncopies, .is_buffered = turn % 2 == 0});
+        add_files(20, STRIPE);
+        open_all();
+        damage_and_ask();
+        CU_ASSERT_EQUAL(read_summed(nfiles), ncopies > 1 ? 0 : -ERR_CORRUPT);
+        CU_ASSERT(!sums[7].has_matched);
+        if (ncopies > 1) {
+            compare(nfiles);
+            CU_ASSERT_EQUAL(count_matched(nfiles), nfiles - 1);
+            CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_sums_mended), 1);
+            CU_ASSERT_EQUAL(read_summed(nfiles), 0);
+            CU_ASSERT_EQUAL(count_matched(nfiles), nfiles);
+        }
+        stop();
+    }
+}
+
+/* The server compares no block, so damage beside a piece does not concern it. */
+static void test_a_known_sum_is_the_only_one_compared(void)
+{
+    start((struct sim_config){.seed = 44, .is_buffered = true});
+    add_files(20, STRIPE);
+    open_all();
+    damage_and_ask();
+    set_piece(7, 7, 100, STRIPE - 100);
+    set_sum(7);
+    CU_ASSERT_EQUAL(read_summed(8), 0);
+    CU_ASSERT_EQUAL(count_matched(8), 8);
+    compare(8);
+    sums[0].length++;
+    CU_ASSERT_EQUAL(read_summed(8), -EINVAL);
+    stop();
+}
+
+static void test_neighbours_in_memory_need_no_bounce_buffer(void)
+{
+    start((struct sim_config){.seed = 45, .is_buffered = true});
+    add_files(1, STRIPE);
+    open_all();
+    for (unsigned i = 0; i < 50; i++)
+        pieces[i] = (struct capstan_piece){files[0], below(7000), 1000,
+                                           memory + 1000 * i, 0};
+    for (unsigned gap = 0; gap < 2; gap++) {
+        struct capstan_gather *gather = NULL;
+        uint64_t moves = sim_counter(&sim, COUNTER_rma_writes);
+
+        for (unsigned i = 0; i < 50; i++)
+            pieces[i].length -= gap;
+        CU_ASSERT_EQUAL_FATAL(capstan_gather_start(reader(), pieces, 50, &gather), 0);
+        CU_ASSERT_EQUAL(gather->nbounces, gap);
+        CU_ASSERT_EQUAL(capstan_gather_wait(&gather), 0);
+        CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_rma_writes) - moves, 1);
     }
     stop();
 }
@@ -448,6 +578,9 @@ int main(void)
         UNIT_TEST(test_only_large_gathers_pin_memory),
         UNIT_TEST(test_memory_that_cannot_be_pinned_is_staged),
         UNIT_TEST(test_damage_names_its_file),
+        UNIT_TEST(test_a_known_sum_finds_damage_and_has_it_mended),
+        UNIT_TEST(test_a_known_sum_is_the_only_one_compared),
+        UNIT_TEST(test_neighbours_in_memory_need_no_bounce_buffer),
         UNIT_TEST(test_a_removed_file_is_named),
         UNIT_TEST(test_a_silent_server_costs_one_timeout),
         UNIT_TEST(test_passes_are_renewed_while_files_are_read),

@@ -306,6 +306,37 @@ static void test_a_block_that_cannot_be_read_comes_from_elsewhere(void)
     end(store);
 }
 
+static int64_t read_unchecked(struct obj_store *store, uint64_t at, size_t n)
+{
+    struct obj_io io = {.verb = OBJ_READ,
+                        .is_unchecked = true,
+                        .ino = INO,
+                        .offset = at,
+                        .length = n,
+                        .memory = out,
+                        .done = ended};
+
+    obj_submit(store, &io);
+    while (io.ino != 0)
+        obj_poll(store);
+    return io.result;
+}
+
+static void test_an_unchecked_read_mends_only_what_the_device_refuses(void)
+{
+    struct obj_store *store = start();
+
+    flip(0, 10, 0);
+    CU_ASSERT_EQUAL(read_unchecked(store, 10, SIZE), SIZE - 10);
+    CU_ASSERT_EQUAL(out[0], (char)(bytes[10] ^ 1));
+    CU_ASSERT(asked == 0 && stats_of(store).unit_reads == 0);
+    sick_block = 2 * SUMS_BLOCK;
+    CU_ASSERT_EQUAL(read_unchecked(store, SUMS_BLOCK + 5, 9000), 9000);
+    CU_ASSERT_EQUAL(memcmp(out, bytes + SUMS_BLOCK + 5, 9000), 0);
+    CU_ASSERT_EQUAL(stats_of(store).mended, 1);
+    end(store);
+}
+
 static void test_what_cannot_be_written_anew_is_read_all_the_same(void)
 {
     struct obj_store *store = start();
@@ -484,6 +515,7 @@ int main(void)
         UNIT_TEST(test_a_write_keeps_mended_bytes),
         UNIT_TEST(test_a_cut_keeps_mended_bytes),
         UNIT_TEST(test_a_block_that_cannot_be_read_comes_from_elsewhere),
+        UNIT_TEST(test_an_unchecked_read_mends_only_what_the_device_refuses),
         UNIT_TEST(test_what_cannot_be_written_anew_is_read_all_the_same),
         UNIT_TEST(test_damage_in_all_places_is_told),
         UNIT_TEST(test_a_damaged_sum_is_made_anew),

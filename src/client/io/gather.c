@@ -49,20 +49,22 @@ static void collect_message(struct capstan_gather *gather,
                             struct gather_message *message)
 {
     struct capstan_session *session = gather->session;
+    unsigned nwrong = message->rc == -ERR_CORRUPT ? message->nchunks : 0;
     char target[CLI_TARGET_TEXT_MAX];
 
-    if (message->rc == 0)
+    if (message->rc == 0) {
         session->bytes_read += message->bytes;
-    else if (message->rc == -ETIMEDOUT)
+        nwrong = gather_message_compare(message);
+    } else if (message->rc == -ETIMEDOUT) {
         fail_silent(gather, message);
-    else
+    } else {
         for (unsigned i = 0; i < message->nchunks; i++)
             gather->is_single[message->chunks[i].piece] = true;
-    if (message->rc == -ERR_CORRUPT) {
+    }
+    if (nwrong > 0) {
         session->sums_repeats++;
         log_warn("checksum mismatch in %u pieces from %s: once more, one by one",
-                 message->nchunks,
-                 cli_target_text(session, message->chunks->target, target));
+                 nwrong, cli_target_text(session, message->chunks->target, target));
     }
     gather_message_end(message);
     gather->nover++;
@@ -186,6 +188,7 @@ static void destroy(struct capstan_gather *gather)
     free(gather->messages);
     free(gather->chunks);
     free(gather->is_single);
+    free(gather->missing);
     free(gather);
 }
 
@@ -207,7 +210,7 @@ void cli_gathers_abandon(struct capstan_session *session)
 }
 
 static int check_piece(struct capstan_session *session,
-                       const struct capstan_piece *piece)
+                       const struct capstan_piece *piece, uint64_t summed)
 {
     const struct capstan_file *file = piece->file;
 
@@ -216,18 +219,22 @@ static int check_piece(struct capstan_session *session,
                         file->path);
     if (piece->offset > INT64_MAX || piece->length > INT64_MAX - piece->offset)
         return cli_fail(session, -EFBIG, "read %s", file->path);
+    if (summed > piece->length)
+        return cli_fail(session, -EINVAL, "read %s: a sum is longer than its piece",
+                        file->path);
     return 0;
 }
 
-int capstan_gather_start(struct capstan_session *session,
-                         struct capstan_piece *pieces, size_t count,
-                         struct capstan_gather **gather_out)
+int capstan_gather_start_summed(struct capstan_session *session,
+                                struct capstan_piece *pieces,
+                                struct capstan_piece_sum *sums, size_t count,
+                                struct capstan_gather **gather_out)
 {
     struct capstan_gather *gather;
     int rc = cli_enter(session);
 
     for (size_t i = 0; rc == 0 && i < count; i++)
-        rc = check_piece(session, &pieces[i]);
+        rc = check_piece(session, &pieces[i], sums != NULL ? sums[i].length : 0);
     if (rc != 0)
         return rc;
     gather = mem_calloc(1, sizeof(*gather));
@@ -235,6 +242,7 @@ int capstan_gather_start(struct capstan_session *session,
         return cli_fail(session, -ENOMEM, "read %zu pieces", count);
     gather->session = session;
     gather->pieces = pieces;
+    gather->sums = sums;
     gather->npieces = count;
     DL_APPEND(session->gathers, gather);
     if (gather_plan(gather) != 0) {
@@ -245,11 +253,20 @@ int capstan_gather_start(struct capstan_session *session,
     for (size_t i = 0; i < count; i++) {
         pieces[i].done = pieces[i].length;
         pieces[i].file->active++;
+        if (sums != NULL)
+            sums[i].has_matched = false;
     }
     gather->has_news = true;
     pump(gather);
     *gather_out = gather;
     return 0;
+}
+
+int capstan_gather_start(struct capstan_session *session,
+                         struct capstan_piece *pieces, size_t count,
+                         struct capstan_gather **gather_out)
+{
+    return capstan_gather_start_summed(session, pieces, NULL, count, gather_out);
 }
 
 /* Hand the end over, and free the gather. */

@@ -12,6 +12,10 @@
  * stripe of a stuffed file, or if its message failed: so holes, ends of files,
  * damage and refusals are dealt with, and worded, in one place.
  *
+ * A piece whose CRC32C the caller knows is *summed*. It travels by
+ * GATHER_UNCHECKED where the server has that, and is compared when its last chunk
+ * has come. If it differs it becomes single, and so is checked block by block.
+ *
  * Where registering pins memory, a gather is *staged* by the same rules as any
  * request (pack.h): all its messages then use bounce buffers.
  *
@@ -35,12 +39,14 @@ struct gather_chunk {
     size_t piece;
     uint32_t length;
     uint16_t target;
+    bool is_summed;
 };
 
 struct gather_message {
     struct capstan_gather *gather;
-    const struct gather_chunk *chunks; /* all of one target */
+    const struct gather_chunk *chunks; /* of one target; all summed, or none */
     unsigned nchunks;
+    unsigned nruns; /* of chunks that follow each other in memory */
     uint64_t bytes;
     struct io_span *span;
     enum { GATHER_WAITING, GATHER_SENT, GATHER_ANSWERED, GATHER_OVER } state;
@@ -57,7 +63,9 @@ struct capstan_gather {
     struct capstan_gather *prev, *next; /* of the session */
     struct capstan_piece *pieces;
     size_t npieces;
-    bool *is_single; /* by piece */
+    struct capstan_piece_sum *sums; /* by piece, or NULL */
+    uint64_t *missing; /* by piece, with sums: bytes that have not come */
+    bool *is_single;   /* by piece */
     struct gather_chunk *chunks;
     size_t nchunks;
     struct io_memory memory;
@@ -77,20 +85,23 @@ struct capstan_gather {
     char text[CAPSTAN_ERROR_TEXT_MAX];
 };
 
-/** Fill is_single, chunks, memory, is_staged and messages.
+/** Fill is_single, missing, chunks, memory, is_staged and messages.
  *  @return 0 or -ENOMEM. */
 int gather_plan(struct capstan_gather *gather);
 
-/** Do so many chunks of so many bytes travel through a bounce buffer? */
-static inline bool gather_is_packed(uint64_t nchunks, uint64_t bytes)
+/** Do so many bytes, in so many runs of memory, travel through a bounce buffer? */
+static inline bool gather_is_packed(uint64_t nruns, uint64_t bytes)
 {
-    return nchunks >= IO_PACK_PIECES_MIN &&
-           bytes <= nchunks * IO_PACK_LENGTH_MAX;
+    return nruns >= IO_PACK_PIECES_MIN && bytes <= nruns * IO_PACK_LENGTH_MAX;
 }
 
 /** Send a waiting message; if that fails, it is answered with the cause.
  *  @return false: it waits on, for the bounce buffer of another message. */
 bool gather_message_send(struct gather_message *message);
+
+/** Compare the summed pieces that an answered message has completed; those that
+ *  differ become single. @return how many do. */
+unsigned gather_message_compare(const struct gather_message *message);
 
 /** End a message in any state, and give up its buffers. */
 void gather_message_end(struct gather_message *message);

@@ -4,7 +4,8 @@
  *
  * The happy path: the server writes the chunks into the caller's memory, or
  * small ones packed into a bounce buffer (pack.h); they are compared with the
- * checksums in the reply, and copied to their places if they were packed.
+ * checksums in the reply, if it has any, and copied to their places if they were
+ * packed.
  *
  * Possible failure modes are: no memory, a refused registration, a failed call,
  * a checksum that does not fit. The message's rc tells gather.c.
@@ -61,6 +62,26 @@ static int take_reply(const struct gather_message *message,
     return 0;
 }
 
+unsigned gather_message_compare(const struct gather_message *message)
+{
+    struct capstan_gather *gather = message->gather;
+    unsigned nwrong = 0;
+
+    for (unsigned i = 0; i < message->nchunks && message->chunks->is_summed; i++) {
+        size_t number = message->chunks[i].piece;
+        const struct capstan_piece *piece = &gather->pieces[number];
+        struct capstan_piece_sum *sum = &gather->sums[number];
+
+        gather->missing[number] -= message->chunks[i].length;
+        if (gather->missing[number] > 0)
+            continue;
+        sum->has_matched = crc32c(0, piece->memory, sum->length) == sum->crc32c;
+        gather->is_single[number] = !sum->has_matched;
+        nwrong += !sum->has_matched;
+    }
+    return nwrong;
+}
+
 static void set_answered(struct gather_message *message, int rc)
 {
     message->rc = rc;
@@ -80,7 +101,7 @@ static void take_bounce(struct gather_message *message)
     struct capstan_gather *gather = message->gather;
 
     if (gather->is_staged || (message->bytes <= IO_BOUNCE_BYTES &&
-                              gather_is_packed(message->nchunks, message->bytes)))
+                              gather_is_packed(message->nruns, message->bytes)))
         message->bounce = io_bounce_take(gather->session);
     gather->nbounces += message->bounce != NULL;
 }
@@ -148,6 +169,9 @@ bool gather_message_send(struct gather_message *message)
     const struct capstan_gather *gather = message->gather;
     struct capstan_session *session = gather->session;
     struct rpc_call *call = &message->call;
+    bool is_unchecked = message->chunks->is_summed &&
+                        rpc_has_feature(session->rpc, message->chunks->target, 0,
+                                        PROTO_FEATURE_unchecked);
     int rc;
 
     take_bounce(message);
@@ -160,9 +184,9 @@ bool gather_message_send(struct gather_message *message)
         set_answered(message, rc);
         return true;
     }
-    message->req.wants_sums = !session->no_sums;
+    message->req.wants_sums = !is_unchecked && !session->no_sums;
     call->target = message->chunks->target;
-    call->opcode = PROTO_OP_gather;
+    call->opcode = is_unchecked ? PROTO_OP_gather_unchecked : PROTO_OP_gather;
     call->req = (const union proto_req *)&message->req;
     call->deadline_ns = cli_deadline(session);
     call->done = on_done;

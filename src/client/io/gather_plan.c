@@ -57,15 +57,28 @@ static size_t count_chunks(const struct capstan_piece *piece)
            1 + piece->length / chunk_max(piece);
 }
 
+static unsigned column_of(const struct layout *layout, uint64_t offset)
+{
+    return (unsigned)(offset / layout->stripe_size % layout->width);
+}
+
+unsigned capstan_file_target(const struct capstan_file *file, uint64_t offset)
+{
+    return file->inode.layout.targets[column_of(&file->inode.layout, offset)];
+}
+
 static void add_chunks(struct capstan_gather *gather, size_t number)
 {
     const struct capstan_piece *piece = &gather->pieces[number];
     const struct layout *layout = &piece->file->inode.layout;
+    bool is_summed = gather->sums != NULL && gather->sums[number].length > 0;
     uint64_t object, length;
 
+    if (is_summed)
+        gather->missing[number] = piece->length;
     for (uint64_t done = 0; done < piece->length; done += length) {
         uint64_t at = piece->offset + done;
-        unsigned column = (unsigned)(at / layout->stripe_size % layout->width);
+        unsigned column = column_of(layout, at);
 
         layout_map(layout->stripe_size, layout->width, column, at, &object,
                    &length);
@@ -80,6 +93,7 @@ static void add_chunks(struct capstan_gather *gather, size_t number)
             .piece = number,
             .length = (uint32_t)length,
             .target = layout->targets[column],
+            .is_summed = is_summed,
         };
     }
 }
@@ -91,6 +105,8 @@ static int by_target(const void *left, const void *right)
 
     if (a->target != b->target)
         return a->target < b->target ? -1 : 1;
+    if (a->is_summed != b->is_summed)
+        return a->is_summed ? -1 : 1;
     if (a->piece != b->piece)
         return a->piece < b->piece ? -1 : 1;
     return (a->offset > b->offset) - (a->offset < b->offset);
@@ -161,7 +177,7 @@ static bool fits_memory(const struct gather_message *message,
     if (gather->is_staged)
         return fits_bounce;
     if (!fits_bounce && message->bytes <= IO_BOUNCE_BYTES &&
-        gather_is_packed(message->nchunks, message->bytes))
+        gather_is_packed(message->nruns, message->bytes))
         return false;
     return io_memory_find(&gather->memory, (uintptr_t)chunk->memory) ==
            message->span;
@@ -185,12 +201,15 @@ static struct gather_message cut_message(struct capstan_gather *gather,
 
         nfragments += count_fragments(chunk);
         nfiles += i == 0 || chunk->ino != chunks[i - 1].ino;
-        if (chunk->target != chunks->target || nfragments > PROTO_SUMS_MAX ||
+        if (chunk->target != chunks->target ||
+            chunk->is_summed != chunks->is_summed || nfragments > PROTO_SUMS_MAX ||
             nfiles > PROTO_GATHER_FILES_MAX ||
             message.bytes + chunk->length > IO_PART_BYTES ||
             !fits_memory(&message, chunk))
             break;
         message.nchunks++;
+        message.nruns +=
+            i == 0 || chunk->memory != chunk[-1].memory + chunk[-1].length;
         message.bytes += chunk->length;
     }
     return message;
@@ -216,8 +235,12 @@ int gather_plan(struct capstan_gather *gather)
 {
     gather->is_single =
         mem_calloc(gather->npieces + 1, sizeof(*gather->is_single));
-    if (gather->is_single == NULL || make_chunks(gather) != 0 ||
-        find_spans(gather) != 0)
+    if (gather->sums != NULL)
+        gather->missing = mem_calloc(gather->npieces + 1, sizeof(*gather->missing));
+    if (gather->is_single == NULL ||
+        (gather->sums != NULL && gather->missing == NULL))
+        return -ENOMEM;
+    if (make_chunks(gather) != 0 || find_spans(gather) != 0)
         return -ENOMEM;
     gather->is_staged = must_stage(gather);
     qsort(gather->chunks, gather->nchunks, sizeof(*gather->chunks), by_target);

@@ -128,6 +128,7 @@ struct job {
     bool has_fold;        /* but all of them as one */
     bool is_leased;       /* read: the object stays so for a moment */
     bool is_compared_later; /* read: with those that are kept, by the client */
+    bool is_unchecked;      /* read: as obj_io.is_unchecked */
     uint64_t fold;        /* so far */
     uint32_t nsums;       /* fragments taken into slots */
     uint32_t nsums_most;  /* read: that fit; write: sums that came */

@@ -5,6 +5,9 @@
  * The happy path: each file is admitted as a READ of it would be; then the
  * extents go through slots as the pieces of a READ do. No size is asked for.
  *
+ * GATHER_UNCHECKED, which has the same fields, leaves the comparing to the client.
+ * A target that reads past the page cache still needs whole blocks for that.
+ *
  * Possible failure modes are those of READ, and an extent that is not there in
  * full (-EAGAIN). Each fails the whole request without naming the file: the
  * client then reads those files one by one.
@@ -81,6 +84,18 @@ static void answer(struct job *job)
     rpc_reply(job->request, job->rc, &rep, job->text);
 }
 
+static void choose_checks(struct job *job, const struct rpc_request *request)
+{
+    if (request->opcode == PROTO_OP_gather_unchecked) {
+        job->is_compared_later = true;
+        job->is_unchecked = job->target->takes_any_memory;
+    } else {
+        job->has_sums = request->body.gather.wants_sums != 0;
+        job->is_compared_later = job->has_sums;
+    }
+    job->nsums_most = PROTO_SUMS_MAX;
+}
+
 void op_gather(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_gather *req = &request->body.gather;
@@ -98,8 +113,7 @@ void op_gather(struct srv_target *target, struct rpc_request *request)
     job->verb = OBJ_READ;
     job->steps = steps;
     job->answer = answer;
-    job->has_sums = job->is_compared_later = req->wants_sums != 0;
-    job->nsums_most = PROTO_SUMS_MAX;
+    choose_checks(job, request);
     job->is_early = net_caps(target->net)->send_after_write;
     job->key = req->key;
     job->addr = req->addr;

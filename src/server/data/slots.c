@@ -58,7 +58,8 @@ static bool continues_move(const struct slot *slot, const struct piece *piece)
 static bool gets_pages(const struct slot *slot, const struct piece *piece)
 {
     return slot->fill == 0 ||
-           (!slot->job->is_inline && piece->length >= ALIGN_MIN);
+           (!slot->job->is_inline && !slot->job->is_unchecked &&
+            piece->length >= ALIGN_MIN);
 }
 
 /* Where a new extent would begin. */
@@ -89,6 +90,7 @@ static void add_extent(struct slot *slot, const struct piece *piece)
     extent->io.sums = NULL;
     extent->io.turn = slot->job->turn;
     extent->io.is_compared_later = slot->job->is_compared_later;
+    extent->io.is_unchecked = slot->job->is_unchecked;
 }
 
 static void add_move(struct slot *slot, const struct piece *piece)

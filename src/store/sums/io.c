@@ -6,7 +6,9 @@
  * The happy path of a read: whole blocks come from the device, the caller's
  * straight into its memory, blocks of which it wants a part by way of the
  * operation's bounce buffer; each is compared with its sum. Where the caller's
- * memory has margins, all come at once.
+ * memory has margins, all come at once. An unchecked read is one transfer of the
+ * caller's bytes, and needs no sums; if the device fails it, it begins again as a
+ * checked one.
  *
  * The happy path of a write: blocks that keep some of their bytes are read and
  * compared first, unless the bytes that they lose are known to be zeros; the
@@ -159,8 +161,10 @@ static uint64_t hand_over(struct sum_op *op, uint64_t from, uint64_t to)
 {
     uint64_t base = op->user->offset / SUMS_BLOCK;
 
-    if (!op->user->is_compared_later || op->user->sums == NULL)
+    if (!op->user->is_compared_later)
         return from;
+    if (op->user->sums == NULL)
+        return to - (to - from) % SUMS_BLOCK;
     for (; to - from >= SUMS_BLOCK; from += SUMS_BLOCK)
         op->user->sums[from / SUMS_BLOCK - base] =
             unit_sum(op->unit, from / SUMS_BLOCK) ^ SUMS_ZERO_CRC;
@@ -295,14 +299,28 @@ static void read_span(struct sum_op *op)
         start_reads(op);
 }
 
+static void end_unchecked(struct sum_op *op)
+{
+    const struct obj_io *io = &op->transfers[0].io;
+
+    if (io->result == (int64_t)io->length)
+        op->at = op->end;
+    op->rc = 0;
+    read_span(op);
+}
+
 void read_start(struct sum_op *op)
 {
     op->at = op->user->offset;
     op->end = least(op->at + op->user->length, op->object->size);
-    if (op->at >= op->end)
+    if (op->at >= op->end) {
         op_end(op, 0);
-    else
+    } else if (op->user->is_unchecked) {
+        op->step = end_unchecked;
+        get(op, op->at, op->end, op->user->memory);
+    } else {
         read_span(op);
+    }
 }
 
 /*
