@@ -394,6 +394,7 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
         .pointer_drop = adc_pointer_drop, .finalize = adc_finalize,            \
         .open_many = open_many_, .igather = adc_igather,                       \
         .test_gather = adc_test_gather, .progress = adc_progress,              \
+        .source_of = adc_source_of,                                            \
         .prefetch = prefetch_,                                                 \
     }
 

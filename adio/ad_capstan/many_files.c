@@ -55,12 +55,24 @@ int adc_open_many(struct multifile_file *const *files, size_t count,
     return rc;
 }
 
+uint16_t adc_source_of(const struct multifile_piece *piece)
+{
+    const struct adc_opened *opened = piece->file->driver_data;
+    unsigned target;
+
+    adc_enter();
+    target = capstan_file_target(opened->file, piece->offset);
+    adc_leave();
+    return (uint16_t)target;
+}
+
 struct adio_gather {
     struct capstan_session *session;
     struct capstan_gather *gather;
     struct multifile_piece *given;
     const bool *is_taken;
     size_t ngiven;
+    struct capstan_piece_sum *sums; /* behind the pieces */
     struct capstan_piece pieces[];
 };
 
@@ -76,8 +88,9 @@ int adc_igather(struct multifile_piece *pieces, size_t count,
                 bool *is_taken, struct adio_gather **gather_out,
                 struct adio_error *error)
 {
-    struct adio_gather *gather =
-        mem_calloc(1, sizeof(*gather) + count * sizeof(*gather->pieces));
+    struct adio_gather *gather = mem_calloc(
+        1, sizeof(*gather) +
+               count * (sizeof(*gather->pieces) + sizeof(*gather->sums)));
     size_t taken = 0;
     int rc;
 
@@ -87,6 +100,7 @@ int adc_igather(struct multifile_piece *pieces, size_t count,
     }
     *gather = (struct adio_gather){
         .given = pieces, .is_taken = is_taken, .ngiven = count};
+    gather->sums = (struct capstan_piece_sum *)(gather->pieces + count);
     for (size_t i = 0; i < count; i++) {
         const struct adc_opened *opened = pieces[i].file->driver_data;
 
@@ -94,14 +108,16 @@ int adc_igather(struct multifile_piece *pieces, size_t count,
             (taken > 0 && opened->session != gather->session))
             continue;
         gather->session = opened->session;
+        gather->sums[taken] = (struct capstan_piece_sum){
+            .length = pieces[i].summed, .crc32c = pieces[i].crc32c};
         gather->pieces[taken++] =
             (struct capstan_piece){opened->file, pieces[i].offset,
                                    pieces[i].length, pieces[i].memory, 0};
         is_taken[i] = true;
     }
     adc_enter();
-    rc = capstan_gather_start(gather->session, gather->pieces, taken,
-                              &gather->gather);
+    rc = capstan_gather_start_summed(gather->session, gather->pieces,
+                                     gather->sums, taken, &gather->gather);
     if (rc != 0)
         fail_gather(gather, rc, error);
     adc_leave();
@@ -126,9 +142,12 @@ void adc_test_gather(struct adio_gather **gather_p,
     adc_leave();
     if (!is_done && rc == 0)
         return;
-    for (size_t i = 0, taken = 0; i < gather->ngiven; i++)
-        if (gather->is_taken[i])
-            gather->given[i].done = gather->pieces[taken++].done;
+    for (size_t i = 0, taken = 0; i < gather->ngiven; i++) {
+        if (!gather->is_taken[i])
+            continue;
+        gather->given[i].done = gather->pieces[taken].done;
+        gather->given[i].has_matched = gather->sums[taken++].has_matched;
+    }
     free(gather);
     *gather_p = NULL;
 }

@@ -110,6 +110,7 @@ int adc_open_many(struct multifile_file *const *files, size_t count,
 int adc_igather(struct multifile_piece *pieces, size_t count,
                 bool *is_taken, struct adio_gather **gather_out,
                 struct adio_error *error);
+uint16_t adc_source_of(const struct multifile_piece *piece);
 void adc_test_gather(struct adio_gather **gather_p,
                      struct adio_error *error);
 

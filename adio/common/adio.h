@@ -205,6 +205,8 @@ struct adio_driver {
     /** Open files for reading, all or none; sets their driver_data. */
     int (*open_many)(struct multifile_file *const *files, size_t count,
                      size_t *failed_out, struct adio_error *error);
+    /** The number of whatever will send a piece's first byte. */
+    uint16_t (*source_of)(const struct multifile_piece *piece);
     /** Start to read the pieces that can go in one operation, and mark them in
      *  is_taken. The list is borrowed until test_gather() has ended it. */
     int (*igather)(struct multifile_piece *pieces, size_t count, bool *is_taken,

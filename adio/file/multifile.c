@@ -123,6 +123,13 @@ int multifile_open(const struct adio_driver *const *drivers,
     return rc;
 }
 
+void multifile_locate(struct multifile_piece *pieces, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (pieces[i].file->driver->source_of != NULL)
+            pieces[i].source = pieces[i].file->driver->source_of(&pieces[i]);
+}
+
 static struct run run_of(const struct multifile_piece *piece)
 {
     return (struct run){.offset = piece->offset,

@@ -21,6 +21,7 @@ int multifile_open(const struct adio_driver *const *drivers,
 void multifile_close(struct multifile_file *file);
 int64_t multifile_size(const struct multifile_file *file);
 
+void multifile_locate(struct multifile_piece *pieces, size_t count);
 int multifile_start(struct multifile_piece *pieces, size_t count,
                     struct multifile_read **read_out, struct adio_error *error);
 int multifile_test(struct multifile_read **read_p, bool *done_out,

@@ -80,8 +80,9 @@ struct capstan_loader_options {
     uint32_t window; /* files; 0: 8 */
     uint32_t weight; /* of this rank's share of a batch; 0: 1 */
     uint32_t group;  /* so many ranks in a row want the same samples; 0: 1 */
-    uint32_t depth;  /* batches read ahead; 0: 2, at most 64 */
-    uint64_t memory_max; /* of this rank's buffers; 0: 1 GiB. Where `depth` batches
+    uint32_t depth;  /* reads ahead, each of a batch or of small ones up to 8 MiB;
+                        0: 2, at most 64 */
+    uint64_t memory_max; /* of this rank's buffers; 0: 1 GiB. Where `depth` reads
                             and the caller's do not fit, fewer are read ahead */
     uint32_t files_max;  /* files that stay open, for each batch read; 0: up to
                             65536 in all, or 64 each for collective reads */
@@ -141,6 +142,22 @@ int capstan_loader_open(MPI_Comm comm, const char *dataset,
  */
 int capstan_loader_next(struct capstan_loader *loader,
                         struct capstan_batch *batch_out);
+
+#define CAPSTAN_KEPT_MAX 3 /* blocks that memory_max leaves room for */
+
+/**
+ * Take over the block of memory in which the last batch's samples lie, instead of
+ * copying them. Those of the next steps may lie there too. Local.
+ *
+ * @param block_inout  in: a block that was kept and is not needed any more, or
+ *                     NULL; the loader takes it on success. Out: the block, ended
+ *                     by free(3).
+ * @param size_inout   of each.
+ * @return 0, -ENOMEM (also: CAPSTAN_KEPT_MAX more blocks would exceed memory_max),
+ *         -EBUSY (a sample in it comes twice), -EINVAL (there is no such block).
+ */
+int capstan_loader_keep(struct capstan_loader *loader, void **block_inout,
+                        size_t *size_inout);
 
 /** Move reads on, for programs that compute long without MPI and have no
  *  MPI_THREAD_MULTIPLE. Local; does not block. */
@@ -206,6 +223,17 @@ struct capstan_field {
  */
 int capstan_sample_field(const struct capstan_sample *sample, size_t *at_inout,
                          struct capstan_field *field_out);
+
+/**
+ * List a tar sample's members in one call.
+ *
+ * @param list       gets the first `room` of them.
+ * @param count_out  how many there are; on failure, how many came before it.
+ * @return 0, -EPROTO (not a tar sample).
+ */
+int capstan_sample_fields(const struct capstan_sample *sample,
+                          struct capstan_field *list, size_t room,
+                          size_t *count_out);
 
 /**
  * Find the member with an extension; of another case only if none has exactly

@@ -75,6 +75,9 @@ uint64_t capstan_samples_steps(const struct capstan_samples *samples);
 /** The most that this rank gets in a step. */
 size_t capstan_samples_share(const struct capstan_samples *samples);
 
+/** How many steps may be read at once without reaching far into other files. */
+uint64_t capstan_samples_steps_at_once(const struct capstan_samples *samples);
+
 /** This rank's samples of a step, without their data.
  *  @param list  room for capstan_samples_share().
  *  @return 0, -EINVAL (there is no such step). */
@@ -111,6 +114,11 @@ int capstan_samples_extents(struct capstan_samples *samples,
                             const struct capstan_sample *list, size_t count,
                             const struct capstan_extent **extents_out,
                             size_t *nextents_out);
+
+/** The CRC32C of each sample, for capstan_gather_start_summed(). */
+void capstan_samples_sums(const struct capstan_samples *samples,
+                          const struct capstan_sample *list, size_t count,
+                          uint32_t *sums_out);
 
 /** Compare samples with their CRC32C. @param wrong_out  the first that differs.
  *  @return 0, -EBADMSG. */

@@ -21,8 +21,8 @@
 #include <stdint.h>
 
 #define MULTIFILE_LIBRARY "mca_io_capstan.so"
-#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_3" /* a pointer */
-#define MULTIFILE_FINDER "capstan_mpi_multifile_2" /* multifile_finder_fn */
+#define MULTIFILE_SYMBOL "mca_io_capstan_component_multifile_4" /* a pointer */
+#define MULTIFILE_FINDER "capstan_mpi_multifile_3" /* multifile_finder_fn */
 #define MULTIFILE_TEXT_MAX 512
 #define MULTIFILE_OPEN_MAX 128u /* paths in one call */
 
@@ -35,6 +35,10 @@ struct multifile_piece {
     uint64_t length;
     void *memory;
     uint64_t done; /* set on success: bytes below the end of the file */
+    uint32_t summed;  /* so many bytes should have this sum; the rest is padding */
+    uint32_t crc32c;  /* unless `summed` is 0 */
+    bool has_matched; /* set if they were found to; else nobody may have looked */
+    uint16_t source;  /* set by locate() */
 };
 
 struct multifile_ops {
@@ -49,6 +53,9 @@ struct multifile_ops {
     bool (*has_descriptor)(const struct multifile_file *file);
     /** @return its size now, or -1. */
     int64_t (*size)(const struct multifile_file *file);
+    /** Set where pieces come from: not 0, unless local. Those of one source
+     *  need no copy if they follow each other in memory. */
+    void (*locate)(struct multifile_piece *pieces, size_t count);
     /** Start to read. Pieces and memory are borrowed until test() says done. */
     int (*start)(struct multifile_piece *pieces, size_t count,
                  struct multifile_read **read_out, char *text);

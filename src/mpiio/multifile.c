@@ -92,6 +92,7 @@ const struct multifile_ops face_multifile = {
     .close = multifile_close,
     .has_descriptor = has_descriptor,
     .size = multifile_size,
+    .locate = multifile_locate,
     .start = start,
     .test = test,
     .prefetch = prefetch,

@@ -35,6 +35,21 @@ int capstan_sample_field(const struct capstan_sample *sample, size_t *at_inout,
     return 0;
 }
 
+int capstan_sample_fields(const struct capstan_sample *sample,
+                          struct capstan_field *list, size_t room,
+                          size_t *count_out)
+{
+    struct capstan_field field;
+    size_t at = 0, count = 0;
+    int rc;
+
+    for (; (rc = capstan_sample_field(sample, &at, &field)) == 0; count++)
+        if (count < room)
+            list[count] = field;
+    *count_out = count;
+    return rc == -ENODATA ? 0 : rc;
+}
+
 int capstan_sample_find(const struct capstan_sample *sample,
                         const char *extension, struct capstan_field *field_out)
 {

@@ -53,7 +53,9 @@ static unsigned sum_of(const unsigned char *block)
     unsigned sum = 0;
 
     for (size_t i = 0; i < TAR_BLOCK; i++)
-        sum += i >= SUM && i < SUM + SUM_SIZE ? ' ' : block[i];
+        sum += block[i];
+    for (size_t i = SUM; i < SUM + SUM_SIZE; i++)
+        sum += (unsigned)(' ' - block[i]);
     return sum;
 }
 
@@ -96,8 +98,7 @@ int tar_header_decode(const void *data, struct tar_header *header_out)
             snprintf(header.name, sizeof(header.name), "%.*s/%.*s", PREFIX_SIZE,
                      text + PREFIX, NAME_SIZE, text + NAME);
         else
-            snprintf(header.name, sizeof(header.name), "%.*s", NAME_SIZE,
-                     text + NAME);
+            memcpy(header.name, text + NAME, strnlen(text + NAME, NAME_SIZE));
     }
     *header_out = header;
     return 0;

@@ -63,3 +63,27 @@ bool prefetch_next(struct prefetch *prefetch, const struct plan *plan,
     }
     return false;
 }
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Read-ahead stays within a quarter of a window, for the files of later ones may
+ * have to be fetched first. */
+uint32_t prefetch_steps_max(const struct plan *plan, uint32_t depth,
+                            uint32_t files_max)
+{
+    const struct plan_shape *shape = &plan->shape;
+    const struct index *index = plan->index;
+    uint64_t share = plan_share_max(plan);
+    uint64_t steps = PREFETCH_SAMPLES_MAX / share;
+
+    if (files_max != 0 && index->nfiles > files_max)
+        steps = least(steps, files_max / share);
+    if (shape->shuffle != CAPSTAN_SHUFFLE_FULL && index->nfiles > shape->window &&
+        !index->has_file_samples)
+        steps = least(steps, index->nrows / index->nfiles * shape->window /
+                                 (4 * ((uint64_t)depth + 1) * shape->batch));
+    return steps > 0 ? (uint32_t)steps : 1;
+}

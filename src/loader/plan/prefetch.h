@@ -28,4 +28,14 @@ struct prefetch {
 bool prefetch_next(struct prefetch *prefetch, const struct plan *plan,
                    uint64_t step, uint32_t *file_out);
 
+#define PREFETCH_SAMPLES_MAX 8192u /* of a rank, in steps that are read at once */
+
+/**
+ * How many steps one of `depth` reads ahead may have; at least 1.
+ *
+ * @param files_max  that one read may use; 0: any number.
+ */
+uint32_t prefetch_steps_max(const struct plan *plan, uint32_t depth,
+                            uint32_t files_max);
+
 #endif

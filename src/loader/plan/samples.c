@@ -20,6 +20,7 @@ struct capstan_samples {
     struct prefetch prefetch;
     uint32_t *weights;
     uint32_t rank;
+    uint64_t steps_at_once;
     struct capstan_extent *extents;
     size_t room;
 };
@@ -59,6 +60,11 @@ static int make_plan(struct capstan_samples *samples,
     rc = plan_init(&samples->plan, &samples->index, &shape);
     if (rc == 0 && options != NULL && plan_steps(&samples->plan) == 0)
         return -EINVAL;
+    samples->steps_at_once =
+        rc == 0 && options != NULL
+            ? prefetch_steps_max(&samples->plan, samples->prefetch.lag,
+                                 options->files_max)
+            : 1;
     return rc;
 }
 
@@ -160,6 +166,11 @@ uint64_t capstan_samples_steps(const struct capstan_samples *samples)
 size_t capstan_samples_share(const struct capstan_samples *samples)
 {
     return plan_share_max(&samples->plan);
+}
+
+uint64_t capstan_samples_steps_at_once(const struct capstan_samples *samples)
+{
+    return samples->steps_at_once;
 }
 
 int capstan_samples_step(struct capstan_samples *samples, uint64_t epoch,
@@ -270,6 +281,14 @@ int capstan_samples_extents(struct capstan_samples *samples,
     *extents_out = samples->extents;
     *nextents_out = used;
     return 0;
+}
+
+void capstan_samples_sums(const struct capstan_samples *samples,
+                          const struct capstan_sample *list, size_t count,
+                          uint32_t *sums_out)
+{
+    for (size_t i = 0; i < count; i++)
+        sums_out[i] = samples->index.rows[list[i].number].crc32c;
 }
 
 int capstan_samples_check(const struct capstan_samples *samples,

@@ -8,8 +8,8 @@
  * shows that the batch was read and that all have memory for it; the broadcast
  * follows. Each rank then compares the checksums for itself.
  *
- * Possible failures are: a rank of the group has failed. Nothing is sent then,
- * and the agreement of all ranks tells its cause.
+ * Possible failures are: a rank of the group has failed. Nothing is sent then
+ * unless some steps are good, and the agreement of all ranks tells its cause.
  */
 #include "loader/reader/priv.h"
 
@@ -56,9 +56,9 @@ bool broadcast_step(struct capstan_loader *loader, struct slot *slot)
     int is_done = 1;
 
     if (slot->state == SLOT_TO_BROADCAST) {
-        broadcast->has_failed = slot->note.code != 0;
+        broadcast->good = slot->good;
         broadcast->sent = 0;
-        MPI_Iallreduce(MPI_IN_PLACE, &broadcast->has_failed, 1, MPI_INT, MPI_MAX,
+        MPI_Iallreduce(MPI_IN_PLACE, &broadcast->good, 1, MPI_INT, MPI_MIN,
                        broadcast->comm, &slot->shared);
         slot->state = SLOT_BROADCASTING;
     }
@@ -68,12 +68,12 @@ bool broadcast_step(struct capstan_loader *loader, struct slot *slot)
         MPI_Test(&slot->shared, &is_done, MPI_STATUS_IGNORE);
         if (!is_done)
             return false;
-        if (broadcast->has_failed || broadcast->sent == slot->size)
+        if (broadcast->good == 0 || broadcast->sent == slot->size)
             break;
         send_more(loader, slot);
     }
-    if (!broadcast->has_failed)
-        slot_check(loader, slot);
+    slot->good = broadcast->good;
+    slot_check(loader, slot);
     slot->state = SLOT_READ;
     broadcast->next++;
     return true;

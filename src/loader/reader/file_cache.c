@@ -197,6 +197,7 @@ static void open_at_once(struct capstan_loader *loader, const uint32_t *files,
                                      &failed, text);
 
     if (rc != 0) {
+        note->is_timeout |= rc == -ETIMEDOUT;
         note_set(note, rc == -ENOENT || rc == -ENOMEM ? rc : -EIO,
                  "cannot open %s: %s", paths[failed], text);
         return;

@@ -5,6 +5,12 @@
  * The happy path: they become one list of pieces, in the order of the files.
  * The files are got from the cache, and the list is read by one call of
  * base/multifile.h; with another MPI-IO, by one MPI_File_iread_at a piece.
+ * A sample that is one piece brings its CRC32C along, which spares the storage
+ * its own comparisons.
+ *
+ * Samples of one server are laid next to each other in memory, so that it sends
+ * them as one block, straight into the batch. The gaps that alignment leaves between
+ * them are read too.
  *
  * Where the files would hold more descriptors than a batch may have, the list is
  * read in rounds, each of so many files.
@@ -18,10 +24,14 @@
 
 #include <errno.h>
 
+#define SOURCES 1024u    /* told apart; more of them share places */
+#define PADDED_MIN 1024u /* a shorter sample is rather copied than read longer */
+
 void independent_fini(struct independent *own)
 {
     free(own->pieces);
     free(own->files);
+    free(own->samples);
     free(own->requests);
     free(own->statuses);
     spans_fini(&own->spans);
@@ -47,6 +57,7 @@ static int have_room(struct independent *own, size_t count)
         return 0;
     own->pieces = grow(own->pieces, room, sizeof(*own->pieces), &rc);
     own->files = grow(own->files, room, sizeof(*own->files), &rc);
+    own->samples = grow(own->samples, room, sizeof(*own->samples), &rc);
     own->requests = grow(own->requests, room, sizeof(MPI_Request), &rc);
     own->statuses = grow(own->statuses, room, sizeof(*own->statuses), &rc);
     if (rc == 0)
@@ -57,13 +68,14 @@ static int have_room(struct independent *own, size_t count)
 void independent_add(struct capstan_loader *loader, struct slot *slot,
                      uint32_t file, uint64_t n)
 {
+    const struct index_row *row = &loader->index.rows[slot->order[n]];
+    bool has_sum = !loader->options.is_unchecked &&
+                   index_pieces(&loader->index, row) == NULL;
     struct independent *own = &slot->independent;
     int rc;
 
     own->spans.count = 0;
-    rc = spans_add(&own->spans, &loader->index,
-                   &loader->index.rows[slot->order[n]], slot->memory,
-                   slot->at[n]);
+    rc = spans_add(&own->spans, &loader->index, row, slot->memory, slot->at[n]);
     if (rc == 0)
         rc = have_room(own, own->count + own->spans.count);
     if (rc != 0) {
@@ -75,10 +87,13 @@ void independent_add(struct capstan_loader *loader, struct slot *slot,
         const struct span *span = &own->spans.list[i];
 
         own->files[own->count] = file;
+        own->samples[own->count] = (uint32_t)n;
         own->pieces[own->count++] =
             (struct multifile_piece){.offset = span->from,
                                      .length = span->length,
-                                     .memory = slot->memory + span->to};
+                                     .memory = slot->memory + span->to,
+                                     .crc32c = row->crc32c,
+                                     .summed = has_sum ? row->length : 0};
     }
 }
 
@@ -115,9 +130,55 @@ static void put_files(struct capstan_loader *loader, struct independent *own)
 static void note_failed(const struct capstan_loader *loader, struct slot *slot,
                         int rc, const char *text)
 {
+    slot->note.is_timeout |= rc == -ETIMEDOUT;
     if (rc != 0)
         note_set(&slot->note, rc == -ENOMEM ? rc : -EIO, "cannot read %s: %s",
                  loader->dataset, text);
+}
+
+/* May the samples still move in memory? Not if others must know where they lie, or
+ * if some bytes are there already. */
+static bool may_regroup(const struct capstan_loader *loader, const struct slot *slot)
+{
+    const struct independent *own = &slot->independent;
+
+    return loader->options.is_independent && !loader->broadcast.is_on &&
+           loader->index.npieces == 0 && own->past - own->first == own->count &&
+           slot->until - slot->good == slot->nsteps;
+}
+
+/* Read a piece up to the next sample's place, if its file has those bytes. Not if
+ * that sample follows in the file too: the server reads both at once. */
+static void pad(const struct capstan_loader *loader, struct independent *own, size_t i)
+{
+    struct multifile_piece *piece = &own->pieces[i];
+    uint64_t end = piece->offset + slot_aligned(piece->length);
+
+    if (piece->summed >= PADDED_MIN && piece->source != 0 &&
+        end <= loader->index.files[own->files[i]].size &&
+        (i + 1 == own->count || piece[1].file != piece->file || piece[1].offset >= end))
+        piece->length = end - piece->offset;
+}
+
+static void regroup(struct capstan_loader *loader, struct slot *slot)
+{
+    struct independent *own = &slot->independent;
+    size_t at[SOURCES + 1] = {0};
+
+    loader->cache.ops->locate(own->pieces, own->count);
+    for (size_t i = 0; i < own->count; i++)
+        at[own->pieces[i].source % SOURCES + 1] += slot_aligned(own->pieces[i].length);
+    for (unsigned source = 1; source < SOURCES; source++)
+        at[source] += at[source - 1];
+    for (size_t i = 0; i < own->count; i++) {
+        struct multifile_piece *piece = &own->pieces[i];
+        size_t *next = &at[piece->source % SOURCES];
+
+        slot->at[own->samples[i]] = *next;
+        piece->memory = slot->memory + *next;
+        *next += slot_aligned(piece->length);
+        pad(loader, own, i);
+    }
 }
 
 static void start_at_once(struct capstan_loader *loader, struct slot *slot)
@@ -127,7 +188,11 @@ static void start_at_once(struct capstan_loader *loader, struct slot *slot)
 
     for (size_t i = own->first; i < own->past; i++)
         own->pieces[i].file =
-            file_cache_find(&loader->cache, own->files[i])->multifile;
+            i > own->first && own->files[i] == own->files[i - 1]
+                ? own->pieces[i - 1].file
+                : file_cache_find(&loader->cache, own->files[i])->multifile;
+    if (may_regroup(loader, slot))
+        regroup(loader, slot);
     note_failed(loader, slot,
                 loader->cache.ops->start(own->pieces + own->first,
                                          own->past - own->first, &own->read,
@@ -211,10 +276,14 @@ bool independent_test(struct capstan_loader *loader, struct slot *slot)
     if (loader->cache.ops != NULL ? !test_at_once(loader, slot)
                                   : !test_by_mpi(loader, slot))
         return false;
-    for (size_t i = own->first; i < own->past && slot->note.code == 0; i++)
-        if (own->pieces[i].done != own->pieces[i].length)
-            reads_note_short(loader, slot, own->files[i], own->pieces[i].done,
-                             own->pieces[i].length);
+    for (size_t i = own->first; i < own->past && slot->note.code == 0; i++) {
+        const struct multifile_piece *piece = &own->pieces[i];
+        uint64_t wanted = piece->summed > 0 ? piece->summed : piece->length;
+
+        slot->uses[own->samples[i]].has_matched = piece->has_matched;
+        if (piece->done < wanted)
+            reads_note_short(loader, slot, own->files[i], piece->done, wanted);
+    }
     put_files(loader, own);
     if (slot->note.code == 0 && own->past < own->count) {
         independent_start(loader, slot);

@@ -16,15 +16,23 @@ static int release(struct capstan_loader *loader)
     return pump_start(loader);
 }
 
-int capstan_loader_next(struct capstan_loader *loader,
-                        struct capstan_batch *batch_out)
+/* The batch that was taken last, if it has another step. */
+static const struct slot *slot_in_use(const struct capstan_loader *loader)
+{
+    const struct slot *slot;
+
+    if (loader->given == 0)
+        return NULL;
+    slot = &loader->slots[(loader->taken - 1) % loader->nslots];
+    return loader->given < slot->good ? slot : NULL;
+}
+
+static int take(struct capstan_loader *loader, const struct slot **slot_out)
 {
     double begin = MPI_Wtime(), waited;
-    const struct slot *slot;
     int rc;
 
-    if (!loader->is_pumping && loader->note.code != 0)
-        return loader->note.code;
+    loader->given = 0;
     rc = release(loader);
     if (rc == 0)
         rc = pump_wait(loader, loader->taken);
@@ -34,12 +42,46 @@ int capstan_loader_next(struct capstan_loader *loader,
         return rc;
     if (loader->stats.steps == 0)
         loader->stats.first_wait_seconds = waited;
-    slot = &loader->slots[loader->taken++ % loader->nslots];
-    loader->stats.steps++;
-    loader->stats.samples += slot->batch.count;
-    loader->stats.bytes += slot->bytes;
-    *batch_out = slot->batch;
+    *slot_out = &loader->slots[loader->taken++ % loader->nslots];
     return 0;
+}
+
+int capstan_loader_next(struct capstan_loader *loader,
+                        struct capstan_batch *batch_out)
+{
+    const struct slot *slot = slot_in_use(loader);
+    const struct slot_step *step;
+    int rc = 0;
+
+    if (!loader->is_pumping && loader->note.code != 0)
+        return loader->note.code;
+    if (slot == NULL)
+        rc = take(loader, &slot);
+    else
+        pump_progress(loader);
+    if (rc != 0)
+        return rc;
+    step = &slot->steps[loader->given];
+    *batch_out = (struct capstan_batch){
+        .epoch = slot->epoch,
+        .step = slot->step + (uint64_t)loader->given++,
+        .steps = plan_steps(&loader->plan),
+        .count = step->count,
+        .samples = slot->samples + step->first,
+    };
+    loader->stats.steps++;
+    loader->stats.samples += step->count;
+    loader->stats.bytes += step->bytes;
+    return 0;
+}
+
+int capstan_loader_keep(struct capstan_loader *loader, void **block_inout,
+                        size_t *size_inout)
+{
+    if (loader->given == 0)
+        return -EINVAL;
+    return slot_exchange(loader, &loader->slots[(loader->taken - 1) % loader->nslots],
+                         block_inout, size_inout);
 }
 
 void capstan_loader_progress(struct capstan_loader *loader)

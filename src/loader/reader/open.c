@@ -231,6 +231,10 @@ static void make_slots(struct capstan_loader *loader)
         if (reads_init(&loader->slots[i].reads, reads) != 0)
             note_set(&loader->note, -ENOMEM, "no memory for %llu reads",
                      (unsigned long long)reads);
+        if (loader->has_plan && slot_init(loader, &loader->slots[i]) != 0)
+            note_set(&loader->note, -ENOMEM,
+                     "no memory for batches of %llu samples",
+                     (unsigned long long)places);
         loader->slots[i].shared = MPI_REQUEST_NULL;
         loader->slots[i].files =
             (struct open_files){.comm = loader->comm,
@@ -256,6 +260,23 @@ static void find_tight(struct capstan_loader *loader)
                                                    slot_aligned(longest));
 }
 
+/* Several steps share a read only where each rank reads its own list of pieces. */
+static void size_slots(struct capstan_loader *loader)
+{
+    const struct capstan_loader_options *own = &loader->options;
+    uint64_t fits = loader->memory_least / (own->depth + 1);
+    int may_share = loader->has_plan && own->is_independent &&
+                    loader->cache.ops != NULL;
+
+    MPI_Allreduce(MPI_IN_PLACE, &may_share, 1, MPI_INT, MPI_MIN, loader->comm);
+    loader->steps_max = 1;
+    if (may_share)
+        loader->steps_max = prefetch_steps_max(
+            &loader->plan, own->depth, loader->has_files_max ? own->files_max : 0);
+    if (loader->steps_max > 1)
+        loader->slot_bytes = fits < SLOT_BYTES ? fits : SLOT_BYTES;
+}
+
 /* Step 3. */
 static int make(struct capstan_loader *loader)
 {
@@ -271,8 +292,9 @@ static int make(struct capstan_loader *loader)
                   loader->comm);
     choose_reads(loader);
     make_plan(loader);
-    make_slots(loader);
     find_tight(loader);
+    size_slots(loader);
+    make_slots(loader);
     loader->epoch = loader->options.epoch;
     loader->step = loader->options.step;
     return note_agree(&loader->note, loader->comm);
@@ -291,7 +313,7 @@ static void dup_comms(struct capstan_loader *loader, MPI_Comm comm)
 static struct capstan_loader *create(MPI_Comm comm, const char *dataset)
 {
     struct capstan_loader *loader = mem_calloc(1, sizeof(*loader));
-    int have = 0, least;
+    int have = 0, all_have;
 
     if (loader != NULL) {
         loader->options =
@@ -300,8 +322,8 @@ static struct capstan_loader *create(MPI_Comm comm, const char *dataset)
         loader->dataset = mem_strdup(dataset);
         have = loader->dataset != NULL;
     }
-    MPI_Allreduce(&have, &least, 1, MPI_INT, MPI_MIN, comm);
-    if (least != 0)
+    MPI_Allreduce(&have, &all_have, 1, MPI_INT, MPI_MIN, comm);
+    if (all_have != 0)
         return loader;
     if (loader != NULL)
         free(loader->dataset);

@@ -5,7 +5,7 @@
  *   open.c    options and index, agreed upon by all ranks
  *   load.c    the index, once a node
  *   pump.c    moves batches through their states, by a thread or the caller
- *   slot.c    one batch: its wants, its memory, its check
+ *   slot.c    the batches that are read at once: their wants, memory and check
  *   read.c    the reads of a batch; those of all ranks together
  *   independent.c  those of one rank, with its files in file_cache.c
  *   broadcast.c    one rank of a group reads, and sends to the others
@@ -14,15 +14,20 @@
  *   loader.c  what the caller sees
  *   launch.c  how the process was started
  *
+ * A *slot* holds the batches of one or more steps in a row, which are read at once
+ * and agreed upon at once: small batches share a request and a reduction. The
+ * files here say "batch" for what a slot holds.
+ *
  * Every rank goes through the same sequence of collectives:
  *
  *     gate 0, start 0, gate 1, start 1, ...      on gate_comm, and on files
  *     agree 0, agree 1, ...                      on agree_comm
  *
  * A gate is a nonblocking reduction: it is over when all ranks have room for
- * that batch, and says whether anybody wants to stop. So the blocking calls of
- * a start (open a file, set a view) find everybody there, and after a stop no
- * rank ever waits in one alone. Agreement makes one rank's failure everybody's.
+ * that batch, and says how many steps it has; none if anybody wants to stop. So
+ * the blocking calls of a start (open a file, set a view) find everybody there,
+ * and after a stop no rank ever waits in one alone. Agreement makes one rank's
+ * failure everybody's, from the step on that it concerns.
  *
  * Units    bytes, seconds.
  * Threads  `lock` guards what is marked so; all else belongs to the pump, which
@@ -48,10 +53,12 @@
 #define DEPTH_MAX 64u
 #define SAMPLE_ALIGN 64u
 #define FILES_SIZED_MAX 64u
+#define SLOT_BYTES (8u << 20) /* of a rank: further steps join a slot up to here */
 
 /* What failed first. */
 struct note {
     int code; /* 0 or negative */
+    bool is_timeout; /* to try again would take as long */
     char text[NOTE_SIZE];
 };
 
@@ -117,6 +124,7 @@ struct reads {
 struct independent {
     struct multifile_piece *pieces; /* in the order of the files */
     uint32_t *files;                /* of each piece */
+    uint32_t *samples;              /* likewise: which of the slot's `order` */
     size_t count, room;
     size_t first, past; /* those under way; their files are held */
     struct multifile_read *read;
@@ -132,34 +140,51 @@ struct broadcast {
     MPI_Comm comm;
     uint64_t next; /* the batch whose turn it is */
     size_t sent;   /* bytes of it */
-    int has_failed;
+    int good;      /* steps of it that all ranks of the group can have */
 };
 
 struct pair {
-    int code; /* negated */
+    int code; /* negated; pump.c adds the steps that it costs */
     int rank;
 };
 
-/* One batch, as this rank sees it. */
+/* One step of a slot. */
+struct slot_step {
+    uint64_t first, count; /* of the slot's samples */
+    uint64_t bytes;        /* of those, each once */
+};
+
+/* What is known of a sample in a slot's memory. */
+struct slot_use {
+    uint32_t first_step, last_step; /* of the slot, that have it */
+    bool has_matched;               /* the read has compared it with its sum */
+};
+
+/* The batches of some steps of one epoch, as this rank sees them. */
 struct slot {
     enum slot_state state;
-    struct capstan_batch batch;
+    uint64_t epoch, step; /* of the first */
+    struct slot_step *steps;
+    int nsteps;
+    int good;  /* so many of them have been read without a failure */
+    int until; /* those from `good` up to here are being read */
     struct capstan_sample *samples; /* in the order of the plan */
+    uint32_t *which; /* of `order` each of them is */
     uint64_t *order; /* their numbers, ascending, each once: nunique of them */
     size_t *at;      /* where those lie in memory */
+    struct slot_use *uses; /* of those */
     uint64_t nunique;
-    uint64_t room; /* of samples, order and at */
     unsigned char *memory;
     size_t memory_size;
+    bool is_kept;   /* the caller has taken the samples' memory, and left other */
     size_t size;    /* of memory, in use */
-    uint64_t bytes; /* of its unique samples */
     uint64_t need;  /* memory, on the rank that gets most; if is_tight */
     struct open_files files; /* of all ranks, */
     struct open_files alone; /* and a source's of this one */
     struct reads reads;
     struct independent independent;
     MPI_Request shared; /* of the gate, the broadcast, the agreement */
-    int wants_stop, stops;
+    int offer;          /* steps that this rank has room for; 0: it stops */
     struct pair own, worst; /* of the agreement */
     struct note note;
 };
@@ -200,6 +225,9 @@ struct capstan_loader {
     uint32_t nslots;
     uint64_t gated, started, agreed;
     uint64_t epoch, step;  /* of the next batch to be gated */
+    uint32_t steps_max;    /* of a slot; the same on all ranks */
+    uint32_t steps_last;   /* of the slot that was started last */
+    uint64_t slot_bytes;   /* most memory of a slot that has several steps */
     bool is_stopped;       /* no batch will be started any more */
     struct touch *touches; /* of the current start, as many as places */
     uint32_t *files;       /* those that ranks read together, ascending */
@@ -228,6 +256,7 @@ struct capstan_loader {
 
     /* The caller's. */
     uint64_t taken;
+    int given; /* steps of the batch that was taken last */
     pthread_t thread;
     bool has_thread;
     bool is_pumping;
@@ -245,9 +274,20 @@ void pump_progress(struct capstan_loader *loader);
 /** Wait until batch number n is ready. @return 0, -ENODATA or the failure. */
 int pump_wait(struct capstan_loader *loader, uint64_t n);
 
-/** Start a batch's reads. Collective, in step with all ranks; what fails is in
+/** Have room for the steps of a slot. @return 0 or -ENOMEM. */
+int slot_init(const struct capstan_loader *loader, struct slot *slot);
+
+/** Find this rank's samples of the slot's first step, and of as many behind it as
+ *  fit. Local. @return the number of steps, at least 1. */
+int slot_offer(struct capstan_loader *loader, struct slot *slot);
+
+/** Start the reads of the first slot->nsteps of them. Collective, in step with all ranks; what fails is in
  *  slot->note. */
 void slot_start(struct capstan_loader *loader, struct slot *slot);
+
+/** As capstan_loader_keep(), of a slot that is the caller's. */
+int slot_exchange(const struct capstan_loader *loader, struct slot *slot,
+                  void **block_inout, size_t *size_inout);
 
 /** Bytes of memory that so long a sample takes. */
 uint64_t slot_aligned(uint64_t length);
@@ -256,7 +296,10 @@ uint64_t slot_aligned(uint64_t length);
 uint64_t slot_need(struct capstan_loader *loader, uint64_t epoch,
                    uint64_t step);
 
-/** Compare each sample with its sum. */
+/** Are its reads over? Then slot->good is set, and what failed is in slot->note. */
+bool slot_test(struct capstan_loader *loader, struct slot *slot);
+
+/** Compare the samples of the good steps with their sums, unless the read has. */
 void slot_check(const struct capstan_loader *loader, struct slot *slot);
 
 void slot_fini(struct capstan_loader *loader, struct slot *slot);
@@ -270,6 +313,11 @@ int reads_init(struct reads *reads, uint64_t room);
  * the same on all ranks. */
 void reads_start(struct capstan_loader *loader, struct slot *slot,
                  const uint32_t *files, uint32_t nfiles);
+
+/** Start to read our samples of other files than these, for the steps from
+ *  slot->good up to slot->until. Local. */
+void reads_start_own(struct capstan_loader *loader, struct slot *slot,
+                     const uint32_t *files, uint32_t nfiles);
 
 /** Are they over? Then what failed is in slot->note. */
 bool reads_test(struct capstan_loader *loader, struct slot *slot);

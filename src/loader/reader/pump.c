@@ -8,8 +8,8 @@
  * The loader's thread does this, or the caller while it is in one of our calls.
  * The caller may go on to collectives of its own, so all that can wait for
  * another rank is done at one place of its program on all ranks: batch n is
- * agreed upon in capstan_loader_next() for n, and batches are started there up
- * to the same one.
+ * agreed upon in capstan_loader_next() for its first step, and batches are started
+ * there up to the same one.
  *
  * Where depth + 1 batches may be more than memory_max, one is gated when it
  * fits beside those that are under way or the caller's, on every rank: all
@@ -27,6 +27,7 @@
 #define SPINS 64
 #define SLEEP_MIN_NS 20000
 #define SLEEP_MAX_NS 500000
+#define CODE_BITS 16 /* of severity() */
 
 static struct slot *slot_of(struct capstan_loader *loader, uint64_t n)
 {
@@ -54,9 +55,11 @@ static bool has_next(const struct capstan_loader *loader)
     return epochs == 0 || loader->epoch - loader->options.epoch < epochs;
 }
 
-static void advance(struct capstan_loader *loader)
+static void advance(struct capstan_loader *loader, uint32_t steps)
 {
-    if (++loader->step < plan_steps(&loader->plan))
+    loader->steps_last = steps;
+    loader->step += steps;
+    if (loader->step < plan_steps(&loader->plan))
         return;
     loader->step = 0;
     loader->epoch++;
@@ -84,14 +87,19 @@ static bool may_gate(struct capstan_loader *loader, bool *wants_stop_out)
 {
     bool may;
 
-    if (loader->is_tight && loader->next_need == 0 && has_next(loader))
+    if (loader->gated != loader->started || loader->is_stopped)
+        return false;
+    if (loader->is_tight && loader->next_need == 0 && has_next(loader)) {
         loader->next_need = slot_need(loader, loader->epoch, loader->step);
+        if (loader->next_need < loader->slot_bytes)
+            loader->next_need = loader->slot_bytes;
+    }
     pthread_mutex_lock(&loader->lock);
     may = has_room(loader);
     loader->kept = loader->released;
     *wants_stop_out = loader->is_closing || loader->note.code != 0;
     pthread_mutex_unlock(&loader->lock);
-    return may && loader->gated == loader->started && !loader->is_stopped;
+    return may;
 }
 
 static bool step_gate(struct capstan_loader *loader)
@@ -105,17 +113,15 @@ static bool step_gate(struct capstan_loader *loader)
         loader->is_stopped = true;
         return true;
     }
-    slot->batch = (struct capstan_batch){.epoch = loader->epoch,
-                                         .step = loader->step,
-                                         .steps = plan_steps(&loader->plan)};
-    slot->wants_stop = wants_stop;
+    slot->epoch = loader->epoch;
+    slot->step = loader->step;
+    slot->offer = wants_stop ? 0 : slot_offer(loader, slot);
     slot->need = loader->next_need;
     loader->next_need = 0;
-    MPI_Iallreduce(&slot->wants_stop, &slot->stops, 1, MPI_INT, MPI_MAX,
+    MPI_Iallreduce(&slot->offer, &slot->nsteps, 1, MPI_INT, MPI_MIN,
                    loader->gate_comm, &slot->shared);
     slot->state = SLOT_GATED;
     loader->gated++;
-    advance(loader);
     return true;
 }
 
@@ -134,7 +140,7 @@ static bool step_start(struct capstan_loader *loader)
     if (loader->started == loader->gated || loader->is_stopped ||
         !is_done(&slot->shared))
         return false;
-    if (slot->stops) {
+    if (slot->nsteps == 0) {
         loader->is_stopped = true;
         loader->gated = loader->started;
         slot->state = SLOT_FREE;
@@ -143,6 +149,7 @@ static bool step_start(struct capstan_loader *loader)
     slot_start(loader, slot);
     slot->state = SLOT_READING;
     loader->started++;
+    advance(loader, (uint32_t)slot->nsteps);
     return true;
 }
 
@@ -153,7 +160,7 @@ static bool step_read(struct capstan_loader *loader)
     for (uint64_t n = loader->agreed; n < loader->started; n++) {
         struct slot *slot = slot_of(loader, n);
 
-        if (slot->state != SLOT_READING || !reads_test(loader, slot))
+        if (slot->state != SLOT_READING || !slot_test(loader, slot))
             continue;
         if (loader->broadcast.is_on) {
             slot->state = SLOT_TO_BROADCAST;
@@ -172,13 +179,21 @@ static bool step_read(struct capstan_loader *loader)
 static void tell_ready(struct capstan_loader *loader, const struct slot *slot)
 {
     pthread_mutex_lock(&loader->lock);
-    if (slot->note.code == 0 && loader->note.code == 0)
+    if (slot->good > 0 && loader->note.code == 0)
         loader->ready++;
-    else if (loader->note.code == 0)
+    if (slot->note.code != 0 && loader->note.code == 0)
         loader->note = slot->note;
     loader->is_over = loader->note.code != 0;
     pthread_cond_broadcast(&loader->changed);
     pthread_mutex_unlock(&loader->lock);
+}
+
+/* Rank a slot's failure: the one that costs most steps is the worst. */
+static int severity(const struct slot *slot)
+{
+    if (slot->note.code == 0)
+        return 0;
+    return (slot->nsteps - slot->good) << CODE_BITS | -slot->note.code;
 }
 
 /* Two of them in one step: a batch's agreement may be over at once. */
@@ -189,7 +204,7 @@ static bool step_agree(struct capstan_loader *loader)
     if (loader->agreed == loader->started)
         return false;
     if (slot->state == SLOT_READ) {
-        slot->own = (struct pair){-slot->note.code, loader->rank};
+        slot->own = (struct pair){severity(slot), loader->rank};
         MPI_Iallreduce(&slot->own, &slot->worst, 1, MPI_2INT, MPI_MAXLOC,
                        loader->agree_comm, &slot->shared);
         slot->state = SLOT_AGREEING;
@@ -197,7 +212,8 @@ static bool step_agree(struct capstan_loader *loader)
     if (slot->state == SLOT_AGREEING && is_done(&slot->shared)) {
         /* Not by note_spread(), which blocks: another rank may be in a start,
          * and wait there for us. */
-        slot->note.code = -slot->worst.code;
+        slot->note.code = -(slot->worst.code & ((1 << CODE_BITS) - 1));
+        slot->good = slot->nsteps - (slot->worst.code >> CODE_BITS);
         if (slot->worst.code != 0)
             MPI_Ibcast(slot->note.text, NOTE_SIZE, MPI_CHAR, slot->worst.rank,
                        loader->agree_comm, &slot->shared);

@@ -172,8 +172,12 @@ static void start_own(struct capstan_loader *loader, struct slot *slot,
     const struct index *index = &loader->index;
     uint64_t end = index->files[file].first + index_file_count(index, file);
 
-    for (; *next < slot->nunique && slot->order[*next] < end; ++*next)
-        independent_add(loader, slot, file, *next);
+    for (; *next < slot->nunique && slot->order[*next] < end; ++*next) {
+        int step = (int)slot->uses[*next].first_step;
+
+        if (step >= slot->good && step < slot->until)
+            independent_add(loader, slot, file, *next);
+    }
 }
 
 /* Samples of a file that came one behind the other go to their places; the last
@@ -236,9 +240,8 @@ static void read_own(struct capstan_loader *loader, struct slot *slot,
         *next = slot->nunique;
 }
 
-/* Files of our samples that are not in the list. */
-static void start_rest(struct capstan_loader *loader, struct slot *slot,
-                       const uint32_t *files, uint32_t nfiles)
+void reads_start_own(struct capstan_loader *loader, struct slot *slot,
+                     const uint32_t *files, uint32_t nfiles)
 {
     const struct index *index = &loader->index;
     uint64_t next = 0;
@@ -258,6 +261,7 @@ static void start_rest(struct capstan_loader *loader, struct slot *slot,
         else
             start_own(loader, slot, file, &next);
     }
+    independent_start(loader, slot);
 }
 
 /* Pass our samples of files before one. */
@@ -288,8 +292,7 @@ void reads_start(struct capstan_loader *loader, struct slot *slot,
             start_together(loader, slot, files[i], &next);
     }
     if (broadcast_is_reader(loader, loader->started))
-        start_rest(loader, slot, files, nfiles);
-    independent_start(loader, slot);
+        reads_start_own(loader, slot, files, nfiles);
 }
 
 void reads_note_short(const struct capstan_loader *loader, struct slot *slot,

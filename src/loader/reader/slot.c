@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One batch.
+ * The batches of one slot.
  *
- *   1. Walk the step's places: note which files several ranks want something
- * of, and which samples are ours.
+ *   1. Walk the places of the steps: note which samples are ours, and which files
+ *      several ranks want something of.
  *   2. Lay our samples out in memory, by number, so by file and offset; one
  *      that comes twice lies there once. Slots keep their memory, unless it is
  *      so tight that each must have no more than it needs.
  *   3. Open those files, unless they are, and start the reads (read.c).
- *   4. When all reads are over, check the sums.
+ *   4. When all reads are over, check the sums that they have not.
  *
  * Possible failures: no memory, a file that cannot be opened, a read that fails
  * or is short, a wrong sum. A rank that fails in 1 or 2 takes part in 3 all the
- * same, with nothing to read.
+ * same, with nothing to read. A failed read of several steps is repeated step by
+ * step, so that the program gets every batch before the one that fails.
  */
 #include "loader/reader/priv.h"
 
@@ -23,35 +24,38 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define NO_STEP UINT32_MAX
+
 void slot_fini(struct capstan_loader *loader, struct slot *slot)
 {
     files_close(&slot->files);
     files_close(&slot->alone);
     free(slot->samples);
+    free(slot->which);
     free(slot->order);
     free(slot->at);
+    free(slot->uses);
+    free(slot->steps);
     free(slot->memory);
     loader->memory_used -= slot->memory_size;
     reads_fini(&slot->reads);
     independent_fini(&slot->independent);
 }
 
-static void have_room(struct slot *slot, uint64_t count)
+int slot_init(const struct capstan_loader *loader, struct slot *slot)
 {
-    if (count <= slot->room)
-        return;
-    free(slot->samples);
-    free(slot->order);
-    free(slot->at);
+    uint64_t count = plan_share_max(&loader->plan) * loader->steps_max;
+
+    slot->steps = mem_calloc(loader->steps_max, sizeof(*slot->steps));
     slot->samples = mem_calloc(count, sizeof(*slot->samples));
+    slot->which = mem_calloc(count, sizeof(*slot->which));
     slot->order = mem_calloc(count, sizeof(*slot->order));
     slot->at = mem_calloc(count, sizeof(*slot->at));
-    slot->room = count;
-    if (slot->samples == NULL || slot->order == NULL || slot->at == NULL) {
-        slot->room = 0;
-        note_set(&slot->note, -ENOMEM, "no memory for a batch of %llu samples",
-                 (unsigned long long)count);
-    }
+    slot->uses = mem_calloc(count, sizeof(*slot->uses));
+    if (slot->steps == NULL || slot->samples == NULL || slot->which == NULL ||
+        slot->order == NULL || slot->at == NULL || slot->uses == NULL)
+        return -ENOMEM;
+    return 0;
 }
 
 static int by_value(const void *left, const void *right)
@@ -76,8 +80,6 @@ static uint32_t find_shared(struct capstan_loader *loader, uint64_t count)
     const struct touch *touches = loader->touches;
     uint32_t shared = 0;
 
-    if (loader->options.is_independent)
-        return 0;
     qsort(loader->touches, count, sizeof(*touches), by_file);
     for (uint64_t i = 0, past; i < count; i = past) {
         bool is_shared = loader->source != NULL ||
@@ -92,30 +94,68 @@ static uint32_t find_shared(struct capstan_loader *loader, uint64_t count)
     return shared;
 }
 
-/* Step 1. @return as find_shared(). */
-static uint32_t walk_step(struct capstan_loader *loader, struct slot *slot,
-                          struct plan_slice own)
+/* Step 1, where ranks read together. @return as find_shared(). */
+static uint32_t walk_step(struct capstan_loader *loader, uint64_t step)
 {
-    struct plan_slice all = loader->options.is_independent
-                                ? own
-                                : plan_step(&loader->plan, slot->batch.step);
+    struct plan_slice all = plan_step(&loader->plan, step);
     struct plan_shares shares = plan_shares(&loader->plan, all);
 
     for (uint64_t i = 0; i < all.count; i++) {
-        uint64_t place = all.first + i;
-        uint64_t number = plan_sample(&loader->plan, place);
+        uint64_t number = plan_sample(&loader->plan, all.first + i);
 
         loader->touches[i] =
             (struct touch){.file = index_file_of(&loader->index, number),
-                           .rank = plan_shares_rank(&shares, place)};
-        if (place - own.first < slot->batch.count)
-            slot->samples[place - own.first] = (struct capstan_sample){
-                .number = number,
-                .length = loader->index.rows[number].length,
-                .is_padding = place >= loader->index.nrows,
-            };
+                           .rank = plan_shares_rank(&shares, all.first + i)};
     }
     return find_shared(loader, all.count);
+}
+
+/* List our samples of the slot's n-th step. @return the memory that they take. */
+static uint64_t list_step(struct capstan_loader *loader, struct slot *slot, int n)
+{
+    struct plan_slice own = plan_rank_step(&loader->plan, slot->step + (uint64_t)n,
+                                           (uint32_t)loader->rank);
+    struct slot_step *step = &slot->steps[n];
+    struct capstan_sample *samples;
+    uint64_t need = 0;
+
+    *step = (struct slot_step){
+        .first = n > 0 ? step[-1].first + step[-1].count : 0, .count = own.count};
+    samples = slot->samples + step->first;
+    for (uint64_t i = 0; i < own.count; i++) {
+        samples[i] = (struct capstan_sample){
+            .number = plan_sample(&loader->plan, own.first + i),
+            .is_padding = own.first + i >= loader->index.nrows,
+        };
+        __builtin_prefetch(&loader->index.rows[samples[i].number]);
+    }
+    for (uint64_t i = 0; i < own.count; i++) {
+        samples[i].length = loader->index.rows[samples[i].number].length;
+        need += slot_aligned(samples[i].length);
+    }
+    return need;
+}
+
+/* The first slot has one step, so that it comes soon; each may have twice as many
+ * as the last. */
+int slot_offer(struct capstan_loader *loader, struct slot *slot)
+{
+    uint64_t most = plan_steps(&loader->plan) - slot->step, need;
+    int count = 1;
+
+    if (most > loader->steps_max)
+        most = loader->steps_max;
+    if (most > 2 * loader->steps_last)
+        most = 2 * loader->steps_last;
+    if (loader->plan.epoch != slot->epoch)
+        plan_set_epoch(&loader->plan, slot->epoch);
+    need = list_step(loader, slot, 0);
+    for (; (uint64_t)count < most && need < loader->slot_bytes; count++) {
+        need += list_step(loader, slot, count);
+        if (need > loader->slot_bytes)
+            break;
+    }
+    return count;
 }
 
 uint64_t slot_aligned(uint64_t length)
@@ -168,6 +208,17 @@ static void drop_unused(struct capstan_loader *loader)
     }
 }
 
+/* Batches differ in size. With room to spare, new memory is soon needed no more, and
+ * the blocks that capstan_loader_keep() exchanges fit each other. */
+static size_t with_room(const struct capstan_loader *loader, size_t need)
+{
+    size_t size = SAMPLE_ALIGN;
+
+    while (size < need)
+        size += slot_aligned(size / 4);
+    return size <= loader->options.memory_max / loader->nslots ? size : need;
+}
+
 static void have_memory(struct capstan_loader *loader, struct slot *slot,
                         size_t need)
 {
@@ -183,6 +234,8 @@ static void have_memory(struct capstan_loader *loader, struct slot *slot,
                  (unsigned long long)loader->options.memory_max);
         return;
     }
+    if (!loader->is_tight)
+        need = with_room(loader, need);
     slot->memory = mem_pages(need);
     slot->memory_size = slot->memory != NULL ? need : 0;
     loader->memory_used += slot->memory_size;
@@ -191,75 +244,134 @@ static void have_memory(struct capstan_loader *loader, struct slot *slot,
                  loader->rank, need);
 }
 
+static uint64_t count_samples(const struct slot *slot)
+{
+    const struct slot_step *last = &slot->steps[slot->nsteps - 1];
+
+    return last->first + last->count;
+}
+
 /* Step 2: the numbers that we want, each once, ascending, and memory for them.
  */
 static void lay_out(struct capstan_loader *loader, struct slot *slot)
 {
-    uint64_t unique = 0;
-    size_t need = 0;
+    uint64_t count = count_samples(slot), unique = 0;
 
-    for (uint64_t i = 0; i < slot->batch.count; i++)
+    for (uint64_t i = 0; i < count; i++)
         slot->order[i] = slot->samples[i].number;
-    if (slot->batch.count > 0) /* else there may be no memory for them yet */
-        qsort(slot->order, slot->batch.count, sizeof(*slot->order), by_value);
-    for (uint64_t i = 0; i < slot->batch.count; i++)
-        if (i == 0 || slot->order[i] != slot->order[i - 1]) {
-            slot->order[unique++] = slot->order[i];
-            need += slot_aligned(loader->index.rows[slot->order[i]].length);
-        }
-    have_memory(loader, slot, need);
+    qsort(slot->order, count, sizeof(*slot->order), by_value);
+    slot->size = 0;
+    for (uint64_t i = 0; i < count; i++) {
+        if (i > 0 && slot->order[i] == slot->order[i - 1])
+            continue;
+        slot->order[unique] = slot->order[i];
+        slot->uses[unique] = (struct slot_use){.first_step = NO_STEP};
+        slot->at[unique++] = slot->size;
+        slot->size += slot_aligned(loader->index.rows[slot->order[i]].length);
+    }
+    have_memory(loader, slot, slot->size);
     slot->nunique = slot->note.code == 0 ? unique : 0;
+}
+
+/* Find the samples of a step, which come in the plan's order, among them. */
+static void note_uses(struct slot *slot, uint32_t n)
+{
+    struct slot_step *step = &slot->steps[n];
+
+    for (uint64_t i = 0; i < step->count; i++) {
+        const struct capstan_sample *sample = &slot->samples[step->first + i];
+        const uint64_t *found = bsearch(&sample->number, slot->order, slot->nunique,
+                                        sizeof(*slot->order), by_value);
+        struct slot_use *use = &slot->uses[found - slot->order];
+
+        slot->which[step->first + i] = (uint32_t)(found - slot->order);
+        if (use->first_step == NO_STEP || use->last_step != n)
+            step->bytes += sample->length;
+        if (use->first_step == NO_STEP)
+            use->first_step = n;
+        use->last_step = n;
+    }
 }
 
 /* Where samples lie that have no bytes, if no other has any. */
 static const unsigned char nothing[SAMPLE_ALIGN]
     __attribute__((aligned(SAMPLE_ALIGN)));
 
-/* Where they lie, and so where the samples are, which come in the plan's order.
- */
-static void point(struct capstan_loader *loader, struct slot *slot)
+/* Tell the samples where they lie: the start of the reads has settled that. */
+static void point(struct slot *slot)
 {
-    size_t at = 0;
-
-    slot->bytes = 0;
-    for (uint64_t i = 0; i < slot->nunique; i++) {
-        slot->at[i] = at;
-        at += slot_aligned(loader->index.rows[slot->order[i]].length);
-        slot->bytes += loader->index.rows[slot->order[i]].length;
-    }
-    slot->size = at;
-    for (uint64_t i = 0; i < slot->batch.count && slot->nunique > 0; i++) {
-        const uint64_t *found =
-            bsearch(&slot->samples[i].number, slot->order, slot->nunique,
-                    sizeof(*slot->order), by_value);
-
+    for (uint64_t i = 0; i < count_samples(slot) && slot->nunique > 0; i++)
         slot->samples[i].data =
-            slot->memory != NULL ? slot->memory + slot->at[found - slot->order]
-                                 : nothing;
-    }
+            slot->memory != NULL ? slot->memory + slot->at[slot->which[i]] : nothing;
 }
 
 void slot_start(struct capstan_loader *loader, struct slot *slot)
 {
-    struct capstan_batch *batch = &slot->batch;
-    struct plan_slice own;
-    uint32_t nfiles;
+    uint32_t nfiles =
+        loader->options.is_independent ? 0 : walk_step(loader, slot->step);
 
     slot->note.code = 0;
-    slot->nunique = 0;
-    if (loader->plan.epoch != batch->epoch)
-        plan_set_epoch(&loader->plan, batch->epoch);
-    own = plan_rank_step(&loader->plan, batch->step, (uint32_t)loader->rank);
-    have_room(slot, own.count);
-    batch->count = slot->note.code == 0 ? own.count : 0;
-    batch->samples = slot->samples;
-    nfiles = walk_step(loader, slot, own);
+    slot->note.is_timeout = false;
+    slot->is_kept = false;
+    slot->good = 0;
+    slot->until = slot->nsteps;
     lay_out(loader, slot);
-    point(loader, slot);
+    for (int n = 0; n < slot->nsteps && slot->nunique > 0; n++)
+        note_uses(slot, (uint32_t)n);
     if (files_open(loader, &slot->files, loader->files, nfiles,
                    loader->started + 1, &slot->note) == 0)
         reads_start(loader, slot, loader->files, nfiles);
-    file_cache_prefetch(loader, batch->step);
+    point(slot);
+    loader->prefetch.lag = loader->options.depth * (uint32_t)slot->nsteps;
+    file_cache_prefetch(loader, slot->step);
+}
+
+int slot_exchange(const struct capstan_loader *loader, struct slot *slot,
+                  void **block_inout, size_t *size_inout)
+{
+    size_t size = slot->memory_size;
+    bool fits = *block_inout != NULL && *size_inout >= size;
+    void *other;
+
+    if (slot->is_kept || slot->size == 0)
+        return -EINVAL;
+    if (slot->nunique != count_samples(slot))
+        return -EBUSY;
+    if (size > loader->options.memory_max / (loader->nslots + CAPSTAN_KEPT_MAX))
+        return -ENOMEM;
+    other = fits ? *block_inout : mem_pages(size);
+    if (other == NULL)
+        return -ENOMEM;
+    if (!fits)
+        free(*block_inout);
+    *block_inout = slot->memory;
+    *size_inout = slot->memory_size;
+    slot->memory = other;
+    slot->is_kept = true;
+    return 0;
+}
+
+/* Could reading step by step bring batches that lie before the failure? */
+static bool may_narrow(const struct slot *slot)
+{
+    return slot->until - slot->good > 1 && slot->nunique > 0 &&
+           !slot->note.is_timeout;
+}
+
+bool slot_test(struct capstan_loader *loader, struct slot *slot)
+{
+    while (reads_test(loader, slot)) {
+        if (slot->note.code == 0)
+            slot->good = slot->until;
+        else if (!may_narrow(slot))
+            return true;
+        if (slot->good == slot->nsteps)
+            return true;
+        slot->note.code = 0;
+        slot->until = slot->good + 1;
+        reads_start_own(loader, slot, NULL, 0);
+    }
+    return false;
 }
 
 static void say_wrong(const struct capstan_loader *loader, struct slot *slot,
@@ -286,15 +398,18 @@ void slot_check(const struct capstan_loader *loader, struct slot *slot)
 {
     const struct index *index = &loader->index;
 
-    if (loader->options.is_unchecked || slot->note.code != 0)
-        return;
-    for (uint64_t i = 0; i < slot->nunique; i++) {
+    for (uint64_t i = 0; i < slot->nunique && !loader->options.is_unchecked; i++) {
         const struct index_row *row = &index->rows[slot->order[i]];
-        uint32_t sum = crc32c(0, slot->memory + slot->at[i], row->length);
+        const struct slot_use *use = &slot->uses[i];
+        uint32_t sum;
 
+        if (use->has_matched || (int)use->first_step >= slot->good)
+            continue;
+        sum = crc32c(0, slot->memory + slot->at[i], row->length);
         if (sum == row->crc32c)
             continue;
+        slot->good = (int)use->first_step;
+        slot->note.code = 0; /* that was of a later step */
         say_wrong(loader, slot, slot->order[i], sum);
-        return;
     }
 }

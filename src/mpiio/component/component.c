@@ -23,7 +23,7 @@
 #include <stdlib.h>
 
 /* NULL under another version of Open MPI, which may keep this library loaded. */
-FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_3;
+FACE_EXPORT const struct multifile_ops *mca_io_capstan_component_multifile_4;
 
 static int priority;
 static char *cluster; /* file; "": the usual places */
@@ -59,7 +59,7 @@ static int register_parameters(void)
 {
     if (!is_our_version())
         return OMPI_ERR_NOT_AVAILABLE;
-    mca_io_capstan_component_multifile_3 = &face_multifile;
+    mca_io_capstan_component_multifile_4 = &face_multifile;
     face_process.shell = &component_shell;
     face_process.verbose = 0;
     face_process.posix_prefix = "";

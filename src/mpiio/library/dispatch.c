@@ -77,11 +77,11 @@ static const struct backend *loaded(void)
     return backend;
 }
 
-EXPORT multifile_finder_fn capstan_mpi_multifile_2;
+EXPORT multifile_finder_fn capstan_mpi_multifile_3;
 
 /* We serve only where our names are found before the MPI's. A tool's may be found
  * before ours. */
-const struct multifile_ops *capstan_mpi_multifile_2(void)
+const struct multifile_ops *capstan_mpi_multifile_3(void)
 {
     void *first = dlsym(dlopen(NULL, RTLD_LAZY), "PMPI_File_open");
     const struct link_map *mpi = linker_mpi();

@@ -26,6 +26,8 @@ from capstan import _client, _lib, _shared_index, _types
 
 _FILES_MAX = 65536  # as in src/loader/reader/file_cache.c
 _ALIGN = 64
+_SUMMED_MIN = 64 << 10  # bytes of a read: fewer are summed twice sooner than their sums are listed
+_GROUP_BYTES, _GROUP_SAMPLES = 2 << 20, 1024  # further steps share a read up to so many
 NEEDS_MPI = "that needs ranks of mpirun, and mpi4py for the MPI that Capstan was built for"
 # As index_has_prefix() in src/loader.
 _PREFIX = re.compile("^(capstan|daos|gpfs|ime|lustre|nfs|panfs|pvfs2|testfs|ufs|xfs|quobyte):",
@@ -198,6 +200,10 @@ class Samples:
         self._files_max = _FILES_MAX
         if options is not None and options.files_max > 0:
             self._files_max = options.files_max * ((options.depth or 2) + 1)
+        self._group_bytes = _GROUP_BYTES
+        if options is not None and options.memory_max > 0:
+            self._group_bytes = min(_GROUP_BYTES,
+                                    options.memory_max // ((options.depth or 2) + 1))
         self._local = _LocalFiles(self._path_of, self._files_max)
         self._remote: _client.FileSet | None = None
         self._is_remote = functools.lru_cache(_FILES_MAX)(
@@ -238,7 +244,7 @@ class Samples:
         return self._local.opens + (self._remote.opens if self._remote else 0)
 
     def _read_alike(self, extents: numpy.ndarray, memory: numpy.ndarray,
-                    is_remote: bool) -> None:
+                    is_remote: bool, sums: numpy.ndarray | None = None) -> None:
         """Extents that are all of a cluster's files, or all of local ones."""
         pieces, numbers = numpy.zeros(len(extents), _client.PIECE), extents["file"].tolist()
         for field in "offset", "length", "memory":
@@ -246,7 +252,7 @@ class Samples:
         if is_remote:
             if self._remote is None:
                 self._remote = _client.FileSet(self._path_of, self._files_max)
-            self._remote.read(numbers, pieces, self.path)
+            self._remote.read(numbers, pieces, self.path, sums)
         else:
             self._local.read(numbers, pieces, memory)
         self.reads += 1
@@ -254,12 +260,25 @@ class Samples:
             raise _lib.Error(-errno.EIO, f"{self._path_of(numbers[i])}: {pieces['done'][i]} "
                              f"bytes came of {pieces['length'][i]}")
 
-    def _read(self, extents: numpy.ndarray, memory: numpy.ndarray) -> None:
+    def _sums(self, rows: Any, table: numpy.ndarray,
+              extents: numpy.ndarray) -> numpy.ndarray | None:
+        """A PIECE_SUM for each extent, if each is a whole sample."""
+        which = numpy.searchsorted(table["data"], extents["memory"], "right") - 1
+        if len(extents) != len(table) or (extents["length"] != table["length"][which]).any():
+            return None
+        known = numpy.empty(len(table), numpy.uint32)
+        _lib.library.capstan_samples_sums(self._handle, rows, len(table), known.ctypes.data)
+        sums = numpy.zeros(len(extents), _client.PIECE_SUM)
+        sums["length"], sums["crc32c"] = extents["length"], known[which]
+        return sums
+
+    def _read(self, extents: numpy.ndarray, memory: numpy.ndarray,
+              sums: numpy.ndarray | None) -> None:
         kinds = list(map(self._is_remote, extents["file"].tolist()))
         if not kinds:
             return
         if all(kinds) or not any(kinds):
-            self._read_alike(extents, memory, kinds[0])
+            self._read_alike(extents, memory, kinds[0], sums)
             return
         for kind in True, False:
             self._read_alike(extents[numpy.equal(kinds, kind)], memory, kind)
@@ -285,14 +304,19 @@ class Samples:
                                                   size)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: no memory for a batch")
+        sums, must_check = None, self._check and not head
         if size.value > 0:
             wanted = numpy.frombuffer(ctypes.string_at(extents, size.value * _EXTENT.itemsize),
                                       _EXTENT)
+            if must_check and len(memory) >= _SUMMED_MIN:
+                sums = self._sums(rows, table, wanted)
             try:
-                self._read(_heads(wanted, table["data"], head) if head else wanted, memory)
+                self._read(_heads(wanted, table["data"], head) if head else wanted, memory, sums)
             except OSError as error:
                 raise _lib.Error(-(error.errno or errno.EIO), str(error)) from error
-        if self._check and not head and _lib.library.capstan_samples_check(
+        if sums is not None and sums["has_matched"].all():
+            must_check = False
+        if must_check and _lib.library.capstan_samples_check(
                 self._handle, rows, count, size) != 0:
             raise _lib.Error(-errno.EBADMSG, f"{self.path}: sample "
                              f"{rows[size.value].number} differs from its CRC32C: the "
@@ -319,44 +343,79 @@ class Samples:
             raise _lib.Error(rc, f"{self.path}: step {step} of {self.steps}")
         return row.number
 
-    def step(self, epoch: int, step: int) -> list[Item]:
-        """This rank's samples of a step."""
-        rows = (_lib.CSample * _lib.library.capstan_samples_share(self._handle))()
+    def _list_step(self, epoch: int, step: int, first: Any) -> int:
+        """Set numbers and lengths of this rank's samples, from a row on, and count them."""
         count = ctypes.c_size_t()
-        rc = _lib.library.capstan_samples_step(self._handle, epoch, step, rows, count)
+        rc = _lib.library.capstan_samples_step(self._handle, epoch, step, first, count)
         if rc != 0:
             raise _lib.Error(rc, f"{self.path}: step {step} of {self.steps}")
         while (file := _lib.library.capstan_samples_prefetch(self._handle, step)) >= 0:
             if self._is_remote(file):
                 _client.prefetch(self._path_of(file))
-        return self._fill(rows, count.value)
+        return count.value
+
+    def step(self, epoch: int, step: int) -> list[Item]:
+        """This rank's samples of a step."""
+        return self.some_steps(epoch, range(step, step + 1))[0]
+
+    def some_steps(self, epoch: int, steps: range) -> list[list[Item]]:
+        """Those of the first of these steps, and of as many more as one read takes."""
+        share = _lib.library.capstan_samples_share(self._handle)
+        most = min(_lib.library.capstan_samples_steps_at_once(self._handle) // steps.step,
+                   _GROUP_SAMPLES // share)
+        steps = steps[:max(most, 1)]
+        rows = (_lib.CSample * (share * len(steps)))()
+        lengths = memoryview(rows).cast("B").cast("Q")[1::ctypes.sizeof(_lib.CSample) // 8]
+        ends, size = [0], 0
+        for step in steps:
+            count = self._list_step(epoch, step, rows[ends[-1]])
+            size += sum(lengths[ends[-1]:ends[-1] + count]) + count * _ALIGN
+            if size > self._group_bytes and len(ends) > 1:
+                break
+            ends.append(ends[-1] + count)
+        try:
+            items = self._fill(rows, ends[-1])
+        except _lib.Error as error:
+            if len(ends) == 2 or error.code == -errno.ETIMEDOUT:
+                raise
+            return [self.step(epoch, steps[0])]  # the program gets the steps before a failure
+        return [items[begin:end] for begin, end in zip(ends, ends[1:])]
+
+
+def _groups(samples: Any, at: int, end: int | None,
+            stride: int) -> Generator[list[tuple[Any, ...]], None, None]:
+    """Lists of (epoch, step, samples), a read each. The first has one step, so that it comes
+    soon; each may have twice as many as the last."""
+    total, count = samples.steps, 1
+    while end is None or at < end:
+        epoch, step = divmod(at, total)
+        steps = range(step, total, stride)[:count]
+        found = samples.some_steps(epoch, steps) if isinstance(samples, Samples) else \
+            [samples.step(epoch, step)]
+        yield [(epoch, *pair) for pair in zip(steps, found)]
+        at, count = at + len(found) * stride, 2 * len(found)
 
 
 def walk(samples: Any, epoch: int, step: int, epochs: int | None, depth: int,
          first: int = 0, stride: int = 1
          ) -> Generator[tuple[Any, ...], None, None]:
-    """(epoch, step, samples) of each step from there on, `depth` of them read ahead by
-    a thread. Of several workers each takes every `stride`-th, from `first` on."""
-    steps = samples.steps
-    end = None if epochs is None else (epoch + epochs) * steps
-    at = epoch * steps + step + first
+    """(epoch, step, samples) of each step from there on; a thread is `depth` reads ahead.
+    Of several workers each takes every `stride`-th, from `first` on."""
+    end = None if epochs is None else (epoch + epochs) * samples.steps
+    groups = _groups(samples, epoch * samples.steps + step + first, end, stride)
     if depth == 0:
-        while end is None or at < end:
-            yield *divmod(at, steps), samples.step(*divmod(at, steps))
-            at += stride
+        yield from itertools.chain.from_iterable(groups)
         return
     with concurrent.futures.ThreadPoolExecutor(1, "capstan-reader") as pool:
         ahead: collections.deque = collections.deque()
         try:
             while True:
-                while len(ahead) <= depth and (end is None or at < end):
-                    place = divmod(at, steps)
-                    ahead.append((place, pool.submit(samples.step, *place)))
-                    at += stride
-                if not ahead:
+                while len(ahead) <= depth:
+                    ahead.append(pool.submit(lambda: next(groups, None)))
+                group = ahead.popleft().result()
+                if group is None:
                     return
-                place, future = ahead.popleft()
-                yield *place, future.result()
+                yield from group
         finally:
-            for _, future in ahead:
+            for future in ahead:
                 future.cancel()

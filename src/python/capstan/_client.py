@@ -28,6 +28,8 @@ TYPES = {1: "file", 2: "directory", 3: "link"}
 # struct capstan_piece: bytes of a file, and where they go in memory
 PIECE = numpy.dtype([("file", "u8"), ("offset", "u8"), ("length", "u8"),
                      ("memory", "u8"), ("done", "u8")])
+# struct capstan_piece_sum
+PIECE_SUM = numpy.dtype([("length", "u8"), ("crc32c", "u4"), ("has_matched", "?")], align=True)
 _pointer = ctypes.c_void_p
 
 
@@ -86,7 +88,9 @@ def _load() -> ctypes.CDLL:
             ("file_read", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
             ("file_open_many", ctypes.c_int,
              [_pointer, out(text), size, out(_pointer), out(size)]),
-            ("gather_read", ctypes.c_int, [_pointer, _pointer, size]),
+            ("gather_start_summed", ctypes.c_int,
+             [_pointer, _pointer, _pointer, size, out(_pointer)]),
+            ("gather_wait", ctypes.c_int, [out(_pointer)]),
             ("file_write", ctypes.c_int, [_pointer, u64, _pointer, size, out(size)]),
             ("file_readv", ctypes.c_int, [_pointer, _pointer, size, out(u64)]),
             ("file_writev", ctypes.c_int, [_pointer, _pointer, size, out(u64)]),
@@ -381,16 +385,24 @@ class FileSet:
         self._handles.update(zip(numbers, handles))
         self.opens += len(paths)
 
-    def read(self, numbers: list[int], pieces: numpy.ndarray, name: str) -> None:
+    def read(self, numbers: list[int], pieces: numpy.ndarray, name: str,
+             sums: numpy.ndarray | None = None) -> None:
         """Read an array of PIECE, each of the file with its number, and set `done`.
-        `name` is for errors."""
+        `name` is for errors; `sums` has a PIECE_SUM for each."""
         missing = [n for n in dict.fromkeys(numbers) if n not in self._handles]
         with self._session.lock:
             if missing:
                 self._open(missing)
             pieces["file"] = [self._handles[number] for number in numbers]
-            self._session.check(self._session.library.capstan_gather_read(
-                self._session.handle, pieces.ctypes.data, len(pieces)), name)
+            library, gather = self._session.library, _pointer()
+            try:
+                rc = library.capstan_gather_start_summed(
+                    self._session.handle, pieces.ctypes.data,
+                    None if sums is None else sums.ctypes.data, len(pieces), gather)
+            finally:  # also after a signal's exception: servers write to the memory
+                if gather:
+                    rc = library.capstan_gather_wait(gather)
+            self._session.check(rc, name)
             self._close_oldest(len(self._handles) - self._limit)
 
 

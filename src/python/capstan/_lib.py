@@ -6,6 +6,7 @@ the interpreter's lock up during each call.
 """
 import ctypes
 import os
+import struct
 
 import numpy
 
@@ -59,6 +60,7 @@ class CSample(ctypes.Structure):
 # An array of CSample, for NumPy.
 SAMPLE_ROW = numpy.dtype([("data", "u8"), ("length", "u8"), ("number", "u8"),
                           ("is_padding", "i4")], align=True)
+SAMPLE_STRUCT = struct.Struct("PNQi4x")  # one, for Python
 
 
 class CBatch(ctypes.Structure):
@@ -83,17 +85,6 @@ class Stats(ctypes.Structure):
     ]
 
 
-class CField(ctypes.Structure):
-    _fields_ = [
-        ("name", ctypes.c_void_p),
-        ("name_length", ctypes.c_size_t),
-        ("extension", ctypes.c_void_p),
-        ("extension_length", ctypes.c_size_t),
-        ("data", ctypes.c_void_p),
-        ("length", ctypes.c_size_t),
-    ]
-
-
 def declare_loader(library: ctypes.CDLL) -> ctypes.CDLL:
     """MPI's handles go as pointers, also where they are ints: in the same register."""
     pointer = ctypes.c_void_p
@@ -102,6 +93,8 @@ def declare_loader(library: ctypes.CDLL) -> ctypes.CDLL:
                                 ctypes.POINTER(Options),
                                 ctypes.POINTER(pointer)]),
         "next": (ctypes.c_int, [pointer, ctypes.POINTER(CBatch)]),
+        "keep": (ctypes.c_int, [pointer, ctypes.POINTER(pointer),
+                                ctypes.POINTER(ctypes.c_size_t)]),
         "progress": (None, [pointer]),
         "error": (ctypes.c_char_p, [pointer]),
         "close": (None, [ctypes.POINTER(pointer)]),
@@ -124,12 +117,6 @@ def declare_loader(library: ctypes.CDLL) -> ctypes.CDLL:
 def _load() -> ctypes.CDLL:
     library = _find.load("libcapstan_samples.so.0")
     pointer, size_p = ctypes.c_void_p, ctypes.POINTER(ctypes.c_size_t)
-    library.capstan_sample_field.restype = ctypes.c_int
-    library.capstan_sample_field.argtypes = [
-        ctypes.POINTER(CSample), size_p, ctypes.POINTER(CField)]
-    library.capstan_sample_key.restype = ctypes.c_int
-    library.capstan_sample_key.argtypes = [
-        ctypes.POINTER(CSample), ctypes.c_char_p, ctypes.c_size_t, size_p]
     samples_p, u32, u64 = ctypes.POINTER(CSample), ctypes.c_uint32, ctypes.c_uint64
     for name, result, arguments in (
             ("room", ctypes.c_size_t, [ctypes.c_size_t]),
@@ -146,6 +133,8 @@ def _load() -> ctypes.CDLL:
             ("extents", ctypes.c_int, [pointer, samples_p, ctypes.c_size_t,
                                        ctypes.POINTER(pointer), size_p]),
             ("check", ctypes.c_int, [pointer, samples_p, ctypes.c_size_t, size_p]),
+            ("sums", None, [pointer, samples_p, ctypes.c_size_t, pointer]),
+            ("steps_at_once", u64, [pointer]),
             ("file", ctypes.c_char_p, [pointer, u64]),
             ("name", ctypes.c_char_p, [pointer, u64]),
             ("type", ctypes.c_char_p, [pointer])):

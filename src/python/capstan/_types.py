@@ -52,6 +52,9 @@ class Type:
 
     def label(self, key: str) -> int | None:
         """The number of the class in whose directory a sample is."""
+        found = self._directories.get(key.rpartition("/")[0])
+        if found is not None:
+            return found
         depth = next(iter(self._directories), "").count("/") + 1  # the same for all
         return self._directories.get("/".join(key.split("/")[:-1][:depth]))
 

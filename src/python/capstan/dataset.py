@@ -17,7 +17,8 @@ from typing import Any, Iterator, Mapping, NamedTuple
 import numpy
 
 from capstan import _alone, _client, _end, _frameworks, _lib, _mpi, _ranks, _types
-from capstan._fields import Fields
+from capstan._blocks import Blocks
+from capstan._fields import Fields, key_of, members_of
 
 _SHUFFLES = {"full": 0, "window": 1, "none": 2}
 _TAILS = {"drop": 0, "pad": 1, "short": 2, "each": 3}
@@ -92,9 +93,6 @@ class Sample:
     def __len__(self) -> int:
         return len(self.array)
 
-    def _as_c(self):
-        return _lib.CSample(self.array.ctypes.data, len(self.array), self.number, 0)
-
     @property
     def is_file(self) -> bool:
         """Is it a file of its own, not a part of one?"""
@@ -108,16 +106,7 @@ class Sample:
         if self._file is not None:
             directory, slash, name = self._file.rpartition("/")
             return directory + slash + name.split(".")[0]
-        sample, length = self._as_c(), ctypes.c_size_t(0)
-        size = 256
-        while True:
-            buffer = ctypes.create_string_buffer(size)
-            if _lib.library.capstan_sample_key(ctypes.byref(sample), buffer, size,
-                                               ctypes.byref(length)) != 0:
-                return None
-            if length.value < size:
-                return buffer.value.decode("utf-8", "surrogateescape")
-            size = length.value + 1
+        return key_of(self.array)
 
     @property
     def name(self) -> str | None:
@@ -145,21 +134,14 @@ class Sample:
         columns = self._type.fields(self.array)
         if columns is not None:
             return columns
-        return Fields.of(list(self._members()))
+        members, rc = members_of(self.array)
+        if rc != 0:
+            raise _lib.Error(rc, f"sample {self.number}: not a tar sample")
+        return Fields.of(members)
 
-    def _members(self) -> Iterator[tuple[str, numpy.ndarray]]:
-        sample = self._as_c()
-        at, field = ctypes.c_size_t(0), _lib.CField()
-        while True:
-            rc = _lib.library.capstan_sample_field(
-                ctypes.byref(sample), ctypes.byref(at), ctypes.byref(field))
-            if rc == -errno.ENODATA:
-                return
-            if rc != 0:
-                raise _lib.Error(rc, f"sample {self.number}: not a tar sample")
-            name = ctypes.string_at(field.extension, field.extension_length)
-            begin = (field.data or 0) - sample.data
-            yield name.decode("utf-8", "surrogateescape"), self.array[begin:begin + field.length]
+    def _members(self) -> list[tuple[str, numpy.ndarray]]:
+        """As many as there are whole, by their extensions as they are spelled."""
+        return members_of(self.array)[0]
 
 
 class Batch:
@@ -190,8 +172,9 @@ class _Together:
                  options: _lib.Options, copy: bool):
         self._loader = ctypes.c_void_p()
         self._number = -1  # in _open
-        self._copy = copy
         self._library: Any = _mpi.loader()
+        self._blocks = Blocks(functools.partial(self._library.capstan_loader_keep,
+                                                self._loader)) if copy else None
         rc = self._library.capstan_loader_open(
             _mpi.handle(comm), os.fsencode(path), ctypes.byref(options),
             ctypes.byref(self._loader))
@@ -230,18 +213,20 @@ class _Together:
 
     def _samples(self, batch: _lib.CBatch) -> list[Sample]:
         """A batch's samples lie in one block of memory."""
-        size = batch.count * _lib.SAMPLE_ROW.itemsize
-        rows = numpy.frombuffer(ctypes.string_at(batch.samples, size), _lib.SAMPLE_ROW)
-        low = rows["data"].min()
-        begins = rows["data"] - low
-        ends = begins + rows["length"]
-        block = numpy.asarray(_Memory(int(low), int(ends.max())))
-        return [Sample(block[begin:end].copy() if self._copy else block[begin:end],
-                       number, is_padding != 0, self.type,
-                       self._name(number) if self._has_names else None)
-                for begin, end, number, is_padding in zip(
-                    begins.tolist(), ends.tolist(), rows["number"].tolist(),
-                    rows["is_padding"].tolist())]
+        rows = list(_lib.SAMPLE_STRUCT.iter_unpack(
+            ctypes.string_at(batch.samples, batch.count * _lib.SAMPLE_STRUCT.size)))
+        kept = self._blocks.find(rows[0][0]) if self._blocks else None
+        if kept is None:
+            low = min(rows)[0]
+            kept = numpy.asarray(_Memory(low, max(row[0] + row[1] for row in rows) - low)), low
+        (block, low), kind = kept, self.type
+        samples = [Sample(block[data - low:data - low + length], number, is_padding != 0, kind,
+                          self._name(number) if self._has_names else None)
+                   for data, length, number, is_padding in rows]
+        if self._blocks and not block.flags.writeable:
+            for sample in samples:
+                sample.array = sample.array.copy()
+        return samples
 
     def stats(self) -> dict[str, int | float]:
         stats = _lib.Stats()
@@ -254,6 +239,7 @@ class _Together:
     def close(self) -> None:
         if self._loader:
             _open.pop(self._number)
+            self._blocks = None
             self._library.capstan_loader_close(ctypes.byref(self._loader))
 
 
@@ -324,7 +310,7 @@ class Dataset:
                 there is such a batch
     weight      of this rank's share of a batch
     group       so many ranks in a row get the same samples
-    depth       batches read ahead
+    depth       reads ahead, each of a batch or of several small ones
     memory_max  bytes of this rank's buffers (0: 1 GiB): fewer batches are read
                 ahead where so many do not fit
     plan        has no effect
