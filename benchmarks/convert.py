@@ -24,12 +24,13 @@ print(used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, said.split()[-1].dec
 BASELINE = """import sys, time, pyarrow.csv, pyarrow.json, pyarrow.parquet
 name, begin = sys.argv[1], time.process_time()
 read = pyarrow.csv.read_csv if ".csv" in name else pyarrow.json.read_json if ".json" in name \\
+    else (lambda name: pyarrow.ipc.open_stream(name).read_all()) if ".arrow" in name \\
     else lambda name: pyarrow.parquet.ParquetFile(name).read()
 rows = read(name).to_pylist()
 print(time.process_time() - begin)"""
 ROWS = {"text.parquet": 100000, "tokens.parquet": 4000, "numbers.parquet": 500000,
         "wide.parquet": 4000, "pictures.parquet": 4000, "numbers.csv": 500000,
-        "text.csv": 100000, "text.jsonl.gz": 50000}
+        "text.arrow": 100000, "pictures.arrow": 4000, "text.csv": 100000, "text.jsonl.gz": 50000}
 
 
 def draw(shape: str, rows: int) -> Any:
@@ -68,10 +69,11 @@ def make(name: str, scale: int) -> None:
         with open(name, "wb") as file:
             file.write(gzip.compress(lines.encode(), 1) * 4 * scale)
         return
-    with (pyarrow.csv.CSVWriter if name.endswith(".csv") else pyarrow.parquet.ParquetWriter)(
-            name, table.schema) as writer:
-        for _ in range(4 * scale):
-            writer.write_table(table)
+    new = {"csv": pyarrow.csv.CSVWriter, "parquet": pyarrow.parquet.ParquetWriter,
+           "arrow": pyarrow.ipc.new_stream}[name.split(".")[1]]
+    with new(name, table.schema) as writer:
+        for _ in range(4 * scale):  # datasets saves batches of 1000 rows
+            writer.write_table(table, *[1000] * name.endswith(".arrow"))
 
 
 def measure(*words: str) -> list[str]:

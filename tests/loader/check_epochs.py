@@ -225,6 +225,18 @@ def test_a_mixture_resumes_on_other_ranks() -> None:
         mix(plan=2)
 
 
+def test_an_image_folder_takes_labels_from_cls() -> None:
+    os.mkdir("labelled")
+    for i in range(3):
+        with open(f"labelled/{i}.bmp", "wb") as file:  # its label lies far behind the header
+            file.write(b"P5 64 64 255\n" + bytes(4096))
+        with open(f"labelled/{i}.cls", "w") as text:
+            text.write(str(7 - i))
+    command("pack", "labelled", "capstan:///labelled")
+    data = capstan.torch.ImageFolder("capstan:///labelled")
+    assert [label for _, label in data] == data.targets == [7, 6, 5]
+
+
 def test_an_image_folder_has_targets() -> None:
     shutil.copytree("images", "tree")
     with open("tree/class3/0003.cls", "w") as file:  # in front of its picture

@@ -268,6 +268,8 @@ def test_what_datasets_writes() -> None:
         assert capstan.Dataset("out", index="train.index", batch=1).classes == ["cat", "dog", "a/b"]
     convert("saved/held_out")
     assert indexes() == ["index"] and values()[0]["image"]["bytes"] == picture(8)
+    first = samples()[0]
+    assert bytes(first._type.picture(first.array)) == picture(8)  # for capstan.torch.image()
     os.remove("saved/train/data-00001-of-00003.arrow")
     refused("saved", says="missing: train/data-00001-of-00003.arrow")
     write("folder/train/a.png", picture(1))

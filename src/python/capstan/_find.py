@@ -14,7 +14,7 @@ _PT_LOAD, _PT_DYNAMIC, _DT_NEEDED, _DT_STRTAB = 1, 2, 1, 5
 
 
 def find(name: str) -> str:
-    places = [_HERE / "lib", *_HERE.parents[2:3]]  # LIBDIR/capstan/python/capstan
+    places = [_HERE / "lib", *list(_HERE.parents)[2:3]]  # LIBDIR/capstan/python/capstan
     given = os.environ.get("CAPSTAN_LOADER_LIBRARY")
     if given:
         loader = pathlib.Path(given)

@@ -12,7 +12,7 @@ from typing import Any, Callable, Sequence
 
 import torch.utils.data
 
-from capstan import _alone, _mpi
+from capstan import _alone, _mpi, _types
 from capstan._lib import Error
 from capstan.dataset import Sample
 
@@ -35,7 +35,9 @@ def image(sample: Sample) -> Any:
     from PIL import Image
 
     data = sample.array
-    if not sample.is_file:
+    if isinstance(sample._type, _types.Table):
+        data = sample._type.picture(sample.array)
+    elif not sample.is_file:
         fields = sample.fields()
         found = [name for name in fields if name.split(".")[-1].lower() in IMAGES]
         if not found:
@@ -107,15 +109,19 @@ class ImageFolder(Dataset):
         super().__init__(path, transform, **options)
         self.target_transform = target_transform
         if not self.classes:  # read here, for all workers
-            raise ValueError(f"{os.fsdecode(path)}: it has no classes; `capstan pack' "
-                             "makes them of the directories that pictures are in")
+            if Sample(*self._samples.get([0])[0], self._samples.type).label is None:
+                raise ValueError(f"{os.fsdecode(path)}: it has no classes; `capstan pack' "
+                                 "makes them of the directories that pictures are in")
 
     def _named(self, numbers: range) -> list[tuple[str, int | None]]:
         kind, found = self._samples.type, []
         if self._samples.file_of(numbers[0]) is not None:
             names: list[Any] = list(map(self._samples.file_of, numbers))
             return [(name, kind.label(name)) for name in names]
-        for item in self._samples.get(numbers, _HEAD):
+        if isinstance(kind, _types.Table):
+            return [(str(item[1]), Sample(*item, kind).label)
+                    for item in self._samples.get(numbers)]
+        for item in self._samples.get(numbers, _HEAD if kind.class_to_idx else 0):  # else .cls
             sample = Sample(*item, kind)
             if _picture_field(sample) is None:
                 sample = Sample(*self._samples.get([sample.number])[0], kind)

@@ -141,6 +141,17 @@ class Table(Type):
         column = self._description.get("label")
         return None if column is None else self._values(sample.array)[column]
 
+    def picture(self, array: numpy.ndarray) -> numpy.ndarray:
+        """The bytes of the column "image", else of the first that can hold a picture."""
+        fields = self.fields(array)
+        for name, kind in sorted(self._description["columns"], key=lambda own: own[0] != "image"):
+            if kind == ["binary"] or kind[0] == "struct" and ["bytes", ["binary"]] in kind[1]:
+                data = fields[name]["bytes"] if isinstance(fields[name], dict) else fields[name]
+                if data is None:
+                    raise ValueError(f"no picture: column {name} has no bytes in this row")
+                return data
+        raise ValueError(f"no picture, but {', '.join(fields)}")
+
 
 class Json(Type):
     """Lines of JSON Lines."""
