@@ -10,11 +10,14 @@ What cannot come back as it was is a TypeError when it is saved.
 """
 from __future__ import annotations
 
+import argparse
 import collections
 import enum
 import functools
 import importlib
+import pathlib
 import sys
+import types
 import warnings
 from typing import Any, Callable
 
@@ -22,6 +25,8 @@ import numpy
 
 TENSOR, _PARAMETER = "torch:Tensor", "torch.nn.parameter:Parameter"
 _NUMPY = "numpy "  # and the type
+_COMPLEX = "builtins:complex"
+_ITSELF = "__dict__"  # an attribute that says: the attributes of a dictionary are its entries
 
 _FACTORIES = {kind.__name__: kind for kind in (  # of a defaultdict
     bool, int, float, str, list, tuple, set, dict, collections.Counter,
@@ -39,6 +44,15 @@ def _torch_dtype(name: str) -> Any:
     return getattr(torch, name)
 
 
+def _namespace(kind: type) -> Callable[[dict[str, Any]], Any]:
+    def make(attributes: dict[str, Any]) -> Any:
+        value = kind()
+        vars(value).update(attributes)
+        return value
+
+    return make
+
+
 # Other classes: to a plain value, and back.
 _VALUES: dict[str, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     "builtins:set": (list, set),
@@ -47,6 +61,10 @@ _VALUES: dict[str, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     "builtins:range": (lambda r: [r.start, r.stop, r.step], lambda items: range(*items)),
     "collections:deque": (lambda queue: [list(queue), queue.maxlen],
                           lambda items: collections.deque(*items)),
+    "argparse:Namespace": (vars, _namespace(argparse.Namespace)),
+    "types:SimpleNamespace": (vars, _namespace(types.SimpleNamespace)),
+    **{f"pathlib:{name}": (str, getattr(pathlib, name))
+       for name in ("PosixPath", "PurePosixPath", "PureWindowsPath")},
     "torch:dtype": (lambda dtype: str(dtype).split(".")[1], _torch_dtype),
     "torch:device": (str, lambda name: importlib.import_module("torch").device(name))}
 
@@ -56,7 +74,8 @@ def _name(kind: type) -> str:
 
 
 def is_tensor(value: Any) -> bool:
-    return not isinstance(value, (type, dict, tuple, numpy.generic)) and \
+    return not isinstance(value, (type, dict, tuple, numpy.generic, argparse.Namespace,
+                                  types.SimpleNamespace)) and \
         hasattr(value, "dtype") and hasattr(value, "shape")
 
 
@@ -73,11 +92,18 @@ def of_tensor(value: Any) -> tuple[str | None, dict[str, Any]]:
     if name not in (TENSOR, _PARAMETER):
         raise TypeError(f"a {short} would come back as a plain tensor: "
                         "capstan.torch.StorageWriter saves DTensor and ShardedTensor")
+    if str(value.layout) != "torch.strided":
+        raise TypeError(f"a tensor of {value.layout} would come back dense: save its parts")
     return name, {**vars(value), **({"requires_grad": True} if value.requires_grad else {})}
 
 
+def of_number(value: Any) -> str:
+    """The class of a number that is stored as a tensor."""
+    return _COMPLEX if type(value) is complex else _NUMPY + value.dtype.str
+
+
 def of_value(value: Any) -> tuple[str, Any] | None:
-    name = _name(type(value))
+    name = _name(type(value)).replace("pathlib._local:", "pathlib:")  # of Python 3.13
     return (name, _VALUES[name][0](value)) if name in _VALUES else None
 
 
@@ -101,7 +127,7 @@ def of_subclass(value: Any) -> tuple[str, Any, dict[str, Any]]:
         raise TypeError(f"{kind.__name__} is neither a tensor nor a number, string, None, or "
                         "dict, list, tuple or set of them")
     attributes = getattr(value, "__dict__", {})
-    attributes = {} if attributes is value else dict(attributes)
+    attributes = {_ITSELF: None} if attributes is value else dict(attributes)
     factory: Any = value.default_factory if isinstance(value, collections.defaultdict) else None
     if factory in _FACTORIES.values():
         attributes["default_factory"] = factory.__name__
@@ -131,11 +157,13 @@ def _make_tensor(name: str, tensor: Any, attributes: dict[str, Any]) -> Any:
 
 def _make_instance(kind: Any, plain: Any) -> Any:
     if isinstance(plain, (dict, list)):
-        value = kind.__new__(kind)
+        # Not by its own methods, which may need attributes that are not set yet.
+        value = type(plain).__new__(kind)
+        base: Any = collections.OrderedDict if isinstance(value, collections.OrderedDict) else dict
         if isinstance(plain, list):
-            value.extend(plain)
+            list.extend(value, plain)
         for key in plain if isinstance(plain, dict) else ():
-            value[key] = plain[key]
+            base.__setitem__(value, key, plain[key])
         return value
     try:
         return type(plain).__new__(kind, plain)
@@ -146,7 +174,11 @@ def _make_instance(kind: Any, plain: Any) -> Any:
 def make_subclass(name: str, plain: Any, attributes: dict[str, Any]) -> Any:
     if name in (TENSOR, _PARAMETER):
         return _make_tensor(name, plain, attributes)
-    if name.startswith(_NUMPY):
+    if name == _COMPLEX or name.startswith(_NUMPY):
+        if is_tensor(plain) and not isinstance(plain, numpy.ndarray) or isinstance(plain, tuple):
+            return plain  # a state of nothing but NumPy's values is tensors to PyTorch
+        if name == _COMPLEX:
+            return complex(plain)
         return numpy.array(plain, name[len(_NUMPY):])[()]
     kind = _find(name)
     if kind is bytearray or isinstance(kind, enum.EnumMeta):
@@ -159,6 +191,8 @@ def make_subclass(name: str, plain: Any, attributes: dict[str, Any]) -> Any:
     value = _make_instance(kind, plain)
     if isinstance(value, collections.defaultdict):
         value.default_factory = _FACTORIES.get(attributes.pop("default_factory", ""))
-    if attributes:
+    if _ITSELF in attributes:
+        object.__setattr__(value, "__dict__", value)
+    elif attributes:
         vars(value).update(attributes)
     return value

@@ -24,7 +24,9 @@ it, however many ranks wrote it. The index:
 
     begin     where the data do
     tensors   {name: {"dtype", "shape", "offset"}}
-    meta      what save_checkpoint() was given
+    meta      what save_checkpoint() was given, as nearly as JSON has it
+    meta_tree the same exactly (_tree.py), where that differs
+    ties      {name: earlier name} of tensors that shared their memory; both are stored
     tree      the dictionary that it was given (_tree.py), without subclasses; absent:
               {name: tensor}
     state     the same with them, if it has any

@@ -71,6 +71,7 @@ class Saved:
 
     tree          the dictionary, or the entries `names` of it
     tensors       {name: entry of the index}, with this rank's own in place of the first's
+    ties          {name: name of a tensor that shared its memory}
     is_flattened  torch.distributed.checkpoint has saved it
     """
 
@@ -81,7 +82,7 @@ class Saved:
         own = each.get("own") or index.get("torch", {}).get("own", ())
         self.is_flattened = "torch" in index
         self._has_torch = any(len(leaf) == 2 for leaf in _tree.leaves(index.get("tree")))
-        self.tensors = dict(index["tensors"])
+        self.tensors, self.ties = dict(index["tensors"]), index.get("ties", {})
         first = _tree_of(index, {_per_rank.own_name(*pair) for pair in own})
         if each and rank is None and place[1] != each["ranks"]:
             self.tree = self._choose(first)
@@ -92,7 +93,9 @@ class Saved:
             raise Error(-errno.EINVAL, f"{path}: rank {rank}: {each['ranks']} ranks saved it")
         self.tensors.update({name: self.tensors[_per_rank.own_name(name, rank)]
                              for name, owner in own if owner == rank})
-        self.tree = self._choose(_per_rank.patched(first, each["patches"][rank] if each else []))
+        tree = _per_rank.patched(first, each["patches"][rank] if each else [])
+        self._has_torch |= bool(each) and any(len(leaf) == 2 for leaf in _tree.leaves(tree))
+        self.tree = self._choose(tree)
 
     def is_array(self, name: str, kind: str) -> bool:
         """Does a leaf stay NumPy's? A state of nothing but arrays is tensors to PyTorch."""

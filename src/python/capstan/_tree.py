@@ -62,11 +62,34 @@ def join(path: str, key: Any) -> str:
 
 def pack(values: Mapping[Any, Any]) -> tuple[Any, dict[str, Any]]:
     """The tree without its tensors, and those: {name: tensor}. A single number of
-    NumPy's is a tensor in the outer dictionary, and a number within."""
+    NumPy's is stored as a tensor in the outer dictionary, and as a number within."""
     tensors: dict[str, Any] = {}
     if not isinstance(values, Mapping):
         raise Error(-errno.EINVAL, f"{type(values).__name__} is not a dictionary")
     return _pack(values, None, tensors), tensors
+
+
+def pack_meta(meta: Any) -> dict[str, Any]:
+    """What the index has of it: JSON for C and older releases, and a tree where that differs."""
+    tensors: dict[str, Any] = {}
+    tree = _pack(meta, "meta", tensors)
+    if tensors:
+        raise Error(-errno.EINVAL, f"{next(iter(tensors))}: save tensors in the state, not in meta")
+    plain = json.loads(json.dumps(meta, default=as_json, skipkeys=True))
+    is_same = json.dumps(_pack(plain, "meta", tensors)) == json.dumps(tree)
+    return {"meta": plain} if is_same else {"meta": plain, "meta_tree": tree}
+
+
+def unpack_meta(index: dict[str, Any]) -> Any:
+    return unpack(index["meta_tree"], str) if "meta_tree" in index else index.get("meta")
+
+
+def as_json(value: Any) -> Any:
+    """The nearest that JSON has of a value that it lacks."""
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    found = _classes.of_value(value)
+    return repr(value) if found is None else found[1]
 
 
 def _pack(value: Any, path: str | None, tensors: dict[str, Any]) -> Any:
@@ -94,9 +117,12 @@ def _pack_dict(values: Mapping[Any, Any], path: str | None, tensors: dict[str, A
     for key, value in values.items():
         inside: dict[str, Any] = {}
         name = join(path or "", key)
-        if path is None and isinstance(value, (numpy.generic, complex)):
-            value = numpy.asarray(value)
-        tree.append([_pack(key, name, inside), _pack(value, name, tensors)])
+        if path is None and (isinstance(value, numpy.generic) or type(value) is complex):
+            packed = ["subclass", _classes.of_number(value),
+                      _pack(numpy.asarray(value), name, tensors), ["dict"]]
+        else:
+            packed = _pack(value, name, tensors)
+        tree.append([_pack(key, name, inside), packed])
         if inside:
             raise Error(-errno.EINVAL, f"{path or 'the state'}: a key is {key!r}")
     return tree

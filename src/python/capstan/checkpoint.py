@@ -7,7 +7,6 @@ one is complete. _tree.py has what a dictionary may hold beside tensors.
 from __future__ import annotations
 
 import errno
-import json
 import os
 import sys
 import threading
@@ -45,7 +44,34 @@ def _give(name, value):
 
 def _pack(values):
     tree, tensors = _tree.pack(values)
-    return tree, {name: _give(name, value) for name, value in tensors.items()}
+    return tree, {name: _give(name, value) for name, value in tensors.items()}, tensors
+
+
+def _memory_of(value: Any) -> Any:
+    """Equal for two tensors that are the same elements in the same memory; None: it has none."""
+    if isinstance(value, numpy.ndarray) and value.size > 0:
+        return value.ctypes.data, value.dtype, value.shape, value.strides
+    if hasattr(value, "detach") and value.numel() > 0 and value.data_ptr() != 0:
+        return (value.device, value.data_ptr(), value.dtype, value.shape, value.stride(),
+                value.is_conj(), value.is_neg())
+    return None
+
+
+def _index_ties(group: Group, tensors: dict[str, Any]) -> dict[str, Any]:
+    """What the index says of tied tensors: those that all ranks tie alike. Collective."""
+    firsts: dict[Any, str] = {}
+    own = {name: firsts.setdefault(_memory_of(value) or name, name)
+           for name, value in tensors.items()}
+    tied = {name: first for name, first in own.items() if name != first}
+    found = {name: first for _, other in group.allgather_distinct(tied)
+             for name, first in other.items()}
+    if not found:
+        return {}
+    untied = {name for _, names in group.allgather_distinct(
+        [name for name, first in found.items() if own.get(name) != own.get(first)])
+        for name in names}
+    return {"ties": {name: first for name, first in found.items()
+                     if name not in untied and first not in found}}
 
 
 def _index_trees(tree: Any) -> dict[str, Any]:
@@ -55,9 +81,15 @@ def _index_trees(tree: Any) -> dict[str, Any]:
 
 def _keep_each(group: Group, tree: Any, given: dict[str, _commits.Given]) -> dict[str, Any]:
     """Rename the tensors that differ, and return what the index says of ranks. Collective."""
-    first = group.broadcast(tree)
+    def check_names() -> None:
+        for rank, (names, _) in enumerate(said):
+            for name in taken.intersection(_per_rank.own_name(name, rank) for name in names):
+                raise Error(-errno.EINVAL, f"{name}: per_rank=True needs this name for itself")
+
+    first, taken = group.broadcast(tree), set(given)
     said = group.allgather((_per_rank.set_apart(group, given, group.rank),
                             _per_rank.make_patch(first, tree)))
+    group.attempt(check_names)
     return {**_index_trees(first), "per_rank": {
         "ranks": group.size, "patches": [patch for _, patch in said],
         "own": [[name, rank] for rank, (names, _) in enumerate(said) for name in names]}}
@@ -133,7 +165,7 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
              as many ranks to load; False the first rank's; None that too, with a warning.
              Unless it is False, each rank sums the tensors that others give too.
     comm     and info: as for load_safetensors()
-    meta     whatever JSON can hold; rank 0's.
+    meta     a value without tensors; rank 0's.
     wait     False: return when the tensors are copied, a Saving, and write in a thread;
              under an MPI without MPI_THREAD_MULTIPLE it is written by then
 
@@ -143,9 +175,9 @@ def save_checkpoint(path: str | os.PathLike, tensors: Mapping[Any, Any], comm: A
         thread.join()
     _under_way.clear()
     group = _join.to_save(comm, path)
-    meta = group.broadcast(group.attempt(json.dumps, meta if group.rank == 0 else None))
-    tree, given = group.attempt(_pack, tensors)
-    more = {"meta": json.loads(meta), **(
+    meta = group.broadcast(group.attempt(_tree.pack_meta, meta if group.rank == 0 else None))
+    tree, given, values = group.attempt(_pack, tensors)
+    more = {**meta, **_index_ties(group, values), **(
         _keep_each(group, tree, given) if per_rank else
         _keep_first(group, path, tree, given, per_rank is None))}
     table = _commits.Table(group, given)
@@ -196,17 +228,22 @@ def _read_whole(file, tensors, names):
 
 def _read(file: Any, saved: _saved.Saved, rows: dict[str, Any]) -> dict[str, numpy.ndarray]:
     """This rank's tensors. Collective."""
-    wanted = [leaf[1] for leaf in _tree.leaves(saved.tree)]
-    whole = {name: saved.tensors[name]["offset"] for name in wanted if name not in rows}
+    wanted = list(dict.fromkeys(leaf[1] for leaf in _tree.leaves(saved.tree)))
+    ties = {name: saved.ties[name] for name in saved.ties.keys() & wanted
+            if name not in rows and saved.ties[name] not in rows}
+    wanted = list(dict.fromkeys(ties.get(name, name) for name in wanted))
+    # An offset alone names no tensor: an empty one has that of its neighbour.
+    whole = {name: (saved.tensors[name]["offset"], _commits.nbytes(saved.tensors[name]))
+             for name in wanted if name not in rows}
     # Read together is what all ranks want whole.
     others = [other for _, other in file.group.allgather_distinct((whole, len(wanted)))]
     common = [name for name in whole
-              if all(offsets.get(name) == whole[name] for offsets, _ in others)]
+              if all(extents.get(name) == whole[name] for extents, _ in others)]
     found = _read_whole(file, saved.tensors, common)
     if any(count > len(common) for _, count in others):
         found.update(_read_rows(file, saved.tensors, {
             name: rows.get(name) for name in wanted if name not in found}))
-    return found
+    return {**found, **{name: found[first].view() for name, first in ties.items()}}
 
 
 def load(path: str | os.PathLike, comm: Any,
@@ -241,7 +278,7 @@ def load(path: str | os.PathLike, comm: Any,
     state = _tree.unpack(saved.tree, take)
     if saved.is_flattened and flat.keys() - state.keys():  # release 0.3 gave them by their paths
         state = _tree.WithOthers(state, flat)
-    return state, last.content.get("meta")
+    return state, _tree.unpack_meta(last.content)
 
 
 def load_checkpoint(path: str | os.PathLike, comm: Any = None,

@@ -6,11 +6,13 @@
 
 Both files may be local or in the cluster. Tensors pass through 16 MiB of memory. The output
 gets its name when it is whole. In safetensors a tensor's name is its path, and other values
-are metadata, as JSON.
+are metadata, as JSON. The checkpoint's meta is the metadata "meta", or for torch.load() the
+dictionary's attribute `meta`.
 """
 from __future__ import annotations
 
 import argparse
+import collections
 import contextlib
 import errno
 import json
@@ -42,6 +44,7 @@ class _Source:
         self.saved = _saved.Saved(file.path, self.last.content,
                                   None if entry is None else [entry], (0, 1), rank)
         self.tree = self.saved.tree if entry is None else _tree.children(self.saved.tree)[0][1]
+        self.meta = _tree.unpack_meta(self.last.content) if entry is None else None
         self._total = sum(_commits.nbytes(self.saved.tensors[leaf[1]])
                           for leaf in _tree.leaves(self.tree))
         self._done, self._told = 0, time.monotonic()
@@ -78,8 +81,17 @@ def _flatten(tree: Any, path: str) -> Iterator[tuple[str, Any]]:
         yield from _flatten(value, _tree.join(path, key))
 
 
-def _as_json(value: Any) -> Any:
-    return value.tolist() if hasattr(value, "tolist") else repr(value)
+def _add_metadata(metadata: dict[str, str], name: str, value: Any) -> None:
+    key = name
+    while key in metadata:
+        key += "_"
+    if key != name:
+        print(f"capstan.export: the metadata's name {name} is taken, so that value is {key}",
+              file=sys.stderr)
+    try:
+        metadata[key] = json.dumps(value, default=_tree.as_json)
+    except TypeError:  # of its keys
+        metadata[key] = json.dumps(repr(value))
 
 
 def _header_entry(name: str, entry: dict[str, Any], at: int) -> dict[str, Any]:
@@ -93,21 +105,22 @@ def _header_entry(name: str, entry: dict[str, Any], at: int) -> dict[str, Any]:
 
 
 def _write_safetensors(file: Any, source: _Source) -> None:
-    metadata, tensors = {}, {}
+    metadata, tensors = {"format": "pt"}, {}
     for path, tree in _flatten(source.tree, ""):
-        if _tree.kind_of(tree) == "tensor" and tree[2:] != ["object"]:
+        if _tree.kind_of(tree) != "tensor" or tree[2:] == ["object"]:
+            _add_metadata(metadata, path, _tree.unpack(tree, source.value))
+        elif path in tensors or path == "__metadata__":
+            raise Error(-errno.EINVAL, f"{path}: safetensors cannot have this name for it: give "
+                                       "--format torch")
+        else:
             tensors[path or tree[1]] = tree[1]
-            continue
-        value = _tree.unpack(tree, source.value)
-        try:
-            metadata[path] = json.dumps(value, default=_as_json)
-        except TypeError:  # of its keys
-            metadata[path] = json.dumps(repr(value))
+    if source.meta is not None:
+        _add_metadata(metadata, "meta", source.meta)
     entries = source.saved.tensors
     # The widest first, so that each is aligned: the format allows no gaps.
     order = sorted(tensors, key=lambda path: -_dtypes.stored(
         entries[tensors[path]]["dtype"]).itemsize)
-    header: dict[str, Any] = {"__metadata__": {**metadata, "format": "pt"}}
+    header: dict[str, Any] = {"__metadata__": metadata}
     at = 0
     for path in order:
         header[path] = _header_entry(path, entries[tensors[path]], at)
@@ -120,6 +133,23 @@ def _write_safetensors(file: Any, source: _Source) -> None:
             file.write(piece)
 
 
+def _with_meta(state: Any, meta: Any) -> Any:
+    """An entry for it would be an unexpected key to a model's load_state_dict()."""
+    if meta is None:
+        return state
+    if type(state) is dict:
+        state = collections.OrderedDict(state)
+    attributes = getattr(state, "__dict__", state)
+    if attributes is state or "meta" in attributes or type(state) is collections.Counter or \
+            isinstance(state, collections.defaultdict):
+        print(f"capstan.export: meta is left out, for a {type(state).__name__} cannot hold it: "
+              f"{meta!r}", file=sys.stderr)
+    else:
+        attributes["meta"] = meta
+        print("capstan.export: meta is in torch.load(...).meta", file=sys.stderr)
+    return state
+
+
 def _write_torch(file: Any, source: _Source) -> None:
     try:
         from capstan import _torch_zip
@@ -129,9 +159,10 @@ def _write_torch(file: Any, source: _Source) -> None:
     def take(name: str, kind: str = "") -> Any:
         if kind == "object" or source.saved.is_array(name, kind):
             return source.value(name, kind)
+        name = source.saved.ties.get(name, name)
         return _torch_zip.Tensor(name, source.saved.tensors[name])
 
-    _torch_zip.write(file, _tree.unpack(source.tree, take), source.pieces)
+    _torch_zip.write(file, _with_meta(_tree.unpack(source.tree, take), source.meta), source.pieces)
 
 
 @contextlib.contextmanager
