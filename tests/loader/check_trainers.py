@@ -14,6 +14,7 @@ from unittest import mock
 import fsspec
 import lightning
 import numpy
+import safetensors.torch
 import torch
 import transformers
 from torchdata.stateful_dataloader import StatefulDataLoader
@@ -57,6 +58,35 @@ def test_renamed_weights_load() -> None:
     assert "embed_out.weight" in load(rename=False)
     with without(transformers.PreTrainedModel, "from_pretrained"), warns("cannot rename"):
         assert "embed_out.weight" in load()
+
+
+def test_transposed_weights_are_converted_or_refused() -> None:
+    model = transformers.Qwen3VLMoeForConditionalGeneration(transformers.Qwen3VLMoeConfig(
+        text_config={**TINY, "num_key_value_heads": 2, "head_dim": 8, "num_experts": 3,
+                     "num_experts_per_tok": 2, "moe_intermediate_size": 6, "rope_parameters": {
+                         "rope_type": "default", "rope_theta": 1e4, "mrope_section": [2, 1, 1]}},
+        vision_config={"depth": 1, "hidden_size": 16, "intermediate_size": 16, "num_heads": 2,
+                       "out_hidden_size": 16, "patch_size": 2, "deepstack_visual_indexes": [0],
+                       "num_position_embeddings": 4})).bfloat16()
+    wanted = model.state_dict()
+    model.save_pretrained("experts")
+    name = next(name for name in wanted if ".experts." in name)
+    load = functools.partial(capstan.torch.load_safetensors, "experts")
+    for dimension in 1, 2:  # as the model has them, and as they are published
+        safetensors.torch.save_file(
+            {name: tensor.transpose(1, dimension).contiguous() if ".experts." in name else tensor
+             for name, tensor in wanted.items()}, "experts/model.safetensors", {"format": "pt"})
+        for found in load(), *([load(shard="rows")] if dimension == 1 else []):
+            assert all(found[name].dtype == tensor.dtype and torch.equal(found[name], tensor)
+                       for name, tensor in wanted.items())
+    with raises("rename=False"):
+        load(shard="rows")
+    assert torch.equal(load(shard="rows", rename=False)[name], wanted[name].transpose(1, 2))
+    with without(transformers.PreTrainedModel, "from_pretrained"), warns("cannot rename"):
+        found = load()
+    with raises("rename=False"):
+        found[name]
+    assert name not in found
 
 
 def train(rank: int, is_killed: bool) -> None:

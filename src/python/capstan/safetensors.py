@@ -285,7 +285,7 @@ class Model:
 
     files   each with the names of the tensors to take from it
     ties    {name that was left out: name of the same tensor}, if they are asked for
-    config  of Hugging Face's, if transformers has other names for its tensors
+    conversion  if transformers has other names or values for its tensors
     """
 
     def __init__(self, stack: contextlib.ExitStack, group: Group, path: str | os.PathLike,
@@ -298,8 +298,9 @@ class Model:
         self.refused: dict[str, Error] = {}
         for file in files:
             self.refused.update(file.refused())
-        self.ties, self.config = _transformers.find(
-            group, path, info, files, set(self.names())) if has_ties else ({}, None)
+        self.ties, self.conversion = _transformers.find(group, path, info, files, {
+            name: tuple(file.shape(name)) for file, names in self.files for name in file
+            if name in names and name not in self.refused}) if has_ties else ({}, None)
         for name, stored in self.ties.items():
             file, names = next(pair for pair in self.files if stored in pair[1])
             file._add_name(name, stored)
@@ -336,15 +337,20 @@ def load(path: str | os.PathLike, comm: Any, info: Any,
                           needs_rank=shard == "rows")
     with contextlib.ExitStack() as stack:
         model = Model(stack, group, path, info, bits, has_ties)
+        if shard is not None and rename and model.conversion is not None:
+            for error in model.conversion.refusals(
+                    "which cannot be done with a shard: rename=False gives the file's").values():
+                raise error
         if shard is not None:
             shard = rows_of(group) if isinstance(shard, str) else shard
             tensors = _load_parts(model, shard, share, give)
         else:
             tensors = _load_whole(model, Node.find(group, not share), give)
     others: dict[str, Any] = dict(model.refused)
-    if rename and shard is None and model.config is not None:
-        stored, tensors = tensors, _transformers.rename(model.config, tensors, model.ties)
-        others.update({name: stored[name] for name in stored.keys() - tensors.keys()})
+    if rename and shard is None and model.conversion is not None:
+        stored = tensors
+        tensors, refused = _transformers.rename(model.conversion, stored, model.ties)
+        others.update({name: stored[name] for name in stored.keys() - tensors.keys()}, **refused)
     if model.refused and group.place[0] == 0:
         warnings.warn(f"left out: {'; '.join(map(str, model.refused.values()))}",
                       stacklevel=3)

@@ -69,7 +69,7 @@ def load_safetensors(path: str | os.PathLike, comm: Any = None, info: Any = None
     one that holds them exactly: float32 for F8_..., int32 or int64 for U16, U32 and
     U64. Tied weights, which a file has once, come under all their names.
 
-    rename  where transformers is imported and has other names than the files, as for
+    rename  where transformers is imported and would rename or convert tensors, as for
             Mixtral, whole tensors come as the model's load_state_dict() takes them"""
     return load(path, comm, info, _TYPES, _tensor, shard, share, True, rename)
 
