@@ -109,6 +109,32 @@ static const char *file_name(const void *context, size_t i)
     return entry->is_directory ? NULL : entry->name;
 }
 
+static int by_class(const void *left, const void *right, void *root)
+{
+    const struct candidate *a = left, *b = right;
+
+    if (!a->is_data || !b->is_data)
+        return a->is_data != b->is_data ? b->is_data - a->is_data
+                                        : strcmp(a->entry.name, b->entry.name);
+    return classes_compare(a->entry.name + *(const size_t *)root,
+                           b->entry.name + *(const size_t *)root);
+}
+
+/* Put a tree of pictures in torchvision's order. Named files keep theirs. */
+static void order_pictures(struct dataset *dataset, struct candidates *all)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        const struct place_entry *entry = &all->list[i].entry;
+
+        if (all->list[i].is_data &&
+            (entry->is_operand || filetype_of(entry->name) != FILETYPE_PICTURE))
+            return;
+    }
+    if (all->count > 0)
+        qsort_r(all->list, all->count, sizeof(*all->list), by_class,
+                &dataset->root);
+}
+
 int choose_raw(struct dataset *dataset, struct candidates *all)
 {
     struct strays_sample *samples = calloc(all->count + 1, sizeof(*samples));
@@ -139,5 +165,6 @@ int choose_raw(struct dataset *dataset, struct candidates *all)
         candidate->why = STRAYS_WHY;
     }
     free(samples);
+    order_pictures(dataset, all);
     return 0;
 }

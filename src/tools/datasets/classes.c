@@ -107,6 +107,31 @@ size_t classes_common_root(classes_name_fn name, const void *context,
     return root;
 }
 
+static int compare_prefixes(const char *a, size_t a_length, const char *b,
+                            size_t b_length)
+{
+    int order = memcmp(a, b, a_length < b_length ? a_length : b_length);
+
+    return order != 0 ? order : (a_length > b_length) - (a_length < b_length);
+}
+
+static size_t directory_length(const char *name)
+{
+    const char *slash = strrchr(name, '/');
+
+    return slash != NULL ? (size_t)(slash - name) : 0;
+}
+
+int classes_compare(const char *a, const char *b)
+{
+    int order = compare_prefixes(a, strcspn(a, "/"), b, strcspn(b, "/"));
+
+    if (order == 0)
+        order =
+            compare_prefixes(a, directory_length(a), b, directory_length(b));
+    return order != 0 ? order : strcmp(a, b);
+}
+
 /* The classes that have samples. @param outside  gets samples that are in
  * none. */
 static int find_used(const struct classes_tree *tree, struct names *used,

@@ -42,6 +42,12 @@ size_t classes_common_root(classes_name_fn name, const void *context,
                            size_t count);
 
 /**
+ * Compare two names below the root in the order of torchvision's samples: by
+ * class, then by directory, then by file. @return as strcmp(3).
+ */
+int classes_compare(const char *a, const char *b);
+
+/**
  * Make that text, and tell of classes without samples.
  *
  * @param text_out  owned; NULL: a sample is in no directory.

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tools/datasets/classes.h"
 #include "tools/datasets/filetype.h"
 #include "tools/tool.h"
 
@@ -246,4 +247,63 @@ int pictures_split(struct sources *sources, bool is_each)
     rc = number_clashes(sources);
     sources_sort(sources);
     return rc;
+}
+
+/* The files of a sample. */
+struct run {
+    const char *picture; /* its first one's original name, below the root */
+    size_t first, end;
+};
+
+static int by_picture(const void *left, const void *right)
+{
+    const struct run *a = left, *b = right;
+    int order = classes_compare(a->picture, b->picture);
+
+    return order != 0 ? order : (a->first > b->first) - (a->first < b->first);
+}
+
+/* @return how many there are; 0 if one has no picture in a directory. */
+static size_t find_runs(const struct sources *sources, bool has_keys,
+                        struct run *runs)
+{
+    size_t count = 0;
+
+    for (size_t first = 0, end; first < sources->count; first = end) {
+        size_t i = first;
+
+        end = has_keys ? sources_key_end(sources, first) : first + 1;
+        while (i < end && !is_picture(&sources->list[i]))
+            i++;
+        if (i == end ||
+            strchr(sources->list[i].original + sources->root, '/') == NULL)
+            return 0;
+        runs[count++] =
+            (struct run){sources->list[i].original + sources->root, first, end};
+    }
+    return count;
+}
+
+int pictures_order(struct sources *sources, bool has_keys)
+{
+    struct run *runs = calloc(sources->count + 1, sizeof(*runs));
+    struct source *ordered = calloc(sources->count + 1, sizeof(*ordered));
+    size_t count, used = 0;
+
+    if (runs == NULL || ordered == NULL) {
+        tool_error("pack", "%s", strerror(ENOMEM));
+        free(runs);
+        free(ordered);
+        return -1;
+    }
+    count = find_runs(sources, has_keys, runs);
+    qsort(runs, count, sizeof(*runs), by_picture);
+    for (size_t i = 0; i < count; i++)
+        for (size_t file = runs[i].first; file < runs[i].end; file++)
+            ordered[used++] = sources->list[file];
+    if (used > 0)
+        memcpy(sources->list, ordered, used * sizeof(*ordered));
+    free(runs);
+    free(ordered);
+    return 0;
 }

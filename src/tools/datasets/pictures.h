@@ -26,4 +26,12 @@
  */
 int pictures_split(struct sources *sources, bool is_each);
 
+/**
+ * Put the samples in torchvision's order, if each has a picture in a directory.
+ *
+ * @param has_keys  the files of a key are a sample; else each file is.
+ * @return 0 or -1.
+ */
+int pictures_order(struct sources *sources, bool has_keys);
+
 #endif

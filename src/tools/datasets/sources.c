@@ -16,6 +16,7 @@
 #include "loader/format/tar.h"
 #include "tools/datasets/content.h"
 #include "tools/datasets/lists.h"
+#include "tools/datasets/pictures.h"
 #include "tools/datasets/samples.h"
 #include "tools/tool.h"
 #include "tools/trees/file.h"
@@ -379,6 +380,8 @@ int sources_find(struct sources *sources, const char *from,
         rc = samples_form(sources, from, limits);
     else if (rc == 0 && sources->count > 0)
         qsort(sources->list, sources->count, sizeof(*sources->list), by_key);
+    if (rc == 0)
+        rc = pictures_order(sources, limits->key != SOURCES_KEY_NONE);
     if (rc == 0 && sources->count == 0) {
         say_none(sources, from, limits);
         rc = -1;

@@ -69,7 +69,8 @@ struct sources_limits {
 };
 
 /**
- * Find the regular files within limits, sorted by key and name.
+ * Find the regular files within limits, sorted by key and name, or as
+ * pictures_order() does.
  *
  * @param from  a directory, symlinks in it not followed; or a file with a path
  *              a line, "-" for standard input.
