@@ -7,6 +7,7 @@ import functools
 import io
 import multiprocessing.context
 import os
+import sys
 import warnings
 from typing import Any, Callable, Sequence
 
@@ -47,6 +48,27 @@ def image(sample: Sample) -> Any:
     return Image.open(io.BytesIO(data.tobytes())).convert("RGB")
 
 
+class _ForOwnItems:
+    """Decorates __getitems__(), which PyTorch calls instead of __getitem__() wherever it finds it.
+    So a wrapper that passes attributes on must not find it, and it yields to the __getitem__()
+    of a subclass."""
+
+    def __init__(self, method: Callable[..., list[Any]]):
+        self._method, self.__doc__ = method, method.__doc__
+
+    def __get__(self, data: Any, kind: type | None = None) -> Any:
+        if data is None:
+            return self._method
+        asker = sys._getframe(1)
+        names = asker.f_code.co_varnames[:asker.f_code.co_argcount]
+        is_own = bool(names) and asker.f_locals.get(names[0]) is data
+        if not is_own and asker.f_code.co_name in ("__getattr__", "__getattribute__"):
+            raise AttributeError("__getitems__")
+        if is_own or type(data).__getitem__ is Dataset.__getitem__:
+            return self._method.__get__(data)
+        return lambda numbers: [data[number] for number in numbers]
+
+
 class Dataset(torch.utils.data.Dataset):
     """Samples by their numbers: for a DataLoader with batch_size, sampler and
     num_workers. An item is transform(sample) of a capstan.Sample, or that itself.
@@ -68,24 +90,34 @@ class Dataset(torch.utils.data.Dataset):
     def __len__(self) -> int:
         return len(self._samples)
 
-    @property
+    @functools.cached_property
     def classes(self) -> list[str]:
         """Names of the classes: sample.label is a place in it."""
         return list(self.class_to_idx)
 
-    @property
+    @functools.cached_property
     def class_to_idx(self) -> dict[str, int]:
         return self._samples.type.class_to_idx
 
-    def __getitems__(self, numbers: Sequence[int]) -> list[Any]:
-        """Several at once, as PyTorch 2 asks for them: they are read together."""
-        count = len(self)
+    def _read(self, numbers: Sequence[int]) -> list[Sample]:
+        count = len(self._samples)
         items = self._samples.get([int(n) + count if n < 0 else int(n) for n in numbers])
-        return [self._item(Sample(*item, self._samples.type, self._samples.file_of(item[1])))
+        return [Sample(*item, self._samples.type, self._samples.file_of(item[1]))
                 for item in items]
 
+    def _items(self, numbers: Sequence[int]) -> list[Any]:
+        return list(map(self._item, self._read(numbers)))
+
+    @_ForOwnItems
+    def __getitems__(self, numbers: Sequence[int]) -> list[Any]:
+        """Several at once, as PyTorch 2 asks for them: they are read together, unless a subclass
+        has its own __getitem__()."""
+        return self._items(numbers)
+
     def __getitem__(self, number: int) -> Any:
-        return self.__getitems__([number])[0]
+        if type(self).__getitem__ is Dataset.__getitem__:
+            return self.__getitems__([number])[0]
+        return self._items([number])[0]
 
     def _item(self, sample: Sample) -> Any:
         return sample if self.transform is None else self.transform(sample)
@@ -96,7 +128,14 @@ class ImageFolder(Dataset):
     (transform(picture), target_transform(label)). `root` is torchvision's name for `path`.
 
     `targets`, `samples` and `imgs` are made when one is first asked for, which reads a tar
-    header for each sample. Their paths are names, not files to open."""
+    header for each sample. Their paths are no files to open, but loader(path) gives the picture.
+    As in torchvision, the items follow `samples` if a program changes it."""
+
+    def __init_subclass__(cls, **options: Any):
+        super().__init_subclass__(**options)
+        for name in vars(cls).keys() & {"find_classes", "make_dataset"}:
+            warnings.warn(f"{cls.__name__}.{name}() is not called, for the tree was packed: change "
+                          "`samples`, or pack with --classes", stacklevel=2)
 
     def __init__(self, path: str | os.PathLike | None = None,
                  transform: Callable[[Any], Any] | None = None,
@@ -107,7 +146,7 @@ class ImageFolder(Dataset):
         if path is None or root is not None:
             raise TypeError("ImageFolder takes one directory, as path or root")
         super().__init__(path, transform, **options)
-        self.target_transform = target_transform
+        self.root, self.target_transform = path, target_transform
         if not self.classes:  # read here, for all workers
             if Sample(*self._samples.get([0])[0], self._samples.type).label is None:
                 raise ValueError(f"{os.fsdecode(path)}: it has no classes; `capstan pack' "
@@ -130,10 +169,19 @@ class ImageFolder(Dataset):
         return found
 
     @functools.cached_property
+    def _listed(self) -> list[tuple[str, int | None]]:
+        count = len(self._samples)
+        return [(f"{self._samples.path}/{name}", label) for first in range(0, count, _AT_ONCE)
+                for name, label in self._named(range(first, min(first + _AT_ONCE, count)))]
+
+    @functools.cached_property
+    def _numbers(self) -> dict[str, int]:
+        return {path: number for number, (path, _) in enumerate(self._listed)}
+
+    @functools.cached_property
     def samples(self) -> list[tuple[str, int | None]]:
         """(path, label) of each."""
-        return [(f"{self._samples.path}/{name}", label) for first in range(0, len(self), _AT_ONCE)
-                for name, label in self._named(range(first, min(first + _AT_ONCE, len(self))))]
+        return list(self._listed)
 
     @functools.cached_property
     def imgs(self) -> list[tuple[str, int | None]]:
@@ -143,14 +191,33 @@ class ImageFolder(Dataset):
     def targets(self) -> list[int | None]:
         return [label for _, label in self.samples]
 
-    def __setattr__(self, name: str, value: Any) -> None:
-        if name == "samples" and name in vars(self):
-            warnings.warn("setting ImageFolder.samples changes no item: choose samples by "
-                          "torch.utils.data.Subset, and labels by target_transform", stacklevel=2)
-        super().__setattr__(name, value)
+    def _number(self, path: Any) -> int:
+        try:
+            return self._numbers[os.fspath(path)]
+        except KeyError:
+            raise FileNotFoundError(f"{path}: no sample of {self._samples.path}") from None
+
+    def loader(self, path: str) -> Any:
+        """The picture of a path in `samples`."""
+        return image(self._read([self._number(path)])[0])
+
+    def __len__(self) -> int:
+        return len(vars(self).get("samples", self._samples))
+
+    def _items(self, numbers: Sequence[int]) -> list[Any]:
+        if "samples" not in vars(self):
+            return super()._items(numbers)
+        entries = [(int(n), *self.samples[n]) for n in numbers]
+        listed = self._listed  # paths may repeat in shards that were not packed here
+        read = self._read([n if 0 <= n < len(listed) and listed[n][0] is path else
+                           self._number(path) for n, path, _ in entries])
+        return [self._transformed(image(sample), label)
+                for sample, (_, _, label) in zip(read, entries)]
 
     def _item(self, sample: Sample) -> Any:
-        picture, label = image(sample), sample.label
+        return self._transformed(image(sample), sample.label)
+
+    def _transformed(self, picture: Any, label: Any) -> Any:
         if self.transform is not None:
             picture = self.transform(picture)
         if self.target_transform is not None:
