@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import inspect
 import multiprocessing
 import multiprocessing.connection
 import os
@@ -39,7 +40,7 @@ def warns(text: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def without(owner: Any, name: str) -> Iterator[None]:
-    value = getattr(owner, name)
+    value = inspect.getattr_static(owner, name)
     delattr(owner, name)
     try:
         yield

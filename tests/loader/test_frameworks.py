@@ -7,10 +7,14 @@ import traceback
 import warnings
 
 sys.modules["mpi4py"] = None  # type: ignore
+import check_classes  # noqa: E402
 import check_epochs  # noqa: E402
+import check_mixtures  # noqa: E402
 import check_newcomers  # noqa: E402
+import check_resuming  # noqa: E402
 import check_states  # noqa: E402
 import check_trainers  # noqa: E402
+import check_values  # noqa: E402
 
 if __name__ == "__main__":
     warnings.simplefilter("ignore")
@@ -18,7 +22,8 @@ if __name__ == "__main__":
     warnings.filterwarnings("ignore", category=DeprecationWarning)
     failed = []
     gc.freeze()
-    for module in check_epochs, check_newcomers, check_states, check_trainers:
+    for module in (check_classes, check_epochs, check_mixtures, check_newcomers, check_resuming,
+                   check_states, check_trainers, check_values):
         for name, check in list(vars(module).items()):
             if name.startswith("test_") and name in (sys.argv[1:] or [name]):
                 try:

@@ -1,15 +1,18 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""What Lightning and Accelerate mean by an iteration of an IterableDataset.
+"""What Lightning, Accelerate and torchdata mean by an iteration of an IterableDataset.
 
-Neither tells the dataset, which sees only a DataLoader. So it looks for them among its
+None tells the dataset, which sees only a DataLoader. So it looks for them among its
 callers. A worker that was forked has its parent's callers still. That takes names which
 are theirs to change: one that is missing is a warning, with what the program must do.
 """
 from __future__ import annotations
 
+import gc
+import math
 import sys
 import warnings
-from typing import Any, Iterator
+import weakref
+from typing import Any, Iterator, NamedTuple
 
 _LIGHTNINGS = "lightning.pytorch", "pytorch_lightning"
 _LOOPS = "_FitLoop", "_EvaluationLoop", "_PredictionLoop"
@@ -18,11 +21,44 @@ _BY_LIGHTNING = ("IterableDataset does not follow the trainer's epoch: call its 
 _LOADERS = "DataLoaderShard", "DataLoaderDispatcher", "IterableDatasetShard"
 _BY_ACCELERATE = ("IterableDataset may lose samples, and its state may be wrong: leave its "
                   "DataLoader out of prepare()")
+_STATEFUL = "torchdata.stateful_dataloader"
+_BY_TORCHDATA = "a state from the last step of an epoch may resume in the wrong epoch"
+
+# The datasets into which an iterator of a StatefulDataLoader has loaded states.
+_restored: weakref.WeakKeyDictionary[Any, list[Any]] = weakref.WeakKeyDictionary()
+
+
+class Trainer(NamedTuple):
+    """Lightning's position when it asks for training batches."""
+    epoch: int
+    batches: int  # that it has trained on in its latest epoch
+    is_within: bool  # that epoch has more
+    is_spent: bool  # it resumes behind an epoch's last batch, and takes one batch at most
+    ahead: int  # batches that it reads ahead
+    is_in_step: bool  # its checkpoint was saved in a step
+    unloaded: dict[str, Any] | None  # the dataset's state in it, which Lightning does not load
+
+
+class Restoring(NamedTuple):
+    """What the state says that a StatefulDataLoader is loading."""
+    is_finished: bool  # its iteration has ended, and the loader will begin another
+    has_given: bool  # items of that iteration
+    first_worker: int  # whose item comes next
+    is_of_one: bool = True  # it holds the state of one of our datasets, not of several
 
 
 def warn_missing(package: str, name: str, consequence: str) -> None:
     version = getattr(sys.modules.get(package.partition(".")[0]), "__version__", "")
     warnings.warn(f"{package} {version} has no {name}, so {consequence}", RuntimeWarning)
+
+
+def _frames(module: str) -> Iterator[Any]:
+    """Of the running functions of a module, the innermost first."""
+    frame: Any = sys._getframe(1) if module in sys.modules else None
+    while frame is not None:
+        if frame.f_globals.get("__name__") == module:
+            yield frame
+        frame = frame.f_back
 
 
 def _callers(package: str) -> list[tuple[Any, str]]:
@@ -52,15 +88,67 @@ def _calling(package: str, module: str, names: tuple[str, ...],
 def stored_keys() -> list[str] | None:
     """The keys of the checkpoint that torch.distributed.checkpoint.load() is about to read,
     or None if it is not asking."""
-    frame: Any = sys._getframe(1)
-    while frame is not None:
-        if frame.f_globals.get("__name__") == "torch.distributed.checkpoint.state_dict_loader":
-            try:
-                return list(frame.f_locals["storage_reader"].read_metadata().state_dict_metadata)
-            except Exception:  # load() reads them again, and tells what is wrong
-                return []
-        frame = frame.f_back
+    for frame in _frames("torch.distributed.checkpoint.state_dict_loader"):
+        try:
+            return list(frame.f_locals["storage_reader"].read_metadata().state_dict_metadata)
+        except Exception:  # load() reads them again, and tells what is wrong
+            return []
     return None
+
+
+def is_dcp_saving() -> bool:
+    return any(_frames("torch.distributed.checkpoint.state_dict_saver"))
+
+
+def _restoring_frame() -> Any:
+    return next((frame for frame in _frames(f"{_STATEFUL}.stateful_dataloader")
+                 if frame.f_locals.get("next_iter_state")), None)
+
+
+def restoring() -> Restoring | None:
+    """None: no StatefulDataLoader is loading a state."""
+    if (frame := _restoring_frame()) is None:
+        return None
+    state = frame.f_locals["next_iter_state"]
+    try:
+        is_finished, snapshot = state["_iterator_finished"], state.get("_snapshot")
+        given = snapshot["_snapshot_step"] if snapshot else state["_num_yielded"]
+        return Restoring(is_finished, given > 0,
+                         snapshot["_last_yielded_worker_id"] + 1 if snapshot else 0)
+    except KeyError as error:
+        warn_missing(_STATEFUL, f"{error} in its state", _BY_TORCHDATA)
+        return None
+
+
+def restored_with(dataset: Any) -> list[Any]:
+    """The datasets that the StatefulDataLoader has loaded before this one."""
+    if (frame := _restoring_frame()) is None:
+        return []
+    datasets = _restored.setdefault(frame.f_locals["self"], [])
+    datasets.append(dataset)
+    return [other for other in datasets if other is not dataset]
+
+
+def worker_start() -> Any:
+    """In a worker of a StatefulDataLoader that prepares an iteration: an object that stands for
+    that iteration. Else None."""
+    for frame in _frames(f"{_STATEFUL}.worker"):
+        if frame.f_code.co_name == "_worker_loop":
+            request = frame.f_locals.get("r", frame.f_code)
+            return None if isinstance(request, tuple) else request
+    return None
+
+
+def has_items_left(base_seed: int, dataset: Any, count: float) -> bool:
+    """May the DataLoader whose workers have that seed still hold some of a dataset's `count`
+    items? A wrapper has another number of them."""
+    for found in gc.get_objects():
+        if "MultiProcessingDataLoaderIter" in type(found).__name__ and \
+                getattr(found, "_base_seed", None) == base_seed and \
+                any(getattr(found, "_workers_status", ())) and \
+                (found._dataset is not dataset or found._num_yielded < count):
+            return True
+    return False
 
 
 def is_batched_by_caller() -> bool:
@@ -103,17 +191,56 @@ def has_given_last(loader: Any) -> bool:
     return getattr(loader, "end_of_dataloader", False)
 
 
-def training_epoch() -> int | None:
-    """The epoch that Lightning wants training batches for. None: it is not asking."""
+def _states_in(tree: Any) -> Iterator[dict[str, Any]]:
+    if isinstance(tree, dict) and tree.keys() >= {"epoch", "step", "batch", "seed"}:
+        yield tree
+    elif isinstance(tree, dict):
+        for value in tree.values():
+            yield from _states_in(value)
+
+
+def _unloaded_state(loop: Any, dataset: Any) -> dict[str, Any] | None:
+    """Lightning loads the states of DataLoaders only within an epoch, or if it has max_steps.
+    Of workers' states this is the one whose step comes next."""
+    states = loop._combined_loader_states_to_load
+    if not states or loop.restarting or not getattr(loop, "is_resuming", False) or \
+            loop._combined_loader is None:
+        return None
+    loaders = loop._combined_loader.flattened
+    stateful = [loader for loader in loaders if hasattr(loader, "load_state_dict")]
+    found = [own for loader, state in zip(stateful, states) for own in _states_in(state)
+             if len(loaders) == 1 or getattr(loader, "dataset", loader) is dataset]
+    if len({(own["seed"], own.get("order")) for own in found}) != 1:  # of several datasets
+        return None
+    return min(found, key=lambda own: (own["epoch"], own["step"]))
+
+
+def _trainer_of(loop: Any, dataset: Any) -> Trainer:
+    epochs, batches = loop.epoch_progress.current, loop.epoch_loop.batch_progress
+    is_in_step = batches.total.processed > batches.total.completed
+    is_spent = loop.epoch_loop.restarting and batches.is_last_batch and not is_in_step
+    # A checkpoint in an epoch's last step has not counted that epoch yet.
+    epoch = epochs.processed + (epochs.started > epochs.processed and batches.is_last_batch and
+                                not is_spent)
+    loader, count = loop._combined_loader, batches.current.ready
+    length = (min if loader._mode == "min_size" else max)(loader.limits) \
+        if loader is not None and loader.limits else 0
+    return Trainer(
+        epoch, count or (length if epoch > 0 and length < math.inf else 0),
+        count > 0 and not batches.is_last_batch, is_spent,
+        # It reads ahead to find the last batch, unless it knows their number.
+        getattr(loop._data_fetcher, "prefetch_batches", 0) if length == math.inf else 0,
+        is_in_step, _unloaded_state(loop, dataset))
+
+
+def trainer(dataset: Any) -> Trainer | None:
+    """None: Lightning is not asking for training batches."""
     for package in _LIGHTNINGS:
         for name, loop, _ in _calling(package, "loops", _LOOPS, _BY_LIGHTNING):
             if name != "_FitLoop":
                 return None
             try:
-                epochs = loop.epoch_progress.current
-                # A checkpoint behind an epoch's last batch has not counted that epoch yet.
-                return epochs.processed + (epochs.started > epochs.processed and
-                                           loop.epoch_loop.batch_progress.is_last_batch)
+                return _trainer_of(loop, dataset)
             except AttributeError as error:
                 warn_missing(package, f"count of epochs ({error})", _BY_LIGHTNING)
                 return None

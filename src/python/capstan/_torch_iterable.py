@@ -1,20 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""capstan.torch.IterableDataset: which steps an iteration has, in a rank and its workers.
+"""capstan.torch.IterableDataset: an iteration in a rank and its workers. _position.py says which
+steps it has.
 
-A rank and the workers of its DataLoader share a state:
-
-    begin      (epoch, step, batch) of the next iteration; batch 0: whatever it is then
-    first      the epoch from which iterations of `epochs` epochs are counted
-    seed
-    is_set     the program calls set_epoch(): Lightning's epoch does not count
-    lead       epochs that the dataset was ahead of Lightning's when they first met
-    counted    Accelerate's own count of its latest iteration, and the epoch behind that
-    is_loaded  `begin` is of a state, and no iteration has begun there
-    moves      how often `begin` was moved
-    workers    the workers' latest iteration: its key, who has joined, its span, is_done
-
-The first worker to begin an iteration takes its span from `begin`, and the others take
-the same, however late they come. Whoever makes its last item moves `begin` on before it
+The first worker to begin an iteration takes its span from the cursor, and the others take
+the same, however late they come. Whoever makes its last item moves the cursor on before it
 gives the item away: a caller that knows the length asks for no more.
 
 An iteration may begin while another is under way, as next(iter(loader)) does. The older one
@@ -22,74 +11,75 @@ goes on afterwards, and is the one that state_dict() tells of.
 """
 from __future__ import annotations
 
+import contextlib
 import errno
 import functools
+import hashlib
 import itertools
+import math
 import multiprocessing.context
 import os
+import random
 import warnings
 import weakref
-from typing import Any, Callable, Iterator, Mapping, NamedTuple
+from typing import Any, Callable, Iterator, Mapping
 
+import numpy
 import torch.utils.data
 
-from capstan import _alone, _frameworks, _mpi, _ranks, dataset
+from capstan import _alone, _dealt, _frameworks, _mpi, _ranks, _states, dataset
 from capstan._lib import Error
+from capstan._position import Cursor, Job, Span
 from capstan._shared_state import SharedState, rank_pid
 from capstan.dataset import Batch, Sample
-
-
-class _Job(NamedTuple):
-    """What a rank knows when an iteration begins, and a spawned worker does not."""
-    rank: int
-    ranks: int
-    batch: int
-    is_whole: bool  # the caller deals batches out to the ranks
-    trainer_epoch: int | None
-
-
-class _Span(NamedTuple):
-    """The steps of an iteration."""
-    epoch: int
-    step: int  # from that epoch's beginning; a worker's may lie beyond its end
-    end: int | None  # the first epoch that is not in it
-    batch: int
-    seed: int
-    samples: int  # and order: dataset.Identity
-    order: int
 
 
 class _Iteration:
     """How far an iteration in the rank's own process is."""
 
-    def __init__(self, span: _Span, ahead: int, loader: Any):
-        self.span, self.made = span, 0
-        self._ahead = ahead  # items of one step of Accelerate's loader, which holds one back
-        self._loader = weakref.ref(loader) if ahead else None
-        self.is_exhausted = False
+    def __init__(self, span: Span, job: Job, loader: Any):
+        self.span, self.made, self.is_exhausted = span, 0, False
+        self._job, self._loader = job, None if loader is None else weakref.ref(loader)
+
+    def is_peek(self) -> bool:
+        held = self._job.ahead if self._loader is None else self._job.items
+        return not self.is_exhausted and self.made <= self._job.items + held
 
     def given(self) -> int:
-        """The items that the program has got."""
+        """The items that the program has got. Accelerate's loader holds a step back."""
+        items = self._job.items
         if self._loader is None:
-            return self.made
+            return self.made if self.is_exhausted else max(self.made - self._job.ahead, 0)
         if self.is_exhausted and (self._loader() is None or
                                   _frameworks.has_given_last(self._loader())):
             return self.made
         if _frameworks.is_accelerate_iterating():  # it asks before it reads ahead
-            return self.made - self.made % self._ahead
-        return max((self.made - 1) // self._ahead, 0) * self._ahead
+            return self.made - self.made % items
+        if self.is_exhausted:
+            warnings.warn("Accelerate reads on behind this dataset, as in a ChainDataset, so its "
+                          "state may repeat a step: leave the DataLoader out of prepare()",
+                          RuntimeWarning, stacklevel=3)
+        return max((self.made - 1) // items, 0) * items
 
 
 class _Steps(torch.utils.data.IterableDataset):
-    """A span, for the dataset's own workers."""
+    """A span, for the dataset's own workers. Their random numbers follow from the step and the
+    program's seed, so a transform draws the same ones after a resume."""
 
-    def __init__(self, data: IterableDataset, job: _Job, span: _Span):
-        self._data, self._job, self._span = data, job, span
+    def __init__(self, data: IterableDataset, job: Job, span: Span):
+        self._data, self._job, self._span, self._seed = data, job, span, torch.initial_seed()
 
     def __iter__(self) -> Iterator[Any]:
         worker: Any = torch.utils.data.get_worker_info()
         span = self._span._replace(step=self._span.step + worker.id)
-        return self._data._every(worker.num_workers, self._job, span)
+        share = self._job.rank // (self._data._options.get("group") or 1)
+        for batch in self._data._batches(self._job, span, worker.num_workers):
+            said = f"{self._seed} {span.seed} {batch.epoch} {batch.step} {share}"
+            words = numpy.frombuffer(hashlib.sha256(said.encode()).digest(), "<u4")
+            torch.default_generator.manual_seed(int(words[0]))
+            numpy.random.seed(words[1:3])
+            random.seed(words[3:].tobytes())
+            yield self._data._item(batch)
 
 
 class IterableDataset(torch.utils.data.IterableDataset):
@@ -118,6 +108,8 @@ class IterableDataset(torch.utils.data.IterableDataset):
     DistributedDataParallel needs it: tail="short" is "each" here. Samples that come
     once more for that have `is_padding`."""
 
+    _loses_tail = True
+
     def __init__(self, path: str | os.PathLike,
                  decode: Callable[[Batch], Any] | None = None, *,
                  transform: Callable[[Sample], Any] | None = None,
@@ -140,19 +132,20 @@ class IterableDataset(torch.utils.data.IterableDataset):
             raise ValueError(dataset.NO_EPOCHS)
         epoch, step, seed = (dataset.count(options.pop(name, 0), name)
                              for name in ("epoch", "step", "seed"))
-        self._shared = SharedState({"begin": (epoch, step, 0), "first": epoch, "seed": seed,
-                                    "is_set": False, "lead": None, "counted": None,
-                                    "is_loaded": False, "moves": 0, "workers": None})
+        self._shared = SharedState(Cursor.new_record(epoch, step, seed))
         self._known: dataset.Identity | None = None  # when the last iteration began
         self._data: dataset.Dataset | None = None
         self._latest: _Iteration | None = None  # that has made an item
         self._running: list[_Iteration] = []
         self._idle: Any = None  # a weak reference to the loader that another rank reads for
-        self._position: _Span | None = None  # of a worker: behind its last item
-        # Of a worker: its rank's pid and job, if spawned; a state to go on from.
-        self._handed: tuple[int, _Job | Error] | None = None
-        self._resumed: _Span | None = None
-        self._iterations = 0
+        # Of a worker: its rank's pid and job, if spawned; a state to go on from; its next step.
+        self._handed: tuple[int, Job | Error] | None = None
+        self._resumed: Span | None = None
+        self._position: Span | None = None
+        self._ahead = self._iterations = 0
+        # The loader's start at which it last joined; the items, if state_dict() did that.
+        self._start: Any = None
+        self._joined: Iterator[Any] | None = None
 
     def __getstate__(self) -> dict[str, Any]:
         state: dict[str, Any] = {**self.__dict__, "_data": None, "_latest": None, "_running": [],
@@ -187,7 +180,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
                              "without a sample: it must be at least the number of "
                              "ranks") from error
 
-    def _job(self) -> _Job:
+    def _job(self) -> Job:
         if self._handed is not None and self._handed[0] == rank_pid():
             if isinstance(self._handed[1], Error):
                 raise self._handed[1]
@@ -196,11 +189,16 @@ class IterableDataset(torch.utils.data.IterableDataset):
         batch = dataset.batch_of(self._options.get("batch"), self._options.get("batch_size"),
                                  ranks, self._options.get("group"))
         if not _frameworks.is_distributed_by_caller():
-            return _Job(rank, ranks, batch, False, _frameworks.training_epoch())
+            trainer = _frameworks.trainer(self)
+            return Job(rank, ranks, batch, ahead=trainer.ahead if trainer else 0, trainer=trainer,
+                       restoring=_frameworks.restoring())
         if batch % ranks != 0:
             raise ValueError(f"batch={batch}: Accelerate needs a multiple of its {ranks} ranks")
-        # An epoch's order is the same for any batch: these are the ranks' shares in turn.
-        return _Job(0, 1, batch // ranks, True, None)
+        loader, is_first_alone = _frameworks.prepared_loader()
+        items = 1 if getattr(loader, "split_batches", False) else ranks
+        # It asks for the state before it reads the last item of the next step.
+        return Job(0, 1, batch // ranks * items, ranks, items, (items - 1) * is_first_alone,
+                   restoring=_frameworks.restoring())
 
     @property
     def batch(self) -> int:
@@ -226,14 +224,15 @@ class IterableDataset(torch.utils.data.IterableDataset):
             self._known = self._read_identity()
         return self._known
 
-    def _steps(self, batch: int, samples: int | None = None) -> int:
-        return dataset.steps_of(self._identity().samples if samples is None else samples, batch,
-                                (self._options.get("tail") or "drop") == "drop")
+    def _steps(self, batch: int, items: int = 1, samples: int | None = None) -> int:
+        return items * dataset.steps_of(samples or self._identity().samples, batch,
+                                        (self._options.get("tail") or "drop") == "drop")
 
     @property
     def steps(self) -> int:
         """Steps of an epoch."""
-        return self._steps(self.batch)
+        items = self._job().items if _frameworks.is_distributed_by_caller() else 1
+        return self._steps(self.batch, items)
 
     def __len__(self) -> int:
         """Steps of an iteration."""
@@ -241,77 +240,87 @@ class IterableDataset(torch.utils.data.IterableDataset):
             raise TypeError("epochs=None: it has no end")
         return self.steps * self._epochs
 
-    def _move(self, shared: dict[str, Any], begin: tuple[int, ...]) -> None:
-        shared.update(begin=begin, moves=shared["moves"] + 1)
-
-    def _end_of(self, epoch: int, shared: dict[str, Any]) -> int | None:
-        return self._epochs and epoch + self._epochs - (epoch - shared["first"]) % self._epochs
-
-    def _follow_accelerate(self, count: int, shared: dict[str, Any]) -> None:
-        """Accelerate counts the iterations of one DataLoader from 0, whatever state was
-        loaded. Its count says only that one has ended, which ranks that do not read miss."""
-        last, _ = shared["counted"] or (None, None)
-        if count - 1 == last:
-            self._catch_up(shared)
-        if count != last:
-            shared["counted"] = count, self._end_of(shared["begin"][0], shared)
-        loader, is_first_alone = _frameworks.prepared_loader()
-        is_idle = is_first_alone and (self._given or _ranks.find())[0] > 0
-        self._idle = weakref.ref(loader) if is_idle else None
-
-    def _catch_up(self, shared: dict[str, Any]) -> None:
-        """Accelerate's latest iteration has ended."""
-        _, end = shared["counted"] or (None, None)
-        if end is not None and shared["begin"][0] < end:
-            self._move(shared, (end, 0, 0))
+    @contextlib.contextmanager
+    def _cursor(self) -> Iterator[Cursor]:
+        with self._shared.locked() as record:
+            yield Cursor(record, self._epochs)
 
     def set_epoch(self, epoch: int) -> None:
-        """Where the next iteration begins."""
+        """Where the next iteration begins. A state that was loaded counts if it is of that
+        iteration; after its last step, the iteration is empty."""
         epoch = dataset.count(epoch, "epoch")
-        with self._shared.locked() as shared:
+        with self._cursor() as cursor:
             if _frameworks.is_accelerate_iterating():
-                self._follow_accelerate(epoch, shared)
+                loader, is_first_alone = _frameworks.prepared_loader()
+                is_idle = is_first_alone and (self._given or _ranks.find())[0] > 0
+                self._idle = weakref.ref(loader) if is_idle else None
+                if is_idle:
+                    cursor.follow_accelerate(epoch)
                 return
-            begin = shared["begin"]
-            if shared["is_loaded"] and epoch < begin[0]:
-                warnings.warn(f"set_epoch({epoch}) discards the state that was loaded, at epoch "
-                              f"{begin[0]}, step {begin[1]}: count on from that epoch",
-                              stacklevel=2)
-            if epoch != begin[0]:  # else it may have a step, too
-                begin, self._latest, self._running = (epoch, 0, 0), None, []
-            shared.update(begin=begin, first=epoch, is_set=True, counted=None, is_loaded=False)
+            before = cursor.record["begin"][0]
+            cursor.set_epoch(epoch)
+            if cursor.record["begin"][0] != before:
+                self._latest, self._running = None, []
             if torch.utils.data.get_worker_info() is None:
-                shared.update(workers=None, moves=shared["moves"] + 1)
+                cursor.record.update(workers=None, moves=cursor.record["moves"] + 1)
+
+    def _state(self, span: Span, *without: str) -> dict[str, Any]:
+        return _states.fit(span.state(*without))
+
+    def _worker_state(self, worker: Any) -> dict[str, Any] | None:
+        start = _frameworks.worker_start()
+        if start is not None and start is not self._start:  # a wrapper has not called iter() yet
+            self._joined = self._join(worker)
+        if self._position is None:
+            return None
+        return self._state(self._position._replace(step=self._position.step - self._ahead))
+
+    def _warn_of_workers(self, workers: dict[str, Any]) -> None:
+        count = math.inf if workers["is_held_back"] else Span(*workers["span"]).left
+        if not workers["is_done"] or _frameworks.has_items_left(workers["key"][0], self, count):
+            warnings.warn(
+                "the dataset does not see how far a DataLoader's workers are, so this state "
+                f"{'may skip the rest of' if workers['is_done'] else 'repeats'} the iteration: "
+                "give the dataset workers=N instead, or take the state of torchdata's "
+                "StatefulDataLoader", RuntimeWarning, stacklevel=3)
 
     def state_dict(self) -> dict[str, Any]:
         """Where the job is: behind the last item that was given, on all ranks. In a
         DataLoader's worker: where that worker is."""
-        if torch.utils.data.get_worker_info() is not None and self._position is not None:
-            return dataset.fit_state(self._position._asdict())
+        worker = torch.utils.data.get_worker_info()
+        if worker is not None and (state := self._worker_state(worker)) is not None:
+            return state
         if self._idle and not _frameworks.is_accelerate_iterating():
             warnings.warn("Accelerate reads on the first rank alone: save that rank's state, or "
                           "leave the DataLoader out of prepare()", RuntimeWarning, stacklevel=2)
-        with self._shared.locked() as shared:
-            if shared["workers"] and not shared["workers"]["is_done"]:
-                warnings.warn(
-                    "the dataset does not see how far a DataLoader's workers are, so this "
-                    "state repeats the iteration: give the dataset workers=N instead, or "
-                    "take the state of torchdata's StatefulDataLoader",
-                    RuntimeWarning, stacklevel=2)
-            (epoch, step, batch), identity = shared["begin"], self._identity()
-            if self._latest is not None and not shared["workers"]:
-                span = self._after(self._latest.span, self._latest.given())
-                epoch, step, batch = span.epoch, span.step, span.batch
-                identity = dataset.Identity(span.samples, span.order)
-            return dataset.fit_state({"epoch": epoch, "step": step, "batch": batch or self.batch,
-                                      "seed": shared["seed"], **identity._asdict()})
+        with self._shared.locked() as record:
+            pass
+        if record["workers"]:
+            self._warn_of_workers(record["workers"])
+        elif self._latest is not None:
+            return self._state(self._latest.span.after(self._latest.given()), "end")
+        epoch, step, batch = record["begin"]
+        batch = batch or self.batch
+        return self._state(Span(epoch, step, None, batch, record["seed"], *self._identity(),
+                                self._steps(batch), record["sources"]), "end")
 
-    def _resume_worker(self, state: Mapping[str, Any]) -> _Span:
-        now = self._identity(anew=True)
-        span = _Span(**{**now._asdict(), **state})
-        if self._left(span) > 0 and span.step > 0:
-            dataset.check_same(self._path, state, now)
-        return span if self._left(span) <= 0 else span._replace(**now._asdict())
+    def _accept(self, state: Mapping[str, Any], is_within: bool) -> str | None:
+        """Refuse a state within an epoch of other data. Returns the state's Span.sources."""
+        if is_within:
+            dataset.check_same(self._path, state, self._identity(anew=True))
+        return None
+
+    def _go_on(self, span: Span, begin: tuple[int, int, int], sources: str | None) -> str | None:
+        """Span.sources for a span that follows a position: (epoch, step, batch) and sources."""
+        return None
+
+    def _resume_worker(self, state: Mapping[str, Any]) -> Span:
+        now, job = self._identity(anew=True), self._job()
+        steps = self._steps(state["batch"] * job.items, job.items, state.get("samples"))
+        fields: dict[str, Any] = {**now._asdict(), **state, "steps": steps, "sources": None}
+        span = Span(**fields)
+        is_over = span.left <= 0 or bool(job.restoring and job.restoring.is_finished)
+        return span._replace(sources=self._accept(state, span.step > 0 and not is_over))
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """The next iteration goes on from there, to where it would have ended. Where
@@ -320,21 +329,24 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if "epoch" not in state:
             raise KeyError("no 'epoch': this is not a dataset's state; load a StatefulDataLoader's "
                            "state into a StatefulDataLoader")
-        epoch, step, batch, seed = (dataset.count(state[name], name)
-                                    for name in ("epoch", "step", "batch", "seed"))
         if "end" in state and torch.utils.data.get_worker_info() is None:
             raise ValueError("this is the state of one worker: load it into a "
                              "StatefulDataLoader with as many workers as it had")
         if "end" in state:
             self._resumed = self._resume_worker(state)
-        elif step > 0:
-            dataset.check_same(self._path, state, self._identity(anew=True))
-        with self._shared.locked() as shared:
-            shared["seed"] = seed
-            if "end" not in state:
-                self._move(shared, (epoch, step, batch))
-                shared.update(lead=None, counted=None, is_loaded=True, workers=None)
-                self._latest, self._running = None, []
+            return
+        position: dict[str, Any] = {name: dataset.count(state[name], name)
+                                    for name in ("epoch", "step", "batch", "seed")}
+        position["sources"] = self._accept(state, position["step"] > 0)
+        # Among several datasets, one between two epochs may have ended or not yet begun.
+        restoring, others = _frameworks.restoring(), _frameworks.restored_with(self)
+        for other in others:
+            with other._shared.locked() as record:
+                record["is_empty"] &= record["asked"] is not None
+        with self._cursor() as cursor:
+            cursor.load(position, restoring and restoring._replace(is_of_one=not others))
+            cursor.record["workers"] = None
+        self._latest, self._running = None, []
 
     def close(self) -> None:
         """End an iteration that was left early. Collective."""
@@ -342,148 +354,218 @@ class IterableDataset(torch.utils.data.IterableDataset):
         if data is not None:
             data.close()
 
-    def _trainer_epoch(self, job: _Job, shared: dict[str, Any]) -> int | None:
-        """Lightning may leave epochs early, begin one twice, resume without a state, or
-        make the dataset anew. Workers that persist have seen only its first epoch."""
-        if job.trainer_epoch is None or shared["is_set"]:
-            return None
-        return (job.trainer_epoch + self._iterations) * (self._epochs or 1)
-
-    def _next_span(self, job: _Job, shared: dict[str, Any]) -> _Span:
-        if self._idle and self._idle() is not None and _frameworks.has_given_last(self._idle()):
-            self._catch_up(shared)
-        (epoch, step, batch), identity = shared["begin"], self._identity(anew=True)
-        shared["is_loaded"] = False
-        if self._options.get("tail") is None and job.rank == 0:
-            dataset.warn_of_tail(self._path, identity.samples, job.batch)
+    def _first_step(self, job: Job, epoch: int, step: int, batch: int) -> tuple[int, int]:
+        """The cursor's position in this job's steps."""
+        steps = self._steps(job.batch)
         if batch:
-            epoch, step = dataset.resume({"epoch": epoch, "step": step, "batch": batch},
-                                         job.batch, self._steps(job.batch))
-        elif step >= max(self._steps(job.batch), 1):
-            raise Error(-errno.EINVAL, f"step {step}: an epoch has {self._steps(job.batch)}")
-        wanted = self._trainer_epoch(job, shared)
-        if wanted is not None:
-            lead: int = max(epoch - wanted, 0) if shared["lead"] is None else shared["lead"]
-            shared["lead"] = lead
-            if epoch != wanted + lead:
-                epoch, step = wanted + lead, 0
-        if job.trainer_epoch is not None and step > 0 and batch not in (0, job.batch):
-            warnings.warn(f"steps had {batch} samples and have {job.batch} now: Lightning "
-                          "counts on by steps, and may end this epoch before all samples "
-                          f"were seen. Give batch={batch} instead of batch_size")
-        return _Span(epoch, step, self._end_of(epoch, shared), job.batch, shared["seed"],
-                     *identity)
+            return dataset.resume({"epoch": epoch, "step": step, "batch": batch}, job.batch, steps)
+        if step >= max(steps, 1):
+            raise Error(-errno.EINVAL, f"step {step}: an epoch has {steps}")
+        return epoch, step
 
-    def _left(self, span: _Span) -> float:
-        """How many steps a span has."""
-        if span.end is None:
-            return float("inf")
-        return (span.end - span.epoch) * self._steps(span.batch, span.samples) - span.step
+    def _load_for_trainer(self, trainer: _frameworks.Trainer, cursor: Cursor) -> None:
+        """Take the position from a state that Lightning has not loaded."""
+        state, record = trainer.unloaded, cursor.record
+        if state is None or record["is_loaded"] or record["is_set"] or record["lead"] is not None:
+            return
+        steps = self._steps(state["batch"], samples=state.get("samples"))
+        more, step = divmod(state["step"], max(steps, 1))
+        epoch = state["epoch"] + more
+        if trainer.is_in_step:
+            warnings.warn(f"Lightning begins epoch {trainer.epoch} anew, so its samples come "
+                          "again: give the Trainer max_steps", RuntimeWarning)
+            epoch, step = trainer.epoch * (self._epochs or 1) + record["first"], 0
+        cursor.load({"epoch": epoch, "step": step, "batch": state["batch"], "seed": record["seed"],
+                     "sources": self._accept(state, False)}, None)
+        record["is_restored"] = True
 
-    def _after(self, span: _Span, steps: int) -> _Span:
-        more, step = divmod(span.step + steps, max(self._steps(span.batch, span.samples), 1))
-        return span._replace(epoch=span.epoch + more, step=step)
+    def _next_span(self, job: Job, cursor: Cursor) -> Span:
+        if job.trainer is not None:
+            self._load_for_trainer(job.trainer, cursor)
+        if self._idle and self._idle() is not None and _frameworks.has_given_last(self._idle()):
+            cursor.catch_up()
+        record, identity = cursor.record, self._identity(anew=True)
+        if self._options.get("tail") is None and job.rank == 0 and self._loses_tail:
+            dataset.warn_of_tail(self._path, identity.samples, job.batch)
+        was_epoch, was_step, batch = record["begin"]
+        epoch, step = self._first_step(job, *record["begin"])
+        span = Span(epoch, step * job.items, None, job.batch // job.items, record["seed"],
+                    *identity, self._steps(job.batch, job.items), None)
+        sources = self._go_on(span, (was_epoch, was_step, batch or job.batch), record["sources"])
+        if sources is not None:  # they count in this job's steps
+            record.update(begin=(epoch, step, job.batch * (step > 0)), sources=sources)
+        if job.trainer is not None:
+            epoch, step = cursor.follow(job.trainer, epoch, step, span.steps)
+            if step > 0 and batch not in (0, job.batch):
+                warnings.warn(f"steps had {batch} samples and have {job.batch} now: Lightning "
+                              "counts on by steps, and may end this epoch before all samples "
+                              f"were seen. Give batch={batch} instead of batch_size")
+        if record["is_empty"] and _frameworks.prepared_loader()[0] is not None:
+            warnings.warn(f"the state is behind the last step of epoch {epoch - 1}, which comes "
+                          "again, for Accelerate takes no empty iteration: count on from "
+                          f"epoch {epoch}")
+            epoch, record["is_empty"] = epoch - (self._epochs or 1), False
+        end = epoch if record["is_empty"] else cursor.end_of(epoch)
+        record.update(is_loaded=False, is_empty=False, asked=None)
+        return span._replace(epoch=epoch, step=step * job.items, end=end, sources=sources)
 
-    def _open(self, span: _Span, **options: Any) -> dataset.Dataset:
+    def _open(self, span: Span, **options: Any) -> dataset.Dataset:
         options = {**self._options, "batch": span.batch, "batch_size": 0, "seed": span.seed,
                    "epoch": span.epoch, "step": span.step,
                    "tail": self._options.get("tail") or "drop",
                    "epochs": span.end and span.end - span.epoch, **options}
         return dataset.Dataset(self._path, **options)
 
-    def _batches(self, span: _Span, part: tuple[int, ...], stride: int = 0) -> Iterator[Batch]:
-        """Every `stride`-th step of (rank, ranks), read by this process alone."""
-        with self._open(span, step=0, _part=(*part, span.step, stride)) as data:
+    def _walk(self, reader: Any, span: Span, stride: int) -> Iterator[Batch]:
+        depth = 0 if stride else self._options.get("depth") or 2
+        for epoch, step, samples in _alone.walk(
+                reader, span.epoch, span.step, span.end and span.end - span.epoch, depth,
+                stride=stride or 1):
+            yield Batch(epoch, step, span.steps, samples)
+
+    def _batches(self, job: Job, span: Span, stride: int = 0) -> Iterator[Batch]:
+        """This rank's steps, or a worker's every `stride`-th, read by this process alone."""
+        if span.left <= 0 < span.steps:
+            return
+        if job.dealt > 1:
+            yield from self._walk(_dealt.Reader(self._path, span, job, self._options), span, stride)
+            return
+        with self._open(span, step=0, _part=(*job[:2], span.step, stride)) as data:
             yield from data
 
-    def _every(self, stride: int, job: _Job, span: _Span) -> Iterator[Any]:
-        """A worker's items."""
-        return map(self._item, self._batches(span, job[:2], stride))
+    def _restore_workers(self, job: Job, resumed: Span, cursor: Cursor) -> bool:
+        """Load the workers' common position, whose next step `resumed` begins with. Returns
+        whether the next iteration is the rest of theirs."""
+        at = resumed.after(0) if resumed.left > 0 else \
+            resumed._replace(epoch=resumed.end or 0, step=0)
+        cursor.load(at._asdict(), job.restoring and job.restoring._replace(has_given=False))
+        if resumed.left <= 0 and cursor.record["asked"] is None:
+            cursor.record["is_empty"] = True
+        return cursor.record["is_loaded"]
 
-    def _join(self, worker: Any, job: _Job) -> tuple[int, _Span]:
-        """The count of moves when the workers' iteration began, and this one's span in it."""
+    def _begin_workers(self, job: Job, resumed: Span | None, cursor: Cursor) -> dict[str, Any]:
+        """The record of the workers' iteration, by the first of them."""
+        is_loaded = resumed is not None and self._restore_workers(job, resumed, cursor)
+        if resumed is not None and resumed.left > 0 and resumed.batch * job.items != job.batch:
+            raise ValueError(f"steps had {resumed.batch * job.items} samples and have {job.batch} "
+                             "now: a DataLoader's workers go on only with "
+                             f"batch={resumed.batch * job.items}")
+        begin = cursor.record["begin"]
+        span = self._next_span(job, cursor)
+        is_rest = is_loaded and resumed is not None and span.end == resumed.end and \
+            (span.epoch, span.step // job.items) == (begin[0], begin[1] // job.items)
+        return {"joined": [], "is_done": False, "moves": cursor.record["moves"], "span": span,
+                "is_rest": is_rest, "is_held_back": job.ahead > 0 or job.dealt > 0}
+
+    def _join(self, worker: Any) -> Iterator[Any]:
+        """A worker's items of the iteration that the loader is beginning."""
+        job, resumed, self._resumed = self._job(), self._resumed, None
+        if self._position is not None:  # one that persists sees the callers of its first iteration
+            job = job._replace(restoring=None)
+        if self._iterations > 0:
+            job = job._replace(trainer=job.trainer and job.trainer._replace(
+                epoch=job.trainer.epoch + self._iterations, is_within=False, is_spent=False))
+        self._start, self._ahead = _frameworks.worker_start(), job.ahead
+        turn = (worker.id - (job.restoring.first_worker if resumed and job.restoring else 0)) \
+            % worker.num_workers
+        if resumed is not None and job.restoring and job.restoring.is_finished:
+            with self._cursor() as cursor:  # the loader drops these workers' items
+                cursor.load(resumed._replace(epoch=resumed.end or 0, step=0)._asdict(),
+                            job.restoring)
+                cursor.record["workers"] = None
+            self._position = resumed
+            return iter(())
+        if resumed is None and job.restoring and job.restoring.has_given and worker.id == 0:
+            self._warn_of_no_state()
         key = [worker.seed - worker.id, worker.num_workers, self._iterations]
-        resumed, self._resumed = self._resumed, None
-        with self._shared.locked() as shared:
-            if resumed is not None and resumed.epoch < (self._trainer_epoch(job, shared) or 0):
-                resumed = None
-            own = shared["workers"]
+        with self._cursor() as cursor:
+            own = cursor.record["workers"]
             if not own or own["key"] != key or worker.id in own["joined"]:
-                if resumed is not None:
-                    shared["begin"] = resumed.epoch, 0, 0
-                own = shared["workers"] = {"key": key, "joined": [], "is_done": False,
-                                           "moves": shared["moves"],
-                                           "span": self._next_span(job, shared)}
+                common = resumed and resumed._replace(step=max(resumed.step - turn, 0))
+                own = cursor.record["workers"] = {"key": key,
+                                                  **self._begin_workers(job, common, cursor)}
             own["joined"].append(worker.id)
         self._iterations += 1
-        if resumed is None:
-            span = _Span(*own["span"])
-            return own["moves"], span._replace(step=span.step + worker.id)
-        if self._left(resumed) <= 0:
-            self._finish(resumed, own["moves"])
-        elif resumed.batch != job.batch:
-            raise ValueError(f"steps had {resumed.batch} samples and have {job.batch} now: a "
-                             f"DataLoader's workers go on only with batch={resumed.batch}")
-        return own["moves"], resumed
+        span = Span(*own["span"])
+        # Each goes on from its own step, for a wrapper may take unevenly from them.
+        if own["is_rest"] and resumed is not None and resumed.step >= turn:
+            span = resumed._replace(sources=span.sources) if resumed.left <= 0 else \
+                span._replace(epoch=resumed.epoch, step=resumed.step)
+        else:
+            span = span._replace(step=span.step + turn)
+        self._position = span
+        if Span(*own["span"]).left <= 0:
+            self._finish(span, own["moves"])
+        return self._iterate_worker(worker.num_workers, job, own["moves"], span)
 
-    def _finish(self, span: _Span, moves: int | None = None) -> None:
+    def _finish(self, span: Span, moves: int | None = None) -> None:
         """The next iteration begins behind this one, unless the rank has moved on."""
-        with self._shared.locked() as shared:
-            if moves not in (None, shared["moves"]):
+        with self._cursor() as cursor:
+            if moves not in (None, cursor.record["moves"]):
                 return
-            if shared["workers"]:
-                shared["workers"]["is_done"] = True
-            self._move(shared, (span.end or 0, 0, 0))
+            if cursor.record["workers"]:
+                cursor.record["workers"]["is_done"] = True
+            cursor.move(span.end or 0)
 
-    def _iterate_worker(self, stride: int, job: _Job, moves: int, span: _Span) -> Iterator[Any]:
-        for item in self._every(stride, job, span):
+    def _iterate_worker(self, stride: int, job: Job, moves: int, span: Span) -> Iterator[Any]:
+        for item in map(self._item, self._batches(job, span, stride)):
             self._position = span = span._replace(step=span.step + stride)
-            if self._left(span) <= 0:
+            if span.left <= 0:
                 self._finish(span, moves)
             yield item
 
-    def _peek(self, job: _Job, span: _Span) -> list[Batch]:
+    def _peek(self, job: Job, span: Span) -> list[Batch]:
         """The first batch, if this rank can read it without the others."""
         try:
             return [] if self._options.get("weight") is not None else \
-                list(itertools.islice(self._batches(span, job[:2], 1), 1))
+                list(itertools.islice(self._batches(job, span, 1), 1))
         except Error:  # only MPI can; a real fault comes again there
             return []
 
-    def _rank_batches(self, job: _Job, span: _Span) -> Iterator[Batch]:
+    def _rank_batches(self, job: Job, span: Span) -> Iterator[Batch]:
         """One loader is open at a time, because all ranks must close it together. A peek
         leaves it open; an iteration whose loader was closed opens another."""
+        if job.dealt > 1:
+            yield from self._batches(job, span)
+            return
         if self._data is not None and self._data._is_collective:
             for batch in self._peek(job, span):
-                span = self._after(span, 1)
+                span = span.after(1)
                 yield batch
         has_lost_comm = self._given is not None and self._options["comm"] is None
         data = None
         # A span without steps is opened too: that says why it has none.
-        while self._left(span) > 0 or self._steps(span.batch, span.samples) == 0:
+        while span.left > 0 or span.steps == 0:
             if data is None or data is not self._data:
                 self.close()
                 # Not by `with`: a rank that leaves alone must not wait for the others.
                 self._data = data = self._open(
-                    span, _part=job[:2] if job.is_whole or has_lost_comm else None)
-            span = self._after(span, 1)
+                    span, _part=job[:2] if job.dealt or has_lost_comm else None)
+            span = span.after(1)
             yield next(data)
         if data is self._data:
             self.close()
 
-    def _items(self, job: _Job, span: _Span) -> Iterator[Any]:
-        if self._workers:
-            return iter(torch.utils.data.DataLoader(_Steps(self, job, span), batch_size=None,
-                                                    num_workers=self._workers))
+    def _items(self, job: Job, span: Span) -> Iterator[Any]:
+        if self._workers:  # without a generator, the DataLoader would draw from the program's
+            return iter(torch.utils.data.DataLoader(
+                _Steps(self, job, span), batch_size=None, num_workers=self._workers,
+                generator=torch.Generator()))
         return map(self._item, self._rank_batches(job, span))
+
+    def _warn_of_no_state(self) -> None:
+        warnings.warn(f"{self._path}: the StatefulDataLoader has no state of this dataset, and may "
+                      "resume at another step or epoch: let the wrapper pass state_dict() and "
+                      "load_state_dict() on, or save the dataset's own state", RuntimeWarning)
 
     def _iterate(self) -> Iterator[Any]:
         job, (loader, _) = self._job(), _frameworks.prepared_loader()
-        with self._shared.locked() as shared:
-            shared["workers"] = None
-            span = self._next_span(job, shared)
-        ahead = 0 if loader is None else (self._given or _ranks.find())[1] if job.is_whole else 1
-        self._latest = own = _Iteration(span, ahead, loader)
+        with self._cursor() as cursor:
+            if job.restoring and job.restoring.has_given and not cursor.record["is_loaded"]:
+                self._warn_of_no_state()
+            cursor.record["workers"] = None
+            span = self._next_span(job, cursor)
+        self._latest = own = _Iteration(span, job, loader)
         self._idle = None
         del loader  # it holds this generator
         self._running.append(own)
@@ -491,14 +573,13 @@ class IterableDataset(torch.utils.data.IterableDataset):
             for item in self._items(job, span):
                 own.made += 1
                 self._latest = own
-                if own.made == self._left(span):
+                if own.made == span.left:
                     self._finish(span)
                 yield item
             own.is_exhausted = True
         finally:
             self._running = [other for other in self._running if other is not own]
-            if self._running and self._latest is own and not own.is_exhausted and \
-                    own.made <= max(2 * ahead, 1):  # a peek
+            if self._running and self._latest is own and own.is_peek():
                 self._latest = self._running[-1]
 
     def __iter__(self) -> Iterator[Any]:
@@ -509,6 +590,7 @@ class IterableDataset(torch.utils.data.IterableDataset):
                           "the dataset the batch_size")
         if worker is None:
             return self._iterate()
-        job = self._job()
-        moves, self._position = self._join(worker, job)
-        return self._iterate_worker(worker.num_workers, job, moves, self._position)
+        joined, self._joined = self._joined, None
+        if joined is not None and _frameworks.worker_start() is None:
+            return joined
+        return self._join(worker)

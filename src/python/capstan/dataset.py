@@ -16,7 +16,7 @@ from typing import Any, Iterator, Mapping, NamedTuple
 
 import numpy
 
-from capstan import _alone, _client, _end, _frameworks, _lib, _mpi, _ranks, _types
+from capstan import _alone, _client, _end, _lib, _mpi, _ranks, _states, _types
 from capstan._blocks import Blocks
 from capstan._fields import Fields, key_of, members_of
 
@@ -449,8 +449,8 @@ class Dataset:
     def state_dict(self) -> dict[str, Any]:
         """Where the job is: behind the last batch that was given, on all ranks."""
         epoch, step = self._next
-        return fit_state({"epoch": epoch, "step": step, "batch": self._options.batch,
-                          "seed": self._options.seed, **self._identity._asdict()})
+        return _states.fit({"epoch": epoch, "step": step, "batch": self._options.batch,
+                            "seed": self._options.seed, **self._identity._asdict()})
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Go on from there, up to the end that `epochs` has set. Where a step has
@@ -544,21 +544,6 @@ def identify(path: str | os.PathLike, options: Mapping[str, Any]) -> Identity:
     """Of Dataset(path, **options), without opening it."""
     index = os.fsdecode(options["index"]) if options.get("index") else None
     return _identity(*_alone.summary(path, index), order_options(options, 0))
-
-
-def fit_state(state: dict[str, Any]) -> dict[str, Any]:
-    """torch.distributed.checkpoint takes a state for the list of keys to load, and refuses a
-    checkpoint that lacks one. Those of release 0.3 lack the identity. So it is left out for such
-    a checkpoint, and at the very beginning, where the state may be meant as that list."""
-    stored = _frameworks.stored_keys()
-    if stored is None:
-        has_identity = state["epoch"] > 0 or state["step"] > 0
-    else:
-        keys = set(stored)
-        has_identity = any(key.endswith("order") and key[:-len("order")] + "samples" in keys
-                           for key in keys)
-    return {key: value for key, value in state.items()
-            if has_identity or key not in Identity._fields}
 
 
 def check_same(path: Any, state: Mapping[str, Any], now: Identity) -> None:
