@@ -40,7 +40,10 @@ extern "C" {
     X(SEALING, "sealing", "the seal of a file was interrupted")                \
     X(UNSEALED, "unsealed", "a part of a sealed file has lost its seal or bytes") \
     X(ORIGIN, "origin", "an absent file has no origin, so its bytes are lost") \
-    X(LEFTOVER, "leftover", "an absent file still takes space")
+    X(LEFTOVER, "leftover", "an absent file still takes space")                \
+    X(INCOMPLETE, "incomplete",                                                \
+      "a part of the file is lost: remove it, and write it again")             \
+    X(DIRECTORY, "directory", "a directory has names, but its inode is lost")
 
 enum capstan_problem_kind {
 #define X(NAME, name, prose) CAPSTAN_PROBLEM_##NAME,
@@ -83,6 +86,22 @@ struct capstan_check_counts {
 int capstan_check(struct capstan_session *session,
                   const struct capstan_check_options *options,
                   struct capstan_check_counts *counts_out);
+
+/* With is_repair: free the data of files that are not there, for good. */
+#define CAPSTAN_CHECK_FREE_STRAY 1u
+
+/** The same with flags. @return also -EINVAL: an unknown one. */
+int capstan_check_with(struct capstan_session *session,
+                       const struct capstan_check_options *options,
+                       unsigned flags, struct capstan_check_counts *counts_out);
+
+/**
+ * A path of the file that a problem concerns, or "" if it has none. What has lost
+ * its name has the one that a repair gives it, in /lost+found.
+ *
+ * @param problem  as the callback has got it; the path lasts until that returns.
+ */
+const char *capstan_problem_path(const struct capstan_problem *problem);
 
 #ifdef __cplusplus
 }

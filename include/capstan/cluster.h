@@ -151,6 +151,30 @@ int capstan_target_scrub(struct capstan_session *session, uint16_t id,
                          struct capstan_scrub_bad *bad, size_t room,
                          size_t *nbad_out);
 
+/* How far the check of a target's copies is. */
+struct capstan_verify {
+    int is_done;
+    unsigned copies;   /* in sync throughout: a bit for each number */
+    unsigned permille; /* of the work */
+    uint64_t steps;    /* changes while the check gets on */
+    uint64_t damaged;  /* when it is done: files that no copy could mend */
+    uint64_t ino;      /* one of them, or 0 */
+};
+
+/**
+ * Have a target scrubbed in the background before one of its copies is given
+ * up, so that the others get all that only this one has whole. Repeat until
+ * is_done.
+ *
+ * @param leaves  the number of that copy.
+ * @param age_ns  a check that has ended at most so long ago will do.
+ * @return 0, -ETIMEDOUT, -EINVAL (no such target, or it has one copy), or
+ *         -ENOTSUP (a server of 0.4: use capstan_target_scrub()).
+ */
+int capstan_target_verify(struct capstan_session *session, uint16_t id,
+                          unsigned leaves, uint64_t age_ns,
+                          struct capstan_verify *verify_out);
+
 /** How many blocks the session's last capstan_target_scrub() has mended. */
 uint64_t capstan_scrub_mended(const struct capstan_session *session);
 

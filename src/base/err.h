@@ -26,6 +26,7 @@
     X(ERR_LINK, 2008, "connection lost", RECONNECT)                            \
     X(ERR_GONE, 2009, "directory was removed", GIVE_UP)                        \
     X(ERR_ELSEWHERE, 2010, "served by another copy", RETRY)                    \
+    X(ERR_LOST, 2020, "a part of the file is lost", GIVE_UP)                   \
     X(ERR_SEALED, 2011, "the file is sealed", GIVE_UP)                         \
     X(ERR_ABSENT, 2012, "the file's bytes are not in the cluster", GIVE_UP)
 

@@ -411,6 +411,9 @@ int names_repair_nlink(struct names *names, uint64_t ino, uint32_t nlink,
                        uint64_t now_ns);
 /** Set a directory's parent. */
 int names_repair_parent(struct names *names, uint64_t ino, uint64_t parent);
+/** Make the inode of a directory anew, for its owner alone. */
+int names_repair_directory(struct names *names, uint64_t ino, uint64_t parent,
+                           uint32_t uid, uint64_t now_ns);
 /** Count a directory's entries here. */
 int names_repair_counts(struct names *names, uint64_t dir);
 

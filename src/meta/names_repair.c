@@ -103,6 +103,24 @@ int names_repair_parent(struct names *names, uint64_t ino, uint64_t parent)
     return names_inode_write(names, &inode);
 }
 
+int names_repair_directory(struct names *names, uint64_t ino, uint64_t parent,
+                           uint32_t uid, uint64_t now_ns)
+{
+    struct inode inode;
+    int rc = names_inode_get(names, ino, &inode);
+
+    if (rc != -ESTALE || !names_is_home(names, ino))
+        return rc == 0 ? -ESTALE : rc;
+    inode = (struct inode){.ino = ino,
+                           .type = INODE_DIR,
+                           .mode = 0700,
+                           .uid = uid,
+                           .nlink = 2,
+                           .parent = parent};
+    inode.atime_ns = inode.mtime_ns = inode.ctime_ns = (int64_t)now_ns;
+    return names_inode_write(names, &inode);
+}
+
 struct counts {
     uint64_t entries;
     uint64_t subdirs;

@@ -35,6 +35,28 @@ static int load_wanted(struct names *names, struct names_wanted *wanted)
     return rc == -ENOENT ? 0 : rc;
 }
 
+int names_upkeep_extend(struct names *names, const struct names_wanted *record)
+{
+    struct names_wanted stored = {.number = record->number};
+    int rc = kv_begin(names->kv);
+    bool is_there;
+
+    if (rc != 0)
+        return rc;
+    rc = load_wanted(names, &stored);
+    is_there = stored.values[1] != 0;
+    for (size_t i = 0; i < NAMES_SEED_SIZE / 8; i++)
+        stored.values[i] =
+            htole64(i == 0 && is_there ? stored.values[0] : record->values[i]);
+    if (rc == 0)
+        rc = names_upkeep_put(names, record->number, stored.values,
+                              sizeof(stored.values));
+    if (rc == 0)
+        return kv_commit(names->kv, true);
+    kv_rollback(names->kv);
+    return rc;
+}
+
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep)
 {
     struct names_key key = names_key_kind(NAMES_OVER_QUOTA);

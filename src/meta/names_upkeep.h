@@ -39,6 +39,10 @@ struct names_seed {
  *  `value` to the one that it has, or to zeros. In a transaction of its own. */
 int names_seed(struct names *names, struct names_seed *seed);
 
+/** Store a record of a span of time, durably, in a transaction of its own. If it
+ *  is there already, its first value stays. */
+int names_upkeep_extend(struct names *names, const struct names_wanted *record);
+
 /** Set all but `room`, and the wanted values, in a transaction of its own. */
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
 

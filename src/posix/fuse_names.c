@@ -39,6 +39,8 @@ static int look_up(fuse_req_t req, fuse_ino_t dir, const char *name,
 
     if (rc == 0 && stat_out->is_partial && stat_out->type == CAPSTAN_FILE)
         rc = gone(capstan_inode_stat(session, stat_out->ino, stat_out));
+    if (rc == -EIO && *opened_out != NULL)
+        rc = 0; /* its size is lost, but it can be removed */
     if (rc != 0)
         capstan_opened_free(opened_out);
     return rc;

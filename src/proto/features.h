@@ -25,6 +25,7 @@
     X(10, entry_leases) /* knows LOOKUP_LEASED and ENTRY_LOCK_FOR */           \
     X(15, bundles) /* takes several messages as one: rpc/bundle.c */           \
     X(18, unchecked) /* answers GATHER_UNCHECKED */                            \
+    X(21, verify) /* answers VERIFY and LIST_COLUMNS */                        \
     X(26, level_2) /* knows the formats of that level */
 
 enum proto_feature {

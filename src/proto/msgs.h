@@ -95,7 +95,9 @@
     X(118, entry_lock_for, PROTO_ONCE | PROTO_NEEDS(entry_leases))             \
     X(120, goodbye, PROTO_FREE | PROTO_NEEDS(goodbye))                         \
     X(145, obj_version, PROTO_NEEDS(versions))                                 \
-    X(165, gather_unchecked, PROTO_NEEDS(unchecked))
+    X(165, gather_unchecked, PROTO_NEEDS(unchecked))                           \
+    X(170, verify, PROTO_NEEDS(verify))                                        \
+    X(171, list_columns, PROTO_NEEDS(verify))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -335,6 +337,15 @@
     U64(ino)    /* the last that was read */                                   \
     U64(offset) /* in it, or 0: it is done */                                  \
     U64(budget) /* bytes to read, about */
+/* Check the copies that stay when one leaves, in the background; the answer says
+ * how far that is. A check that has ended at most `age_ns` ago will do. */
+#define PROTO_REQ_verify(U8, U16, U32, U64, INODE, BYTES) U8(leaves) U64(age_ns)
+/* At a home: the used columns of its writable files behind inode `after`, if
+ * their records have changed since one time, and they were made before another. */
+#define PROTO_REQ_list_columns(U8, U16, U32, U64, INODE, BYTES)                \
+    U16(target) /* that has the columns; 0: any */                             \
+    U64(since_ns) U64(until_ns) /* 0: any */                                   \
+    U64(after)
 /* As read. Sent by clients of 0.3 and 0.4; it has no effect. */
 #define PROTO_REQ_plan(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(ino)                                                                   \
@@ -562,6 +573,16 @@
     U64(bytes)                                                                 \
     U64(mended)                     /* blocks, from another copy */            \
     BYTES(bad, PROTO_SCRUB_BAD_MAX) /* u64 ino, u64 offset of each block */
+#define PROTO_REP_verify(U8, U16, U32, U64, INODE, BYTES)                      \
+    U8(is_end)                                                                 \
+    U8(copies) /* that were in sync throughout, a bit for each number */       \
+    U64(steps) /* grows while it gets on */                                    \
+    U16(permille)                                                              \
+    U8(is_cut) /* there are more than `bad` has */                             \
+    BYTES(bad, PROTO_SCRUB_BAD_MAX) /* as of SCRUB; one block of each object */
+#define PROTO_REP_list_columns(U8, U16, U32, U64, INODE, BYTES)                \
+    U8(is_end) U64(after)                                                      \
+    BYTES(columns, PROTO_INLINE_MAX) /* u64 ino, u32 target */
 #define PROTO_REP_plan(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(bytes) /* that will be read ahead */
 #define PROTO_REP_obj_allocate(U8, U16, U32, U64, INODE, BYTES) U8(unused)

@@ -51,6 +51,7 @@
 #define PROTO_LOCKS_MAX 2048u /* of one mount on one file */
 #define PROTO_LOCK_SIZE 17u
 #define PROTO_SCRUB_BAD_MAX 4096u
+#define PROTO_COLUMN_SIZE 12 /* in LIST_COLUMNS */
 #define PROTO_SCRUB_BUDGET_MAX (64ull << 20)
 #define PROTO_COPIES_MAX 32u      /* bytes: a number for each copy */
 #define PROTO_COPY_INOS_MAX 1024u /* objects in one list */
@@ -322,6 +323,7 @@ enum {
     PROTO_CHECK_FORMAT = 4, /* or of a format that the server does not know */
     PROTO_CHECK_MISSING = 5, /* a copy has lost the object, or its end */
     PROTO_CHECK_SEALED = 6,  /* nothing: a file that is not writable */
+    PROTO_CHECK_SHORT = 7,   /* an object has lost bytes on all copies */
 };
 
 /* The kind that is no record but an object: a is its inode number. */
@@ -340,7 +342,8 @@ struct proto_check {
 
 /* What REPAIR does, and to what: entry (a directory, text, b the inode that is
  * not there), nlink (inode a, n), parent (inode a, b), counts (directory a), lock
- * (a, text, b), name (make: directory a, text, inode b, type n), thaw (a). */
+ * (a, text, b), name (make: directory a, text, inode b, type n), thaw (a), directory
+ * (make its inode a anew: parent b, owner n). */
 enum {
     PROTO_REPAIR_ENTRY = 1,
     PROTO_REPAIR_NLINK = 2,
@@ -349,6 +352,7 @@ enum {
     PROTO_REPAIR_LOCK = 5,
     PROTO_REPAIR_NAME = 6,
     PROTO_REPAIR_THAW = 7,
+    PROTO_REPAIR_DIRECTORY = 8,
 };
 
 /** As entries. */

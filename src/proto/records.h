@@ -18,6 +18,8 @@
 #define PROTO_TABLE_WITNESS 0x7769746eu /* servers' own: server/witness.h */
 
 #define PROTO_RECORD_DAMAGE ((uint64_t)0x646d6167u << 32) /* check/damage.h */
+#define PROTO_RECORD_LOSS ((uint64_t)0x6c6f7373u << 32)   /* check/loss.h */
+#define PROTO_RECORD_REPAIR_RATE 10u /* of `capstan upkeep`: bytes a second */
 /* Of `capstan upkeep`, for metrics: their first values are times. */
 #define PROTO_RECORD_PAUSED 2u
 #define PROTO_RECORD_SCRUB_ENDED 8u

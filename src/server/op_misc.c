@@ -13,6 +13,7 @@
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/check/damage.h"
+#include "server/check/loss.h"
 #include "server/copies/copies.h"
 #include "server/data/data.h"
 #include "server/mounts/mounts.h"
@@ -37,6 +38,8 @@ static op_fn *const handlers[] = {
     [PROTO_OP_ping] = op_ping,
     [PROTO_OP_origin] = op_origin,
     [PROTO_OP_scrub] = op_scrub,
+    [PROTO_OP_verify] = op_verify,
+    [PROTO_OP_list_columns] = op_list_columns,
     [PROTO_OP_stats] = op_stats,
     [PROTO_OP_lookup] = op_lookup,
     [PROTO_OP_lookup_leased] = op_lookup,
@@ -127,7 +130,8 @@ void op_dispatch(void *ctx, struct rpc_request *request)
         rpc_reply(request, rc, NULL, text);
     else if (target->adopt != NULL && request->opcode != PROTO_OP_origin)
         adopt_refuse(target->adopt, request);
-    else if (witness_refuse(target->witness, request))
+    else if (witness_refuse(target->witness, request) ||
+             loss_refuse(target->loss, request))
         return;
     else if (request->opcode < sizeof(handlers) / sizeof(handlers[0]) &&
         handlers[request->opcode] != NULL)

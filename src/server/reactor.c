@@ -22,6 +22,7 @@
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/target.h"
+#include "store/sums/sums.h"
 
 #include <unistd.h>
 
@@ -213,8 +214,14 @@ static void settle(struct srv_target *target)
         turn_until(target, is_synced, NULL,
                    clock_now(target->clock) + SRV_DRAIN_NS);
     }
-    if (!target->has_failed && srv_target_is_idle(target))
-        record_end(&target->record, target->identity_fd);
+    if (target->has_failed || !srv_target_is_idle(target))
+        return;
+    record_end(&target->record, target->identity_fd);
+    if (target->record.file == NULL && syncfs(target->identity_fd) == 0) {
+        sums_keep_flushed(target->objects);
+        turn_until(target, is_synced, NULL,
+                   clock_now(target->clock) + SRV_DRAIN_NS);
+    }
 }
 
 void srv_target_run(struct srv_target *target, const atomic_bool *stop)

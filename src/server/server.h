@@ -53,7 +53,9 @@ struct check_page;
 struct entry_leases;
 struct orphans;
 struct reaper;
-struct scrub;
+struct scrub_task;
+struct verify;
+struct loss;
 struct fetch_queue;
 struct witness;
 
@@ -107,13 +109,16 @@ struct srv_target {
     struct orphans *orphans;
     struct check_page *check_page;
     struct reaper *reaper;
-    struct scrub *scrub;
+    struct scrub_task *scrub;
+    struct verify *verify; /* NULL until the first VERIFY */
+    struct loss *loss;     /* NULL unless it was promoted by force */
     struct damage damage;
     struct locks *locks;
     struct mounts mounts;
     struct fetch_queue *fetch_queue;
     struct unreached unreached;
     struct quota quota;
+    uint64_t repair_rate; /* of `capstan upkeep`, as last heard; 0: no limit */
     unsigned upkeep_sign; /* what it has added to *config.upkeep */
 
     struct names_op sync_op; /* once a second while there is something new */
@@ -133,6 +138,8 @@ void op_dispatch(void *ctx, struct rpc_request *request);
 typedef void op_fn(struct srv_target *target, struct rpc_request *request);
 
 op_fn op_scrub;                                             /* op_scrub.c */
+op_fn op_verify;                                             /* verify.c */
+op_fn op_list_columns;                                       /* loss.c */
 op_fn op_ping, op_stats, op_origin;                          /* op_misc.c */
 op_fn op_is_linked;
 op_fn op_lookup, op_getattr, op_setattr, op_create, op_mkdir, op_make,
@@ -237,12 +244,16 @@ static inline uint32_t user_of(const struct rpc_request *request)
     return request->caller != NULL ? request->caller->cred.uid : request->user;
 }
 
-/** Answer with a code that may be the store's -ERR_SEALED. */
+/** Answer with a code that may be the store's -ERR_SEALED or -ERR_LOST. */
 static inline void srv_reply(struct rpc_request *request, int rc,
                              const union proto_rep *rep, const char *text)
 {
     if (rc == -ERR_SEALED)
         rpc_reply(request, -EPERM, NULL, PROTO_SEALED_TEXT);
+    else if (rc == -ERR_LOST)
+        rpc_reply(request, -EIO, NULL,
+                  "a part of the file is lost: remove it, and write it again; "
+                  "`capstan fsck` lists such files");
     else
         rpc_reply(request, rc, rep, text);
 }

@@ -24,6 +24,8 @@
 #include "server/access.h"
 #include "server/adopt.h"
 #include "server/check/damage.h"
+#include "server/check/loss.h"
+#include "server/check/verify.h"
 #include "server/copies/copies.h"
 #include "server/copies/data/forward.h"
 #include "server/copies/secondary.h"
@@ -114,6 +116,7 @@ static int open_checked(struct srv_target *target,
         .boot = target->config.boot,
         .machine = target->config.machine,
         .term = target->record.state.view.term,
+        .epoch = target->record.state.view.epoch,
         .units_max = target->config.limits.sums_units,
         .objects_max = target->config.limits.sums_objects,
     };
@@ -198,11 +201,14 @@ static int open_names(struct srv_target *target,
 {
     struct names_wanted wanted[] = {{.number = PROTO_RECORD_DAMAGE},
                                     {.number = PROTO_RECORD_PAUSED},
-                                    {.number = PROTO_RECORD_SCRUB_ENDED}};
+                                    {.number = PROTO_RECORD_SCRUB_ENDED},
+                                    {.number = PROTO_RECORD_REPAIR_RATE},
+                                    {.number = PROTO_RECORD_LOSS}};
+    const struct names_wanted loss = loss_record(target);
     struct names_upkeep upkeep = {.users = target->quota.users,
                                   .room = sizeof(target->quota.users),
                                   .wanted = wanted,
-                                  .nwanted = 3};
+                                  .nwanted = 5};
     struct names_seed seed;
     struct names_exec_config config = {
         .kv = target->config.names,
@@ -213,6 +219,7 @@ static int open_names(struct srv_target *target,
         .members = &target->cluster->members,
         .log = target->copies != NULL ? target->copies->log : NULL,
         .upkeep = &upkeep,
+        .loss = target->was_forced || target->overruled != 0 ? &loss : NULL,
         .level_new = level_of_new_store(target),
         .seed = target->config.has_witnesses ? &seed : NULL,
     };
@@ -246,8 +253,11 @@ static int open_names(struct srv_target *target,
     target->level = target->exec->standing.level;
     mounts_init(target, upkeep.has_leases);
     damage_load(&target->damage, wanted[0].values);
-    target_count_record(target, wanted[1].number, wanted[1].values[0]);
-    target_count_record(target, wanted[2].number, wanted[2].values[0]);
+    for (unsigned i = 1; i <= 3; i++)
+        target_count_record(target, wanted[i].number, wanted[i].values[0]);
+    rc = loss_create(target, &wanted[4], &target->loss);
+    if (rc != 0)
+        return rc;
     target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
     return config.seed != NULL ? witness_create(target, &seed, &target->witness)
                                : 0;
@@ -515,6 +525,8 @@ static void close_parts(struct srv_target *target)
     witness_destroy(&target->witness);
     reaper_destroy(&target->reaper);
     scrub_destroy(target);
+    verify_destroy(&target->verify);
+    loss_destroy(&target->loss);
     orphans_destroy(&target->orphans);
     check_page_fini(target);
     locks_destroy(&target->locks);
@@ -624,6 +636,7 @@ static int poll_timers(struct srv_target *target)
     if (target->adopt != NULL)
         return n + adopt_poll(target->adopt, now);
     n += witness_poll(target->witness, now);
+    n += verify_poll(target->verify, now) + loss_poll(target->loss, now);
     n += unreached_poll(target, now);
     n += reaper_poll(target->reaper, now);
     n += changes_poll(target, now);
@@ -713,6 +726,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     if (target->adopt != NULL)
         return least(next, adopt_next_timer(target->adopt));
     next = least(next, witness_next_timer(target->witness));
+    next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));
@@ -742,7 +756,8 @@ bool srv_target_is_idle(const struct srv_target *target)
     if (target->copies != NULL && !copies_have_ended(target->copies))
         return false;
     return rpc_active(target->rpc) == 0 && names_exec_is_idle(target->exec) &&
-           target->data->njobs == 0 && obj_pending(target->objects) == 0;
+           target->data->njobs == 0 && obj_pending(target->objects) == 0 &&
+           verify_is_idle(target->verify);
 }
 
 struct net *srv_target_net(struct srv_target *target)

@@ -41,8 +41,9 @@ enum obj_verb {
                      bytes of the device left over; size and bytes stay */
     OBJ_ADVISE,   /* begin to write the dirty pages back; result: 0 */
     OBJ_INSPECT,  /* is what is kept beside the bytes sound? result: 0,
-                     -ERR_CORRUPT or -ENOTSUP (a format of the future). Object 0
-                     stands for what the store keeps of itself */
+                     -ERR_CORRUPT, -ENOTSUP (a format of the future) or
+                     -ERR_LOST. Object 0 stands for what the store keeps of
+                     itself */
     OBJ_MARK,     /* sums.h: change the object's state, durably; as STAT */
 };
 
@@ -58,6 +59,7 @@ enum obj_mark {
     OBJ_BEGIN_FETCH, /* the same, but a repeat keeps what was written since */
     OBJ_END_FETCH,   /* absent to sealed, with `length` bytes */
     OBJ_RESEAL,      /* open to sealed, with `length` bytes: it was before */
+    OBJ_LOSE,        /* an open, empty object has lost its bytes; others stay */
 };
 
 /** Does it change what is read? */
@@ -93,6 +95,7 @@ struct obj_io {
     bool may_pack;     /* packs.h, WRITE: a new second part may get a slot */
     bool is_barrier;   /* SYNC: enough if no later change is durable earlier */
     bool is_size_only; /* STAT: mtime_ns_out is not wanted */
+    bool is_short;     /* STAT: the object is known to have lost its end */
     bool makes_file;   /* TRUNCATE to 0: an object that is not there is made */
     bool only_grows;   /* sums.h, TRUNCATE: not if it is as long already */
     /* sums.h: NULL, or one for each block of 4 KiB that the extent touches.

@@ -219,6 +219,8 @@ static int move_copy(const struct command *command)
     return moves_run(&(struct moves){.map = &game.map,
                                      .list = &move,
                                      .count = 1,
+                                     .is_left = command->is_left,
+                                     .is_cancel = command->is_cancel,
                                      .is_quiet = !game.p->is_verbose});
 }
 
@@ -281,6 +283,7 @@ void commands_insist(const struct command *command, bool with_faults)
         player_sync(game.p);
         commands_settle();
     }
+    game.is_still |= command->is_still;
     if (game.p->is_verbose)
         printf("command: add %s, remove %s\n",
                command->added != NULL ? command->added : "-",

@@ -21,6 +21,8 @@ struct command {
     const char *added, *directory; /* server add */
     const char *removed;           /* server remove */
     const struct move *move;       /* target replace */
+    bool is_left, is_cancel;       /* with `move`: --no-wait; target cancel */
+    bool is_still;                 /* no program works meanwhile */
 };
 
 /** Start the servers of a player that was just begun, and wait for them. */

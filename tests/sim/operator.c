@@ -50,6 +50,15 @@ void snapshot_restore(const struct snapshot *snapshot,
     mark_raise(&server->restored_from, had);
 }
 
+void snapshot_put_back(const struct snapshot *snapshot,
+                       struct sim_server *server)
+{
+    sim_close_copy(server);
+    must(obj_mem_disk_copy(snapshot->disk, server->disk) == 0 &&
+         kv_mem_disk_copy(snapshot->names, server->names) == 0);
+    *server->record = *snapshot->record;
+}
+
 bool operator_is_to_promote(struct sim_cluster *sim, uint16_t target)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];

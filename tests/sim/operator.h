@@ -27,6 +27,10 @@ void snapshot_take(struct snapshot *snapshot, const struct sim_server *server);
 void snapshot_restore(const struct snapshot *snapshot,
                       struct sim_server *server, bool reboots);
 
+/** The same for a copy of a hosted cluster, whose directory stays. */
+void snapshot_put_back(const struct snapshot *snapshot,
+                       struct sim_server *server);
+
 void snapshot_free(struct snapshot *snapshot);
 
 /** Does `capstan status` advise `promote --force` for this target? */

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/planted.h"
 
+#include "capstan/cluster.h"
+#include "server/check/loss.h"
 #include "server/copies/data/peer_io.h"
 #include "server/copies/data/size_check.h"
 #include "server/copies/secondary.h"
 #include "server/server.h"
+#include "store/sums/sums.h"
 
 /* With the linker's --wrap, calls from other files go to __wrap_NAME. */
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
@@ -15,6 +18,9 @@ WRAP(peer_io_ask_home);
 WRAP(record_verify);
 WRAP(record_verify_kept);
 WRAP(size_check_start);
+WRAP(capstan_target_verify);
+WRAP(sums_create);
+WRAP(loss_create);
 
 enum copies_fault copies_fault;
 
@@ -71,4 +77,35 @@ void __wrap_peer_io_ask_home(struct peer_io *peer_io, struct obj_io *io)
     if (copies_fault == COPIES_NO_NAMES)
         io->ino = 0; /* which has no home, as if the file were removed */
     __real_peer_io_ask_home(peer_io, io);
+}
+
+int __wrap_capstan_target_verify(struct capstan_session *session, uint16_t id,
+                                 unsigned leaves, uint64_t age_ns,
+                                 struct capstan_verify *verify_out)
+{
+    if (copies_fault != COPIES_NO_VERIFY)
+        return __real_capstan_target_verify(session, id, leaves, age_ns,
+                                            verify_out);
+    *verify_out = (struct capstan_verify){.is_done = 1, .copies = ~0u};
+    return 0;
+}
+
+int __wrap_sums_create(struct obj_store *below,
+                       const struct sums_config *config,
+                       struct obj_store **store_out)
+{
+    struct sums_config changed = *config;
+
+    if (copies_fault == COPIES_NEW_SUMS)
+        changed.epoch = config->boot;
+    return __real_sums_create(below, &changed, store_out);
+}
+
+int __wrap_loss_create(struct srv_target *target,
+                       const struct names_wanted *record,
+                       struct loss **loss_out)
+{
+    return copies_fault == COPIES_NO_LOSS
+               ? 0
+               : __real_loss_create(target, record, loss_out);
 }

@@ -21,6 +21,11 @@ enum copies_fault {
     COPIES_NO_WITNESSES,   /* an empty directory passes for a new target */
     COPIES_NO_OWNERS,      /* a server opens the copy on another host's disk */
     COPIES_DELETE_BY_PATH, /* or deletes it, for one that has moved away */
+    /* These are found by rot.h. */
+    COPIES_NO_VERIFY, /* a copy is deleted unchecked */
+    COPIES_NEW_SUMS,  /* the heir of a handover sums again what was written last */
+    /* And this by test_lost_objects.c. */
+    COPIES_NO_LOSS, /* a target that is promoted by force marks nothing as lost */
 };
 
 extern enum copies_fault copies_fault;

@@ -12,6 +12,7 @@
  * One seed in eight also plays a cluster that grows and shrinks (growth.h), and
  * another one boots with wrong disks and files (disks.h). With 0 OPERATIONS
  * each seed does both and nothing else; with the word `disks`, only the second.
+ * The word `rot` plays unnoticed damage alone (rot.h).
  * COPIES_FAULT=N plants a fault (planted.h), which some of 1,000 seeds find.
  */
 #include "sim/commands.h"
@@ -20,6 +21,7 @@
 #include "sim/incidents.h"
 #include "sim/nemesis.h"
 #include "sim/planted.h"
+#include "sim/rot.h"
 #include "tests/base/unit.h"
 
 #include "capstan/copies.h"
@@ -32,10 +34,11 @@
 #include <string.h>
 
 #define ALL_KINDS_SEEDS 80 /* so many draw every kind of fault of disks.h */
+#define ALL_ROT_SEEDS 30   /* likewise of rot.h */
 
 static struct nemesis nemesis;
 static struct incidents incidents;
-static bool is_disks_only;
+static bool is_disks_only, is_rot_only;
 
 static struct capstan_session *client(struct player *p)
 {
@@ -338,6 +341,10 @@ static void play_seed(struct player *p, uint64_t seed, unsigned operations,
                       unsigned per_mille)
 {
     printf("seed %llu\n", (unsigned long long)seed);
+    if (is_rot_only) {
+        rot_play(p, &nemesis, seed);
+        return;
+    }
     if (operations == 0 ? !is_disks_only : seed % 8 == 4)
         growth_play(p, &nemesis, seed);
     if (operations == 0 || seed % 8 == 6)
@@ -365,6 +372,7 @@ int main(int argc, char **argv)
     if (getenv("COPIES_FAULT") != NULL)
         copies_fault = (enum copies_fault)atoi(getenv("COPIES_FAULT"));
     is_disks_only = argc > 3 && strcmp(argv[3], "disks") == 0;
+    is_rot_only = argc > 3 && strcmp(argv[3], "rot") == 0;
     setlinebuf(stdout);
     for (uint64_t seed = first; seed < first + count; seed++)
         play_seed(p, seed, operations, per_mille);
@@ -375,6 +383,8 @@ int main(int argc, char **argv)
     commands_report();
     if (!disks_report() && is_disks_only && count >= ALL_KINDS_SEEDS)
         player_fail(p, "a kind of fault has never happened", 0, 0);
+    if (is_rot_only && !rot_report() && count >= ALL_ROT_SEEDS)
+        player_fail(p, "an act or a kind of damage was never drawn", 0, 0);
     puts("all as the model says");
     free(p);
     return 0;

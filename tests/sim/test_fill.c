@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The pace at which a copy is filled, in virtual time: at once while nobody
- * uses the target, slower while a client reads, and never faster than the
- * cluster's limit. Each time the copy's device is lost, and a new one gets
+ * uses the target and while a client reads, and never faster than the
+ * cluster's limit or the rate of repairs. A move is slower beside reads.
+ * Each time the copy's device is lost, and a new one gets
  * everything.
  */
 #include "sim/sim_cluster.h"
 
 #include "capstan/file.h"
+#include "capstan/upkeep.h"
+#include "proto/records.h"
 #include "server/copies/fills/fill_private.h"
 #include "server/server.h"
 
@@ -32,9 +35,11 @@ static void require(bool is_so, const char *what, long long got)
     exit(1);
 }
 
+/* A copy that replaces another is not counted. */
 static bool is_whole(struct sim_cluster *sim)
 {
-    return sim_counter(sim, COUNTER_copies_in_sync) == 4 &&
+    return sim_counter(sim, COUNTER_copies_in_sync) ==
+               2 + cluster_lasting_copies(cluster_target(sim->cluster, 1)) &&
            sim_counter(sim, COUNTER_copies_lacking) == 0;
 }
 
@@ -108,12 +113,24 @@ static void await_whole(struct sim_cluster *sim)
 static void test_pace(struct sim_cluster *sim, const char *bytes)
 {
     struct capstan_file *file = open_file(sim, "/f");
-    uint64_t alone, with_reads, limited;
+    struct capstan_record rate = {CAPSTAN_TABLE_STATE, PROTO_RECORD_REPAIR_RATE,
+                                  {LIMIT_MIB << 20}};
+    struct cluster_target *copy =
+        (struct cluster_target *)cluster_copy(sim->cluster, 1, 1);
+    uint64_t alone, with_reads, moved, limited, rated;
 
     write_at(file, 0, bytes, BYTES);
     await_whole(sim);
     alone = time_to_fill(sim, NULL);
     with_reads = time_to_fill(sim, file);
+    copy->replaces = 0;
+    moved = time_to_fill(sim, file);
+    copy->replaces = COPY_NONE;
+    await_whole(sim);
+    require(capstan_records_put(sim->clients[0], &rate, 1) == 0, "rate", 0);
+    rated = time_to_fill(sim, NULL);
+    rate.values[0] = 0;
+    require(capstan_records_put(sim->clients[0], &rate, 1) == 0, "no rate", 0);
     sim->cluster->fill_mib_s = LIMIT_MIB;
     limited = time_to_fill(sim, NULL);
     sim->cluster->fill_mib_s = 0;
@@ -121,8 +138,11 @@ static void test_pace(struct sim_cluster *sim, const char *bytes)
            (unsigned long long)alone / 1000,
            (unsigned long long)with_reads / 1000,
            (unsigned long long)limited / 1000);
-    require(with_reads > alone, "it does not wait for reads",
+    require(with_reads < 2 * alone, "a repair waits for reads",
             (long long)with_reads);
+    require(moved > 2 * alone, "a move does not wait for reads", (long long)moved);
+    require(rated >= (BYTES / 2 / STRIPE - 2) * NS_PER_SEC / LIMIT_MIB,
+            "a repair is faster than its rate", (long long)rated);
     /* What is under way at the beginning and at the end has no pause. */
     require(limited >= (BYTES / 2 / STRIPE - 2) * NS_PER_SEC / LIMIT_MIB,
             "it is faster than it may be", (long long)limited);

@@ -13,6 +13,7 @@
 #include "server/server.h"
 
 #include <stdio.h>
+#include <string.h>
 
 static uint64_t ino_of(const char *path)
 {
@@ -304,6 +305,119 @@ static void test_scrub_awaits_the_copy_that_it_restores(void)
     fini();
 }
 
+/*
+ * Losses that no copy makes good.
+ */
+
+static int read_whole(const char *path)
+{
+    struct capstan_file *file = NULL;
+    char got[SIZE];
+    size_t done;
+    int rc = capstan_file_open(sim.clients[0], path, CAPSTAN_OPEN_READ, NULL, &file);
+
+    if (rc == 0)
+        rc = capstan_file_read(file, 0, got, SIZE, &done);
+    capstan_file_close(&file);
+    return rc;
+}
+
+static void note_incomplete(void *ctx, const struct capstan_problem *problem)
+{
+    CU_ASSERT_EQUAL(problem->kind, CAPSTAN_PROBLEM_INCOMPLETE);
+    strcat(ctx, capstan_problem_path(problem));
+}
+
+static bool are_listed(const char *wanted)
+{
+    char paths[256] = "";
+    const struct capstan_check_options options = {.problem = note_incomplete,
+                                                  .ctx = paths};
+    struct capstan_check_counts counts;
+
+    return capstan_check(sim.clients[0], &options, &counts) == 0 &&
+           strcmp(paths, wanted) == 0;
+}
+
+static void test_the_only_copy_tells_of_an_object_that_is_gone_or_short(void)
+{
+    for (uint64_t left = 0; left <= BLOCK; left += BLOCK) {
+        uint64_t mended;
+
+        init(2, 1);
+        CU_ASSERT(sim_lose_object(copy_of(0), ino_of("/f1"), left, false));
+        CU_ASSERT(left > 0 || size_of("/f1") == SIZE);
+        CU_ASSERT_EQUAL(read_whole("/f1"), -EIO);
+        CU_ASSERT_EQUAL(size_of("/f1"), SIZE);
+        CU_ASSERT_EQUAL(count_wrong('a'), 1);
+        CU_ASSERT(are_listed("/f1"));
+        CU_ASSERT(left == 0 || operator_scrub(&sim, &mended) == 1);
+        empty_file("/f1");
+        sim_kill(&sim, 0);
+        CU_ASSERT_EQUAL(size_of("/f1"), 0);
+        write_files('b');
+        CU_ASSERT_EQUAL(count_wrong('b'), 0);
+        CU_ASSERT(are_listed(""));
+        fini();
+    }
+}
+
+/* The other copy has lost power, so it is compared in full. */
+static void test_a_fill_does_not_cut_what_the_primary_has_lost(void)
+{
+    init(2, 2);
+    CU_ASSERT(sim_lose_object(copy_of(0), ino_of("/f1"), BLOCK, false));
+    sim_power_loss(&sim, 1);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT(are_same());
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    fini();
+}
+
+/* Target 1 goes on with a backup that is older than a file of target 2.
+ * @return how that file reads, after a takeover. */
+static int read_after_promotion(enum copies_fault fault)
+{
+    static char bytes[SIZE] = {1};
+    struct capstan_file *file = NULL;
+    char path[] = "/a";
+    size_t done;
+    int rc;
+
+    init(2, 2);
+    copies_fault = fault;
+    snapshot_take(&snapshot, copy_of(1));
+    do {
+        capstan_file_close(&file);
+        path[1]++;
+        CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], path,
+                                          CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE,
+                                          NULL, &file) == 0);
+    } while (ino_target(ino_of(path)) != 2);
+    CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, SIZE, &done), 0);
+    capstan_file_close(&file);
+    sim_stop(&sim, 0);
+    await_copies();
+    sim_device_loss(&sim, 0);
+    snapshot_restore(&snapshot, copy_of(1), false);
+    sim_run(&sim, 20 * NS_PER_SEC);
+    CU_ASSERT_EQUAL(operator_promote(&sim, 1), 1);
+    await_copies();
+    CU_ASSERT(fault != COPIES_SOUND || are_listed(path));
+    sim_freeze(&sim, copy_of(1)->machine, LONG_NS);
+    rc = read_whole(path);
+    CU_ASSERT_EQUAL(count_wrong('a'), 0);
+    CU_ASSERT_EQUAL(capstan_unlink(sim.clients[0], path), 0);
+    fini();
+    return rc;
+}
+
+static void test_a_forced_promotion_serves_no_holes(void)
+{
+    CU_ASSERT_EQUAL(read_after_promotion(COPIES_SOUND), -EIO);
+    CU_ASSERT_EQUAL(read_after_promotion(COPIES_NO_LOSS), 0);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -318,6 +432,9 @@ int main(void)
         UNIT_TEST(test_a_lost_object_mends_nothing),
         UNIT_TEST(test_fsck_finds_and_scrub_restores_what_a_copy_has_lost),
         UNIT_TEST(test_scrub_awaits_the_copy_that_it_restores),
+        UNIT_TEST(test_the_only_copy_tells_of_an_object_that_is_gone_or_short),
+        UNIT_TEST(test_a_fill_does_not_cut_what_the_primary_has_lost),
+        UNIT_TEST(test_a_forced_promotion_serves_no_holes),
     };
 
     return UNIT_MAIN("sim/lost_objects", tests);

@@ -457,6 +457,24 @@ static void test_orderly_end_counts_on_the_same_machine_only(void)
     obj_close(store);
 }
 
+static void test_orderly_end_with_a_sync_outlasts_the_machine(void)
+{
+    struct obj_store *store = fixture_open();
+    char byte;
+
+    CU_ASSERT_EQUAL(do_io(store, OBJ_WRITE, INO, 0, "abc", 3), 3);
+    obj_flush(store);
+    drain_to(store, 0);
+    sums_keep_flushed(store);
+    obj_close(store);
+    kit.machine++;
+    store = fixture_open();
+    flip(0, 1, 0);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_READ, INO, 0, &byte, 1), -ERR_CORRUPT);
+    CU_ASSERT_EQUAL(do_io(store, OBJ_DESTROY, INO, 0, NULL, 0), 0);
+    end_orderly(store);
+}
+
 /* An object was cut to nothing before the crash: its region is stale, and
  * empty. Operations that wait for that meanwhile all end. */
 static void test_a_stale_region_may_be_empty(void)
@@ -714,6 +732,7 @@ static const struct unit_test tests[] = {
     UNIT_TEST(test_sums_are_given_and_told),
     UNIT_TEST(test_only_dirty_regions_are_summed_again),
     UNIT_TEST(test_orderly_end_counts_on_the_same_machine_only),
+    UNIT_TEST(test_orderly_end_with_a_sync_outlasts_the_machine),
     UNIT_TEST(test_object_without_sums_gets_them),
     UNIT_TEST(test_a_stale_region_may_be_empty),
     UNIT_TEST(test_a_failed_write_leaves_no_wrong_sums),

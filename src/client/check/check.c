@@ -11,13 +11,13 @@
  *
  * Repair, only what needs no guess: an entry without an inode goes; an inode
  * without a name comes to /lost+found under its number; counts are counted
- * anew; a lock whose change is forgotten is lifted. Of sealed files: a seal is
+ * anew; a directory that has names gets its inode again; a lock whose change is forgotten is lifted. Of sealed files: a seal is
  * finished or restored, and bytes that an origin has too are released.
  * Not repaired: damaged records, impossible layouts, directories with several
  * names,
  * checksums (a damaged head is made anew when the object is touched), objects
- * that a copy has lost; nor is data freed whose inode is gone, for it may be all
- * that is left of a file.
+ * that a copy or all copies have lost. Data whose inode is gone are freed only on
+ * request, for they may be all that is left of a file.
  *
  * Possible failure modes are: a target that does not answer (no verdict); more
  * names than fit memory.
@@ -26,6 +26,7 @@
 #include "client/tier/tier.h"
 
 #include "base/mem.h"
+#include "proto/wire.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,6 +34,11 @@
 
 #define AGAIN_NS (3 * NS_PER_SEC)
 #define PASSES_MAX 6 /* outlast a server's call that times out, and its repeat */
+#define PROBES 64     /* columns that are asked at once */
+
+/* Things that no target lists. */
+#define KIND_UNLISTED 'u' /* a column that a file uses, without an object */
+#define KIND_PARENT 'P'   /* a directory that has entries */
 
 /* One record, with its text behind the texts' offset. */
 struct thing {
@@ -54,13 +60,14 @@ struct suspect {
 struct check {
     struct capstan_session *session;
     const struct capstan_check_options *options;
+    unsigned flags;
     struct capstan_check_counts counts;
     uint64_t deadline_ns;
     struct thing *things;
     size_t nthings, room;
     char *texts;
     size_t texts_len, texts_room;
-    size_t entries_end; /* things are sorted by kind, then number */
+    size_t nsorted; /* things are sorted by kind, then number */
     struct suspect *suspects, *before; /* the latter are sorted */
     size_t nsuspects, suspects_room, nbefore;
     int rc;          /* of the comparison */
@@ -91,7 +98,8 @@ static int grow(void **memory, size_t *room, size_t need, size_t size)
     return 0;
 }
 
-static int keep(struct check *check, const struct proto_check *record)
+static int keep(struct check *check, uint16_t target,
+                const struct proto_check *record)
 {
     size_t len = record->text.len;
     struct thing *thing;
@@ -105,7 +113,7 @@ static int keep(struct check *check, const struct proto_check *record)
         return rc;
     thing = &check->things[check->nthings++];
     *thing = (struct thing){record->kind, record->type, record->state,
-                            check->target, record->n, record->a,
+                            target, record->n, record->a,
                             record->b, check->texts_len};
     if (len > 0)
         memcpy(check->texts + check->texts_len, record->text.data, len);
@@ -124,7 +132,7 @@ static int take_page(void *ctx, const union proto_rep *rep)
 
     while ((rc = proto_check_decode(&at, records->data + records->len,
                                     &record)) == 0) {
-        rc = keep(check, &record);
+        rc = keep(check, check->target, &record);
         if (rc != 0)
             return rc;
         if (record.key.len > sizeof(check->key))
@@ -204,7 +212,7 @@ static int order(const void *a, const void *b)
 static const struct thing *find(const struct check *check, uint8_t kind,
                                 uint64_t number, size_t *n_out)
 {
-    size_t low = 0, high = check->nthings, middle;
+    size_t low = 0, high = check->nsorted, middle;
     const struct thing *thing;
 
     while (low < high) {
@@ -216,13 +224,122 @@ static const struct thing *find(const struct check *check, uint8_t kind,
         else
             high = middle;
     }
-    for (*n_out = 0; low + *n_out < check->nthings; ++*n_out) {
+    for (*n_out = 0; low + *n_out < check->nsorted; ++*n_out) {
         thing = &check->things[low + *n_out];
         if (thing->kind != kind || number_of(thing) != number)
             break;
     }
     return *n_out > 0 ? &check->things[low] : NULL;
 }
+
+static void sort(struct check *check)
+{
+    if (check->nthings > 0)
+        qsort(check->things, check->nthings, sizeof(*check->things), order);
+    check->nsorted = check->nthings;
+}
+
+/*
+ * Lost objects. One whose file is gone is in no listing, so each used column
+ * without an object is asked for its size.
+ */
+
+static bool has_object(const struct check *check, uint64_t ino, uint32_t target)
+{
+    size_t n;
+    const struct thing *object = find(check, PROTO_CHECK_OBJECT, ino, &n);
+
+    while (n > 0 && object[n - 1].target != target)
+        n--;
+    return n > 0;
+}
+
+static int take_columns(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *columns = &rep->list_columns.columns;
+    struct wire_in in = {columns->data, columns->data + columns->len};
+    struct proto_check record = {.kind = KIND_UNLISTED};
+    struct check *check = ctx;
+    uint32_t target;
+    int rc = 0;
+
+    while (rc == 0 && wire_get_u64(&in, &record.a) && wire_get_u32(&in, &target))
+        if (!has_object(check, record.a, target) &&
+            cluster_target(check->session->cluster, (uint16_t)target) != NULL)
+            rc = keep(check, (uint16_t)target, &record);
+    return rc;
+}
+
+/* A server of release 0.4 cannot tell. */
+static int collect_unlisted(struct check *check, uint16_t home)
+{
+    struct capstan_session *session = check->session;
+    struct cli_call call = {.target = home,
+                            .opcode = PROTO_OP_list_columns,
+                            .take = take_columns,
+                            .take_ctx = check};
+
+    do {
+        call.req.list_columns.after = call.rep.list_columns.after;
+        if (cli_call(session, &call, cli_deadline(session)) != 0)
+            return call.rc == -ENOTSUP ? 0 : cli_call_fail(session, &call, "check");
+    } while (!call.rep.list_columns.is_end);
+    return 0;
+}
+
+/* A lost object has its former size, or none. */
+static int probe(struct check *check, struct thing *columns, unsigned n,
+                 struct cli_call *calls)
+{
+    struct capstan_session *session = check->session;
+    uint64_t deadline = cli_deadline(session);
+
+    for (unsigned i = 0; i < n; i++) {
+        calls[i] = (struct cli_call){.target = columns[i].target,
+                                     .opcode = PROTO_OP_obj_stat,
+                                     .req.obj_stat.ino = columns[i].a};
+        cli_call_start(session, &calls[i], deadline);
+    }
+    cli_calls_wait(session, calls, n, deadline, NULL);
+    for (unsigned i = 0; i < n; i++) {
+        const struct proto_rep_obj_stat *rep = &calls[i].rep.obj_stat;
+        int rc = calls[i].rc;
+
+        if (rc == -EIO || (rc == 0 && rep->size > 0 && rep->mtime_ns == 0))
+            columns[i].state = PROTO_CHECK_SHORT;
+        else if (rc != 0 && rc != -ERR_ABSENT)
+            return cli_call_fail(session, &calls[i], "check");
+    }
+    return 0;
+}
+
+static int find_lost_objects(struct check *check)
+{
+    const struct cluster *cluster = check->session->cluster;
+    struct cli_call *calls = mem_calloc(PROBES, sizeof(*calls));
+    int rc = calls != NULL ? 0 : -ENOMEM;
+
+    for (unsigned i = 0; rc == 0 && i < cluster->ntargets; i++) {
+        size_t at = check->nthings, kept = at;
+
+        rc = collect_unlisted(check, cluster->target_ids[i]);
+        for (size_t k = at; rc == 0 && k < check->nthings; k += PROBES)
+            rc = probe(check, &check->things[k],
+                       check->nthings - k < PROBES ? (unsigned)(check->nthings - k)
+                                                   : PROBES,
+                       calls);
+        for (; at < check->nthings; at++)
+            if (check->things[at].state != 0)
+                check->things[kept++] = check->things[at];
+        check->nthings = kept;
+    }
+    free(calls);
+    return rc;
+}
+
+/*
+ * Judging.
+ */
 
 static void suspect(struct check *check, enum capstan_problem_kind kind,
                     const struct thing *thing, uint64_t wanted)
@@ -240,7 +357,8 @@ static void judge_entry(struct check *check, const struct thing *entry)
     size_t n;
 
     check->counts.entries++;
-    if (find(check, 'a', entry->b, &n) == NULL)
+    if (find(check, 'a', entry->b, &n) == NULL &&
+        find(check, KIND_PARENT, entry->b, &n) == NULL)
         suspect(check, CAPSTAN_PROBLEM_DANGLING, entry, 0);
 }
 
@@ -327,6 +445,25 @@ static int make_tallies(const struct check *check, struct tally **tallies_out,
     return 0;
 }
 
+/* Note each directory that has entries, but no inode. */
+static int find_lost_directories(struct check *check, const struct tally *tallies,
+                                 size_t ntallies)
+{
+    const struct cluster *cluster = check->session->cluster;
+    size_t n;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < ntallies; i++) {
+        uint64_t dir = tallies[i].dir;
+
+        if ((i == 0 || dir != tallies[i - 1].dir) && find(check, 'a', dir, &n) == NULL)
+            rc = keep(check, ino_home(dir, cluster->target_ids),
+                      &(struct proto_check){
+                          .kind = KIND_PARENT, .type = INODE_DIR, .a = dir});
+    }
+    return rc;
+}
+
 static void judge_dir(struct check *check, const struct thing *dir,
                       const struct tally *tallies, size_t ntallies)
 {
@@ -355,9 +492,13 @@ static void judge_object(struct check *check, const struct thing *object)
         suspect(check, CAPSTAN_PROBLEM_FORMAT, object, 0);
     else if (object->state == PROTO_CHECK_MISSING)
         suspect(check, CAPSTAN_PROBLEM_MISSING, object, 0);
+    else if (object->state == PROTO_CHECK_SHORT &&
+             find(check, 'e', object->a, &n) != NULL)
+        suspect(check, CAPSTAN_PROBLEM_INCOMPLETE, object, 0);
     if (object->a == 0) /* the list of boots */
         return;
-    if (find(check, 'a', object->a, &n) == NULL &&
+    if (object->kind == PROTO_CHECK_OBJECT &&
+        find(check, 'a', object->a, &n) == NULL &&
         find(check, 'o', object->a, &n) == NULL)
         suspect(check, CAPSTAN_PROBLEM_STRAY, object, 0);
 }
@@ -393,7 +534,11 @@ static void judge_thing(struct check *check, const struct thing *thing,
             suspect(check, CAPSTAN_PROBLEM_ORPHAN, thing, 0);
         break;
     case PROTO_CHECK_OBJECT:
+    case KIND_UNLISTED:
         judge_object(check, thing);
+        break;
+    case KIND_PARENT:
+        suspect(check, CAPSTAN_PROBLEM_DIRECTORY, thing, 0);
         break;
     default:
         break;
@@ -406,11 +551,15 @@ static int compare(struct check *check)
     size_t ntallies;
     int rc;
 
-    if (check->nthings > 0)
-        qsort(check->things, check->nthings, sizeof(*check->things), order);
-    rc = make_tallies(check, &tallies, &ntallies);
+    sort(check);
+    rc = find_lost_objects(check);
+    if (rc == 0)
+        rc = make_tallies(check, &tallies, &ntallies);
     if (rc != 0)
         return rc;
+    check->rc = find_lost_directories(check, tallies, ntallies);
+    if (check->nthings > check->nsorted)
+        sort(check);
     check->counts.entries = check->counts.inodes = 0;
     check->nsuspects = 0;
     for (size_t i = 0; i < check->nthings; i++)
@@ -482,6 +631,34 @@ static int rename_lost(struct check *check, const struct thing *inode)
     return send_repair(check, inode->target, &req);
 }
 
+/* Its owner is not known: it becomes the caller's. */
+static int revive_directory(struct check *check, const struct thing *dir)
+{
+    size_t n;
+    const struct thing *entry = find(check, 'e', dir->a, &n);
+    const struct proto_req_repair req = {.what = PROTO_REPAIR_DIRECTORY,
+                                         .a = dir->a,
+                                         .b = entry != NULL ? entry->a : INO_ROOT,
+                                         .n = check->session->cred.uid};
+    int rc = send_repair(check, dir->target, &req);
+
+    return rc == 0 && entry == NULL ? rename_lost(check, dir) : rc;
+}
+
+static int free_stray(struct check *check, const struct thing *object)
+{
+    struct capstan_session *session = check->session;
+    struct cli_call call = {.target = object->target,
+                            .opcode = PROTO_OP_obj_destroy,
+                            .req.obj_destroy.ino = object->a};
+
+    if (!(check->flags & CAPSTAN_CHECK_FREE_STRAY))
+        return -ENOTSUP;
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "repair");
+    return 0;
+}
+
 /* @return 0: it is right now; else it is not. */
 static int repair(struct check *check, const struct suspect *suspect)
 {
@@ -495,6 +672,10 @@ static int repair(struct check *check, const struct suspect *suspect)
         break;
     case CAPSTAN_PROBLEM_LOST:
         return rename_lost(check, thing);
+    case CAPSTAN_PROBLEM_DIRECTORY:
+        return revive_directory(check, thing);
+    case CAPSTAN_PROBLEM_STRAY:
+        return free_stray(check, thing);
     case CAPSTAN_PROBLEM_NLINK:
         req.what = PROTO_REPAIR_NLINK;
         req.n = (uint32_t)suspect->wanted;
@@ -568,11 +749,67 @@ static void keep_suspects(struct check *check)
     check->suspects_room = 0;
 }
 
+struct told {
+    struct capstan_problem problem; /* first */
+    const char *path;
+    char room[PATH_LEN_MAX];
+};
+
+const char *capstan_problem_path(const struct capstan_problem *problem)
+{
+    return ((const struct told *)problem)->path;
+}
+
+/* Put a slash and a name before the path. @return false: there is no room. */
+static bool prepend(struct told *told, const char *name)
+{
+    size_t len = strlen(name), at = (size_t)(told->path - told->room);
+
+    if (len + sizeof("/...") > at) {
+        told->path = memcpy(told->room + at - 3, "...", 3);
+        return false;
+    }
+    told->room[at - len - 1] = '/';
+    memcpy(told->room + at - len, name, len);
+    told->path -= len + 1;
+    return true;
+}
+
+/* From the file up to the root, or to an inode without a name. */
+static void find_path(const struct check *check, const struct thing *thing,
+                      struct told *told)
+{
+    uint64_t ino = thing->a;
+    char number[32];
+    size_t n;
+
+    told->path = told->room + sizeof(told->room) - 1;
+    if (thing->kind == 'e' || thing->kind == 'p')
+        prepend(told, check->texts + thing->text);
+    else if (thing->kind == 'm' || thing->kind == 'o' ||
+             (find(check, 'a', ino, &n) == NULL && find(check, 'e', ino, &n) == NULL &&
+              thing->kind != KIND_PARENT) ||
+             find(check, 'o', ino, &n) != NULL)
+        return;
+    while (ino != INO_ROOT && (thing = find(check, 'e', ino, &n)) != NULL) {
+        if (!prepend(told, check->texts + thing->text))
+            return;
+        ino = thing->a;
+    }
+    snprintf(number, sizeof(number), "lost+found/#%016llx", (unsigned long long)ino);
+    if (ino != INO_ROOT)
+        prepend(told, number);
+    else if (*told->path == '\0')
+        prepend(told, "");
+}
+
 static void tell(struct check *check, const struct suspect *suspect)
 {
     const struct thing *thing = &suspect->thing;
     bool is_entry = thing->kind == 'e' || thing->kind == 'p';
-    struct capstan_problem problem = {
+    struct told told = {.room = ""};
+
+    told.problem = (struct capstan_problem){
         .kind = suspect->kind,
         .name = kinds[suspect->kind].name,
         .prose = kinds[suspect->kind].prose,
@@ -581,13 +818,13 @@ static void tell(struct check *check, const struct suspect *suspect)
         .dir = is_entry ? thing->a : 0,
         .text = check->texts + thing->text,
     };
-
+    find_path(check, thing, &told);
     if (check->options->is_repair)
-        problem.is_repaired = repair(check, suspect) == 0;
+        told.problem.is_repaired = repair(check, suspect) == 0;
     check->counts.problems++;
-    check->counts.repaired += problem.is_repaired;
+    check->counts.repaired += told.problem.is_repaired;
     if (check->options->problem != NULL)
-        check->options->problem(check->options->ctx, &problem);
+        check->options->problem(check->options->ctx, &told.problem);
 }
 
 static void wait_a_little(struct capstan_session *session)
@@ -645,11 +882,20 @@ int capstan_check(struct capstan_session *session,
                   const struct capstan_check_options *options,
                   struct capstan_check_counts *counts_out)
 {
-    struct check check = {.session = session, .options = options};
+    return capstan_check_with(session, options, 0, counts_out);
+}
+
+int capstan_check_with(struct capstan_session *session,
+                       const struct capstan_check_options *options,
+                       unsigned flags, struct capstan_check_counts *counts_out)
+{
+    struct check check = {.session = session, .options = options, .flags = flags};
     int rc = cli_enter(session);
 
     if (rc != 0)
         return rc;
+    if ((flags & ~CAPSTAN_CHECK_FREE_STRAY) != 0)
+        return cli_fail(session, -EINVAL, "check: flags");
     rc = run(&check);
     free(check.suspects);
     free(check.before);

@@ -33,11 +33,19 @@ static uint64_t number_at(const struct proto_bytes *bytes, size_t index)
     return le64toh(value);
 }
 
+static void take_bad(struct step *step, const struct proto_bytes *bad)
+{
+    size_t i;
+
+    for (i = 0; i < bad->len / 16 && i < BAD_MAX; i++)
+        step->bad[i] = (struct capstan_scrub_bad){number_at(bad, 2 * i),
+                                                  number_at(bad, 2 * i + 1)};
+    step->n = i;
+}
+
 static int take(void *ctx, const union proto_rep *rep)
 {
-    const struct proto_bytes *bad = &rep->scrub.bad;
     struct step *step = ctx;
-    size_t i;
 
     step->scrub->is_done = rep->scrub.is_end != 0;
     step->scrub->shard = rep->scrub.shard;
@@ -46,10 +54,7 @@ static int take(void *ctx, const union proto_rep *rep)
     step->scrub->objects += rep->scrub.objects;
     step->scrub->bytes += rep->scrub.bytes;
     step->session->scrub_mended = rep->scrub.mended;
-    for (i = 0; i < bad->len / 16 && i < BAD_MAX; i++)
-        step->bad[i] = (struct capstan_scrub_bad){number_at(bad, 2 * i),
-                                                  number_at(bad, 2 * i + 1)};
-    step->n = i;
+    take_bad(step, &rep->scrub.bad);
     return 0;
 }
 
@@ -140,6 +145,42 @@ int capstan_target_scrub(struct capstan_session *session, uint16_t id,
     *nbad_out = step.n < room ? step.n : room;
     for (size_t i = 0; i < *nbad_out; i++)
         bad[i] = step.bad[i];
+    return 0;
+}
+
+static int take_verify(void *ctx, const union proto_rep *rep)
+{
+    if (rep->verify.is_end)
+        take_bad(ctx, &rep->verify.bad);
+    return 0;
+}
+
+int capstan_target_verify(struct capstan_session *session, uint16_t id,
+                          unsigned leaves, uint64_t age_ns,
+                          struct capstan_verify *verify_out)
+{
+    struct step step = {.session = session};
+    struct cli_call call = {.target = id,
+                            .opcode = PROTO_OP_verify,
+                            .req.verify = {(uint8_t)leaves, age_ns},
+                            .take = take_verify,
+                            .take_ctx = &step};
+    const struct proto_rep_verify *rep = &call.rep.verify;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    if (cluster_target(session->cluster, id) == NULL || leaves >= COPIES_MAX)
+        return cli_fail(session, -EINVAL, "target %u: no copy %u", id, leaves);
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "check");
+    drop_removed(&step);
+    *verify_out = (struct capstan_verify){.is_done = rep->is_end,
+                                          .copies = rep->copies,
+                                          .permille = rep->permille,
+                                          .steps = rep->steps,
+                                          .damaged = step.n + rep->is_cut,
+                                          .ino = step.n > 0 ? step.bad[0].ino : 0};
     return 0;
 }
 

@@ -40,6 +40,8 @@ static void listed(struct rpc_call *call, int rc, const union proto_rep *rep)
 
     if (rc == 0)
         merge(census, &rep->copy_list.inos);
+    else if (rc != -EIO)
+        census->target->copies->nfaults++;
     if (!ask_next(census))
         census->done(census);
 }

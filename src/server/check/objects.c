@@ -11,7 +11,8 @@
  * if it is wrong.
  *
  * Possible failure modes are: a header that is damaged, of another format or
- * not to be read (the record says so); a directory that cannot be listed.
+ * not to be read, or shows lost bytes (the record says so);
+ * a directory that cannot be listed.
  */
 #include "base/err.h"
 #include "server/check/page.h"
@@ -85,6 +86,8 @@ static uint8_t state_of(int64_t result)
 {
     if (result == -ENOTSUP)
         return PROTO_CHECK_FORMAT;
+    if (result == -ERR_LOST)
+        return PROTO_CHECK_SHORT;
     return result == 0 ? 0 : PROTO_CHECK_SUMS;
 }
 

@@ -210,6 +210,8 @@ static int repair(struct names *names, const struct proto_req_repair *req,
         return names_unlock(names, &name, req->b);
     case PROTO_REPAIR_THAW:
         return names_thaw(names, req->a);
+    case PROTO_REPAIR_DIRECTORY:
+        return names_repair_directory(names, req->a, req->b, req->n, now_ns);
     case PROTO_REPAIR_NAME:
         return names_link(names, &name, req->b, (enum inode_type)req->n,
                           now_ns);

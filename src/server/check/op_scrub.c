@@ -27,60 +27,27 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
-#include "server/check/census.h"
 #include "server/check/damage.h"
-#include "server/check/mender.h"
+#include "server/check/scrub.h"
 #include "server/server.h"
 
 #include <endian.h>
 #include <string.h>
 
-#define BAD_MAX (PROTO_SCRUB_BAD_MAX / 16)
 #define BUFFER_SIZE ((size_t)256 << 10)
 #define BLOCK 4096u
 
-struct scrub {
-    struct obj_io io; /* first */
-    struct srv_target *target;
+/* The scrub that SCRUB requests run. */
+struct scrub_task {
+    struct scrub scrub;          /* first */
     struct rpc_request *request; /* NULL: none is under way */
-    uint64_t left;               /* of the budget */
-    uint32_t shard;
-    uint64_t ino;    /* the one that is read, or the last that was */
-    uint64_t offset; /* in it; 0 between two */
-    uint64_t size;
-    uint64_t single; /* up to here blocks are read one by one */
-    uint64_t objects, bytes;
-    struct census census; /* of the shard */
-    unsigned at;
-    uint64_t bad[2 * BAD_MAX]; /* as they go out */
-    unsigned nbad;
-    uint64_t mended; /* by the store, before this request */
+    uint64_t mended;             /* by the store, before this request */
     uint64_t restored; /* objects of the copies that answers have told of */
-    char *buffer;
-    struct mender mender;
 };
 
 static struct scrub *of_mender(struct mender *mender)
 {
     return (struct scrub *)((char *)mender - offsetof(struct scrub, mender));
-}
-
-static uint64_t count_mended(const struct scrub *scrub)
-{
-    struct obj_stats stats;
-
-    obj_stats(scrub->target->objects, &stats);
-    return stats.mended;
-}
-
-/* Also those that a takeover has restored before this request came. */
-static uint64_t take_restored(struct scrub *scrub)
-{
-    const struct copies *copies = scrub->target->copies;
-    uint64_t before = scrub->restored;
-
-    scrub->restored = copies != NULL ? copies->nrestored : 0;
-    return scrub->restored - before;
 }
 
 static bool is_settling(const struct srv_target *target)
@@ -90,55 +57,25 @@ static bool is_settling(const struct srv_target *target)
 
 static void listed(struct census *census);
 
-int scrub_create(struct srv_target *target)
+int scrub_init(struct scrub *scrub, struct srv_target *target,
+               void (*done)(struct scrub *scrub, int rc))
 {
-    struct scrub *scrub = mem_calloc(1, sizeof(*scrub));
-
-    if (scrub == NULL)
-        return -ENOMEM;
     scrub->buffer = mem_pages(BUFFER_SIZE);
-    if (scrub->buffer == NULL) {
-        free(scrub);
+    if (scrub->buffer == NULL)
         return -ENOMEM;
-    }
     scrub->target = target;
+    scrub->done = done;
+    scrub->end_shard = OBJ_SHARDS;
     scrub->census.target = target;
     scrub->census.done = listed;
     scrub->mender.target = target;
     scrub->mender.buffer = scrub->buffer;
-    target->scrub = scrub;
     return 0;
 }
 
-void scrub_destroy(struct srv_target *target)
+void scrub_fini(struct scrub *scrub)
 {
-    if (target->scrub == NULL)
-        return;
-    free(target->scrub->buffer);
-    free(target->scrub);
-    target->scrub = NULL;
-}
-
-static void answer(struct scrub *scrub, int rc)
-{
-    struct rpc_request *request = scrub->request;
-    union proto_rep rep = {0};
-
-    scrub->request = NULL;
-    if (scrub->target->is_closing)
-        return;
-    rep.scrub.is_end = scrub->shard == OBJ_SHARDS;
-    rep.scrub.shard = scrub->shard;
-    rep.scrub.ino = scrub->ino;
-    rep.scrub.offset = scrub->offset;
-    rep.scrub.objects = scrub->objects;
-    rep.scrub.bytes = scrub->bytes;
-    rep.scrub.mended = count_mended(scrub) - scrub->mended;
-    rep.scrub.mended += rc == 0 ? take_restored(scrub) : 0;
-    rep.scrub.bad.data = (const uint8_t *)scrub->bad;
-    rep.scrub.bad.len = scrub->nbad * 16;
-    damage_look(scrub->target);
-    rpc_reply(request, rc, &rep, NULL);
+    free(scrub->buffer);
 }
 
 static void read_on(struct scrub *scrub);
@@ -146,7 +83,7 @@ static void next_object(struct scrub *scrub);
 
 static void note_bad(struct scrub *scrub, uint64_t offset)
 {
-    scrub->bad[2 * scrub->nbad] = htole64(scrub->ino);
+    scrub->bad[2 * scrub->nbad] = htole64(scrub->place.ino);
     scrub->bad[2 * scrub->nbad + 1] = htole64(offset);
     scrub->nbad++;
 }
@@ -159,7 +96,7 @@ static void spend(struct scrub *scrub, uint64_t bytes)
 /* May the call end here? */
 static bool is_enough(const struct scrub *scrub)
 {
-    return (scrub->left == 0 || scrub->nbad == BAD_MAX ||
+    return (scrub->left == 0 || scrub->nbad == SCRUB_BAD_MAX ||
             is_settling(scrub->target)) &&
            scrub->objects + scrub->bytes > 0;
 }
@@ -176,9 +113,16 @@ static void read_done(struct obj_io *io)
     bool is_good = io->result >= 0;
 
     spend(scrub, io->length);
-    if (io->result == -ERR_ABSENT) { /* what it holds is nobody's data yet */
+    if (io->result == -ERR_BUSY) {
+        scrub->done(scrub, -ERR_BUSY);
+        return;
+    }
+    if (io->result == -ERR_LOST)
+        note_bad(scrub, io->offset);
+    /* What an absent object holds is nobody's data yet. */
+    if (io->result == -ERR_ABSENT || io->result == -ERR_LOST) {
         scrub->objects++;
-        scrub->offset = 0;
+        scrub->place.offset = 0;
         next_object(scrub);
         return;
     }
@@ -189,13 +133,13 @@ static void read_done(struct obj_io *io)
         note_bad(scrub, io->offset);
     }
     scrub->bytes += next - io->offset;
-    scrub->offset = next;
+    scrub->place.offset = next;
     if (!is_good || scrub->target->copied == NULL) {
         read_on(scrub);
         return;
     }
     scrub->mender.done = extent_mended;
-    mend_extent(&scrub->mender, scrub->ino, io->offset, io->length);
+    mend_extent(&scrub->mender, scrub->place.ino, io->offset, io->length);
 }
 
 static void end_object(struct mender *mender)
@@ -203,35 +147,35 @@ static void end_object(struct mender *mender)
     struct scrub *scrub = of_mender(mender);
 
     scrub->objects++;
-    scrub->offset = 0;
+    scrub->place.offset = 0;
     next_object(scrub);
 }
 
 static void read_on(struct scrub *scrub)
 {
-    uint64_t rest, most = scrub->offset < scrub->single ? BLOCK : BUFFER_SIZE;
+    uint64_t rest, most = scrub->place.offset < scrub->single ? BLOCK : BUFFER_SIZE;
 
     if (scrub->target->is_closing) {
-        answer(scrub, -ERR_BUSY);
+        scrub->done(scrub, -ERR_BUSY);
         return;
     }
-    if (scrub->offset >= scrub->size) {
+    if (scrub->place.offset >= scrub->size) {
         scrub->mender.done = end_object;
         if (scrub->target->copied == NULL)
             end_object(&scrub->mender);
         else
-            mend_sums(&scrub->mender, scrub->ino, scrub->size);
+            mend_sums(&scrub->mender, scrub->place.ino, scrub->size);
         return;
     }
-    if (scrub->offset > 0 && is_enough(scrub)) {
-        answer(scrub, 0);
+    if (scrub->place.offset > 0 && is_enough(scrub)) {
+        scrub->done(scrub, 0);
         return;
     }
-    rest = scrub->size - scrub->offset;
+    rest = scrub->size - scrub->place.offset;
     scrub->io = (struct obj_io){
         .verb = OBJ_READ,
-        .ino = scrub->ino,
-        .offset = scrub->offset,
+        .ino = scrub->place.ino,
+        .offset = scrub->place.offset,
         .length = rest < most ? rest : most,
         .memory = scrub->buffer,
         .sums = scrub->mender.compare.sums,
@@ -247,7 +191,7 @@ static void stat_done(struct obj_io *io)
     bool is_gone = io->size_out == 0 && io->mtime_ns_out == 0;
 
     if (io->result == -ERR_BUSY) {
-        answer(scrub, -ERR_BUSY);
+        scrub->done(scrub, -ERR_BUSY);
         return;
     }
     scrub->size = io->result < 0 ? 0 : io->size_out;
@@ -256,31 +200,45 @@ static void stat_done(struct obj_io *io)
         note_bad(scrub, 0);
         end_object(&scrub->mender);
     } else if (is_gone && scrub->target->copies != NULL) {
-        scrub->offset = 0; /* a copy has its sums alone */
+        scrub->place.offset = 0; /* a copy has its sums alone */
         next_object(scrub);
     } else {
         read_on(scrub);
     }
 }
 
+/* The checksums know whether an object that is empty everywhere was so. */
+static void sizes_checked(struct obj_io *io)
+{
+    if (io->result < 0 || io->size_out > 0 ||
+        ((struct scrub *)io)->target->is_closing) {
+        stat_done(io);
+        return;
+    }
+    io->done = stat_done;
+    obj_submit(((struct scrub *)io)->target->objects, io);
+}
+
 static void start_object(struct scrub *scrub, uint64_t ino)
 {
-    scrub->ino = ino;
+    scrub->place.ino = ino;
     scrub->single = 0;
     scrub->io =
         (struct obj_io){.verb = OBJ_STAT, .ino = ino, .done = stat_done};
-    if (scrub->target->copies != NULL)
-        forward_check_size(scrub->target->copied, &scrub->io, SIZES_RESTORE);
-    else
+    if (scrub->target->copies == NULL) {
         obj_submit(scrub->target->objects, &scrub->io);
+        return;
+    }
+    scrub->io.done = sizes_checked;
+    forward_check_size(scrub->target->copied, &scrub->io, SIZES_RESTORE);
 }
 
 static void end_shard_if_empty(struct scrub *scrub)
 {
     if (scrub->census.count > 0)
         return;
-    scrub->shard++;
-    scrub->ino = 0;
+    scrub->place.shard++;
+    scrub->place.ino = 0;
 }
 
 static void listed(struct census *census)
@@ -296,27 +254,100 @@ static void next_object(struct scrub *scrub)
 {
     int rc = scrub->target->is_closing ? -ERR_BUSY : 0;
 
-    while (rc == 0 && scrub->shard < OBJ_SHARDS &&
+    while (rc == 0 && scrub->place.shard < scrub->end_shard &&
            scrub->at == scrub->census.count) {
         scrub->at = 0;
-        rc = census_start(&scrub->census, scrub->shard, scrub->ino);
+        rc = census_start(&scrub->census, scrub->place.shard, scrub->place.ino);
         if (rc == 0)
             end_shard_if_empty(scrub);
     }
     if (rc > 0)
         return;
-    if (rc != 0 || scrub->shard == OBJ_SHARDS || is_enough(scrub))
-        answer(scrub, rc);
+    if (rc != 0 || scrub->place.shard == scrub->end_shard || is_enough(scrub))
+        scrub->done(scrub, rc);
     else
         start_object(scrub, scrub->census.inos[scrub->at++]);
+}
+
+void scrub_start(struct scrub *scrub, struct scrub_place from, uint64_t budget)
+{
+    scrub->left = budget;
+    scrub->place = from;
+    scrub->objects = scrub->bytes = 0;
+    scrub->census.count = scrub->at = scrub->nbad = 0;
+    if (from.offset > 0)
+        start_object(scrub, from.ino); /* where the last step ended */
+    else
+        next_object(scrub);
+}
+
+/*
+ * The request.
+ */
+
+static uint64_t count_mended(const struct srv_target *target)
+{
+    struct obj_stats stats;
+
+    obj_stats(target->objects, &stats);
+    return stats.mended;
+}
+
+/* Also those that a takeover has restored before this request came. */
+static uint64_t take_restored(struct scrub_task *task)
+{
+    const struct copies *copies = task->scrub.target->copies;
+    uint64_t before = task->restored;
+
+    task->restored = copies != NULL ? copies->nrestored : 0;
+    return task->restored - before;
+}
+
+static void answer(struct scrub *scrub, int rc)
+{
+    struct scrub_task *task = (struct scrub_task *)scrub;
+    struct rpc_request *request = task->request;
+    union proto_rep rep = {0};
+
+    task->request = NULL;
+    if (scrub->target->is_closing)
+        return;
+    rep.scrub.is_end = scrub->place.shard == OBJ_SHARDS;
+    rep.scrub.shard = scrub->place.shard;
+    rep.scrub.ino = scrub->place.ino;
+    rep.scrub.offset = scrub->place.offset;
+    rep.scrub.objects = scrub->objects;
+    rep.scrub.bytes = scrub->bytes;
+    rep.scrub.mended = count_mended(scrub->target) - task->mended;
+    rep.scrub.mended += rc == 0 ? take_restored(task) : 0;
+    rep.scrub.bad.data = (const uint8_t *)scrub->bad;
+    rep.scrub.bad.len = scrub->nbad * 16;
+    damage_look(scrub->target);
+    rpc_reply(request, rc, &rep, NULL);
+}
+
+int scrub_create(struct srv_target *target)
+{
+    target->scrub = mem_calloc(1, sizeof(*target->scrub));
+    return target->scrub != NULL
+               ? scrub_init(&target->scrub->scrub, target, answer)
+               : -ENOMEM;
+}
+
+void scrub_destroy(struct srv_target *target)
+{
+    if (target->scrub != NULL)
+        scrub_fini(&target->scrub->scrub);
+    free(target->scrub);
+    target->scrub = NULL;
 }
 
 void op_scrub(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_scrub *req = &request->body.scrub;
-    struct scrub *scrub = target->scrub;
+    struct scrub_task *task = target->scrub;
 
-    if (scrub->request != NULL || is_settling(target)) {
+    if (task->request != NULL || is_settling(target)) {
         rpc_reply(request, -ERR_BUSY, NULL, NULL);
         return;
     }
@@ -326,16 +357,9 @@ void op_scrub(struct srv_target *target, struct rpc_request *request)
     }
     if (req->shard == 0 && req->ino == 0)
         damage_scrub_begins(target);
-    scrub->request = request;
-    scrub->mended = count_mended(scrub);
-    scrub->left = req->budget;
-    scrub->shard = req->shard;
-    scrub->ino = req->ino;
-    scrub->offset = req->offset;
-    scrub->objects = scrub->bytes = 0;
-    scrub->census.count = scrub->at = scrub->nbad = 0;
-    if (req->offset > 0)
-        start_object(scrub, req->ino); /* where the last answer ended */
-    else
-        next_object(scrub);
+    task->request = request;
+    task->mended = count_mended(target);
+    scrub_start(&task->scrub,
+                (struct scrub_place){req->shard, req->ino, req->offset},
+                req->budget);
 }

@@ -70,6 +70,7 @@ struct copies {
     uint64_t stalled_ns;  /* the last turn in which they could not */
     uint64_t settled_ns;  /* peers have until then to get in sync */
     uint64_t nrestored;   /* objects that a copy had lost */
+    uint64_t nfaults;     /* a peer left, or failed to answer a comparison */
     uint64_t lost_ino;    /* the last object that was found lost here */
     struct handover handover;
     const struct cluster *map; /* a new one that the peers have yet to follow */

@@ -170,6 +170,7 @@ void peer_leave(struct peer *peer, const char *why)
         log_warn("target %u: the copy on server %s left: %s", peer->self->id,
                  peer->self->server->name, why);
     enter(peer, PEER_AWAY);
+    copies->nfaults++;
     peer->expect_ns = 0;
     peer->links = (struct peer_links){0};
     peer->losses.may_lack |= peer->losses.can_restore;

@@ -84,7 +84,7 @@ static void answer(struct job *job)
         srv_count(target, COUNTER_bytes_sent, job->bytes);
         srv_count(target, COUNTER_inline_bytes, rep.read.data.len);
     }
-    rpc_reply(job->request, job->rc, &rep, job->text);
+    srv_reply(job->request, job->rc, &rep, job->text);
 }
 
 /* Does all of it fit into a reply? */

@@ -79,7 +79,9 @@ static int open_names(struct names_batch *batch,
 
     if (rc != 0)
         return rc;
-    if (config->seed != NULL)
+    if (config->loss != NULL)
+        rc = names_upkeep_extend(batch->names, config->loss);
+    if (rc == 0 && config->seed != NULL)
         rc = names_seed(batch->names, config->seed);
     if (rc == 0)
         rc = names_members_check(batch->names, config->members, &role,

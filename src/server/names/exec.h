@@ -63,6 +63,7 @@ struct names_exec_config {
     struct names_log *log; /* of copies, which results wait for; NULL: none */
     struct names_upkeep *upkeep; /* to be read at the start; or NULL */
     struct names_seed *seed;     /* for names_seed(); or NULL */
+    const struct names_wanted *loss; /* for names_upkeep_extend(); or NULL */
     unsigned skipped_opens; /* for names_skip_numbers() */
     unsigned level_new;     /* as in struct names_role */
     bool is_raw; /* a store and no names: of the above only kv and kv_config

@@ -29,6 +29,8 @@ void target_count_record(struct srv_target *target, uint64_t number, uint64_t va
 {
     if (number == PROTO_RECORD_PAUSED)
         target->counters.value[COUNTER_upkeep_paused] = value != 0;
+    if (number == PROTO_RECORD_REPAIR_RATE)
+        target->repair_rate = value;
     if (number == PROTO_RECORD_SCRUB_ENDED)
         target->counters.value[COUNTER_scrub_ended] = value;
 }

@@ -21,6 +21,7 @@
 #include "store/sums/priv.h"
 
 #include "base/log.h"
+#include "base/rng.h"
 
 #include <string.h>
 #include <utlist.h>
@@ -143,6 +144,10 @@ static void clean_sums_synced(struct sum_op *op)
     }
     for (unsigned i = 0; i < SUMS_WORDS; i++)
         object->dirty.word[i] &= object->stale.word[i];
+    if (object->seal.state == OBJ_OPEN && !object->is_short &&
+        !object->has_no_size)
+        object->seal.size = object->size;
+    object->is_repaired = false;
     object_unlist(op->store, object);
     write_header(op, clean_header_written);
 }
@@ -222,7 +227,8 @@ static void clean_one(struct sums_store *store, struct sum_object *object)
         object_touched(store, object);
         return;
     }
-    if (!has_fresh_regions(object) && object->has_header) {
+    if (!has_fresh_regions(object) && object->has_header &&
+        !object->is_repaired) {
         object_unlist(store, object);
         return;
     }
@@ -383,15 +389,40 @@ static void flush_over(struct sums_store *store, bool is_kept)
 
 static void boots_written(struct sum_op *op)
 {
+    op->store->has_flushed = op->rc == 0;
     flush_over(op->store, op->rc == 0);
+}
+
+static void put_boots(struct sums_store *store)
+{
+    struct sum_op *op = &store->cleaner;
+    struct obj_io *io;
+
+    store->is_cleaning = true;
+    op->object = NULL;
+    op->rc = 0;
+    op->step = boots_written;
+    sums_boots_encode(&store->boots, op->bounce);
+    io = op_transfer(op, OBJ_WRITE, 1);
+    io->length = SUMS_HEADER_SIZE;
+    io->memory = op->bounce;
+    store_submit(store, io);
+}
+
+void sums_keep_flushed(struct obj_store *base)
+{
+    struct sums_store *store = (struct sums_store *)base;
+
+    if (!store->has_flushed || store->is_cleaning)
+        return;
+    store->boots.machine = SUMS_BOOTS_DURABLE ^ rng_mix(store->config.term);
+    put_boots(store);
 }
 
 /* If all is written, the next process may trust it. */
 static void write_boots(struct sums_store *store)
 {
-    struct sum_op *op = &store->cleaner;
     struct sums_boots *boots = &store->boots;
-    struct obj_io *io;
 
     if (store->config.machine == 0 || store->has_unflushed) {
         flush_over(store, !store->has_unflushed);
@@ -401,15 +432,7 @@ static void write_boots(struct sums_store *store)
         memmove(&boots->boot[0], &boots->boot[1],
                 --boots->count * sizeof(boots->boot[0]));
     boots->boot[boots->count++] = store->config.boot;
-    store->is_cleaning = true;
-    op->object = NULL;
-    op->rc = 0;
-    op->step = boots_written;
-    sums_boots_encode(boots, op->bounce);
-    io = op_transfer(op, OBJ_WRITE, 1);
-    io->length = SUMS_HEADER_SIZE;
-    io->memory = op->bounce;
-    store_submit(store, io);
+    put_boots(store);
 }
 
 static void flush_poll(struct sums_store *store)

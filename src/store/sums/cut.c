@@ -21,6 +21,16 @@ static uint64_t kept_units(uint64_t size)
     return (size + SUMS_UNIT_DATA - 1) / SUMS_UNIT_DATA;
 }
 
+/* A short object has sums behind its end. */
+uint64_t cut_reach(const struct sum_object *object)
+{
+    uint64_t summed = object->nunits * SUMS_UNIT_DATA;
+
+    if (!object->is_short)
+        return object->size;
+    return summed > object->size ? summed : object->size + 1;
+}
+
 static void cut_end(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -74,6 +84,9 @@ static void cut_bytes(struct sum_op *op)
 {
     struct obj_io *io = op_transfer(op, OBJ_TRUNCATE, 0);
 
+    if (op->object->seal.size > op->user->offset)
+        op->object->seal.size = op->user->offset;
+    op->object->is_short = false;
     op->step = cut_sums;
     io->offset = op->user->offset;
     store_submit(op->store, io);
@@ -155,12 +168,12 @@ void truncate_start(struct sum_op *op)
     struct obj_io *io;
 
     object->writes++;
-    op->end = object->size;
+    op->end = cut_reach(object);
     if (op->user->only_grows && op->user->offset <= object->size) {
         op_end(op, 0);
         return;
     }
-    if (op->user->offset < object->size) {
+    if (op->user->offset < op->end) {
         if (op->user->offset > 0)
             cut_unit(op);
         else
@@ -183,7 +196,7 @@ static void destroyed(struct sum_op *op)
     object->size = object->nunits = 0;
     object->seal = (struct sums_seal){0};
     object->has_header = object->is_current = object->has_no_size = false;
-    object->is_foreign = false;
+    object->is_foreign = object->is_short = false;
     object->is_near = true;
     object->is_loaded = op->rc == 0;
     if (op->rc == 0)

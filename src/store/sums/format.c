@@ -33,8 +33,8 @@ struct header_sector {
     uint64_t boot;
     uint64_t dirty[SUMS_WORDS];
     uint64_t stale[SUMS_WORDS];
-    uint64_t size; /* from here on zeros in formats 1 and 2 */
-    uint32_t turn;
+    uint64_t size; /* release 0.4 writes 0 in formats 1 and 2 */
+    uint32_t turn; /* from here on zeros in those */
     uint8_t state;
     uint8_t is_near;
     uint8_t zeros[210];
@@ -132,11 +132,11 @@ void sums_header_encode(const struct sums_header *header, void *at)
 
     if (header->seal.state != OBJ_OPEN) {
         format = FORMAT_SEAL;
-        sector.size = htole64(header->seal.size);
         sector.turn = htole32(header->seal.turn);
         sector.state = (uint8_t)header->seal.state;
         sector.is_near = header->is_near;
     }
+    sector.size = htole64(header->seal.size);
     sector.ino = htole64(header->ino);
     sector.boot = htole64(header->boot);
     for (unsigned i = 0; i < SUMS_WORDS; i++) {

@@ -40,8 +40,12 @@ struct sums_regions {
 struct sums_seal {
     uint32_t state; /* enum obj_state */
     uint32_t turn;
-    uint64_t size; /* of a sealed object */
+    /* Of a sealed object. An open one had so many bytes on the device when it
+     * was last clean, and was not cut below since. */
+    uint64_t size;
 };
+
+#define SUMS_SIZE_LOST UINT64_MAX /* its bytes are lost, however many they were */
 
 struct sums_header {
     uint64_t ino;
@@ -98,6 +102,15 @@ int sums_regions_find(const struct sums_regions *regions, uint64_t from,
                       uint64_t to);
 
 bool sums_regions_any(const struct sums_regions *regions);
+
+/** Has an object of this size lost its end? A cut would have made the region
+ *  dirty in which it ends. */
+static inline bool sums_is_short(const struct sums_seal *seal,
+                                 const struct sums_regions *dirty,
+                                 uint64_t size)
+{
+    return size < seal->size && !sums_region_test(dirty, sums_region(size));
+}
 
 /** Write SUMS_HEADER_SIZE bytes. */
 void sums_header_encode(const struct sums_header *header, void *at);

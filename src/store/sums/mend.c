@@ -9,8 +9,9 @@
  *
  * The sum may be what is damaged. It is made anew if another place holds the
  * same bytes, and the sum differs from theirs in a single bit, which no one or
- * two wrong bits of a block do; or if that place has every change, and keeps a
- * sum that fits.
+ * two wrong bits of a block do; or if a place has every change, and keeps a
+ * sum that fits its own block. But zeros are not taken so: a place that has lost
+ * the object shows zeros too.
  *
  * Possible failure modes are: no place has a block that fits (the operation
  * fails, as without other places); it cannot be written here (the caller gets
@@ -25,7 +26,6 @@
 #include <errno.h>
 #include <string.h>
 
-#define PLACES_MAX 8u
 #define LOGGED_MAX 100u /* of a store's blocks, one by one */
 
 static bool fits(const struct sum_op *op, uint32_t sum)
@@ -134,16 +134,18 @@ static void look_here(struct sum_op *op);
 static void read_here(struct sum_op *op)
 {
     op->mend.nth = 0;
-    op->mend.has_twin = op->mend.has_wrong_sum = op->mend.differs = false;
+    op->mend.witnesses = 0;
+    op->mend.has_wrong_sum = op->mend.differs = false;
     op->step = look_here;
     store_submit(op->store, block_transfer(op, op->mend.memory));
 }
 
 /* Its region need not become dirty: after a crash the old sum is as wrong as
  * before. */
-static void renew_sum(struct sum_op *op)
+static void renew_sum(struct sum_op *op, uint32_t sum)
 {
-    unit_set(op->unit, op->mend.block / SUMS_BLOCK, op->mend.here);
+    op->mend.has_new_sum = true;
+    unit_set(op->unit, op->mend.block / SUMS_BLOCK, sum);
     unit_dirty(op->store, op->unit);
     if (!op->unit->is_writing)
         unit_write(op->store, op->unit, NULL);
@@ -151,16 +153,18 @@ static void renew_sum(struct sum_op *op)
     read_here(op);
 }
 
+static void settle(struct sum_op *op);
+
 static void judge_sum(struct sum_op *op)
 {
-    bool fits_there =
-        op->rc == 0 && le32toh(op->mend.kept_there) == op->mend.here;
+    uint32_t there = op->mend.there[op->mend.nth];
+    bool fits_there = op->rc == 0 && le32toh(op->mend.kept_there) == there;
 
     op->rc = 0;
     if (fits_there)
-        renew_sum(op);
+        renew_sum(op, there);
     else
-        give_up(op);
+        settle(op);
 }
 
 static void ask_for_sum(struct sum_op *op)
@@ -168,13 +172,15 @@ static void ask_for_sum(struct sum_op *op)
     uint64_t block = op->mend.block / SUMS_BLOCK;
     struct obj_io *io = op_transfer(op, OBJ_READ, 1);
 
+    op->mend.nth = (unsigned)__builtin_ctz(op->mend.witnesses);
+    op->mend.witnesses &= op->mend.witnesses - 1;
     op->step = judge_sum;
     op->mend.kept_there = 0; /* as where there is none */
     io->offset = sums_place(op->object->is_near, block / SUMS_UNIT_BLOCKS) +
                  block % SUMS_UNIT_BLOCKS * sizeof(uint32_t);
     io->length = sizeof(uint32_t);
     io->memory = &op->mend.kept_there;
-    ask_place(op, io, op->mend.twin);
+    ask_place(op, io, op->mend.nth);
 }
 
 static void settle(struct sum_op *op)
@@ -184,8 +190,8 @@ static void settle(struct sum_op *op)
     else if (op->mend.rc == 0)
         op->mend.then(op);
     else if (op->mend.has_wrong_sum)
-        renew_sum(op);
-    else if (op->mend.has_twin)
+        renew_sum(op, op->mend.here);
+    else if (op->mend.witnesses != 0 && !op->mend.has_new_sum)
         ask_for_sum(op);
     else
         give_up(op);
@@ -212,13 +218,14 @@ static void compare(struct sum_op *op, int rc, uint32_t there)
     uint32_t wrong = there ^ unit_sum(op->unit, mend->block / SUMS_BLOCK);
     bool is_current =
         others->is_current(others->ctx, mend->nth, op->object->ino);
+    bool is_twin = mend->rc == -ERR_CORRUPT && there == mend->here;
 
     if (mend->rc == 0) { /* it is here */
         mend->differs |= is_current && (rc == -EIO || (rc == 0 && wrong != 0));
-    } else if (mend->rc == -ERR_CORRUPT && rc == 0 && there == mend->here) {
-        mend->has_wrong_sum |= (wrong & (wrong - 1)) == 0;
-        mend->has_twin |= is_current;
-        mend->twin = is_current ? mend->nth : mend->twin;
+    } else if (rc == 0 && (is_twin || there != 0) && mend->nth < PLACES_MAX) {
+        mend->has_wrong_sum |= is_twin && (wrong & (wrong - 1)) == 0;
+        mend->witnesses |= (unsigned)is_current << mend->nth;
+        mend->there[mend->nth] = there;
     }
 }
 
@@ -272,12 +279,14 @@ void block_mend(struct sum_op *op, uint64_t block, char *memory,
     op->mend.block = block;
     op->mend.memory = memory;
     op->mend.then = then;
+    op->mend.has_new_sum = false;
     read_here(op);
 }
 
 /*
  * Repairs that a caller asks for: as writes, so that no other write is at these
- * blocks, and the sums reach the device anew.
+ * blocks, and the sums reach the device anew. Their region stays clean: after a
+ * crash a damaged block must not get a new sum.
  */
 
 static void repair_block(struct sum_op *op);
@@ -296,8 +305,12 @@ static void repaired(struct sum_op *op)
 {
     if (op->rc == 0)
         clear_rest(op);
-    if (op->user->part == 1)
+    if (op->rc == 0 || op->user->part == 1) { /* another place may serve soon */
         unit_renew(op->unit);
+        unit_dirty(op->store, op->unit);
+        if (!op->unit->is_writing)
+            unit_write(op->store, op->unit, NULL);
+    }
     unit_unpin(op);
     op->at += op->user->part == 0 ? SUMS_BLOCK
                                   : SUMS_UNIT_DATA - op->at % SUMS_UNIT_DATA;
@@ -310,6 +323,8 @@ static void repair_block(struct sum_op *op)
     if (op->rc != 0 || op->at >= op->end) {
         if (op->rc == 0 && op->user->part == 1)
             count(op, "what is kept of checksums");
+        op->object->is_repaired = true;
+        op->object->is_current = false;
         object_touched(op->store, op->object);
         op_end(op, (int64_t)op->user->length);
     } else if (unit_want(op, op->object, op->at / SUMS_UNIT_DATA,

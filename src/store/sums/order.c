@@ -77,14 +77,53 @@ static void pass_over(struct sum_op *op)
             later->blocker = op->next;
 }
 
+static void read_header(struct sum_op *op, sum_step_fn *then)
+{
+    struct obj_io *io = op_transfer(op, OBJ_READ, 1);
+
+    op->step = then;
+    io->length = SUMS_HEADER_SIZE;
+    io->memory = op->bounce;
+    store_submit(op->store, io);
+}
+
+/* End a STAT of an object that has lost bytes. */
+static void tell_former_size(struct sum_op *op, uint64_t size)
+{
+    if (size == SUMS_SIZE_LOST)
+        op->rc = -ERR_LOST;
+    else
+        op->user->size_out = size;
+    op_end(op, 0);
+}
+
+static void empty_judged(struct sum_op *op)
+{
+    uint64_t former;
+
+    if (op->rc == 0 &&
+        header_shows_loss(op->bounce, (size_t)op->transfers[0].io.result,
+                          op->object->ino, 0, &former))
+        tell_former_size(op, former);
+    else
+        op_end(op, 0);
+}
+
+/* Nobody reads an empty object, so only its size can tell that it is lost. */
 static void pass_done(struct sum_op *op)
 {
     struct obj_io *io = &op->transfers[0].io;
+    bool is_stat = op->rc == 0 && op->user->verb == OBJ_STAT;
 
     op->user->size_out = io->size_out;
     op->user->mtime_ns_out = io->mtime_ns_out;
     op->user->allocated_out = io->allocated_out;
-    op_end(op, io->result);
+    if (is_stat && op->object->is_short)
+        tell_former_size(op, op->object->seal.size);
+    else if (is_stat && io->size_out == 0 && !op->object->is_loaded)
+        read_header(op, empty_judged);
+    else
+        op_end(op, io->result);
 }
 
 static void pass_start(struct sum_op *op)
@@ -109,6 +148,7 @@ static void inspect_done(struct sum_op *op)
     size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
     struct sums_header header;
     struct sums_boots boots;
+    uint64_t former;
 
     if (op->rc == 0 && !is_zero(op->bounce, got)) {
         op->rc = op->user->ino == SUMS_BOOTS_INO
@@ -118,24 +158,31 @@ static void inspect_done(struct sum_op *op)
         if (op->rc != 0 && op->rc != -ENOTSUP)
             op->rc = -ERR_CORRUPT;
     }
+    if (op->rc == 0 &&
+        header_shows_loss(op->bounce, got, op->user->ino, op->size, &former))
+        op->rc = -ERR_LOST;
     op_end(op, 0);
+}
+
+static void inspect_header(struct sum_op *op)
+{
+    op->size = op->rc == 0 ? op->transfers[0].io.size_out : UINT64_MAX;
+    op->rc = 0;
+    read_header(op, inspect_done);
 }
 
 static void inspect_start(struct sum_op *op)
 {
-    struct obj_io *io = op_transfer(op, OBJ_READ, 1);
-
-    op->step = inspect_done;
-    io->length = SUMS_HEADER_SIZE;
-    io->memory = op->bounce;
-    store_submit(op->store, io);
+    op->step = inspect_header;
+    store_submit(op->store, op_transfer(op, OBJ_STAT, 0));
 }
 
 static void stat_start(struct sum_op *op)
 {
     const struct sum_object *object = op->object;
 
-    if (!op->user->is_size_only || !object->is_loaded || object->has_no_size) {
+    if (!op->user->is_size_only || !object->is_loaded || object->has_no_size ||
+        object->is_short) {
         pass_start(op);
         return;
     }
@@ -171,7 +218,7 @@ static void sync_start(struct sum_op *op)
 static void range_of(const struct sum_op *op, uint64_t *from, uint64_t *to)
 {
     *from = op->user->offset;
-    *to = op->user->verb == OBJ_TRUNCATE ? op->object->size
+    *to = op->user->verb == OBJ_TRUNCATE ? cut_reach(op->object)
                                          : op->user->offset + op->user->length;
 }
 
@@ -193,7 +240,8 @@ static bool make_ready(struct sum_op *op)
     uint64_t from, to;
     int stale;
 
-    if (is_passive(verb) && (object->is_loaded || !op->user->wants_state))
+    if (is_passive(verb) && (object->is_loaded || !op->user->wants_state) &&
+        !(object->is_short && object->has_no_size))
         return true;
     if (verb == OBJ_DESTROY)
         return object->task == NULL;
@@ -214,7 +262,7 @@ static bool make_ready(struct sum_op *op)
             resum_start(op, (unsigned)stale);
         return false;
     }
-    if (verb == OBJ_READ ||
+    if (verb == OBJ_READ || op->user->is_repair ||
         (!object->is_foreign && !sums_regions_lack(&object->dirty, from, to)))
         return verb != OBJ_TRUNCATE || object->task == NULL;
     if (object->task == NULL)

@@ -26,6 +26,8 @@
 #include <assert.h>
 
 #define SUMS_BOOTS_INO 0 /* no object has it: its second part lists boots */
+#define SUMS_BOOTS_DURABLE UINT64_MAX /* as the list's machine: all is synced */
+#define PLACES_MAX 8u
 #define OP_TRANSFERS 3u
 #define BOUNCE_BLOCKS 6u
 #define BOUNCE_SIZE ((size_t)BOUNCE_BLOCKS * SUMS_BLOCK)
@@ -77,10 +79,12 @@ struct sum_mend {
     sum_step_fn *then;   /* op->rc says whether it is good there */
     int rc;              /* of the block here: 0, -ERR_CORRUPT or the device's */
     uint32_t here;       /* its sum, if it could be read */
-    uint32_t kept_there; /* the sum that the twin keeps of it */
+    uint32_t kept_there; /* the sum that a place keeps of it */
     unsigned nth;        /* the place that is asked */
-    unsigned twin;       /* one that has the same bytes, which do not fit */
-    bool has_twin;
+    unsigned witnesses;  /* a bit for each with every change, whose block does
+                            not fit either */
+    uint32_t there[PLACES_MAX]; /* the sums of their blocks */
+    bool has_new_sum;           /* it was taken from one of them */
     bool has_wrong_sum;
     bool differs; /* a place has others, and the block here is good */
 };
@@ -121,6 +125,8 @@ struct sum_object {
     bool is_listed;      /* among the dirty */
     bool has_no_size;    /* a write failed: ask again */
     bool is_lost;        /* a sync failed: no later one may succeed */
+    bool is_repaired;    /* its sums and header are to be written again */
+    bool is_short;       /* it is open, and has lost bytes: sums_is_short() */
     uint64_t size;       /* once loaded; after a failed write, at most */
     uint64_t nunits;     /* the second part may hold sums below this */
     uint64_t writes;     /* that have begun */
@@ -195,6 +201,7 @@ struct sums_store {
     uint64_t cleaner_rests_ns; /* until then */
     bool is_flushing;
     bool has_unflushed; /* something could not be written then */
+    bool has_flushed;   /* the list of boots has this one */
     unsigned flush_at; /* the next object to flush */
     char *bounces;
 
@@ -304,6 +311,8 @@ void riders_serve(struct sum_op *op);
 void riders_fail(struct sum_op *op);
 
 /* cut.c */
+/** Where the bytes end whose sums a cut changes. */
+uint64_t cut_reach(const struct sum_object *object);
 void truncate_start(struct sum_op *op);
 void destroy_start(struct sum_op *op);
 
@@ -313,6 +322,11 @@ int state_refusal(const struct sum_object *object, const struct obj_io *io);
 /** For obj_io.state_out. */
 enum obj_state state_of(const struct sum_object *object);
 void mark_start(struct sum_op *op);
+
+/** Does a header, as read, show that an open object of this size has lost bytes?
+ *  @param former_out  the size that it had, or SUMS_SIZE_LOST. */
+bool header_shows_loss(const void *at, size_t len, uint64_t ino, uint64_t size,
+                       uint64_t *former_out);
 
 /* region.c */
 void load_start(struct sum_op *op);

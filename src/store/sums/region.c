@@ -5,7 +5,8 @@
  * Load: its size, and from its header which regions are dirty and stale. A
  * damaged header is taken from another place. With no header that holds, all
  * that it has is stale: it was never cleaned, or was made by a server that knew
- * no sums.
+ * no sums. The size of an object that is shorter than its header says is asked
+ * for once more, so that the store below can look for it in other places.
  *
  * Intent: before the first write to a region that is clean on the device, the
  * header is written durably with that region dirty. An object without a header
@@ -150,12 +151,49 @@ static bool has_damaged_header(const struct sum_op *op)
            has_other_than_zeros(op->bounce, (size_t)got);
 }
 
-static void load_end(struct sum_op *op)
+static void size_doubted(struct sum_op *op)
 {
-    if (op->rc == 0 && !op->object->is_loaded)
-        take_sums(op);
+    op->object->has_no_size = op->rc != 0;
     task_settle(op);
 }
+
+/* Compare the size with the header's. @return has the object lost bytes? */
+static bool take_size(struct sum_object *object)
+{
+    bool is_short = sums_is_short(&object->seal, &object->dirty, object->size);
+
+    if (object->seal.state != OBJ_OPEN)
+        return is_short;
+    if (is_short && !object->is_short && object->seal.size != SUMS_SIZE_LOST)
+        log_error("object %016llx has %llu of its %llu bytes",
+                  (unsigned long long)object->ino,
+                  (unsigned long long)object->size,
+                  (unsigned long long)object->seal.size);
+    object->is_short = is_short;
+    if (!is_short && object->seal.size > object->size)
+        object->seal.size = object->size;
+    return is_short;
+}
+
+static void load_end(struct sum_op *op)
+{
+    struct obj_io *io;
+
+    if (op->rc == 0 && !op->object->is_loaded)
+        take_sums(op);
+    if (op->rc != 0 || !take_size(op->object) ||
+        op->store->config.others.read == NULL) {
+        task_settle(op);
+        return;
+    }
+    op->object->has_no_size = true; /* others wait for the answer */
+    op->step = size_doubted;
+    io = op_transfer(op, OBJ_STAT, 0);
+    io->is_short = true;
+    store_submit(op->store, io);
+}
+
+static void ask_for_header(struct sum_op *op);
 
 /* What the other transfers have brought is still there. */
 static void take_header_of_place(struct sum_op *op)
@@ -164,19 +202,22 @@ static void take_header_of_place(struct sum_op *op)
     char *there = op->bounce + SUMS_BLOCK;
     struct sums_header header;
 
-    if (op->rc == 0 && sums_header_decode(there, SUMS_HEADER_SIZE,
-                                          op->object->ino, &header) == 0) {
-        memcpy(op->bounce, there, SUMS_HEADER_SIZE);
-        header_io->result = SUMS_HEADER_SIZE;
-        note_mended(op->store, op->object->ino, 0, "the header of its sums");
+    if (op->rc != 0 ||
+        sums_header_decode(there, (size_t)op->transfers[0].io.result,
+                           op->object->ino, &header) != 0) {
+        op->mend.nth++;
+        ask_for_header(op);
+        return;
     }
-    op->rc = header_io->result < 0 ? (int)header_io->result : 0;
+    memcpy(op->bounce, there, SUMS_HEADER_SIZE);
+    header_io->result = SUMS_HEADER_SIZE;
+    note_mended(op->store, op->object->ino, 0, "the header of its sums");
     load_end(op);
 }
 
 static void ask_for_header(struct sum_op *op)
 {
-    int place = current_place(op->store, op->object->ino, 0);
+    int place = current_place(op->store, op->object->ino, op->mend.nth);
     struct obj_io *io;
 
     if (place < 0) {
@@ -184,6 +225,8 @@ static void ask_for_header(struct sum_op *op)
         load_end(op);
         return;
     }
+    op->rc = 0;
+    op->mend.nth = (unsigned)place;
     op->step = take_header_of_place;
     io = op_transfer(op, OBJ_READ, 1);
     io->length = SUMS_HEADER_SIZE;
@@ -206,6 +249,7 @@ static void load_done(struct sum_op *op)
         return;
     }
     op->rc = 0;
+    op->mend.nth = 0;
     await_places(op, ask_for_header);
 }
 
@@ -215,7 +259,8 @@ void sums_doubt_empty(struct obj_store *base)
 
     for (struct sum_object *object = store->objects_used; object != NULL;
          object = object->next)
-        if (object->is_loaded && object->size == 0 && object->ops == NULL)
+        if (object->is_loaded && (object->size == 0 || object->is_short) &&
+            object->ops == NULL)
             object->has_no_size = true;
 }
 
@@ -249,7 +294,8 @@ bool object_may_pack(const struct sums_store *store,
         return false;
     if (object->size > 0)
         return object->size <= SLOT_DATA_MAX;
-    return io != NULL && io->verb == OBJ_MARK && io->mark == OBJ_BEGIN_FETCH;
+    return io != NULL && io->verb == OBJ_MARK &&
+           (io->mark == OBJ_BEGIN_FETCH || io->mark == OBJ_LOSE);
 }
 
 struct obj_io *header_transfer(struct sum_op *op, const struct sum_object *object)

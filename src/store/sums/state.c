@@ -11,6 +11,9 @@
  * target is away: else bytes of a write that only that copy has got would count
  * as lost here, and come back with a header that has no seal.
  *
+ * An object that is marked as lost gets an empty file first, so that listings and
+ * fills find it.
+ *
  * A repeat does all steps again: the first try may have ended anywhere.
  *
  * Possible failure modes are the device's. If the header fails, the new state
@@ -27,6 +30,8 @@ static bool is_to_absent(const struct obj_io *io)
 
 static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
 {
+    if (io->mark == OBJ_LOSE)
+        return true;
     if (is_to_absent(io))
         return io->turn > seal->turn ||
                (io->turn == seal->turn && seal->state == OBJ_ABSENT);
@@ -38,10 +43,37 @@ static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
            (seal->state == OBJ_SEALED && io->turn == seal->turn);
 }
 
+/* Would it read, keep or seal what a short object has lost? Reads of the rest fail
+ * too: the caller may have been told the short size. */
+static bool needs_lost_bytes(const struct sum_object *object,
+                             const struct obj_io *io)
+{
+    if (io->verb == OBJ_TRUNCATE)
+        return io->offset > object->size;
+    if (io->verb == OBJ_MARK)
+        return io->mark == OBJ_SEAL;
+    return io->verb == OBJ_READ || io->verb == OBJ_WRITE;
+}
+
+bool header_shows_loss(const void *at, size_t len, uint64_t ino, uint64_t size,
+                       uint64_t *former_out)
+{
+    struct sums_header header;
+
+    if (sums_header_decode(at, len, ino, &header) != 0 ||
+        header.seal.state != OBJ_OPEN ||
+        !sums_is_short(&header.seal, &header.dirty, size))
+        return false;
+    *former_out = header.seal.size;
+    return true;
+}
+
 int state_refusal(const struct sum_object *object, const struct obj_io *io)
 {
     const struct sums_seal *seal = &object->seal;
 
+    if (object->is_short && needs_lost_bytes(object, io))
+        return -ERR_LOST;
     if (io->verb == OBJ_MARK)
         return may_mark(seal, io) ? 0 : -ESTALE;
     if (io->verb == OBJ_READ)
@@ -94,6 +126,7 @@ static void write_seal(struct sum_op *op, const struct sums_seal *seal)
     struct sum_object *object = op->object;
 
     object->seal = *seal;
+    object->is_short = seal->size == SUMS_SIZE_LOST;
     object->has_header = true;
     object->is_foreign = false;
     op->step = header_written;
@@ -171,10 +204,53 @@ static void time_known(struct sum_op *op)
     store_submit(op->store, op_transfer(op, OBJ_TRUNCATE, 0));
 }
 
+/* Its first region is clean, or the header would show no loss. */
+static void empty_file_synced(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+
+    if (op->rc != 0) {
+        mark_end(op);
+        return;
+    }
+    object->dirty = object->stale = (struct sums_regions){0};
+    write_seal(op, &(struct sums_seal){OBJ_OPEN, 0, SUMS_SIZE_LOST});
+}
+
+static void empty_file_made(struct sum_op *op)
+{
+    op->step = empty_file_synced;
+    if (op->rc != 0)
+        mark_end(op);
+    else
+        store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
+}
+
+static void lose(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+    struct obj_io *io;
+
+    op->user->size_out = object->size;
+    if (object->size > 0 || object->seal.state != OBJ_OPEN) {
+        mark_end(op);
+        return;
+    }
+    object->writes++;
+    op->step = empty_file_made;
+    io = op_transfer(op, OBJ_TRUNCATE, 0);
+    io->makes_file = true;
+    store_submit(op->store, io);
+}
+
 void mark_start(struct sum_op *op)
 {
     op->object->task = op;
     op->cuts = false;
+    if (op->user->mark == OBJ_LOSE) {
+        lose(op);
+        return;
+    }
     if (is_to_absent(op->user)) {
         make_absent(op);
         return;

@@ -281,7 +281,7 @@ static void sums_flush(struct obj_store *base)
     struct sums_store *store = store_of(base);
 
     store->is_flushing = true;
-    store->has_unflushed = false;
+    store->has_unflushed = store->has_flushed = false;
     store->flush_at = 0;
 }
 
@@ -352,11 +352,21 @@ static void boots_read(struct obj_io *io)
     ((struct boots_read *)io)->is_done = true;
 }
 
-/* Whose sums are to be trusted? Of another start of the machine: nobody's. Nor
- * after a term in which another place served: its sums have replaced these. */
+/* A list holds while nothing unsynced is lost, and for one term: in a later one
+ * the sums of a place that missed the flush may have replaced these. Release 0.4
+ * names its machine also where there are other places. */
+static bool list_holds(const struct sums_config *config, uint64_t key)
+{
+    key ^= rng_mix(config->term - (config->term > 0));
+    return config->machine != 0 &&
+           (key == config->machine || key == SUMS_BOOTS_DURABLE ||
+            (key == config->epoch && key != 0));
+}
+
+/* Read whose sums are to be trusted. */
 static int read_boots(struct sums_store *store)
 {
-    uint64_t machine = store->config.machine, term = store->config.term;
+    const struct sums_config *config = &store->config;
     struct boots_read read = {.io = {.verb = OBJ_READ,
                                      .part = 1,
                                      .ino = SUMS_BOOTS_INO,
@@ -371,10 +381,11 @@ static int read_boots(struct sums_store *store)
         return (int)read.io.result;
     if (sums_boots_decode(read.sector, (size_t)read.io.result, &store->boots) !=
             0 ||
-        store->boots.machine != (machine ^ rng_mix(term - (term > 0))) ||
-        machine == 0)
+        !list_holds(config, store->boots.machine))
         store->boots = (struct sums_boots){0};
-    store->boots.machine = machine ^ rng_mix(term);
+    store->boots.machine =
+        (config->epoch != 0 ? config->epoch : config->machine) ^
+        rng_mix(config->term);
     return 0;
 }
 

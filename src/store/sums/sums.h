@@ -14,7 +14,8 @@
  * object has no valid header yet. Who opens a store finds such regions `stale`
  * and sums them again at the first touch. A region is clean again when its
  * bytes and then its sums are durable. Sums of a process that ended in order
- * hold as long as the machine runs, and no other place has served meanwhile.
+ * hold until unsynced writes may be lost. With other places they hold for the
+ * next term, whichever place serves it.
  *
  * Reads and writes of one object that share a block go one after the other, in
  * the order of their coming, if one of them writes.
@@ -26,6 +27,10 @@
  *   -ERR_CORRUPT, bad_offset says which. So does a write that would have kept a
  *   part of such a block, unless it replaces zeros only: then the next read
  *   finds out.
+ *
+ * - An open object is shorter than its header says, or gone, or marked as lost:
+ *   -ERR_LOST, until it is cut to what it has. STAT gives the former size, if
+ *   that is known.
  *
  * - A write fails: its region is stale, since nobody knows what it has left.
  *
@@ -69,6 +74,7 @@ struct sums_config {
     uint64_t boot;             /* differs at each start, not 0 */
     uint64_t machine;     /* differs at each start of the machine; 0: unknown */
     uint64_t term;        /* with other places: counts the starts of all */
+    uint64_t epoch;       /* with them: changes if unsynced writes may be lost */
     unsigned ops_max;     /* reads and writes at once [256] */
     unsigned units_max;   /* sums in memory, 1 MiB of data each [8192] */
     unsigned objects_max; /* objects known in memory [8192] */
@@ -85,7 +91,12 @@ int sums_create(struct obj_store *below, const struct sums_config *config,
                 struct obj_store **store_out);
 
 /** Ask the store below again for the size of each object that is known as
- *  empty, before its next use. */
+ *  empty or short, before its next use. */
 void sums_doubt_empty(struct obj_store *base);
+
+/** A flush has ended, and the whole device was synced since: let the sums hold
+ *  across a restart of the machine. Not with other places. obj_pending() tells
+ *  when it has ended. */
+void sums_keep_flushed(struct obj_store *base);
 
 #endif

@@ -21,6 +21,7 @@ enum { FSCK_REPAIRED = 1, FSCK_LEFT = 4, FSCK_FAILED = 8, FSCK_USAGE = 16 };
 struct wish {
     struct tool_place place;
     bool is_repair;
+    bool frees_stray;
     bool is_json;
     bool is_terminal;
     uint64_t drawn_ns;
@@ -52,6 +53,8 @@ static void print_text(const struct capstan_problem *problem)
         printf(": inode %016" PRIx64, problem->ino);
     if (problem->dir != 0)
         printf(": name \"%s\" in %016" PRIx64, problem->text, problem->dir);
+    if (*capstan_problem_path(problem) != '\0')
+        printf(": %s", capstan_problem_path(problem));
     printf(": %s%s\n", problem->prose,
            problem->is_repaired ? " (repaired)" : "");
 }
@@ -64,6 +67,7 @@ static void print_json(struct json *json, const struct capstan_problem *problem)
     json_number(json, "inode", problem->ino);
     json_number(json, "directory", problem->dir);
     json_text(json, "name", problem->text);
+    json_text(json, "path", capstan_problem_path(problem));
     json_text(json, "meaning", problem->prose);
     json_bool(json, "repaired", problem->is_repaired);
     json_close(json, '}');
@@ -122,7 +126,9 @@ static int check(struct capstan_session *session, struct wish *wish)
         json_open(&wish->json, NULL, '{');
         json_open(&wish->json, "problems", '[');
     }
-    if (capstan_check(session, &options, &counts) != 0) {
+    if (capstan_check_with(session, &options,
+                           wish->frees_stray ? CAPSTAN_CHECK_FREE_STRAY : 0,
+                           &counts) != 0) {
         clear_progress(wish);
         tool_session_error(session, "fsck");
         return FSCK_FAILED;
@@ -137,6 +143,8 @@ int cmd_fsck(const struct tool_command *command, int argc, char **argv)
     const struct option_row rows[] = {
         {0, "repair", NULL, "put right what needs no guess", OPTION_FLAG,
          &wish.is_repair, 0, 0},
+        {0, "free-stray", NULL, "with --repair: free data of files that are gone",
+         OPTION_FLAG, &wish.frees_stray, 0, 0},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &wish.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END,
@@ -146,6 +154,10 @@ int cmd_fsck(const struct tool_command *command, int argc, char **argv)
 
     if (rc != OPTIONS_RUN)
         return rc == TOOL_USAGE ? FSCK_USAGE : rc;
+    if (wish.frees_stray && !wish.is_repair) {
+        tool_error("--free-stray", "needs --repair");
+        return FSCK_USAGE;
+    }
     if (tool_session_open(&wish.place, &session) != TOOL_OK)
         return FSCK_FAILED;
     rc = check(session, &wish);

@@ -36,7 +36,13 @@ static int gather(struct changes *changes, const char *order,
 {
     for (uint32_t i = 0; i < UPKEEP_RECORDS; i++)
         if (given[i] != NOT_GIVEN)
-            add(changes, i, given[i] != 0 ? given[i] : UPKEEP_NEVER);
+            add(changes, i,
+                given[i] != 0 || i == UPKEEP_REPAIR_RATE ? given[i] : UPKEEP_NEVER);
+    if (given[UPKEEP_REPAIR_RATE] != 0 &&
+        given[UPKEEP_REPAIR_RATE] < SCRUB_RATE_MIN) {
+        tool_error("--repair-rate", "at least 256K, or 0 for no limit");
+        return TOOL_USAGE;
+    }
     if (order == NULL)
         return TOOL_OK;
     if (strcmp(order, "pause") != 0 && strcmp(order, "resume") != 0) {
@@ -66,6 +72,9 @@ static void show(const struct upkeep_state *state, bool is_json)
         upkeep_duration(state->values[UPKEEP_REPAIR_AFTER][0], repair),
         upkeep_duration(state->values[UPKEEP_SCRUB_EVERY][0], scrub), rate,
         upkeep_duration(state->values[UPKEEP_QUOTA_EVERY][0], quota));
+    progress_size(rate, (double)state->values[UPKEEP_REPAIR_RATE][0]);
+    if (state->values[UPKEEP_REPAIR_RATE][0] != 0)
+        printf("repair: at most %s a second for each copy\n", rate);
     upkeep_print(state, state->values[UPKEEP_REPAIR_HELD][0] != REPAIR_FREE);
 }
 
@@ -91,6 +100,8 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
         {0, "repair-after", "AGE",
          "make copies anew that are away so long; 0: never", OPTION_AGE,
          &given[UPKEEP_REPAIR_AFTER], 0, OPTION_AGE_MAX},
+        {0, "repair-rate", "SIZE", "bytes a second of each copy; 0: no limit",
+         OPTION_SIZE, &given[UPKEEP_REPAIR_RATE], 0, INT64_MAX},
         {0, "scrub-every", "AGE", "from the end of a scrub to the next",
          OPTION_AGE, &given[UPKEEP_SCRUB_EVERY], 0, OPTION_AGE_MAX},
         {0, "scrub-rate", "SIZE", "bytes a second of each target", OPTION_SIZE,

@@ -6,6 +6,8 @@
  */
 #include "tools/copies/move.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +27,8 @@
 #define SILENT_NS                                                              \
     60000000000u /* then a move is given up: it can be repeated                \
                   */
+#define CHECK_NS 3600000000000u /* a command that does not wait takes a check so old */
+#define SCRUB_BYTES (8u << 20)
 #define PARTS 1000u
 #define PORT_SKIPS 16u /* after a copy that did not start: its port may be taken */
 
@@ -186,6 +190,7 @@ static bool is_filled(struct move *move, const struct scene *scene,
     move->lacking = scene_is_synced(copy) ? 0 : scene->lacking;
     if (scene_is_synced(copy))
         return true;
+    move->is_checked = false;
     if (copy->rc != 0)
         wait_for(move, true, "the copy on server %s does not answer: %.200s",
                  copy->server, copy->error);
@@ -195,6 +200,112 @@ static bool is_filled(struct move *move, const struct scene *scene,
         wait_for(move, false, "the copy on server %s is being filled",
                  copy->server);
     return false;
+}
+
+/* The same check for a server of release 0.4, all at once. */
+static int scrub(const struct moves *moves, const struct move *move,
+                 const struct scene *scene, struct capstan_verify *check_out)
+{
+    struct capstan_session *session = moves->map->session;
+    struct capstan_scrub place = {0};
+    struct capstan_scrub_bad bad;
+    struct scene after;
+    size_t nbad;
+    int rc = 0;
+
+    *check_out = (struct capstan_verify){0};
+    capstan_session_set_timeout(session, HAND_OVER_MS);
+    while (rc == 0 && !place.is_done && !tool_interrupted()) {
+        rc = capstan_target_scrub(session, move->target, SCRUB_BYTES, &place, &bad,
+                                  1, &nbad);
+        if (rc == 0 && nbad > 0 && bad.ino != check_out->ino) {
+            check_out->ino = bad.ino;
+            check_out->damaged++;
+        }
+    }
+    capstan_session_set_timeout(session, LOOK_MS);
+    if (rc != 0 || scene_look(session, move->target, &after) != 0)
+        return rc;
+    for (size_t i = 0; i < after.count && i < scene->count; i++)
+        if (scene_is_synced(&after.copies[i]) && scene_is_synced(&scene->copies[i]))
+            check_out->copies |= 1u << after.copies[i].copy;
+    check_out->is_done = place.is_done;
+    return 0;
+}
+
+/* The check has found damage. It is no loss to give up a copy that took part. */
+static bool may_leave_damage(const struct moves *moves, struct move *move,
+                             const struct capstan_copy *old,
+                             const struct capstan_verify *check)
+{
+    char object[32];
+
+    if ((check->copies >> old->copy & 1) || moves->is_forced) {
+        snprintf(object, sizeof(object), "target %u", move->target);
+        tool_error(object, "warning: files are damaged on all copies in sync; "
+                           "`capstan scrub` names them");
+        return true;
+    }
+    move->has_damage = true;
+    fail(move,
+         "inode %016" PRIx64 " is damaged, and the copy on server %s may have it "
+         "whole: start that server, or give its copy up by `capstan target "
+         "remove-copy %u --copy %u`",
+         check->ino, old->server, move->target, old->copy);
+    return false;
+}
+
+/* Can it take part in a check, now or soon? */
+static bool may_take_part(const struct capstan_copy *copy)
+{
+    return scene_is_synced(copy) || copy->state == CAPSTAN_COPY_FILLED ||
+           (copy->state == CAPSTAN_COPY_BEHIND &&
+            strcmp(copy->error, CAPSTAN_COPY_FULL) != 0);
+}
+
+/* @return do the copies that stay have all that `old` has whole? Else the move
+ * waits, or has failed. */
+static bool is_checked(const struct moves *moves, struct move *move,
+                       const struct scene *scene, const struct capstan_copy *old,
+                       struct progress *progress)
+{
+    struct capstan_session *session = moves->map->session;
+    const struct capstan_copy *next = scene_replacement(scene, old->copy);
+    struct capstan_verify check;
+    int rc;
+
+    if (move->is_checked)
+        return true;
+    if (move->check_ns == 0) {
+        move->check_ns = tool_now_ns();
+        if (!moves->is_left)
+            say(moves, progress, move, "its copies are checked");
+    }
+    rc = capstan_target_verify(
+        session, move->target, old->copy,
+        moves->is_left ? CHECK_NS : tool_now_ns() - move->check_ns, &check);
+    if (rc == -ENOTSUP)
+        rc = scrub(moves, move, scene, &check);
+    if (rc != 0) {
+        wait_for(move, true, "its copies cannot be checked: %.200s",
+                 capstan_session_error(session));
+        return false;
+    }
+    if (!check.is_done || (next != NULL && scene_is_synced(next) &&
+                           !(check.copies >> next->copy & 1))) {
+        wait_for(move, check.steps == move->check_steps,
+                 "its copies are being checked: %u %%", check.permille / 10);
+        move->check_steps = check.steps;
+        return false;
+    }
+    if (!(check.copies >> old->copy & 1) && may_take_part(old)) {
+        wait_for(move, old->state != CAPSTAN_COPY_FILLED,
+                 "the copy on server %s is to take part in the check", old->server);
+        return false;
+    }
+    move->is_checked =
+        check.damaged == 0 || may_leave_damage(moves, move, old, &check);
+    return move->is_checked;
 }
 
 /* @return true when another copy serves. */
@@ -237,7 +348,8 @@ static bool discards(const struct moves *moves, const struct move *move,
         next != NULL ? cluster_copy(moves->map->cluster, move->target, next->copy)
                      : NULL;
 
-    return next != NULL ? entry != NULL && entry->discards : move->discards;
+    return next != NULL && !move->is_removal ? entry != NULL && entry->discards
+                                             : move->discards;
 }
 
 /* The old copy goes, and a new one comes with the same edit, if there is to be
@@ -258,6 +370,10 @@ static void let_go(struct moves *moves, struct move *move,
          .disk = move->disk,
          .replaces = CAPSTAN_COPY_NONE}};
 
+    if ((scene_is_synced(old) || move->check_ns != 0 ||
+         (to == NULL && !move->is_removal)) &&
+        !is_checked(moves, move, scene, old, progress))
+        return;
     if (old == scene->leader && !hand_over(moves, move, scene, progress))
         return;
     if (!edit(moves, move, edits, to != NULL ? 2 : 1))
@@ -355,7 +471,7 @@ static void begin_replacement(struct moves *moves, struct move *move,
     else if (!is_same && scene_on(scene, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
     else if (scene_is_synced(old) ? is_full && moves->is_forced
-                                  : is_full || !move->discards)
+                                  : is_full || (!move->discards && old->rc != 0))
         let_go(moves, move, scene, old, to, progress);
     else if (is_full)
         fail(move, "it cannot have more copies, so a copy in sync would go "
@@ -391,13 +507,17 @@ static bool may_give_up(const struct scene *scene, const struct capstan_copy *ol
 }
 
 static void give_up(struct moves *moves, struct move *move,
-                    const struct capstan_copy *next, struct progress *progress)
+                    const struct scene *scene, const struct capstan_copy *next,
+                    struct progress *progress)
 {
     const struct cluster_edit undo = {.target = move->target,
                                       .is_removal = true,
                                       .copy = next->copy,
                                       .discards = true};
 
+    if ((scene_is_synced(next) || move->check_ns != 0) &&
+        !is_checked(moves, move, scene, next, progress))
+        return;
     if (!edit(moves, move, &undo, 1))
         return;
     say(moves, progress, move, "its move to server %s is given up", next->server);
@@ -438,7 +558,7 @@ static void step_replacement(struct moves *moves, struct move *move,
         move->state = MOVE_ENDED;
     else if (next != NULL && (moves->is_cancel || is_leaving(moves, next->server)) &&
              may_give_up(scene, old, next))
-        give_up(moves, move, next, progress);
+        give_up(moves, move, scene, next, progress);
     else if (next == NULL)
         begin_replacement(moves, move, scene, old, progress);
     else if (next->rc != 0 && !scene_is_synced(next) && move->is_free &&

@@ -3,8 +3,9 @@
  * Put copies of targets elsewhere, or make or remove some.
  *
  * The happy path of a replacement: the map gets the new copy; the target fills
- * it; if the old one serves, it hands over to the new one; the old one leaves
- * the map. A copy that is lost, or lacks something, leaves at once.
+ * it; the copies that stay are checked, and mended from the old one; if that
+ * serves, it hands over to the new one; the old one leaves the map. A copy that
+ * is lost leaves at once, unless it is to be deleted.
  *
  * All that a move must remember is in the map, so a command that was stopped
  * goes on when it is given again, also on another host.
@@ -49,6 +50,11 @@ struct move {
     char waits_for[CAPSTAN_ERROR_TEXT_MAX];
     uint64_t since_ns; /* it has waited for something that does not answer */
     unsigned lacking;  /* of 1000 parts of the new copy */
+
+    uint64_t check_ns;    /* when it first asked for the check; 0: not yet */
+    uint64_t check_steps; /* as the target last told */
+    bool is_checked;
+    bool has_damage; /* it has failed for damage that the old copy may mend */
 };
 
 struct moves {

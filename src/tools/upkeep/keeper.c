@@ -21,7 +21,7 @@
 
 #define TIMEOUT_MS 10000
 #define LOOK_SEC 10       /* between looks at copies; after a failure */
-#define FULL_SEC 60       /* between looks while no server has room */
+#define FULL_SEC 60       /* between looks while moves fail */
 #define RESCAN_SEC 30     /* while somebody is at a limit */
 #define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
 #define SESSION_TURNS 600 /* a session keeps every map that it has seen */
@@ -181,7 +181,8 @@ static int keep_copies(struct keeper *keeper)
 {
     uint64_t after = keeper->state.values[UPKEEP_REPAIR_AFTER][0];
     uint64_t held = keeper->state.values[UPKEEP_REPAIR_HELD][0];
-    uint64_t every = held == REPAIR_NO_ROOM ? FULL_SEC : LOOK_SEC;
+    uint64_t every =
+        held == REPAIR_NO_ROOM || held == REPAIR_DAMAGE ? FULL_SEC : LOOK_SEC;
     int hold = REPAIR_FREE;
 
     if (!has_passed(keeper->looked, after < every ? after : every))

@@ -8,6 +8,9 @@
  * and the lost one leaves the map. Until then it stays, for if its host returns
  * it may be all there is.
  *
+ * If the copy's server still answers, its disk is dead. That takes less time to
+ * believe, and its host does not count as away.
+ *
  * Nothing happens to a target that nobody serves or that has one copy; nor
  * without etcd; nor while several hosts are away, more than one in ten. That is
  * a network's failure rather than theirs, and may be on our side.
@@ -15,6 +18,7 @@
 #include "tools/upkeep/upkeep.h"
 
 #include "tools/copies/move.h"
+#include "tools/copies/survey.h"
 
 #include <capstan/cluster.h>
 
@@ -23,17 +27,22 @@
 
 #define HOSTS_SHARE 10
 #define START_SEC 60 /* a replacement has so long at least to answer */
+#define ASK_SEC 30   /* between surveys for a copy: each makes all servers write to etcd */
 
 struct absence {
     uint16_t target;
     unsigned copy;
     uint64_t since_ns;
+    uint64_t alive_ns; /* its server has answered since then; 0: it does not */
+    uint64_t asked_ns; /* when that was last found out; 0: never */
 };
 
 struct look {
     struct capstan_session *session;
     struct capstan_copies *targets;
     size_t count;
+    struct shared_map *map;
+    struct plan survey; /* of the servers; taken when a copy is away */
     const struct absences *before;
     struct absences now;
     const char **away; /* hosts */
@@ -69,17 +78,41 @@ static size_t count_hosts(struct look *look)
     return n;
 }
 
-/* @return for how many seconds it has been away. */
-static uint64_t note_absence(struct look *look, uint16_t target, unsigned copy)
+static uint64_t seconds_since(uint64_t ns)
+{
+    return ns != 0 ? (tool_now_ns() - ns) / 1000000000u : 0;
+}
+
+/* Servers report through etcd, also when none of their copies can start. */
+static bool server_answers(struct look *look, const char *name)
+{
+    const struct cluster *cluster = look->map->cluster;
+    const struct cluster_server *server = cluster_server(cluster, name);
+
+    if (look->survey.cluster == NULL)
+        survey_take(look->map, NULL, SURVEY_NS, &look->survey);
+    return server != NULL && look->survey.servers != NULL &&
+           look->survey.servers[server - cluster->servers].has_answered;
+}
+
+static const struct absence *note_absence(struct look *look, uint16_t target,
+                                          const struct capstan_copy *copy)
 {
     struct absence *absence = &look->now.list[look->now.count++];
 
-    *absence = (struct absence){target, copy, tool_now_ns()};
+    *absence = (struct absence){target, copy->copy, tool_now_ns(), 0, 0};
     for (size_t i = 0; i < look->before->count; i++)
         if (look->before->list[i].target == target &&
-            look->before->list[i].copy == copy)
+            look->before->list[i].copy == copy->copy)
             *absence = look->before->list[i];
-    return (tool_now_ns() - absence->since_ns) / 1000000000u;
+    if (absence->asked_ns != 0 && seconds_since(absence->asked_ns) < ASK_SEC)
+        return absence;
+    absence->asked_ns = tool_now_ns();
+    if (!server_answers(look, copy->server))
+        absence->alive_ns = 0;
+    else if (absence->alive_ns == 0)
+        absence->alive_ns = tool_now_ns();
+    return absence;
 }
 
 /* On one machine each server counts as a host. */
@@ -98,19 +131,21 @@ static void judge_target(struct look *look, const struct capstan_copies *all,
         const struct capstan_copy *next = scene_replacement(&scene, copy->copy);
         bool is_new = scene.places[i].replaces != CAPSTAN_COPY_NONE &&
                       scene_copy(&scene, scene.places[i].replaces) != NULL;
-        uint64_t seconds;
+        const struct absence *absence;
 
         is_served |= copy->rc == 0 && copy->leads;
-        if (next != NULL && scene_is_synced(next))
+        if (next != NULL && scene_is_synced(next) && move.from == CAPSTAN_COPY_NONE)
             move = (struct move){.target = all->target, .from = copy->copy};
         if (copy->rc == 0 || scene_is_synced(copy))
             continue;
-        seconds = note_absence(look, all->target, copy->copy);
-        if (is_new && seconds < START_SEC)
+        absence = note_absence(look, all->target, copy);
+        if (is_new && seconds_since(absence->since_ns) < START_SEC)
             continue;
-        add_name(look->away, &look->naway,
-                 has_hosts ? copy->node : copy->server);
-        if (seconds >= after && next == NULL)
+        if (absence->alive_ns == 0)
+            add_name(look->away, &look->naway,
+                     has_hosts ? copy->node : copy->server);
+        if (next == NULL && (seconds_since(absence->since_ns) >= after ||
+                             seconds_since(absence->alive_ns) >= REPAIR_DISK_SEC))
             move = (struct move){.target = all->target,
                                  .from = copy->copy,
                                  .is_removal = is_new,
@@ -139,6 +174,9 @@ static int judge(struct look *look, struct shared_map *map, uint64_t after)
     for (unsigned i = 0; i < moves.count; i++)
         if (moves.list[i].is_free && moves.list[i].state == MOVE_FAILED)
             return REPAIR_NO_ROOM;
+    for (unsigned i = 0; i < moves.count; i++)
+        if (moves.list[i].has_damage)
+            return REPAIR_DAMAGE;
     return REPAIR_FREE;
 }
 
@@ -174,11 +212,13 @@ int repair_look(struct capstan_session *session, struct absences *absences,
     struct shared_map map;
     int hold = shared_map_open(&map, session);
 
+    look.map = &map;
     map.is_quiet = true; /* the servers say that etcd is silent */
     if (hold == 0)
         hold = shared_map_read(&map);
     if (hold == 0)
         hold = look_at_all(&look, &map, after);
+    plan_fini(&look.survey);
     shared_map_close(&map);
     free(look.targets);
     free(look.moves);

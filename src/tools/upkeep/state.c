@@ -12,8 +12,9 @@
 #include <string.h>
 #include <time.h>
 
-static_assert(UPKEEP_PAUSED == 2 && UPKEEP_SCRUB_ENDED == 8,
-              "servers read these for their metrics: proto/records.h");
+static_assert(UPKEEP_PAUSED == 2 && UPKEEP_SCRUB_ENDED == 8 &&
+                  UPKEEP_REPAIR_RATE == 10,
+              "servers read these: proto/records.h");
 
 static const uint64_t defaults[UPKEEP_RECORDS] = {
     [UPKEEP_REPAIR_AFTER] = 30 * 60,
@@ -76,6 +77,9 @@ static const char *hold_text(const struct upkeep_state *state)
                "SERVER";
     case REPAIR_NO_ROOM:
         return "no other server has room; capstan server add";
+    case REPAIR_DAMAGE:
+        return "one is kept, since it may have damaged files whole; start its "
+               "server, or remove the files that capstan scrub names";
     default:
         return NULL;
     }
@@ -116,8 +120,8 @@ void upkeep_print(const struct upkeep_state *state, bool has_copies)
     else if (has_copies && hold_text(state) != NULL)
         printf("lost copies: WAIT: %s\n", hold_text(state));
     else if (has_copies)
-        printf("lost copies: made anew after %s\n",
-               upkeep_duration(after, text));
+        printf("lost copies: made anew after %s%s\n", upkeep_duration(after, text),
+               after > REPAIR_DISK_SEC ? ", or 2m if their server runs" : "");
 }
 
 static void add_number(struct json *json, const char *key, uint64_t value)
@@ -136,6 +140,10 @@ void upkeep_add_json(struct json *json, const struct upkeep_state *state)
     json_open(json, "upkeep", '{');
     add_number(json, "paused_since", values[UPKEEP_PAUSED][0]);
     add_number(json, "repair_after_seconds", values[UPKEEP_REPAIR_AFTER][0]);
+    if (values[UPKEEP_REPAIR_RATE][0] != 0)
+        json_number(json, "repair_rate", values[UPKEEP_REPAIR_RATE][0]);
+    else
+        json_null(json, "repair_rate");
     if (hold_text(state) != NULL)
         json_text(json, "repair_waits", hold_text(state));
     add_number(json, "quota_every_seconds", values[UPKEEP_QUOTA_EVERY][0]);

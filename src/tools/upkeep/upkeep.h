@@ -32,6 +32,7 @@ enum upkeep_record {
     UPKEEP_SCRUB_BEGAN, /* when, is it under way? */
     UPKEEP_SCRUB_ENDED, /* by enum scrub_value */
     UPKEEP_REPAIR_HELD, /* enum repair_hold */
+    UPKEEP_REPAIR_RATE, /* of each fill; 0: no limit */
     UPKEEP_RECORDS
 };
 
@@ -47,8 +48,11 @@ enum scrub_value {
     SCRUB_OFFSET,
 };
 
-/* Why lost copies whose time has come are not made anew. */
-enum repair_hold { REPAIR_FREE, REPAIR_MANY_AWAY, REPAIR_NO_ROOM };
+/* Why lost copies whose time has come are not made anew, or not given up. */
+enum repair_hold { REPAIR_FREE, REPAIR_MANY_AWAY, REPAIR_NO_ROOM, REPAIR_DAMAGE };
+
+/* A copy whose server still answers is replaced after so long at most. */
+#define REPAIR_DISK_SEC 120
 
 struct upkeep_state {
     uint64_t values[UPKEEP_RECORDS][CAPSTAN_RECORD_VALUES];

@@ -46,10 +46,23 @@ static void answered(struct obj_io *io)
     ask_next(compare);
 }
 
+static bool is_skipped(const struct compare *compare)
+{
+    struct copies *copies = compare->target->copies;
+    const struct peer *peer =
+        copies != NULL ? copies_nth_peer(copies, compare->nth) : NULL;
+
+    return peer != NULL &&
+           (!peer_has_joined(peer) ||
+            (compare->memory == NULL && (compare->skips >> peer->self->copy & 1)));
+}
+
 static void ask_next(struct compare *compare)
 {
     struct sums_others others = forward_others(compare->target->copied);
 
+    while (is_skipped(compare))
+        compare->nth++;
     compare->io = (struct obj_io){.verb = OBJ_READ,
                                   .part = compare->memory != NULL,
                                   .ino = compare->ino,

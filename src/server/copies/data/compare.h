@@ -27,6 +27,7 @@ struct compare {
      * compared, which is read into it. */
     uint32_t sums[COMPARE_BLOCKS];
     char *memory;
+    unsigned skips; /* copies whose bytes are left out, a bit for each number */
     void (*done)(struct compare *compare);
     uint64_t differs;      /* a bit for each block */
     struct lane_hold hold; /* private from here */

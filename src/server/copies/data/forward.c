@@ -361,7 +361,7 @@ static uint64_t *empty_slot(struct forwarder *self, uint64_t ino)
 static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
 {
     return io->verb == OBJ_STAT && io->part == 0 && self->copies != NULL &&
-           *empty_slot(self, io->ino) != io->ino;
+           (io->is_short || *empty_slot(self, io->ino) != io->ino);
 }
 
 void forward_doubt_empty(struct obj_store *store)
@@ -394,7 +394,7 @@ static void check_size(struct relay *change)
         .copies = change->store->copies,
         .ino = io->ino,
         .size = io->size_out,
-        .is_gone = io->size_out == 0 && io->mtime_ns_out == 0,
+        .is_gone = io->is_short || (io->size_out == 0 && io->mtime_ns_out == 0),
         .only_compares = change->sizes == SIZES_COMPARE,
         .done = size_checked};
     size_check_start(&change->check);
@@ -407,7 +407,8 @@ static void made_here(struct obj_io *io)
 
     if (io->result >= 0 &&
         (change->sizes != SIZES_IF_EMPTY ||
-         (io->size_out == 0 && may_find_loss(change->store, io)))) {
+         ((io->size_out == 0 || io->is_short) &&
+          may_find_loss(change->store, io)))) {
         check_size(change);
         return;
     }

@@ -102,6 +102,8 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     if (rc == 0 && read->was_current &&
         !peer_io_is_current(read->peer_io, read->nth, io->ino))
         rc = -ESTALE;
+    if (rc != 0 && rc != -EIO && read->req.term != 0)
+        read->peer_io->target->copies->nfaults++;
     if (rc == -ETIMEDOUT)
         read->peer_io->silent_until_ns[call->place - 1] =
             now_of(read->peer_io) + PEER_IO_REST_NS;

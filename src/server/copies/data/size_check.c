@@ -34,7 +34,7 @@ static void judge(struct size_check *check, const struct peer *peer, int64_t got
     int64_t same = check->size > 0;
 
     check->compared |= bit;
-    check->shorter |= got < same ? bit : 0;
+    check->shorter |= got < same && is_current(check, peer) ? bit : 0;
     check->longer |= got > same ? bit : 0;
     check->is_proven |= got > same && is_current(check, peer);
 }

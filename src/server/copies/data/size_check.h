@@ -5,7 +5,7 @@
  * can tell. The shorter one is the damaged one.
  *
  * A copy that may have missed changes tells nothing, unless the object has no
- * file here. Then the names tell a loss from a removal: objects are removed only
+ * file here, or its header shows the loss. Then the names tell a loss from a removal: objects are removed only
  * after the last name of their file.
  *
  * Another copy's object is filled anew. If it is the one here, this copy stops
@@ -26,7 +26,7 @@ struct size_check {
     struct copies *copies;
     uint64_t ino;
     uint64_t size; /* here */
-    bool is_gone;  /* here: it has no file */
+    bool is_gone;  /* here: it has no file, or is shorter than its header says */
     bool only_compares; /* nothing is restored */
     void (*done)(struct size_check *check);
     /* Copies, a bit for each by number. */

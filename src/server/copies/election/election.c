@@ -256,6 +256,8 @@ static void take_over_marks(struct election *election)
         else if (marks->unproven[i] == 0 ||
                  !served_last(election, &election->before))
             marks->unproven[i] = marks->own;
+    if (marks->has_gaps && marks->own > marks->complete)
+        marks->contact_wall_ns = 0; /* half filled, it may lack old files too */
     marks_set_whole(marks);
     marks->own = mark_of_term(election->store.now.term);
 }
@@ -654,6 +656,13 @@ enum proto_copy_wait election_wait(const struct election *election,
     return election->store.error[0] != '\0' ? PROTO_COPY_ETCD : election->wait;
 }
 
+/* Such a copy cannot tell a primary that is gone from one that it does not hear.
+ */
+static bool is_being_filled(const struct election *election)
+{
+    return election->record->state.id == 0 || election->record->marks->has_gaps;
+}
+
 static void warn(struct election *election, uint64_t now)
 {
     unsigned id = election->target->config.target, awaited;
@@ -671,6 +680,10 @@ static void warn(struct election *election, uint64_t now)
                  "other one is in sync. `capstan target promote --force %u` "
                  "goes on with the copy that is furthest",
                  id, id);
+    else if (wait != PROTO_COPY_READY && is_being_filled(election))
+        log_warn("target %u: this copy is not in sync, and hears from none that "
+                 "serves. `capstan status` tells whether one does",
+                 id);
     else if (wait != PROTO_COPY_READY)
         log_warn("target %u waits for the copy on server %s, which %s newer "
                  "data. Start that server, or, if it is lost, use `capstan "
@@ -684,6 +697,7 @@ bool election_hear(struct election *election, uint64_t now)
     if (election->is_claiming || election->is_won || election->order != NULL)
         return false;
     election->heard_ns = election->seen_ns = now;
+    election->warn_ns = now + WARN_NS;
     votes_forget(&election->votes);
     return true;
 }

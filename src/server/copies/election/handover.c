@@ -3,6 +3,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "server/check/verify.h"
 #include "server/copies/copies.h"
 #include "server/data/data.h"
 #include "server/server.h"
@@ -64,7 +65,8 @@ void copies_hand_over(struct copies *copies, struct rpc_request *request)
 static bool is_drained(const struct srv_target *target)
 {
     return rpc_active(target->rpc) == 1 && target->exec->pending == 0 &&
-           target->data->njobs == 0 && obj_pending(target->objects) == 0;
+           target->data->njobs == 0 && obj_pending(target->objects) == 0 &&
+           verify_is_idle(target->verify);
 }
 
 static bool is_written(const struct copies *copies)

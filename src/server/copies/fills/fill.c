@@ -5,20 +5,12 @@
  * to their size here; then list ours and copy each (fill_step.c). The walk goes
  * on to the next shard while objects of earlier ones are on their way, for a
  * shard may have few. A lane is marked as done when all of its shard is.
- *
- * The pace: users go first. While they ask this target for anything, one step
- * is under way at a time, and then the fill rests for twice as long. So it
- * takes the same part of a device, a network and a processor, however fast they
- * are. The cluster's fill_mib_s is a limit beside that.
  */
 #include "server/copies/fills/fill_private.h"
 
 #include "base/mem.h"
 #include "proto/wire.h"
 #include "server/server.h"
-
-#define USERS_NS (100 * NS_PER_MS) /* clients are active so long after a request */
-#define RESTS 2                    /* times as long as a step */
 
 static struct dirty_map *missing(const struct fill *fill)
 {
@@ -176,7 +168,7 @@ static struct fill_item *next_item(struct fill *fill, struct fill_item *idle)
 static bool has_more_bytes(const struct fill_item *item)
 {
     return item->stage == FILL_BYTES && item->offset < item->size &&
-           (item->nsteps == 0 || item->offset > COPY_BYTES_MAX);
+           (item->nsteps == 0 || item->npieces > 1);
 }
 
 /* @return an item that can do with another step, or NULL. */
@@ -203,64 +195,6 @@ static struct fill_item *find_work(struct fill *fill)
 }
 
 /*
- * The pace.
- */
-
-static bool has_users(const struct fill *fill, uint64_t now)
-{
-    return fill->users_ns != 0 && now - fill->users_ns < USERS_NS;
-}
-
-static uint64_t requests_of_users(const struct fill *fill)
-{
-    const uint64_t *value = fill->target->counters.value;
-
-    return value[COUNTER_reads] + value[COUNTER_writes] +
-           value[COUNTER_names_ops];
-}
-
-static bool may_begin(struct fill *fill, uint64_t now)
-{
-    uint64_t users = requests_of_users(fill);
-
-    if (users != fill->users)
-        fill->users_ns = now;
-    fill->users = users;
-    fill->is_resting = now < fill->rest_ns;
-    return !fill->is_resting && (fill->nsteps == 0 || !has_users(fill, now));
-}
-
-/* So many bytes are on their way. */
-static void keep_to_limit(struct fill *fill, uint64_t bytes, uint64_t now)
-{
-    uint64_t limit = (uint64_t)fill->target->cluster->fill_mib_s << 20;
-    uint64_t own =
-        fill->peer != NULL ? (uint64_t)fill->peer->self->fill_mib_s << 20 : 0;
-
-    if (own != 0 && (limit == 0 || own < limit))
-        limit = own;
-    if (limit == 0 || bytes == 0)
-        return;
-    if (fill->rest_ns < now)
-        fill->rest_ns = now;
-    fill->rest_ns += bytes * NS_PER_SEC / limit;
-}
-
-void fill_yield(struct fill *fill, const struct fill_step *step)
-{
-    uint64_t now = clock_now(fill->target->clock);
-    uint64_t until_ns = now + RESTS * (now - step->began_ns);
-
-    if (has_users(fill, now) && fill->rest_ns < until_ns)
-        fill->rest_ns = until_ns;
-}
-
-uint64_t fill_next_timer(const struct fill *fill)
-{
-    return fill != NULL && fill->is_resting ? fill->rest_ns : UINT64_MAX;
-}
-
-/*
  * A turn.
  */
 
@@ -277,18 +211,15 @@ int fill_poll(struct fill *fill)
     uint64_t now = clock_now(fill->target->clock);
     struct fill_step *step;
     struct fill_item *item;
-    uint64_t bytes;
     int n = 0;
 
-    while ((step = idle_step(fill)) != NULL && may_begin(fill, now)) {
+    while ((step = idle_step(fill)) != NULL && fill_pace_allows(fill, now)) {
         if (!walk(fill))
             return 1;
         item = find_work(fill);
         if (item == NULL)
             break;
-        bytes = fill_step_start(step, item);
-        fill->brought += bytes;
-        keep_to_limit(fill, bytes, now);
+        fill_step_start(step, item);
         n++;
     }
     return n + settle(fill);
@@ -328,7 +259,7 @@ void fill_start(struct peer *peer, struct fill **fill_out)
         fill->steps[i].fill = fill;
         fill->steps[i].buffer = fill->buffers + (size_t)i * COPY_BYTES_MAX;
     }
-    fill->users = requests_of_users(fill);
+    fill_pace_start(fill);
     next_shard(fill);
     *fill_out = fill;
 }
@@ -349,6 +280,7 @@ void fill_stop(struct fill **fill_p)
     if (fill == NULL)
         return;
     *fill_p = NULL;
+    fill_pace_stop(fill);
     if (fill->is_listing)
         rpc_call_cancel(fill->target->rpc, &fill->list);
     for (unsigned i = 0; i < STEPS; i++) {

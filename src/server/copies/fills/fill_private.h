@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the two halves of a fill share: fill.c walks over the objects and says
+ * What the parts of a fill share: fill.c walks over the objects, fill_pace.c says
  * when something may be done, fill_step.c does it.
  *
  * An object has two files, its bytes and its sums. Each is an item of its own,
@@ -39,6 +39,7 @@ struct fill_item {
     uint64_t offset; /* of the next piece, or reserved range */
     uint64_t size;   /* at the beginning: later changes reach the copy anyway */
     uint64_t unsynced; /* bytes sent since the last sync began */
+    uint64_t npieces;  /* begun */
     unsigned nsteps;   /* under way */
     bool is_new;       /* the copy's file was found empty */
     bool may_pack;     /* as in store/obj.h */
@@ -55,6 +56,8 @@ struct fill_step {
     struct proto_req_copy_read question;
     char *buffer;
     uint64_t began_ns;
+    uint64_t bytes;  /* of its piece, or 0 */
+    uint64_t queued; /* bytes under way when it began, its own included */
     bool is_waiting; /* for the lane */
     bool has_lane;
     bool is_reading;
@@ -65,6 +68,19 @@ struct fill_step {
     bool is_checking;
     bool is_checked;
     struct size_check sizes; /* is_reading is set meanwhile */
+};
+
+struct fill_pace {
+    uint64_t users;     /* count of clients' requests at the last look */
+    uint64_t users_ns;  /* when that count last rose; 0: never */
+    uint64_t rest_ns;   /* nothing begins before this */
+    bool is_resting;    /* a step waits for rest_ns */
+    uint64_t under_way; /* bytes of all steps */
+    uint64_t window;    /* no step begins while so many are */
+    struct rpc_call call; /* for the rate of repairs */
+    struct proto_req_record_get req;
+    bool is_asking;
+    uint64_t ask_ns;
 };
 
 struct fill {
@@ -93,21 +109,27 @@ struct fill {
     struct proto_req_copy_list list_req;
     bool is_listing;
 
-    /* The pace. */
-    uint64_t users;    /* count of clients' requests at the last look */
-    uint64_t users_ns; /* when that count last rose; 0: never */
-    uint64_t rest_ns;  /* nothing begins before this */
-    bool is_resting;   /* a step waits for rest_ns */
+    struct fill_pace pace;
 };
 
-/** Begin the next step of an item. @return the bytes that it brings. */
-uint64_t fill_step_start(struct fill_step *step, struct fill_item *item);
+/** Begin the next step of an item. */
+void fill_step_start(struct fill_step *step, struct fill_item *item);
 
 /** Let go of the lane and the call, if it waits for one. */
 void fill_step_cancel(struct fill_step *step);
 
-/** A step has ended: let users go first. */
-void fill_yield(struct fill *fill, const struct fill_step *step);
+void fill_pace_start(struct fill *fill);
+void fill_pace_stop(struct fill *fill);
+
+/** May another step begin? */
+bool fill_pace_allows(struct fill *fill, uint64_t now);
+
+/** The most bytes that the next step may bring. */
+size_t fill_pace_piece(const struct fill *fill);
+
+/** A step begins with so many bytes, or has ended. */
+void fill_pace_begin(struct fill *fill, struct fill_step *step, uint64_t bytes);
+void fill_pace_end(struct fill *fill, const struct fill_step *step);
 
 /** It was stopped, and nothing is read any more. */
 void fill_free(struct fill *fill);

@@ -16,6 +16,7 @@
  *
  * An object that has no file here is removed there only if its file has no name
  * (data/size_check.h). Else it is lost here: the copy keeps its bytes and its sums.
+ * So it does if the object here is shorter than its header says.
  *
  * A large file is synced as it comes. So the copy's device works beside the
  * network, its time counts for the pace, and no sync outlasts COPY_CALL_NS.
@@ -79,7 +80,7 @@ static void end_step(struct fill_step *step)
     step->item->nsteps--;
     step->item = NULL;
     fill->nsteps--;
-    fill_yield(fill, step);
+    fill_pace_end(fill, step);
 }
 
 /* The item needs nothing more, or goes on with the next stage. */
@@ -399,21 +400,50 @@ static void sizes_checked(struct size_check *check)
     }
 }
 
-static void take_presence(struct fill_step *step)
+static void check_sizes(struct fill_step *step)
 {
-    if (!is_gone(&step->io)) {
-        step->item->may_pack = step->item->part == 1 &&
-                               step->fill->target->level >= LEVEL_1 &&
-                               step->io.size_out <= SLOT_DATA_MAX;
-        begin_part(step);
-        return;
-    }
     step->sizes = (struct size_check){.copies = step->fill->peer->copies,
                                       .ino = step->item->ino,
+                                      .size = step->io.size_out,
                                       .is_gone = true,
                                       .done = sizes_checked};
     step->is_reading = true;
     size_check_start(&step->sizes);
+}
+
+static void header_read(struct obj_io *io)
+{
+    struct fill_step *step =
+        (struct fill_step *)((char *)io - offsetof(struct fill_step, piece));
+    struct sums_header header;
+
+    if (!end_reading(step))
+        return;
+    if (io->result >= 0 &&
+        sums_header_decode(io->memory, (size_t)io->result, io->ino, &header) == 0 &&
+        sums_is_short(&header.seal, &header.dirty, step->io.size_out))
+        check_sizes(step);
+    else
+        begin_part(step);
+}
+
+static void take_presence(struct fill_step *step)
+{
+    if (is_gone(&step->io)) {
+        check_sizes(step);
+        return;
+    }
+    step->item->may_pack = step->item->part == 1 &&
+                           step->fill->target->level >= LEVEL_1 &&
+                           step->io.size_out <= SLOT_DATA_MAX;
+    step->piece = (struct obj_io){.verb = OBJ_READ,
+                                  .part = 1,
+                                  .ino = step->item->ino,
+                                  .length = SUMS_HEADER_SIZE,
+                                  .memory = step->buffer,
+                                  .done = header_read};
+    step->is_reading = true;
+    obj_submit(engine(step->fill), &step->piece);
 }
 
 /* Damage that nothing mends is copied as it is: its checksum tells of it. */
@@ -493,33 +523,33 @@ static void begin(struct lane_hold *hold)
     obj_submit(engine(step->fill), &step->io);
 }
 
-static void take_piece(struct fill_item *item, struct obj_io *io)
+static void take_piece(struct fill_item *item, size_t most, struct obj_io *io)
 {
     uint64_t left = item->size - item->offset;
 
     io->finds_data = item->is_new;
     io->offset = item->offset;
-    io->length = left < COPY_BYTES_MAX ? left : COPY_BYTES_MAX;
+    io->length = left < most ? left : most;
     item->offset += io->length;
+    item->npieces++;
 }
 
-uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
+void fill_step_start(struct fill_step *step, struct fill_item *item)
 {
     const struct stage *stage = &stages[item->stage];
     struct fill *fill = step->fill;
     uint8_t part = item->stage == FILL_VERIFY ? 0 : item->part;
-    uint64_t bytes;
 
     step->item = item;
     item->nsteps++;
     fill->nsteps++;
-    step->began_ns = clock_now(fill->target->clock);
     step->call = (struct rpc_call){0};
     step->req = (struct proto_req_copy_object){0};
     if (item->stage == FILL_SYNC || item->unsynced >= SYNC_EVERY) {
         item->unsynced = 0;
+        fill_pace_begin(fill, step, 0);
         send(step, PROTO_COPY_SYNC);
-        return 0;
+        return;
     }
     step->io = (struct obj_io){.verb = stage->verb,
                                .ino = item->ino,
@@ -527,18 +557,18 @@ uint64_t fill_step_start(struct fill_step *step, struct fill_item *item)
                                .memory = step->buffer,
                                .done = looked};
     if (item->stage == FILL_BYTES)
-        take_piece(item, &step->io);
+        take_piece(item, fill_pace_piece(fill), &step->io);
     if (item->stage == FILL_RESERVE)
         step->io.offset = item->offset;
     step->io.finds_reserved =
         item->stage >= FILL_END && part == 0 && fill->target->level >= LEVEL_1;
-    bytes = step->io.length;
+    fill->brought += step->io.length;
+    fill_pace_begin(fill, step, step->io.length);
     step->hold.lane = lane_of(item->ino);
     step->hold.use = stage->use;
     step->hold.begin = begin;
     step->is_checked = false;
     look(step);
-    return bytes;
 }
 
 void fill_step_cancel(struct fill_step *step)

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * After `promote --force` a target lacks objects, and a missing object would
+ * read as a hole. So it asks the other targets which of their files have a
+ * column here, and marks each such object that is empty as lost (OBJ_LOSE).
+ * Requests for an object wait until that is decided.
+ *
+ * A stale copy asks only for files whose records have changed since it last
+ * heard of another copy. The order is a record of the names until all homes
+ * have answered, so it survives restarts and takeovers.
+ *
+ * Units    times of day, in nanoseconds.
+ * Threads  the target's reactor. All calls but the first two allow NULL.
+ * Failure  a home that does not answer is asked again. One of release 0.4
+ *          cannot tell; that is logged, and its files get no marks.
+ */
+#ifndef CAPSTAN_SERVER_CHECK_LOSS_H
+#define CAPSTAN_SERVER_CHECK_LOSS_H
+
+#include "meta/names_upkeep.h"
+
+struct loss;
+struct rpc_request;
+struct srv_target;
+
+/** The record for a copy that begins to serve by force. */
+struct names_wanted loss_record(const struct srv_target *target);
+
+/** Start, if the record as loaded asks for it. @return 0 or -ENOMEM. */
+int loss_create(struct srv_target *target, const struct names_wanted *record,
+                struct loss **loss_out);
+
+/** Free it, after the objects and rpc are closed. */
+void loss_destroy(struct loss **loss_p);
+
+/** Answer "busy" to a request that must wait. @return false: it need not. */
+bool loss_refuse(const struct loss *loss, struct rpc_request *request);
+
+/** @return things done. */
+int loss_poll(struct loss *loss, uint64_t now);
+uint64_t loss_next_timer(const struct loss *loss);
+
+#endif
