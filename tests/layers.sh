@@ -42,16 +42,17 @@ src/server/copies/record base map proto registry store server/copies/record
 src/server/copies/names  base meta server server/copies/names
 src/client     base auth map net proto registry rpc client capstan
 src/tools      base tools capstan
-src/tools/status   base map registry tools tools/status capstan
+src/tools/status   base map registry tools tools/copies tools/status capstan
 src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
-src/tools/check    base map registry tools tools/status tools/deploy tools/check capstan
+src/tools/check    base map registry tools tools/copies tools/status tools/deploy tools/check capstan
+src/tools/backup   base map registry tools tools/copies tools/backup capstan
 src/tools/upkeep   base tools tools/copies tools/upkeep capstan
 src/tools/trees    base repository tools tools/trees capstan
 src/tools/datasets base loader/format tools tools/trees tools/datasets capstan
 src/tools/tier     base repository tools tools/status tools/deploy tools/trees tools/tier capstan
 src/tools/sync     base repository tools tools/deploy tools/trees tools/datasets tools/tier tools/sync capstan
-src/tools/commands base auth map registry repository loader/format tools tools/status tools/copies tools/deploy tools/check tools/upkeep tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
+src/tools/commands base auth map registry repository loader/format tools tools/status tools/copies tools/deploy tools/check tools/backup tools/upkeep tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/loader     loader
 src/loader/format  base loader loader/format

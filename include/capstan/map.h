@@ -64,6 +64,12 @@ int capstan_session_take_map(struct capstan_session *session, const char *text);
  *  @return 0, or -ETIMEDOUT: no server answers. */
 int capstan_session_ask_map(struct capstan_session *session);
 
+/** The map that a target's server goes by, whatever its version.
+ *  @param text_out  set on success; free(3) it.
+ *  @return 0, -EAGAIN (it has changed meanwhile), -ETIMEDOUT or -ENOMEM. */
+int capstan_target_map(struct capstan_session *session, uint16_t target,
+                       char **text_out);
+
 struct capstan_map_edit {
     uint16_t target;
     int is_removal;

@@ -287,7 +287,8 @@ struct cluster_edit {
     const char *node, *rdma;
     struct members_range range;
     uint64_t version;
-    const unsigned *ports; /* one for each target, then each copy; names stay */
+    const unsigned *ports; /* one for each target, then each copy; names stay.
+                              NULL: all stay */
     enum auth_kind auth;
     const char *secret;
     const struct cluster_deployment *deployment;
@@ -342,6 +343,17 @@ int cluster_grow(const struct cluster *cluster,
 bool cluster_is_outdated(const struct cluster *ours,
                          const struct cluster *in_etcd);
 
+/** A server's targets, then its copies. NULL: it has fewer, or is NULL. */
+static inline const struct cluster_target *
+cluster_entry(const struct cluster_server *server, unsigned index)
+{
+    if (server == NULL || index >= server->targets_count + server->copies_count)
+        return NULL;
+    return index < server->targets_count
+               ? &server->targets[index]
+               : &server->copies[index - server->targets_count];
+}
+
 /** Has `next` every copy of `before`, with its server and directory?
  *  @param text  CLUSTER_TEXT_MAX bytes: which it lacks. */
 bool cluster_keeps_copies(const struct cluster *before, const struct cluster *next,
@@ -361,6 +373,7 @@ enum cluster_choice cluster_choose(const struct cluster *file,
 /** When the cluster was last restored from a backup, in seconds since 1970; 0:
  *  never. The version tells, so that all maps from before count as older. */
 uint64_t cluster_incarnation(const struct cluster *cluster);
+uint64_t cluster_incarnation_of(uint64_t version);
 
 /** The version with which a cluster begins anew from this map. */
 uint64_t cluster_next_incarnation(const struct cluster *cluster, uint64_t now_sec);

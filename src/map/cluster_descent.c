@@ -14,11 +14,16 @@
 #define INCARNATION_STEP 1000000000u
 #define INCARNATION_FIRST 1000000000u /* in 2001 */
 
-uint64_t cluster_incarnation(const struct cluster *cluster)
+uint64_t cluster_incarnation_of(uint64_t version)
 {
-    uint64_t seconds = cluster->version / INCARNATION_STEP;
+    uint64_t seconds = version / INCARNATION_STEP;
 
     return seconds >= INCARNATION_FIRST ? seconds : 0;
+}
+
+uint64_t cluster_incarnation(const struct cluster *cluster)
+{
+    return cluster_incarnation_of(cluster->version);
 }
 
 uint64_t cluster_next_incarnation(const struct cluster *cluster, uint64_t now_sec)

@@ -485,8 +485,9 @@ static int set_address(struct raw_cluster *raw, struct raw_server *server,
         rc = set_optional(&server->rdma, edit->rdma);
     if (rc == 0 && edit->rdma == NULL)
         rc = set_optional(&raw->rdma_provider, NULL);
-    if (rc == 0)
-        rc = set_ports(server->targets, server->targets_count, edit->ports);
+    if (rc != 0 || edit->ports == NULL)
+        return rc;
+    rc = set_ports(server->targets, server->targets_count, edit->ports);
     return rc != 0 ? rc
                    : set_ports(server->copies, server->copies_count,
                                edit->ports + server->targets_count);

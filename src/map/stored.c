@@ -56,17 +56,6 @@ static void path_on(const struct cluster *cluster,
              server->name, cluster->id);
 }
 
-/* Its targets, then its copies; NULL: there are fewer. */
-static const struct cluster_target *entry_of(const struct cluster_server *server,
-                                             unsigned index)
-{
-    if (server == NULL || index >= server->targets_count + server->copies_count)
-        return NULL;
-    return index < server->targets_count
-               ? &server->targets[index]
-               : &server->copies[index - server->targets_count];
-}
-
 /*
  * Whose a directory is.
  */
@@ -131,7 +120,7 @@ unsigned stored_count(const struct cluster *cluster, const char *server,
     unsigned count = 0;
 
     *missing_out = NULL;
-    for (unsigned i = 0; (self = entry_of(own, i)) != NULL; i++) {
+    for (unsigned i = 0; (self = cluster_entry(own, i)) != NULL; i++) {
         struct stored_owner owner = {0};
 
         read_identity(self->directory, &owner);
@@ -184,7 +173,7 @@ static void look_by(struct search *search, const struct cluster *map)
     const struct cluster_target *self;
     char path[PATH_MAX];
 
-    for (unsigned i = 0; (self = entry_of(server, i)) != NULL; i++) {
+    for (unsigned i = 0; (self = cluster_entry(server, i)) != NULL; i++) {
         path_in(self->directory, path);
         look_at(search, path);
     }
@@ -283,7 +272,7 @@ int stored_put(const struct cluster *cluster, const char *server, char *text)
     for (unsigned n = 0; named != NULL && n <= BEFORE_MAX; n++) {
         const struct cluster_server *was = cluster_server(named, server);
 
-        for (unsigned i = 0; (self = entry_of(was, i)) != NULL; i++) {
+        for (unsigned i = 0; (self = cluster_entry(was, i)) != NULL; i++) {
             int own_rc = put_in(cluster, named, self, text);
 
             rc = own_rc != 0 ? own_rc : rc;

@@ -29,7 +29,9 @@
 #include "base/mem.h"
 #include "base/placement.h"
 #include "meta/names_position.h"
+#include "meta/names_upkeep.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <string.h>
 
@@ -217,6 +219,33 @@ int names_skip_numbers(struct names *names, unsigned nopens)
 
     return rc != 0 ? rc
                    : commit(names, move_counter(names, nopens * COUNTER_JUMP));
+}
+
+/* A new generation starts the counter at a fixed number, as it may have done in
+ * the abandoned time. */
+int names_follow_restore(struct names *names, struct names_restore *restore)
+{
+    struct names_key key = names_key_number(NAMES_UPKEEP, restore->number);
+    uint64_t kept[NAMES_SEED_SIZE / 8] = {0};
+    size_t len;
+    int rc = kv_begin(names->kv);
+
+    if (rc != 0)
+        return rc;
+    rc = names_get(names, &key, kept, sizeof(kept), &len);
+    if (rc != 0 && rc != -ENOENT)
+        return commit(names, rc);
+    if (restore->incarnation < le64toh(kept[0]))
+        restore->incarnation = le64toh(kept[0]);
+    if (restore->incarnation == le64toh(kept[0]) &&
+        (kept[0] == 0 || restore->generation == le64toh(kept[1]))) {
+        kv_rollback(names->kv);
+        return 0;
+    }
+    kept[0] = htole64(restore->incarnation);
+    kept[1] = htole64(restore->generation);
+    rc = names_put(names, &key, kept, sizeof(kept));
+    return commit(names, rc == 0 ? move_counter(names, restore->skip) : rc);
 }
 
 int names_level_get(struct names *names, unsigned *level_out)

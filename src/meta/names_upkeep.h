@@ -43,6 +43,18 @@ int names_seed(struct names *names, struct names_seed *seed);
  *  is there already, its first value stays. */
 int names_upkeep_extend(struct names *names, const struct names_wanted *record);
 
+/* The last restore that a store has lived through. */
+struct names_restore {
+    uint64_t number;      /* of the record that keeps it */
+    uint64_t incarnation; /* 0: none */
+    uint64_t generation;  /* of the cluster's targets */
+    uint64_t skip;        /* inode numbers that an abandoned time may have used */
+};
+
+/** Skip inode numbers, once for each incarnation and generation, durably. Sets
+ *  `incarnation` to the stored one if that is later. */
+int names_follow_restore(struct names *names, struct names_restore *restore);
+
 /** Set all but `room`, and the wanted values, in a transaction of its own. */
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
 

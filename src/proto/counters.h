@@ -122,7 +122,10 @@
     X(users_over_quota, "users", "users who are at a limit")                   \
     X(upkeep_paused, "state", "1: repair and scrub are paused; first target")  \
     X(scrub_ended, "s",                                                        \
-      "when upkeep last ended a scrub, since 1970; first target")
+      "when upkeep last ended a scrub, since 1970; first target")             \
+    X(disk_failed, "state", "1: the last probe of the serving copy's disk failed") \
+    X(file_ignored, "state",                                                   \
+      "1: the server's cluster file has settings that the map has not")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -158,7 +161,9 @@
     X(etcd_full)                                                               \
     X(users_over_quota)                                                        \
     X(upkeep_paused)                                                           \
-    X(scrub_ended)
+    X(scrub_ended)                                                             \
+    X(disk_failed)                                                             \
+    X(file_ignored)
 
 enum counter_index {
 #define X(name, unit, prose) COUNTER_##name,

@@ -16,6 +16,7 @@
 #define PROTO_RECORD_SIZE 72u
 #define PROTO_USER_TABLES 2u /* from this table on, the index is a uid */
 #define PROTO_TABLE_WITNESS 0x7769746eu /* servers' own: server/witness.h */
+#define PROTO_RECORD_RESTORE ((uint64_t)0x72737472u << 32) /* names_restore */
 
 #define PROTO_RECORD_DAMAGE ((uint64_t)0x646d6167u << 32) /* check/damage.h */
 #define PROTO_RECORD_LOSS ((uint64_t)0x6c6f7373u << 32)   /* check/loss.h */

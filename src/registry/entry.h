@@ -2,7 +2,8 @@
 /*
  * The way in for a host that has no cluster file. Servers list their cluster in
  * the key `clusters` of cluster 0, which no cluster has for its id. Until there is
- * a key `map`, they offer their cluster file as `entry`.
+ * a key `map`, they offer their cluster file as `entry`. From then on that key
+ * only shows `capstan restore` that servers have used this etcd.
  *
  * Threads  any; calls block for some seconds at most.
  * Failure  said at each call.
@@ -13,7 +14,7 @@
 #include "registry/registry.h"
 
 /** List the cluster. Failures are silent: the caller offers it again later.
- *  @param file  its text; NULL: there is a map. */
+ *  @param file  the text of `entry`, or NULL. */
 void entry_offer(const struct registry_driver *driver,
                  const struct registry_config *config, const char *file);
 

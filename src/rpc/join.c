@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "base/release.h"
 #include "proto/wire.h"
+#include "rpc/incarnations.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -38,6 +39,8 @@ enum more_kind {
     MORE_PROGRAM = 7,  /* u32 release, u8 is it a server, its host's name */
     MORE_FORGOTTEN = 8, /* an answer: u64, ns since replies were forgotten */
     MORE_HOLDER = 9, /* u64: under which the caller holds leases on entries */
+    MORE_MAP_INCARNATION = 24, /* u64: of the first map (incarnations.h) */
+    MORE_INCARNATION = 25,     /* u64: of this target; an answer: ours */
 };
 
 /*
@@ -170,6 +173,28 @@ static int get_credential(struct rpc *rpc, const struct auth_bond *bond,
     return rpc->mute_rc;
 }
 
+/* Without etcd the map tells of no restore, and each target tells its own. */
+static void incarnations_put(const struct rpc_link *link, struct wire_out *out)
+{
+    uint64_t cluster = link->rpc->config.cluster->id;
+
+    number_put(out, MORE_MAP_INCARNATION, incarnation_first(cluster, 0, 0));
+    number_put(out, MORE_INCARNATION,
+               incarnation_first(cluster, link->target->id, 0));
+}
+
+static void incarnations_take(const struct rpc_link *link,
+                              const struct proto_bytes *more)
+{
+    const struct cluster *cluster = link->rpc->config.cluster;
+
+    incarnation_first(cluster->id, 0,
+                      1 + cluster_incarnation_of(number_find(more, MORE_MAP)));
+    if (cluster->etcd_count == 0)
+        incarnation_first(cluster->id, link->target->id,
+                          number_find(more, MORE_INCARNATION));
+}
+
 void rpc_be_mount(struct rpc *rpc, uint64_t holder)
 {
     rpc->holder = holder;
@@ -200,6 +225,8 @@ int join_prove(const struct rpc_link *link, uint8_t *room,
                PROTO_FEATURES_ALL | (rpc->is_mount ? PROTO_IS_MOUNT : 0));
     number_put(&out, MORE_HOLDER, rpc->holder);
     program_put(rpc, &out);
+    if (rpc->config.serve == NULL)
+        incarnations_put(link, &out);
     *more_out = (struct proto_bytes){room, (uint32_t)(out.at - room)};
     return 0;
 }
@@ -218,6 +245,8 @@ int join_accepted(struct rpc_link *link, const struct proto_bytes *more)
     if (more_find(more, MORE_TRUST, 1, &record) && record.data[0] != 0)
         rpc->is_trusted = true;
     map_told(link, number_find(more, MORE_MAP));
+    if (rpc->config.serve == NULL)
+        incarnations_take(link, more);
     if (link->first != NULL && term < link->term)
         return -ERR_ELSEWHERE;
     link->term = term;
@@ -286,6 +315,8 @@ static void welcome(struct rpc *rpc, const struct proto_header *to,
     number_put(&out, MORE_TERM, rpc->config.term);
     number_put(&out, MORE_MAP, rpc->config.cluster->version);
     number_put(&out, MORE_FEATURES, PROTO_FEATURES_ALL);
+    if (!rpc->config.is_backup)
+        number_put(&out, MORE_INCARNATION, 1 + rpc->config.incarnation);
     if (session->forgotten_ns != 0)
         number_put(&out, MORE_FORGOTTEN,
                    clock_now(rpc->config.clock) - session->forgotten_ns);
@@ -417,6 +448,18 @@ static void send_elsewhere(struct rpc *rpc, const struct proto_header *to,
                  "has the remedy");
 }
 
+/* Its open files and cached names may be of a time that was abandoned. */
+static bool is_from_before_restore(const struct rpc *rpc,
+                                   const struct proto_bytes *more)
+{
+    uint64_t of_map = number_find(more, MORE_MAP_INCARNATION);
+    uint64_t of_target = number_find(more, MORE_INCARNATION);
+
+    return (of_map != 0 &&
+            of_map <= cluster_incarnation(rpc->config.cluster)) ||
+           (of_target != 0 && of_target <= rpc->config.incarnation);
+}
+
 /* Names are placed by the list of targets: a client with another list would
  * miss names, and make some that no other client finds. */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
@@ -437,7 +480,11 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
     theirs.generation = req.join.generation;
     if (members_is_same(ours, &theirs)) {
         program_take(&req.join.more, session);
-        if (is_elsewhere(rpc, session, &req.join.more))
+        if (is_from_before_restore(rpc, &req.join.more))
+            refuse(rpc, to, session, -ESTALE,
+                   "the cluster was restored from a backup: start this program "
+                   "or mount again");
+        else if (is_elsewhere(rpc, session, &req.join.more))
             send_elsewhere(rpc, to, session);
         else
             judge(rpc, to, session, &req.join.more);

@@ -178,6 +178,7 @@ struct rpc_config {
     uint64_t term;           /* since when we serve it; see server/copies */
     uint64_t boot;           /* differs at each start of the server */
     uint64_t epoch;          /* and when what was not synced may be lost */
+    uint64_t incarnation;    /* the last restore of its names; 0: none */
     unsigned requests_max;   /* served at once; beyond: "busy, later" */
     unsigned sessions_max;
     size_t replies_bytes; /* for replies that outlive their session */

@@ -198,11 +198,11 @@ static bool nap(struct follower_thread *self)
 {
     struct timespec until;
 
-    clock_gettime(CLOCK_REALTIME, &until);
+    clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_nsec += (long)FOLLOWER_TURN_NS;
     until.tv_sec += until.tv_nsec / (long)NS_PER_SEC;
     until.tv_nsec %= (long)NS_PER_SEC;
-    return sem_timedwait(&self->over, &until) != 0;
+    return sem_clockwait(&self->over, CLOCK_MONOTONIC, &until) != 0;
 }
 
 static void *follow(void *arg)

@@ -222,6 +222,9 @@ void srv_target_counters(struct srv_target *target,
         value[COUNTER_etcd_silent] = *target->config.etcd_state == ETCD_IS_SILENT;
         value[COUNTER_etcd_full] = *target->config.etcd_state == ETCD_IS_FULL;
     }
+    value[COUNTER_disk_failed] = target->disk_rc != 0;
+    if (target->config.is_file_ignored != NULL)
+        value[COUNTER_file_ignored] = *target->config.is_file_ignored;
     value[COUNTER_users_over_quota] = target->quota.len / PROTO_OVER_SIZE;
     value[COUNTER_slowest_ms] = data_slowest_ns(target->data, now) / NS_PER_MS;
     value[COUNTER_names_commits] = target->exec->commits;

@@ -18,8 +18,10 @@
  */
 #include "base/err.h"
 #include "base/log.h"
+#include "server/copies/copies.h"
 #include "server/copies/secondary.h"
 #include "server/data/data.h"
+#include "server/device/probe.h"
 #include "server/server.h"
 #include "server/target.h"
 #include "store/sums/sums.h"
@@ -224,18 +226,44 @@ static void settle(struct srv_target *target)
     }
 }
 
+/* A copy whose disk has died leaves the target to the others. One that has no
+ * other in sync serves what it still can, and its counters tell. */
+static void probe_disk(struct srv_target *target, struct probe *probe)
+{
+    const struct cluster_target *self = cluster_copy(
+        target->config.cluster, target->config.target, target->config.copy);
+    int before = target->disk_rc;
+
+    if (self == NULL)
+        return;
+    probe_turn(probe, self->directory, clock_now(target->clock),
+               &target->disk_rc);
+    if (target->disk_rc == 0)
+        return;
+    if (before == 0)
+        log_error("target %u: the disk of %s fails: %s", self->id,
+                  self->directory, err_text(target->disk_rc));
+    if (target->secondary != NULL)
+        secondary_note_failure(target->secondary, -EIO);
+    else if (target->copies != NULL)
+        copies_note_failure(target->copies, -EIO);
+}
+
 void srv_target_run(struct srv_target *target, const atomic_bool *stop)
 {
-    for (;;) {
-        turn_until(target, is_told, stop, UINT64_MAX);
-        if (target->has_failed)
-            return;
-        if (atomic_load(stop))
-            break;
-        if (!target_follow(target))
+    struct probe probe = {0};
+
+    while (!target->has_failed && !atomic_load(stop)) {
+        if (atomic_load(&target->next_map) != NULL && target_follow(target)) {
+            settle(target);
+            target_open_again(target, false); /* it claims the first term */
             continue;
-        settle(target);
-        target_open_again(target, false); /* it claims the first term at once */
+        }
+        if (!target->config.is_simulated)
+            probe_disk(target, &probe);
+        turn_until(target, is_told, stop, clock_now(target->clock) + NS_PER_SEC);
     }
-    settle(target);
+    probe_fini(&probe);
+    if (!target->has_failed)
+        settle(target);
 }

@@ -68,6 +68,8 @@ struct srv_target {
     bool gives_way; /* it has stopped serving so that another copy does */
     bool was_forced; /* to serve, though it may lack names */
     uint64_t overruled; /* a generation that it is to outdo (witness.h), or 0 */
+    uint64_t incarnation; /* of its names (map/cluster.h) */
+    int disk_rc;          /* of the last probe (device/probe.h) */
     bool has_failed;
     _Atomic(const struct cluster *) next_map; /* to go on with; or NULL */
     atomic_bool is_retired;                   /* it is not to begin to serve */

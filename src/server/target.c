@@ -47,6 +47,7 @@
 #include <unistd.h>
 
 #define SKIPPED_OPENS 4096u /* of the names, after a forced promotion */
+#define SKIPPED_NUMBERS (UINT64_C(1) << 36) /* at least, after a restore */
 #define ROOT_MODE 0755u   /* of a new root directory, which is ours */
 #define RECEIVES_SPARE 32 /* for answers to our own calls, and HELLO */
 #define DATA_STEPS 2      /* in a turn */
@@ -186,6 +187,21 @@ static unsigned take_skipped_opens(struct srv_target *target)
            (unsigned)(rng_mix(target->config.boot) % SKIPPED_OPENS);
 }
 
+/* Programs of the abandoned time may still write to its inodes. The skip is
+ * random, since one backup can be restored many times. */
+static struct names_restore restore_of(const struct srv_target *target)
+{
+    uint64_t of_map = cluster_incarnation(target->cluster);
+    uint64_t of_mark = target->config.restored;
+
+    return (struct names_restore){
+        .number = PROTO_RECORD_RESTORE,
+        .incarnation = of_map > of_mark ? of_map : of_mark,
+        .generation = members_generation(&target->cluster->members),
+        .skip = SKIPPED_NUMBERS +
+                rng_mix(target->config.boot + 3) % SKIPPED_NUMBERS};
+}
+
 /* A new cluster starts at the highest level. An added target, or one that begins
  * anew, does not know the level of its cluster: upkeep raises it. */
 static unsigned level_of_new_store(const struct srv_target *target)
@@ -223,12 +239,15 @@ static int open_names(struct srv_target *target,
         .level_new = level_of_new_store(target),
         .seed = target->config.has_witnesses ? &seed : NULL,
     };
+    struct names_restore restore = restore_of(target);
     struct inode root = {.mode = ROOT_MODE};
+    bool was_forced = target->was_forced;
     char directory[PATH_MAX];
     int rc;
 
     witness_seed(target, target->was_forced, &seed);
     config.skipped_opens = take_skipped_opens(target);
+    config.restore = &restore;
     root.atime_ns = root.mtime_ns = root.ctime_ns = clock_wall(target->clock);
     root.uid = geteuid();
     root.gid = getegid();
@@ -251,6 +270,7 @@ static int open_names(struct srv_target *target,
     if (rc != 0)
         return rc;
     target->level = target->exec->standing.level;
+    target->incarnation = restore.incarnation;
     mounts_init(target, upkeep.has_leases);
     damage_load(&target->damage, wanted[0].values);
     for (unsigned i = 1; i <= 3; i++)
@@ -259,8 +279,9 @@ static int open_names(struct srv_target *target,
     if (rc != 0)
         return rc;
     target_sign_upkeep(target, upkeep.has_begun ? UPKEEP_BEGUN : UPKEEP_HERE);
-    return config.seed != NULL ? witness_create(target, &seed, &target->witness)
-                               : 0;
+    return config.seed != NULL
+               ? witness_create(target, &seed, was_forced, &target->witness)
+               : 0;
 }
 
 static int make_tasks(struct srv_target *target)
@@ -345,6 +366,7 @@ static int start_rpc(struct srv_target *target)
         .term = target->record.state.view.term,
         .boot = target->config.boot,
         .epoch = epoch_of(target),
+        .incarnation = target->incarnation,
         .requests_max = target->config.limits.requests_max,
         .sessions_max = target->config.limits.sessions_max,
         .replies_bytes = target->config.limits.replies_bytes,

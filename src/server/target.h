@@ -91,7 +91,7 @@ void srv_target_counters(struct srv_target *target,
  * Ask srv_target_run() for the counters, and wait for them. One thread, other
  * than its own.
  *
- * @param until  CLOCK_REALTIME.
+ * @param until  CLOCK_MONOTONIC.
  * @return false: there was no answer in time.
  */
 void srv_target_inquire(struct srv_target *target);

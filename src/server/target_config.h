@@ -36,6 +36,7 @@ struct srv_target_config {
     const atomic_ullong *map_version;
     const atomic_uint *etcd_state; /* or NULL */
     const atomic_uint *etcd_outages; /* as in struct host; or NULL */
+    const atomic_bool *is_file_ignored; /* the same */
     atomic_uint *upkeep; /* that sum, or NULL: process/keeper.h */
     const struct clock *clock;     /* borrowed */
     const struct net_driver *net;
@@ -46,6 +47,7 @@ struct srv_target_config {
     void *kv_disk;   /* kv_mem: the disk */
     bool is_simulated; /* no directory, no identity file, names run inline */
     bool has_witnesses; /* server/witness.h; a simulation may do without */
+    uint64_t restored; /* when, by its mark (map/run_mark.h); 0: it has none */
     uint64_t boot;   /* differs at each start, not 0 */
     uint64_t machine; /* differs at each start of the machine; 0: unknown */
     uint64_t client; /* who we are when we call other targets: random, not 0 */

@@ -5,8 +5,11 @@
  * empty directory would speak against the disk that comes back. Then it notes
  * that it is in use.
  *
+ * A start is counted only after all witnesses have answered, or else restarts
+ * would catch up with one that objects. They get the count once it is durable.
+ *
  * Possible failure modes are: a witness does not answer (asked again, for ever);
- * one knows another lineage (the target is refused).
+ * one knows another lineage, or a later start (the target is refused).
  */
 #include "server/witness.h"
 
@@ -37,6 +40,7 @@ struct lineage {
     uint64_t generation; /* 0: none is known */
     uint64_t id;
     uint64_t is_new; /* in the target's own record: it has served nothing */
+    uint64_t starts; /* servers before 0.5 count none */
 };
 
 enum step { STEP_ASK, STEP_TELL, STEP_DONE };
@@ -46,6 +50,7 @@ struct other {
     uint16_t id;
     enum step step;
     bool is_calling;
+    uint64_t told_starts;
     uint64_t due_ns;
     struct rpc_call call;
     union proto_req req;
@@ -59,6 +64,9 @@ struct witness {
     struct other others[WITNESSES_MAX];
     unsigned count;
     bool is_keeping;
+    bool is_counted;      /* this start */
+    bool is_forced;       /* it may lack starts */
+    bool is_earlier;      /* the objection is of a later start */
     uint16_t objector;    /* 0: none */
     uint64_t newest;      /* generation that is known of */
     uint64_t hold_ns;     /* a store in use waits until then; 0: not */
@@ -79,6 +87,7 @@ static void encode(const struct lineage *lineage, uint8_t at[NAMES_SEED_SIZE])
     wire_put_u64(&out, lineage->generation);
     wire_put_u64(&out, lineage->id);
     wire_put_u64(&out, lineage->is_new);
+    wire_put_u64(&out, lineage->starts);
 }
 
 static struct lineage decode(const uint8_t at[NAMES_SEED_SIZE])
@@ -89,6 +98,7 @@ static struct lineage decode(const uint8_t at[NAMES_SEED_SIZE])
     wire_get_u64(&in, &lineage.generation);
     wire_get_u64(&in, &lineage.id);
     wire_get_u64(&in, &lineage.is_new);
+    wire_get_u64(&in, &lineage.starts);
     return lineage;
 }
 
@@ -96,7 +106,7 @@ static struct lineage decode(const uint8_t at[NAMES_SEED_SIZE])
 void witness_seed(const struct srv_target *target, bool is_forced,
                   struct names_seed *seed_out)
 {
-    struct lineage lineage = {1, rng_mix(target->config.boot + 2) | 1, 1};
+    struct lineage lineage = {1, rng_mix(target->config.boot + 2) | 1, 1, 0};
     uint64_t later = clock_wall(target->clock) / NS_PER_SEC + 2;
 
     if (is_forced || target->overruled != 0) {
@@ -172,9 +182,10 @@ void witness_follow(struct witness *witness, const struct cluster *next)
 }
 
 int witness_create(struct srv_target *target, const struct names_seed *seed,
-                   struct witness **witness_out)
+                   bool is_forced, struct witness **witness_out)
 {
     struct witness *witness = mem_calloc(1, sizeof(*witness));
+    uint64_t now_sec = clock_wall(target->clock) / NS_PER_SEC;
 
     if (witness == NULL)
         return -ENOMEM;
@@ -183,6 +194,9 @@ int witness_create(struct srv_target *target, const struct names_seed *seed,
     if (witness->own.generation == 0)
         witness->own.generation = 1;
     witness->newest = witness->own.generation;
+    witness->is_forced = is_forced;
+    if (is_forced && witness->own.starts < now_sec) /* above any count */
+        witness->own.starts = now_sec;
     witness_follow(witness, target->cluster);
     if (target->copies == NULL && witness->count > 0)
         witness->hold_ns = clock_now(target->clock) + OBJECTION_NS;
@@ -211,15 +225,23 @@ static void say_objection(const struct witness *witness,
 {
     const struct srv_target *target = witness->target;
     uint16_t id = target->config.target;
+    const char *directory =
+        cluster_copy(target->config.cluster, id, target->config.copy)->directory;
 
-    snprintf(text, PROTO_TEXT_MAX,
-             "%.70s %s, as target %u knows: mount the right disk and restart the "
-             "server; if it is lost: capstan target promote --force %u",
-             cluster_copy(target->config.cluster, id, target->config.copy)
-                 ->directory,
-             witness->own.is_new ? "is empty, but the target has held data"
-                                 : "has data that were given up",
-             witness->objector, id);
+    if (witness->is_earlier)
+        snprintf(text, PROTO_TEXT_MAX,
+                 "%.70s is of an earlier time than target %u: restore all "
+                 "directories from one backup; to go on with it as it is: "
+                 "capstan target promote --force %u",
+                 directory, witness->objector, id);
+    else
+        snprintf(text, PROTO_TEXT_MAX,
+                 "%.70s %s, as target %u knows: mount the right disk and restart "
+                 "the server; if it is lost: capstan target promote --force %u",
+                 directory,
+                 witness->own.is_new ? "is empty, but the target has held data"
+                                     : "has data that were given up",
+                 witness->objector, id);
 }
 
 static const struct other *first_before(const struct witness *witness,
@@ -334,6 +356,21 @@ static bool objects(const struct lineage *known, const struct lineage *own)
     return known->id != own->id && (own->is_new || (known->id && own->id));
 }
 
+static bool knows_later_start(const struct witness *witness,
+                              const struct lineage *known)
+{
+    return !witness->is_forced &&
+           known->generation == witness->own.generation &&
+           known->starts > witness->own.starts;
+}
+
+/* What follows for a witness that has this count. */
+static enum step step_after(const struct witness *witness, uint64_t starts)
+{
+    return witness->is_counted && starts != witness->own.starts ? STEP_TELL
+                                                                : STEP_DONE;
+}
+
 static void take_record(struct other *other, const struct proto_bytes *record)
 {
     struct witness *witness = other->witness;
@@ -342,9 +379,10 @@ static void take_record(struct other *other, const struct proto_bytes *record)
 
     if (record->len == PROTO_RECORD_SIZE)
         known = decode(record->data + sizeof(uint64_t));
-    other->step =
-        known.generation == witness->own.generation ? STEP_DONE : STEP_TELL;
-    if (!objects(&known, &witness->own)) {
+    other->step = known.generation == witness->own.generation
+                      ? step_after(witness, known.starts)
+                      : STEP_TELL;
+    if (!objects(&known, &witness->own) && !knows_later_start(witness, &known)) {
         if (other->step == STEP_DONE || !first_before(witness, STEP_TELL))
             witness->hold_ns = 0;
         return;
@@ -354,6 +392,7 @@ static void take_record(struct other *other, const struct proto_bytes *record)
     if (witness->objector != 0)
         return;
     witness->objector = other->id;
+    witness->is_earlier = !objects(&known, &witness->own);
     if (witness->own.is_new) /* it took itself for a part of a new cluster */
         witness->target->level = LEVEL_0;
     say_objection(witness, text);
@@ -372,7 +411,7 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     else if (other->step == STEP_ASK)
         take_record(other, &rep->record_get.records);
     else
-        other->step = STEP_DONE;
+        other->step = step_after(witness, other->told_starts);
 }
 
 static void start_call(struct other *other)
@@ -383,6 +422,7 @@ static void start_call(struct other *other)
     struct wire_out out = {other->record, other->record + PROTO_RECORD_SIZE};
 
     told.is_new = 0;
+    other->told_starts = told.starts = other->witness->is_counted ? told.starts : 0;
     wire_put_u64(&out, number);
     encode(&told, out.at);
     if (other->step == STEP_ASK)
@@ -418,6 +458,7 @@ static void run_keep(struct names_op *op, struct names *names)
     uint8_t value[NAMES_SEED_SIZE];
 
     in_use.is_new = 0;
+    in_use.starts++;
     encode(&in_use, value);
     op->rc = names_upkeep_put(names, number_of(0), value, sizeof(value));
 }
@@ -429,6 +470,22 @@ static void kept(struct names_op *op)
 
     witness->own.is_new = 0;
     witness->hold_ns = 0;
+    if (op->rc != 0)
+        return;
+    witness->own.starts++;
+    witness->is_counted = true;
+    for (unsigned i = 0; i < witness->count; i++)
+        if (witness->others[i].step == STEP_DONE)
+            witness->others[i].step = STEP_TELL;
+}
+
+static bool may_count(const struct witness *witness)
+{
+    if (witness->is_keeping || witness->objector != 0)
+        return false;
+    if (witness->own.is_new)
+        return first_before(witness, STEP_DONE) == NULL;
+    return witness->is_forced || first_before(witness, STEP_TELL) == NULL;
 }
 
 int witness_poll(struct witness *witness, uint64_t now)
@@ -444,8 +501,7 @@ int witness_poll(struct witness *witness, uint64_t now)
             start_call(&witness->others[i]);
             n++;
         }
-    if (!witness->own.is_new || witness->is_keeping || witness->objector != 0 ||
-        first_before(witness, STEP_DONE) != NULL)
+    if (!may_count(witness))
         return n;
     witness->is_keeping = true;
     witness->op = (struct names_op){

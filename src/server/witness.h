@@ -11,6 +11,9 @@
  *   lineage, and have taken its own.
  * - A store in use serves at once, and renews the records meanwhile. Without
  *   copies it first gives its witnesses a moment to object.
+ * - A store counts its starts, and its witnesses keep the count. One that knows
+ *   of a later start objects: the store was put back from an earlier time than
+ *   the witness's.
  * - A store that a witness objects to serves nothing and fills no copy, until
  *   an administrator promotes it by force. That begins a later generation, to
  *   which the data that were given up then yield.
@@ -38,9 +41,10 @@ struct witness;
 void witness_seed(const struct srv_target *target, bool is_forced,
                   struct names_seed *seed_out);
 
-/** @param seed  as the names have left it. @return 0 or -ENOMEM. */
+/** @param seed  as the names have left it. @param is_forced  as above.
+ *  @return 0 or -ENOMEM. */
 int witness_create(struct srv_target *target, const struct names_seed *seed,
-                   struct witness **witness_out);
+                   bool is_forced, struct witness **witness_out);
 void witness_destroy(struct witness **witness_p);
 
 /** May the target serve, and fill copies? A NULL one says yes. */

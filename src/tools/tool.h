@@ -44,6 +44,7 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv);
 int cmd_scrub(const struct tool_command *command, int argc, char **argv);
 int cmd_join(const struct tool_command *command, int argc, char **argv);
 int cmd_restore(const struct tool_command *command, int argc, char **argv);
+int cmd_save(const struct tool_command *command, int argc, char **argv);
 int cmd_secret(const struct tool_command *command, int argc, char **argv);
 int cmd_server(const struct tool_command *command, int argc, char **argv);
 int cmd_balance(const struct tool_command *command, int argc, char **argv);

@@ -107,7 +107,7 @@ stop s2
 start s2
 soon grep "is refused.*lacks copy 1 of target 1" "$root/s2.log"
 soon "$capstan" status
-soon "$capstan" status --cluster "$root/s2/cluster.yaml"
+gives 1 "which counts, in: the places of copies" status --cluster "$root/s2/cluster.yaml"
 gives 0 "name: 's3'" target map --cluster "$root/s2/cluster.yaml"
 has new
 echo "ok: a raised version"
@@ -116,7 +116,7 @@ export VISUAL="sed -i /^etcd:/iadmins:\ [4711]"
 gives 0 "the map has version" target edit
 gives 0 "4711" target map
 VISUAL="sed -i s,s3/disk/copy,s3/disk/other,"
-TMPDIR=$work gives 1 "lacks copy 1 of target 1" target edit
+TMPDIR=$work gives 1 "changes a directory of server s3, which runs" target edit
 gives 1 "the map has changed since" target edit "$work/first.yaml"
 echo "ok: edit"
 

@@ -8,7 +8,7 @@ command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 top=$root
 CAPSTAN_CLUSTER=$top/etc/capstan/cluster.yaml
 export CAPSTAN_CLUSTER
-mkdir -p "$root" "$top/etc/capstan" "$top/backup" "$top/var/lib/etcd"
+mkdir -p "$root" "$top/etc/capstan" "$top/mnt/backup" "$top/var/lib/etcd"
 port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
 head -c 2000000 /dev/urandom >"$work/old"
 head -c 2500000 /dev/urandom >"$work/new"
@@ -81,7 +81,7 @@ systemctl() {
 # follow N: the Nth block of commands under the heading
 follow() {
     example doc/operations.md "Backup and restore" "$1" |
-        sed -E "s, /(etc|srv|var|backup)/, $top/\\1/,g; s/192.0.2.1:2379/127.0.0.1:$port/" >"$work/lines"
+        sed -E "s, /(etc|srv|var|mnt)/, $top/\\1/,g; s/192.0.2.1:2379/127.0.0.1:$port/" >"$work/lines"
     [ -s "$work/lines" ] || fail "doc/operations.md has no block $1"
     before=$PWD
     cd "$work" || exit 1

@@ -42,7 +42,7 @@ DEPS_TESTS=(
     # the same under MPICH; mpicc and mpirun stay Open MPI's, by Debian's priorities
     mpich
     # users, copies, cut links
-    munge etcd-server nftables
+    munge etcd-server nftables sudo
     # how AWS's files are read
     python3-botocore
     # delayed links

@@ -261,6 +261,33 @@ static void test_create_survives_failures(void)
     fixture_stop();
 }
 
+/* @return how far the counter has moved. */
+static uint64_t follow_restore(uint64_t incarnation, uint64_t generation,
+                               uint64_t expected)
+{
+    struct names_restore restore = {1, incarnation, generation, 1000};
+    uint64_t before = fixture.names->next;
+
+    CU_ASSERT_EQUAL(kv_commit(fixture.kv, false), 0);
+    CU_ASSERT_EQUAL(names_follow_restore(fixture.names, &restore), 0);
+    CU_ASSERT_EQUAL(restore.incarnation, expected);
+    CU_ASSERT_EQUAL_FATAL(kv_begin(fixture.kv), 0);
+    return fixture.names->next - before;
+}
+
+static void test_numbers_are_skipped_once_for_each_restore(void)
+{
+    fixture_start();
+    CU_ASSERT_EQUAL(follow_restore(0, 1, 0), 0);
+    CU_ASSERT_EQUAL(follow_restore(5, 1, 5), 1000);
+    fixture_reopen();
+    CU_ASSERT_EQUAL(follow_restore(5, 1, 5), 0);
+    CU_ASSERT_EQUAL(follow_restore(0, 1, 5), 0);
+    CU_ASSERT_EQUAL(follow_restore(0, 2, 5), 1000);
+    CU_ASSERT_EQUAL(follow_restore(6, 2, 6), 1000);
+    fixture_stop();
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
@@ -274,6 +301,7 @@ int main(void)
         UNIT_TEST(test_wide_numbers_are_kept_apart),
         UNIT_TEST(test_last_number_is_the_last),
         UNIT_TEST(test_numbers_are_new_after_loss_of_power),
+        UNIT_TEST(test_numbers_are_skipped_once_for_each_restore),
         UNIT_TEST(test_create_survives_failures),
     };
 

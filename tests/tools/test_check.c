@@ -74,6 +74,11 @@ void check_rdma(struct check *self, const struct capstan_session *session,
 {
 }
 
+void check_map(struct check *self, struct capstan_session *session,
+               const struct capstan_answer *all)
+{
+}
+
 bool check_rdma_host(struct check *self, const char *address, uint64_t pinned)
 {
     return true;

@@ -498,6 +498,7 @@ static void test_servers_may_stop_when_others_have_everything(void)
     make(6);
     CU_ASSERT_PTR_NOT_NULL(
         strstr(reason("s1", NULL, 0), "no target has copies"));
+    CU_ASSERT_STRING_EQUAL(reason("spare", NULL, 0), "");
     copy(6);
     CU_ASSERT_STRING_EQUAL(reason("s1", NULL, 3), "");
     CU_ASSERT_STRING_EQUAL(reason("s1", "s2", 3),
@@ -507,9 +508,9 @@ static void test_servers_may_stop_when_others_have_everything(void)
                            "half must run");
     CU_ASSERT_EQUAL(safety_heir(&stop, copies, 6, 0), &copies[0].copies[1]);
     CU_ASSERT_EQUAL(safety_heir(&stop, copies, 6, 4), &copies[4].copies[0]);
-    CU_ASSERT_TRUE(safety_stops_node(&stop, copies, 6, "n1"));
-    CU_ASSERT_FALSE(safety_stops_node(&stop, copies, 6, "n2"));
-    CU_ASSERT_FALSE(safety_stops_node(&stop, copies, 6, "elsewhere"));
+    CU_ASSERT_FALSE(safety_keeps_node(&stop, copies, 6, "n1"));
+    CU_ASSERT_TRUE(safety_keeps_node(&stop, copies, 6, "n2"));
+    CU_ASSERT_FALSE(safety_keeps_node(&stop, copies, 6, "elsewhere"));
     copies[0].copies[1].state = CAPSTAN_COPY_FILLED;
     CU_ASSERT_STRING_EQUAL(reason("s1", NULL, 3),
                            "target 1 has no other copy in sync; that on server "

@@ -460,7 +460,8 @@ int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
 }
 
 /* Ask the copy that serves to hand over, or else the one that is to. @return 0;
- * -ERR_ELSEWHERE: it has changed meanwhile, and must be looked at again. */
+ * -ERR_ELSEWHERE: it has changed meanwhile, and must be looked at again;
+ * -EAGAIN: one serves that we have not heard, as just after its restart. */
 static int ask_to_lead(struct capstan_session *session, uint16_t target,
                        unsigned copy, bool is_forced)
 {
@@ -484,16 +485,25 @@ static int ask_to_lead(struct capstan_session *session, uint16_t target,
             call.place = (uint8_t)(all.copies[i].copy + 1);
     call.req.copy_lead.to = (uint8_t)copy;
     call.req.copy_lead.is_forced = is_forced;
-    rc = cli_call(session, &call, cli_deadline(session));
-    return rc == 0 ? 0 : cli_call_fail(session, &call, "copy");
+    if (cli_call(session, &call, cli_deadline(session)) == 0)
+        return 0;
+    rc = cli_call_fail(session, &call, "copy");
+    return rc == -EINVAL && !is_forced &&
+                   strstr(call.rpc.text, "another copy serves") != NULL
+               ? -EAGAIN
+               : rc;
 }
 
 int capstan_copy_lead(struct capstan_session *session, uint16_t target,
                       unsigned copy, int is_forced)
 {
-    int rc = -ERR_ELSEWHERE;
+    uint64_t deadline_ns = cli_deadline(session);
+    unsigned tries = 0;
+    int rc;
 
-    for (unsigned i = 0; i < TRIES && rc == -ERR_ELSEWHERE; i++)
+    do {
         rc = ask_to_lead(session, target, copy, is_forced != 0);
-    return rc;
+    } while (rc == -EAGAIN ? clock_now(session->clock) < deadline_ns
+                           : rc == -ERR_ELSEWHERE && ++tries < TRIES);
+    return rc == -EAGAIN ? -EINVAL : rc;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "client/cli.h"
+#include "client/session/call.h"
 
 #pragma GCC visibility push(default)
 #include "capstan/map.h"
@@ -11,6 +12,7 @@
 #include <string.h>
 
 #define ASK_NS (3 * NS_PER_SEC)
+#define TEXT_MAX (32u << 20)
 
 static_assert(CAPSTAN_COPY_NONE == COPY_NONE, "one number for none");
 
@@ -108,6 +110,57 @@ int capstan_session_ask_map(struct capstan_session *session)
         rpc_ask_map(session->rpc);
         cli_turn(session, end_ns);
     }
+    return 0;
+}
+
+struct map_text {
+    char *text;
+    size_t len;
+};
+
+static int take_page(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *page = &rep->map.text;
+    struct map_text *map = ctx;
+    char *grown;
+
+    if (rep->map.offset != map->len)
+        return -EAGAIN;
+    if (page->len == 0 || rep->map.length > TEXT_MAX)
+        return -ERR_PROTOCOL;
+    grown = realloc(map->text, map->len + page->len + 1);
+    if (grown == NULL)
+        return -ENOMEM;
+    memcpy(grown + map->len, page->data, page->len);
+    map->text = grown;
+    map->len += page->len;
+    map->text[map->len] = '\0';
+    return 0;
+}
+
+int capstan_target_map(struct capstan_session *session, uint16_t target,
+                       char **text_out)
+{
+    struct map_text map = {0};
+    struct cli_call call = {0};
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    do {
+        call = (struct cli_call){
+            .target = target,
+            .opcode = PROTO_OP_map,
+            .req.map = {.version = call.rep.map.version, .offset = map.len},
+            .take = take_page,
+            .take_ctx = &map};
+        rc = cli_call(session, &call, cli_deadline(session));
+    } while (rc == 0 && map.len < call.rep.map.length);
+    if (rc != 0) {
+        free(map.text);
+        return cli_call_fail(session, &call, "map");
+    }
+    *text_out = map.text;
     return 0;
 }
 

@@ -61,6 +61,9 @@ unsigned secondary_pending(const struct secondary *secondary);
 /** Is its device broken? Then it is closed, and opened again later. */
 bool secondary_has_failed(const struct secondary *secondary);
 
+/** Take a store's result: after -EIO or -EROFS the device counts as failed. */
+void secondary_note_failure(struct secondary *secondary, int rc);
+
 /** Is this copy to serve the target? */
 bool secondary_is_over(const struct secondary *secondary);
 

@@ -55,9 +55,6 @@ bool secondary_take_marks(struct secondary *secondary,
                           struct rpc_request *request, uint64_t mark,
                           uint64_t confirmed);
 
-/** Take a store's result: after -EIO or -EROFS the device counts as failed. */
-void secondary_note_failure(struct secondary *secondary, int rc);
-
 /** Serve COPY_OBJECT and COPY_LIST. */
 void secondary_change_object(struct secondary *secondary,
                              struct rpc_request *request);

@@ -34,7 +34,7 @@ static void look(struct metrics *metrics)
     struct timespec until;
     unsigned i;
 
-    clock_gettime(CLOCK_REALTIME, &until);
+    clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += LOOK_SEC;
     for (i = 0; i < metrics->count; i++)
         srv_target_inquire(metrics->sources[i].target);

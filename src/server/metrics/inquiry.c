@@ -36,7 +36,8 @@ bool inquiry_await(struct inquiry *inquiry, const struct timespec *until,
 
     pthread_mutex_lock(&inquiry->lock);
     while (inquiry_is_open(inquiry) && rc == 0)
-        rc = pthread_cond_timedwait(&inquiry->answered, &inquiry->lock, until);
+        rc = pthread_cond_clockwait(&inquiry->answered, &inquiry->lock,
+                                    CLOCK_MONOTONIC, until);
     is_answered = !inquiry_is_open(inquiry);
     if (is_answered)
         *counters_out = inquiry->counters;

@@ -3,7 +3,7 @@
  * A target's counters for another thread. They belong to the reactor, which
  * answers between two turns.
  *
- * Units    CLOCK_REALTIME.
+ * Units    CLOCK_MONOTONIC.
  * Threads  inquiry_answer() on the reactor; the others on one other thread. The
  *          lock guards the counters and the end of is_open; it is held for a
  *          copy only.

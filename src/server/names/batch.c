@@ -88,6 +88,8 @@ static int open_names(struct names_batch *batch,
                                  standing_out);
     if (rc == 0 && config->skipped_opens > 0)
         rc = names_skip_numbers(batch->names, config->skipped_opens);
+    if (rc == 0 && config->restore != NULL)
+        rc = names_follow_restore(batch->names, config->restore);
     if (rc == 0 && config->root != NULL)
         rc = names_root(batch->names, config->root);
     if (rc == 0 && config->upkeep != NULL)

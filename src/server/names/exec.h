@@ -65,6 +65,7 @@ struct names_exec_config {
     struct names_seed *seed;     /* for names_seed(); or NULL */
     const struct names_wanted *loss; /* for names_upkeep_extend(); or NULL */
     unsigned skipped_opens; /* for names_skip_numbers() */
+    struct names_restore *restore; /* for names_follow_restore(); or NULL */
     unsigned level_new;     /* as in struct names_role */
     bool is_raw; /* a store and no names: of the above only kv and kv_config
                     count, and run() gets NULL and works on names_exec.kv */

@@ -69,6 +69,7 @@ static bool look(struct follower *follower)
         target_threads_follow(follower->host, next);
         map_store(map); /* before a target acts on it */
     }
+    map_check_file(map);
     return is_called || next != NULL;
 }
 

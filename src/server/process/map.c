@@ -9,6 +9,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "map/report.h"
+#include "map/settings.h"
 #include "map/stored.h"
 #include "registry/entry.h"
 #include "server/device/mount.h"
@@ -171,7 +172,8 @@ void map_offer_entry(struct map *map)
     if (!map->is_running || now < map->entry_ns || cluster->etcd_count == 0)
         return;
     map->entry_ns = now + ENTRY_NS;
-    entry_offer(&registry_etcd, &config, map->seen == 0 ? cluster->text : NULL);
+    entry_offer(&registry_etcd, &config,
+                map->seen == 0 ? cluster->text : "# see the map\n");
 }
 
 /*
@@ -261,7 +263,8 @@ static int compare(struct map *map, const struct cluster *next, char *text)
                  (unsigned long long)ours->version);
     if (cluster_may_follow(ours, next, text))
         return 1;
-    log_error("the cluster map in etcd cannot be used, and stays as it is here: %s",
+    log_error("the cluster map in etcd cannot be used, and stays as it is here: "
+              "%s. Run `capstan join`, and restart the server",
               text);
     return -EINVAL;
 }
@@ -298,19 +301,43 @@ static bool answers(struct map *map, const struct cluster *cluster)
     return map->registry != NULL;
 }
 
+/* When the cluster file was changed; 0: it is no regular file. */
+static uint64_t file_time(const struct map *map)
+{
+    struct stat file;
+
+    if (stat(map->file, &file) != 0 || !S_ISREG(file.st_mode))
+        return 0;
+    return (uint64_t)file.st_mtim.tv_sec * NS_PER_SEC +
+           (uint64_t)file.st_mtim.tv_nsec + 1;
+}
+
+void map_check_file(struct map *map)
+{
+    char text[CLUSTER_TEXT_MAX];
+    uint64_t file_ns = file_time(map);
+    struct cluster *file = NULL;
+
+    if (file_ns == 0 ||
+        (file_ns == map->checked_ns && map->checked == map->host->cluster))
+        return;
+    map->checked_ns = file_ns;
+    map->checked = map->host->cluster;
+    atomic_store(&map->host->is_file_ignored,
+                 cluster_load(map->file, &file, text) == 0 &&
+                     file->deployment.cluster == 0 &&
+                     settings_find_ignored(map->checked, file, text));
+    cluster_destroy(&file);
+}
+
 static void look_at_file(struct map *map, struct cluster **next_out)
 {
     const struct cluster *cluster = map->host->cluster;
     char text[CLUSTER_TEXT_MAX];
     struct cluster *next = NULL;
-    struct stat file;
-    uint64_t file_ns;
+    uint64_t file_ns = file_time(map);
 
-    if (stat(map->file, &file) != 0 || !S_ISREG(file.st_mode))
-        return;
-    file_ns = (uint64_t)file.st_mtim.tv_sec * NS_PER_SEC +
-              (uint64_t)file.st_mtim.tv_nsec;
-    if (file_ns == map->file_ns)
+    if (file_ns == 0 || file_ns == map->file_ns)
         return;
     if (cluster_load(map->file, &next, text) != 0 || next->etcd_count == 0 ||
         next->version <= cluster->version ||
@@ -474,10 +501,37 @@ static int choose(struct map *map, struct cluster **known_p)
     return 0;
 }
 
+/* Somebody believes that the cluster is protected. */
+static int check_protection(const struct map *map, const struct cluster *file)
+{
+    const struct cluster *ours = map->host->cluster;
+    const char *name = NULL;
+
+    if (file->auth.is_root_squashed && settings_ignore(ours, file, "root_squash"))
+        name = "root_squash";
+    if (ours->auth.kind == AUTH_NONE && settings_ignore(ours, file, "auth"))
+        name = "auth";
+    if (name == NULL)
+        return 0;
+    log_error("%s sets %s, but the cluster's map counts, which does not. `capstan "
+              "target edit` changes the map, and `capstan join` rewrites the file",
+              map->file, name);
+    return -EINVAL;
+}
+
+static int refuse_closed(const struct map *map)
+{
+    log_error("etcd wants a password, but the map of server %s has no `auth`: "
+              "give this host the cluster's secret, and run `capstan join`",
+              map->host->name);
+    return -EINVAL;
+}
+
 /* While etcd is silent the newer of file and stored map counts: a target with
  * copies then waits, or goes on with those it knows. */
 int map_open(struct map *map, struct host *host, const char *file)
 {
+    const struct cluster *of_file = host->cluster;
     struct cluster *other;
     int rc;
 
@@ -495,13 +549,15 @@ int map_open(struct map *map, struct host *host, const char *file)
         log_error("cannot ask etcd: %s", err_text(rc));
         return rc;
     }
-    if (map_look(map, &other) == -EINVAL)
-        return -EINVAL;
-    if (other != NULL) {
+    rc = map_look(map, &other);
+    if (rc == -EACCES && host->cluster->auth.kind == AUTH_NONE)
+        return refuse_closed(map);
+    if (rc == -EINVAL)
+        return rc;
+    if (other != NULL)
         go_by(host, other);
-        rc = host_read_secret(host, other);
-    }
+    rc = other != NULL ? host_read_secret(host, other) : 0;
     atomic_store(&host->map_version, map->seen);
     map_store(map);
-    return rc;
+    return rc == 0 ? check_protection(map, of_file) : rc;
 }

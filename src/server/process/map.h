@@ -13,6 +13,8 @@
  *   targets have confirmed the list (members_probe.h). It then also replaces a
  *   map with another list, whatever its version. For a stored map and an empty
  *   registry it is enough that no running target refuses the list.
+ * - A server does not start if its file protects the cluster better than the map
+ *   that counts, or if etcd wants a password and the map has no secret.
  * - Copies that are older than the cluster's last restore are not served.
  *
  * A server that began without etcd watches its cluster file instead: a higher
@@ -33,6 +35,8 @@ struct map {
     struct registry *registry; /* NULL: the cluster has none */
     const char *file;          /* what the cluster file is called */
     uint64_t file_ns;          /* its time, when it last named no etcd */
+    uint64_t checked_ns;       /* its time, when it was compared with */
+    const struct cluster *checked; /* this map */
     uint64_t seen;             /* the key's version in the registry */
     bool is_running;           /* the targets are open */
     bool is_silent;            /* it did not answer last */
@@ -63,6 +67,9 @@ void map_close(struct map *map);
  * not answer (logged once).
  */
 int map_look(struct map *map, struct cluster **next_out);
+
+/** Note in the host whether the cluster file has settings that do not count. */
+void map_check_file(struct map *map);
 
 /** Let `capstan join` find the cluster (registry/entry.h), unless that was done
  *  within the last minute. map_look() repeats it. */

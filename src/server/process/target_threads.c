@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/numa_pin.h"
 #include "base/rng.h"
+#include "map/run_mark.h"
 #include "map/stored.h"
 #include "server/device/mount.h"
 #include "server/device/uncache.h"
@@ -155,6 +156,28 @@ static int check_owner(const struct cluster_target *self,
     return -EINVAL;
 }
 
+static int check_marks(const struct cluster_target *self,
+                       struct run_marks *marks_out)
+{
+    run_marks_read(self->directory, marks_out);
+    if (marks_out->nruns <= 1)
+        return 0;
+    log_error("target %u: %s has files of two times, as when a backup is "
+              "unpacked over later ones: empty it, and unpack the backup again",
+              self->id, self->directory);
+    return -EINVAL;
+}
+
+static void mark_run(const struct target_thread *thread,
+                     const struct run_marks *marks)
+{
+    int rc = run_mark_begin(thread->self->directory, marks, thread->host->run);
+
+    if (rc != 0 && rc != -ENOENT)
+        log_warn("target %u: cannot mark %s as this run's: %s", thread->self->id,
+                 thread->self->directory, err_text(rc));
+}
+
 /* What a device held that has failed counts as lost, as if the machine had been
  * restarted. */
 static uint64_t machine_of(const struct target_thread *thread)
@@ -190,6 +213,7 @@ static int open_target(struct target_thread *thread)
         .map_version = &host->map_version,
         .etcd_state = &host->etcd_state,
         .etcd_outages = &host->etcd_outages,
+        .is_file_ignored = &host->is_file_ignored,
         .upkeep = &thread->host->upkeep,
         .has_witnesses = true,
         .boot = random_number(),
@@ -200,6 +224,7 @@ static int open_target(struct target_thread *thread)
         /* Objects get a quarter, names and the rest an eighth. */
         .limits = {.descriptors = fd_limit() / 8 * 5},
     };
+    struct run_marks marks;
     int rc;
 
     rc = make_directory(thread->self, thread->map);
@@ -207,8 +232,11 @@ static int open_target(struct target_thread *thread)
         rc = srv_mount(thread->self, &thread->is_mounted);
     if (rc == 0)
         rc = check_owner(thread->self, thread->map);
+    if (rc == 0)
+        rc = check_marks(thread->self, &marks);
     if (rc != 0)
         return rc;
+    config.restored = marks.restored;
     if (thread->nfailures > 0)
         uncache(thread->self->directory);
     numa_pin_thread(numa_node_of_path(thread->self->directory));
@@ -216,6 +244,8 @@ static int open_target(struct target_thread *thread)
     if (rc != 0)
         log_info("target %u (%s) did not start: %s", thread->self->id,
                  thread->self->directory, err_text(rc));
+    else
+        mark_run(thread, &marks);
     return rc;
 }
 
@@ -388,6 +418,7 @@ int target_threads_start(struct host *host)
     int rc = add_all(host);
     unsigned n = 0;
 
+    host->run = rng_mix(clock_wall(clock_real())) | 1;
     LL_FOREACH(host->threads, thread)
     if (rc == 0) {
         rc = start(thread);

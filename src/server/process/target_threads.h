@@ -35,6 +35,8 @@ struct host {
     atomic_ullong map_version; /* in etcd, of the map that the targets know */
     atomic_uint etcd_state;    /* ETCD_IS_* */
     atomic_uint etcd_outages;  /* times that etcd failed, or had lost the map */
+    atomic_bool is_file_ignored; /* map/settings.h */
+    uint64_t run;                /* of this start: map/run_mark.h */
     struct target_thread *threads;
     atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */
     bool is_settled;    /* all are as the map says */

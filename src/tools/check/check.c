@@ -331,6 +331,7 @@ static void look_at_all(struct look *look)
     check_targets(look);
     check_silence(look);
     check_etcd(look->check, look->session);
+    check_map(look->check, look->session, look->answers);
 }
 
 /* What capstan_open_error() says names the file. */

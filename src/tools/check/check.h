@@ -47,7 +47,12 @@ void check_here(struct check *check, uint32_t timeout_ms);
 
 void check_fini(struct check *check);
 
-/* etcd.c, names.c, rdma.c, targets.c: what check_here() does */
+/* etcd.c, map.c, names.c, rdma.c, targets.c: what check_here() does */
+
+/** Compare the file with the cluster's map, and look up the nodes of servers that
+ *  have no targets of their own. @param answers  of all targets. */
+void check_map(struct check *check, struct capstan_session *session,
+               const struct capstan_answer *answers);
 
 /** Ask the members of etcd. */
 void check_etcd(struct check *check, const struct capstan_session *session);

@@ -1,258 +1,404 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan restore: this host's directories were put back from a backup. On the
- * first host, the map that they have begins a new incarnation of the cluster in an
- * empty etcd. Each host then stores that map with its copies, which servers take
- * as the proof that the copies belong to it (server/process/map.h).
+ * capstan restore: put this host's directories back from an archive of `capstan
+ * save`, or go on with directories that were put back otherwise.
  *
- * Possible failure modes are: a server runs here; etcd is silent, or still has
- * what came after the backup; directories of the map are missing. Nothing is
- * changed then.
+ * On the first host, the backup's map begins a new incarnation of the cluster
+ * in an empty etcd. Each host then stores that map with its copies, which
+ * servers take as the proof that the copies belong to it
+ * (server/process/map.h). Without etcd the directories get a mark instead
+ * (map/run_mark.h).
+ *
+ * Possible failure modes are: a server runs; etcd is silent, or still has what
+ * came after the backup; the archive is cut short, or another host's; a disk is
+ * missing. No directory is changed then. Directories that were put back may be
+ * missing, of different times, or without a map.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "map/run_mark.h"
+#include "map/settings.h"
 #include "map/stored.h"
-#include "tools/copies/map.h"
+#include "tools/backup/archive.h"
+#include "tools/backup/directories.h"
+#include "tools/backup/incarnation.h"
 #include "tools/options.h"
 
-#define VIEWS_ASKED 64
+#define WORDS_MAX 1024
 
-struct restore {
-    char file[PATH_MAX];
-    struct cluster *backup; /* the newest map that was put back */
-    struct cluster *now;    /* of the new incarnation */
-    struct shared_map etcd;
+/* The arguments of an option that may be given many times. */
+struct words {
+    struct option_each each; /* first */
+    const char *list[WORDS_MAX];
+    unsigned count;
 };
 
-static const struct cluster_target *first_entry(const struct cluster_server *server)
+struct restore {
+    char name[PATH_MAX];
+    struct words members, nodes;
+    bool is_forced;
+    struct cluster *file;   /* NULL: there is none, but an archive */
+    struct cluster *stored; /* on this host, before any unpacking; or NULL */
+    struct archive archive; /* zeros: none was given */
+    struct cluster *backup; /* its map, with the addresses that count now */
+    struct incarnation incarnation;
+};
+
+static int take_word(struct option_each *each, const char *name,
+                     const char *text)
 {
-    return server->targets_count > 0  ? server->targets
-           : server->copies_count > 0 ? server->copies
-                                      : NULL;
-}
+    struct words *words = (struct words *)each;
 
-/* Hosts have the same paths: a directory tells whose it is. */
-static bool is_here(const struct cluster *map, const struct cluster_server *server)
-{
-    const struct cluster_target *missing;
-    struct stored_owner owner;
-
-    if (stored_count(map, server->name, &missing) == 0)
-        return false;
-    stored_owner(first_entry(server)->directory, &owner);
-    return owner.server[0] != '\0' ? strcmp(owner.server, server->name) == 0
-                                   : missing == NULL;
-}
-
-/* A backup of 0.3 has no stored map, but its cluster file. */
-static int find_backup(struct restore *restore)
-{
-    char error[CLUSTER_TEXT_MAX];
-    struct cluster *file, *newest = NULL;
-
-    if (cluster_load(restore->file, &file, error) != 0) {
-        tool_error("restore", "%s", error);
+    if (words->count == WORDS_MAX) {
+        tool_error(name, "is given more than %u times", WORDS_MAX);
         return -1;
     }
-    for (unsigned i = 0; i < file->servers_count; i++) {
-        struct cluster *found =
-            stored_find(file, restore->file, file->servers[i].name);
-
-        if (found != NULL && (newest == NULL || found->version > newest->version)) {
-            cluster_destroy(&newest);
-            newest = found;
-        } else {
-            cluster_destroy(&found);
-        }
-    }
-    restore->backup = newest != NULL ? newest : file;
-    if (newest != NULL)
-        cluster_destroy(&file);
+    words->list[words->count++] = text;
     return 0;
 }
 
-static bool is_served(const struct cluster_target *copy)
-{
-    char path[PATH_MAX];
-    bool is_locked;
-    int fd;
+/*
+ * The backup's map.
+ */
 
-    tool_path(path, "%s/target", copy->directory);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    is_locked = flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
-    close(fd);
-    return is_locked;
+static void set_members(struct cluster_editor *editor, const char *const *list,
+                        unsigned count)
+{
+    if (count > 0)
+        cluster_editor_apply(editor,
+                             &(struct cluster_edit){.kind = CLUSTER_EDIT_ETCD,
+                                                    .is_removal = true});
+    for (unsigned i = 0; i < count; i++)
+        cluster_editor_apply(
+            editor,
+            &(struct cluster_edit){.kind = CLUSTER_EDIT_ETCD, .node = list[i]});
 }
 
-/* @return how many servers have their copies here, or -1. */
-static int check_servers(const struct cluster *map)
+static void set_node(struct cluster_editor *editor, const char *server,
+                     const char *node, const char *rdma)
 {
-    const struct cluster_target *missing;
-    int count = 0;
+    cluster_editor_apply(editor,
+                         &(struct cluster_edit){.kind = CLUSTER_EDIT_ADDRESS,
+                                                .server = server,
+                                                .node = node,
+                                                .rdma = rdma});
+}
 
-    for (unsigned i = 0; i < map->servers_count; i++) {
-        const struct cluster_server *server = &map->servers[i];
+static void take_addresses(struct cluster_editor *editor,
+                           const struct cluster *saved,
+                           const struct cluster *from)
+{
+    if (saved->etcd_count > 0)
+        set_members(editor, (const char *const *)from->etcd, from->etcd_count);
+    for (unsigned i = 0; i < saved->servers_count; i++) {
+        const struct cluster_server *old = &saved->servers[i];
+        const struct cluster_server *new = cluster_server(from, old->name);
 
-        if (!is_here(map, server))
-            continue;
-        count++;
-        stored_count(map, server->name, &missing);
-        if (missing != NULL)
-            tool_error("warning", "%s, for target %u, was not put back",
-                       missing->directory, missing->id);
-        if (is_served(first_entry(server))) {
-            tool_error(server->name, "the server runs: stop all servers first");
-            return -1;
-        }
+        if (new != NULL)
+            set_node(editor, old->name, new->node,
+                     old->rdma != NULL && new->rdma != NULL ? new->rdma
+                                                            : old->rdma);
     }
-    return count;
 }
 
-static int refuse_etcd(void)
+/* "SERVER=NODE" or "SERVER=NODE,RDMA" */
+static int take_node(struct cluster_editor *editor, const struct cluster *saved,
+                     const char *word)
 {
-    tool_error("etcd", "still has the cluster as it was before: stop all servers, "
-                       "and start etcd empty");
-    return -1;
-}
+    char text[PATH_MAX], *rest = text;
+    const struct cluster_server *server;
+    const char *node;
 
-/* Views of later times would make every copy stale. */
-static int check_no_views(struct restore *restore)
-{
-    char key[REGISTRY_KEY_MAX];
-
-    for (unsigned i = 0; i < restore->backup->ntargets && i < VIEWS_ASKED; i++) {
-        struct registry_op op = {.verb = REGISTRY_LOOK, .key = key};
-
-        snprintf(key, sizeof(key), "targets/%u", restore->backup->target_ids[i]);
-        if (shared_map_ask(&restore->etcd, &op, NULL) != 0)
-            return -1;
-        if (op.found.version != 0)
-            return refuse_etcd();
+    tool_path(text, "%s", word);
+    server = cluster_server(saved, strsep(&rest, "="));
+    node = strsep(&rest, ",");
+    if (server == NULL || node == NULL || *node == '\0') {
+        tool_error(word,
+                   "--node takes SERVER=ADDRESS, of a server of the backup");
+        return -1;
     }
+    set_node(editor, server->name, node, rest != NULL ? rest : server->rdma);
     return 0;
 }
 
-/* @return 0; 1: another host was faster; -1. */
-static int publish(struct restore *restore)
+/* Would a server go by the file, as far as versions tell? */
+static bool is_file_newer(const struct cluster *file, const struct cluster *map)
 {
-    const struct cluster_edit edits[] = {
-        {.kind = CLUSTER_EDIT_VERSION,
-         .version = restore->now != NULL
-                        ? restore->now->version + 1
-                        : cluster_next_incarnation(restore->backup,
-                                                   (uint64_t)time(NULL))},
-        {.kind = CLUSTER_EDIT_RESTORED, .version = restore->backup->version}};
-    char error[CLUSTER_TEXT_MAX], *text = NULL;
-    int rc = -1;
+    return file != NULL && file->id == map->id &&
+           (file->version > map->version ||
+            (file->version == map->version &&
+             (map->version == 0 || map->etcd_count == 0)));
+}
 
-    if (cluster_edit(restore->backup, edits, 2, &text, error) != 0)
-        tool_error("map", "%s", error);
-    else
-        rc = shared_map_put(&restore->etcd, text);
+/* Addresses come from the options, or from a cluster file that is newer. */
+static int adapt(struct restore *restore, const struct cluster *saved)
+{
+    const struct cluster *file = restore->file;
+    struct cluster_editor editor;
+    char *text = NULL;
+    int rc = 0;
+
+    cluster_editor_init(&editor, saved);
+    cluster_editor_apply(&editor,
+                         &(struct cluster_edit){.kind = CLUSTER_EDIT_VERSION,
+                                                .version = saved->version});
+    if (is_file_newer(file, saved))
+        take_addresses(&editor, saved, file);
+    set_members(&editor, restore->members.list, restore->members.count);
+    for (unsigned i = 0; i < restore->nodes.count; i++)
+        rc |= take_node(&editor, saved, restore->nodes.list[i]);
+    if (cluster_editor_finish(&editor, &text) != 0 ||
+        settings_note_changes(saved, &text) != 0 ||
+        cluster_parse(text, strlen(text), restore->name, &restore->backup,
+                      editor.text) != 0) {
+        tool_error("map", "%s",
+                   editor.text[0] != '\0' ? editor.text : "no memory");
+        rc = -1;
+    }
     free(text);
     return rc;
 }
 
-/* A server that was down at the backup may have had an older map than ours.
- * @return 0: restore->now is the map; 1: look again; -1. */
-static int find_incarnation(struct restore *restore, bool has_copies)
+/* A file may be of the abandoned time, but not one of version 0, and without
+ * etcd it is all there is. */
+static const struct cluster *map_put_back(const struct restore *restore)
 {
-    const struct cluster *backup = restore->backup;
+    const struct cluster *file = restore->file, *stored = restore->stored;
 
-    cluster_destroy(&restore->now);
-    if (shared_map_get(&restore->etcd, restore->file, &restore->now) != 0)
-        return -1;
-    if (restore->now == NULL && !has_copies) {
-        tool_error(restore->file, "no copy that the map names lies on this host: "
-                                  "put the backup back, or begin on another server");
-        return -1;
-    }
-    if (restore->now == NULL)
-        return check_no_views(restore) == 0 && publish(restore) >= 0 ? 1 : -1;
-    if (!has_copies || cluster_incarnation(restore->now) > 0) {
-        if (!has_copies || strcmp(restore->now->text, backup->text) == 0)
-            return 0;
-        if (cluster_incarnation(restore->now) > cluster_incarnation(backup))
-            return backup->version <= restore->now->restored_from ? 0
-                   : check_no_views(restore) == 0 && publish(restore) >= 0 ? 1
-                                                                           : -1;
-    }
-    return refuse_etcd();
+    return stored == NULL || (is_file_newer(file, stored) &&
+                              (file->version == 0 || file->etcd_count == 0))
+               ? file
+               : stored;
 }
 
-static int store_here(struct restore *restore)
+static int find_backup(struct restore *restore, const char *path)
 {
     char error[CLUSTER_TEXT_MAX];
-    int rc = 0;
+    int rc = cluster_load(restore->name, &restore->file, error);
 
-    restore->now->before = restore->backup;
-    for (unsigned i = 0; rc == 0 && i < restore->backup->servers_count; i++) {
-        const struct cluster_server *server = &restore->backup->servers[i];
-
-        if (!is_here(restore->backup, server))
-            continue;
-        rc = stored_put(restore->now, server->name, error);
-        if (rc != 0)
-            tool_error("restore", "%s", error);
-        else
-            printf("server %s is restored\n", server->name);
+    if (rc != 0 && (path == NULL || rc != -ENOENT)) {
+        tool_error("restore", "%s", error);
+        return -1;
     }
-    restore->now->before = NULL;
+    if (restore->file != NULL)
+        restore->stored = directories_find_map(restore->file, restore->name);
+    if (path == NULL)
+        return adapt(restore, map_put_back(restore));
+    if (archive_open(&restore->archive, path, restore->name) != 0)
+        return -1;
+    if (restore->file == NULL || restore->file->id == restore->archive.map->id)
+        return adapt(restore, restore->archive.map);
+    tool_error(restore->name,
+               "is of another cluster than %s: move it away first", path);
+    return -1;
+}
+
+/* Release 0.3 has kept its map in etcd alone. Commands may have changed that
+ * only if some target has had several copies, of which a record is left. */
+static int check_has_map(const struct restore *restore)
+{
+    const struct cluster *map = restore->backup;
+    char path[PATH_MAX];
+
+    if (restore->stored != NULL || restore->is_forced)
+        return 0;
+    for (unsigned i = 0; i < map->ntargets; i++)
+        for (const struct cluster_target *copy = map->targets[i]; copy != NULL;
+             copy = copy->next) {
+            tool_path(path, "%s/copies", copy->directory);
+            if (access(path, F_OK) != 0)
+                continue;
+            tool_error(
+                copy->directory,
+                "has no map, and %s may lack copies that commands have "
+                "made. Put the map of that time there, as `capstan target "
+                "map` printed it, and give --force",
+                restore->name);
+            return -1;
+        }
+    return 0;
+}
+
+/*
+ * The steps.
+ */
+
+static bool is_ours(const struct restore *restore,
+                    const struct cluster_server *server)
+{
+    return restore->archive.map != NULL
+               ? archive_has(&restore->archive, server->name)
+               : directories_are_here(restore->backup, server);
+}
+
+static int check_etcd(struct restore *restore)
+{
+    const struct cluster *backup = restore->backup;
+    struct incarnation *incarnation = &restore->incarnation;
+    int rc = incarnation_open(incarnation, backup, restore->name);
+
+    if (rc == 0)
+        rc = incarnation_check(incarnation);
+    for (unsigned i = 0; rc == 0 && i < backup->servers_count; i++)
+        if (is_ours(restore, &backup->servers[i]))
+            rc = incarnation_check_server(incarnation, backup->servers[i].name);
     return rc;
 }
 
-static int run(struct restore *restore)
+/* All that can be known before a directory is changed. */
+static int check(struct restore *restore)
 {
-    int servers, rc = 1;
+    const struct archive *archive = &restore->archive;
+    const struct cluster *backup = restore->backup;
 
-    if (find_backup(restore) != 0)
+    if (directories_check_unused(backup) != 0 ||
+        (restore->stored != NULL &&
+         directories_check_unused(restore->stored) != 0))
         return -1;
-    servers = check_servers(restore->backup);
-    if (servers < 0)
+    if (archive->map != NULL
+            ? archive_check_places(archive) != 0 ||
+                  archive_unpack_secret(archive) != 0
+            : directories_check(backup, restore->is_forced) < 0 ||
+                  check_has_map(restore) != 0)
         return -1;
-    if (restore->backup->etcd_count == 0) {
-        puts("the cluster has no etcd, and needs nothing more: start its servers");
-        return 0;
+    return backup->etcd_count > 0 ? check_etcd(restore)
+                                  : directories_check_stopped(backup);
+}
+
+static int mark_server(const struct restore *restore,
+                       const struct cluster_server *server)
+{
+    const struct cluster_target *copy;
+
+    for (unsigned i = 0; (copy = cluster_entry(server, i)) != NULL; i++) {
+        int rc = run_mark_restored(copy->directory, (uint64_t)time(NULL));
+
+        if (rc != 0 && rc != -ENOENT) {
+            tool_error(copy->directory, "%s", err_text(rc));
+            return -1;
+        }
     }
-    if (shared_map_open_by(&restore->etcd, restore->backup) != 0)
-        return -1;
-    while (rc > 0)
-        rc = find_incarnation(restore, servers > 0);
-    if (rc != 0 || store_here(restore) != 0)
-        return -1;
-    rc = cluster_save(restore->file, restore->now->text);
+    return 0;
+}
+
+static int store_server(struct restore *restore, const char *server)
+{
+    struct cluster *now = restore->incarnation.now;
+    char error[CLUSTER_TEXT_MAX];
+    int rc;
+
+    now->before = restore->backup;
+    rc = stored_put(now, server, error);
+    now->before = NULL;
+    if (rc == 0)
+        return incarnation_note_server(&restore->incarnation, server);
+    tool_error("restore", "%s", error);
+    return -1;
+}
+
+static unsigned count_ours(const struct restore *restore)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < restore->backup->servers_count; i++)
+        count += is_ours(restore, &restore->backup->servers[i]);
+    return count;
+}
+
+static int take_up(struct restore *restore)
+{
+    const struct cluster *backup = restore->backup;
+    bool has_etcd = backup->etcd_count > 0;
+    int rc = has_etcd ? incarnation_begin(&restore->incarnation) : 0;
+
+    for (unsigned i = 0; rc == 0 && i < backup->servers_count; i++) {
+        const struct cluster_server *server = &backup->servers[i];
+
+        if (!is_ours(restore, server))
+            continue;
+        rc = has_etcd ? store_server(restore, server->name)
+                      : mark_server(restore, server);
+        if (rc == 0)
+            printf("server %s is restored\n", server->name);
+    }
+    return rc;
+}
+
+/* The servers may find their map and their etcd by this file alone. */
+static int write_file(const struct restore *restore)
+{
+    const struct cluster *map = restore->incarnation.now != NULL
+                                    ? restore->incarnation.now
+                                    : restore->backup;
+    const struct cluster *file = restore->file;
+    char names[CLUSTER_TEXT_MAX];
+    int rc;
+
+    if (file != NULL && file->version == map->version &&
+        !cluster_is_outdated(file, map))
+        return 0;
+    if (file != NULL && settings_find_ignored(map, file, names))
+        tool_error(restore->name, "gets the backup's values of: %s", names);
+    rc = cluster_save(restore->name, map->text);
     if (rc != 0)
-        tool_error("warning", "%s stays as it is: %s", restore->file, err_text(rc));
+        tool_error(restore->name, "cannot be written: %s", err_text(rc));
+    return rc;
+}
+
+static int run(struct restore *restore, const char *path)
+{
+    if (find_backup(restore, path) != 0 || check(restore) != 0)
+        return -1;
+    if (count_ours(restore) == 0 && restore->incarnation.now == NULL &&
+        path == NULL) {
+        tool_error(restore->name,
+                   "no copy that the map names lies on this host: "
+                   "put the backup back, or begin on another server");
+        return -1;
+    }
+    if (path != NULL &&
+        (archive_unpack(&restore->archive, restore->stored) != 0 ||
+         directories_check(restore->backup, true) < 0))
+        return -1;
+    if (take_up(restore) != 0 || write_file(restore) != 0)
+        return -1;
     puts("when all servers of the backup are restored, start them");
     return 0;
 }
 
 int cmd_restore(const struct tool_command *command, int argc, char **argv)
 {
+    struct restore restore = {.members.each = {take_word},
+                              .nodes.each = {take_word}};
     struct tool_place place = {0};
     const struct option_row rows[] = {
-        {0, "cluster", "FILE", "the cluster file", OPTION_TEXT, &place.cluster, 0, 0},
+        {0, "etcd", "HOST:PORT", "a member of etcd, if the backup names others",
+         OPTION_EACH, &restore.members.each, 0, 0},
+        {0, "node", "SERVER=ADDRESS",
+         "a server's address, if it is another now", OPTION_EACH,
+         &restore.nodes.each, 0, 0},
+        {0, "force", NULL, "go on though directories or their map are missing",
+         OPTION_FLAG, &restore.is_forced, 0, 0},
+        {0, "cluster", "FILE", "the cluster file", OPTION_TEXT, &place.cluster,
+         0, 0},
         OPTIONS_END};
-    struct restore restore = {.backup = NULL};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)
         return rc;
-    tool_cluster_file(&place, restore.file);
-    rc = run(&restore);
-    shared_map_close(&restore.etcd);
+    tool_cluster_file(&place, restore.name);
+    rc = run(&restore, first < argc ? argv[first] : NULL);
+    incarnation_close(&restore.incarnation);
+    archive_close(&restore.archive);
     cluster_destroy(&restore.backup);
-    cluster_destroy(&restore.now);
+    cluster_destroy(&restore.stored);
+    cluster_destroy(&restore.file);
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }

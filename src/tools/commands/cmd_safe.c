@@ -11,10 +11,12 @@
 #include <time.h>
 
 #include <capstan/cluster.h>
+#include <capstan/map.h>
 
 #include "map/cluster.h"
 #include "registry/etcd_admin.h"
 #include "tools/commands/safe.h"
+#include "tools/copies/map.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/look.h"
@@ -59,22 +61,25 @@ static int ask_copies(struct question *question)
 }
 
 /* Does the host of a member have servers, all of which stop? */
-static bool stops_with_host(const struct question *question, const char *place)
+static bool stops_with_host(const struct question *question,
+                            const struct cluster *map, const char *place)
 {
     char host[HOST_MAX];
-    const char *node;
+    bool has_stopping = false;
 
     safety_member_host(place, host, sizeof(host));
-    for (size_t i = 0; i < question->count; i++)
-        for (size_t j = 0; j < question->list[i].count; j++) {
-            node = question->list[i].copies[j].node;
-            if (safety_stops(&question->stop,
-                             question->list[i].copies[j].server) &&
-                cluster_is_same_node(host, node))
-                return safety_stops_node(&question->stop, question->list,
-                                         question->count, node);
-        }
-    return false;
+    for (unsigned i = 0; i < question->stop.count; i++) {
+        const struct cluster_server *server =
+            cluster_server(map, question->stop.servers[i]);
+
+        if (server == NULL || !cluster_is_same_node(host, server->node))
+            continue;
+        if (safety_keeps_node(&question->stop, question->list, question->count,
+                              server->node))
+            return false;
+        has_stopping = true;
+    }
+    return has_stopping;
 }
 
 static int ask_etcd(struct question *question)
@@ -82,30 +87,35 @@ static int ask_etcd(struct question *question)
     char text[ETCD_TEXT_MAX];
     struct safety_member *member;
     const char *place;
+    struct cluster *map;
     bool is_open;
 
     while (capstan_session_etcd(question->session, question->nmembers) != NULL)
         question->nmembers++;
     question->members =
         calloc(question->nmembers + 1, sizeof(*question->members));
-    if (question->members == NULL)
+    map = question->members != NULL ? shared_map_of_session(question->session) : NULL;
+    if (map == NULL)
         return -ENOMEM;
     for (size_t i = 0; i < question->nmembers; i++) {
         place = capstan_session_etcd(question->session, i);
         member = &question->members[i];
         member->place = place;
         member->is_up = etcd_look(place, ETCD_LOOK_MS, &is_open, text) == 0;
-        member->is_to_stop = stops_with_host(question, place);
+        member->is_to_stop = stops_with_host(question, map, place);
     }
+    cluster_destroy(&map);
     return 0;
 }
 
 static bool is_server(const struct question *question, const char *name)
 {
-    for (size_t i = 0; i < question->count; i++)
-        for (size_t j = 0; j < question->list[i].count; j++)
-            if (strcmp(question->list[i].copies[j].server, name) == 0)
-                return true;
+    const char *known;
+
+    for (size_t i = 0;
+         (known = capstan_session_server(question->session, i)) != NULL; i++)
+        if (strcmp(known, name) == 0)
+            return true;
     return false;
 }
 

@@ -85,7 +85,7 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
         return TOOL_FAILED;
     }
     printf("%s: made; copy it to all servers, for their user alone; in the "
-           "cluster file:\n"
+           "cluster file, or with etcd by `capstan target edit`:\n"
            "auth: munge\n"
            "secret: %s\n",
            name, realpath(name, path) != NULL ? path : name);

@@ -14,14 +14,18 @@
 #include <time.h>
 
 #include <capstan/cluster.h>
+#include <capstan/map.h>
 
+#include "base/clock.h"
 #include "tools/deploy/cluster_file.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/copies.h"
 #include "tools/status/fetches.h"
+#include "tools/status/ignored_file.h"
 #include "tools/status/layout.h"
 #include "tools/status/look.h"
+#include "tools/status/machines.h"
 #include "tools/status/misplaced.h"
 #include "tools/status/overview.h"
 #include "tools/status/releases.h"
@@ -57,9 +61,35 @@ static void ask_for_fetches(struct status *status)
         fetches_check(&status->fetches, &status->troubles);
 }
 
+/* One move of each target. */
+static void check_moves(struct status *status)
+{
+    struct capstan_copy_place place;
+
+    for (size_t i = 0; i < status->count; i++)
+        for (size_t j = 0; status->answers[i].rc == 0 &&
+                           capstan_copy_place(status->session, status->answers[i].target,
+                                              j, &place) == 0;
+             j++)
+            if (place.replaces != CAPSTAN_COPY_NONE) {
+                health_check_move(&status->copies[i], place.copy, &status->troubles);
+                break;
+            }
+}
+
+static void check_file(struct status *status)
+{
+    struct trouble found;
+
+    if (ignored_file_find(status->session, status->file, status->answers,
+                          status->count, &found))
+        *troubles_add(&status->troubles, true) = found;
+}
+
 static int status_open(struct status *status)
 {
     size_t count = capstan_target_count(status->session), members = 0;
+    struct wall_span asked = {.first_ns = clock_wall(clock_real())};
     const char *root;
     int rc = -ENOMEM;
 
@@ -72,6 +102,7 @@ static int status_open(struct status *status)
                         &status->copies);
     if (rc != 0)
         return rc;
+    asked.last_ns = clock_wall(clock_real());
     misplaced_find(status->session, status->answers, status->copies, count);
     for (size_t i = 0; i < count; i++) {
         capstan_target_primary(status->session, i, &status->targets[i].where);
@@ -80,6 +111,11 @@ static int status_open(struct status *status)
     }
     root = status->root[0] != '\0' ? status->root : NULL;
     health_check(status->targets, count, root, &status->troubles);
+    check_file(status);
+    check_moves(status);
+    machines_check_clocks(status->targets, count, asked, &status->troubles);
+    machines_check_members(status->session, &status->troubles);
+    machines_check_spares(status->session, &status->troubles);
     while (capstan_session_etcd(status->session, members) != NULL)
         members++;
     health_check_etcd(status->targets, count,
@@ -206,6 +242,8 @@ static void print_auth(const struct status *status)
           stdout);
     if (status->root[0] != '\0')
         printf("capstan up --root '%s' --auth secret\n", status->root);
+    else if (capstan_session_etcd(status->session, 0) != NULL)
+        puts("'auth: munge' by capstan target edit, see \"Users\" in doc/deploy.md");
     else
         printf("'auth: munge' in %s, see capstan-cluster(5)\n", status->file);
 }

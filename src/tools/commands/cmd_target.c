@@ -298,6 +298,7 @@ static int run(struct capstan_session *session, char **operands, int count,
     unsigned long id;
 
     options->order.is_forced = options->is_forced;
+    options->order.file = options->file;
     if (order_is_known(operands[0])) {
         int rc = order_run(session, operands, count, &options->order);
 

@@ -86,6 +86,7 @@ static enum outcome move_copies(struct balance *balance)
                            sizeof(struct move)),
         .leaves = balance->leaves != NULL ? balance->leaves[0] : NULL,
         .at_once = balance->at_once,
+        .is_planned = balance->leaves == NULL,
         .is_quiet = balance->is_quiet};
     int rc = moves.list != NULL ? 0 : -1;
 

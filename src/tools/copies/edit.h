@@ -10,9 +10,11 @@
 
 #include "tools/copies/map.h"
 
-/** @param map   read.
+/** @param name  of this host's cluster file, which is rewritten if servers
+ * cannot start by it any more.
  *  @param file  the edited map; NULL: $VISUAL or $EDITOR gets one.
  *  @return the exit status. */
-int edit_run(struct shared_map *map, const char *file);
+int edit_run(struct capstan_session *session, const char *name,
+             const char *file);
 
 #endif

@@ -118,6 +118,19 @@ int shared_map_ask(struct shared_map *map, struct registry_op *op,
     return rc;
 }
 
+struct cluster *shared_map_of_session(const struct capstan_session *session)
+{
+    const char *secret = capstan_session_secret(session);
+    char ignored[CLUSTER_TEXT_MAX];
+    struct cluster *map = NULL;
+    uint64_t version;
+    const char *text = capstan_session_map(session, &version);
+
+    /* The name tells where a secret lies that the text does not place. */
+    cluster_parse(text, strlen(text), secret != NULL ? secret : "", &map, ignored);
+    return map;
+}
+
 /* The session's map is the one that counts. */
 static int follow_session(struct shared_map *map)
 {

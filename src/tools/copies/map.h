@@ -40,6 +40,9 @@ int shared_map_open(struct shared_map *map, struct capstan_session *session);
 int shared_map_open_by(struct shared_map *map, const struct cluster *cluster);
 void shared_map_close(struct shared_map *map);
 
+/** The map that a session goes by. @return NULL: no memory. The caller owns it. */
+struct cluster *shared_map_of_session(const struct capstan_session *session);
+
 /** Have the session go by what is there now. @return 0 or -1. */
 int shared_map_read(struct shared_map *map);
 

@@ -494,8 +494,15 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
         return;
     say(moves, progress, move, "server %s does not answer, and gets no copy",
         next->server);
+    if (moves->is_planned && move->navoids > 0) {
+        fail(move,
+             "server %s runs, but its new copy is not reached at the address "
+             "%.100s: %.200s; `capstan check` tells more",
+             next->server, next->node, next->error);
+        return;
+    }
     move->avoids[move->navoids++] = next->server;
-    move->to = NULL;
+    move->to = moves->is_planned ? next->server : NULL; /* with another port */
     wait_for(move, false, "another server is chosen");
 }
 

@@ -64,6 +64,7 @@ struct moves {
     const char *leaves; /* drain: the server that no copy may go to; or NULL */
     bool is_forced;     /* though fewer copies are in sync then */
     bool is_cancel;     /* replacements are given up, where that loses nothing */
+    bool is_planned;    /* a move is of use only if it goes where it was to go */
     bool is_left;       /* do not wait until copies are in sync */
     bool is_quiet;      /* print failures alone */
     unsigned at_once;   /* moves under way, one of a target; 0: all */

@@ -275,12 +275,12 @@ int order_run(struct capstan_session *session, char **operands, int count,
 
     if (count - 1 < orders[at].least || count - 1 > orders[at].most)
         return refuse(operands[0], orders[at].takes);
+    if (strcmp(operands[0], "edit") == 0)
+        return edit_run(session, order->file, operand);
     tool_catch_interrupts();
     if (shared_map_open(&map, session) == 0 && shared_map_read(&map) == 0) {
         if (orders[at].prepare != NULL)
             rc = carry_out(&moves, orders[at].prepare, operand, order);
-        else if (orders[at].most > 0)
-            rc = edit_run(&map, operand);
         else
             rc = fputs(map.cluster->text, stdout) >= 0 ? TOOL_OK : TOOL_FAILED;
     }

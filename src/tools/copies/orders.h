@@ -26,6 +26,7 @@ struct order {
     const char *server;
     const char *directory;
     const char *service;
+    const char *file; /* the cluster file */
     bool is_forced;
     bool is_left;        /* do not wait */
 };

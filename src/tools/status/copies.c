@@ -67,10 +67,17 @@ const struct capstan_copy *copies_misplaced(const struct capstan_copies *all)
     return NULL;
 }
 
-bool copies_is_refused(const struct capstan_answer *answer)
+bool copies_is_earlier(const struct capstan_answer *answer)
 {
     return capstan_errno(answer->rc) == EPROTO &&
-           strstr(answer->error, "mount the right disk") != NULL;
+           strstr(answer->error, "is of an earlier time") != NULL;
+}
+
+bool copies_is_refused(const struct capstan_answer *answer)
+{
+    return copies_is_earlier(answer) ||
+           (capstan_errno(answer->rc) == EPROTO &&
+            strstr(answer->error, "mount the right disk") != NULL);
 }
 
 static bool is_away(const struct capstan_copies *all, unsigned copy)

@@ -36,6 +36,9 @@ const struct capstan_copy *copies_misplaced(const struct capstan_copies *all);
 /** Do the target's witnesses say that its directory is not the one it had? */
 bool copies_is_refused(const struct capstan_answer *answer);
 
+/** Is that because it was put back from an earlier time than theirs? */
+bool copies_is_earlier(const struct capstan_answer *answer);
+
 /** "in sync", "waits for server s2": how a copy is. */
 void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
                 char text[COPIES_TEXT_MAX]);

@@ -20,7 +20,7 @@
 #define SLOW_MS 5000
 #define SERVERS_MAX 8 /* told one by one */
 /* For SERVERS_MAX, for those beyond, for versions, etcd, links and all kinds. */
-#define TROUBLES_SHARED 40
+#define TROUBLES_SHARED 48
 
 static const struct {
     const char *word;
@@ -30,6 +30,10 @@ static const struct {
 } kinds[] = {
     [HEALTH_DOWN] = {"down", NULL, NULL, true},
     [HEALTH_REFUSED] = {"refused", NULL, "", true},
+    [HEALTH_DISK] = {"disk fails", "its disk fails, and no other copy is in sync",
+                     "look at the kernel's log on that host; save what can be "
+                     "read, and mount the disk again or replace it",
+                     true},
     [HEALTH_FULL] = {"full", "full: data and new files are refused",
                      "remove files; capstan du -h shows the largest. Or grow: "
                      "capstan server add, capstan balance",
@@ -49,6 +53,10 @@ static const struct {
                        "capstan target show ID tells which, and how far it is; if it "
                        "is away, capstan check on its host tells more",
                        true},
+    [HEALTH_FILE] = {"up", "the server's cluster file has settings that do not count",
+                     "capstan check on its host names them; where no command has "
+                     "changed the map, restart the server",
+                     false},
     [HEALTH_MENDED] = {"up", "damaged blocks were mended from another copy",
                        "look at the devices' health (smartctl); the servers' "
                        "logs name the blocks",
@@ -98,6 +106,10 @@ static bool has(const struct capstan_answer *answer, enum health health)
     case HEALTH_DOWN:
     case HEALTH_REFUSED:
         return false;
+    case HEALTH_DISK:
+        return look_value(answer, "disk_failed") != 0;
+    case HEALTH_FILE:
+        return look_value(answer, "file_ignored") != 0;
     case HEALTH_FULL:
         return look_value(answer, "is_full") != 0;
     case HEALTH_DAMAGED:
@@ -131,7 +143,7 @@ enum health health_of(const struct capstan_answer *answer)
 
 int troubles_init(struct troubles *troubles, size_t ntargets)
 {
-    *troubles = (struct troubles){.room = TROUBLES_SHARED + ntargets};
+    *troubles = (struct troubles){.room = TROUBLES_SHARED + 2 * ntargets};
     troubles->list = calloc(troubles->room, sizeof(*troubles->list));
     return troubles->list != NULL ? 0 : -ENOMEM;
 }
@@ -313,7 +325,12 @@ static void advise_start(struct trouble *trouble,
                          const struct health_target *target, const char *root)
 {
     /* The server is there, and has refused us: the text says why. */
-    if (copies_is_refused(target->answer))
+    if (copies_is_earlier(target->answer))
+        snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "restore all servers from one backup; to go on with a mixture "
+                 "of times: capstan target promote --force %u",
+                 target->where.id);
+    else if (copies_is_refused(target->answer))
         snprintf(trouble->remedy, sizeof(trouble->remedy),
                  "on %.200s: mount its disk and restart the server; if its data "
                  "are lost: capstan target promote --force %u",
@@ -501,6 +518,36 @@ static void check_links(const struct health_target *targets, size_t count,
         snprintf(trouble->remedy, sizeof(trouble->remedy),
                  "look at the network between their hosts: routes, firewalls, "
                  "switches");
+}
+
+/* A replacement is no copy that the target lacks, so nothing else tells of it. */
+void health_check_move(const struct capstan_copies *all, unsigned number,
+                       struct troubles *troubles)
+{
+    struct trouble *trouble;
+
+    for (size_t i = 0; i < all->count; i++) {
+        const struct capstan_copy *copy = &all->copies[i];
+
+        if (copy->copy != number || copy->rc == -EACCES ||
+            copy->state == CAPSTAN_COPY_FILLED)
+            continue;
+        trouble = troubles_add(troubles, false);
+        if (copy->state == CAPSTAN_COPY_SYNCED || copy->leads)
+            snprintf(trouble->text, sizeof(trouble->text),
+                     "target %u: its move to server %.100s is copied, but not "
+                     "finished",
+                     all->target, copy->server);
+        else
+            snprintf(trouble->text, sizeof(trouble->text),
+                     "target %u: its move to server %.100s makes no progress: %.500s",
+                     all->target, copy->server,
+                     copy->error[0] != '\0' ? copy->error
+                                            : "the new copy is not being filled");
+        snprintf(trouble->remedy, sizeof(trouble->remedy),
+                 "if no command is at it, capstan balance goes on with it, and "
+                 "capstan target cancel gives it up");
+    }
 }
 
 void health_check(const struct health_target *targets, size_t count,

@@ -24,6 +24,7 @@
 enum health {
     HEALTH_DOWN,
     HEALTH_REFUSED, /* it answers, but not this user */
+    HEALTH_DISK,    /* a probe of it has failed */
     HEALTH_FULL,
     HEALTH_DAMAGED, /* blocks do not fit their checksums */
     HEALTH_SUMS,    /* checksums themselves were damaged */
@@ -32,6 +33,7 @@ enum health {
     HEALTH_NETWORK, /* data came damaged, and were sent again */
     HEALTH_SLOW,
     HEALTH_NEARLY_FULL,
+    HEALTH_FILE, /* the cluster file of its server is ignored */
     HEALTH_UP,
 };
 
@@ -69,6 +71,10 @@ const char *health_word(enum health health);
 /** @param root  of a cluster that `capstan up` made, or NULL. */
 void health_check(const struct health_target *targets, size_t count,
                   const char *root, struct troubles *troubles_out);
+
+/** Add a warning unless this copy, which replaces another, is being filled. */
+void health_check_move(const struct capstan_copies *all, unsigned number,
+                       struct troubles *troubles);
 
 /** Add a warning if copies lie on several hosts, but the loss of one host can
  *  end etcd. @param first  HOST:PORT of a member, of which there are `members`. */

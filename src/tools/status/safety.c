@@ -25,23 +25,16 @@ bool safety_stops(const struct safety_stop *stop, const char *server)
     return false;
 }
 
-bool safety_stops_node(const struct safety_stop *stop,
+bool safety_keeps_node(const struct safety_stop *stop,
                        const struct capstan_copies *list, size_t count,
                        const char *node)
 {
-    bool is_known = false;
-
     for (size_t i = 0; i < count; i++)
-        for (size_t j = 0; j < list[i].count; j++) {
-            const struct capstan_copy *copy = &list[i].copies[j];
-
-            if (strcmp(copy->node, node) != 0)
-                continue;
-            if (!safety_stops(stop, copy->server))
-                return false;
-            is_known = true;
-        }
-    return is_known;
+        for (size_t j = 0; j < list[i].count; j++)
+            if (strcmp(list[i].copies[j].node, node) == 0 &&
+                !safety_stops(stop, list[i].copies[j].server))
+                return true;
+    return false;
 }
 
 static bool has_all(const struct capstan_copy *copy)
@@ -173,17 +166,19 @@ void safety_judge(const struct safety_stop *stop,
                   struct safety *out)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
-    bool has_copies = false;
+    bool has_copies = false, has_any = false;
 
     out->count = 0;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         has_copies |= list[i].count > 1;
-    if (!has_copies) {
+        has_any |= is_touched(stop, &list[i]);
+    }
+    if (!has_copies && has_any)
         add_reason(out,
                    "no target has copies: what a server has is out of reach "
                    "while it is stopped");
+    if (!has_copies)
         return;
-    }
     for (size_t i = 0; i < count; i++)
         if (is_touched(stop, &list[i]) &&
             safety_heir(stop, list, count, i) == NULL)

@@ -40,8 +40,8 @@ void safety_member_host(const char *place, char *host, size_t size);
 
 bool safety_stops(const struct safety_stop *stop, const char *server);
 
-/** Do all servers of this node stop, so that the host may? */
-bool safety_stops_node(const struct safety_stop *stop,
+/** Does a server with copies go on at this node, so that the host must? */
+bool safety_keeps_node(const struct safety_stop *stop,
                        const struct capstan_copies *list, size_t count,
                        const char *node);
 

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A setting is compared by a sum of its value, which is the same on all hosts.
+ * The path of the secret is none: each host may keep it elsewhere.
+ */
+#include "map/settings.h"
+
+#include "base/hash.h"
+#include "map/cluster_raw.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define NOTE_HEAD "# before version "
+#define NOTE_TAIL ", %s had the sum %016" PRIx64 "\n"
+#define NAME_MAX_BYTES 128
+
+/* Called for a setting whose sum is another in the older text. */
+typedef void differ_fn(void *ctx, const char *name, uint64_t old_sum);
+
+struct comparison {
+    differ_fn *differ;
+    void *ctx;
+};
+
+static uint64_t sum_text(const char *text)
+{
+    return text != NULL ? hash_name(1, text, strlen(text)) : 0;
+}
+
+/* The order does not count. */
+static uint64_t sum_list(char *const *list, unsigned count)
+{
+    uint64_t sum = 0;
+
+    for (unsigned i = 0; i < count; i++)
+        sum += sum_text(list[i]);
+    return sum;
+}
+
+/* By their names, since hosts may know different users. */
+static uint64_t sum_admins(const struct cluster *cluster)
+{
+    char ignored[CLUSTER_TEXT_MAX];
+    const struct cluster_source source = {"", cluster->text,
+                                          strlen(cluster->text), ignored};
+    struct raw_cluster *raw = NULL;
+    uint64_t sum = 0;
+
+    if (cluster->auth.admins_count > 0 && cluster_raw_load(&source, &raw) == 0)
+        sum = sum_list(raw->admins, raw->admins_count);
+    cluster_raw_destroy(&raw);
+    return sum;
+}
+
+static void compare(const struct comparison *how, const char *name,
+                    uint64_t old_sum, uint64_t new_sum)
+{
+    if (old_sum != new_sum)
+        how->differ(how->ctx, name, old_sum);
+}
+
+/* A file may leave out what only servers need, or what came later. */
+static void compare_given(const struct comparison *how, const char *name,
+                          uint64_t old_sum, uint64_t new_sum)
+{
+    if (old_sum != 0)
+        compare(how, name, old_sum, new_sum);
+}
+
+static void compare_server(const struct comparison *how,
+                           const struct cluster_server *old,
+                           const struct cluster_server *new)
+{
+    char name[NAME_MAX_BYTES];
+
+    snprintf(name, sizeof(name), "node of server %.80s", old->name);
+    compare(how, name, sum_text(old->node), sum_text(new->node));
+    snprintf(name, sizeof(name), "rdma of server %.80s", old->name);
+    compare_given(how, name, sum_text(old->rdma), sum_text(new->rdma));
+    snprintf(name, sizeof(name), "metrics of server %.80s", old->name);
+    compare_given(how, name,
+                  sum_text(old->metrics_node) + sum_text(old->metrics_port),
+                  sum_text(new->metrics_node) + sum_text(new->metrics_port));
+}
+
+static void compare_all(const struct comparison *how, const struct cluster *old,
+                        const struct cluster *new)
+{
+    compare(how, "auth", old->auth.kind, new->auth.kind);
+    compare(how, "admins", sum_admins(old), sum_admins(new));
+    compare(how, "root_squash", old->auth.is_root_squashed,
+            new->auth.is_root_squashed);
+    compare(how, "provider", sum_text(old->provider), sum_text(new->provider));
+    compare_given(how, "rdma_provider", sum_text(old->rdma_provider),
+                  sum_text(new->rdma_provider));
+    compare_given(how, "etcd", sum_list(old->etcd, old->etcd_count),
+                  sum_list(new->etcd, new->etcd_count));
+    compare(how, "stripe_size", old->stripe_size, new->stripe_size);
+    if (old->ntargets == new->ntargets) /* its default follows their number */
+        compare(how, "width", old->width, new->width);
+    compare(how, "fill_mib_s", old->fill_mib_s, new->fill_mib_s);
+    for (unsigned i = 0; i < old->servers_count; i++) {
+        const struct cluster_server *same =
+            cluster_server(new, old->servers[i].name);
+
+        if (same != NULL)
+            compare_server(how, &old->servers[i], same);
+    }
+}
+
+/*
+ * Files.
+ */
+
+struct search {
+    const struct cluster *map, *file;
+    const char *wanted; /* NULL: all */
+    char *names;
+};
+
+static bool was_value(const struct search *search, const char *name,
+                      uint64_t sum)
+{
+    const char *at = search->map->text;
+    char tail[NAME_MAX_BYTES + 64], *end;
+
+    snprintf(tail, sizeof(tail), NOTE_TAIL, name, sum);
+    while ((at = strstr(at, NOTE_HEAD)) != NULL) {
+        uint64_t version = strtoull(at + strlen(NOTE_HEAD), &end, 10);
+
+        if (version > search->file->version &&
+            strncmp(end, tail, strlen(tail)) == 0)
+            return true;
+        at = end;
+    }
+    return false;
+}
+
+static void add_name(char *names, const char *name)
+{
+    size_t len = strlen(names);
+
+    snprintf(names + len, CLUSTER_TEXT_MAX - len, "%s%s", len > 0 ? ", " : "",
+             name);
+}
+
+static void take_ignored(void *ctx, const char *name, uint64_t sum)
+{
+    const struct search *search = ctx;
+
+    if ((search->wanted == NULL || strcmp(name, search->wanted) == 0) &&
+        !was_value(search, name, sum))
+        add_name(search->names, name);
+}
+
+bool settings_ignore(const struct cluster *map, const struct cluster *file,
+                     const char *name)
+{
+    char names[CLUSTER_TEXT_MAX] = "";
+    struct search search = {map, file, name, names};
+
+    compare_all(&(struct comparison){take_ignored, &search}, file, map);
+    return names[0] != '\0';
+}
+
+static bool has_places_of(const struct cluster *a, const struct cluster *b)
+{
+    for (unsigned i = 0; i < b->ntargets; i++)
+        for (const struct cluster_target *copy = b->targets[i]; copy != NULL;
+             copy = copy->next) {
+            const struct cluster_target *same =
+                cluster_copy(a, copy->id, copy->copy);
+
+            if (same == NULL || !cluster_is_same_place(same, copy))
+                return false;
+        }
+    return true;
+}
+
+bool settings_find_ignored(const struct cluster *map,
+                           const struct cluster *file, char *names)
+{
+    struct search search = {map, file, NULL, names};
+
+    names[0] = '\0';
+    compare_all(&(struct comparison){take_ignored, &search}, file, map);
+    if (names[0] == '\0' && file->version >= map->version &&
+        !(has_places_of(map, file) && has_places_of(file, map)))
+        add_name(names, "the places of copies");
+    return names[0] != '\0';
+}
+
+/*
+ * Changes.
+ */
+
+struct notes {
+    FILE *out;
+    uint64_t version;
+};
+
+static void write_note(void *ctx, const char *name, uint64_t old_sum)
+{
+    const struct notes *notes = ctx;
+
+    fprintf(notes->out, "%s%" PRIu64 NOTE_TAIL, NOTE_HEAD, notes->version, name,
+            old_sum);
+}
+
+int settings_note_changes(const struct cluster *before, char **next_inout)
+{
+    char ignored[CLUSTER_TEXT_MAX], *text = NULL;
+    struct cluster *next = NULL;
+    struct notes notes;
+    size_t len;
+    int rc =
+        cluster_parse(*next_inout, strlen(*next_inout), "", &next, ignored);
+
+    if (rc != 0)
+        return rc;
+    notes = (struct notes){open_memstream(&text, &len), next->version};
+    if (notes.out != NULL) {
+        fputs(*next_inout, notes.out);
+        compare_all(&(struct comparison){write_note, &notes}, before, next);
+    }
+    cluster_destroy(&next);
+    if (notes.out == NULL || fclose(notes.out) != 0) {
+        free(text);
+        return -ENOMEM;
+    }
+    free(*next_inout);
+    *next_inout = text;
+    return 0;
+}

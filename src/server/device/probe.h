@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Probe of a target's disk, so that one that dies while it is idle is noticed.
+ *
+ * Units    nanoseconds.
+ * Threads  one. A probe runs in a thread of its own, since a disk may hang.
+ * Failure  a probe for which there is no memory or thread is left out.
+ */
+#ifndef CAPSTAN_SERVER_DEVICE_PROBE_H
+#define CAPSTAN_SERVER_DEVICE_PROBE_H
+
+#include "base/clock.h"
+
+#include <stdint.h>
+
+#define PROBE_EVERY_NS (10 * NS_PER_SEC)
+#define PROBE_HUNG_NS (60 * NS_PER_SEC)
+
+/* Zeros: none has begun. */
+struct probe {
+    struct probe_job *job; /* under way, or NULL */
+    uint64_t begun_ns;
+};
+
+/**
+ * Take the result of the last probe, and begin the next when it is due.
+ *
+ * @param rc_inout  set when a probe has ended or hangs: 0, -EIO, -EROFS or
+ *                  -ETIMEDOUT.
+ */
+void probe_turn(struct probe *probe, const char *directory, uint64_t now,
+                int *rc_inout);
+
+/** Give up a probe that is under way. */
+void probe_fini(struct probe *probe);
+
+#endif

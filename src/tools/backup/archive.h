@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The backup of one host, which GNU tar writes and reads. Its members are:
+ *
+ *     capstan-map    the map; a comment names each server whose directories
+ * follow
+ *     /...           the secret and the directories, by their whole paths
+ *
+ * Threads  one.
+ * Failure  said on stderr; -1.
+ */
+#ifndef CAPSTAN_TOOLS_BACKUP_ARCHIVE_H
+#define CAPSTAN_TOOLS_BACKUP_ARCHIVE_H
+
+#include "map/cluster.h"
+
+struct archive {
+    const char *path;
+    struct cluster *map;
+    char *contents; /* the first member */
+};
+
+/** Save this host's directories. The file is replaced when all is written. */
+int archive_write(const char *path, const struct cluster *map);
+
+/** Read the map, and check that the archive has its end. Call archive_close()
+ *  also after a failure. @param name  as for cluster_parse(). */
+int archive_open(struct archive *archive, const char *path, const char *name);
+void archive_close(struct archive *archive);
+
+/** Does it have the directories of this server? */
+bool archive_has(const struct archive *archive, const char *server);
+
+/** Unpack the secret, unless this host has one. */
+int archive_unpack_secret(const struct archive *archive);
+
+/** Check that the directories can be replaced: their disks are there, and they
+ *  are neither another server's nor another cluster's. */
+int archive_check_places(const struct archive *archive);
+
+/** Empty the directories, and unpack them.
+ *  @param present  this host's map until now, whose directories are emptied
+ * too; or NULL. */
+int archive_unpack(const struct archive *archive,
+                   const struct cluster *present);
+
+#endif
