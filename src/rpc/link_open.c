@@ -297,8 +297,10 @@ static void dial(struct rpc_link *link)
         rc = resolve(link);
     if (rc != 0 || !link_hello(link))
         log_debug("target %u: no HELLO now: %s", target->id, err_text(rc));
-    if (rc != 0)
-        link_unreached(link, rc);
+    if (rc == 0)
+        return;
+    link->hello_first = link->hello_number + 1; /* no peer is left to go on with */
+    link_unreached(link, rc);
 }
 
 bool link_dequeue(struct rpc_link *link)
