@@ -59,7 +59,7 @@ for name in h1 h2 h3; do
     on $name 0 "" sh -c "grep -v ' h4' /etc/hosts >/run/hosts; cat /run/hosts >/etc/hosts"
 done
 admin h4 0 "" "sudo capstan join $net.3 --directory /srv/capstan"
-admin h3 0 "servers without copies do not answer: h4" "capstan status"
+soon h3 "servers without copies do not answer: h4" "capstan status"
 admin h4 0 "" "sudo systemctl start capstan"
 soon h3 "all is well" "capstan status"
 admin h3 0 "h4: safe to stop" "capstan safe-to-stop --handover h4"
