@@ -12,6 +12,7 @@
 #include "adio/coll/op_pool.h"
 #include "adio/coll/shm/ring.h"
 #include "adio/coll/twophase/exchange.h"
+#include "adio/common/world.h"
 #include "base/mem.h"
 
 #include <assert.h>
@@ -32,11 +33,12 @@ static void make_types(struct coll_context *context)
     PMPI_Type_commit(&context->run_type);
 }
 
-static int find_tag_max(void)
+static int find_tag_max(MPI_Comm comm)
 {
     int *value, is_there;
 
-    PMPI_Comm_get_attr(MPI_COMM_WORLD, MPI_TAG_UB, &value, &is_there);
+    PMPI_Comm_get_attr(adio_has_world() ? MPI_COMM_WORLD : comm, MPI_TAG_UB,
+                       &value, &is_there);
     return is_there ? *value : 32767; /* MPI-3.1, 8.1.2 */
 }
 
@@ -65,7 +67,7 @@ static struct coll_context *create(MPI_Comm comm)
     PMPI_Comm_dup(comm, &context->comm);
     PMPI_Comm_set_errhandler(context->comm, MPI_ERRORS_ARE_FATAL);
     make_types(context);
-    context->tag_max = find_tag_max();
+    context->tag_max = find_tag_max(comm);
     return context;
 }
 

@@ -17,6 +17,7 @@
 #include "adio/file/comms.h"
 
 #include "adio/coll/coll.h"
+#include "adio/common/world.h"
 #include "base/mem.h"
 
 #include <pthread.h>
@@ -87,10 +88,9 @@ static struct comms *create(void)
 
 static bool is_world(MPI_Comm comm)
 {
-    int result = MPI_UNEQUAL, is_initialized;
+    int result = MPI_UNEQUAL;
 
-    PMPI_Initialized(&is_initialized); /* not by a session alone */
-    if (is_initialized)
+    if (adio_has_world())
         PMPI_Comm_compare(comm, MPI_COMM_WORLD, &result);
     return result == MPI_IDENT || result == MPI_CONGRUENT;
 }
@@ -126,6 +126,11 @@ static struct comms *find(MPI_Comm comm)
     }
     pthread_mutex_unlock(&shared.finding);
     return comms;
+}
+
+void comms_forget_keys(void)
+{
+    shared.keyval = shared.keyval_world = MPI_KEYVAL_INVALID;
 }
 
 void comms_offer(MPI_Comm comm, struct comms_offer *offer)

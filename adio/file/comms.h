@@ -36,6 +36,9 @@ struct comms_offer {
     uint64_t states[COMMS_KEPT];
 };
 
+/** The MPI has ended, and the keys of attributes with it. */
+void comms_forget_keys(void);
+
 /** Offer all slots that are not busy; they are until comms_accept(). */
 void comms_offer(MPI_Comm comm, struct comms_offer *offer);
 

@@ -56,7 +56,7 @@
     X(Testall, 0) X(Testany, 0) X(Testsome, 0) X(Request_get_status, 0)        \
     X(Iprobe, 0) X(File_toint, 0) X(File_fromint, 0)                           \
     X(Request_get_status_all, 0) X(Request_get_status_any, 0)                  \
-    X(Request_get_status_some, 0)
+    X(Request_get_status_some, 0) X(Session_init, 1) X(Session_finalize, 1)
 
 /* The same by their whole names, for functions of MPICH alone. Its bindings for C++
  * and Fortran make error handlers with these. */
@@ -93,7 +93,7 @@ struct backend {
 
 /* libcapstan_mpi_NAME.so exports this backend_fn. Any
  * change above takes a new name. */
-#define BACKEND_SYMBOL "capstan_mpi_backend_2"
+#define BACKEND_SYMBOL "capstan_mpi_backend_3"
 typedef const struct backend *backend_fn(void);
 
 #endif

@@ -114,6 +114,11 @@ static int code_with_text(struct class_codes *codes, int class,
     return codes->slots[i].code;
 }
 
+void face_codes_forget(void)
+{
+    memset(table, 0, sizeof(table));
+}
+
 bool face_code_text(int code, char text[MPI_MAX_ERROR_STRING])
 {
     bool is_ours = false;

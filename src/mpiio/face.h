@@ -86,6 +86,8 @@ struct face_process {
     char *posix_prefix; /* NULL or "": off; "*": any path */
     pthread_mutex_t lock;
     struct hint_warned warned;
+    int type_keyval; /* of flattened types; these two under the lock */
+    int meet_keyval; /* of communicators whose ranks all have Capstan */
 };
 
 extern struct face_process face_process;
@@ -192,6 +194,9 @@ void face_refuse(struct adio_error *error, int code, const char *format, ...)
  *  such. */
 bool face_code_text(int code, char text[MPI_MAX_ERROR_STRING]);
 
+/** Forget the codes that face_code() has made. */
+void face_codes_forget(void);
+
 /* flatten.c */
 
 /** Flatten a datatype. The caller owns a reference. @return 0, -ENOMEM or
@@ -232,6 +237,9 @@ int face_delete(const char *path);
 
 /** MPI has ended: leave the clusters. */
 void face_fini(void);
+
+/** MPI has ended, and may begin anew: forget its keys and error codes. */
+void face_forget_handles(void);
 
 /* file_view.c */
 int face_set_view(MPI_File fh, MPI_Offset disp, MPI_Datatype etype,

@@ -53,14 +53,13 @@ static struct meeting *meetings; /* changed under that lock */
 
 static int keyval(void)
 {
-    static int made = MPI_KEYVAL_INVALID;
     int key;
 
     pthread_mutex_lock(&face_process.lock);
-    if (made == MPI_KEYVAL_INVALID)
-        PMPI_Comm_create_keyval(MPI_COMM_DUP_FN, MPI_COMM_NULL_DELETE_FN, &made,
-                                NULL);
-    key = made;
+    if (face_process.meet_keyval == MPI_KEYVAL_INVALID)
+        PMPI_Comm_create_keyval(MPI_COMM_DUP_FN, MPI_COMM_NULL_DELETE_FN,
+                                &face_process.meet_keyval, NULL);
+    key = face_process.meet_keyval;
     pthread_mutex_unlock(&face_process.lock);
     return key;
 }

@@ -18,6 +18,7 @@
  */
 #include "face.h"
 
+#include "adio/file/comms.h"
 #include "adio/common/explain.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -28,7 +29,9 @@
 
 #define MODES (MPI_MODE_RDONLY | MPI_MODE_WRONLY | MPI_MODE_RDWR)
 
-struct face_process face_process = {.lock = PTHREAD_MUTEX_INITIALIZER};
+struct face_process face_process = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                                    .type_keyval = MPI_KEYVAL_INVALID,
+                                    .meet_keyval = MPI_KEYVAL_INVALID};
 
 /* MPI-3.1, 13.2.1. */
 static void check_amode(const char *path, int amode, struct adio_error *error)
@@ -184,6 +187,13 @@ int face_delete(const char *path)
     if (rc != 0 && error.code == 0)
         adio_error_set(&error, rc, "%s: delete", path);
     return face_code(&error);
+}
+
+void face_forget_handles(void)
+{
+    face_process.type_keyval = face_process.meet_keyval = MPI_KEYVAL_INVALID;
+    face_codes_forget();
+    comms_forget_keys();
 }
 
 void face_fini(void)

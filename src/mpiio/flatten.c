@@ -267,13 +267,13 @@ static int delete_attribute(MPI_Datatype type, int keyval, void *value,
 /* Under face_process.lock. */
 static int find_or_make(MPI_Datatype type, struct flat **flat_out)
 {
-    static int keyval = MPI_KEYVAL_INVALID;
     struct flat *flat = NULL;
-    int rc, is_there = 0;
+    int rc, keyval, is_there = 0;
 
-    if (keyval == MPI_KEYVAL_INVALID)
-        PMPI_Type_create_keyval(MPI_TYPE_NULL_COPY_FN, delete_attribute, &keyval,
-                                NULL);
+    if (face_process.type_keyval == MPI_KEYVAL_INVALID)
+        PMPI_Type_create_keyval(MPI_TYPE_NULL_COPY_FN, delete_attribute,
+                                &face_process.type_keyval, NULL);
+    keyval = face_process.type_keyval;
     if (keyval != MPI_KEYVAL_INVALID)
         PMPI_Type_get_attr(type, keyval, &flat, &is_there);
     if (is_there) {

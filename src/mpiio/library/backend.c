@@ -16,6 +16,7 @@
 #include "mpiio/datarep.h"
 #include "mpiio/slots.h"
 
+#include "adio/common/world.h"
 #include "base/log.h"
 
 #include <stdlib.h>
@@ -206,18 +207,72 @@ static int library_Error_string(NEXT(Error_string), int code, char *text,
     return MPI_SUCCESS;
 }
 
-static int library_Finalize(NEXT(Finalize))
-{
-    int code;
+/* An MPI ends with the last of its sessions and MPI_Finalize, and can then begin
+ * anew with a session (MPI-4.0, 11.3). */
+static unsigned sessions; /* atomic */
 
-    progress_stop();
-    code = next();
+/* Close what the program has left open, once the MPI has ended. */
+static void end_files(void)
+{
     for (size_t i = 0; i < HANDLES_MAX && handles[i].serial != 0; i++)
         if (handles[i].face != NULL) {
             face_close(handles[i].face);
             handles[i].face = NULL;
         }
     face_fini();
+}
+
+static int library_Finalize(NEXT(Finalize))
+{
+    int code;
+
+    progress_stop();
+    code = next();
+    if (__atomic_load_n(&sessions, __ATOMIC_RELAXED) == 0)
+        end_files();
+    return code;
+}
+
+/* The MPI may be older than MPI_Session, so its handles pass as pointers. */
+static int library_Session_init(int (*next)(MPI_Info, MPI_Errhandler, void *),
+                                MPI_Info info, MPI_Errhandler handler,
+                                void *session_out)
+{
+    bool is_first;
+    int code;
+
+    if (next == NULL)
+        return MPI_ERR_UNSUPPORTED_OPERATION;
+    is_first = __atomic_fetch_add(&sessions, 1, __ATOMIC_RELAXED) == 0;
+    if (is_first && !adio_has_world()) {
+        face_forget_handles();
+        progress_init();
+    }
+    code = next(info, handler, session_out);
+    if (code != MPI_SUCCESS)
+        __atomic_fetch_sub(&sessions, 1, __ATOMIC_RELAXED);
+    return code;
+}
+
+static int library_Session_finalize(int (*next)(void *), void *session)
+{
+    bool is_last;
+    int code;
+
+    if (next == NULL)
+        return MPI_ERR_UNSUPPORTED_OPERATION;
+    is_last = __atomic_sub_fetch(&sessions, 1, __ATOMIC_RELAXED) == 0 &&
+              !adio_has_world();
+    if (is_last)
+        progress_stop();
+    code = next(session);
+    if (code != MPI_SUCCESS) {
+        __atomic_fetch_add(&sessions, 1, __ATOMIC_RELAXED);
+    } else if (is_last) {
+        end_files();
+        face_forget_handles(); /* MPI_Init may follow */
+        progress_init();
+    }
     return code;
 }
 
@@ -281,9 +336,9 @@ static const struct backend backend = {
     .multifile = &face_multifile,
 };
 
-FACE_EXPORT backend_fn capstan_mpi_backend_2;
+FACE_EXPORT backend_fn capstan_mpi_backend_3;
 
-const struct backend *capstan_mpi_backend_2(void)
+const struct backend *capstan_mpi_backend_3(void)
 {
     const char *verbose = PARAMETER("verbose"), *cluster = PARAMETER("cluster");
     const char *prefix = PARAMETER("posix_prefix");

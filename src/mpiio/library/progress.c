@@ -10,6 +10,8 @@
  */
 #include "library.h"
 
+#include "adio/common/world.h"
+
 #include <dlfcn.h>
 #include <sched.h>
 #include <signal.h>
@@ -64,11 +66,10 @@ static void *run(void *unused)
 /* Signals stay with the program's threads. */
 static void start_thread(void)
 {
-    int level = MPI_THREAD_SINGLE, is_initialized;
+    int level = MPI_THREAD_SINGLE;
     sigset_t all, before;
 
-    PMPI_Initialized(&is_initialized); /* not by a session alone */
-    if (is_initialized)
+    if (adio_has_world())
         PMPI_Query_thread(&level);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
