@@ -30,6 +30,7 @@
     X(CHECKSUMS, SWITCH, 0, 1)                                                 \
     X(CLUSTER, TEXT, 0, 0)                                                     \
     X(CWD, TEXT, 0, 0) /* the preload library's, for a program it executes */  \
+    X(ETCD_TLS, TEXT, 0, 0)                                                    \
     X(FABRIC, TEXT, 0, 0)                                                      \
     X(FUSE, TEXT, 0, 0)                                                        \
     X(JOIN_SECONDS, NUMBER, 0, 1u << 24) /* the Python package's */            \
@@ -50,6 +51,7 @@
     X(SEED, TEXT, 0, 0) /* tests' */                                           \
     X(SERVER, TEXT, 0, 0)                                                      \
     X(SERVER_MEMORY, TEXT, 0, 0)                                               \
+    X(SLINGSHOT, TEXT, 0, 0)                                                   \
     X(TIMEOUT_MS, NUMBER, 1, UINT32_MAX)                                       \
     X(TRACE, TEXT, 0, 0)                                                       \
     X(BASE, SITE, 0, 0)                                                        \

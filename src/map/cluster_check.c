@@ -213,9 +213,11 @@ static int check_etcd(const struct cluster_source *source,
     cluster->etcd_count = raw->etcd_count;
     for (unsigned i = 0; rc == 0 && i < raw->etcd_count; i++) {
         snprintf(path, sizeof(path), "etcd[%u]", i);
-        if (!is_place(raw->etcd[i]))
+        if (!is_place(raw->etcd[i] +
+                      (strncmp(raw->etcd[i], "https://", 8) == 0 ? 8 : 0)))
             return cluster_refuse(source, path,
-                                  "'%.64s' is not HOST:PORT or [IPv6]:PORT",
+                                  "'%.64s' is not HOST:PORT or [IPv6]:PORT, "
+                                  "alone or behind https://",
                                   raw->etcd[i]);
         for (unsigned j = 0; j < i; j++)
             if (strcmp(cluster->etcd[j], raw->etcd[i]) == 0)

@@ -5,13 +5,16 @@
  */
 #include "registry/http.h"
 
+#include "base/env.h"
 #include "base/err.h"
 #include "base/mem.h"
 #include "registry/libcurl.h"
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define WAIT_MS 1000 /* libcurl wakes sooner when it has to */
 
@@ -83,6 +86,37 @@ static bool add_headers(struct transfer *transfer, const char *token)
            (*token == '\0' || add_header(transfer, line));
 }
 
+static bool is_https(const struct http_request *request)
+{
+    return strncmp(request->place, "https://", 8) == 0;
+}
+
+/* Give libcurl the files of the site that exist, even those that it cannot read:
+ * it then says so. A site's authority replaces those of the system. */
+static void set_certificates(CURL *easy)
+{
+    static const struct {
+        const char *name;
+        CURLoption option;
+    } files[] = {{"ca.pem", CURLOPT_CAINFO},
+                 {"cert.pem", CURLOPT_SSLCERT},
+                 {"key.pem", CURLOPT_SSLKEY}};
+    const struct libcurl *curl = libcurl_get();
+    const char *directory = env_text(ENV_ETCD_TLS);
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        snprintf(path, sizeof(path), "%s/%s",
+                 directory != NULL ? directory : HTTP_TLS_DIRECTORY,
+                 files[i].name);
+        if (access(path, F_OK) != 0 && errno == ENOENT)
+            continue;
+        curl->easy_setopt(easy, files[i].option, path);
+        if (files[i].option == CURLOPT_CAINFO)
+            curl->easy_setopt(easy, CURLOPT_CAPATH, (char *)NULL);
+    }
+}
+
 static void transfer_fini(struct transfer *transfer)
 {
     const struct libcurl *curl = libcurl_get();
@@ -105,7 +139,10 @@ static int transfer_init(struct transfer *transfer,
         transfer_fini(transfer);
         return -ENOMEM;
     }
-    snprintf(url, sizeof(url), "http://%s%s", request->place, request->path);
+    snprintf(url, sizeof(url), "%s%s%s", is_https(request) ? "" : "http://",
+             request->place, request->path);
+    if (is_https(request))
+        set_certificates(easy);
     curl->easy_setopt(easy, CURLOPT_URL, url);
     curl->easy_setopt(easy, CURLOPT_PROXY, "");
     curl->easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);

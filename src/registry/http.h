@@ -19,10 +19,13 @@
 #define HTTP_TEXT_MAX 160
 #define HTTP_REPLY_MAX (4u << 20)
 
+/* Has ca.pem, cert.pem and key.pem for https, unless CAPSTAN_ETCD_TLS names another. */
+#define HTTP_TLS_DIRECTORY "/etc/capstan/etcd"
+
 struct http;
 
 struct http_request {
-    const char *place; /* "host:port" */
+    const char *place; /* "host:port" or "https://host:port" */
     const char *path;
     const char *token; /* for Authorization; "": none */
     const char *body;

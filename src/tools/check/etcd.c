@@ -8,9 +8,22 @@
 #include <string.h>
 
 #include "registry/etcd_admin.h"
+#include "registry/http.h"
 #include "tools/deploy/cluster_file.h"
 
 #define LOOK_MS 2000
+
+/* libcurl has many texts for a handshake that the other side ends. */
+static bool is_tls_failure(const char *place, const char *text)
+{
+    static const char *const words[] = {"certificate", "SSL", "TLS", "reset",
+                                        "getpeername", "Broken pipe"};
+
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+        if (strstr(text, words[i]) != NULL)
+            return strncmp(place, "https://", 8) == 0;
+    return false;
+}
 
 static void check_member(struct check *check, const char *place, bool is_closed)
 {
@@ -20,7 +33,13 @@ static void check_member(struct check *check, const char *place, bool is_closed)
 
     if (rc != 0 && is_ups && check->running == 0)
         return; /* `capstan up` starts it before the servers */
-    if (rc != 0)
+    if (rc != 0 && is_tls_failure(place, text))
+        check_add(check,
+                  "its certificate must name that address, and " HTTP_TLS_DIRECTORY
+                  " needs the authority's ca.pem, and cert.pem and key.pem if etcd "
+                  "asks for them",
+                  "etcd %s is refused: %s", place, text);
+    else if (rc != 0)
         check_add(check,
                   is_ups
                       ? "`capstan up` starts it"

@@ -79,7 +79,7 @@ static char *fetch(const struct join *join)
     if (join->etcd != NULL) {
         colon = strrchr(join->etcd, ':');
         snprintf(place, sizeof(place), "%s%s", join->etcd,
-                 colon == NULL || strchr(colon, ']') != NULL ? ":" ETCD_PORT : "");
+                 colon == NULL || strpbrk(colon, "]/") != NULL ? ":" ETCD_PORT : "");
     } else {
         config.places = (const char *const *)join->old->etcd;
         config.places_count = join->old->etcd_count;
