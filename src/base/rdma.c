@@ -43,6 +43,16 @@ bool rdma_is_verbs(const char *provider)
     return strncmp(provider, "verbs", 5) == 0;
 }
 
+bool rdma_is_card(const char *provider)
+{
+    static const char *const cards[] = {"verbs", "efa", "cxi", "psm", "opx"};
+
+    for (size_t i = 0; i < sizeof(cards) / sizeof(cards[0]); i++)
+        if (strncmp(provider, cards[i], strlen(cards[i])) == 0)
+            return true;
+    return false;
+}
+
 /* The first line of a file, or "". */
 __attribute__((format(printf, 2, 3))) static const char *
 read_line(char line[LINE_BYTES], const char *format, ...)
@@ -142,6 +152,22 @@ static void add_addresses(struct listing *list, struct rdma_port *port)
         add(list, port);
 }
 
+/* Only the card itself can tell, by ibv_query_device(3). These drivers say yes
+ * for all their cards; irdma, for one, does not. */
+static bool has_srq(const char *device)
+{
+    char path[PATH_BYTES], driver[PATH_BYTES];
+    const char *name;
+    ssize_t len;
+
+    snprintf(path, sizeof(path), DEVICES "/%s/device/driver", device);
+    len = readlink(path, driver, sizeof(driver) - 1);
+    driver[len > 0 ? len : 0] = '\0';
+    name = strrchr(driver, '/');
+    return name != NULL &&
+           (strcmp(name, "/mlx5_core") == 0 || strcmp(name, "/mlx4_core") == 0);
+}
+
 static void add_device(struct listing *list, const char *device)
 {
     struct rdma_port port = {.number = 0};
@@ -153,6 +179,7 @@ static void add_device(struct listing *list, const char *device)
     read_line(line, DEVICES "/%s/node_desc", device);
     port.is_software =
         strcmp(line, "rxe") == 0 || strncmp(line, "Software iWARP", 14) == 0;
+    port.has_srq = port.is_software || has_srq(device);
     for (port.number = 1; port.number <= RDMA_PORTS_MAX; port.number++) {
         if (*read_line(line, DEVICES "/%s/ports/%u/state", device,
                        port.number) == '\0')

@@ -31,6 +31,7 @@ struct rdma_port {
     bool is_active;
     bool is_iwarp;                  /* shares its port numbers with TCP */
     bool is_software;               /* rxe or siw */
+    bool has_srq; /* its driver is known to have shared receive queues */
     char interface[64];             /* "": it has none */
     char address[RDMA_ADDRESS_MAX]; /* "": it has none */
     unsigned prefix_bits;
@@ -43,6 +44,10 @@ struct rdma_fault {
 
 /** Is this one of libfabric's providers over libibverbs and librdmacm? */
 bool rdma_is_verbs(const char *provider);
+
+/** Is this one of libfabric's providers for cards, not for sockets or shared
+ *  memory? */
+bool rdma_is_card(const char *provider);
 
 /** List the ports, the fastest first. @return how many. */
 unsigned rdma_list_ports(struct rdma_port ports[RDMA_PORTS_MAX]);

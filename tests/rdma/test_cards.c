@@ -53,6 +53,10 @@ static void test_ports_are_found_with_their_addresses(void)
     CU_ASSERT_FATAL(rdma_list_ports(ports) >= 3);
     CU_ASSERT_STRING_EQUAL(ports[0].address, "127.0.0.1");
     CU_ASSERT(ports[0].gbit_s == 200 && ports[0].prefix_bits == 8);
+    shell("ln -s ../../bus/pci/drivers/ice sys/class/infiniband/b/device/driver");
+    CU_ASSERT(rdma_list_ports(ports) >= 3 && !ports[0].has_srq);
+    shell("ln -sf ../drivers/mlx5_core sys/class/infiniband/b/device/driver");
+    CU_ASSERT(rdma_list_ports(ports) >= 3 && ports[0].has_srq);
 }
 
 static struct hosts_host list[2];

@@ -8,7 +8,7 @@
  *
  * Possible failure modes are: no such provider (-ENODATA), a bad address
  * (-EINVAL), one that is taken (-EADDRINUSE), too little locked memory
- * (-ENOMEM), no memory. Whatever was opened is closed again in reverse.
+ * (-ENOMEM), one that keeps closed keys valid (-ENOTSUP), no memory. Whatever was opened is closed again in reverse.
  */
 #include "net/ofi/ofi.h"
 
@@ -42,9 +42,15 @@ static int open_fabric(struct ofi_net *net, const struct net_config *config)
     rc = net->lib->fabric(net->info->fabric_attr, &net->fabric, NULL);
     if (rc != 0)
         return say(net, config, "open the fabric", rc);
+    rc = ofi_provider_prepare(net, config);
+    if (rc != 0)
+        return rc;
     rc = fi_domain(net->fabric, net->info, &net->domain, NULL);
     if (rc != 0)
         return say(net, config, "open the domain", rc);
+    rc = ofi_provider_tune(net, config);
+    if (rc != 0)
+        return rc;
     if (net->is_verbs && ofi_memory_is_cached(net)) {
         net_explain(config, "this libfabric keeps closed keys valid; set "
                             "FI_MR_CACHE_MAX_COUNT=0");
@@ -117,6 +123,7 @@ static void ofi_close(struct net *base)
         ofi_close_fid(net, &net->domain->fid, "domain");
     if (net->fabric != NULL)
         ofi_close_fid(net, &net->fabric->fid, "fabric");
+    ofi_provider_restore(net);
     net->lib->freeinfo(net->info);
     ofi_peers_free(net);
     free(net->slots);
@@ -142,17 +149,6 @@ static void init(struct ofi_net *net, const struct net_config *config)
     net->next_key = (net->next_key & 0x7fffffff) + 1; /* some take no more */
 }
 
-/* Providers for cards, as opposed to those over sockets or shared memory. */
-static bool is_card(const char *provider)
-{
-    static const char *const cards[] = {"verbs", "efa", "cxi", "psm", "opx"};
-
-    for (size_t i = 0; i < sizeof(cards) / sizeof(cards[0]); i++)
-        if (strncmp(provider, cards[i], strlen(cards[i])) == 0)
-            return true;
-    return false;
-}
-
 /* ofi_rxm pins half of its buffers at the first send, and would say "again" for
  * ever if it cannot. */
 static int check_pinning(const struct net_config *config)
@@ -176,7 +172,7 @@ static void see_limits(struct ofi_net *net, const struct net_config *config)
     net->caps.send_after_write = (info->tx_attr->msg_order & FI_ORDER_SAW) != 0;
     net->caps.takes_keys = (domain->mr_mode & FI_MR_PROV_KEY) == 0 &&
                            domain->mr_key_size >= sizeof(uint64_t);
-    net->caps.pins_memory = is_card(config->provider);
+    net->caps.pins_memory = rdma_is_card(config->provider);
     net->caps.is_rdma = net->caps.pins_memory || config->rdma.provider != NULL;
     net->caps.message_max = config->message_max;
     net->caps.rma_max = info->ep_attr->max_msg_size;
@@ -184,7 +180,7 @@ static void see_limits(struct ofi_net *net, const struct net_config *config)
         info->rx_attr->size < POSTED_MAX ? info->rx_attr->size : POSTED_MAX;
 }
 
-static int ofi_open(const struct net_config *config, struct net **net_out)
+int ofi_open_unchecked(const struct net_config *config, struct net **net_out)
 {
     struct ofi_net *net;
     int rc;
@@ -220,6 +216,13 @@ static int ofi_open(const struct net_config *config, struct net **net_out)
     }
     *net_out = &net->net;
     return 0;
+}
+
+static int ofi_open(const struct net_config *config, struct net **net_out)
+{
+    int rc = ofi_check_closed_keys(config);
+
+    return rc != 0 ? rc : ofi_open_unchecked(config, net_out);
 }
 
 /* --- The rest of the table --- */

@@ -11,13 +11,15 @@
  * structures we were compiled with (configure saw which), and give the program
  * its signals back. CAPSTAN_FABRIC names another library.
  *
- * For verbs, two kinds of process get a private copy of it and of all that it
+ * For a card, three kinds of process get a private copy of it and of all that it
  * links, by dlmopen(3), with an environment of its own:
- *  - a forked child whose parent had loaded librdmacm. That library keeps the
- *    parent's descriptors of the device, which the kernel does not let a child
- *    use, and has no call that forgets them;
+ *  - a forked child whose parent had loaded libfabric or librdmacm. They keep
+ *    the parent's descriptors of the device, which the kernel does not let a
+ *    child use, and have no call that forgets them;
  *  - one with soft RoCE, which needs a variable that the program's MPI must not
- *    see.
+ *    see;
+ *  - one with threads that wants shared receive queues, since it cannot set the
+ *    variables for them.
  *
  * Possible failure modes are: no such library, a version of a function that it
  * does not have, no namespace left for a copy. It stays loaded for the life of
@@ -61,8 +63,8 @@ struct loaded {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct loaded shared;
-static struct loaded *for_verbs; /* shared, or a private copy */
-static pid_t for_verbs_pid;      /* which has chosen it */
+static struct loaded *for_card; /* shared, or a private copy */
+static pid_t for_card_pid;      /* which has chosen it */
 static bool is_configured;       /* by net_prepare_server() */
 
 static const struct {
@@ -96,6 +98,19 @@ static bool find_functions(void *handle, struct ofi_lib *lib)
 
 /* --- Settings: libfabric reads them from the environment. A user's stay. --- */
 
+/* True if nobody has decided about shared receive queues, and every card of this
+ * host has them. The variable also counts for the program's MPI. */
+static bool wants_srq(void)
+{
+    struct rdma_port ports[RDMA_PORTS_MAX];
+    unsigned count = getenv(RXM_SHARED) == NULL ? rdma_list_ports(ports) : 0;
+
+    for (unsigned i = 0; i < count; i++)
+        if (!ports[i].has_srq)
+            return false;
+    return getenv(RXM_SHARED) == NULL;
+}
+
 /*
  * ofi_rxm fills receive buffers of 16 KiB when an endpoint is enabled: 4096
  * that all connections share, or over verbs 128 for each connection. 1024
@@ -104,7 +119,7 @@ static bool find_functions(void *handle, struct ofi_lib *lib)
  */
 static void take_less_memory(setenv_fn *set)
 {
-    if (getenv(RXM_SHARED) != NULL)
+    if (!wants_srq())
         return;
     set(RXM_SHARED, "1", 0);
     set(RXM_RECEIVES, RXM_RECEIVES_COUNT, 0);
@@ -133,10 +148,11 @@ static void configure_verbs(setenv_fn *set)
 
 void net_prepare_server(const char *provider)
 {
-    if (!rdma_is_verbs(provider))
-        return;
-    configure_verbs(setenv);
-    is_configured = true;
+    if (rdma_is_verbs(provider))
+        configure_verbs(setenv);
+    else if (strstr(provider, "ofi_rxm") != NULL)
+        take_less_memory(setenv);
+    is_configured = rdma_is_verbs(provider);
 }
 
 /* --- Loading --- */
@@ -197,32 +213,41 @@ static bool is_forked(void)
            (flags & PF_FORKNOEXEC) != 0;
 }
 
+static bool is_loaded(const char *name)
+{
+    void *handle = dlopen(name, RTLD_LAZY | RTLD_NOLOAD);
+
+    if (handle != NULL)
+        dlclose(handle);
+    return handle != NULL;
+}
+
 /* The parent's MPI may have opened the device, too. */
 static bool has_inherited_device(void)
 {
-    void *handle;
-
-    if (for_verbs != NULL)
-        return true;
-    handle = dlopen("librdmacm.so.1", RTLD_LAZY | RTLD_NOLOAD);
-    if (handle == NULL)
-        return false;
-    dlclose(handle);
-    return is_forked();
+    return for_card != NULL ||
+           ((is_loaded("librdmacm.so.1") || is_loaded(LIBRARY)) && is_forked());
 }
 
-static struct loaded *choose_for_verbs(void)
+/* True if verbs needs variables that this process must not, or cannot, set. */
+static bool needs_own_variables(void)
+{
+    return (getenv(UNIVERSE) == NULL && has_software_device()) ||
+           (!__libc_single_threaded && wants_srq());
+}
+
+static struct loaded *choose_for_card(const char *provider)
 {
     bool is_private;
 
-    if (for_verbs != NULL && for_verbs_pid == getpid())
-        return for_verbs;
+    if (for_card != NULL && for_card_pid == getpid())
+        return for_card;
     is_private = !is_configured &&
                  (has_inherited_device() ||
-                  (getenv(UNIVERSE) == NULL && has_software_device()));
-    for_verbs = is_private ? mem_calloc(1, sizeof(*for_verbs)) : &shared;
-    for_verbs_pid = getpid();
-    return for_verbs;
+                  (rdma_is_verbs(provider) && needs_own_variables()));
+    for_card = is_private ? mem_calloc(1, sizeof(*for_card)) : &shared;
+    for_card_pid = getpid();
+    return for_card;
 }
 
 static void take_lock(void)
@@ -247,7 +272,8 @@ const struct ofi_lib *ofi_lib_get(const struct net_config *config)
 
     pthread_once(&once, watch_forks);
     take_lock();
-    loaded = rdma_is_verbs(config->provider) ? choose_for_verbs() : &shared;
+    loaded = rdma_is_card(config->provider) ? choose_for_card(config->provider)
+                                            : &shared;
     if (loaded != NULL && !loaded->is_tried)
         load(loaded);
     drop_lock();

@@ -9,6 +9,8 @@
  *   lib.c       libfabric itself, loaded when first needed
  *   signals.c   what one of its libraries takes from the process
  *   info.c      which provider, which address, what was granted
+ *   provider.c  what single providers need: their keys and settings
+ *   closed_keys.c  the test that a closed key is dead
  *   announce.c  addresses that are no host's, told over TCP
  *   peer.c      peers, and operations that wait for a connection
  *   neighbor.c  ARP, without blocking
@@ -137,6 +139,12 @@ struct ofi_net {
 
     const struct ofi_lib *lib;
     struct fi_info *info;
+    struct {
+        uint8_t bytes[16];  /* that `info` points to while it is lent */
+        uint8_t *own[2];    /* of the domain and the endpoint, to be put back */
+        size_t own_size[2];
+        bool is_lent;
+    } auth_key;
     struct fid_fabric *fabric;
     struct fid_domain *domain;
     struct ofi_port ports[2]; /* the first listens; the second may be closed */
@@ -186,6 +194,29 @@ static inline void ofi_end_later(struct ofi_net *net, struct net_op *op, int rc)
     ofi_start_of(op)->rc = rc;
     net_line_add(&net->ended, op);
 }
+
+/* --- endpoint.c --- */
+
+/** As net_open(), without the test of closed keys. */
+int ofi_open_unchecked(const struct net_config *config, struct net **net_out);
+
+/* --- closed_keys.c --- */
+
+/** Test once in a process that the provider refuses RMA with a closed key. Any
+ *  thread. @return 0, also if it cannot tell; -ENOTSUP (net_explain()). */
+int ofi_check_closed_keys(const struct net_config *config);
+
+/* --- provider.c --- */
+
+/** Put into net->info the key that servers and clients must share, before the
+ *  domain is opened. @return 0, -EINVAL or -ENOTSUP (net_explain()). */
+int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config);
+
+/** Set the open domain up for clients and servers. @return 0 or -ENOTSUP. */
+int ofi_provider_tune(struct ofi_net *net, const struct net_config *config);
+
+/** Take that key out of net->info again, before it is freed. */
+void ofi_provider_restore(struct ofi_net *net);
 
 /* --- port.c --- */
 

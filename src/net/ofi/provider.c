@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What single providers need so that servers and clients, which are no ranks of
+ * one job, can use them. It follows libfabric's manual and sources. No cxi card
+ * has run it.
+ *
+ * psm2, psm3: endpoints talk only if they have the same job key. By default it
+ * comes from the MPI job or the user, so Capstan gives its own. FI_PSM3_UUID
+ * overrides that one.
+ *
+ * cxi: endpoints talk only within one virtual network (VNI). The provider takes
+ * the first of SLINGSHOT_VNIS, which under Slurm is one step's alone; the second
+ * is the job's. A site's cluster has one of its own, in CAPSTAN_SLINGSHOT. The
+ * provider also keeps closed keys valid, unless it is told otherwise.
+ *
+ * Possible failure modes are: a step of Slurm has no network in common with
+ * others, a provider too old for these settings (-ENOTSUP), a variable that
+ * cannot be read (-EINVAL).
+ */
+#include "net/ofi/ofi.h"
+
+#include "base/env.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Of <rdma/fi_cxi_ext.h>, which only builds with that provider install. */
+#define CXI_OPTIONS (-(0xccc << 16))
+#define CXI_SET_MR_MATCH_EVENTS (CXI_OPTIONS + 3)
+#define CXI_SET_OPTIMIZED_MRS (CXI_OPTIONS + 5)
+#define CXI_SET_PROV_KEY_CACHE (CXI_OPTIONS + 7)
+
+struct cxi_auth_key {
+    uint32_t service;
+    uint16_t vni;
+};
+
+static const uint8_t psm_job_key[16] = "Capstan storage";
+
+static bool is_provider(const struct net_config *config, const char *name)
+{
+    return strncmp(config->provider, name, strlen(name)) == 0;
+}
+
+/* Lend a key to net->info. A private libfabric has another free() than we. */
+static void lend_key(struct ofi_net *net, const void *key, size_t size)
+{
+    struct fi_domain_attr *domain = net->info->domain_attr;
+    struct fi_ep_attr *endpoint = net->info->ep_attr;
+
+    net->auth_key.own[0] = domain->auth_key;
+    net->auth_key.own[1] = endpoint->auth_key;
+    net->auth_key.own_size[0] = domain->auth_key_size;
+    net->auth_key.own_size[1] = endpoint->auth_key_size;
+    net->auth_key.is_lent = true;
+    memcpy(net->auth_key.bytes, key, size);
+    domain->auth_key = endpoint->auth_key = net->auth_key.bytes;
+    domain->auth_key_size = endpoint->auth_key_size = size;
+}
+
+void ofi_provider_restore(struct ofi_net *net)
+{
+    if (!net->auth_key.is_lent)
+        return;
+    net->info->domain_attr->auth_key = net->auth_key.own[0];
+    net->info->ep_attr->auth_key = net->auth_key.own[1];
+    net->info->domain_attr->auth_key_size = net->auth_key.own_size[0];
+    net->info->ep_attr->auth_key_size = net->auth_key.own_size[1];
+    net->auth_key.is_lent = false;
+}
+
+/* The item of a list with commas that has this index, or NULL. */
+static const char *item_at(const char *list, unsigned index)
+{
+    for (; list != NULL && index > 0; index--)
+        list = strchr(list, ',') != NULL ? strchr(list, ',') + 1 : NULL;
+    return list;
+}
+
+/* The service that the launcher has made for a card, as text, or NULL. */
+static const char *service_of(const char *card)
+{
+    const char *cards = getenv("SLINGSHOT_DEVICES"), *item;
+
+    for (unsigned i = 0; (item = item_at(cards, i)) != NULL; i++)
+        if (strcspn(item, ",") == strlen(card) &&
+            strncmp(item, card, strlen(card)) == 0)
+            return item_at(getenv("SLINGSHOT_SVC_IDS"), i);
+    return NULL;
+}
+
+static void lend_vni(struct ofi_net *net, unsigned service, unsigned vni)
+{
+    struct cxi_auth_key key;
+
+    memset(&key, 0, sizeof(key)); /* the provider compares whole keys */
+    key.service = service;
+    key.vni = (uint16_t)vni;
+    lend_key(net, &key, sizeof(key));
+}
+
+static int choose_vni(struct ofi_net *net, const struct net_config *config)
+{
+    const char *site = env_text(ENV_SLINGSHOT), *vnis = getenv("SLINGSHOT_VNIS");
+    const char *job = item_at(vnis, 1);
+    const char *service = service_of(net->info->domain_attr->name);
+    unsigned id, vni;
+    char more;
+
+    if (site != NULL) {
+        if (sscanf(site, "%u:%u%c", &id, &vni, &more) != 2 || vni > UINT16_MAX) {
+            net_explain(config, "CAPSTAN_SLINGSHOT: '%.64s' is not SERVICE:VNI",
+                        site);
+            return -EINVAL;
+        }
+        lend_vni(net, id, vni);
+    } else if (job != NULL && service != NULL) {
+        lend_vni(net, (unsigned)atoi(service), (unsigned)atoi(job));
+    } else if (vnis != NULL && getenv("SLURM_STEP_ID") != NULL) {
+        net_explain(config,
+                    "provider cxi: this step has only a network of its own. "
+                    "Submit the job with --network=single_node_vni,job_vni, or "
+                    "set CAPSTAN_SLINGSHOT to the site's SERVICE:VNI");
+        return -ENOTSUP;
+    }
+    return 0;
+}
+
+int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config)
+{
+    if (is_provider(config, "psm"))
+        lend_key(net, psm_job_key, sizeof(psm_job_key));
+    return is_provider(config, "cxi") ? choose_vni(net, config) : 0;
+}
+
+/* fi_cxi(7), "Memory Registration Modes": the settings for clients and servers.
+ * The last two concern only keys that the provider chooses. */
+int ofi_provider_tune(struct ofi_net *net, const struct net_config *config)
+{
+    struct fid *domain = &net->domain->fid;
+    bool yes = true, no = false;
+
+    if (!is_provider(config, "cxi"))
+        return 0;
+    if (fi_control(domain, CXI_SET_MR_MATCH_EVENTS, &yes) == 0 &&
+        ((net->info->domain_attr->mr_mode & FI_MR_PROV_KEY) == 0 ||
+         (fi_control(domain, CXI_SET_OPTIMIZED_MRS, &no) == 0 &&
+          fi_control(domain, CXI_SET_PROV_KEY_CACHE, &no) == 0)))
+        return 0;
+    net_explain(config, "provider cxi: this libfabric cannot turn off its cache "
+                        "of keys, so closed ones would stay valid; "
+                        "CAPSTAN_FABRIC can name a newer one");
+    return -ENOTSUP;
+}
