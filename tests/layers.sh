@@ -45,7 +45,7 @@ src/tools      base tools capstan
 src/tools/status   base map registry tools tools/copies tools/status capstan
 src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
-src/tools/check    base map registry tools tools/copies tools/status tools/deploy tools/check capstan
+src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/check capstan
 src/tools/backup   base map registry tools tools/copies tools/backup capstan
 src/tools/upkeep   base tools tools/copies tools/upkeep capstan
 src/tools/trees    base repository tools tools/trees capstan
@@ -78,7 +78,7 @@ benchmarks     base proto net rpc store adio benchmarks loader loader/format loa
 
 # Header or directory of headers, then the files that may include it.
 vendors='
-rdma/          src/net/ofi/ benchmarks/fabric_raw[.]c
+rdma/          src/net/ofi/ benchmarks/fabric_raw[.]c tests/net/ofi/undead_keys[.]c
 liburing.h     src/store/files/queue_uring[.]c
 rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa

@@ -72,7 +72,7 @@ SlurmdPidFile=$state/slurmd.%n.pid
 SlurmctldLogFile=$state/slurmctld.log
 SlurmdLogFile=$state/slurmd.%n.log
 ProctrackType=proctrack/linuxproc
-TaskPlugin=task/none
+TaskPlugin=task/affinity
 SelectType=select/cons_tres
 SelectTypeParameters=CR_Core
 MpiDefault=none
@@ -196,3 +196,22 @@ for options in --gpus=6 --export=HOME,SLURM_CONF "--gpus=6 --ntasks-per-gpu=1" \
         fail "$options: not one task a host: $(cat "$home/processes")"
     echo "ok: a job with $options"
 done
+
+# A task of the job has one processor, and the servers have all. Slurm 22.05 reads the
+# variable that the job sets here, and 23.11 the one that sbatch sets.
+cat >"$home/bound" <<END
+#!/bin/sh
+set -ex
+export SRUN_CPUS_PER_TASK=1
+srun -N 1 -n 1 nproc >"$home/task"
+"$capstan" up
+for pid in \$(pgrep -u user -x capstan-server); do
+    sed -n 's/^Cpus_allowed_list:.//p' /proc/\$pid/status
+done >"$home/servers"
+END
+job=$(as_user sbatch --parsable --chdir="$home" -N 3 --ntasks-per-node=2 --cpus-per-task=1 \
+    -o "$home/bound.out" "$home/bound") || fail "sbatch: $job"
+nothing_is_left
+[ "$(cat "$home/task")" = 1 ] || fail "Slurm does not bind a task: $(cat "$home/task")"
+[ "$(grep -c '[-,]' "$home/servers")" = 3 ] || fail "servers are bound: $(cat "$home/servers")"
+echo "ok: a job with --cpus-per-task=1"

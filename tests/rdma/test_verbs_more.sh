@@ -115,6 +115,11 @@ without_servers() {
     [ ! -e ~/.capstan/local/cluster.yaml ] || down --purge
 }
 
+case_fabric() {
+    says "does what Capstan assumes" \
+        capstan check --fabric --provider 'verbs;ofi_rxm' --wait $patience_s
+}
+
 case_up_provider() {
     says "RDMA at $GUEST_ADDRESS" up --provider 'verbs;ofi_rxm' && copies_by rdma
 }
@@ -148,7 +153,7 @@ inside() {
     guest_enter
     run_cases with_server copy conformance collective mount forked late many_files \
         workers limit
-    run_cases without_servers up_provider up_limit port_down no_device
+    run_cases without_servers fabric up_provider up_limit port_down no_device
     verdict
 }
 

@@ -47,6 +47,9 @@ void check_here(struct check *check, uint32_t timeout_ms);
 
 void check_fini(struct check *check);
 
+/** Look at what this shell's settings would do to an MPI job: job.c. */
+void check_job(struct check *check);
+
 /* etcd.c, map.c, names.c, rdma.c, targets.c: what check_here() does */
 
 /** Compare the file with the cluster's map, and look up the nodes of servers that

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "tools/check/check.h"
+#include "tools/check/fabric.h"
 #include "tools/deploy/agents.h"
 #include "tools/deploy/cluster_file.h"
 #include "tools/deploy/hosts.h"
@@ -30,6 +31,9 @@ struct up_options {
     struct tool_place place;
     const char *hosts;
     const char *agent;
+    const char *provider;
+    uint64_t wait_sec;
+    bool is_fabric;
     bool is_json;
 };
 
@@ -138,6 +142,7 @@ static int run(const struct up_options *wish)
     if (wish->hosts != NULL && gethostname(own, sizeof(own) - 1) == 0)
         check.host = own;
     check_here(&check, (uint32_t)wish->place.timeout_sec * 1000);
+    check_job(&check);
     if (wish->hosts != NULL)
         rc = look_there(wish, &check);
     if (rc == 0)
@@ -147,9 +152,19 @@ static int run(const struct up_options *wish)
     return rc;
 }
 
+static int run_fabric(const struct up_options *wish)
+{
+    struct fabric_options options = {wish->provider, wish->hosts, wish->agent,
+                                     wish->wait_sec, .is_json = wish->is_json};
+
+    tool_cluster_file(&wish->place, options.file);
+    return fabric_check(&options);
+}
+
 int cmd_check(const struct tool_command *command, int argc, char **argv)
 {
-    struct up_options wish = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT};
+    struct up_options wish = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT,
+                              .wait_sec = FABRIC_SECONDS};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
          "look from these hosts too; all: from those of the servers",
@@ -158,6 +173,13 @@ int cmd_check(const struct tool_command *command, int argc, char **argv)
          "runs a shell on a host, as for `capstan up` (srun in a Slurm job, "
          "else ssh)",
          OPTION_TEXT, &wish.agent, 0, 0},
+        {0, "fabric", NULL,
+         "test and measure the network's provider instead, between those hosts",
+         OPTION_FLAG, &wish.is_fabric, 0, 0},
+        {0, "provider", "NAME", "for --fabric (the cluster's)", OPTION_TEXT,
+         &wish.provider, 0, 0},
+        {0, "wait", "SECONDS", "how long --fabric may take (50)", OPTION_SIZE,
+         &wish.wait_sec, 20, 3600},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &wish.is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
@@ -174,6 +196,12 @@ int cmd_check(const struct tool_command *command, int argc, char **argv)
         tool_error("--agent", "is for --hosts");
         return TOOL_USAGE;
     }
+    if (wish.provider != NULL && !wish.is_fabric) {
+        tool_error("--provider", "is for --fabric");
+        return TOOL_USAGE;
+    }
+    if (wish.is_fabric)
+        return run_fabric(&wish);
     if (wish.place.timeout_sec < TIMEOUT_SEC_MIN)
         wish.place.timeout_sec = TIMEOUT_SEC_MIN;
     return run(&wish);

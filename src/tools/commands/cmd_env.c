@@ -7,7 +7,7 @@
  * Works for an installed tree and for a build tree, where the component lies in
  * src/mpiio/.libs and the program itself in src/tools/.libs. A directory that a
  * list in the environment holds already is moved, not added, so the output may
- * be evaluated twice.
+ * be evaluated twice. PATH keeps its order.
  */
 #include <dlfcn.h>
 #include <stdio.h>
@@ -17,6 +17,7 @@
 
 #include "base/env.h"
 #include "tools/deploy/cluster_file.h"
+#include "tools/deploy/job_env.h"
 #include "tools/deploy/which_mpi.h"
 #include "tools/options.h"
 
@@ -27,13 +28,6 @@
 #define MCA_LIST "OMPI_MCA_mca_base_component_path"
 #define MCA_LIST_LONG "OMPI_MCA_opal_mca_base_component_path"
 #define MPI_PRELOAD "libcapstan_mpi.so.0"
-
-/* Buffers of 16 KiB that each endpoint of libfabric's ofi_rxm makes, shared by
- * its connections: as in src/net, which may not set variables where MPI has
- * threads. */
-#define RXM_SHARED "FI_OFI_RXM_USE_SRX"
-#define RXM_RECEIVES "FI_OFI_RXM_MSG_RX_SIZE"
-#define RXM_RECEIVES_COUNT "1024"
 
 /* Print a string for within the single quotes of a POSIX shell. */
 static void print_escaped(const char *text)
@@ -119,6 +113,24 @@ static void print_component(const char *directory)
     print_export(MCA_LIST_LONG, value);
 }
 
+/* Add the component to a site's choice of Open MPI's engines for MPI-IO. It takes
+ * only its own files, so the others stay with that choice. */
+static void print_engines(const struct which_mpi *mpi)
+{
+    struct job_engines engines;
+    char value[PATH_MAX];
+
+    if (!job_env_shuts_out(mpi, &engines))
+        return;
+    if (engines.remedy[0] != '\0') {
+        tool_error(engines.source, "'%s' shuts Capstan out; %s", engines.list,
+                   engines.remedy);
+        return;
+    }
+    tool_path(value, "%s,capstan", engines.list);
+    print_export("OMPI_MCA_io", value);
+}
+
 /* Would this library serve MPI_File before libcapstan_mpi could? */
 static bool is_mpi_library(const char *path)
 {
@@ -196,10 +208,12 @@ static void print_mpi(const char *own, const struct which_mpi *mpi)
     if ((mpi == NULL || (realpath(TOOLS_MPI_LIBRARY, built_for) != NULL &&
                          strcmp(built_for, mpi->library) == 0)) &&
         find_built(own, "mca_io_capstan.so", "../lib/openmpi", TOOLS_MCADIR,
-                   directory))
+                   directory)) {
         print_component(directory);
-    else
+        print_engines(mpi);
+    } else {
         print_preload(own, mpi);
+    }
 }
 
 /* libtool's wrapper may have put the system's directory behind the build tree's.
@@ -247,17 +261,46 @@ static void print_library(void)
         print_prepend("LD_LIBRARY_PATH", path);
 }
 
-/* In a build tree the wrapper script is the program to call. */
-static void print_program(const char *own)
+/* Print PATH with a directory before its item at `place`, which may be its end. */
+static void print_path_with(const char *list, const char *place,
+                            const char *directory)
 {
-    char directory[PATH_MAX];
-    size_t len;
+    char *before = strndup(list, (size_t)(place - list));
 
-    tool_path(directory, "%s", own);
-    len = strlen(directory);
-    if (len > 6 && strcmp(directory + len - 6, "/.libs") == 0)
-        directory[len - 6] = '\0';
-    print_prepend("PATH", directory);
+    if (before == NULL)
+        return;
+    fputs("export PATH='", stdout);
+    print_escaped(before);
+    if (*place == '\0' && *list != '\0')
+        putchar(':');
+    print_escaped(directory);
+    if (*place != '\0')
+        putchar(':');
+    print_escaped(place);
+    puts("'");
+    free(before);
+}
+
+/* Make `capstan` this program, and change no other program that PATH finds. */
+static void print_program(void)
+{
+    const char *list = getenv("PATH"), *place, *shadowing;
+    char directory[PATH_MAX], found[PATH_MAX];
+
+    if (list == NULL)
+        list = "/usr/local/bin:/usr/bin:/bin";
+    job_env_own_directory(directory);
+    place = job_env_find(list, "capstan", found);
+    if (*place != '\0' && job_env_is_same(found, directory))
+        return;
+    shadowing = *place != '\0' ? job_env_shared_program(directory) : NULL;
+    if (shadowing == NULL)
+        print_path_with(list, place, directory);
+    else
+        tool_error(found,
+                   "has another capstan, which comes first on PATH. PATH stays, "
+                   "since %s would bring its %s along",
+                   directory, shadowing);
 }
 
 /* The package, and in a build tree the library that it loads. */
@@ -314,16 +357,6 @@ static void print_cluster(const struct tool_place *place)
         puts("unset CAPSTAN_ROOT");
 }
 
-/* Without sharing, the number would be that of each connection. */
-static void print_fabric(void)
-{
-    if (getenv(RXM_SHARED) != NULL)
-        return;
-    print_export(RXM_SHARED, "1");
-    if (getenv(RXM_RECEIVES) == NULL)
-        print_export(RXM_RECEIVES, RXM_RECEIVES_COUNT);
-}
-
 int cmd_env(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
@@ -356,9 +389,8 @@ int cmd_env(const struct tool_command *command, int argc, char **argv)
     print_cluster(&place);
     print_mpi(own, is_known ? &mpi : NULL);
     print_library();
-    print_program(own);
+    print_program();
     print_python(own);
-    print_fabric();
     if (geteuid() == 0) {
         print_export("OMPI_ALLOW_RUN_AS_ROOT", "1");
         print_export("OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", "1");

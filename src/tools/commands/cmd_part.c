@@ -33,6 +33,7 @@
 
 #include "base/err.h"
 #include "tools/check/check.h"
+#include "tools/check/fabric.h"
 #include "tools/deploy/agents.h"
 #include "tools/deploy/cards.h"
 #include "tools/deploy/cluster_file.h"
@@ -487,6 +488,7 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
     const char *checked = NULL, *provider = NULL;
     struct restart restart = {0};
     uint64_t restarted = 0;
+    struct fabric_end fabric = {0};
     bool is_for_etcd = false;
     const struct option_row rows[] = {
         {0, "root", "DIR", "where it lives", OPTION_TEXT, &part.root, 0, 0},
@@ -523,6 +525,12 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          &part.wants_cards, 0, 0},
         {0, "find-cards", "PROVIDER", "only list those", OPTION_TEXT, &provider,
          0, 0},
+        {0, "fabric", "PROVIDER", "only test that, as a server", OPTION_TEXT,
+         &fabric.provider, 0, 0},
+        {0, "toward", "NODE", "whose route gives the address", OPTION_TEXT,
+         &fabric.node, 0, 0},
+        {0, "port", "PORT", "or as a client of the server there", OPTION_TEXT,
+         &fabric.service, 0, 0},
         {0, "find-etcd", NULL, "only tell whether it is installed", OPTION_FLAG,
          &is_for_etcd, 0, 0},
         {0, "restart", "N", "only restart server sN", OPTION_SIZE, &restarted, 1,
@@ -543,6 +551,10 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         return check_part(checked, part.wait_sec);
     if (is_for_etcd)
         return find_etcd();
+    fabric.wait_sec = part.wait_sec;
+    if (fabric.provider != NULL && fabric.node != NULL)
+        return fabric.service != NULL ? fabric_probe(&fabric)
+                                      : fabric_serve(&fabric);
     restart.root = part.root;
     restart.wait_sec = part.wait_sec;
     if (restarted != 0 && part.root != NULL)

@@ -71,6 +71,31 @@ void agent_quote(FILE *script, const char *text)
     fputc('\'', script);
 }
 
+/*
+ * srun takes its options from these variables too (src/srun/opt.c of Slurm 26.05),
+ * and sbatch sets many of them for the job's own tasks. They would confine a
+ * host's servers to one task's share, multiply or refuse the step, end it early,
+ * or redirect its script and its answer.
+ */
+static const char *const step_variables[] = {
+    /* processors */
+    "SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SLURM_TRES_PER_TASK",
+    "SLURM_EXACT", "SLURM_EXCLUSIVE", "SLURM_OVERCOMMIT", "SLURM_HINT",
+    "SLURM_THREADS_PER_CORE", "SLURM_NCORES_PER_SOCKET", "SLURM_NSOCKETS_PER_NODE",
+    "SLURM_CPU_BIND", "SLURM_CPU_FREQ_REQ", "SLURM_DISTRIBUTION",
+    /* memory */
+    "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_NODE", "SLURM_MEM_PER_GPU",
+    "SLURM_MEM_BIND",
+    /* tasks and GPUs */
+    "SLURM_NTASKS_PER_NODE", "SLURM_NTASKS_PER_CORE", "SLURM_NTASKS_PER_GPU",
+    "SLURM_NTASKS_PER_TRES", "SLURM_GPUS", "SLURM_GPUS_PER_NODE",
+    "SLURM_GPUS_PER_SOCKET", "SLURM_GPUS_PER_TASK", "SLURM_CPUS_PER_GPU",
+    "SLURM_GPU_BIND", "SLURM_GPU_FREQ", "SLURM_GRES_FLAGS", "SLURM_TRES_BIND",
+    /* its end, its program and its streams */
+    "SLURM_TIMELIMIT", "SLURM_SRUN_MULTI", "SLURM_BCAST", "SLURM_REMOTE_CWD",
+    "SLURM_LABELIO", "SLURM_UNBUFFEREDIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE",
+    "SLURM_STDERRMODE", "SRUN_INPUT", "SRUN_OUTPUT", "SRUN_ERROR"};
+
 /* In the child. A session of its own: an interrupt from the terminal is for us,
  * and what has to stay outlives it. */
 static void __attribute__((noreturn))
@@ -82,6 +107,8 @@ become(const struct agent *agent, const char *command)
     dup2(agent->said_fd, STDOUT_FILENO);
     dup2(agent->said_fd, STDERR_FILENO);
     close_range(3, ~0u, 0);
+    for (size_t i = 0; i < sizeof(step_variables) / sizeof(*step_variables); i++)
+        unsetenv(step_variables[i]);
     execl("/bin/sh", "sh", "-c", command, agent->host, "sh", NULL);
     _exit(STATUS_NO_PROGRAM);
 }
@@ -113,6 +140,24 @@ static void read_said(const struct agent *agent, char *text)
     text[len > 0 ? len : 0] = '\0';
 }
 
+void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx)
+{
+    int fd = dup(agent->said_fd);
+    FILE *said = fd >= 0 ? fdopen(fd, "r") : NULL;
+    char *line = NULL;
+    size_t room = 0;
+
+    if (said != NULL)
+        rewind(said);
+    while (said != NULL && getline(&line, &room, said) > 0) {
+        line[strcspn(line, "\r\n")] = '\0';
+        tell(ctx, agent->host, line);
+    }
+    free(line);
+    if (said != NULL)
+        fclose(said);
+}
+
 /* Has it ended, or said what it was asked for? */
 static bool is_done(struct agent *agent)
 {
@@ -135,10 +180,12 @@ static bool is_done(struct agent *agent)
     return has_ended || agent->verdict[0] != '\0';
 }
 
-static void end_agent(struct agent *agent)
+void agent_end(struct agent *agent)
 {
     uint64_t deadline_ns = tool_now_ns() + END_NS;
 
+    if (agent->pid == 0)
+        return;
     kill(-agent->pid, SIGTERM);
     while (waitpid(agent->pid, &agent->status, WNOHANG) == 0) {
         if (tool_now_ns() > deadline_ns)
@@ -241,8 +288,7 @@ int agents_run(const char *command, struct agent *agents, unsigned count,
             agents[i].is_reached = true;
             continue;
         }
-        if (is_late)
-            end_agent(&agents[i]);
+        agent_end(&agents[i]);
         if (is_kept || !tool_interrupted())
             print_failure(&agents[i], command, is_late);
         rc = -1;

@@ -38,6 +38,14 @@ int agent_init(struct agent *agent, const char *host);
 
 void agent_fini(struct agent *agent);
 
+/** End an agent that has stayed after its verdict, if it has. */
+void agent_end(struct agent *agent);
+
+typedef void agent_line_fn(void *ctx, const char *host, const char *line);
+
+/** Call `tell` for each line that has come back. */
+void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx);
+
 /** Print text as one word of a POSIX shell. */
 void agent_quote(FILE *script, const char *text);
 

@@ -29,17 +29,14 @@
 #include "tools/tool.h"
 
 #define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
-/* One task that may use the whole node, beside the job's other steps. srun reads
- * the job's own options from the environment: those about GPUs would refuse this
- * step or multiply its task, and --export=LIST would leave it without a PATH;
- * where the job has none, the shell's default is exported. It stays as long as
- * the servers, so not in the caller's directory. */
+/* One task with all the processors and memory that the job has on its node, beside
+ * the job's other steps; agents.c removes the variables that would say otherwise.
+ * --export=LIST would leave it without a PATH; where the job has none, the shell's
+ * default is exported. It stays as long as the servers, so not in the caller's
+ * directory. */
 #define SRUN                                                                   \
-    "env -C / -u SLURM_GPUS -u SLURM_GPUS_PER_NODE -u SLURM_GPUS_PER_SOCKET "  \
-    "-u SLURM_GPUS_PER_TASK -u SLURM_NTASKS_PER_GPU -u SLURM_NTASKS_PER_TRES " \
-    "-u SLURM_TRES_PER_TASK -u SLURM_CPUS_PER_GPU -u SLURM_MEM_PER_GPU "       \
-    "PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --nodes=1 "        \
-    "--ntasks=1 --cpu-bind=none --mpi=none --nodelist"
+    "env -C / PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --mem=0 " \
+    "--nodes=1 --ntasks=1 --cpu-bind=none --mpi=none --nodelist"
 #define ANSWER_SEC 15 /* for a connection, beside what the servers take */
 
 const char *hosts_agent(const struct hosts *hosts)
@@ -189,26 +186,6 @@ static struct agent *make_agents(const struct hosts_task *task,
     return agents;
 }
 
-/* The lines that came before the verdict. */
-static void tell_lines(const struct agent *agent, hosts_line_fn *tell,
-                       void *ctx)
-{
-    int fd = dup(agent->said_fd);
-    FILE *said = fd >= 0 ? fdopen(fd, "r") : NULL;
-    char *line = NULL;
-    size_t room = 0;
-
-    if (said != NULL)
-        rewind(said);
-    while (said != NULL && getline(&line, &room, said) > 0) {
-        line[strcspn(line, "\r\n")] = '\0';
-        tell(ctx, agent->host, line);
-    }
-    free(line);
-    if (said != NULL)
-        fclose(said);
-}
-
 static void take_card(void *cards, const char *host, const char *line)
 {
     (void)host;
@@ -259,7 +236,7 @@ int hosts_start(const struct hosts_task *task)
         if (answer->is_ahead)
             rc = -1;
         if (task->cards != NULL)
-            tell_lines(&agents[i], take_card, &task->cards[i]);
+            agent_tell_lines(&agents[i], take_card, &task->cards[i]);
         if (strncmp(agents[i].verdict, "started ", 8) == 0) {
             answer->is_up = true;
             answer->started = strtoull(agents[i].verdict + 8, NULL, 16);
@@ -346,7 +323,7 @@ int hosts_find_cards(const struct hosts_task *task)
                         "hosts have looked for cards", false);
     take_heard(task, agents, count);
     for (unsigned i = 0; rc == 0 && i < count; i++)
-        tell_lines(&agents[i], take_card, &task->cards[i]);
+        agent_tell_lines(&agents[i], take_card, &task->cards[i]);
     free_agents(agents, count);
     return rc;
 }
@@ -374,7 +351,7 @@ int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
                    "hosts have looked", false);
     for (unsigned i = 0; rc == 0 && i < count; i++) {
         if (agents[i].verdict[0] != '\0')
-            tell_lines(&agents[i], tell, ctx);
+            agent_tell_lines(&agents[i], tell, ctx);
         else
             tell(ctx, agents[i].host, NULL);
     }
