@@ -59,26 +59,29 @@ done
 mkdir own
 for name in synced deleted put; do echo "old $name" >own/$name; done
 mkdir own/below
-for name in removed below/removed index replaced stays; do echo "old $name" >own/$name; done
-quietly '8 0 0' own capstan:/own
+mkdir own/moved
+for name in removed below/removed index replaced stays moved/a renamed; do echo "old $name" >own/$name; done
+quietly '10 0 0' own capstan:/own
 cp -r own own-old
-imports '8 0 0' --no-mover scratch/mnt/own /from-own
+imports '10 0 0' --no-mover scratch/mnt/own /from-own
 echo 'new, synced' >own/synced
 rm own/deleted
 refuses 1 'stays: kept, for it is the only copy' mv /own/put /own/stays
 reads /own/stays own-old/stays
+refuses 1 'moved/a: kept, for it is the only copy' mv /own/moved /away
 cap mover --background scratch/mnt/own
 must_be absent /from-own/synced
-quietly '1 6 1' --delete own capstan:/own
+quietly '1 8 1' --delete own capstan:/own
 must_be absent /from-own/put
 put 'new put' /own/put
 must_be absent /from-own/replaced
 cap mv /own/put /own/replaced
+cap mv /own/moved /own/renamed /both
 cap rm /own/removed
 cap rm -r /own/below
 must_be absent /from-own/index
 cap pack --shards 1 --format raw own-old capstan:/own
-for name in synced deleted put removed below/removed index replaced; do
+for name in synced deleted put removed below/removed index replaced moved/a renamed; do
     reads /from-own/$name own-old/$name
 done
 cap mover --stop scratch/mnt/own

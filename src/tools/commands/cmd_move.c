@@ -14,6 +14,7 @@
 #include "tools/progress.h"
 #include "tools/trees/listing.h"
 #include "tools/trees/origins.h"
+#include "tools/trees/walk.h"
 
 /* @return 0, also where there is nothing, or -1 (said). */
 static int look(struct capstan_session *session, const char *path,
@@ -30,27 +31,46 @@ static int look(struct capstan_session *session, const char *path,
     return 0;
 }
 
-/* Fetch what was imported from the file that is replaced. @return 0 or -1 (said). */
-static int hold_dependents(struct origin_guard *guard, const char *path)
-{
-    struct origin_victim victim;
-    struct capstan_stat there;
+struct leaving {
+    struct origin_guard *guard;
     int rc;
+};
 
-    if (guard->index == NULL)
-        return 0;
-    rc = capstan_lstat(guard->session, path, &there);
-    if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR) {
-        tool_session_error(guard->session, path);
-        return -1;
-    }
-    if (rc != 0 || there.type != CAPSTAN_FILE)
-        return 0;
-    victim = origin_victim_of(path, true, &there);
-    if (origins_hold(guard, &victim) == 0)
-        return 0;
-    tool_error(path, "%s", guard->cause);
-    return -1;
+static int hold_entry(void *ctx, const struct walk_entry *entry)
+{
+    struct leaving *leaving = ctx;
+
+    if (entry->depth == 0 && entry->stat->type == CAPSTAN_DIRECTORY)
+        return origins_may_be_mounted(leaving->guard) ? 0 : -1;
+    if (leaving->rc == 0 && entry->stat->type == CAPSTAN_FILE)
+        leaving->rc = origins_hold_path(
+            leaving->guard, &(struct side){leaving->guard->session}, entry->path,
+            entry->is_partial ? NULL : entry->stat);
+    return leaving->rc;
+}
+
+/* The rename names its own failures, and needs no right to read. */
+static void pass_over(void *ctx, const char *path, int code)
+{
+    struct leaving *leaving = ctx;
+
+    if (code != -EACCES && code != -ENOENT && code != -ENOTDIR)
+        leaving->rc = side_fail(&(struct side){leaving->guard->session}, path, code);
+}
+
+/* Imports lose their origin also if it only gets another path. */
+static int hold_below(struct origin_guard *guard, const char *path)
+{
+    struct leaving leaving = {guard, 0};
+
+    if (origins_may_exist(guard))
+        walk_tree(&(struct walk){.session = guard->session,
+                                 .depth_max = UINT_MAX,
+                                 .found = hold_entry,
+                                 .failed = pass_over,
+                                 .ctx = &leaving},
+                  path);
+    return leaving.rc;
 }
 
 /* Into the destination if it is a directory, else to its very name. */
@@ -63,14 +83,12 @@ static int move_one(struct origin_guard *guard, const char *from,
 
     if (path != NULL)
         to = path;
-    if (rc == 0)
-        rc = hold_dependents(guard, to);
-    if (rc == 0) {
-        rc = capstan_rename(guard->session, from, to, flags);
-        if (rc != 0)
-            tool_session_error(guard->session, from);
-        origins_drop(guard);
-    }
+    if (rc == 0 && (flags & CAPSTAN_RENAME_NOREPLACE) == 0)
+        rc = origins_hold_path(guard, &(struct side){guard->session}, to, NULL);
+    if (rc == 0 && (rc = hold_below(guard, from)) == 0 &&
+        (rc = capstan_rename(guard->session, from, to, flags)) != 0)
+        tool_session_error(guard->session, from);
+    origins_drop(guard);
     free(name);
     free(path);
     return rc;
@@ -91,7 +109,7 @@ static int move_all(struct capstan_session *session, char **operands, int count,
         tool_error(to, "is not a directory");
         return TOOL_FAILED;
     }
-    if ((flags & CAPSTAN_RENAME_NOREPLACE) == 0 && origins_may_be_in_cluster())
+    if (origins_may_be_in_cluster())
         guard.index = &origins;
     for (int i = 0; i < count - 1; i++)
         if (move_one(&guard, tool_remote(operands[i]), to, is_into, flags) != 0)

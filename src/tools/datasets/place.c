@@ -106,15 +106,6 @@ static void guard_end(const struct place *place, struct origin_guard *guard)
         capstan_session_close(&guard->session);
 }
 
-static int check_guarded(const struct place *place, const char *path,
-                         const struct origin_guard *guard, int rc)
-{
-    if (*guard->cause == '\0')
-        return check(place->session, path, rc);
-    tool_error(path, "%s", guard->cause);
-    return -1;
-}
-
 void place_file_discard(struct place_file *file)
 {
     file_close(&file->in);
@@ -200,10 +191,14 @@ int place_write_open(const struct place *place, const char *name,
         rc = check_file(&file, -ENOMEM);
     } else {
         guard_begin(place, file.path, file.guard);
-        file.out->guard = file.guard;
+        file.out->guard = origins_hold_old;
+        file.out->guard_ctx = file.guard;
         rc = output_overwrite(file.out, &(struct side){place->session}, file.path,
                               &layout, UINT64_MAX);
-        rc = check_guarded(place, file.path, file.guard, rc);
+        if (*file.guard->cause != '\0')
+            tool_error(file.path, "%s", file.guard->cause);
+        else
+            check_file(&file, rc);
     }
     if (rc != 0) {
         place_file_discard(&file);
@@ -296,22 +291,15 @@ int place_remove(const struct place *place, const char *name)
     const struct side side = {place->session};
     char *path = listing_join(place->directory, name);
     struct origin_guard guard;
-    struct capstan_stat st;
-    int rc = 0;
+    int rc;
 
     if (path == NULL)
         return -1;
     guard_begin(place, path, &guard);
-    if (guard.index != NULL && (rc = side_stat(&side, path, false, &st)) == 0 &&
-        st.type == CAPSTAN_FILE) {
-        const struct origin_victim victim =
-            origin_victim_of(path, place->session != NULL, &st);
-
-        rc = origins_hold(&guard, &victim);
-    }
-    if (rc == 0)
+    if ((rc = origins_hold_path(&guard, &side, path, NULL)) == 0) {
         rc = side_unlink(&side, path);
-    rc = check_guarded(place, path, &guard, rc == -ENOENT ? 0 : rc);
+        rc = check(place->session, path, rc == -ENOENT ? 0 : rc);
+    }
     guard_end(place, &guard);
     free(path);
     return rc;

@@ -16,7 +16,7 @@
 
 #include "loader/format/window.h"
 #include "tools/tool.h"
-#include "tools/trees/file.h"
+#include "tools/trees/origins.h"
 
 struct place {
     char *directory;

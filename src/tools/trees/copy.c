@@ -195,7 +195,8 @@ static int open_destination(struct ring *ring,
     if (is_stream(&ring->to))
         return check(ring, &ring->to, file_adopt(STDOUT_FILENO, &ring->out.file));
     *guard->cause = '\0';
-    ring->out.guard = guard;
+    ring->out.guard = origins_hold_old;
+    ring->out.guard_ctx = guard;
     rc = output_overwrite(&ring->out, &side, ring->to.path, &layout,
                           has_size ? source->size : UINT64_MAX);
     if (*guard->cause == '\0')

@@ -21,7 +21,6 @@
 
 #include <capstan/file.h>
 
-#include "tools/trees/origins.h"
 #include "tools/trees/side.h"
 
 struct side_file {
@@ -67,9 +66,14 @@ int file_start(struct side_file *file, struct file_io *io, bool is_write);
 /** Must follow each start that succeeded; may be repeated. */
 int file_wait(struct file_io *io);
 
+/** Called before an old file is at stake. @return 0, or a code that keeps it. */
+typedef int output_guard_fn(void *ctx, const struct side *side, const char *path,
+                            const struct capstan_stat *old, bool is_in_place);
+
 struct output {
     struct side_file file;
-    struct origin_guard *guard; /* the caller's, for output_overwrite(); or NULL */
+    output_guard_fn *guard;   /* the caller's, for output_overwrite() */
+    void *guard_ctx;
     bool is_made;             /* output_discard() removes it */
     bool is_new;              /* by output_create_new() */
     struct capstan_stat stat; /* in a cluster: as output_create() has made it */
@@ -92,12 +96,10 @@ int output_create_new(struct output *out, const struct side *side,
  * Begin a file as cp(1) does: a symbolic link is followed, and a file that is
  * there hands on its mode, owner, layout and extended attributes. Where a
  * rename cannot replace it, this is said on stderr, and it is overwritten in
- * place. Files that were imported from it are fetched first, and held until the
- * caller's origins_drop().
+ * place.
  *
  * @param size  of the new file; UINT64_MAX: not known.
- * @return -ENOLINK for a dangling link; also the code of origins_hold(), with
- *         its cause in the guard.
+ * @return -ENOLINK for a dangling link; also the code of its guard.
  */
 int output_overwrite(struct output *out, const struct side *side,
                      const char *path, const struct capstan_layout *layout,

@@ -230,13 +230,12 @@ static bool depends_on(const struct dependent *file,
            hash_of(text) == file->path;
 }
 
-/* Set the guard's pins, none of which is made yet. */
+/* Add to the guard's pins, without making them. */
 static int find_dependents(struct origin_guard *guard,
                            const struct origin_victim *victim)
 {
     uint64_t name = victim->is_in_place ? 0 : hash_of(basename(victim->path));
     struct origin_index *index = guard->index;
-    size_t room = 0;
     int rc;
 
     if (index == NULL || victim->size == 0)
@@ -251,20 +250,13 @@ static int find_dependents(struct origin_guard *guard,
 
         if (!(guard->is_lenient && file->place == PLACE_UNSEEN) &&
             depends_on(file, victim) &&
-            (rc = mem_reserve(&guard->pins, &room, guard->count + 1,
+            (rc = mem_reserve(&guard->pins, &guard->room, guard->count + 1,
                               sizeof(*guard->pins))) == 0)
             guard->pins[guard->count++] =
                 (struct origin_pin){file->ino, file->is_pinned};
     }
     pthread_mutex_unlock(&index->lock);
     return rc;
-}
-
-static void forget(struct origin_guard *guard)
-{
-    free(guard->pins);
-    guard->pins = NULL;
-    guard->count = 0;
 }
 
 void origin_index_fini(struct origin_index *index)
@@ -302,45 +294,40 @@ bool origins_may_exist(struct origin_guard *guard)
     return may_exist;
 }
 
-bool origins_are_absent(struct origin_guard *guard,
-                        const struct origin_victim *victim)
+static int by_ino(const void *a_p, const void *b_p)
 {
-    bool are_absent = find_dependents(guard, victim) == 0 && guard->count == 0;
+    const struct dependent *a = a_p, *b = b_p;
 
-    forget(guard);
-    return are_absent;
+    return (a->ino > b->ino) - (a->ino < b->ino);
 }
 
-int origins_hold(struct origin_guard *guard, const struct origin_victim *victim)
+bool origins_may_be_mounted(struct origin_guard *guard)
 {
-    int rc = find_dependents(guard, victim);
+    const struct origin_index *all = guard->index;
+    struct origin_index seen = ORIGIN_INDEX_INIT;
+    bool is_mounted = false;
 
-    *guard->cause = '\0';
-    if (rc != 0) {
-        snprintf(guard->cause, sizeof(guard->cause),
-                 "kept, for the cluster does not tell whether its files need "
-                 "it: %s; if it was not imported, remove it first",
-                 strerror(capstan_errno(rc)));
-        forget(guard);
-        return rc;
-    }
-    for (size_t i = 0; i < guard->count; i++) {
-        const struct origin_pin *pin = &guard->pins[i];
+    for (size_t i = 0; i < all->count && !is_mounted; i++) {
+        struct capstan_tier_stat st;
+        struct statfs fs;
+        int rc;
 
-        rc = pin->was_pinned ? 0 : capstan_pin(guard->session, pin->ino, true);
-        if (rc == 0)
-            rc = capstan_want(guard->session, pin->ino, CAPSTAN_WANT_WAIT);
-        if (rc != 0 && !is_gone(rc)) {
-            snprintf(guard->cause, sizeof(guard->cause),
-                     "kept, for it is the only copy of a file in the cluster "
-                     "that cannot be fetched: %s",
-                     capstan_session_error(guard->session));
-            guard->count = i + 1;
-            origins_drop(guard);
-            return rc;
-        }
+        if (seen.count > 0 && bsearch(&all->files[i], seen.files, seen.count,
+                                      sizeof(*seen.files), by_ino) != NULL)
+            continue;
+        rc = capstan_tier_stat(guard->session, all->files[i].ino, &st);
+        if (is_gone(rc))
+            continue;
+        is_mounted = rc != 0 ||
+                     (statfs(st.origin.repository, &fs) == 0 &&
+                      fs.f_type == FUSE_SUPER_MAGIC) ||
+                     capstan_tier_list(guard->session, st.origin.repository,
+                                       add_file, &seen) != 0;
+        if (seen.count > 0)
+            qsort(seen.files, seen.count, sizeof(*seen.files), by_ino);
     }
-    return 0;
+    origin_index_fini(&seen);
+    return is_mounted;
 }
 
 void origins_drop(struct origin_guard *guard)
@@ -348,5 +335,78 @@ void origins_drop(struct origin_guard *guard)
     for (size_t i = 0; i < guard->count; i++)
         if (!guard->pins[i].was_pinned)
             capstan_pin(guard->session, guard->pins[i].ino, false);
-    forget(guard);
+    free(guard->pins);
+    guard->pins = NULL;
+    guard->count = guard->room = 0;
+}
+
+bool origins_are_absent(struct origin_guard *guard,
+                        const struct origin_victim *victim)
+{
+    struct origin_guard own = {.index = guard->index,
+                               .session = guard->session,
+                               .is_lenient = guard->is_lenient};
+    bool are_absent = find_dependents(&own, victim) == 0 && own.count == 0;
+
+    free(own.pins);
+    return are_absent;
+}
+
+int origins_hold(struct origin_guard *guard, const struct origin_victim *victim)
+{
+    size_t held = guard->count;
+    int rc = find_dependents(guard, victim);
+
+    *guard->cause = '\0';
+    if (rc != 0)
+        snprintf(guard->cause, sizeof(guard->cause),
+                 "kept, for the cluster does not tell whether its files need "
+                 "it: %s; if it was not imported, remove it first",
+                 strerror(capstan_errno(rc)));
+    while (rc == 0 && held < guard->count) {
+        const struct origin_pin *pin = &guard->pins[held++];
+
+        rc = pin->was_pinned ? 0 : capstan_pin(guard->session, pin->ino, true);
+        if (rc == 0)
+            rc = capstan_want(guard->session, pin->ino, CAPSTAN_WANT_WAIT);
+        rc = is_gone(rc) ? 0 : rc;
+        if (rc != 0)
+            snprintf(guard->cause, sizeof(guard->cause),
+                     "kept, for it is the only copy of a file in the cluster "
+                     "that cannot be fetched: %s",
+                     capstan_session_error(guard->session));
+    }
+    guard->count = held;
+    if (rc != 0)
+        origins_drop(guard);
+    return rc;
+}
+
+int origins_hold_old(void *guard, const struct side *side, const char *path,
+                     const struct capstan_stat *old, bool is_in_place)
+{
+    struct origin_victim victim =
+        origin_victim_of(path, side->session != NULL, old);
+
+    victim.is_in_place = is_in_place && old->nlink > 1;
+    return origins_hold(guard, &victim);
+}
+
+int origins_hold_path(struct origin_guard *guard, const struct side *side,
+                      const char *path, const struct capstan_stat *known)
+{
+    struct capstan_stat st;
+    int rc;
+
+    if (guard->index == NULL)
+        return 0;
+    if (known != NULL)
+        st = *known;
+    else if ((rc = side_stat(side, path, false, &st)) != 0)
+        return rc == -ENOENT || rc == -ENOTDIR ? 0 : side_fail(side, path, rc);
+    if (st.type != CAPSTAN_FILE ||
+        origins_hold_old(guard, side, path, &st, false) == 0)
+        return 0;
+    tool_error(path, "%s", guard->cause);
+    return -1;
 }

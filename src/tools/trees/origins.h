@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A file that a command replaces or deletes may be the origin of the user's
+ * A file that a command replaces, deletes or renames may be the origin of the user's
  * files in the cluster, and their only copy. These dependents are fetched first,
  * and pinned meanwhile. Afterwards no mover releases them, for their origin has
  * changed.
  *
- *     origins_hold()      before the file goes
- *     origins_drop()      when it has gone, or stays after all
+ *     origins_hold() ...  before a file goes
+ *     origins_drop()      when they have gone, or stay after all
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  any share an index; each has its own guard.
@@ -18,7 +18,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-#include <capstan/namespace.h>
+#include "tools/trees/file.h"
 
 /* The user's files that have an origin, as they were at the first question. */
 struct origin_index {
@@ -42,7 +42,7 @@ struct origin_guard {
      * not see. If the cluster does not tell, that is a warning. */
     bool is_lenient;
     struct origin_pin *pins;
-    size_t count;
+    size_t count, room;
     char cause[CAPSTAN_ERROR_TEXT_MAX + 128];
 };
 
@@ -65,12 +65,24 @@ bool origins_may_be_in_cluster(void);
 /** False if it is certain that origins_hold() has nothing to do for any file. */
 bool origins_may_exist(struct origin_guard *guard);
 
+/** The same for files of the cluster, by a listing for each repository: false if
+ *  none lies on a mount. After origins_may_exist(). */
+bool origins_may_be_mounted(struct origin_guard *guard);
+
 /** True if it is certain that origins_hold() would have nothing to do. */
 bool origins_are_absent(struct origin_guard *guard,
                         const struct origin_victim *victim);
 
 /** @return 0 or a negative code; nothing is held then. */
 int origins_hold(struct origin_guard *guard, const struct origin_victim *victim);
+
+/** The same for output_overwrite(), with a guard as its `ctx`. */
+output_guard_fn origins_hold_old;
+
+/** The same for whatever has this name, if anything.
+ *  @param known  its stat, or NULL. @return 0, or -1 (said). */
+int origins_hold_path(struct origin_guard *guard, const struct side *side,
+                      const char *path, const struct capstan_stat *known);
 
 /** Allowed without a hold. */
 void origins_drop(struct origin_guard *guard);

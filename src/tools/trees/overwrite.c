@@ -318,16 +318,6 @@ static int create_successor(struct output *out, const struct old_file *old,
                      : inherit_here(old, out->file.fd);
 }
 
-static int hold_dependents(struct output *out, const struct old_file *old,
-                           bool is_in_place)
-{
-    struct origin_victim victim =
-        origin_victim_of(old->path, old->side->session != NULL, &old->stat);
-
-    victim.is_in_place = is_in_place && old->stat.nlink > 1;
-    return out->guard != NULL ? origins_hold(out->guard, &victim) : 0;
-}
-
 static int replace(struct output *out, const struct old_file *old,
                    const struct capstan_layout *layout, uint64_t size)
 {
@@ -337,7 +327,8 @@ static int replace(struct output *out, const struct old_file *old,
     if (size >= LARGE)
         sweep_beside(old, true);
     why = obstacle(old, size);
-    if ((rc = hold_dependents(out, old, why != NULL)) != 0)
+    rc = out->guard(out->guard_ctx, old->side, old->path, &old->stat, why != NULL);
+    if (rc != 0)
         return rc;
     if (why == NULL) {
         rc = create_successor(out, old, *layout);

@@ -233,24 +233,13 @@ static int fail(struct removal *removal, const char *path, const char *reason)
 static int hold_dependents(struct removal *removal, const char *path,
                            const struct capstan_stat *st)
 {
-    struct origin_victim victim;
-    struct capstan_stat own;
+    const struct side side = {removal->session};
 
-    if (!origins_may_exist(&removal->guard))
+    if (!origins_may_exist(&removal->guard) ||
+        origins_hold_path(&removal->guard, &side, path, st) == 0)
         return 0;
-    if (st == NULL) {
-        int rc = capstan_lstat(removal->session, path, &own);
-
-        if (rc != 0 && !is_missing(rc))
-            return fail(removal, path, side_cause(&(struct side){removal->session}, rc));
-        st = rc == 0 ? &own : NULL;
-    }
-    if (st == NULL || st->type != CAPSTAN_FILE)
-        return 0;
-    victim = origin_victim_of(path, true, st);
-    return origins_hold(&removal->guard, &victim) == 0
-               ? 0
-               : fail(removal, path, removal->guard.cause);
+    removal->is_failed = true;
+    return -1;
 }
 
 static int found(void *ctx, const struct walk_entry *entry)

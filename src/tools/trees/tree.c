@@ -202,22 +202,6 @@ static char *destination_of(const struct tree *tree, const struct walk_entry *en
                             : strdup(tree->to_top);
 }
 
-/* Of the file that a link or a special file is going to replace. */
-static int hold_dependents(struct tree *tree, const char *to)
-{
-    struct origin_victim victim;
-    struct capstan_stat there;
-
-    if (tree->guard.index == NULL || tree->wish->is_linked ||
-        side_stat(&tree->to, to, false, &there) != 0 || there.type != CAPSTAN_FILE)
-        return 0;
-    victim = origin_victim_of(to, tree->wish->is_to_remote, &there);
-    if (origins_hold(&tree->guard, &victim) == 0)
-        return 0;
-    tool_error(to, "%s", tree->guard.cause);
-    return -1;
-}
-
 /* What is no file and no directory is made anew. What is in its way goes, as
  * with cp; mostly there is nothing. */
 static int make_anew(struct tree *tree, const struct walk_entry *entry,
@@ -226,7 +210,8 @@ static int make_anew(struct tree *tree, const struct walk_entry *entry,
     char text[PATH_MAX];
     int rc;
 
-    if (hold_dependents(tree, to) != 0)
+    if (!tree->wish->is_linked &&
+        origins_hold_path(&tree->guard, &tree->to, to, NULL) != 0)
         return -1;
     if (entry->stat->type == CAPSTAN_SYMLINK) {
         rc = check(tree, &tree->from, entry->path,
