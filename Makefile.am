@@ -53,7 +53,7 @@ rpc_libs = src/rpc/librpc.la src/map/libmap.la src/auth/libauth.la \
 include src/base/module.am
 include src/auth/module.am
 include src/registry/module.am
-include src/repository/module.am
+include src/fs/module.am
 include src/proto/module.am
 include src/net/module.am
 include src/store/module.am

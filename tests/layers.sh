@@ -32,7 +32,8 @@ src/net/tcp    base net net/tcp
 src/proto      base proto
 src/auth       base auth
 src/registry   base registry
-src/repository base registry repository
+src/fs         base tools fs capstan
+src/fs/s3      base registry fs fs/s3
 src/store      base store
 src/meta       base meta
 src/map        base auth map
@@ -48,11 +49,12 @@ src/tools/deploy   base auth map registry tools tools/copies tools/status tools/
 src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/check capstan
 src/tools/backup   base map registry tools tools/copies tools/backup capstan
 src/tools/upkeep   base tools tools/copies tools/upkeep capstan
-src/tools/trees    base repository tools tools/trees capstan
-src/tools/datasets base loader/format tools tools/trees tools/datasets capstan
-src/tools/tier     base repository tools tools/status tools/deploy tools/trees tools/tier capstan
-src/tools/sync     base repository tools tools/deploy tools/trees tools/datasets tools/tier tools/sync capstan
-src/tools/commands base auth map registry repository loader/format tools tools/status tools/copies tools/deploy tools/check tools/backup tools/upkeep tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
+src/tools/trees    base fs tools tools/copy tools/trees capstan
+src/tools/copy     base fs tools tools/copy capstan
+src/tools/datasets base fs loader/format tools tools/copy tools/datasets capstan
+src/tools/tier     base fs tools tools/status tools/deploy tools/copy tools/trees tools/tier capstan
+src/tools/sync     base fs tools tools/deploy tools/copy tools/trees tools/datasets tools/tier tools/sync capstan
+src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/backup tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/loader     loader
 src/loader/format  base loader loader/format
@@ -83,9 +85,9 @@ liburing.h     src/store/files/queue_uring[.]c
 rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa
 blkid/         src/base/device_blkid[.]c
-sodium.h       src/auth/ src/registry/etcd_json[.]c src/repository/s3_text[.]c
+sodium.h       src/auth/ src/registry/etcd_json[.]c src/fs/s3/text[.]c
 curl/          src/registry/libcurl[.]h
-jansson.h      src/registry/etcd_json[.]c src/repository/s3_config[.]c
+jansson.h      src/registry/etcd_json[.]c src/fs/s3/config[.]c
 munge.h        src/auth/munge[.]c
 microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c

@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "repository/s3_request.h"
+#include "fs/s3/request.h"
 
 int main(int argc, char **argv)
 {

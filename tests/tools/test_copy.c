@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/trees/copy.c"
+#include "tools/copy/copy.c"
 
+#include "fs/directory.h"
 #include "tests/base/unit.h"
 
 #include <dirent.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <capstan/inode.h>
 
@@ -214,20 +216,32 @@ bool tool_interrupted(void)
 }
 
 static char directory[256], source[300], target[300];
-static struct copy copy;
+static struct fs *here, *cluster;
 static struct progress progress;
-static const struct capstan_stat found = {.type = CAPSTAN_FILE, .mode = 0640};
+
+static int copy_between(struct fs *from, const char *from_path, struct fs *to,
+                        const char *to_path)
+{
+    struct copier copier = {
+        .from = from, .to = to, .progress = &progress, .is_forced = true};
+    int rc = copy_file(
+        &copier, &(struct copy){
+                     .from = {.key = from_path, .type = FS_FILE, .mode = 0640},
+                     .to = to_path});
+
+    copier_fini(&copier);
+    errors_said += rc != 0 && copier.failed->code == rc;
+    return rc == 0 ? 0 : -1;
+}
 
 static int copy_put(const char *local, const char *remote)
 {
-    return copy_file(&copy, (struct copy_end){local, false},
-                     (struct copy_end){remote, true}, &found);
+    return copy_between(here, local, cluster, remote);
 }
 
 static int copy_get(const char *remote, const char *local)
 {
-    return copy_file(&copy, (struct copy_end){remote, true},
-                     (struct copy_end){local, false}, &found);
+    return copy_between(cluster, remote, here, local);
 }
 
 static void setup(void)
@@ -235,8 +249,9 @@ static void setup(void)
     unit_tempdir_make(directory);
     snprintf(source, sizeof(source), "%s/source", directory);
     snprintf(target, sizeof(target), "%s/target", directory);
-    CU_ASSERT_EQUAL_FATAL(
-        copy_init(&copy, (struct capstan_session *)store, &progress), 0);
+    here = directory_open(NULL, NULL, NULL);
+    cluster = directory_open((struct capstan_session *)store, NULL, NULL);
+    CU_ASSERT_FATAL(here != NULL && cluster != NULL);
     exists = false;
     fail_at = -1;
     claimed_size = 0;
@@ -245,7 +260,8 @@ static void setup(void)
 
 static void teardown(void)
 {
-    copy_fini(&copy);
+    fs_close(here);
+    fs_close(cluster);
     unit_tempdir_remove(directory);
 }
 

@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-#include "repository/repository.h"
-#include "repository/s3_request.h"
+#include "fs/fs.h"
+#include "fs/s3/request.h"
 
 #define EMPTY                                                                  \
     ("x-amz-content-sha256:"                                                   \
@@ -115,17 +115,17 @@ static void test_keys_stay_below_the_top(void)
     const char *bad[] = {"", "/a", "a/", "a//b", "..", "a/../b", "./a"};
 
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-        CU_ASSERT_FALSE(repo_key_is_valid(bad[i]));
-    CU_ASSERT_TRUE(repo_key_is_valid(".../..a/.b"));
+        CU_ASSERT_FALSE(fs_key_is_valid(bad[i]));
+    CU_ASSERT_TRUE(fs_key_is_valid(".../..a/.b"));
 }
 
 static void test_archives_are_known_by_their_keys(void)
 {
-    CU_ASSERT_TRUE(repo_key_is_archive("0123456789abcdef/a/b.1000000000002"));
-    CU_ASSERT_TRUE(repo_key_is_archive("/x/0123456789abcdef/b.1000000000002-2"));
-    CU_ASSERT_TRUE(repo_key_is_archive("0123456789abcdef/.capstan-archive/x"));
-    CU_ASSERT_FALSE(repo_key_is_archive("0123456789abcdef/step.1000"));
-    CU_ASSERT_FALSE(repo_key_is_archive("run/b.1000000000002"));
+    CU_ASSERT_TRUE(fs_key_is_archive("0123456789abcdef/a/b.1000000000002"));
+    CU_ASSERT_TRUE(fs_key_is_archive("/x/0123456789abcdef/b.1000000000002-2"));
+    CU_ASSERT_TRUE(fs_key_is_archive("0123456789abcdef/.capstan-archive/x"));
+    CU_ASSERT_FALSE(fs_key_is_archive("0123456789abcdef/step.1000"));
+    CU_ASSERT_FALSE(fs_key_is_archive("run/b.1000000000002"));
 }
 
 /* From RFC 1321; the last two take two blocks. */
@@ -150,7 +150,7 @@ static void test_md5_is_that_of_the_rfc(void)
 static void test_no_file_has_over_10000_chunks(void)
 {
     for (uint64_t size = 1; size < 1ull << 43; size += size / 3 + 1)
-        CU_ASSERT((size - 1) / repo_chunk_size(size) < 10000);
+        CU_ASSERT((size - 1) / fs_chunk_size(size) < 10000);
 }
 
 static void test_buckets_of_aws_are_hosts_unless_they_have_dots(void)

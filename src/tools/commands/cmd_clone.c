@@ -18,10 +18,10 @@
 
 #include "base/clock.h"
 #include "base/crc32c.h"
+#include "fs/walk.h"
 #include "tools/options.h"
 #include "tools/trees/removal.h"
 #include "tools/trees/tree.h"
-#include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
 #define JOBS 8

@@ -13,11 +13,11 @@
 
 #include <uthash.h>
 
+#include "fs/listing.h"
+#include "fs/walk.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"
-#include "tools/trees/listing.h"
-#include "tools/trees/walk.h"
 
 /* A file of several names that was met. */
 struct seen {

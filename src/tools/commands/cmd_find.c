@@ -8,10 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/listing.h"
 #include "tools/options.h"
 #include "tools/show.h"
 #include "tools/trees/find_expr.h"
-#include "tools/trees/listing.h"
 
 struct search {
     struct tool_place place;

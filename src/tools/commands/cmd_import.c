@@ -9,7 +9,8 @@
 
 #define JOBS 16
 
-#define PASSED_ON(mover) MOVER_OPTIONS(mover), REPO_S3_PAYER_OPTION(&(mover)->how.s3)
+#define PASSED_ON(mover)                                                       \
+    MOVER_OPTIONS(mover), FS_S3_PAYER_OPTION(&(mover)->how.s3)
 
 int cmd_import(const struct tool_command *command, int argc, char **argv)
 {

@@ -14,9 +14,9 @@
 #include <capstan/namespace.h>
 
 #include "base/clock.h"
+#include "fs/side.h"
 #include "tools/options.h"
 #include "tools/show.h"
-#include "tools/trees/side.h"
 
 struct list {
     struct capstan_session *session;

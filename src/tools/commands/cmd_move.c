@@ -9,12 +9,12 @@
 #include <capstan/inode.h>
 #include <capstan/namespace.h>
 
+#include "fs/listing.h"
+#include "fs/walk.h"
+#include "tools/copy/origins.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"
-#include "tools/trees/listing.h"
-#include "tools/trees/origins.h"
-#include "tools/trees/walk.h"
 
 /* @return 0, also where there is nothing, or -1 (said). */
 static int look(struct capstan_session *session, const char *path,

@@ -13,9 +13,9 @@
 #include <capstan/namespace.h>
 
 #include "base/umask.h"
+#include "fs/walk.h"
 #include "tools/options.h"
 #include "tools/trees/mode.h"
-#include "tools/trees/walk.h"
 
 struct owner {
     struct capstan_session *session;

@@ -14,8 +14,8 @@
 #include <capstan/tier.h>
 
 #include "base/clock.h"
+#include "fs/walk.h"
 #include "tools/options.h"
-#include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
 #define JOBS 8

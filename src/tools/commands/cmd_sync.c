@@ -8,11 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/directory.h"
 #include "tools/deploy/agents.h"
 #include "tools/options.h"
 #include "tools/sync/sync.h"
 #include "tools/tier/origin.h"
-#include "tools/trees/directory.h"
 
 #define JOBS 8
 
@@ -34,7 +34,7 @@ static bool is_mistyped(const char *name)
     size_t scheme = strcspn(name, ":/");
 
     if (!isalpha((unsigned char)*name) || name[scheme] != ':' ||
-        strncmp(name, REPO_S3, strlen(REPO_S3)) == 0)
+        strncmp(name, FS_S3, strlen(FS_S3)) == 0)
         return false;
     return name[scheme + 1] == '/' || access(name, F_OK) != 0;
 }
@@ -139,12 +139,12 @@ int sync_command(struct sync *sync, int ready_fd)
 {
     const struct sync_options *options = &sync->options;
     bool is_export = options->is_from_cluster;
-    struct repo *given = sync->from, *outside = given, *inside = NULL;
+    struct fs *given = sync->from, *outside = given, *inside = NULL;
     int rc;
 
-    sync->how = (struct repo_options){.is_anonymous = options->is_anonymous,
-                                      .is_stopped = tool_interrupted,
-                                      .s3 = options->s3};
+    sync->how = (struct fs_options){.is_anonymous = options->is_anonymous,
+                                    .is_stopped = tool_interrupted,
+                                    .s3 = options->s3};
     if (outside == NULL)
         outside = origin_open(is_export ? options->destination : options->source,
                               &sync->how, NULL);
@@ -162,10 +162,10 @@ int sync_command(struct sync *sync, int ready_fd)
             tool_error("sync", "%s", strerror(ENOMEM));
         rc = inside != NULL ? run_opened(sync, ready_fd) : TOOL_FAILED;
     }
-    repo_close(sync->parent);
-    repo_close(inside);
+    fs_close(sync->parent);
+    fs_close(inside);
     if (given == NULL)
-        repo_close(outside);
+        fs_close(outside);
     capstan_session_close(&sync->session);
     return rc;
 }
@@ -205,7 +205,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &share, 0, 0},
         {0, "anonymous", NULL, "use no credentials, for a public bucket",
          OPTION_FLAG, &options->is_anonymous, 0, 0},
-        REPO_S3_OPTIONS(&options->s3),
+        FS_S3_OPTIONS(&options->s3),
         {0, "json", NULL, "print the summary for programs", OPTION_FLAG,
          &options->is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&options->place),

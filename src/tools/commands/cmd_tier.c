@@ -86,7 +86,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
     struct tier_task task = {.jobs = 8, .repository = repository};
     bool is_json = false, has_no_mover = false;
     const char *to = NULL;
-    const struct option_row passed_on[] = {REPO_S3_PAYER_OPTION(&task.how.s3),
+    const struct option_row passed_on[] = {FS_S3_PAYER_OPTION(&task.how.s3),
                                            OPTIONS_END};
     const struct option_row rows[] = {
         {0, "to", "REPOSITORY", "archive: a directory or s3://BUCKET/PREFIX",
@@ -99,7 +99,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
          OPTION_FLAG, &task.is_forced, 0, 0},
         {0, "anonymous", NULL, "release: use no credentials to ask",
          OPTION_FLAG, &task.how.is_anonymous, 0, 0},
-        REPO_S3_OPTIONS(&task.how.s3),
+        FS_S3_OPTIONS(&task.how.s3),
         {'n', "dry-run", NULL, "list the files, and change nothing",
          OPTION_FLAG, &task.is_dry, 0, 0},
         {'j', "jobs", "N", "files at once (8)", OPTION_SIZE, &task.jobs, 1,
@@ -143,7 +143,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
      OPTION_TEXT, &(o)->archive, 0, 0},                                        \
     {0, "archive-after", "AGE", "that age",                                    \
      OPTION_AGE, &(o)->archive_after, 1, OPTION_AGE_MAX},                      \
-    MOVER_OPTIONS(o), REPO_S3_OPTIONS(&(o)->how.s3)
+    MOVER_OPTIONS(o), FS_S3_OPTIONS(&(o)->how.s3)
 
 int cmd_mover(const struct tool_command *command, int argc, char **argv)
 {

@@ -7,11 +7,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fs/listing.h"
 #include "tools/datasets/excerpt.h"
 #include "tools/datasets/filetype.h"
 #include "tools/datasets/lists.h"
 #include "tools/datasets/sources.h"
-#include "tools/trees/listing.h"
 
 struct names {
     char **list;

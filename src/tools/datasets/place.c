@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "tools/trees/walk.h"
+#include "fs/walk.h"
 
 #define BUFFER_SIZE (4u << 20)
 #define REMOTE "capstan:"

@@ -16,7 +16,7 @@
 
 #include "loader/format/window.h"
 #include "tools/tool.h"
-#include "tools/trees/origins.h"
+#include "tools/copy/origins.h"
 
 struct place {
     char *directory;

@@ -13,14 +13,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/file.h"
+#include "fs/walk.h"
 #include "loader/format/tar.h"
 #include "tools/datasets/content.h"
 #include "tools/datasets/lists.h"
 #include "tools/datasets/pictures.h"
 #include "tools/datasets/samples.h"
 #include "tools/tool.h"
-#include "tools/trees/file.h"
-#include "tools/trees/walk.h"
 
 #define COMPLAINTS_MAX 20 /* about names of a list */
 

@@ -35,7 +35,7 @@ struct comparison {
     struct sync *sync;
     struct item *item;
     bool is_export, is_verifying;
-    struct repo_entry inside, outside; /* of a missing one, `key` is NULL */
+    struct fs_entry inside, outside;   /* of a missing one, `key` is NULL */
     bool has_times;                    /* S3 was asked for the file's own */
     struct record record;
     struct record_marks marks;
@@ -46,14 +46,14 @@ struct comparison {
 bool compare_looks_same(const struct pass *pass, const struct item *item)
 {
     const struct sync *sync = pass->sync;
-    const struct repo_entry *from = &item->entry, *to;
+    const struct fs_entry *from = &item->entry, *to;
 
     if (item->there == NULL || item->may_be_renamed ||
         (sync->options.is_verifying && !sync->is_compared) ||
         sync->from->ops->is_flat || sync->to->ops->is_flat)
         return false;
     to = &item->there->entry;
-    if (to->type != REPO_FILE || from->size != to->size)
+    if (to->type != FS_FILE || from->size != to->size)
         return false;
     if (from->mtime_ns == to->mtime_ns && from->mtime_ns % SECOND != 0)
         return true;
@@ -85,7 +85,7 @@ static int by_version(const void *a_p, const void *b_p)
 static bool may_be_renamed(const struct pass *pass, const struct item *item,
                            bool has_twin)
 {
-    const struct repo_entry *from = &item->entry, *to = &item->there->entry;
+    const struct fs_entry *from = &item->entry, *to = &item->there->entry;
     const struct sync *sync = pass->sync;
 
     if (sync->to->ops->is_flat) /* its time is that of the upload */
@@ -104,7 +104,7 @@ int compare_mark_renamed(struct pass *pass)
     for (size_t i = 0; i < pass->there.count; i++) {
         const struct item *item = &pass->there.items[i];
 
-        if (item->state != ITEM_DUE || item->entry.type != REPO_FILE)
+        if (item->state != ITEM_DUE || item->entry.type != FS_FILE)
             continue;
         if (mem_reserve(&left, &room, count + 1, sizeof(*left)) != 0) {
             free(left);
@@ -119,7 +119,7 @@ int compare_mark_renamed(struct pass *pass)
         struct item *item = &pass->source->items[i];
         struct file_version own;
 
-        if (item->there == NULL || item->there->entry.type != REPO_FILE)
+        if (item->there == NULL || item->there->entry.type != FS_FILE)
             continue;
         own = file_version_of(&item->there->entry);
         item->may_be_renamed = may_be_renamed(
@@ -134,7 +134,7 @@ int compare_mark_renamed(struct pass *pass)
 static int leave_unchanged(struct sync *sync, struct item *item)
 {
     item->state = ITEM_DONE;
-    item->history.has_exported = item->entry.type == REPO_FILE;
+    item->history.has_exported = item->entry.type == FS_FILE;
     item->history.exported = file_version_of(&item->there->entry);
     if (item->history.exported.etag != 0)
         item->history.exported.mtime_ns = item->entry.mtime_ns;
@@ -184,7 +184,7 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
 
 /* Of a file in the cluster. @return 1, 0 also without a record, or -1. */
 static int has_changed_inside(struct worker *worker,
-                              const struct repo_entry *inside)
+                              const struct fs_entry *inside)
 {
     char path[PASS_PATH_MAX];
     struct record_marks marks;
@@ -205,11 +205,11 @@ static int compare_link(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
     const struct sync_options *options = &sync->options;
-    const struct repo_entry *to =
+    const struct fs_entry *to =
         item->there != NULL ? &item->there->entry : NULL;
     bool is_newer = to != NULL && to->mtime_ns > item->entry.mtime_ns;
 
-    if (to != NULL && to->type == REPO_SYMLINK &&
+    if (to != NULL && to->type == FS_SYMLINK &&
         strcmp(to->text, item->entry.text) == 0)
         return leave_unchanged(sync, item);
     if (to == NULL || options->is_overwriting)
@@ -219,18 +219,18 @@ static int compare_link(struct worker *worker, struct item *item)
     if (is_newer && options->is_from_cluster)
         return compare_conflict(worker, item,
                                 "is newer than the cluster's link");
-    if (!options->is_from_cluster && to->type == REPO_FILE) {
+    if (!options->is_from_cluster && to->type == FS_FILE) {
         int rc = has_changed_inside(worker, to);
 
         if (rc != 0)
             return rc > 0 ? compare_conflict(worker, item, CHANGED) : -1;
     }
-    return copy(item, to->type != REPO_SYMLINK ? "was no symbolic link"
-                      : is_newer               ? "was newer than its source"
-                                               : NULL);
+    return copy(item, to->type != FS_SYMLINK ? "was no symbolic link"
+                      : is_newer             ? "was newer than its source"
+                                             : NULL);
 }
 
-static struct repo *outside_of(const struct comparison *c)
+static struct fs *outside_of(const struct comparison *c)
 {
     return c->is_export ? c->worker->to : c->worker->from;
 }
@@ -238,8 +238,8 @@ static struct repo *outside_of(const struct comparison *c)
 /* A listing of S3 has the time of the upload. @return 0 or -1. */
 static int ask_times(struct comparison *c)
 {
-    struct repo *repo = outside_of(c);
-    struct repo_entry entry = c->outside;
+    struct fs *repo = outside_of(c);
+    struct fs_entry entry = c->outside;
     int rc = 0;
 
     if (repo->ops->is_flat && !c->has_times &&
@@ -254,7 +254,7 @@ static bool is_outside(const struct comparison *c,
 {
     struct file_version now = file_version_of(&c->outside);
 
-    return c->outside.type == REPO_FILE && now.size == was->size &&
+    return c->outside.type == FS_FILE && now.size == was->size &&
            (was->etag != 0 ? was->etag == now.etag
             : outside_of(c)->ops->is_flat
                 ? was->mtime_ns == now.mtime_ns
@@ -283,14 +283,14 @@ static bool is_outside_as_before(const struct comparison *c)
 /* @return 1: the same bytes, 0: others, or -1. */
 static int compare_bytes(struct comparison *c)
 {
-    struct repo_entry from = c->item->entry, to = c->item->there->entry;
+    struct fs_entry from = c->item->entry, to = c->item->there->entry;
     uint32_t from_sum = 0, to_sum = 0;
 
-    if (to.type != REPO_FILE || from.size != to.size)
+    if (to.type != FS_FILE || from.size != to.size)
         return 0;
-    if (repo_stream(c->worker->from, &from, repo_sum_chunk, &from_sum) != 0)
+    if (fs_stream(c->worker->from, &from, fs_sum_chunk, &from_sum) != 0)
         return sync_fail(c->sync, c->worker->from);
-    if (repo_stream(c->worker->to, &to, repo_sum_chunk, &to_sum) != 0)
+    if (fs_stream(c->worker->to, &to, fs_sum_chunk, &to_sum) != 0)
         return sync_fail(c->sync, c->worker->to);
     return from_sum == to_sum;
 }
@@ -316,9 +316,9 @@ static int record_agreement(struct comparison *c, bool is_racy)
 static enum origin_match match_origin(struct comparison *c,
                                       const struct capstan_origin *has)
 {
-    struct repo_entry entry = c->outside.key != NULL
-                                  ? c->outside
-                                  : (struct repo_entry){.key = "", .text = ""};
+    struct fs_entry entry = c->outside.key != NULL
+                                ? c->outside
+                                : (struct fs_entry){.key = "", .text = ""};
     enum origin_match match = ORIGIN_OTHER;
     struct capstan_origin here;
 
@@ -344,17 +344,18 @@ static bool is_origin_behind_links(struct comparison *c,
                                    const struct capstan_origin *has)
 {
     struct comparison followed = *c;
-    struct repo *repo = outside_of(c);
+    struct fs *repo = outside_of(c);
     uint32_t sum = 0;
 
-    followed.outside = (struct repo_entry){.key = c->inside.key, .is_followed = true};
+    followed.outside =
+        (struct fs_entry){.key = c->inside.key, .is_followed = true};
     return c->is_export && !repo->ops->is_flat &&
            repo->ops->stat(repo, &followed.outside) == 0 &&
            match_origin(&followed, has) == ORIGIN_SAME &&
            (!c->is_verifying ||
-            (repo_stream(c->worker->from, &followed.inside, repo_sum_chunk,
-                         &sum) == 0 &&
-             repo_verify(repo, &followed.outside, c->inside.size, sum) == 0));
+            (fs_stream(c->worker->from, &followed.inside, fs_sum_chunk, &sum) ==
+                 0 &&
+             fs_verify(repo, &followed.outside, c->inside.size, sum) == 0));
 }
 
 static bool is_newer_there(const struct comparison *c)
@@ -419,8 +420,8 @@ static int choose(struct comparison *c, bool is_imported)
 /* Sizes and times agree; do they prove it? */
 static bool is_in_doubt(const struct comparison *c, bool is_as_recorded)
 {
-    const struct repo_entry *from = c->is_export ? &c->inside : &c->outside;
-    const struct repo_entry *to = c->is_export ? &c->outside : &c->inside;
+    const struct fs_entry *from = c->is_export ? &c->inside : &c->outside;
+    const struct fs_entry *to = c->is_export ? &c->outside : &c->inside;
 
     /* A record follows the cluster's file through a rename. */
     if (c->item->may_be_renamed && !(is_as_recorded && c->is_export))
@@ -517,7 +518,7 @@ static int compare_files(struct comparison *c)
         return -1;
     is_as_recorded = is_inside_as_recorded(c) && is_outside_as_recorded(c);
     if (is_as_recorded ||
-        (c->outside.type == REPO_FILE && c->inside.size == c->outside.size &&
+        (c->outside.type == FS_FILE && c->inside.size == c->outside.size &&
          file_time_fits(c->inside.mtime_ns, c->outside.mtime_ns)))
         return compare_alike(c, is_as_recorded);
     return choose(c, is_imported && strcmp(basename(tier.origin.key),
@@ -536,10 +537,10 @@ static int check_closed(const struct comparison *c)
     item->state = ITEM_FAILED;
     if (publish_is_table(item->entry.key))
         item->hold = HOLD_NOTHING;
-    repo_fail(c->is_export ? c->worker->from : c->worker->to, -ESTALE,
-              item->entry.key,
-              "a program has emptied it and has not closed it; if that program "
-              "has died, --overwrite copies all the same");
+    fs_fail(c->is_export ? c->worker->from : c->worker->to, -ESTALE,
+            item->entry.key,
+            "a program has emptied it and has not closed it; if that program "
+            "has died, --overwrite copies all the same");
     return sync_fail(c->sync, c->is_export ? c->worker->from : c->worker->to);
 }
 
@@ -547,7 +548,7 @@ int compare_item(struct worker *worker, void *job)
 {
     struct item *item = job;
     struct comparison c = {.worker = worker, .item = item};
-    struct repo_entry there = {.key = NULL, .text = ""};
+    struct fs_entry there = {.key = NULL, .text = ""};
 
     item->state = ITEM_FAILED;
     item->hold = HOLD_MARKERS;
@@ -557,14 +558,14 @@ int compare_item(struct worker *worker, void *job)
     c.is_verifying = c.sync->options.is_verifying && !c.sync->is_compared;
     if (c.sync->import != NULL)
         return c.sync->import->compare(c.sync, worker->session, worker->to, item);
-    if (item->entry.type == REPO_SYMLINK)
+    if (item->entry.type == FS_SYMLINK)
         return compare_link(worker, item);
     if (compare_looks_same(worker->pass, item))
         return leave_unchanged(c.sync, item);
     if (item->there != NULL)
         there = item->there->entry;
     c.is_export = c.sync->options.is_from_cluster;
-    if (!c.is_export && there.type != REPO_FILE)
+    if (!c.is_export && there.type != FS_FILE)
         return copy(item, "was no regular file");
     c.inside = c.is_export ? item->entry : there;
     c.outside = c.is_export ? there : item->entry;

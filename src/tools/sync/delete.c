@@ -16,7 +16,7 @@
 
 static bool is_directory(const struct item *item)
 {
-    return item->entry.type == REPO_DIRECTORY;
+    return item->entry.type == FS_DIRECTORY;
 }
 
 void delete_sweep(struct pass *pass)
@@ -26,11 +26,11 @@ void delete_sweep(struct pass *pass)
     for (size_t i = 0; i < pass->there.count; i++) {
         struct item *item = &pass->there.items[i];
 
-        if (item->is_excluded || repo_is_temporary(item->entry.key) ||
-            !repo_key_is_valid(item->entry.key))
+        if (item->is_excluded || fs_is_temporary(item->entry.key) ||
+            !fs_key_is_valid(item->entry.key))
             item->state = ITEM_DONE;
         if (!sync->options.is_dry && sync->options.shares == 0 &&
-            !sync->to->ops->is_flat && repo_is_abandoned(&item->entry) &&
+            !sync->to->ops->is_flat && fs_is_abandoned(&item->entry) &&
             sync->to->ops->remove(sync->to, &item->entry) == 0)
             item->state = ITEM_REMOVED;
     }
@@ -112,7 +112,7 @@ static const char *owner_of(const struct pass *pass, const char *path)
 {
     const char *name = basename(path);
 
-    if (repo_key_is_archive(path))
+    if (fs_key_is_archive(path))
         return "an archive";
     for (size_t i = 0; i < SIGNS && !pass->sync->to->ops->is_flat; i++)
         if (strcmp(name, cluster_signs[i][0]) == 0 &&
@@ -125,12 +125,12 @@ static bool has_files(const struct inventory *source)
 {
     for (size_t i = 0; i < source->count; i++)
         if (!is_directory(&source->items[i]) &&
-            !repo_is_temporary(source->items[i].entry.key))
+            !fs_is_temporary(source->items[i].entry.key))
             return true;
     return false;
 }
 
-/* @param why  REPO_ERROR_MAX bytes; "" if there is no objection.
+/* @param why  FS_ERROR_MAX bytes; "" if there is no objection.
  * @return false: the objection is no failure. */
 static bool find_objection(struct pass *pass, char *why)
 {
@@ -152,25 +152,25 @@ static bool find_objection(struct pass *pass, char *why)
         } else if (pass->sync->import == NULL) {
             snprintf(path, sizeof(path), "%s/%s", pass->sync->to->top,
                      item->entry.key);
-            owner = repo_key_is_archive(path) ? "an archive" : NULL;
+            owner = fs_key_is_archive(path) ? "an archive" : NULL;
         }
     }
     *why = '\0';
     if (owner != NULL) {
-        snprintf(why, REPO_ERROR_MAX,
+        snprintf(why, FS_ERROR_MAX,
                  "%.4000s belongs to %s; --exclude spares it", path, owner);
     } else if (all > 0 && options->is_from_cluster &&
                !pass->sync->to->ops->is_flat &&
                lies_in_cluster(pass->outside)) {
-        snprintf(why, REPO_ERROR_MAX, "%s lies in the directories of a cluster",
+        snprintf(why, FS_ERROR_MAX, "%s lies in the directories of a cluster",
                  options->destination);
     } else if (files > 0 && !has_files(pass->source)) {
-        snprintf(why, REPO_ERROR_MAX,
+        snprintf(why, FS_ERROR_MAX,
                  "%s has no files, as if it were not mounted or not filled yet",
                  options->source);
         return pass->sync->watch == NULL;
     } else if (files > options->delete_max) {
-        snprintf(why, REPO_ERROR_MAX,
+        snprintf(why, FS_ERROR_MAX,
                  "%" PRIu64 " files would go, and --max-delete allows %" PRIu64,
                  files, options->delete_max);
     }
@@ -180,7 +180,7 @@ static bool find_objection(struct pass *pass, char *why)
 int delete_check(struct pass *pass)
 {
     struct sync *sync = pass->sync;
-    char why[REPO_ERROR_MAX];
+    char why[FS_ERROR_MAX];
     bool is_failure;
 
     if (!pass->is_deleting)
@@ -200,15 +200,10 @@ int delete_check(struct pass *pass)
 static int remove_entry(struct worker *worker, const struct item *there)
 {
     struct sync *sync = worker->pass->sync;
-    struct repo *to = worker->to;
-    int rc = 0;
+    const struct transfer none = {.copy.there = &there->entry};
 
-    if (!sync->options.is_dry && (rc = transfer_hold(worker, to, there)) == 0) {
-        rc = to->ops->remove(to, &there->entry);
-        origins_drop(&worker->guard);
-    }
-    if (rc != 0)
-        return sync_fail(sync, to);
+    if (!sync->options.is_dry && copy_remove(&worker->copier, &none.copy) != 0)
+        return sync_fail(sync, worker->to);
     sync_count(sync, SYNC_DELETED, &there->entry);
     return 0;
 }
@@ -226,7 +221,7 @@ static int remove_item(struct worker *worker, void *job)
         tool_path(key, "%s/", item->entry.key);
         if (!sync->options.is_dry &&
             worker->to->ops->remove(worker->to,
-                                    &(struct repo_entry){.key = key}) != 0)
+                                    &(struct fs_entry){.key = key}) != 0)
             return sync_fail(sync, worker->to);
     } else if (remove_entry(worker, item) != 0) {
         return -1;
@@ -238,8 +233,7 @@ static int remove_item(struct worker *worker, void *job)
 static int refuse(struct pass *pass, const struct item *there, const char *what,
                   const char *remedy)
 {
-    repo_fail(pass->sync->to, -EINVAL, there->entry.key, "%s; %s", what,
-              remedy);
+    fs_fail(pass->sync->to, -EINVAL, there->entry.key, "%s; %s", what, remedy);
     return sync_fail(pass->sync, pass->sync->to);
 }
 
@@ -346,10 +340,10 @@ static int clear_marker(struct pass *pass, struct item *marker)
             return 0;
         if (sync->options.is_overwriting)
             return is_ours > 0 && !pass->is_deleting ? 0 : -1;
-        repo_fail(sync->to, -EINVAL, item->entry.key,
-                  "not replaced under the marker %.200s, which has left the "
-                  "source; --delete removes it, and --exclude ignores it",
-                  basename(marker->entry.key));
+        fs_fail(sync->to, -EINVAL, item->entry.key,
+                "not replaced under the marker %.200s, which has left the "
+                "source; --delete removes it, and --exclude ignores it",
+                basename(marker->entry.key));
         rc = sync_fail(sync, sync->to);
         item->state = ITEM_FAILED;
     }

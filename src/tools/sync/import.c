@@ -45,7 +45,7 @@ struct import {
 /* A file that is to be made. */
 struct arrival {
     struct capstan_session *session;
-    struct repo *to;
+    struct fs *to;
     const struct item *item;
     struct archive_name *name; /* NULL: it is of no archive */
     struct capstan_origin origin;
@@ -58,13 +58,13 @@ struct arrival {
 
 static int fail(struct sync *sync, const struct arrival *file, int code)
 {
-    repo_fail(file->to, code, file->item->entry.key, "%s",
-              capstan_session_error(file->session));
+    fs_fail(file->to, code, file->item->entry.key, "%s",
+            capstan_session_error(file->session));
     return sync_fail(sync, file->to);
 }
 
 /* Less than a second before the link's time, by a hash of its name. */
-static int64_t link_stamp(const struct repo_entry *link)
+static int64_t link_stamp(const struct fs_entry *link)
 {
     const char *name = basename(link->key);
 
@@ -84,7 +84,7 @@ static int stamp_link(struct arrival *file, const char *path)
 
 static int make_name(struct arrival *file, const char *path)
 {
-    const struct repo_entry *entry = &file->item->entry;
+    const struct fs_entry *entry = &file->item->entry;
     bool is_exact = entry->mode == 0 || (file->name && file->name->is_described);
     const struct capstan_import import = {
         entry->mode | (is_exact ? CAPSTAN_MODE_EXACT : 0), entry->size,
@@ -94,7 +94,7 @@ static int make_name(struct arrival *file, const char *path)
     uint64_t dir;
     int rc = capstan_resolve_parent(file->session, path, &dir, name);
 
-    if (rc == 0 && entry->type == REPO_SYMLINK) {
+    if (rc == 0 && entry->type == FS_SYMLINK) {
         rc = capstan_symlink(file->session, entry->text, path);
         return rc == 0 ? stamp_link(file, path) : rc;
     }
@@ -134,10 +134,10 @@ static int make_file(struct sync *sync, struct arrival *file)
     char path[PATH_MAX], temporary[PATH_MAX];
     int rc;
 
-    if (repo_path(file->to, item->entry.key, path) != 0 ||
-        repo_temporary_path(file->to, item->entry.key, temporary) != 0)
+    if (fs_path(file->to, item->entry.key, path) != 0 ||
+        fs_temporary_path(file->to, item->entry.key, temporary) != 0)
         return sync_fail(sync, file->to);
-    rc = item->there == NULL && item->entry.type == REPO_FILE
+    rc = item->there == NULL && item->entry.type == FS_FILE
              ? make_name(file, path)
              : replace(file, temporary, path);
     if (rc != 0 && rc != -EEXIST) /* a user or another import was quicker */
@@ -166,8 +166,8 @@ static bool is_same(const struct arrival *file, const struct capstan_origin *old
 
 static int find_origin(struct sync *sync, struct arrival *file)
 {
-    struct repo from = {.ops = sync->from->ops}; /* for this thread's error */
-    struct repo_entry entry = file->item->entry;
+    struct fs from = {.ops = sync->from->ops}; /* for this thread's error */
+    struct fs_entry entry = file->item->entry;
     struct capstan_origin *origin = &file->origin;
 
     memcpy(from.top, sync->from->top, sizeof(from.top));
@@ -205,24 +205,24 @@ static pthread_mutex_t *lock_of(struct import *import,
 static enum sync_event judge(struct import *import, struct arrival *file,
                              const struct capstan_tier_stat *old)
 {
-    const struct repo_entry *entry = &file->item->entry;
-    const struct repo_entry *there = &file->item->there->entry;
+    const struct fs_entry *entry = &file->item->entry;
+    const struct fs_entry *there = &file->item->there->entry;
     bool is_stamped = there->atime_ns == link_stamp(there);
     char path[PATH_MAX];
 
-    if (there->type == REPO_SYMLINK && entry->type == REPO_SYMLINK &&
+    if (there->type == FS_SYMLINK && entry->type == FS_SYMLINK &&
         strcmp(there->text, entry->text) == 0) {
         /* Release 0.4 gave links their time, but no stamp. */
         if (!is_stamped && there->mtime_ns == entry->mtime_ns &&
             !import->sync.options.is_dry &&
-            repo_path(file->to, entry->key, path) == 0)
+            fs_path(file->to, entry->key, path) == 0)
             stamp_link(file, path);
         return SYNC_UNCHANGED;
     }
-    if (there->type != REPO_FILE)
-        return there->type == REPO_SYMLINK && is_stamped ? SYNC_COPIED
-                                                         : SYNC_SKIPPED;
-    if (entry->type == REPO_SYMLINK) /* --delete decides */
+    if (there->type != FS_FILE)
+        return there->type == FS_SYMLINK && is_stamped ? SYNC_COPIED
+                                                       : SYNC_SKIPPED;
+    if (entry->type == FS_SYMLINK) /* --delete decides */
         return SYNC_COPIED;
     if (old->size != entry->size || !is_same(file, &old->origin))
         return is_imported(import, entry->key, &old->origin) ? SYNC_COPIED
@@ -238,11 +238,11 @@ static enum sync_event judge(struct import *import, struct arrival *file,
 /* Its mover could not fetch a file that this user may not read. */
 static int check_readable(struct sync *sync, const struct arrival *file)
 {
-    const struct repo_entry *entry = &file->item->entry;
+    const struct fs_entry *entry = &file->item->entry;
     char path[PATH_MAX];
 
     if (sync->from->ops->is_flat || file->name != NULL ||
-        entry->type != REPO_FILE || (entry->mode & 0444) == 0444)
+        entry->type != FS_FILE || (entry->mode & 0444) == 0444)
         return 0;
     tool_path(path, "%s/%s", sync->from->top, entry->key);
     if (faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0 || errno != EACCES)
@@ -253,20 +253,20 @@ static int check_readable(struct sync *sync, const struct arrival *file)
 }
 
 static struct arrival arrival_of(struct import *import,
-                                 struct capstan_session *session,
-                                 struct repo *to, const struct item *item)
+                                 struct capstan_session *session, struct fs *to,
+                                 const struct item *item)
 {
     return (struct arrival){
         .session = session,
         .to = to,
         .item = item,
-        .name = item->entry.type == REPO_FILE
+        .name = item->entry.type == FS_FILE
                     ? archive_tree_find(&import->tree, item->entry.key, NULL)
                     : NULL};
 }
 
 static int compare(struct sync *sync, struct capstan_session *session,
-                   struct repo *to, struct item *item)
+                   struct fs *to, struct item *item)
 {
     struct import *import = (struct import *)sync;
     struct arrival file = arrival_of(import, session, to, item);
@@ -275,8 +275,8 @@ static int compare(struct sync *sync, struct capstan_session *session,
     int rc;
 
     import->cold += item->entry.is_cold;
-    if (item->there != NULL && item->there->entry.type == REPO_FILE &&
-        item->entry.type == REPO_FILE) {
+    if (item->there != NULL && item->there->entry.type == FS_FILE &&
+        item->entry.type == FS_FILE) {
         if (find_origin(sync, &file) != 0)
             return -1;
         if ((rc = capstan_tier_stat(session, item->there->entry.ino, &old)) != 0)
@@ -292,7 +292,7 @@ static int compare(struct sync *sync, struct capstan_session *session,
         tool_error(item->entry.key,
                    "skipped: %s has a %s of this name that was not imported",
                    sync->options.destination,
-                   item->there->entry.type == REPO_SYMLINK ? "link" : "file");
+                   item->there->entry.type == FS_SYMLINK ? "link" : "file");
     if (event != SYNC_COPIED) {
         progress_add(&sync->progress, 1);
         sync_count(sync, event, &item->entry);
@@ -315,16 +315,16 @@ static int mark_directory(struct import *import, struct arrival *file)
 }
 
 static int make(struct sync *sync, struct capstan_session *session,
-                struct repo *to, const struct item *item)
+                struct fs *to, const struct item *item)
 {
     struct import *import = (struct import *)sync;
     struct arrival file = arrival_of(import, session, to, item);
     struct archive_name *first = file.name != NULL ? file.name->first : NULL;
     int rc;
 
-    if (item->entry.type == REPO_DIRECTORY)
+    if (item->entry.type == FS_DIRECTORY)
         return mark_directory(import, &file);
-    if (item->entry.type == REPO_FILE && find_origin(sync, &file) != 0)
+    if (item->entry.type == FS_FILE && find_origin(sync, &file) != 0)
         return -1;
     if (first == NULL)
         return make_file(sync, &file);
@@ -354,14 +354,14 @@ static int may_delete(struct sync *sync, const struct item *there)
     struct capstan_tier_stat st;
     int rc;
 
-    if (there->entry.type != REPO_FILE)
+    if (there->entry.type != FS_FILE)
         return 0;
     rc = capstan_tier_stat(sync->session, there->entry.ino, &st);
     if (rc == -EACCES || rc == -ENOENT || rc == -ESTALE ||
         (rc == 0 && !st.has_origin))
         return 0;
     if (rc != 0) {
-        repo_fail(sync->to, rc, key, "%s", capstan_session_error(sync->session));
+        fs_fail(sync->to, rc, key, "%s", capstan_session_error(sync->session));
         return sync_fail(sync, sync->to);
     }
     if (is_in_tree(import, key, &st.origin))
@@ -468,7 +468,7 @@ static int restore_directories(const struct import *import,
         int rc;
 
         if (!name->is_shown || !name->is_described ||
-            name->entry.type != REPO_DIRECTORY ||
+            name->entry.type != FS_DIRECTORY ||
             patterns_exclude(&options->patterns, name->entry.path, true))
             continue;
         tool_path(path, "%s/%s", tool_remote(options->destination),
@@ -509,11 +509,12 @@ static void tell(const struct import *import)
                    "before they are read",
                    import->cold);
     if (tree->nmanifests > 1 && tree->only == NULL)
-        tool_error(source,
-                   "has %zu manifests in */" REPO_MANIFESTS ": each name that was "
-                   "ever archived has its newest version; --manifest NAME gives "
-                   "the tree of one run",
-                   tree->nmanifests);
+        tool_error(
+            source,
+            "has %zu manifests in */" FS_MANIFESTS ": each name that was "
+            "ever archived has its newest version; --manifest NAME gives "
+            "the tree of one run",
+            tree->nmanifests);
     if (tree->nundescribed > 0)
         tool_error(source,
                    "no manifest names %zu objects: their names come from their "
@@ -548,7 +549,7 @@ int import_run(const struct import_options *options,
                                      .lock = PTHREAD_MUTEX_INITIALIZER},
                             .options = options,
                             .tree.only = options->manifest};
-    struct repo *from = origin_open(options->sync.source, &options->how, NULL);
+    struct fs *from = origin_open(options->sync.source, &options->how, NULL);
     struct capstan_session *session = NULL;
     int rc = from != NULL ? tool_session_open(&options->sync.place, &session)
                           : TOOL_FAILED;
@@ -562,7 +563,7 @@ int import_run(const struct import_options *options,
     }
     *counts_out = import.sync.counts;
     capstan_session_close(&session);
-    repo_close(from);
+    fs_close(from);
     archive_tree_fini(&import.tree);
     return rc;
 }

@@ -15,7 +15,7 @@
 
 struct import_options {
     struct sync_options sync; /* its source as origin_repository() names it */
-    struct repo_options how;
+    struct fs_options how;
     const char *typed;    /* the source */
     const char *manifest; /* may be NULL */
 };

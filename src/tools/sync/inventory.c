@@ -8,12 +8,12 @@
 #include "tools/tool.h"
 
 struct reader {
-    struct repo *repo;
+    struct fs *repo;
     const struct inventory_options *options;
     struct inventory *inventory;
 };
 
-static int add(void *ctx, const struct repo_entry *entry)
+static int add(void *ctx, const struct fs_entry *entry)
 {
     const struct reader *reader = ctx;
     struct inventory *all = reader->inventory;
@@ -24,16 +24,16 @@ static int add(void *ctx, const struct repo_entry *entry)
     int rc;
 
     if (tool_interrupted())
-        return repo_fail(reader->repo, -ECANCELED, "", "interrupted");
+        return fs_fail(reader->repo, -ECANCELED, "", "interrupted");
     item.is_excluded = patterns_exclude(reader->options->patterns, entry->key,
-                                        entry->type == REPO_DIRECTORY);
-    rc = item.is_excluded && reader->repo->ops->commit != NULL ? REPO_SKIP : 0;
+                                        entry->type == FS_DIRECTORY);
+    rc = item.is_excluded && !reader->repo->ops->is_flat ? FS_SKIP : 0;
     if (item.is_excluded && !reader->options->keeps_excluded)
         return rc;
     if (mem_reserve(&all->items, &all->room, all->count + 1, sizeof(item)) !=
             0 ||
         (texts = malloc(key_size + text_size)) == NULL)
-        return repo_fail(reader->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+        return fs_fail(reader->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
     memcpy(texts, entry->key, key_size);
     memcpy(texts + key_size, entry->text, text_size);
     item.entry.key = texts;
@@ -123,7 +123,7 @@ static void find_parents(struct inventory *all)
         while (parent < all->count && !is_below(item, &all->items[parent]))
             parent = all->items[parent].parent;
         item->parent = parent;
-        if (item->entry.type == REPO_DIRECTORY)
+        if (item->entry.type == FS_DIRECTORY)
             parent = i;
     }
 }
@@ -131,20 +131,20 @@ static void find_parents(struct inventory *all)
 /* As list(); a directory of that name is not read. */
 static int list_one(struct reader *reader)
 {
-    struct repo *repo = reader->repo;
-    struct repo_entry entry = {.key = reader->options->only,
-                               .is_followed = repo->is_following};
+    struct fs *repo = reader->repo;
+    struct fs_entry entry = {.key = reader->options->only,
+                             .is_followed = repo->is_following};
     int rc = repo->ops->stat(repo, &entry);
 
     if (rc == 0)
         return add(reader, &entry) < 0 ? repo->code : 0;
     if (rc != -ENOENT || !reader->options->keeps_excluded || repo->ops->is_flat)
         return rc;
-    entry = (struct repo_entry){.key = ""};
+    entry = (struct fs_entry){.key = ""};
     return repo->ops->stat(repo, &entry);
 }
 
-int inventory_read(struct repo *repo, const struct inventory_options *options,
+int inventory_read(struct fs *repo, const struct inventory_options *options,
                    struct inventory *all)
 {
     struct reader reader = {repo, options, all};
@@ -189,7 +189,7 @@ struct item *inventory_find_kind(const struct inventory *all, const char *key,
     if (item != NULL && is_directory && item > all->items &&
         compare_key(key, item - 1) == 0)
         item--;
-    return item != NULL && (item->entry.type == REPO_DIRECTORY) == is_directory
+    return item != NULL && (item->entry.type == FS_DIRECTORY) == is_directory
                ? item
                : NULL;
 }

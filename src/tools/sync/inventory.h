@@ -10,7 +10,7 @@
 #ifndef CAPSTAN_TOOLS_INVENTORY_H
 #define CAPSTAN_TOOLS_INVENTORY_H
 
-#include "repository/repository.h"
+#include "fs/fs.h"
 #include "tools/sync/patterns.h"
 #include "tools/sync/record.h"
 
@@ -45,7 +45,7 @@ struct item_history {
 };
 
 struct item {
-    struct repo_entry entry; /* owns key and text */
+    struct fs_entry entry; /* owns key and text */
     enum item_state state;
     size_t parent; /* its directory's index; the inventory's count: the top */
 
@@ -80,7 +80,7 @@ struct inventory_options {
 };
 
 /** @param inventory_out  empty after a failure. @return as list(). */
-int inventory_read(struct repo *repo, const struct inventory_options *options,
+int inventory_read(struct fs *repo, const struct inventory_options *options,
                    struct inventory *inventory_out);
 void inventory_fini(struct inventory *inventory);
 

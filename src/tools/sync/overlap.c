@@ -6,8 +6,8 @@
  */
 #include <string.h>
 
+#include "fs/side.h"
 #include "tools/sync/pass.h"
-#include "tools/trees/side.h"
 
 /* @return the key of this directory among those that take part, or NULL. */
 static const char *find_key(const struct inventory *inventory, uint64_t ino,
@@ -16,7 +16,7 @@ static const char *find_key(const struct inventory *inventory, uint64_t ino,
     for (size_t i = 0; ino != 0 && i < inventory->count; i++) {
         const struct item *item = &inventory->items[i];
 
-        if (item->entry.type == REPO_DIRECTORY && !item->is_excluded &&
+        if (item->entry.type == FS_DIRECTORY && !item->is_excluded &&
             item->entry.ino == ino && item->entry.atime_ns == atime_ns)
             return item->entry.key;
     }
@@ -46,7 +46,7 @@ static const char *stat_destination(const struct sync *sync,
 }
 
 static bool has_destination(const struct pass *pass,
-                            const struct repo_entry *source)
+                            const struct fs_entry *source)
 {
     struct capstan_stat st;
     const char *rest = stat_destination(pass->sync, &st), *key;
@@ -67,7 +67,7 @@ static bool has_destination(const struct pass *pass,
 int overlap_check(struct pass *pass)
 {
     struct sync *sync = pass->sync;
-    struct repo_entry top = {.key = ""};
+    struct fs_entry top = {.key = ""};
 
     if (sync->from->ops->is_flat || sync->to->ops->is_flat ||
         sync->only != NULL || sync->from->ops->stat(sync->from, &top) != 0)

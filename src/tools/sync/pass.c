@@ -22,51 +22,55 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "fs/directory.h"
+#include "fs/side.h"
+#include "fs/walk.h"
 #include "tools/tier/origin.h"
-#include "tools/trees/directory.h"
-#include "tools/trees/side.h"
-#include "tools/trees/walk.h"
 
-struct repo *pass_reopen(const struct pass *pass, const struct repo *repo,
-                         struct capstan_session *session)
+/* Another handle of the same place. @return NULL without memory. */
+static struct fs *reopen(const struct fs *repo, struct capstan_session *session)
 {
-    const struct sync *sync = pass->sync;
-    bool is_cluster = (repo == sync->from) == sync->options.is_from_cluster;
-    struct repo *other = repo->ops->is_flat
-                             ? repo_s3_clone(repo)
-                             : directory_open(is_cluster ? session : NULL,
-                                              repo->top, repo->is_stopped);
-
-    if (other != NULL)
-        other->is_staging = true;
-    return other;
+    return repo->ops->is_flat ? fs_s3_clone(repo)
+                              : directory_open(repo->session ? session : NULL,
+                                               repo->top, repo->is_stopped);
 }
 
-/* An import replaces only what it has made. */
-static struct origin_guard guard_of(struct pass *pass,
-                                    struct capstan_session *session)
+/* An import replaces only what it has made, so it guards no origins. */
+static struct worker worker_of(struct pass *pass,
+                               struct capstan_session *session, struct fs *from,
+                               struct fs *to)
 {
-    return (struct origin_guard){
-        .index = pass->sync->import == NULL ? &pass->origins : NULL,
-        .session = session};
+    struct sync *sync = pass->sync;
+
+    return (struct worker){
+        .pass = pass,
+        .session = session,
+        .from = from,
+        .to = to,
+        .copier = {
+            .from = from,
+            .to = to,
+            .progress = &sync->progress,
+            .guard = {.index = sync->import == NULL ? &pass->origins : NULL,
+                      .session = session},
+            .is_summing = sync->options.is_verifying,
+            .is_forced = sync->options.is_overwriting,
+            .announce = transfer_tell_loss,
+            .ctx = sync}};
 }
 
 /* An import reads no file of its source. */
 static int worker_create(void *ctx, struct capstan_session *session,
                          void **kit_out)
 {
-    struct worker *worker = mem_calloc(1, sizeof(*worker));
+    struct worker *worker = *kit_out = mem_calloc(1, sizeof(*worker));
     struct pass *pass = ctx;
     struct sync *sync = pass->sync;
 
-    *kit_out = worker;
     if (worker != NULL) {
-        *worker = (struct worker){.pass = pass,
-                                  .session = session,
-                                  .to = pass_reopen(pass, sync->to, session),
-                                  .guard = guard_of(pass, session)};
-        if (sync->import == NULL)
-            worker->from = pass_reopen(pass, sync->from, session);
+        *worker = worker_of(pass, session,
+                            sync->import ? NULL : reopen(sync->from, session),
+                            reopen(sync->to, session));
         if ((worker->from != NULL || sync->import != NULL) &&
             worker->to != NULL)
             return 0;
@@ -81,9 +85,9 @@ static void worker_destroy(void *kit)
 
     if (worker == NULL)
         return;
-    repo_close(worker->from);
-    repo_close(worker->to);
-    free(worker->batch);
+    fs_close(worker->from);
+    fs_close(worker->to);
+    copier_fini(&worker->copier);
     free(worker);
 }
 
@@ -152,17 +156,17 @@ void pass_outside_path(const struct pass *pass, const char *key, char *path)
 int pass_fail_inside(struct worker *worker, const char *key, int code)
 {
     struct sync *sync = worker->pass->sync;
-    struct repo *inside =
+    struct fs *inside =
         sync->options.is_from_cluster ? worker->from : worker->to;
 
-    repo_fail(inside, code, key, "%s",
-              side_cause(&(struct side){worker->session}, code));
+    fs_fail(inside, code, key, "%s",
+            side_cause(&(struct side){worker->session}, code));
     return sync_fail(sync, inside);
 }
 
 static void refuse(struct pass *pass, struct item *item, const char *cause)
 {
-    repo_fail(pass->sync->from, -EINVAL, item->entry.key, "%s", cause);
+    fs_fail(pass->sync->from, -EINVAL, item->entry.key, "%s", cause);
     sync_fail(pass->sync, pass->sync->from);
     item->state = ITEM_FAILED;
     pass->is_failed = true;
@@ -173,17 +177,17 @@ static bool is_of_share(const struct sync *sync, const struct item *item)
 {
     const char *key = item->entry.key;
 
-    return item->entry.type == REPO_FILE && repo_key_is_valid(key) &&
+    return item->entry.type == FS_FILE && fs_key_is_valid(key) &&
            crc32c(0, key, strlen(key)) % 65521 % sync->options.shares ==
                sync->options.share &&
            !publish_is_marker(key) && item->obstacle == NULL &&
-           (item->there == NULL || item->there->entry.type == REPO_FILE);
+           (item->there == NULL || item->there->entry.type == FS_FILE);
 }
 
 static bool is_copied(const struct sync *sync, const struct item *item)
 {
-    return item->entry.type != REPO_SPECIAL &&
-           !(item->entry.type == REPO_SYMLINK && sync->to->ops->is_flat);
+    return item->entry.type != FS_SPECIAL &&
+           !(item->entry.type == FS_SYMLINK && sync->to->ops->is_flat);
 }
 
 /* Has S3 a directory of this name too? */
@@ -195,7 +199,7 @@ static bool is_second(const struct pass *pass, const struct item *item)
 
 static void match(struct pass *pass, struct item *item)
 {
-    bool is_directory = item->entry.type == REPO_DIRECTORY;
+    bool is_directory = item->entry.type == FS_DIRECTORY;
     const char *key = item->entry.key;
     struct item *there = inventory_find_kind(&pass->there, key, is_directory);
 
@@ -206,20 +210,20 @@ static void match(struct pass *pass, struct item *item)
     item->may_be_renamed = false;
     if (there != NULL && !is_second(pass, item))
         there->state = ITEM_DONE;
-    if (repo_is_temporary(key))
+    if (fs_is_temporary(key))
         item->state = ITEM_LEFT;
 }
 
 static void visit(struct pass *pass, struct item *item)
 {
-    const struct repo_entry *entry = &item->entry;
+    const struct fs_entry *entry = &item->entry;
     struct sync *sync = pass->sync;
 
     item->hold = HOLD_MARKERS;
     if (sync->options.shares > 0 &&
         (is_second(pass, item) || !is_of_share(sync, item))) {
         item->state = ITEM_LEFT;
-    } else if (!repo_key_is_valid(entry->key)) {
+    } else if (!fs_key_is_valid(entry->key)) {
         refuse(pass, item,
                "a key with an empty name, . or .. cannot become a file");
     } else if (is_second(pass, item)) {
@@ -227,12 +231,12 @@ static void visit(struct pass *pass, struct item *item)
                "is an object and a prefix; only the prefix is copied");
     } else if (!is_copied(sync, item)) {
         sync_tell(sync, sync->from, entry->key, "skipped: %s",
-                  entry->type == REPO_SPECIAL
+                  entry->type == FS_SPECIAL
                       ? "not a regular file"
                       : "S3 has no symbolic links; --copy-links follows them");
         sync_count(sync, SYNC_SKIPPED, entry);
         item->state = ITEM_LEFT;
-    } else if (entry->type == REPO_SYMLINK) {
+    } else if (entry->type == FS_SYMLINK) {
         sync->counts.outward_links += walk_link_leaves(entry->key, entry->text);
         pass->is_failed |= compare_item(&pass->self, item) != 0;
     } else if (sync->import != NULL && item->there == NULL) {
@@ -252,7 +256,7 @@ static void visit_all(struct pass *pass)
 
     for (size_t i = 0; i < pass->source->count && !sync_is_stopped(pass->sync);
          i++)
-        if (items[i].entry.type != REPO_DIRECTORY && items[i].state == ITEM_DUE)
+        if (items[i].entry.type != FS_DIRECTORY && items[i].state == ITEM_DUE)
             visit(pass, &items[i]);
     pass_wait(pass);
 }
@@ -269,7 +273,7 @@ static void mark_needed(struct pass *pass)
         struct item *item = &source->items[i];
         bool is_empty = i + 1 == source->count || item[1].parent != i;
 
-        if (item->entry.type != REPO_DIRECTORY)
+        if (item->entry.type != FS_DIRECTORY)
             item->is_needed = item->state == ITEM_DUE ||
                               item->state == ITEM_COPY ||
                               item->state == ITEM_DONE ||
@@ -283,7 +287,7 @@ static void mark_needed(struct pass *pass)
 
 static int make_directory(struct pass *pass, struct item *item)
 {
-    struct repo_entry entry = item->entry;
+    struct fs_entry entry = item->entry;
     struct sync *sync = pass->sync;
 
     if (item->there == NULL && !sync->to->ops->is_flat &&
@@ -303,14 +307,14 @@ static int make_directory(struct pass *pass, struct item *item)
 /* An import replaces a file by a link only as it would delete it. */
 static int prepare(struct pass *pass, struct item *item)
 {
-    bool is_directory = item->entry.type == REPO_DIRECTORY;
+    bool is_directory = item->entry.type == FS_DIRECTORY;
 
     if (is_directory ? !item->is_needed : item->state != ITEM_COPY)
         return 0;
     if (item->obstacle != NULL && delete_obstacle(pass, item->obstacle) != 0)
         return -1;
-    if (pass->sync->import != NULL && item->entry.type == REPO_SYMLINK &&
-        item->there != NULL && item->there->entry.type == REPO_FILE)
+    if (pass->sync->import != NULL && item->entry.type == FS_SYMLINK &&
+        item->there != NULL && item->there->entry.type == FS_FILE)
         return delete_allows(pass,
                              inventory_find(&pass->there, item->entry.key),
                              "is a symbolic link in the repository");
@@ -339,7 +343,7 @@ static void prepare_all(struct pass *pass)
             i = (size_t)(inventory_behind(source, item) - source->items) - 1;
         } else if (item->obstacle != NULL && item->state != ITEM_DONE) {
             keep_below(&pass->there, item->obstacle, ITEM_DUE, ITEM_DONE);
-        } else if (item->entry.type == REPO_DIRECTORY && !item->is_needed) {
+        } else if (item->entry.type == FS_DIRECTORY && !item->is_needed) {
             item->state = ITEM_LEFT;
         }
     }
@@ -349,10 +353,10 @@ static void prepare_all(struct pass *pass)
 static void leave_checkpoints(struct pass *pass)
 {
     for (size_t i = 0; i < pass->there.count; i++) {
-        const struct repo_entry *marker = &pass->there.items[i].entry;
+        const struct fs_entry *marker = &pass->there.items[i].entry;
         struct item *item, *behind;
 
-        if (marker->type == REPO_DIRECTORY || !publish_is_marker(marker->key))
+        if (marker->type == FS_DIRECTORY || !publish_is_marker(marker->key))
             continue;
         item = inventory_below(pass->source,
                                inventory_directory_of(pass->source, marker->key),
@@ -366,7 +370,7 @@ static void leave_checkpoints(struct pass *pass)
 
 /* What cannot be read there stays. It is a failure only if the source has
  * something for it. */
-static void pass_over_there(void *ctx, const struct repo *repo, const char *key)
+static void pass_over_there(void *ctx, const struct fs *repo, const char *key)
 {
     struct pass *pass = ctx;
     struct item *item = inventory_find(pass->source, key);
@@ -382,11 +386,11 @@ static void pass_over_there(void *ctx, const struct repo *repo, const char *key)
 
 static int list_destination(struct pass *pass)
 {
-    struct repo_entry top = {.key = "", .type = REPO_DIRECTORY, .mode = 0777};
+    struct fs_entry top = {.key = "", .type = FS_DIRECTORY, .mode = 0777};
     struct sync *sync = pass->sync;
     const struct inventory_options options = {&sync->options.patterns, true,
                                               sync->only};
-    struct repo *to = sync->to;
+    struct fs *to = sync->to;
     int rc;
 
     to->pass_over = pass_over_there;
@@ -413,7 +417,7 @@ static int list_destination(struct pass *pass)
 static void name_outside(struct pass *pass)
 {
     const struct sync *sync = pass->sync;
-    const struct repo *repo =
+    const struct fs *repo =
         sync->options.is_from_cluster ? sync->to : sync->from;
 
     if (repo->ops->is_flat || realpath(repo->top, pass->outside) == NULL)
@@ -467,11 +471,7 @@ int sync_pass(struct sync *sync, struct inventory *source,
                         .trade = {&sync->options.place, &pass, worker_create,
                                   worker_destroy, work, drop, weigh, work_many}};
 
-    pass.self = (struct worker){.pass = &pass,
-                                .session = sync->session,
-                                .from = sync->from,
-                                .to = sync->to,
-                                .guard = guard_of(&pass, sync->session)};
+    pass.self = worker_of(&pass, sync->session, sync->from, sync->to);
     sync->failures_in_a_row = 0;
     sync->failed_before = sync->counts.failed;
     if (list_destination(&pass) != 0)
@@ -480,6 +480,7 @@ int sync_pass(struct sync *sync, struct inventory *source,
     if (pass.crew != NULL && crew_end(&pass.crew) != 0)
         pass.is_failed = true;
     sync->is_behind = pass.is_incomplete;
+    copier_fini(&pass.self.copier);
     origin_index_fini(&pass.origins);
     inventory_fini(&pass.there);
     return pass.is_failed || sync_is_stopped(sync) ? -1 : 0;
@@ -494,7 +495,7 @@ struct gaps {
 };
 
 /* What is not listed must not count as deleted. --watch says it once. */
-static void pass_over(void *ctx, const struct repo *repo, const char *key)
+static void pass_over(void *ctx, const struct fs *repo, const char *key)
 {
     struct gaps *gaps = ctx;
     struct sync *sync = gaps->sync;
@@ -515,13 +516,13 @@ static void pass_over(void *ctx, const struct repo *repo, const char *key)
 /* The source is no directory: take its parent, and of that only one name. */
 static void try_single_file(struct sync *sync)
 {
-    const struct repo *from = sync->from;
+    const struct fs *from = sync->from;
     const char *name = basename(from->top);
-    struct repo_entry entry = {.key = name, .is_followed = true};
+    struct fs_entry entry = {.key = name, .is_followed = true};
     char parent[PATH_MAX];
 
     tool_path(parent, "%.*s", (int)(name - from->top), from->top);
-    if (from->ops->is_flat && strlen(parent) <= strlen(REPO_S3))
+    if (from->ops->is_flat && strlen(parent) <= strlen(FS_S3))
         return;
     sync->parent =
         from->ops->is_flat
@@ -562,8 +563,8 @@ static void find_listed(struct gaps *gaps, const struct inventory *source)
         if (*key == '\0' || inventory_find(source, key) != NULL ||
             patterns_exclude(patterns, key, false))
             continue;
-        repo_fail(gaps->sync->from, -ENOENT, key,
-                  "is listed by --files-from, but is not there");
+        fs_fail(gaps->sync->from, -ENOENT, key,
+                "is listed by --files-from, but is not there");
         pass_over(gaps, gaps->sync->from, key);
     }
 }

@@ -6,7 +6,7 @@
  *     compare.c    decides of a file: unchanged, to be copied, or in conflict
  *     settle.c     holds back what a program may still be writing
  *     publish.c    gives the copies their names in order
- *     transfer.c   copies one file; transfer_batch.c many small ones at once
+ *     transfer.c   records and counts what tools/copy copies
  *     delete.c     --delete and its guards
  *     overlap.c    refuses sides that lie inside each other
  *
@@ -15,8 +15,8 @@
 #ifndef CAPSTAN_TOOLS_PASS_H
 #define CAPSTAN_TOOLS_PASS_H
 
+#include "tools/copy/copy.h"
 #include "tools/sync/sync.h"
-#include "tools/trees/origins.h"
 
 #define PASS_PATH_MAX (2 * PATH_MAX)
 
@@ -24,9 +24,8 @@
 struct worker {
     struct pass *pass;
     struct capstan_session *session;
-    struct repo *from, *to;
-    struct origin_guard guard;
-    struct transfer_batch *batch; /* made at its first use */
+    struct fs *from, *to;
+    struct copier copier;
 };
 
 /** @param worker  NULL: the job is dropped, and need only be ended.
@@ -57,10 +56,6 @@ struct pass {
 /** Have a worker do a job. All until pass_wait() are of one kind. */
 void pass_add(struct pass *pass, pass_job_fn *work, void *job);
 void pass_wait(struct pass *pass);
-
-/** Another handle of the same place. @return NULL without memory. */
-struct repo *pass_reopen(const struct pass *pass, const struct repo *repo,
-                         struct capstan_session *session);
 
 /** The path by which records know a key. @param path  PASS_PATH_MAX bytes. */
 void pass_outside_path(const struct pass *pass, const char *key, char *path);
@@ -100,35 +95,25 @@ bool publish_is_log(const char *key);
  *  them? Unlike a log, it may be data: half of it never replaces a whole one. */
 bool publish_is_table(const char *key);
 
-/* A copy that lacks only its name. */
+/* An item on its way. */
 struct transfer {
+    struct copy copy; /* first */
     struct item *item;
-    struct repo_entry entry;
     struct record record;
-    uint32_t crc;
-    struct repo *parked; /* has the file; NULL: the worker's `to` */
-    const void *tail;    /* S3: the last chunk, which publishes it */
-    size_t tail_length;
-    void *own_tail;
+    struct record_text text; /* in a batch */
 };
 
-/** Set `entry`, and all of `record` that the copy will have. */
-void transfer_begin(const struct pass *pass, struct transfer *transfer);
+void transfer_init(struct transfer *transfer, struct item *item);
 
-/** Copy all but the name. The worker may then only park, commit or end it.
- *  @return 0, or the failure's code. */
+/** Copy all but the name; any worker may go on from here, and ends with
+ *  copy_discard(). @return 0, or the failure's code. */
 int transfer_stage(struct worker *worker, struct transfer *transfer);
 
-/** Free the worker; any other may commit. @return 0 or -1. */
-int transfer_park(struct worker *worker, struct transfer *transfer);
-
-/** Before an item of the destination is replaced or deleted: origins_hold().
- *  @param there  may be NULL. @return 0, or as repo_fail() of `to`. */
-int transfer_hold(struct worker *worker, struct repo *to,
-                  const struct item *there);
+/** Instead: make it ready for copy_batch_stage(). */
+void transfer_join_batch(const struct pass *pass, struct transfer *transfer);
 
 /** See that the destination is as it was listed. @return 0 or -1. */
-int transfer_check(struct worker *worker, struct item *item);
+int transfer_check(struct worker *worker, const struct transfer *transfer);
 
 /** Remove the file that an item is going to replace. @return 0 or -1. */
 int transfer_withdraw(struct worker *worker, struct item *item);
@@ -136,38 +121,11 @@ int transfer_withdraw(struct worker *worker, struct item *item);
 /** Publish and count the item. @return 0 or -1. */
 int transfer_commit(struct worker *worker, struct transfer *transfer);
 
-/** Name what an item replaces, once. */
-void transfer_tell_loss(struct sync *sync, struct item *item);
-
 /** Of a copy that has its name: remember, verify and count it. @return 0 or -1. */
-int transfer_conclude(struct worker *worker, struct transfer *transfer,
-                      struct repo *to);
+int transfer_conclude(struct worker *worker, struct transfer *transfer);
 
-/** An item of the destination, for origins.h.
- *  @param path  PASS_PATH_MAX bytes, which the result borrows. */
-struct origin_victim transfer_victim(const struct pass *pass,
-                                     const struct repo_entry *entry, char *path);
-
-/** Drop what is not committed. @param worker  may be NULL. */
-void transfer_end(struct worker *worker, struct transfer *transfer);
-
-/** The bytes of an item that may go in a batch, or CREW_ALONE. */
-uint64_t transfer_batch_weigh(const struct pass *pass, const struct item *item);
-
-/** Copy all but the names, as far as these are plain cases.
- *  @return false: there is no memory, and nothing has begun. */
-bool transfer_batch_stage(struct worker *worker, struct item *const *items,
-                          size_t count);
-
-/** Give those their names, durably, for which `is_due` is set. */
-void transfer_batch_publish(struct worker *worker, const bool *is_due);
-
-/** Count an item that was due.
- *  @return 0, -1, or -EAGAIN: it has to be copied by itself. */
-int transfer_batch_conclude(struct worker *worker, size_t index);
-
-/** Drop what is not published. */
-void transfer_batch_end(struct worker *worker);
+/** For a copier: name what a transfer's item replaces, once. */
+void transfer_tell_loss(void *sync, const struct copy *copy);
 
 /** Mark what stays, remove what killed runs have left. */
 void delete_sweep(struct pass *pass);

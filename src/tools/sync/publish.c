@@ -23,13 +23,13 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fs/batch.h"
 #include "tools/sync/pass.h"
-#include "tools/trees/batch.h"
 
 #define NONE SIZE_MAX
-#define STAGED_MAX 4096        /* files that wait for a marker's removal */
-#define STAGED_UPLOADS_MAX 256 /* of them in parts, each with a connection */
-#define STAGED_BYTES_MAX (256 << 20) /* their last chunks, for S3 */
+#define STAGED_MAX 4096 /* files that wait for a marker's removal */
+#define STAGED_BYTES_MAX (256 << 20) /* of those that wait in memory, for S3   \
+                                      */
 #define PATIENCE 5 /* --watch: failures after which a file holds only markers  \
                     */
 
@@ -336,7 +336,7 @@ static bool is_after_markers(const struct step *step)
  * that is younger than all markers or, with --watch, has gone. */
 static bool is_no_part(struct worker *worker, const struct step *step)
 {
-    struct repo_entry now = step->item->entry;
+    struct fs_entry now = step->item->entry;
 
     if (publish_is_log(now.key) || publish_is_table(now.key))
         return true;
@@ -373,15 +373,17 @@ static bool stage(struct worker *worker, struct step *step,
     return rc == 0;
 }
 
+/* A staged file whose job is dropped is left to discard_staged(). */
 static int finish(struct worker *worker, struct step *step,
                   struct transfer *transfer)
 {
     bool is_failed = step->item->state == ITEM_FAILED;
 
-    if (transfer != NULL)
-        transfer_end(worker, transfer);
-    free(step->transfer);
-    step->transfer = NULL;
+    if (worker != NULL) {
+        copy_discard(&worker->copier, &transfer->copy);
+        free(step->transfer);
+        step->transfer = NULL;
+    }
     end(step);
     return is_failed ? -1 : 0;
 }
@@ -389,24 +391,23 @@ static int finish(struct worker *worker, struct step *step,
 static int stage_job(struct worker *worker, void *job)
 {
     struct step *step = job;
-    struct transfer *transfer = mem_calloc(1, sizeof(*transfer));
 
-    if (transfer == NULL) /* it is copied when its turn comes */
+    if ((step->transfer = mem_calloc(1, sizeof(*step->transfer))) == NULL)
+        return 0; /* it is copied when its turn comes */
+    transfer_init(step->transfer, step->item);
+    if (stage(worker, step, step->transfer) &&
+        transfer_check(worker, step->transfer) == 0)
         return 0;
-    transfer->item = step->item;
-    step->transfer = transfer;
-    if (stage(worker, step, transfer) && transfer_check(worker, step->item) == 0 &&
-        transfer_park(worker, transfer) == 0)
-        return 0;
-    return finish(worker, step, transfer);
+    return finish(worker, step, step->transfer);
 }
 
 static int copy_job(struct worker *worker, void *job)
 {
     struct step *step = job;
-    struct transfer own = {.item = step->item};
+    struct transfer own;
     struct transfer *transfer = step->transfer != NULL ? step->transfer : &own;
 
+    transfer_init(&own, step->item);
     if (step->transfer != NULL ? worker != NULL
                                : stage(worker, step, transfer)) {
         if (!may_go(step, true))
@@ -419,13 +420,20 @@ static int copy_job(struct worker *worker, void *job)
     return finish(worker, step, transfer);
 }
 
+/* --watch publishes one file after the other. */
 static uint64_t weigh_step(const void *job)
 {
     const struct step *step = job;
+    const struct sync *sync = step->queue->pass->sync;
+    const struct item *item = step->item;
 
-    return step->transfer != NULL
-               ? CREW_ALONE
-               : transfer_batch_weigh(step->queue->pass, step->item);
+    if (step->transfer != NULL || sync->from->ops->is_flat ||
+        sync->to->ops->is_flat || sync->options.is_dry ||
+        sync->options.is_watching || sync->import != NULL ||
+        item->entry.type != FS_FILE || item->is_crowded ||
+        (item->there != NULL && item->there->entry.type != FS_FILE))
+        return CREW_ALONE;
+    return item->entry.size;
 }
 
 /* Wait until the first of the steps may go or is held, and mark all that may.
@@ -449,46 +457,57 @@ static void find_wave(struct step *const *steps, size_t count, bool *is_due,
     pthread_mutex_unlock(&queue->lock);
 }
 
-/* @param rc  as transfer_batch_conclude(). */
-static int end_batched(struct worker *worker, struct step *step, int rc)
+/* @param rc  as copy_batch_result(). */
+static int end_batched(struct worker *worker, struct step *step,
+                       struct transfer *transfer, int rc)
 {
+    struct sync *sync = worker->pass->sync;
+
     if (rc == -EAGAIN)
-        return copy_job(sync_is_stopped(worker->pass->sync) ? NULL : worker, step);
+        return copy_job(sync_is_stopped(sync) ? NULL : worker, step);
+    rc = rc == 0 ? transfer_conclude(worker, transfer)
+                 : sync_fail(sync, worker->copier.failed);
     step->item->state = rc == 0 ? ITEM_DONE : ITEM_FAILED;
     step->item->hold = HOLD_ALL;
-    return finish(worker, step, NULL);
+    return finish(worker, step, transfer);
 }
 
 static int copy_batch(struct worker *worker, void **jobs, size_t count)
 {
+    struct transfer *transfers = mem_calloc(count, sizeof(*transfers));
     bool is_due[BATCH_FILES], is_held_back[BATCH_FILES];
-    struct item *items[BATCH_FILES] = {NULL};
+    struct copier *copier = &worker->copier;
+    struct copy *copies[BATCH_FILES] = {NULL};
     struct step *steps[BATCH_FILES];
-    size_t left = count;
     int rc = 0;
 
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; transfers != NULL && i < count; i++) {
         steps[i] = jobs[i];
-        items[i] = steps[i]->item;
+        transfer_init(&transfers[i], steps[i]->item);
+        transfer_join_batch(worker->pass, &transfers[i]);
+        copies[i] = &transfers[i].copy;
     }
-    if (!transfer_batch_stage(worker, items, count)) {
+    if (transfers == NULL || !copy_batch_stage(copier, copies, count)) {
         for (size_t i = 0; i < count; i++)
-            rc |= copy_job(worker, steps[i]);
+            rc |= copy_job(worker, jobs[i]);
+        free(transfers);
         return rc;
     }
-    while (left > 0) {
+    for (size_t left = count; left > 0;) {
         find_wave(steps, count, is_due, is_held_back);
-        transfer_batch_publish(worker, is_due);
+        copy_batch_publish(copier, is_due);
         for (size_t i = 0; i < count; i++) {
             if (!is_due[i] && !is_held_back[i])
                 continue;
-            rc |= end_batched(worker, steps[i],
-                              is_due[i] ? transfer_batch_conclude(worker, i) : -EAGAIN);
+            rc |=
+                end_batched(worker, steps[i], &transfers[i],
+                            is_due[i] ? copy_batch_result(copier, i) : -EAGAIN);
             steps[i] = NULL;
             left--;
         }
     }
-    transfer_batch_end(worker);
+    copy_batch_end(copier);
+    free(transfers);
     return rc;
 }
 
@@ -509,19 +528,16 @@ static void run_steps(struct queue *queue, pass_job_fn *job, size_t first,
 static size_t staging_end(const struct queue *queue, size_t first)
 {
     bool is_flat = queue->pass->sync->to->ops->is_flat;
-    size_t behind = first, uploads = 0, bytes = 0;
+    size_t behind = first, bytes = 0;
 
     for (size_t i = first; i < queue->count; i++)
         if (queue->steps[i].must_withdraw)
             behind = i + 1;
     for (size_t i = first; i < behind; i++) {
         uint64_t size = queue->steps[i].item->entry.size;
-        size_t chunk = repo_chunk_size(size);
 
-        uploads += is_flat && size > chunk;
-        bytes += is_flat && size > 0 ? (size - 1) % chunk + 1 : 0;
-        if (i - first == STAGED_MAX || uploads > STAGED_UPLOADS_MAX ||
-            bytes > STAGED_BYTES_MAX)
+        bytes += is_flat && size <= fs_chunk_size(size) ? size : 0;
+        if (i - first == STAGED_MAX || bytes > STAGED_BYTES_MAX)
             return i > first ? i : i + 1;
     }
     return behind;
@@ -563,6 +579,17 @@ static void commit_staged(struct queue *queue, size_t first, size_t behind)
     }
 }
 
+static void discard_staged(struct queue *queue)
+{
+    for (size_t i = 0; i < queue->count; i++) {
+        struct transfer *transfer = queue->steps[i].transfer;
+
+        if (transfer != NULL)
+            copy_discard(&queue->pass->self.copier, &transfer->copy);
+        free(transfer);
+    }
+}
+
 static void run(struct queue *queue)
 {
     size_t first = 0, behind;
@@ -574,7 +601,7 @@ static void run(struct queue *queue)
 
         if (item->state != ITEM_COPY)
             end(&queue->steps[i]);
-        else if (item->entry.type == REPO_FILE && !queue->pass->sync->import)
+        else if (item->entry.type == FS_FILE && !queue->pass->sync->import)
             progress_more(&queue->pass->sync->progress, item->entry.size);
     }
     while (first < queue->count &&
@@ -588,6 +615,7 @@ static void run(struct queue *queue)
         commit_staged(queue, first, behind);
     }
     run_steps(queue, copy_job, 0, queue->count);
+    discard_staged(queue);
 }
 
 int publish_all(struct pass *pass)

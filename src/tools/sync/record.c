@@ -33,7 +33,7 @@ static uint64_t hash_etag(const char *etag)
     return *etag == '\0' ? 0 : hash_name(0, etag, strcspn(etag, "\"")) | 1;
 }
 
-struct file_version file_version_of(const struct repo_entry *entry)
+struct file_version file_version_of(const struct fs_entry *entry)
 {
     return (struct file_version){entry->size, entry->mtime_ns,
                                  hash_etag(entry->text)};
@@ -109,7 +109,7 @@ static bool decode_import(char *text, const char *path, struct record *record)
         return false;
     *line = '\0';
     record->outside = record->inside;
-    if (strncmp(path, REPO_S3, strlen(REPO_S3)) == 0)
+    if (strncmp(path, FS_S3, strlen(FS_S3)) == 0)
         record->outside.etag = hash_etag(text + used + 1);
     return true;
 }

@@ -14,7 +14,7 @@
 
 #include <capstan/session.h>
 
-#include "repository/repository.h"
+#include "fs/fs.h"
 
 struct file_version {
     uint64_t size;
@@ -58,7 +58,7 @@ int record_write(struct capstan_session *session, uint64_t ino,
                  const char *path, const struct record *record,
                  bool is_crowded);
 
-struct file_version file_version_of(const struct repo_entry *entry);
+struct file_version file_version_of(const struct fs_entry *entry);
 
 /** Is `stored` what some file system keeps of this time? */
 bool file_time_fits(int64_t exact_ns, int64_t stored_ns);

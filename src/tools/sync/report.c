@@ -12,14 +12,14 @@
 #define FAILURES_IN_A_ROW_MAX 32
 
 void sync_count(struct sync *sync, enum sync_event event,
-                const struct repo_entry *entry)
+                const struct fs_entry *entry)
 {
     const char *action = event != SYNC_COPIED   ? "delete"
                          : sync->import != NULL ? "import"
                                                 : "copy";
     bool is_shown =
         sync->options.is_dry && (event == SYNC_COPIED || event == SYNC_DELETED);
-    uint64_t size = entry->type == REPO_FILE ? entry->size : 0;
+    uint64_t size = entry->type == FS_FILE ? entry->size : 0;
 
     pthread_mutex_lock(&sync->lock);
     sync->counts.copied += event == SYNC_COPIED;
@@ -40,15 +40,15 @@ void sync_count(struct sync *sync, enum sync_event event,
     } else if (is_shown) {
         printf("%s ", action);
         show_name(entry->key, isatty(STDOUT_FILENO));
-        puts(entry->type == REPO_DIRECTORY ? "/" : "");
+        puts(entry->type == FS_DIRECTORY ? "/" : "");
     }
     pthread_mutex_unlock(&sync->lock);
 }
 
-void sync_tell(struct sync *sync, const struct repo *repo, const char *key,
+void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
                const char *format, ...)
 {
-    char text[REPO_ERROR_MAX];
+    char text[FS_ERROR_MAX];
     va_list args;
 
     va_start(args, format);
@@ -60,7 +60,7 @@ void sync_tell(struct sync *sync, const struct repo *repo, const char *key,
 
 /* A file that changed, is cold or private, or has a bad name, says nothing of
  * the others. */
-static bool concerns_all(const struct sync *sync, const struct repo *repo)
+static bool concerns_all(const struct sync *sync, const struct fs *repo)
 {
     return repo->code != -ESTALE && repo->code != -EINVAL &&
            repo->code != -ENOMEDIUM && repo->code != -ENAMETOOLONG &&
@@ -68,7 +68,7 @@ static bool concerns_all(const struct sync *sync, const struct repo *repo)
             (repo->ops->is_flat && sync->to->ops->is_flat));
 }
 
-int sync_fail(struct sync *sync, const struct repo *repo)
+int sync_fail(struct sync *sync, const struct fs *repo)
 {
     if (tool_interrupted())
         return -1;

@@ -53,7 +53,8 @@ static void survey_times(struct survey *survey, struct item *item)
     struct signs *signs = &survey->signs[item->parent];
     struct item_history *history = &item->history;
 
-    if (item->entry.type != REPO_DIRECTORY && publish_is_marker(item->entry.key) &&
+    if (item->entry.type != FS_DIRECTORY &&
+        publish_is_marker(item->entry.key) &&
         item->entry.mtime_ns > signs->newest_ns)
         signs->newest_ns = item->entry.mtime_ns;
     if (item->state == ITEM_WAITING) /* it was not asked */
@@ -82,7 +83,7 @@ static void survey_item(struct survey *survey, struct item *item)
 {
     struct signs *signs = &survey->signs[item->parent];
 
-    if (repo_is_temporary(item->entry.key)) {
+    if (fs_is_temporary(item->entry.key)) {
         signs->has_growing |= item->history.rests < WATCH_PATIENCE_LOOKS;
     } else if (item->state == ITEM_COPY && item->is_open) {
         signs->has_open |= item->there != NULL && !is_open_log(survey, item);
@@ -93,7 +94,7 @@ static void survey_item(struct survey *survey, struct item *item)
         item->hold = HOLD_ALL;
         signs->has_growing = true;
         survey->has_rewrite |= item->there != NULL;
-    } else if (item->state == ITEM_DONE && item->entry.type != REPO_DIRECTORY &&
+    } else if (item->state == ITEM_DONE && item->entry.type != FS_DIRECTORY &&
                publish_is_marker(item->entry.key)) {
         signs->has_marker = true;
         signs->marker_ns = item->entry.mtime_ns;

@@ -84,8 +84,7 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
                          unsigned shares)
 {
     const struct sync_options *options = &sync->options;
-    const struct repo *outside =
-        options->is_from_cluster ? sync->to : sync->from;
+    const struct fs *outside = options->is_from_cluster ? sync->to : sync->from;
     const char *names[] = {options->source, options->destination};
     char file[PATH_MAX];
 

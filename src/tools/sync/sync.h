@@ -29,7 +29,7 @@ struct sync_options {
     bool is_from_cluster;
     bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
     bool is_following, is_updating, is_overwriting, may_miss;
-    struct repo_s3_options s3;
+    struct fs_s3_options s3;
 };
 
 #define SYNC_OPTIONS_INIT(jobs_)                                               \
@@ -67,10 +67,10 @@ struct sync_importer {
     /** Decide on a file or link of the source: set its state, and count it
      *  unless that is ITEM_COPY. */
     int (*compare)(struct sync *sync, struct capstan_session *session,
-                   struct repo *to, struct item *item);
+                   struct fs *to, struct item *item);
     /** Make a file, link or directory; count a file or link. */
     int (*make)(struct sync *sync, struct capstan_session *session,
-                struct repo *to, const struct item *item);
+                struct fs *to, const struct item *item);
     /** May --delete take this file of the destination? @return 1, 0 or -1. */
     int (*may_delete)(struct sync *sync, const struct item *there);
 };
@@ -79,10 +79,10 @@ struct sync {
     struct sync_options options;
     const struct sync_importer *import; /* NULL: files are copied */
     struct capstan_session *session;
-    struct repo *from, *to; /* a `from` that is set beforehand is borrowed */
-    struct repo_options how;
+    struct fs *from, *to; /* a `from` that is set beforehand is borrowed */
+    struct fs_options how;
     const char *only;    /* the source is this file of `from` */
-    struct repo *parent; /* then `from`; owned */
+    struct fs *parent;   /* then `from`; owned */
     bool is_compared;             /* --verify: other hosts have done that */
     bool is_missing;              /* the source, with --if-exists */
     uint64_t unread, unread_said; /* parts of the source that cannot be listed */
@@ -108,14 +108,14 @@ enum sync_event {
 
 /** Count an entry; --dry-run prints it. Any thread. */
 void sync_count(struct sync *sync, enum sync_event event,
-                const struct repo_entry *entry);
+                const struct fs_entry *entry);
 
 /** Say something of a file. Any thread. */
-void sync_tell(struct sync *sync, const struct repo *repo, const char *key,
+void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
                const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /** Print and count the repository's error. Any thread. @return -1. */
-int sync_fail(struct sync *sync, const struct repo *repo);
+int sync_fail(struct sync *sync, const struct fs *repo);
 
 /** Interrupted, or so many files have failed in a row that the rest would too.
  */

@@ -78,7 +78,7 @@ static void carry_over(const struct sync *sync, const struct item *old,
                                       old->entry.size <= item->entry.size
                                   ? one_more(history->open_looks)
                                   : 0;
-    if (old != NULL && repo_is_same_version(&old->entry, &item->entry)) {
+    if (old != NULL && fs_is_same_version(&old->entry, &item->entry)) {
         history->streak = 0;
         history->rests = one_more(history->rests);
         if (old->state == ITEM_FAILED)
@@ -86,7 +86,7 @@ static void carry_over(const struct sync *sync, const struct item *old,
         item->state = is_over(old) ? old->state : ITEM_DUE;
         return;
     }
-    if (item->entry.type == REPO_DIRECTORY)
+    if (item->entry.type == FS_DIRECTORY)
         return;
     item->state = ITEM_WAITING;
     history->changes =
@@ -96,7 +96,7 @@ static void carry_over(const struct sync *sync, const struct item *old,
     history->is_growing =
         old != NULL && item->entry.size > old->entry.size + FAST_GROWTH;
     if (history->changes == WATCH_PATIENCE_LOOKS &&
-        !repo_is_temporary(item->entry.key))
+        !fs_is_temporary(item->entry.key))
         tool_error(item->entry.key,
                    "keeps changing in %s, and is not exported until it rests",
                    sync->options.source);
@@ -120,13 +120,12 @@ static int note_losses(struct watch *watch, const struct inventory *now)
     watch->has_lost = false;
     forget_markers(watch, now);
     for (size_t i = 0; i < watch->known.count; i++) {
-        const struct repo_entry *old = &watch->known.items[i].entry;
+        const struct fs_entry *old = &watch->known.items[i].entry;
 
-        if (inventory_find(now, old->key) != NULL ||
-            repo_is_temporary(old->key))
+        if (inventory_find(now, old->key) != NULL || fs_is_temporary(old->key))
             continue;
         watch->has_lost = true;
-        if (old->type == REPO_DIRECTORY || !publish_is_marker(old->key))
+        if (old->type == FS_DIRECTORY || !publish_is_marker(old->key))
             continue;
         if (mem_reserve(&watch->lost, &watch->lost_room, watch->lost_count + 1,
                         sizeof(*watch->lost)) != 0 ||
@@ -169,8 +168,7 @@ static void look(struct sync *sync, struct watch *watch)
         const struct item *item = &watch->known.items[i];
 
         /* What has failed, and what that holds back, waits for the retry. */
-        is_due |= item->state == ITEM_DUE &&
-                  item->entry.type != REPO_DIRECTORY &&
+        is_due |= item->state == ITEM_DUE && item->entry.type != FS_DIRECTORY &&
                   (is_retry || item->history.rests <= 1);
         watch->is_behind |= item->state == ITEM_DUE;
     }

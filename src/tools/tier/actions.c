@@ -9,9 +9,9 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "fs/walk.h"
 #include "tools/show.h"
 #include "tools/tier/archive.h"
-#include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
 #define INODE_LOCKS 256
@@ -52,7 +52,7 @@ static void kit_destroy(void *kit_p)
     if (kit == NULL)
         return;
     origin_checker_reset(&kit->checker);
-    repo_close(kit->archive.repo);
+    fs_close(kit->archive.repo);
     free(kit);
 }
 
@@ -211,16 +211,16 @@ static enum outcome act(struct tier_task *task, struct capstan_session *session,
 static struct manifest_entry entry_of(const char *real,
                                       const struct capstan_stat *st)
 {
-    return (struct manifest_entry){
-        .path = real + 1,
-        .text = "",
-        .etag = "",
-        .type = st->type == CAPSTAN_FILE      ? REPO_FILE
-                : st->type == CAPSTAN_SYMLINK ? REPO_SYMLINK
-                                              : REPO_DIRECTORY,
-        .mode = st->mode,
-        .size = st->size,
-        .mtime_ns = st->mtime_ns};
+    return (struct manifest_entry){.path = real + 1,
+                                   .text = "",
+                                   .etag = "",
+                                   .type = st->type == CAPSTAN_FILE ? FS_FILE
+                                           : st->type == CAPSTAN_SYMLINK
+                                               ? FS_SYMLINK
+                                               : FS_DIRECTORY,
+                                   .mode = st->mode,
+                                   .size = st->size,
+                                   .mtime_ns = st->mtime_ns};
 }
 
 static void describe_file(struct run *run, const struct job *job,
@@ -439,7 +439,7 @@ static int found(void *ctx, const struct walk_entry *entry)
 {
     struct run *run = ctx;
     enum capstan_type type = entry->stat->type;
-    bool is_temporary = repo_is_temporary(entry->path);
+    bool is_temporary = fs_is_temporary(entry->path);
     char real[PATH_MAX] = "";
 
     if (run->is_archiving) {
@@ -463,7 +463,7 @@ static int found(void *ctx, const struct walk_entry *entry)
 static int store_manifest(struct run *run, int64_t start_ns)
 {
     struct tier_task *task = run->task;
-    struct repo_options how = task->how;
+    struct fs_options how = task->how;
     struct archive archive = {.session = run->session, .options = &how};
     int rc;
 
@@ -478,7 +478,7 @@ static int store_manifest(struct run *run, int64_t start_ns)
         how.is_stopped = tool_interrupted;
     archive.repo = origin_open(task->repository, &how, NULL);
     rc = archive.repo != NULL ? archive_manifest(&archive, &run->manifest) : -1;
-    repo_close(archive.repo);
+    fs_close(archive.repo);
     task->described_ns = rc == 0 && task->failed == 0 ? start_ns : 0;
     return rc;
 }

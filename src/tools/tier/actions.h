@@ -32,7 +32,7 @@ struct tier_task {
     const char *repository; /* ARCHIVE: as origin_repository() names it */
     uint64_t older;         /* only files that were not used for so long */
     uint64_t jobs;
-    struct repo_options how;
+    struct fs_options how;
     bool is_dry, is_forced;
     bool is_policy; /* ARCHIVE: only files without an origin */
     /* ARCHIVE: a manifest has what has not changed since; 0: none is known. The

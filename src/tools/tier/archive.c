@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <capstan/cluster.h>
 
@@ -22,6 +23,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "fs/directory.h"
+#include "tools/copy/copy.h"
 #include "tools/tool.h"
 
 #define NAME_KEPT 200 /* bytes, so that the number fits behind */
@@ -33,12 +36,11 @@ enum { IN_CLUSTER = -1, IN_REPOSITORY = -2, KEY_TAKEN = 1, KEY_RACED = 2 };
 
 struct upload {
     struct archive *archive;
-    struct capstan_file *file;
+    struct copier copier;
     const char *path;
-    struct repo_entry entry; /* of the file */
-    struct repo_entry found; /* of its object */
+    struct fs_entry entry; /* of the file */
+    struct fs_entry found; /* of its object */
     char key[PATH_MAX + 64];
-    void *buffer;
     uint32_t crc;
 };
 
@@ -50,7 +52,7 @@ static int fail_in_cluster(const struct upload *upload)
 
 static int fail_in_repository(const struct upload *upload)
 {
-    const struct repo *repo = upload->archive->repo;
+    const struct fs *repo = upload->archive->repo;
 
     tool_error(upload->path, "not archived: %s", repo->error);
     return repo->code == -ENAMETOOLONG ? IN_CLUSTER : IN_REPOSITORY;
@@ -62,12 +64,6 @@ static uint64_t cluster_of(const struct archive *archive)
 
     capstan_session_cluster(archive->session, &cluster);
     return cluster.digest;
-}
-
-static size_t chunk_at(uint64_t offset, uint64_t size)
-{
-    return size - offset < repo_chunk_size(size) ? size - offset
-                                                 : repo_chunk_size(size);
 }
 
 /* Those who may enter a directory in the cluster may use its counterpart, as far
@@ -93,14 +89,14 @@ static uint32_t directory_mode(const struct archive *archive, const char *path,
 static int make_directories(const struct archive *archive, char *key,
                             const char *path)
 {
-    struct repo *repo = archive->repo;
+    struct fs *repo = archive->repo;
     unsigned depth = 0;
     int rc = 0;
 
     for (char *end = key; rc == 0 && !repo->ops->is_flat &&
                           (end = strchr(end + 1, '/')) != NULL;
          *end = '/', depth++) {
-        struct repo_entry entry = {.key = key, .type = REPO_DIRECTORY};
+        struct fs_entry entry = {.key = key, .type = FS_DIRECTORY};
 
         *end = '\0';
         if ((rc = repo->ops->stat(repo, &entry)) == -ENOENT) {
@@ -108,14 +104,14 @@ static int make_directories(const struct archive *archive, char *key,
             if ((rc = repo->ops->make(repo, &entry)) == 0)
                 rc = repo->ops->stat(repo, &entry);
         }
-        if (rc == 0 && entry.type != REPO_DIRECTORY)
-            rc = repo_fail(repo, -ENOTDIR, key, "%s", strerror(ENOTDIR));
+        if (rc == 0 && entry.type != FS_DIRECTORY)
+            rc = fs_fail(repo, -ENOTDIR, key, "%s", strerror(ENOTDIR));
     }
     return rc;
 }
 
 /* S3 tells only those who may list a bucket that a key is missing. */
-static bool seems_free(const struct repo *repo, int rc)
+static bool seems_free(const struct fs *repo, int rc)
 {
     return rc == -ENOENT || (rc == -EACCES && repo->ops->is_flat);
 }
@@ -126,7 +122,7 @@ static bool seems_free(const struct repo *repo, int rc)
 
 static void name_own(const struct archive *archive, const char *name, char *key)
 {
-    snprintf(key, OWN_KEY_MAX, "%016" PRIx64 "/" REPO_MANIFESTS "/%s",
+    snprintf(key, OWN_KEY_MAX, "%016" PRIx64 "/" FS_MANIFESTS "/%s",
              cluster_of(archive), name);
 }
 
@@ -134,30 +130,29 @@ static void name_own(const struct archive *archive, const char *name, char *key)
 static int put_text(const struct archive *archive, char *key, const char *text,
                     size_t size)
 {
-    struct repo *repo = archive->repo;
-    struct repo_entry entry = {.key = key,
-                               .text = "",
-                               .type = REPO_FILE,
-                               .mode = 0666,
-                               .size = size,
-                               .mtime_ns = (int64_t)clock_wall(clock_real()),
-                               .if_match = ""};
+    struct fs *repo = archive->repo;
+    struct copier copier = {.to = repo};
+    struct fs_entry entry = {.key = key,
+                             .type = FS_FILE,
+                             .mode = 0666,
+                             .size = size,
+                             .mtime_ns = (int64_t)clock_wall(clock_real())};
     int rc = make_directories(archive, key, NULL);
 
-    for (size_t at = 0; rc == 0 && at < size; at += chunk_at(at, size))
-        rc = repo->ops->write(repo, &entry, at, text + at, chunk_at(at, size));
-    repo->ops->abort(repo);
+    if (rc == 0)
+        rc = copy_file(&copier,
+                       &(struct copy){.from = entry, .to = key, .bytes = text});
     if (rc == 0 || rc == -EEXIST)
         rc = repo->ops->stat(repo, &entry);
-    return rc != 0 ? rc : repo_verify(repo, &entry, size, crc32c(0, text, size));
+    return rc != 0 ? rc : fs_verify(repo, &entry, size, crc32c(0, text, size));
 }
 
 /* This also tries the credentials, so that wrong ones seal no file. */
 static int begin(struct archive *archive)
 {
-    struct repo *repo = archive->repo;
+    struct fs *repo = archive->repo;
     char key[OWN_KEY_MAX];
-    struct repo_entry entry = {.key = key};
+    struct fs_entry entry = {.key = key};
     int rc = 0;
 
     name_own(archive, "README", key);
@@ -167,7 +162,7 @@ static int begin(struct archive *archive)
     return rc;
 }
 
-static int keep_last(void *last, const struct repo_entry *entry)
+static int keep_last(void *last, const struct fs_entry *entry)
 {
     if (strstr(entry->key, MANIFEST_SUFFIX) && strcmp(entry->key, last) > 0)
         snprintf(last, OWN_KEY_MAX, "%s", entry->key);
@@ -177,15 +172,15 @@ static int keep_last(void *last, const struct repo_entry *entry)
 /* Without the right to list, none is known. */
 static bool is_last(const struct archive *archive, const char *ending)
 {
-    char top[PATH_MAX], last[OWN_KEY_MAX] = "", error[REPO_ERROR_MAX];
-    struct repo *repo;
+    char top[PATH_MAX], last[OWN_KEY_MAX] = "", error[FS_ERROR_MAX];
+    struct fs *repo;
     bool is_listed;
 
-    tool_path(top, "%s/%016" PRIx64 "/" REPO_MANIFESTS, archive->repo->top,
+    tool_path(top, "%s/%016" PRIx64 "/" FS_MANIFESTS, archive->repo->top,
               cluster_of(archive));
     repo = origin_open(top, archive->options, error);
     is_listed = repo != NULL && repo->ops->list(repo, keep_last, last) == 0;
-    repo_close(repo);
+    fs_close(repo);
     return is_listed && strstr(last, ending) != NULL;
 }
 
@@ -193,12 +188,12 @@ int archive_manifest(struct archive *archive, struct manifest *manifest)
 {
     struct timespec now = clock_timespec((int64_t)clock_wall(clock_real()));
     char day[20], ending[32], name[64], key[OWN_KEY_MAX];
-    struct repo *repo = archive->repo;
+    struct fs *repo = archive->repo;
     size_t size = 0;
     char *text = manifest_encode(manifest, &size);
     struct tm tm;
     int rc = text != NULL ? begin(archive)
-                          : repo_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+                          : fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
 
     if (rc == 0) {
         strftime(day, sizeof(day), "%Y%m%dT%H%M%S", gmtime_r(&now.tv_sec, &tm));
@@ -254,41 +249,26 @@ static void name_key(struct upload *upload, uint64_t ino)
     make_utf8(upload->key);
 }
 
-/* Read the next chunk of the file into the buffer. */
-static int read_chunk(struct upload *upload, uint64_t offset, size_t length)
+static int fail_in_file(const struct upload *upload)
 {
-    size_t done = 0;
-
-    if (tool_interrupted())
-        return IN_CLUSTER;
-    if (length > 0 && (capstan_file_read(upload->file, offset, upload->buffer,
-                                         length, &done) != 0 ||
-                       done != length))
-        return fail_in_cluster(upload);
-    return repo_sum_chunk(&upload->crc, offset, upload->buffer, length);
+    if (!tool_interrupted())
+        fprintf(stderr, "capstan: %s\n", upload->copier.from->error);
+    return IN_CLUSTER;
 }
 
 static int send_bytes(struct upload *upload)
 {
-    uint64_t offset = 0, size = upload->entry.size;
-    struct repo *repo = upload->archive->repo;
-    int rc;
+    struct copy copy = {.from = upload->entry, .to = upload->key};
+    struct fs *repo = upload->archive->repo;
+    int rc = copy_file(&upload->copier, &copy);
 
-    do {
-        size_t length = chunk_at(offset, size);
-
-        if (read_chunk(upload, offset, length) != 0)
-            return IN_CLUSTER;
-        rc = repo->ops->write(repo, &upload->entry, offset, upload->buffer,
-                              length);
-        progress_add(upload->archive->progress, length);
-        offset += length;
-    } while (rc == 0 && offset < size);
-    repo->ops->abort(repo);
+    upload->crc = copy.crc;
+    if (rc != 0 && (upload->copier.failed != repo || rc == -ECANCELED))
+        return fail_in_file(upload);
     if (rc == -EEXIST)
         return KEY_RACED;
     if (rc != 0 || repo->ops->stat(repo, &upload->found) != 0 ||
-        repo_verify(repo, &upload->found, size, upload->crc) != 0)
+        fs_verify(repo, &upload->found, upload->entry.size, upload->crc) != 0)
         return fail_in_repository(upload);
     return 0;
 }
@@ -298,28 +278,36 @@ static int compare_chunk(void *ctx, uint64_t offset, const void *bytes,
                          size_t length)
 {
     struct upload *upload = ctx;
+    struct copier *copier = &upload->copier;
 
-    if (read_chunk(upload, offset, length) != 0)
-        return INT_MAX;
-    return memcmp(bytes, upload->buffer, length) == 0 ? 0 : KEY_TAKEN;
+    if (copier_reserve(copier, length + 1) != 0)
+        fs_fail(copier->from, -ENOMEM, upload->entry.key, "%s",
+                strerror(ENOMEM));
+    else if (fs_read(copier->from, &upload->entry, offset, copier->buffers,
+                     length) == 0)
+        return memcmp(bytes, copier->buffers, length) == 0
+                   ? fs_sum_chunk(&upload->crc, offset, bytes, length)
+                   : KEY_TAKEN;
+    fail_in_file(upload);
+    return INT_MAX;
 }
 
 static int try_key(struct upload *upload)
 {
-    struct repo *repo = upload->archive->repo;
-    struct repo_entry *found = &upload->found;
+    struct fs *repo = upload->archive->repo;
+    struct fs_entry *found = &upload->found;
     int rc;
 
-    *found = (struct repo_entry){.key = upload->key};
+    *found = (struct fs_entry){.key = upload->key};
     rc = repo->ops->stat(repo, found);
     if (seems_free(repo, rc))
         return send_bytes(upload);
     if (rc != 0)
         return fail_in_repository(upload);
-    if (found->type != REPO_FILE || found->size != upload->entry.size ||
+    if (found->type != FS_FILE || found->size != upload->entry.size ||
         found->is_cold)
         return KEY_TAKEN;
-    rc = repo_stream(repo, found, compare_chunk, upload);
+    rc = fs_stream(repo, found, compare_chunk, upload);
     if (rc == 0)
         progress_add(upload->archive->progress, found->size);
     return rc == 0                               ? 0
@@ -371,46 +359,44 @@ static int set_origin(struct upload *upload, uint64_t ino)
 static int upload_sealed(struct upload *upload, uint64_t ino)
 {
     struct archive *archive = upload->archive;
+    const struct fs_entry object = {.key = upload->key, .text = ""};
     struct capstan_origin origin;
     struct capstan_stat st;
     int rc;
 
-    if (origin_of(archive->repo, &upload->entry, &origin) != 0 ||
+    if (origin_of(archive->repo, &object, &origin) != 0 ||
         make_directories(archive, upload->key, upload->path) != 0 ||
         begin(archive) != 0)
         return fail_in_repository(upload);
-    if (capstan_inode_open(archive->session, ino, CAPSTAN_OPEN_READ,
-                           &upload->file, NULL) != 0 ||
+    if (capstan_access(archive->session, upload->path, R_OK) == -EACCES ||
         capstan_seal(archive->session, ino) != 0 ||
         capstan_inode_stat(archive->session, ino, &st) != 0)
         return fail_in_cluster(upload);
-    upload->entry.size = st.size;
+    upload->entry = directory_entry(upload->path + 1, &st, false);
     upload->entry.mode = (st.mode & 0664) | 0400;
-    upload->entry.mtime_ns = st.mtime_ns;
-    upload->buffer = malloc(chunk_at(0, st.size) + 1);
-    if (upload->buffer == NULL) {
-        tool_error(upload->path, "%s", strerror(ENOMEM));
-        return IN_CLUSTER;
-    }
+    upload->entry.is_sealed = true;
     rc = store(upload);
     return rc == 0 ? set_origin(upload, ino) : rc;
 }
 
 int archive_file(struct archive *archive, const char *path, uint64_t ino)
 {
-    struct upload upload = {.archive = archive,
-                            .path = path,
-                            .entry = {.key = upload.key,
-                                      .text = "",
-                                      .type = REPO_FILE,
-                                      .if_match = ""}};
-    int rc;
+    struct upload upload = {
+        .archive = archive,
+        .path = path,
+        .copier = {.from =
+                       directory_open(archive->session, "/", tool_interrupted),
+                   .to = archive->repo,
+                   .progress = archive->progress,
+                   .is_summing = true}};
+    int rc = IN_CLUSTER;
 
     name_key(&upload, ino);
-    rc = upload_sealed(&upload, ino);
-    archive->repo->ops->abort(archive->repo);
-    if (upload.file != NULL)
-        capstan_file_close(&upload.file);
-    free(upload.buffer);
+    if (upload.copier.from != NULL)
+        rc = upload_sealed(&upload, ino);
+    else
+        tool_error(path, "%s", strerror(ENOMEM));
+    fs_close(upload.copier.from);
+    copier_fini(&upload.copier);
     return rc;
 }

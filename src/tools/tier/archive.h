@@ -20,8 +20,8 @@
 
 struct archive {
     struct capstan_session *session;
-    struct repo *repo;
-    const struct repo_options *options; /* with which it was opened */
+    struct fs *repo;
+    const struct fs_options *options; /* with which it was opened */
     struct progress *progress; /* counts the uploaded bytes */
     bool is_begun;             /* README is there */
 };

@@ -20,14 +20,14 @@
 enum { RANK_UNCHOSEN, RANK_IMPLIED, RANK_KEY, RANK_MANIFEST };
 
 struct held {
-    struct repo_entry entry; /* first */
+    struct fs_entry entry; /* first */
     bool is_named;
 };
 
 struct archive_listing {
     struct archive_tree *tree;
-    struct repo *repo;
-    repo_found_fn *found;
+    struct fs *repo;
+    fs_found_fn *found;
     void *ctx;
     struct held *held;
     size_t nheld, held_room;
@@ -41,7 +41,7 @@ struct archive_listing {
 
 static int no_memory(const struct archive_listing *listing)
 {
-    return repo_fail(listing->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+    return fs_fail(listing->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
 }
 
 /* Takes the text, which may be NULL. @return it, or NULL. */
@@ -71,7 +71,7 @@ static int compare_paths(const char *a, const char *b)
 
 static int by_key(const void *a_p, const void *b_p)
 {
-    const struct repo_entry *a = a_p, *b = b_p;
+    const struct fs_entry *a = a_p, *b = b_p;
 
     return compare_paths(a->key, b->key);
 }
@@ -105,13 +105,13 @@ static bool was_passed(const struct archive_listing *listing, const char *key,
 /* Is it CLUSTER/.capstan-archive, or below? */
 static bool is_own(const char *key)
 {
-    size_t len = strlen("/" REPO_MANIFESTS);
+    size_t len = strlen("/" FS_MANIFESTS);
 
-    return strncmp(key + CLUSTER_LEN, "/" REPO_MANIFESTS, len) == 0 &&
+    return strncmp(key + CLUSTER_LEN, "/" FS_MANIFESTS, len) == 0 &&
            strchr("/", key[CLUSTER_LEN + len]) != NULL;
 }
 
-static int hold(struct archive_listing *listing, struct repo_entry entry)
+static int hold(struct archive_listing *listing, struct fs_entry entry)
 {
     entry.key = keep(listing, strdup(entry.key));
     entry.text = keep(listing, strdup(entry.text));
@@ -124,14 +124,14 @@ static int hold(struct archive_listing *listing, struct repo_entry entry)
     return 0;
 }
 
-static int see(void *ctx, const struct repo_entry *entry)
+static int see(void *ctx, const struct fs_entry *entry)
 {
     struct archive_listing *listing = ctx;
     const char *key = entry->key;
 
     if (strspn(key, "0123456789abcdef") == CLUSTER_LEN &&
         (key[CLUSTER_LEN] == '/' ||
-         (key[CLUSTER_LEN] == '\0' && entry->type == REPO_DIRECTORY)))
+         (key[CLUSTER_LEN] == '\0' && entry->type == FS_DIRECTORY)))
         return hold(listing, *entry);
     if (listing->tree->only != NULL)
         return 0;
@@ -139,7 +139,7 @@ static int see(void *ctx, const struct repo_entry *entry)
                     listing->npassed + 1, sizeof(*listing->passed)) != 0)
         return no_memory(listing);
     listing->passed[listing->npassed++] =
-        hash_of(key, entry->type == REPO_DIRECTORY);
+        hash_of(key, entry->type == FS_DIRECTORY);
     return listing->found(listing->ctx, entry);
 }
 
@@ -149,7 +149,7 @@ static int pass_held_on(const struct archive_listing *listing)
     const char *skipped = "";
 
     for (size_t i = 0; i < listing->nheld; i++) {
-        const struct repo_entry *entry = &listing->held[i].entry;
+        const struct fs_entry *entry = &listing->held[i].entry;
         size_t len = strlen(skipped);
         int rc = strncmp(entry->key, skipped, len) == 0 && entry->key[len] == '/'
                      ? 0
@@ -180,11 +180,11 @@ static int add_name(struct archive_listing *listing, struct archive_name name)
 static int add_described(void *ctx, const struct manifest_entry *entry)
 {
     struct archive_listing *listing = ctx;
-    struct held *held = entry->type != REPO_FILE
-                            ? NULL
-                            : bsearch(&(struct repo_entry){.key = entry->text},
-                                      listing->held, listing->nheld,
-                                      sizeof(*held), by_key);
+    struct held *held =
+        entry->type != FS_FILE
+            ? NULL
+            : bsearch(&(struct fs_entry){.key = entry->text}, listing->held,
+                      listing->nheld, sizeof(*held), by_key);
 
     if (held != NULL)
         held->is_named = true;
@@ -202,17 +202,17 @@ static int copy_chunk(void *text, uint64_t offset, const void *bytes,
     return 0;
 }
 
-static int read_manifest(struct archive_listing *listing, struct repo_entry entry)
+static int read_manifest(struct archive_listing *listing, struct fs_entry entry)
 {
     char *text = keep(listing, mem_calloc(1, entry.size + 1));
-    struct repo *repo = listing->repo;
-    int rc = text != NULL ? repo_stream(repo, &entry, copy_chunk, text)
+    struct fs *repo = listing->repo;
+    int rc = text != NULL ? fs_stream(repo, &entry, copy_chunk, text)
                           : no_memory(listing);
 
     if (rc == 0)
         rc = manifest_decode(text, entry.size, add_described, listing);
     if (rc == -EBADMSG)
-        repo_fail(repo, rc, entry.key, "is damaged, or of a later release");
+        fs_fail(repo, rc, entry.key, "is damaged, or of a later release");
     if (rc != -EBADMSG && rc != -ENOMEDIUM)
         return rc;
     repo->pass_over(repo->pass_over_ctx, repo, "");
@@ -228,13 +228,14 @@ static const char *last_name(const char *key)
 
 static int by_last_name(const void *a_p, const void *b_p)
 {
-    const struct repo_entry *a = a_p, *b = b_p;
+    const struct fs_entry *a = a_p, *b = b_p;
 
     return strcmp(last_name(a->key), last_name(b->key));
 }
 
 /* The last one whose name begins as `only` does. @return count: there is none. */
-static size_t choose(const struct archive_tree *tree, const struct repo_entry *all)
+static size_t choose(const struct archive_tree *tree,
+                     const struct fs_entry *all)
 {
     const char *start = strcmp(tree->only, "last") ? last_name(tree->only) : "";
 
@@ -246,7 +247,7 @@ static size_t choose(const struct archive_tree *tree, const struct repo_entry *a
 
 static int read_manifests(struct archive_listing *listing)
 {
-    struct repo_entry *all = mem_calloc(listing->nheld + 1, sizeof(*all));
+    struct fs_entry *all = mem_calloc(listing->nheld + 1, sizeof(*all));
     struct archive_tree *tree = listing->tree;
     size_t chosen = 0;
     int rc = 0;
@@ -254,17 +255,16 @@ static int read_manifests(struct archive_listing *listing)
     if (all == NULL)
         return no_memory(listing);
     for (size_t i = 0; i < listing->nheld; i++) {
-        const struct repo_entry *entry = &listing->held[i].entry;
+        const struct fs_entry *entry = &listing->held[i].entry;
 
-        if (is_own(entry->key) && entry->type == REPO_FILE &&
+        if (is_own(entry->key) && entry->type == FS_FILE &&
             strcmp(strrchr(entry->key, '.'), MANIFEST_SUFFIX) == 0)
             all[tree->nmanifests++] = *entry;
     }
     sort(all, tree->nmanifests, sizeof(*all), by_last_name);
     if (tree->only != NULL && (chosen = choose(tree, all)) == tree->nmanifests)
-        rc = repo_fail(listing->repo, -EINVAL, "",
-                       "has no manifest '%.100s' in */" REPO_MANIFESTS,
-                       tree->only);
+        rc = fs_fail(listing->repo, -EINVAL, "",
+                     "has no manifest '%.100s' in */" FS_MANIFESTS, tree->only);
     for (size_t i = 0; rc == 0 && i < tree->nmanifests; i++) {
         listing->rank = tree->only == NULL || i == chosen ? RANK_MANIFEST + i
                                                           : RANK_UNCHOSEN;
@@ -276,7 +276,7 @@ static int read_manifests(struct archive_listing *listing)
 
 /* With the directories above it, unless the name before has them too. */
 static int add_undescribed(struct archive_listing *listing, const char *path,
-                           const struct repo_entry *object, bool is_raw)
+                           const struct fs_entry *object, bool is_raw)
 {
     const struct archive_tree *tree = listing->tree;
     const struct archive_name *last =
@@ -286,7 +286,7 @@ static int add_undescribed(struct archive_listing *listing, const char *path,
 
     for (size_t len = 0; rc == 0 && path != NULL && path[len] != '\0'; len++) {
         struct archive_name name = {
-            .entry = {.text = "", .type = REPO_DIRECTORY, .mode = 0700},
+            .entry = {.text = "", .type = FS_DIRECTORY, .mode = 0700},
             .rank = RANK_IMPLIED};
 
         if (path[len] != '/' || strncmp(before, path, len + 1) == 0)
@@ -313,12 +313,12 @@ static int add_unnamed(struct archive_listing *listing)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < listing->nheld; i++) {
-        const struct repo_entry *entry = &listing->held[i].entry;
+        const struct fs_entry *entry = &listing->held[i].entry;
         const char *path = entry->key + CLUSTER_LEN + 1;
-        bool is_raw = entry->type != REPO_FILE || !repo_key_is_archive(entry->key);
+        bool is_raw = entry->type != FS_FILE || !fs_key_is_archive(entry->key);
 
-        if (listing->held[i].is_named || entry->type == REPO_DIRECTORY ||
-            is_own(entry->key) || repo_is_temporary(entry->key))
+        if (listing->held[i].is_named || entry->type == FS_DIRECTORY ||
+            is_own(entry->key) || fs_is_temporary(entry->key))
             continue;
         listing->tree->nundescribed += !is_raw;
         path = is_raw ? entry->key
@@ -358,7 +358,7 @@ static void decide(const struct archive_listing *listing)
     sort(tree->names, tree->count, sizeof(*tree->names), by_path_and_rank);
     for (size_t i = 0; i < tree->count; i++) {
         struct archive_name *name = &tree->names[i];
-        bool is_directory = name->entry.type == REPO_DIRECTORY;
+        bool is_directory = name->entry.type == FS_DIRECTORY;
         const char *path = name->entry.path;
 
         name->is_shown = name->rank != RANK_UNCHOSEN && follows(path, directory) &&
@@ -411,23 +411,23 @@ static int show(const struct archive_listing *listing,
                 const struct archive_name *name)
 {
     const struct manifest_entry *from = &name->entry;
-    const struct repo_entry *object = name->object;
-    struct repo *repo = listing->repo;
+    const struct fs_entry *object = name->object;
+    struct fs *repo = listing->repo;
 
     if (name->is_raw)
         return listing->found(listing->ctx, object);
-    if (from->type != REPO_FILE || (object != NULL && object->size == from->size))
+    if (from->type != FS_FILE || (object != NULL && object->size == from->size))
         return listing->found(
             listing->ctx,
-            &(struct repo_entry){.key = from->path,
-                                 .text = from->text,
-                                 .type = from->type,
-                                 .mode = from->mode & 0777,
-                                 .size = from->size,
-                                 .mtime_ns = from->mtime_ns,
-                                 .is_cold = object != NULL && object->is_cold});
-    repo_fail(repo, -ESTALE, from->text, "%s, so there is no %.400s",
-              object == NULL ? "is gone" : "has another size", from->path);
+            &(struct fs_entry){.key = from->path,
+                               .text = from->text,
+                               .type = from->type,
+                               .mode = from->mode & 0777,
+                               .size = from->size,
+                               .mtime_ns = from->mtime_ns,
+                               .is_cold = object != NULL && object->is_cold});
+    fs_fail(repo, -ESTALE, from->text, "%s, so there is no %.400s",
+            object == NULL ? "is gone" : "has another size", from->path);
     repo->pass_over(repo->pass_over_ctx, repo, from->path);
     return 0;
 }
@@ -470,14 +470,14 @@ static int list_archive(struct archive_listing *listing)
     return rc == 0 ? show_all(listing) : rc;
 }
 
-static int list(struct repo *repo, repo_found_fn *found, void *ctx)
+static int list(struct fs *repo, fs_found_fn *found, void *ctx)
 {
     struct archive_tree *tree = (struct archive_tree *)(uintptr_t)repo->ops;
     struct archive_listing *listing = mem_calloc(1, sizeof(*listing));
     int rc;
 
     if ((tree->listing = listing) == NULL)
-        return repo_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+        return fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
     *listing = (struct archive_listing){
         .tree = tree, .repo = repo, .found = found, .ctx = ctx};
     if ((rc = tree->plain->list(repo, see, listing)) != 0)
@@ -487,7 +487,7 @@ static int list(struct repo *repo, repo_found_fn *found, void *ctx)
                                                      : pass_held_on(listing);
 }
 
-void archive_tree_attach(struct archive_tree *tree, struct repo *repo)
+void archive_tree_attach(struct archive_tree *tree, struct fs *repo)
 {
     tree->plain = repo->ops;
     tree->ops = *repo->ops;
@@ -526,7 +526,7 @@ struct archive_name *archive_tree_find(const struct archive_tree *tree,
     for (; low < tree->count && !strcmp(tree->names[low].entry.path, path); low++) {
         struct archive_name *name = &tree->names[low];
 
-        if (name->entry.type == REPO_FILE && !name->is_raw &&
+        if (name->entry.type == FS_FILE && !name->is_raw &&
             (object != NULL ? strcmp(name->entry.text, object) == 0
                             : name->is_shown))
             return name;

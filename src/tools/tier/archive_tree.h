@@ -27,13 +27,13 @@ struct archive_name {
     uint64_t ino; /* for the caller */
     /* inside */
     size_t rank;
-    const struct repo_entry *object;
+    const struct fs_entry *object;
     bool is_raw; /* under its own key, like any file of a repository */
 };
 
 struct archive_tree {
-    struct repo_ops ops; /* first */
-    const struct repo_ops *plain;
+    struct fs_ops ops; /* first */
+    const struct fs_ops *plain;
     const char *only; /* a manifest's name, "last", or NULL: all */
     /* After the listing */
     struct archive_name *names; /* directories come before their contents */
@@ -46,7 +46,7 @@ struct archive_tree {
 
 /** Change the repository's list(), which may then be called once.
  *  @param tree  zeroed but for `only`; to be ended after the repository. */
-void archive_tree_attach(struct archive_tree *tree, struct repo *repo);
+void archive_tree_attach(struct archive_tree *tree, struct fs *repo);
 void archive_tree_fini(struct archive_tree *tree);
 
 /** @param object  NULL: the version that is shown; else any with this object.

@@ -16,7 +16,7 @@
 #include <capstan/tier.h>
 
 #include "base/crc32c.h"
-#include "repository/repository.h"
+#include "fs/fs.h"
 #include "tools/deploy/deploy.h"
 
 #define PREFIX "mover-"
@@ -206,7 +206,7 @@ static void add_settings(struct words *record)
 {
     char word[PATH_MAX], real[PATH_MAX];
 
-    if (repo_s3_store(real, sizeof(real))) {
+    if (fs_s3_store(real, sizeof(real))) {
         tool_path(word, STORE "=%s", real);
         add(record, word);
     }
@@ -280,7 +280,7 @@ static bool has_our_keys(pid_t pid)
 
 static bool is_bucket(const char *repository)
 {
-    return strncmp(repository, REPO_S3, strlen(REPO_S3)) == 0;
+    return strncmp(repository, FS_S3, strlen(FS_S3)) == 0;
 }
 
 /* @param fd  of the record, locked. */
@@ -365,7 +365,7 @@ int background_check(const struct tool_place *place, const char *repository)
     int rc = 0;
 
     if (!is_bucket(repository) || getenv("HOME") == NULL ||
-        !repo_s3_store(ours, sizeof(ours)))
+        !fs_s3_store(ours, sizeof(ours)))
         return 0;
     if (find_home(place, repository, &home) != 0)
         return -1;

@@ -12,7 +12,7 @@
 #define HEAD "capstan manifest 1\n"
 #define END "end %08" PRIx32 "\n"
 #define END_LEN 13
-#define TYPES "dfl" /* by enum repo_type */
+#define TYPES "dfl" /* by enum fs_type */
 
 const char manifest_readme[] =
     "This is an archive of Capstan. `capstan import ARCHIVE DIR` gives its tree "
@@ -84,7 +84,7 @@ void manifest_add(struct manifest *manifest, const struct manifest_entry *entry)
     if (line != NULL && mem_reserve(&manifest->lines, &manifest->room,
                                     manifest->count + 1, sizeof(line)) == 0) {
         manifest->lines[manifest->count++] = line;
-        manifest->files += entry->type == REPO_FILE;
+        manifest->files += entry->type == FS_FILE;
     } else {
         manifest->is_short = true;
         free(line);
@@ -152,14 +152,14 @@ static bool decode_line(char *line, struct manifest_entry *entry)
         return false;
     *entry = (struct manifest_entry){
         .path = fields[0],
-        .type = (enum repo_type)(strlen(TYPES) - strlen(type)),
+        .type = (enum fs_type)(strlen(TYPES) - strlen(type)),
         .mode = (uint32_t)strtoul(fields[2], NULL, 8) & 07777,
         .mtime_ns = strtoll(fields[3], NULL, 10),
         .size = strtoull(fields[4], NULL, 10),
         .crc = (uint32_t)strtoul(fields[5], NULL, 16),
         .text = fields[6],
         .etag = fields[7]};
-    return repo_key_is_valid(entry->path) && strlen(entry->path) < PATH_MAX;
+    return fs_key_is_valid(entry->path) && strlen(entry->path) < PATH_MAX;
 }
 
 int manifest_decode(char *text, size_t size, manifest_entry_fn *take, void *ctx)

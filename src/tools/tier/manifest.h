@@ -12,7 +12,7 @@
 
 #include <pthread.h>
 
-#include "repository/repository.h"
+#include "fs/fs.h"
 
 #define MANIFEST_SUFFIX ".manifest"
 
@@ -22,7 +22,7 @@ struct manifest_entry {
     const char *path; /* in the cluster, without its first slash */
     const char *text; /* a file's object, a link's target, or "" */
     const char *etag; /* with which the object was read back, or "" */
-    enum repo_type type;
+    enum fs_type type;
     uint32_t mode, crc;
     uint64_t size;
     int64_t mtime_ns;

@@ -51,7 +51,7 @@ struct mover {
 struct worker {
     struct mover *mover;
     struct capstan_session *session;
-    struct repo *repo; /* opened anew after a failure: keys may have changed */
+    struct fs *repo; /* opened anew after a failure: keys may have changed */
     struct capstan_batch_fetch batch[CAPSTAN_FETCH_BATCH_MAX];
     bool is_whole[CAPSTAN_FETCH_BATCH_MAX]; /* copied, and not ended yet */
     size_t count;                           /* of the batch; mostly 1 */
@@ -68,7 +68,7 @@ static _Thread_local struct worker *this_worker;
 
 void mover_log(const char *format, ...)
 {
-    char stamp[32], text[REPO_ERROR_MAX];
+    char stamp[32], text[FS_ERROR_MAX];
     time_t now = time(NULL);
     va_list args;
     struct tm tm;
@@ -80,10 +80,10 @@ void mover_log(const char *format, ...)
     fprintf(stderr, "%s %s\n", stamp, text);
 }
 
-struct repo_options mover_repo_options(const struct mover_options *options,
-                                       repo_stopped_fn *is_stopped)
+struct fs_options mover_repo_options(const struct mover_options *options,
+                                     fs_stopped_fn *is_stopped)
 {
-    struct repo_options how = options->how;
+    struct fs_options how = options->how;
 
     how.is_stopped = is_stopped;
     how.patience_sec = PATIENCE_SEC;
@@ -141,7 +141,7 @@ static int fail(struct worker *worker, const char *cause, const char *remedy)
 
 static int fail_in_repository(struct worker *worker)
 {
-    struct repo *repo = worker->repo;
+    struct fs *repo = worker->repo;
     const char *remedy = "";
 
     if (repo->code == -ESTALE && !worker->info.origin.is_archive)
@@ -150,7 +150,7 @@ static int fail_in_repository(struct worker *worker)
         remedy = "; `capstan mover --background REPOSITORY` takes new keys";
     if (repo->code != -ECANCELED)
         fail(worker, repo->error, remedy);
-    repo_close(repo);
+    fs_close(repo);
     worker->repo = NULL;
     return -1;
 }
@@ -222,9 +222,9 @@ static void outwait_time(struct worker *worker, int64_t mtime_ns)
 static int copy_in(struct worker *worker)
 {
     const struct mover_options *options = &worker->mover->options;
-    const struct repo_options how = mover_repo_options(options, is_stopped);
-    char error[REPO_ERROR_MAX];
-    struct repo_entry entry;
+    const struct fs_options how = mover_repo_options(options, is_stopped);
+    char error[FS_ERROR_MAX];
+    struct fs_entry entry;
     int rc;
 
     if (worker->repo == NULL &&
@@ -237,7 +237,7 @@ static int copy_in(struct worker *worker)
         outwait_time(worker, entry.mtime_ns);
     if (enter(worker, false) != 0)
         return -1;
-    rc = repo_stream(worker->repo, &entry, write_chunk, worker);
+    rc = fs_stream(worker->repo, &entry, write_chunk, worker);
     return rc < 0 ? fail_in_repository(worker) : rc;
 }
 
@@ -386,7 +386,7 @@ static void *work(void *arg)
     }
     mover->idle--;
     pthread_mutex_unlock(&mover->lock);
-    repo_close(worker.repo);
+    fs_close(worker.repo);
     capstan_session_close(&worker.session);
     this_worker = NULL;
     pthread_mutex_lock(&mover->lock);
@@ -485,12 +485,12 @@ int mover_run(const struct mover_options *given)
                           .eviction = {.options = &mover.options,
                                        .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;
-    struct repo *repo = origin_open(given->repository, &given->how, NULL);
+    struct fs *repo = origin_open(given->repository, &given->how, NULL);
     struct capstan_session *session;
     pthread_t archiver;
     bool is_archiving;
 
-    repo_close(repo);
+    fs_close(repo);
     if (repo == NULL || tool_session_open(&given->place, &session) != TOOL_OK)
         return -1;
     options->jobs = given->jobs != 0 ? given->jobs : JOBS;

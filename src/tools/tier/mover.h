@@ -21,7 +21,7 @@ struct mover_options {
     const char *pid_file, *archive;
     uint64_t jobs, high, low, space;
     uint64_t release_after, archive_after, keep_unread;
-    struct repo_options how;
+    struct fs_options how;
 };
 
 /** Rows for an options table; `capstan import` has them too. */
@@ -40,8 +40,8 @@ struct mover_options {
      OPTION_AGE, &(o)->keep_unread, 1, OPTION_AGE_MAX}
 
 /** How to reach a repository while readers wait. */
-struct repo_options mover_repo_options(const struct mover_options *options,
-                                       repo_stopped_fn *is_stopped);
+struct fs_options mover_repo_options(const struct mover_options *options,
+                                     fs_stopped_fn *is_stopped);
 
 /** @return OPTIONS_RUN or TOOL_USAGE (said). */
 int mover_options_check(const struct mover_options *options);

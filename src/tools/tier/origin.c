@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "fs/directory.h"
 #include "tools/tool.h"
-#include "tools/trees/directory.h"
 
 #define IMPORT_MARK '\t'
 #define HASH_DIGITS 16
@@ -42,27 +42,27 @@ int origin_repository(const char *typed, char *name)
     return 0;
 }
 
-struct repo *origin_open(const char *name, const struct repo_options *options,
-                         char *error)
+struct fs *origin_open(const char *name, const struct fs_options *options,
+                       char *error)
 {
     size_t scheme = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789");
-    char own[REPO_ERROR_MAX], *text = error != NULL ? error : own;
-    struct repo *repo = NULL;
+    char own[FS_ERROR_MAX], *text = error != NULL ? error : own;
+    struct fs *repo = NULL;
 
-    snprintf(text, REPO_ERROR_MAX, "%s: %s", name, strerror(ENOMEM));
-    if (strncmp(name, REPO_S3, strlen(REPO_S3)) == 0)
-        repo = repo_s3_open(name, options, text);
+    snprintf(text, FS_ERROR_MAX, "%s: %s", name, strerror(ENOMEM));
+    if (strncmp(name, FS_S3, strlen(FS_S3)) == 0)
+        repo = fs_s3_open(name, options, text);
     else if (*name != '\0' && strncmp(name + scheme, "://", 3) != 0)
         repo = directory_open(NULL, name, options->is_stopped);
     else
-        snprintf(text, REPO_ERROR_MAX,
+        snprintf(text, FS_ERROR_MAX,
                  "'%s': neither a directory nor s3://BUCKET/PREFIX", name);
     if (repo == NULL && error == NULL)
         fprintf(stderr, "capstan: %s\n", text);
     return repo;
 }
 
-static void version_of(const struct repo *repo, const struct repo_entry *entry,
+static void version_of(const struct fs *repo, const struct fs_entry *entry,
                        char *version)
 {
     if (repo->ops->is_flat)
@@ -72,7 +72,7 @@ static void version_of(const struct repo *repo, const struct repo_entry *entry,
                  entry->is_followed ? "L" : "", entry->mtime_ns);
 }
 
-int origin_of(struct repo *repo, const struct repo_entry *entry,
+int origin_of(struct fs *repo, const struct fs_entry *entry,
               struct capstan_origin *origin)
 {
     *origin = (struct capstan_origin){.crc = 0};
@@ -83,8 +83,8 @@ int origin_of(struct repo *repo, const struct repo_entry *entry,
         snprintf(origin->key, CAPSTAN_KEY_MAX, "%s", entry->key) <
             CAPSTAN_KEY_MAX)
         return 0;
-    return repo_fail(repo, -ENAMETOOLONG, entry->key, "%s",
-                     strerror(ENAMETOOLONG));
+    return fs_fail(repo, -ENAMETOOLONG, entry->key, "%s",
+                   strerror(ENAMETOOLONG));
 }
 
 static uint64_t hash_of(uint64_t seed, const char *text)
@@ -146,30 +146,30 @@ void origin_etag(const struct capstan_origin *archived, char *etag_out)
     *strchrnul(etag_out, IMPORT_MARK) = '\0';
 }
 
-int origin_find(struct repo *repo, const struct capstan_origin *origin,
-                uint64_t size, bool is_asking, struct repo_entry *entry)
+int origin_find(struct fs *repo, const struct capstan_origin *origin,
+                uint64_t size, bool is_asking, struct fs_entry *entry)
 {
     char version[CAPSTAN_VERSION_MAX];
     int rc;
 
-    *entry = (struct repo_entry){.key = origin->key,
-                                 .text = origin->version,
-                                 .type = REPO_FILE,
-                                 .is_followed = origin_is_followed(origin),
-                                 .size = size};
-    if (!repo_key_is_valid(origin->key))
-        return repo_fail(repo, -EINVAL, origin->key, "leaves the repository");
+    *entry = (struct fs_entry){.key = origin->key,
+                               .text = origin->version,
+                               .type = FS_FILE,
+                               .is_followed = origin_is_followed(origin),
+                               .size = size};
+    if (!fs_key_is_valid(origin->key))
+        return fs_fail(repo, -EINVAL, origin->key, "leaves the repository");
     if (repo->ops->is_flat && !origin->is_archive && !is_asking)
         return 0;
     rc = repo->ops->stat(repo, entry);
     if (rc == -ENOENT || rc == -ENOTDIR)
-        return repo_fail(repo, -ESTALE, origin->key, "is gone");
+        return fs_fail(repo, -ESTALE, origin->key, "is gone");
     if (rc != 0)
         return rc;
     version_of(repo, entry, version);
-    if (entry->type != REPO_FILE || entry->size != size ||
+    if (entry->type != FS_FILE || entry->size != size ||
         (!origin->is_archive && strcmp(version, origin->version) != 0))
-        return repo_fail(repo, -ESTALE, origin->key, "has changed");
+        return fs_fail(repo, -ESTALE, origin->key, "has changed");
     return 0;
 }
 
@@ -177,7 +177,7 @@ int origin_check(struct origin_checker *checker,
                  const struct capstan_tier_stat *file)
 {
     char etag[CAPSTAN_VERSION_MAX];
-    struct repo_entry entry;
+    struct fs_entry entry;
     int rc;
 
     if (strcmp(checker->name, file->origin.repository) != 0) {
@@ -191,12 +191,12 @@ int origin_check(struct origin_checker *checker,
         return checker->failure;
     rc = origin_find(checker->repo, &file->origin, file->size, true, &entry);
     if (rc == 0 && entry.is_cold)
-        rc = repo_fail(checker->repo, -ENOMEDIUM, entry.key,
-                       "is in cold storage, where a read needs a restore first");
+        rc = fs_fail(checker->repo, -ENOMEDIUM, entry.key,
+                     "is in cold storage, where a read needs a restore first");
     origin_etag(&file->origin, etag);
     if (rc == 0 && file->origin.is_archive && file->state != CAPSTAN_ABSENT &&
         (*entry.text == '\0' || strcmp(entry.text, etag) != 0))
-        rc = repo_verify(checker->repo, &entry, file->size, file->origin.crc);
+        rc = fs_verify(checker->repo, &entry, file->size, file->origin.crc);
     if (rc != 0)
         memcpy(checker->error, checker->repo->error, sizeof(checker->error));
     if ((rc == -EIO || rc == -EACCES) && checker->repo->ops->is_flat)
@@ -206,7 +206,7 @@ int origin_check(struct origin_checker *checker,
 
 void origin_checker_reset(struct origin_checker *checker)
 {
-    repo_close(checker->repo);
+    fs_close(checker->repo);
     checker->repo = NULL;
     checker->name[0] = '\0';
 }

@@ -17,14 +17,14 @@
 
 #include <capstan/tier.h>
 
-#include "repository/repository.h"
+#include "fs/fs.h"
 
-/** Rows for an options table, of a struct repo_s3_options. */
-#define REPO_S3_PAYER_OPTION(s3)                                               \
+/** Rows for an options table, of a struct fs_s3_options. */
+#define FS_S3_PAYER_OPTION(s3)                                                 \
     {0, "requester-pays", NULL, "S3: accept the charges of such a bucket",     \
      OPTION_FLAG, &(s3)->is_requester_paying, 0, 0}
-#define REPO_S3_OPTIONS(s3)                                                    \
-    REPO_S3_PAYER_OPTION(s3),                                                  \
+#define FS_S3_OPTIONS(s3)                                                      \
+    FS_S3_PAYER_OPTION(s3),                                                    \
     {0, "sse", "KIND", "S3: encrypt new objects: AES256 or aws:kms",           \
      OPTION_TEXT, &(s3)->sse, 0, 0},                                           \
     {0, "sse-kms-key-id", "ID", "S3: with this key of KMS", OPTION_TEXT,       \
@@ -36,12 +36,12 @@
 int origin_repository(const char *typed, char *name);
 
 /** Open s3://BUCKET/PREFIX or a directory. Neither is looked at yet.
- *  @param error  REPO_ERROR_MAX bytes; NULL: said. @return NULL on failure. */
-struct repo *origin_open(const char *name, const struct repo_options *options,
-                         char *error);
+ *  @param error  FS_ERROR_MAX bytes; NULL: said. @return NULL on failure. */
+struct fs *origin_open(const char *name, const struct fs_options *options,
+                       char *error);
 
 /** @return 0 or -ENAMETOOLONG. */
-int origin_of(struct repo *repo, const struct repo_entry *entry,
+int origin_of(struct fs *repo, const struct fs_entry *entry,
               struct capstan_origin *origin_out);
 
 /** Let a file's new origin, in an archive, remember the import of its old one. */
@@ -71,21 +71,21 @@ void origin_etag(const struct capstan_origin *archived, char *etag_out);
 /** The entry with which to read a file; it borrows from `origin` and `repo`.
  *  @param is_asking  ask also where read() would notice a change by itself.
  *  @return 0, -ESTALE (it has changed or is gone), or as stat(). */
-int origin_find(struct repo *repo, const struct capstan_origin *origin,
-                uint64_t size, bool is_asking, struct repo_entry *entry_out);
+int origin_find(struct fs *repo, const struct capstan_origin *origin,
+                uint64_t size, bool is_asking, struct fs_entry *entry_out);
 
 /* Asks whether origins still have their files, before these are released. */
 struct origin_checker {
-    struct repo_options options;
-    struct repo *repo; /* that of the last origin */
+    struct fs_options options;
+    struct fs *repo;   /* that of the last origin */
     int failure;       /* not 0: it could not be asked, and is not again */
     char name[CAPSTAN_REPOSITORY_MAX];
-    char error[REPO_ERROR_MAX];
+    char error[FS_ERROR_MAX];
 };
 
 /** The archive of a present file is read back, unless S3 has the ETag that it
  *  had when it was read back first: a directory's times prove nothing.
- *  @return as origin_find() and repo_verify(), or -ENOMEDIUM: it is there, but
+ *  @return as origin_find() and fs_verify(), or -ENOMEDIUM: it is there, but
  *          cold. The cause is in `error`. */
 int origin_check(struct origin_checker *checker,
                  const struct capstan_tier_stat *file);

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Copying as the trade of a crew: each member has buffers of its own.
+ * Copying as the trade of a crew: each member has a copier of its own.
  */
 #include "tools/trees/copy_jobs.h"
 
 #include <errno.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <capstan/tier.h>
 
-#include "tools/trees/batch.h"
-#include "tools/trees/copy_batch.h"
+#include "fs/batch.h"
+#include "fs/directory.h"
+#include "tools/copy/copy.h"
 #include "tools/trees/workers.h"
 
 #define TREE_JOBS 4
@@ -27,74 +29,73 @@ struct copy_jobs {
     atomic_bool *is_timed_out;
 };
 
+struct copy_job {
+    struct copy copy;
+    struct capstan_stat stat; /* of the source */
+    int rc;                   /* after a batch; -EAGAIN: it is still due */
+    char paths[];
+};
+
 static int fit(void *ctx, struct capstan_session *session, void **kit_out)
 {
     const struct copy_jobs *jobs = ctx;
-    struct copy *copy = calloc(1, sizeof(*copy));
+    const struct tree_wish *wish = jobs->wish;
+    struct copier *copier = *kit_out = calloc(1, sizeof(*copier));
 
-    if (copy == NULL) {
-        tool_error("copy", "%s", strerror(ENOMEM));
-        return -1;
-    }
-    *kit_out = copy;
-    if (copy_init(copy, session, jobs->progress) != 0)
-        return -1;
-    copy->is_kept = jobs->wish->is_kept;
-    copy->guard.index = jobs->origins;
-    copy->stripe_size = (uint32_t)jobs->wish->stripe_size;
-    copy->width = (uint16_t)jobs->wish->width;
-    return 0;
+    if (copier != NULL)
+        *copier = (struct copier){
+            .from = directory_open(wish->is_from_remote ? session : NULL, NULL,
+                                   tool_interrupted),
+            .to = directory_open(wish->is_to_remote ? session : NULL, NULL,
+                                 tool_interrupted),
+            .progress = jobs->progress,
+            .guard = {.index = jobs->origins, .session = session},
+            .layout = {.stripe_size = (uint32_t)wish->stripe_size,
+                       .width = (uint16_t)wish->width},
+            .is_forced = true};
+    if (copier != NULL && copier->from != NULL && copier->to != NULL)
+        return 0;
+    tool_error("copy", "%s", strerror(ENOMEM));
+    return -1;
 }
 
 static void unfit(void *kit)
 {
-    if (kit != NULL)
-        copy_fini(kit);
-    free(kit);
+    struct copier *copier = kit;
+
+    if (copier == NULL)
+        return;
+    fs_close(copier->from);
+    fs_close(copier->to);
+    copier_fini(copier);
+    free(copier);
 }
 
-/* As for cp(1), that is a mistake. */
-static bool is_onto_itself(const struct tree_wish *wish, const struct side *to,
-                           const struct copy_job *job)
+static int say(const struct copier *copier, int rc)
 {
+    if (rc != 0)
+        fprintf(stderr, "capstan: %s\n", copier->failed->error);
+    return rc == 0 ? 0 : -1;
+}
+
+/* As for cp(1), a copy onto itself is a mistake, unless two versions share the
+ * file. */
+static int copy_one(struct copier *copier, struct copy_job *job)
+{
+    struct capstan_session *session = copier->to->session;
+    struct capstan_tier_stat tier;
     struct capstan_stat there;
 
-    return wish->is_from_remote && wish->is_to_remote &&
-           side_stat(to, job->to, true, &there) == 0 &&
-           there.ino == job->stat.ino;
-}
-
-/* Two versions share the file, so there is nothing to copy. */
-static bool is_shared(struct capstan_session *session, const struct copy_job *job)
-{
-    struct capstan_tier_stat tier;
-
-    return job->stat.nlink > 1 &&
-           capstan_tier_stat(session, job->stat.ino, &tier) == 0 &&
-           tier.state >= CAPSTAN_SEALED;
-}
-
-static int copy_one(const struct tree_wish *wish,
-                    struct capstan_session *session, struct copy *copy,
-                    const struct copy_job *job)
-{
-    struct side to = {wish->is_to_remote ? session : NULL};
-    struct copy_end from_end = {job->from, wish->is_from_remote};
-    struct copy_end to_end = {job->to, wish->is_to_remote};
-    int rc;
-
-    if (is_onto_itself(wish, &to, job)) {
-        if (is_shared(session, job))
-            return 0;
-        tool_error(job->to, "is the file that was to be copied");
-        return -1;
-    }
-    if ((job->bytes != NULL ? copy_bytes(copy, job->bytes, to_end, &job->stat)
-                            : copy_file(copy, from_end, to_end, &job->stat)) != 0)
-        return -1;
-    if (wish->is_kept && (rc = side_set(&to, job->to, &job->stat)) != 0)
-        return side_fail(&to, job->to, rc);
-    return 0;
+    if (session == NULL || copier->from->session == NULL ||
+        capstan_stat(session, job->copy.to, &there) != 0 ||
+        there.ino != job->stat.ino)
+        return say(copier, copy_file(copier, &job->copy));
+    if (job->stat.nlink > 1 &&
+        capstan_tier_stat(session, there.ino, &tier) == 0 &&
+        tier.state >= CAPSTAN_SEALED)
+        return 0;
+    tool_error(job->copy.to, "is the file that was to be copied");
+    return -1;
 }
 
 /* By number, so that the file that is linked is the one that was sealed. */
@@ -108,38 +109,33 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
 
     if (*jobs->is_timed_out)
         return -1;
-    rc = capstan_resolve(session, job->from, 0, &ino);
+    rc = capstan_resolve(session, job->copy.from.key, 0, &ino);
     if (rc == 0)
         rc = capstan_seal(session, ino);
     if (rc == -EPERM) {
-        tool_error(job->from,
+        tool_error(job->copy.from.key,
                    "only its owner, user %u, can seal it, by `capstan clone`",
                    (unsigned)job->stat.uid);
         return -1;
     }
     if (rc == 0)
-        rc = capstan_resolve_parent(session, job->to, &dir, name);
+        rc = capstan_resolve_parent(session, job->copy.to, &dir, name);
     if (rc == 0)
         rc = capstan_link_at(session, ino, dir, name, NULL);
     /* A batch has made the link, and could not tell whether it had lasted. */
-    if (rc == -EEXIST && capstan_resolve(session, job->to, 0, &there) == 0 &&
-        there == ino)
+    if (rc == -EEXIST &&
+        capstan_resolve(session, job->copy.to, 0, &there) == 0 && there == ino)
         rc = 0;
     if (rc == -ETIMEDOUT)
         *jobs->is_timed_out = true;
     if (rc != 0)
-        return side_fail(&side, job->from, rc);
+        return side_fail(&side, job->copy.from.key, rc);
     progress_add(jobs->progress, 1);
     return 0;
 }
 
-static void drop(void *ctx, void *job_p)
+static void drop(void *ctx, void *job)
 {
-    struct copy_job *job = job_p;
-
-    (void)ctx;
-    free(job->from);
-    free(job->to);
     free(job);
 }
 
@@ -148,7 +144,7 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
 {
     struct copy_jobs *jobs = ctx;
     int rc = jobs->wish->is_linked ? link_one(jobs, session, job)
-                                   : copy_one(jobs->wish, session, kit, job);
+                                   : copy_one(kit, job);
 
     drop(ctx, job);
     return rc;
@@ -158,9 +154,9 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
 static int finish(struct copy_jobs *jobs, struct capstan_session *session,
                   void *kit, struct copy_job *job)
 {
-    int rc = job->state == COPY_DONE ? 0 : -1;
+    int rc = job->rc == 0 ? 0 : -1;
 
-    if (job->state == COPY_DUE && !tool_interrupted())
+    if (job->rc == -EAGAIN && !tool_interrupted())
         return work(jobs, session, kit, job);
     drop(jobs, job);
     return rc;
@@ -171,8 +167,7 @@ static uint64_t weigh(void *ctx, const void *job_p)
     const struct tree_wish *wish = ((const struct copy_jobs *)ctx)->wish;
     const struct copy_job *job = job_p;
 
-    if (job->stat.type != CAPSTAN_FILE || strcmp(job->from, "-") == 0 ||
-        strcmp(job->to, "-") == 0)
+    if (job->copy.from.type != FS_FILE || strcmp(job->copy.to, "-") == 0)
         return CREW_ALONE;
     return wish->is_linked ? 0 : job->stat.size;
 }
@@ -184,11 +179,11 @@ static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
 
     batch_begin(&batch, &(struct side){session});
     for (size_t i = 0; i < count; i++)
-        batch_add(&batch, all[i]->to)->stat.ino = all[i]->stat.ino;
+        batch_add(&batch, all[i]->copy.to)->stat.ino = all[i]->stat.ino;
     if (*batch.timeout == '\0')
         batch_call(&batch, capstan_batch_clone);
     for (size_t i = 0; i < count && *batch.timeout == '\0'; i++) {
-        all[i]->state = batch.files[i].rc == 0 ? COPY_DONE : COPY_DUE;
+        all[i]->rc = batch.files[i].rc == 0 ? 0 : -EAGAIN;
         progress_add(jobs->progress, batch.files[i].rc == 0);
     }
     if (*batch.timeout != '\0') {
@@ -197,9 +192,25 @@ static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
         while (first + 1 < count && !batch_has_timed_out(&batch, first))
             first++;
         *jobs->is_timed_out = true;
-        tool_error(all[first]->from, "%s", batch.timeout);
+        tool_error(all[first]->copy.from.key, "%s", batch.timeout);
     }
     batch_end(&batch);
+}
+
+static void copy_batch(struct copier *copier, struct copy_job **all,
+                       size_t count)
+{
+    struct copy *copies[BATCH_FILES] = {NULL};
+
+    for (size_t i = 0; i < count; i++)
+        copies[i] = &all[i]->copy;
+    if (!copy_batch_stage(copier, copies, count))
+        return;
+    copy_batch_publish(copier, NULL);
+    for (size_t i = 0; i < count; i++)
+        if ((all[i]->rc = copy_batch_result(copier, i)) != -EAGAIN)
+            say(copier, all[i]->rc);
+    copy_batch_end(copier);
 }
 
 /* The batch's bytes lie in the buffers that copy_file() needs, so the jobs that
@@ -216,11 +227,11 @@ static int work_many(void *ctx, struct capstan_session *session, void *kit,
     for (size_t i = 0; i < count; i++)
         all[i] = jobs_p[i];
     if (!wish->is_linked)
-        copy_batch(kit, wish->is_from_remote, wish->is_to_remote, all, count);
+        copy_batch(kit, all, count);
     else if (!*jobs->is_timed_out)
         link_batch(jobs, session, all, count);
     for (size_t i = 0; i < count; i++)
-        if (all[i]->state == COPY_DUE && all[i]->bytes == NULL)
+        if (all[i]->rc == -EAGAIN && all[i]->copy.bytes == NULL)
             rest[nrest++] = all[i];
         else
             rc |= finish(jobs, session, kit, all[i]);
@@ -273,21 +284,24 @@ int copy_jobs_start(const struct tree_wish *wish,
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
                    const struct capstan_stat *stat_buf, bool is_free)
 {
-    struct copy_job *job = calloc(1, sizeof(*job));
+    size_t from_size = strlen(from) + 1, to_size = strlen(to) + 1;
+    struct copy_job *job = malloc(sizeof(*job) + from_size + to_size);
 
-    if (job != NULL) {
-        *job = (struct copy_job){.from = strdup(from),
-                                 .to = strdup(to),
-                                 .stat = *stat_buf,
-                                 .is_free = is_free};
-        if (job->from != NULL && job->to != NULL) {
-            crew_add(jobs->crew, job);
-            return;
-        }
-        drop(NULL, job);
+    if (job == NULL) {
+        tool_error(from, "%s", strerror(ENOMEM));
+        jobs->is_failed = true;
+        return;
     }
-    tool_error(from, "%s", strerror(ENOMEM));
-    jobs->is_failed = true;
+    *job = (struct copy_job){.stat = *stat_buf, .rc = -EAGAIN};
+    job->copy =
+        (struct copy){.from = directory_entry(
+                          memcpy(job->paths, from, from_size), stat_buf, true),
+                      .to = memcpy(job->paths + from_size, to, to_size),
+                      .kept = jobs->wish->is_kept ? &job->stat : NULL,
+                      .is_free = is_free};
+    if (!jobs->wish->is_from_remote && strcmp(from, "-") == 0)
+        job->copy.from.type = FS_SPECIAL;
+    crew_add(jobs->crew, job);
 }
 
 void copy_jobs_wait(struct copy_jobs *jobs)

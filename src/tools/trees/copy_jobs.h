@@ -11,7 +11,7 @@
 
 #include <stdatomic.h>
 
-#include "tools/trees/origins.h"
+#include "tools/copy/origins.h"
 #include "tools/trees/tree.h"
 
 struct copy_jobs;

@@ -15,7 +15,7 @@
 
 #include <stdint.h>
 
-#include "tools/trees/walk.h"
+#include "fs/walk.h"
 
 struct find_node;
 

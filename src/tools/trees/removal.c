@@ -25,10 +25,10 @@
 
 #include <capstan/namespace.h>
 
+#include "fs/batch.h"
+#include "fs/walk.h"
+#include "tools/copy/origins.h"
 #include "tools/progress.h"
-#include "tools/trees/batch.h"
-#include "tools/trees/origins.h"
-#include "tools/trees/walk.h"
 #include "tools/trees/workers.h"
 
 #define JOBS 4

@@ -18,9 +18,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/file.h"
+#include "fs/walk.h"
 #include "tools/trees/copy_jobs.h"
-#include "tools/trees/file.h"
-#include "tools/trees/walk.h"
 
 struct unsettled {
     char *path;

@@ -14,9 +14,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fs/side.h"
 #include "tools/progress.h"
 #include "tools/tool.h"
-#include "tools/trees/side.h"
 
 struct tree_wish {
     struct tool_place place;

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/fd.h"
-#include "tools/trees/batch.h"
+#include "fs/batch.h"
 
 #define WAITING_MAX 4096
 #define BATCH_MIN 4  /* fewer jobs are done one by one */

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A directory of this machine or of the cluster, as a repository.
+ *
+ * Units, threads and failure as fs/fs.h.
+ */
+#ifndef CAPSTAN_FS_DIRECTORY_H
+#define CAPSTAN_FS_DIRECTORY_H
+
+#include <capstan/session.h>
+
+#include "fs/fs.h"
+
+/** @param session  borrowed; NULL: the path is on this machine.
+ *  @param path     NULL: the handle is like cp.
+ *  @return NULL without memory. The path is not looked at yet. */
+struct fs *directory_open(struct capstan_session *session, const char *path,
+                          fs_stopped_fn *is_stopped);
+
+/** @param key  borrowed by the result. */
+struct fs_entry directory_entry(const char *key, const struct capstan_stat *st,
+                                bool is_followed);
+
+#endif

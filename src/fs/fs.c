@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the drivers share. A temporary name holds host and process, so that the
+ * next run can tell the remains of a killed one from the work of a running one.
+ */
+#include "fs/fs.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/crc32c.h"
+#include "base/mem.h"
+
+#define ABANDONED_NS (3600 * (int64_t)NS_PER_SEC)
+#define HEX "0123456789abcdef"
+#define CHUNK_MIN (8u << 20)
+#define CHUNKS_MAX 10000
+
+void fs_close(struct fs *repo)
+{
+    if (repo == NULL)
+        return;
+    free(repo->buffer);
+    repo->ops->close(repo);
+}
+
+size_t fs_chunk_size(uint64_t file_size)
+{
+    return (size_t)(file_size / CHUNKS_MAX / CHUNK_MIN + 1) * CHUNK_MIN;
+}
+
+int fs_read(struct fs *repo, struct fs_entry *entry, uint64_t offset,
+            void *bytes, size_t length)
+{
+    struct fs_io io = {.bytes = bytes, .offset = offset, .length = length};
+    uint64_t size;
+    int rc = offset == 0 ? repo->ops->open(repo, entry, &size) : 0;
+
+    if (rc == 0 && (rc = repo->ops->read(repo, entry, &io)) == 0)
+        rc = repo->ops->wait(repo, entry->key, &io);
+    if (rc == 0)
+        rc = io.length < length ? fs_fail_changed(repo, entry->key)
+                                : repo->ops->check(repo, entry);
+    if (rc != 0 || offset + length == entry->size)
+        repo->ops->release(repo);
+    return rc;
+}
+
+int fs_stream(struct fs *repo, struct fs_entry *entry, fs_chunk_fn *take,
+              void *ctx)
+{
+    size_t chunk = fs_chunk_size(entry->size);
+    uint64_t offset = 0;
+    int rc;
+
+    if (repo->buffer_size < chunk) {
+        free(repo->buffer);
+        repo->buffer = mem_pages(chunk);
+        repo->buffer_size = repo->buffer != NULL ? chunk : 0;
+    }
+    if (repo->buffer == NULL)
+        return fs_fail(repo, -ENOMEM, entry->key, "%s", strerror(ENOMEM));
+    do {
+        size_t length =
+            entry->size - offset < chunk ? entry->size - offset : chunk;
+
+        if (repo->is_stopped != NULL && repo->is_stopped())
+            return fs_fail(repo, -ECANCELED, entry->key, "interrupted");
+        rc = fs_read(repo, entry, offset, repo->buffer, length);
+        if (rc == 0)
+            rc = take(ctx, offset, repo->buffer, length);
+        offset += length;
+    } while (rc == 0 && offset < entry->size);
+    return rc;
+}
+
+int fs_sum_chunk(void *crc_p, uint64_t offset, const void *bytes, size_t length)
+{
+    uint32_t *crc = crc_p;
+
+    *crc = crc32c(offset == 0 ? 0 : *crc, bytes, length);
+    return 0;
+}
+
+int fs_verify(struct fs *repo, struct fs_entry *entry, uint64_t size,
+              uint32_t crc)
+{
+    uint32_t sum = 0;
+    int rc = fs_stream(repo, entry, fs_sum_chunk, &sum);
+
+    if (rc == 0 && (entry->size != size || sum != crc))
+        return fs_fail(repo, -EBADMSG, entry->key,
+                       "reads back with other bytes than were written");
+    return rc;
+}
+
+bool fs_key_is_valid(const char *key)
+{
+    for (;; key++) {
+        size_t len = strcspn(key, "/");
+
+        if (len <= 2 && strspn(key, ".") == len)
+            return false;
+        key += len;
+        if (*key == '\0')
+            return true;
+    }
+}
+
+static const char *last_name(const char *key)
+{
+    const char *slash = strrchr(key, '/');
+
+    return slash != NULL ? slash + 1 : key;
+}
+
+/* An archive's objects are CLUSTER/PATH.INODE, in 16 and at least 13 digits.
+ * @return what follows CLUSTER, or NULL. */
+static const char *behind_cluster(const char *path)
+{
+    for (size_t len; *path != '\0'; path += len + (path[len] == '/'))
+        if ((len = strcspn(path, "/")) == 16 && strspn(path, HEX) == 16)
+            return path + len;
+    return NULL;
+}
+
+bool fs_key_is_archive(const char *path)
+{
+    const char *rest = behind_cluster(path);
+    const char *dot = rest != NULL ? strrchr(rest, '.') : NULL;
+
+    return rest != NULL && (strstr(rest, "/" FS_MANIFESTS) != NULL ||
+                            (dot != NULL && strspn(dot + 1, HEX) >= 13 &&
+                             dot[1 + strspn(dot + 1, HEX "-")] == '\0'));
+}
+
+static uint32_t host_number(void)
+{
+    char name[HOST_NAME_MAX + 1] = "";
+
+    gethostname(name, sizeof(name) - 1);
+    return crc32c(0, name, strlen(name));
+}
+
+static bool parse_temporary(const char *key, uint32_t *host_out,
+                            unsigned *pid_out)
+{
+    const char *name = last_name(key);
+    int end = 0;
+
+    return sscanf(name, FS_TEMPORARY "%8" SCNx32 "-%9u-%*[0-9a-f]%n", host_out,
+                  pid_out, &end) == 2 &&
+           name[end] == '\0';
+}
+
+bool fs_is_temporary(const char *key)
+{
+    uint32_t host;
+    unsigned pid;
+
+    return parse_temporary(key, &host, &pid);
+}
+
+bool fs_is_abandoned(const struct fs_entry *entry)
+{
+    uint32_t host;
+    unsigned pid;
+
+    if (!parse_temporary(entry->key, &host, &pid))
+        return false;
+    if (host == host_number())
+        return kill((pid_t)pid, 0) != 0 && errno == ESRCH;
+    return entry->mtime_ns < (int64_t)clock_wall(clock_real()) - ABANDONED_NS;
+}
+
+void fs_init(struct fs *repo, const struct fs_ops *ops, const char *top,
+             fs_stopped_fn *is_stopped)
+{
+    size_t len = strnlen(top, sizeof(repo->top) - 1);
+
+    while (len > 0 && top[len - 1] == '/')
+        len--;
+    repo->ops = ops;
+    repo->is_stopped = is_stopped;
+    memcpy(repo->top, top, len);
+    repo->top[len] = '\0';
+}
+
+int fs_fail(struct fs *repo, int code, const char *key, const char *format, ...)
+{
+    char cause[500];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(cause, sizeof(cause), format, args);
+    va_end(args);
+    snprintf(
+        repo->error, sizeof(repo->error), "%.2000s%s%.2000s: %s", repo->top,
+        !repo->is_like_cp && (*key != '\0' || *repo->top == '\0') ? "/" : "",
+        key, cause);
+    repo->code = code;
+    return code;
+}
+
+int fs_fail_changed(struct fs *repo, const char *key)
+{
+    return fs_fail(repo, -ESTALE, key, "changed meanwhile, and was not copied");
+}
+
+int fs_path(struct fs *repo, const char *key, char *path)
+{
+    if (snprintf(path, PATH_MAX, "%s%s%s", repo->top,
+                 repo->is_like_cp ? "" : "/", key) < PATH_MAX)
+        return 0;
+    return fs_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
+}
+
+int fs_temporary_beside(const char *path, char *temporary)
+{
+    if (snprintf(temporary, PATH_MAX,
+                 "%.*s" FS_TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64,
+                 (int)(last_name(path) - path), path, host_number(),
+                 (int)getpid(), (unsigned)gettid(),
+                 clock_wall(clock_real())) < PATH_MAX)
+        return 0;
+    *temporary = '\0';
+    return -ENAMETOOLONG;
+}
+
+int fs_temporary_path(struct fs *repo, const char *key, char *path)
+{
+    char whole[PATH_MAX];
+
+    *path = '\0';
+    if (fs_path(repo, key, whole) == 0 && fs_temporary_beside(whole, path) == 0)
+        return 0;
+    return fs_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
+}
+
+bool fs_is_same_version(const struct fs_entry *a, const struct fs_entry *b)
+{
+    return a->type == b->type && a->size == b->size && a->ino == b->ino &&
+           a->mtime_ns == b->mtime_ns;
+}

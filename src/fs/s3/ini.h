@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * AWS's config and credentials files, read as botocore reads them: by the rules
+ * of Python's configparser, with one level of nested settings. A byte order
+ * mark, which botocore refuses, is skipped.
+ *
+ * Units    bytes.
+ * Threads  any; a parsed file is not changed.
+ * Failure  -1 and a text with path and line, which never quotes the file.
+ */
+#ifndef CAPSTAN_FS_INI_H
+#define CAPSTAN_FS_INI_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* A section's header, or one of its settings. */
+struct ini_row {
+    const char *section; /* one pointer for all rows of a section */
+    const char *name;    /* in lower case; NULL: the header */
+    char *value;         /* continued lines follow, each behind a '\n' */
+};
+
+struct ini {
+    char *text; /* all rows point into it */
+    struct ini_row *rows;
+    size_t count, room;
+};
+
+/** What is missing, unreadable or no regular file has no rows.
+ *  @param ini_out  to be ended by ini_fini(), also after a failure. */
+int ini_read(const char *path, struct ini *ini_out, char *error, size_t room);
+void ini_fini(struct ini *ini);
+
+/** @param kind  NULL: the section [NAME]; else the last [KIND NAME], whose
+ *               NAME may be quoted. For "profile", [default] counts too.
+ *  @return the section, or NULL. */
+const char *ini_section(const struct ini *ini, const char *kind,
+                        const char *name);
+
+/** A setting of a section, else of [DEFAULT]. @param section  may be NULL.
+ *  @return NULL if there is none. */
+const char *ini_value(const struct ini *ini, const char *section,
+                      const char *name);
+
+/** Copy a setting that is indented below another one.
+ *  @param value  of the outer one; may be NULL.
+ *  @return false, and `text` is left alone: there is none, or it is empty. */
+bool ini_nested(const char *value, const char *name, char *text, size_t room);
+
+#endif
