@@ -122,7 +122,10 @@ void rpc_receive(void *ctx, struct net *net, void *buffer, size_t len)
     struct rpc *rpc = *(struct rpc **)ctx;
     size_t at = 0, n;
 
-    if (rpc == NULL) {
+    /* A buffer without a header has no room for the count of its users. */
+    if (rpc == NULL || len < PROTO_HEADER_SIZE) {
+        if (rpc != NULL)
+            rpc_count(rpc, COUNTER_malformed);
         net_release(net, buffer);
         return;
     }
