@@ -233,6 +233,24 @@ static int library_Finalize(NEXT(Finalize))
     return code;
 }
 
+/* Use up the handles of the predefined pair types. Once it has begun anew, MPICH
+ * 4.3 gives them to derived types, and aborts when those are freed. */
+static void skip_pair_types(void)
+{
+    for (;;) {
+        MPI_Datatype type;
+
+        if (PMPI_Type_contiguous(1, MPI_BYTE, &type) != MPI_SUCCESS)
+            return;
+        if (type != MPI_FLOAT_INT && type != MPI_DOUBLE_INT &&
+            type != MPI_LONG_INT && type != MPI_SHORT_INT &&
+            type != MPI_LONG_DOUBLE_INT) {
+            PMPI_Type_free(&type);
+            return;
+        }
+    }
+}
+
 /* The MPI may be older than MPI_Session, so its handles pass as pointers. */
 static int library_Session_init(int (*next)(MPI_Info, MPI_Errhandler, void *),
                                 MPI_Info info, MPI_Errhandler handler,
@@ -251,6 +269,8 @@ static int library_Session_init(int (*next)(MPI_Info, MPI_Errhandler, void *),
     code = next(info, handler, session_out);
     if (code != MPI_SUCCESS)
         __atomic_fetch_sub(&sessions, 1, __ATOMIC_RELAXED);
+    else if (is_first)
+        skip_pair_types();
     return code;
 }
 
