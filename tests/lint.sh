@@ -29,7 +29,8 @@ language() {
 files() {
     local file
     find adio benchmarks include src tests -type f ! -path '*/build/*' |
-        LC_ALL=C sort | LC_ALL=C comm -23 - <(grep -v '^#' "${2:-tests/lib/unlinted}") |
+        LC_ALL=C sort |
+        LC_ALL=C comm -23 - <(grep -v '^#' "${2:-tests/lib/unlinted}" | LC_ALL=C sort) |
         while read -r file; do
             [ "$(language "$file")" != "$1" ] || printf '%s\n' "$file"
         done

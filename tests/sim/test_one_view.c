@@ -225,7 +225,7 @@ static void test_a_full_table_forgets_no_lease(void)
  * asks for its size. */
 static void test_a_follower_reads_no_zeros(void)
 {
-    char line[1500], got[3 * STRIPE];
+    char line[1500], got[3 * STRIPE] = {0};
     struct capstan_file *writer, *reader;
     uint64_t at = 0, done;
 

@@ -151,7 +151,7 @@ static const char *step_all(const struct subject *subject, const char *at,
 {
     while (at != NULL && *at != '\0' && (depth == 0 || !strchr(",}", *at))) {
         if (depth == 0 && subject->length > 0 &&
-            memchr(reached, true, subject->length + 1) == NULL)
+            memchr(reached, 1, subject->length + 1) == NULL)
             return at;
         at = *at == '*'   ? step_stars(subject, at, reached)
              : *at == '{' ? step_braces(subject, at, depth, reached)
