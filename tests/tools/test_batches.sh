@@ -49,8 +49,9 @@ takes 1300 sync many capstan:/many-synced
 takes 100 sync many capstan:/many-synced
 takes 900 sync capstan:/many-synced many-synced
 takes 900 clone /many /many-cloned
-takes 300 import --no-mover many /many-imported
+# With absent files, and any mount on this host, rm would look at each file first.
 takes 300 rm -r /many-copied
+takes 300 import --no-mover many /many-imported
 cap down --purge --root "$root"
 cluster_up --servers 2
 
