@@ -11,13 +11,14 @@
 
 #include "fs/fs.h"
 
-/** @param session  borrowed; NULL: the path is on this machine.
- *  @param path     NULL: the handle is like cp.
+/** Open a directory as a repository.
+ *  @param session  borrowed; NULL: the path is on this machine.
+ *  @param path  NULL: keys are paths, as for cp(1); see `is_like_cp`.
  *  @return NULL without memory. The path is not looked at yet. */
 struct fs *directory_open(struct capstan_session *session, const char *path,
                           fs_stopped_fn *is_stopped);
 
-/** @param key  borrowed by the result. */
+/** Convert a stat to an entry. @param key  borrowed by the result. */
 struct fs_entry directory_entry(const char *key, const struct capstan_stat *st,
                                 bool is_followed);
 

@@ -37,23 +37,25 @@ struct side_file {
 int file_open(const struct side *side, const char *path, const char *beneath,
               struct side_file *file_out);
 
-/** Take a copy of a descriptor, such as standard input. */
+/** Wrap a duplicate of a descriptor, such as standard input. */
 int file_adopt(int fd, struct side_file *file_out);
 
-/** A closed file is allowed. @return as close(2), or capstan_file_close(). */
+/** Close a file, which may be closed already.
+ *  @return as close(2), or capstan_file_close(). */
 int file_close(struct side_file *file);
 
 int file_size(struct side_file *file, uint64_t *size_out);
 
-/** Read as far as the file goes. A pipe must be read in order. */
+/** Read `length` bytes, or up to EOF. A pipe must be read in order. */
 int file_read(struct side_file *file, uint64_t offset, void *bytes,
               size_t length, size_t *done_out);
 
-/** Write all. On this machine, `offset` must be the end of the last write. */
+/** Write all bytes. On this machine, `offset` must be the end of the last
+ *  write. */
 int file_write(struct side_file *file, uint64_t offset, const void *bytes,
                size_t length);
 
-/* A read or write that may be under way. On this machine it never is. */
+/* An asynchronous read or write. On this machine it completes at once. */
 struct fs_io {
     char *bytes;
     uint64_t offset;
@@ -63,10 +65,12 @@ struct fs_io {
 
 int file_start(struct side_file *file, struct fs_io *io, bool is_write);
 
-/** Must follow each start that succeeded; may be repeated. */
+/** Wait for a read or write. Must follow each file_start() that succeeded; may
+ *  be repeated. */
 int file_wait(struct fs_io *io);
 
-/** Called before an old file is at stake. @return 0, or a code that keeps it. */
+/** Called before an existing file is replaced or overwritten.
+ *  @return 0, or an error code, which leaves the file as it is. */
 typedef int output_guard_fn(void *ctx, const struct side *side, const char *path,
                             const struct capstan_stat *old, bool is_in_place);
 
@@ -81,22 +85,23 @@ struct output {
     char temporary[PATH_MAX]; /* "": it has that name, or none yet */
 };
 
-/** Begin a file that will take the place of whatever has this name.
- *  @param layout  its mode counts on both sides. */
+/** Create a temporary file that will replace whatever has this name.
+ *  @param layout  its mode applies on this machine too. */
 int output_create(struct output *out, const struct side *side, const char *path,
                   const struct capstan_layout *layout);
 
-/** The same for a free name. No old file is at stake, so the new one is closed
- *  only when it has the name, and one sync serves both. On this machine it has
- *  no name until then (O_TMPFILE), where the file system can do that. */
+/** Create a file for a name that does not exist yet. No old file can be lost,
+ *  so the new one is closed only when it has the name, and one sync serves
+ *  both. On this machine it has no name until then (O_TMPFILE), where the file
+ *  system supports that. */
 int output_create_new(struct output *out, const struct side *side,
                       const char *path, const struct capstan_layout *layout);
 
 /**
- * Begin a file as cp(1) does: a symbolic link is followed, and a file that is
- * there hands on its mode, owner, layout and extended attributes. Where a
- * rename cannot replace it, this is said on stderr, and it is overwritten in
- * place.
+ * Create a file as cp(1) does: a symbolic link is followed, and the new file
+ * inherits mode, owner, layout and extended attributes of an existing one. If a
+ * rename cannot replace that, it is overwritten in place, with a warning on
+ * stderr.
  *
  * @param size  of the new file; UINT64_MAX: not known.
  * @return -ENOLINK for a dangling link; also the code of its guard.
@@ -107,39 +112,40 @@ int output_overwrite(struct output *out, const struct side *side,
 
 int output_set_time(struct output *out, int64_t mtime_ns);
 
-/** End the writing. In a cluster the file becomes durable in any case. */
+/** Finish writing. In a cluster the file becomes durable in any case. */
 int output_finish(struct output *out, bool is_durable);
 
 enum output_flags {
-    OUTPUT_DURABLE = 1,   /* the name too */
+    OUTPUT_DURABLE = 1,   /* sync the name too */
     OUTPUT_EXCLUSIVE = 2, /* -EEXIST rather than replace */
 };
 
 /** Give the file its name. */
 int output_publish(struct output *out, unsigned flags);
 
-/** Drop what is not published. An output whose file is FILE_CLOSED and whose
- *  other fields are zeros is allowed. */
+/** Close the file, and remove it unless it is published. Accepts an output
+ *  whose file is FILE_CLOSED and whose other fields are zeros. */
 void output_discard(struct output *out);
 
 /** Make a symbolic link, to be published like a file. */
 int output_symlink(struct output *out, const struct side *side,
                    const char *path, const char *text);
 
-/** A new name beside `path`.
- *  @param dir  in a cluster: the directory. @param temporary  PATH_MAX bytes. */
+/** Make a temporary name in the directory of `path`.
+ *  @param dir  in a cluster: the directory.
+ *  @param temporary  PATH_MAX bytes. */
 int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
                         char *temporary);
 
-/** @param is_exclusive  -EEXIST rather than replace. */
+/** Rename a file. @param is_exclusive fail with -EEXIST rather than replace. */
 int file_rename(const struct side *side, const char *from, const char *to,
                 bool is_exclusive);
 
-/** Remove what killed commands have left in a directory, as far as its first
- *  thousand names tell. */
+/** Remove the temporary files that killed commands have left in a directory.
+ *  Only its first thousand names are examined. */
 void file_sweep(const struct side *side, const char *directory);
 
-/** Bring a new name to the device, where its directory can be synced. */
+/** Make a new name durable by syncing its directory, where that is possible. */
 int file_sync_name(const struct side *side, const char *path);
 
 #endif

@@ -3,9 +3,9 @@
  * The file layer: a directory of this machine or of the cluster (directory.h),
  * or an S3 prefix, behind one table of operations.
  *
- * A key is a relative path without empty names, "." or "..".
- * read() follows no symbolic link below the top. The other operations follow
- * those on a key's way: callers take keys from listings, or look first.
+ * A key is a relative path without empty names, "." or "..". read() follows no
+ * symbolic link below the top. The other operations follow those in a key's
+ * path: callers take keys from listings, or check them first.
  *
  * A file is read and written from its start; in S3, in chunks of
  * fs_chunk_size(). A handle reads one file at a time. A new file belongs to no
@@ -33,8 +33,8 @@ struct fs_entry {
     const char *key;
     const char *text; /* a link's target, an object's ETag, or "" */
     enum fs_type type;
-    /* Of directories' entries only. With is_followed, stat() and read() follow
-     * symbolic links. */
+    /* Set only by the directory driver. With is_followed, stat() and read()
+     * follow symbolic links. */
     bool is_followed;
     int64_t atime_ns, ctime_ns;
     uint32_t mode; /* permission bits */
@@ -63,50 +63,53 @@ struct fs;
 
 #define FS_SKIP 1 /* not for a flat listing: do not enter this directory */
 
-/** Borrows the entry.
+/** Called for each entry of a listing; borrows the entry.
  *  @return 0, FS_SKIP, or a negative code that ends the listing. */
 typedef int fs_found_fn(void *ctx, const struct fs_entry *entry);
 
-/** Ends long waits and reads with -ECANCELED. */
+/** Polled during long waits and reads; true ends them with -ECANCELED. */
 typedef bool fs_stopped_fn(void);
 
 struct fs_ops {
     /* An object store: it keeps no directories and links, and its listing has
      * the time of the upload where stat() and read() have the file's. */
     bool is_flat;
-    /** Everything below the top, in no order. A flat one may give keys that are
-     *  not valid. @return -ENOENT: there is no top. */
+    /** List everything below the top, in no order. An object store may give
+     *  keys that are not valid.
+     *  @return -ENOENT: there is no top. */
     int (*list)(struct fs *repo, fs_found_fn *found, void *ctx);
-    /** Fill in the file entry->key. Its text lasts until the next stat(). */
+    /** Fill in the entry for entry->key. Its text lasts until the next
+     *  stat(). */
     int (*stat)(struct fs *repo, struct fs_entry *entry);
 
-    /** Begin to read. Like cp, the size is set; to UINT64_MAX if only the end
-     *  will tell. This and the next two give
+    /** Open a file to read. With `is_like_cp`, *size_out is set, to UINT64_MAX
+     *  if the size is unknown. This and the next two return
      *  -ESTALE: the file is no longer the one that the entry describes.
      *  -ENOMEDIUM: it is in cold storage, and not restored. */
     int (*open)(struct fs *repo, const struct fs_entry *entry,
                 uint64_t *size_out);
     /** Start to read a chunk; sets the entry's time as stat() does. */
     int (*read)(struct fs *repo, struct fs_entry *entry, struct fs_io *io);
-    /** See that all chunks so far are of the entry's version. */
+    /** Check that all chunks read so far are of the entry's version. */
     int (*check)(struct fs *repo, const struct fs_entry *entry);
     void (*release)(struct fs *repo);
-    /** End a read or write that has started. */
+    /** Wait for a read or write that has started. */
     int (*wait)(struct fs *repo, const char *key, struct fs_io *io);
 
-    /** Begin a file, which stays out of sight. discard() follows if `state` is
-     *  set, whatever becomes of it. */
+    /** Create a file that is not visible yet. If `state` is set, the caller
+     *  must call discard() later, after success and failure alike. */
     int (*create)(struct fs *repo, struct fs_output *out);
     int (*write)(struct fs *repo, struct fs_output *out, struct fs_io *io);
-    /** Do all that does not show it yet. */
+    /** Finish writing, without making the file visible. */
     int (*finish)(struct fs *repo, struct fs_output *out);
-    /** Give it its name, durably.
+    /** Give the file its name, durably.
      *  @param if_match  NULL: replace whatever has the name; "": only if it is
-     *         free; else only the object with this ETag. Not every S3 server
-     *         checks that. @return -EEXIST: it does not hold. */
+     *  free; else only the object with this ETag. Not every S3 server checks
+     *  that.
+     *  @return -EEXIST: the condition does not hold. */
     int (*publish)(struct fs *repo, struct fs_output *out,
                    const char *if_match);
-    /** Keeps `error`. */
+    /** Free a new file, and remove it unless published. Keeps `error`. */
     void (*discard)(struct fs *repo, struct fs_output *out);
 
     /** Make a directory ("": the top and its parents), or replace a link.
@@ -131,8 +134,9 @@ struct fs {
     void (*pass_over)(void *ctx, const struct fs *repo, const char *key);
     void *pass_over_ctx;
     bool is_following; /* list() follows symbolic links */
-    /* Keys are paths, and "-" a standard stream. Sources need not be regular
-     * files, and new ones are as output_overwrite() makes them. */
+    /* Behave like cp(1): keys are paths, and "-" is a standard stream. Sources
+     * need not be regular files, and output_overwrite() creates the new
+     * ones. */
     bool is_like_cp;
 };
 
@@ -151,23 +155,26 @@ struct fs_options {
     unsigned patience_sec;
 };
 
-/** Open s3://BUCKET/PREFIX, which is not asked yet.
+/** Open s3://BUCKET/PREFIX, without sending a request.
  *  @param error  FS_ERROR_MAX bytes; left alone without memory.
  *  @return NULL on failure. */
 struct fs *fs_s3_open(const char *url, const struct fs_options *options,
                       char *error);
 
-/** @return a handle to be closed before `repo`, or NULL without memory. */
+/** Open another handle of an S3 repository, to be closed before `repo`.
+ *  @return NULL without memory. */
 struct fs *fs_s3_clone(const struct fs *repo);
 
-/** The endpoint that AWS's variables and files name now; "AWS" for its own.
+/** Get the endpoint that AWS's variables and files configure now; "AWS" for
+ *  Amazon's own.
  *  @return false if they cannot be read. */
 bool fs_s3_store(char *store_out, size_t room);
 
-/** NULL is allowed. */
+/** Close a handle. NULL is allowed. */
 void fs_close(struct fs *repo);
 
-/** 8 MiB, or more where a file would have over 10,000 chunks, S3's limit. */
+/** The chunk size for a file: 8 MiB, or more if the file would have over 10,000
+ *  chunks, S3's limit. */
 size_t fs_chunk_size(uint64_t file_size);
 
 /** Read the next `length` bytes, all of the entry's version. @return as open().
@@ -175,7 +182,8 @@ size_t fs_chunk_size(uint64_t file_size);
 int fs_read(struct fs *repo, struct fs_entry *entry, uint64_t offset,
             void *bytes, size_t length);
 
-/** Borrows the bytes. @return 0, or a positive value that ends the reading. */
+/** Called for each chunk; borrows the bytes.
+ *  @return 0, or a positive value that ends the reading. */
 typedef int fs_chunk_fn(void *ctx, uint64_t offset, const void *bytes,
                         size_t length);
 
@@ -184,24 +192,25 @@ typedef int fs_chunk_fn(void *ctx, uint64_t offset, const void *bytes,
 int fs_stream(struct fs *repo, struct fs_entry *entry, fs_chunk_fn *take,
               void *ctx);
 
-/** Makes the file's CRC32C in the uint32_t at `ctx`. */
+/** Accumulate the file's CRC32C in the uint32_t at `ctx`. */
 fs_chunk_fn fs_sum_chunk;
 
-/** Read a file back. @return 0, -EBADMSG (other bytes), or as fs_stream(). */
+/** Read a file back, and compare its size and CRC32C.
+ *  @return 0, -EBADMSG (they differ), or as fs_stream(). */
 int fs_verify(struct fs *repo, struct fs_entry *entry, uint64_t size,
               uint32_t crc);
 
 bool fs_key_is_valid(const char *key);
 
-/** Does this path name an object or a manifest of an archive? Give TOP/KEY
- *  where the top may lie inside one. */
+/** True if the path names an object or a manifest of an archive. Pass TOP/KEY
+ *  if the top may lie inside an archive. */
 bool fs_key_is_archive(const char *path);
 
-/** Is this the name of a file that is not published? */
+/** True if the key names a temporary file, one that is not published. */
 bool fs_is_temporary(const char *key);
 
-/** Of such a file: has its process ended or, on another host, not written for
- *  an hour? */
+/** True for a temporary file whose process has ended or, if that ran on another
+ *  host, has not written for an hour. */
 bool fs_is_abandoned(const struct fs_entry *entry);
 
 /*
@@ -214,16 +223,20 @@ void fs_init(struct fs *repo, const struct fs_ops *ops, const char *top,
 int fs_fail(struct fs *repo, int code, const char *key, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/** @return -ESTALE, with its text. */
+/** Set `error` to say that the file has changed. @return -ESTALE. */
 int fs_fail_changed(struct fs *repo, const char *key);
 
-/** @param path  PATH_MAX bytes. @return 0 or -ENAMETOOLONG. */
+/** Join the top and a key.
+ *  @param path  PATH_MAX bytes.
+ *  @return 0 or -ENAMETOOLONG. */
 int fs_path(struct fs *repo, const char *key, char *path);
 
-/** A new name in the directory of `key`. As fs_path(); "" on failure. */
+/** Make a temporary name in the directory of `key`. As fs_path(); "" on
+ *  failure. */
 int fs_temporary_path(struct fs *repo, const char *key, char *path);
 
-/** The same beside any path. @return 0 or -ENAMETOOLONG. */
+/** Make a temporary name in the directory of any path.
+ *  @return 0 or -ENAMETOOLONG. */
 int fs_temporary_beside(const char *path, char *temporary);
 
 bool fs_is_same_version(const struct fs_entry *a, const struct fs_entry *b);

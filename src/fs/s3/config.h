@@ -48,14 +48,16 @@ struct s3_config {
 
 int s3_config_read(struct s3_config *config, bool is_anonymous, char *error);
 
-/** The keys to sign with now. A renewal may fail while the old ones last. */
+/** Get the keys to sign with, and renew them if that is due. A failed renewal
+ *  is no error until the old keys expire. */
 int s3_config_keys(struct s3_config *config, struct s3_keys *keys_out,
                    char *error);
 
-/** The store has refused these keys: look for others. @return true: found. */
+/** Reload the keys after the store has refused these.
+ *  @return true if there are other keys now. */
 bool s3_config_replace(struct s3_config *config, const struct s3_keys *refused);
 
-/** Read a time of RFC 3339, without its fraction. @return 0 if it is none. */
+/** Parse an RFC 3339 time, without its fraction. @return 0 if it is invalid. */
 time_t s3_parse_time(const char *text);
 
 #endif

@@ -27,18 +27,21 @@ struct ini {
     size_t count, room;
 };
 
-/** What is missing, unreadable or no regular file has no rows.
+/** Parse a file. One that is missing, unreadable or not a regular file yields
+ *  no rows.
  *  @param ini_out  to be ended by ini_fini(), also after a failure. */
 int ini_read(const char *path, struct ini *ini_out, char *error, size_t room);
 void ini_fini(struct ini *ini);
 
-/** @param kind  NULL: the section [NAME]; else the last [KIND NAME], whose
- *               NAME may be quoted. For "profile", [default] counts too.
+/** Find a section.
+ *  @param kind  NULL: the section [NAME]; else the last [KIND NAME], whose NAME
+ *  may be quoted. For "profile", [default] counts too.
  *  @return the section, or NULL. */
 const char *ini_section(const struct ini *ini, const char *kind,
                         const char *name);
 
-/** A setting of a section, else of [DEFAULT]. @param section  may be NULL.
+/** Get a setting of a section, else of [DEFAULT].
+ *  @param section  may be NULL.
  *  @return NULL if there is none. */
 const char *ini_value(const struct ini *ini, const char *section,
                       const char *name);

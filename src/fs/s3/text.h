@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The texts of S3's protocol: Signature Version 4, URI encoding, and the
- * elements of its XML replies.
+ * Text formats of the S3 protocol: Signature Version 4, URI encoding, and the
+ * elements of XML replies.
  *
  * Units    bytes.
  * Threads  pure; any.
@@ -48,7 +48,7 @@ struct s3_xml {
 bool s3_xml_next(struct s3_xml *xml, const char *name,
                  struct s3_xml *inside_out);
 
-/** The text of the first such element, with its references resolved.
+/** Copy the text of the first such element, with its references resolved.
  *  @return false, and "": there is none, or it is malformed or too long. */
 bool s3_xml_text(struct s3_xml xml, const char *name, char *text, size_t room);
 
