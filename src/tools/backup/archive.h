@@ -3,7 +3,7 @@
  * The backup of one host, which GNU tar writes and reads. Its members are:
  *
  *     capstan-map    the map; a comment names each server whose directories
- * follow
+ *                    follow
  *     /...           the secret and the directories, by their whole paths
  *
  * Threads  one.
@@ -28,14 +28,14 @@ int archive_write(const char *path, const struct cluster *map);
 int archive_open(struct archive *archive, const char *path, const char *name);
 void archive_close(struct archive *archive);
 
-/** Does it have the directories of this server? */
+/** True if the archive has the directories of this server. */
 bool archive_has(const struct archive *archive, const char *server);
 
 /** Unpack the secret, unless this host has one. */
 int archive_unpack_secret(const struct archive *archive);
 
-/** Check that the directories can be replaced: their disks are there, and they
- *  are neither another server's nor another cluster's. */
+/** Check that the directories can be replaced: their disks are mounted, and
+ *  they are neither another server's nor another cluster's. */
 int archive_check_places(const struct archive *archive);
 
 /** Empty the directories, and unpack them.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The directories that a map gives to the servers of this host, while these are
- * stopped: before they are saved, and after they were put back.
+ * Checks the target directories of this host's stopped servers, before they are
+ * saved and after they are restored.
  *
  * Threads  one.
  * Failure  said on stderr.
@@ -11,21 +11,23 @@
 
 #include "map/cluster.h"
 
-/** The newest map that is stored on this host, by way of a cluster file.
+/** Find the newest map stored on this host, in the places that a cluster file
+ *  names.
  *  @return NULL: there is none. The caller owns it. */
 struct cluster *directories_find_map(const struct cluster *file,
                                      const char *name);
 
-/** Is a server this host's, by its directories or else by its name? */
+/** True if the server is on this host, by its directories or else its name. */
 bool directories_are_here(const struct cluster *map,
                           const struct cluster_server *server);
 
-/** Does a copy's directory hold its target? */
+/** True if a copy's directory holds its target. */
 bool directories_have(const struct cluster *map,
                       const struct cluster_target *copy);
 
 /**
- * Check that this host's directories are all there, and of one time.
+ * Check that this host's directories all exist, and date from the same run of
+ * their server.
  *
  * @param is_forced  missing ones get only a warning.
  * @return how many servers have directories here, or -1.

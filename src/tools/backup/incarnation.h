@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The incarnation of a cluster that a restore begins in an empty etcd. The
- * first host publishes its backup's map, and the others join it, each server
- * once.
+ * Begins a new incarnation of a restored cluster in an empty etcd. The first
+ * host publishes its backup's map, and the others join it, each server once.
  *
  * Threads  one.
  * Failure  said on stderr; -1.
@@ -32,7 +31,8 @@ int incarnation_check(struct incarnation *self);
 /** Check that a server has not been restored into that incarnation before. */
 int incarnation_check_server(struct incarnation *self, const char *server);
 
-/** Check, and publish what is missing. Sets `now`. */
+/** Run incarnation_check(), and publish the backup's map unless etcd has one
+ *  that it can join. Sets `now`. */
 int incarnation_begin(struct incarnation *self);
 
 /** Note in etcd that a server is restored. */
