@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * `capstan check --fabric`: does a provider do what Capstan assumes of it?
+ * `capstan check --fabric` tests that a network provider behaves as Capstan
+ * assumes.
  *
  * Each host starts a small server (fabric_server.c). Then each host probes the
  * server of the next one (fabric_probe.c), and fabric.c prints their results. No
@@ -35,7 +36,7 @@ int fabric_check(const struct fabric_options *options);
 /* One end, as `capstan part` runs it. */
 struct fabric_end {
     const char *provider;
-    const char *node;    /* a server listens where the route to it leaves */
+    const char *node;    /* a server listens at its source address for it */
     const char *service; /* of a probe's server, which listens at `node` */
     uint64_t wait_sec;   /* of the whole check */
 };

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the two ends of `capstan check --fabric` share: their one message, and an
- * endpoint whose calls wait. As in a cluster, the client registers memory and the
- * server moves its bytes.
+ * The message and the blocking endpoint that both ends of `capstan check
+ * --fabric` use. As in a cluster, the client registers memory and the server
+ * moves its bytes.
  *
  * Units    bytes, nanoseconds of tool_now_ns().
  * Threads  one.
@@ -45,16 +45,17 @@ struct fabric_link {
 /* Operations that are waited for together. */
 struct fabric_ops;
 
-/** Open an endpoint as `config` has provider and address. @return as net_open();
- *  link->why has the cause. */
+/** Open an endpoint with the provider and address in `config`.
+ *  @return as net_open(); link->why has the cause. */
 int fabric_open(struct fabric_link *link, struct net_config config);
 
 /** Wait for the next message. */
 int fabric_receive(struct fabric_link *link, uint64_t until_ns,
                    struct fabric_message *message_out);
 
-/** Start the message's RMA on `memory`, which must outlive the endpoint, unless
- *  `memory` is NULL; else send the message. @return NULL without memory. */
+/** Send the message if `memory` is NULL; else start the message's RMA on
+ *  `memory`, which must outlive the endpoint.
+ *  @return NULL without memory. */
 struct fabric_ops *fabric_start(struct fabric_link *link, uint64_t peer,
                                 const struct fabric_message *message,
                                 char *memory, struct net_mr *mr);
