@@ -11,8 +11,8 @@
 #include <capstan/session.h>
 
 /**
- * Have other servers serve the targets of one whose process is to restart.
- * Targets without other copies are left out: their clients will wait.
+ * Hand a server's targets over to other servers before it restarts. Targets
+ * without other copies are left out: their clients will wait.
  *
  * @return 0; 1: it is not safe now, for the reason in `why`; -1.
  */
