@@ -2,10 +2,10 @@
 /*
  * Spread the copies over the servers, and add and remove servers.
  *
- * The happy path is rounds of: end the replacements that the map holds; survey
- * the servers; have them delete what was moved away; plan; move. When a plan has
- * no move, targets are handed over to even out the primaries. All that a round
- * leaves is in the map, so a command that was killed is given again.
+ * The work is done in rounds: finish the replacements recorded in the map;
+ * survey the servers; have them delete the copies that were moved away; plan;
+ * move. When a plan has no move, targets are handed over to even out the
+ * primaries. All state is in the map, so a killed command can be repeated.
  *
  * Possible failure modes are: a server or etcd does not answer, no disk has room
  * for a copy of a leaving server, a move fails, an interrupt.
@@ -20,7 +20,7 @@
 
 #define BALANCE_AT_ONCE 8
 
-/* A move is about to begin, or would. */
+/* Called before a move begins, also in a dry run. */
 typedef void balance_move_fn(void *ctx, const struct move *move,
                              const char *from, uint64_t bytes);
 
@@ -34,14 +34,14 @@ struct balance {
     void *ctx;
 
     struct plan plan; /* as it is at the end, or would be; for plan_fini() */
-    bool has_silent; /* a server that stays: it is waited for only once */
+    bool has_silent; /* a remaining server is silent: wait for it only once */
     unsigned handovers;
 };
 
 int balance_run(struct balance *balance);
 
-/** The same, and take the servers `leaves` out of the map then. Those that it
- *  does not have are gone already. */
+/** Balance, and then remove the servers `leaves` from the map. Those that are
+ *  not in the map count as removed. */
 int balance_remove(struct balance *balance);
 
 /** Put a server into the map, or give one that is there another disk. */

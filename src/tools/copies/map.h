@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The cluster map in etcd, as commands change it: from the version that was
- * read, so that none of several commands undoes what another has done.
+ * Reads and changes the cluster map in etcd. A change is a compare-and-swap on
+ * the version that was read, so that concurrent commands do not undo each
+ * other.
  *
  * Threads  one.
  * Failure  said on stderr.
@@ -22,41 +23,44 @@
 struct shared_map {
     struct capstan_session *session;
     struct registry *registry;
-    struct cluster *cluster; /* as read or changed last; those before live on */
+    struct cluster *cluster; /* the latest; earlier ones stay allocated */
     uint64_t seen; /* the key's version; 0: there is no such key */
     char password[AUTH_PASSWORD_SIZE];
     char *places[SHARED_PLACES_MAX];
     unsigned nplaces;
     bool has_answered;
     bool trusts_file; /* it may be ahead of etcd: `capstan up` has written it */
-    bool has_servers; /* etcd had no map, and one has told its own */
-    bool is_quiet; /* say nothing of an etcd that does not answer, or of a file
-                      that does not count */
+    bool has_servers; /* etcd had no map, and a server has sent its own */
+    bool is_quiet; /* no message for a silent etcd or an ignored file */
 };
 
-/** @param session  borrowed. @return 0 or -1. */
+/** Open the etcd of a session's cluster.
+ *  @param session  borrowed.
+ *  @return 0 or -1. */
 int shared_map_open(struct shared_map *map, struct capstan_session *session);
 /** The same without a session, for shared_map_get(), _put() and _ask() alone. */
 int shared_map_open_by(struct shared_map *map, const struct cluster *cluster);
 void shared_map_close(struct shared_map *map);
 
-/** The map that a session goes by. @return NULL: no memory. The caller owns it. */
+/** Parse the map that a session uses.
+ *  @return NULL: no memory. The caller owns it. */
 struct cluster *shared_map_of_session(const struct capstan_session *session);
 
-/** Have the session go by what is there now. @return 0 or -1. */
+/** Read the current map, and have the session use it. @return 0 or -1. */
 int shared_map_read(struct shared_map *map);
 
-/** Change the map that was read last, and have the session go by it.
- *  @return 0; 1: another command was faster, read again, or a copy
- *  that is to go serves its target; -1. */
+/** Change the map that was read last, and have the session use it.
+ *  @return 0; 1: read again, since another command was faster or the copy to be
+ *  removed is the primary; -1. */
 int shared_map_change(struct shared_map *map,
                       const struct cluster_edit *edits, size_t count);
 
-/** Is the map that was read the cluster's, and not just a file's? If not, that is
- *  said. */
+/** True if the map that was read came from etcd or a server, not just from a
+ *  file. Prints an error otherwise. */
 bool shared_map_is_known(const struct shared_map *map);
 
-/** Say in the map that a server takes no copies, or does. @return 0 or -1. */
+/** Set or clear a server's mark as leaving, with which it takes no copies.
+ *  @return 0 or -1. */
 int shared_map_mark(struct shared_map *map, const char *server, bool is_leaving);
 
 /** Read the map in etcd as it is. @param name  as for cluster_parse().
@@ -67,8 +71,8 @@ int shared_map_get(struct shared_map *map, const char *name,
 /** Replace the map that was read last. @return as shared_map_change(). */
 int shared_map_put(struct shared_map *map, const char *text);
 
-/** registry_do(), which is repeated for a while if nobody answers, and says why it
- *  fails. A PUT may end with -ESTALE, which is not said, by its own earlier try. */
+/** Call registry_do(), retry for a while if etcd is silent, and print failures
+ *  except -ESTALE. A PUT may get -ESTALE from its own earlier try. */
 int shared_map_ask(struct shared_map *map, struct registry_op *op,
                    char **value_out);
 

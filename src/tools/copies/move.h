@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Put copies of targets elsewhere, or make or remove some.
+ * Moves, adds or removes copies of targets.
  *
- * The happy path of a replacement: the map gets the new copy; the target fills
- * it; the copies that stay are checked, and mended from the old one; if that
- * serves, it hands over to the new one; the old one leaves the map. A copy that
- * is lost leaves at once, unless it is to be deleted.
+ * The steps of a replacement: the new copy is added to the map; the primary
+ * fills it; the remaining copies are checked, and mended from the old one; if
+ * that is the primary, it hands over to the new one; the old one leaves the
+ * map. A lost copy leaves at once, unless it is to be deleted.
  *
- * All that a move must remember is in the map, so a command that was stopped
- * goes on when it is given again, also on another host.
+ * The whole state of a move is in the map, so a stopped command resumes when it
+ * is repeated, also on another host.
  *
  * Threads  one.
  * Failure  said on stderr; the other moves go on.
@@ -41,15 +41,15 @@ struct move {
                       it lacks; then its server deletes it. Of a replacement that
                       is under way the map tells that. */
 
-    bool is_free; /* `to` was not given: another will do, but for those that */
-    const char *avoids[MOVE_AVOIDS_MAX]; /* did not answer */
+    bool is_free; /* `to` was not given, so any server will do */
+    const char *avoids[MOVE_AVOIDS_MAX]; /* servers that did not answer */
     unsigned navoids;
 
     enum move_state state;
-    bool has_rate; /* it was set once: two commands do not take turns */
+    bool has_rate; /* the rate is set once, lest two commands alternate */
     char waits_for[CAPSTAN_ERROR_TEXT_MAX];
-    uint64_t since_ns; /* it has waited for something that does not answer */
-    unsigned lacking;  /* of 1000 parts of the new copy */
+    uint64_t since_ns; /* start of a wait for a silent peer; 0: none */
+    unsigned lacking;  /* thousandths that the new copy still lacks */
 
     uint64_t check_ns;    /* when it first asked for the check; 0: not yet */
     uint64_t check_steps; /* as the target last told */
@@ -63,8 +63,8 @@ struct moves {
     unsigned count;
     const char *leaves; /* drain: the server that no copy may go to; or NULL */
     bool is_forced;     /* though fewer copies are in sync then */
-    bool is_cancel;     /* replacements are given up, where that loses nothing */
-    bool is_planned;    /* a move is of use only if it goes where it was to go */
+    bool is_cancel;     /* cancel replacements, where that loses nothing */
+    bool is_planned;    /* a move must go to its planned server */
     bool is_left;       /* do not wait until copies are in sync */
     bool is_quiet;      /* print failures alone */
     unsigned at_once;   /* moves under way, one of a target; 0: all */
@@ -73,7 +73,7 @@ struct moves {
     struct plan plan; /* for choices of servers; moves_run() makes and ends it */
 };
 
-/** Carry all out. @return TOOL_OK, or TOOL_FAILED: some are not over. */
+/** Carry out all moves. @return TOOL_OK, or TOOL_FAILED: some did not end. */
 int moves_run(struct moves *moves);
 
 #endif

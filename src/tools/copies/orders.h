@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The orders of `capstan target` that change where copies lie:
+ * The subcommands of `capstan target` that change where copies lie:
  *
  *     replace ID --copy COPY --server SERVER   a new copy instead of this one
  *     add-copy ID --server SERVER              one more
@@ -20,7 +20,7 @@
 
 #include <capstan/session.h>
 
-/* As the options say; NULL: not given. */
+/* The options of a subcommand; NULL: not given. */
 struct order {
     const char *copy; /* a number, or the server that has it */
     const char *server;
@@ -33,7 +33,9 @@ struct order {
 
 bool order_is_known(const char *name);
 
-/** @param operands  the order's name first. @return the exit status. */
+/** Run a subcommand.
+ *  @param operands  its name first.
+ *  @return the exit status. */
 int order_run(struct capstan_session *session, char **operands, int count,
               const struct order *order);
 

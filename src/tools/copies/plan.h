@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where copies should lie, and which should serve: a model of the cluster that
- * the servers' reports fill (survey.h), and that the calls below change.
+ * Plans the placement of copies and the choice of primaries, on a model of the
+ * cluster. The servers' reports fill the model (survey.h), and the calls below
+ * change it.
  *
- * A disk is a file system of a server. Its level is the size of its copies over
- * the room that they could have: their size and what is free. A copy goes to the
+ * A disk is a file system of a server. Its level is the size of its copies
+ * divided by that size plus its free space. A copy goes to the disk with the
  * lowest level that has room for it, on a host without another copy of its
  * target. Files are striped over neighbouring ids, so where there is a choice
  * these are kept apart.
@@ -66,14 +67,15 @@ struct plan {
 int plan_init(struct plan *plan, const struct cluster *cluster);
 void plan_fini(struct plan *plan);
 
-/** Take a line of a server's report: those of its copies first. */
+/** Add a line of a server's report. The lines of its copies must come first. */
 void plan_take(struct plan *plan, unsigned server,
                const struct report_place *place);
 
-/** Take the machine that a server has reported. */
+/** Record on which machine a server runs, as it has reported. */
 void plan_take_host(struct plan *plan, unsigned server, uint64_t machine);
 
-/** All reports are in. A copy that is being replaced counts as gone. */
+/** Complete the model once all reports are in. A copy that is being replaced
+ *  counts as gone. */
 void plan_settle(struct plan *plan);
 
 /** The size of a target of the map. */
@@ -92,7 +94,7 @@ const struct plan_disk *plan_place(struct plan *plan, uint16_t target,
  *  @return 0, or a target for which there is no place. */
 uint16_t plan_balance(struct plan *plan);
 
-/** Choose primaries, so that servers have about as many. */
+/** Choose primaries, so that all servers have about the same number. */
 void plan_primaries(struct plan *plan);
 
 #endif

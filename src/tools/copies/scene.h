@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * How the copies of a target are now, one that has a single copy included.
+ * A snapshot of the states of a target's copies, also if it has only one.
  *
  * Threads  one.
- * Failure  a copy that does not answer is one of the answers.
+ * Failure  a copy that does not answer is no error; its state shows it.
  */
 #ifndef CAPSTAN_TOOLS_COPIES_SCENE_H
 #define CAPSTAN_TOOLS_COPIES_SCENE_H
@@ -18,12 +18,13 @@ struct scene {
     size_t count;
     struct capstan_copy copies[CAPSTAN_COPIES_MAX];
     struct capstan_copy_place places[CAPSTAN_COPIES_MAX]; /* of the same */
-    const struct capstan_copy *leader; /* NULL: nobody serves */
+    const struct capstan_copy *leader; /* NULL: there is no primary */
     unsigned nsynced;
-    unsigned lacking;  /* of 1000 parts, what the worst copy lacks */
+    unsigned lacking;  /* thousandths that the worst copy lacks */
 };
 
-/** @return 0 or -1 (said): there is no such target. */
+/** Ask a target's copies for their states.
+ *  @return 0, or -1 (printed): there is no such target. */
 int scene_look(struct capstan_session *session, uint16_t target,
                struct scene *scene_out);
 
@@ -36,8 +37,8 @@ const struct capstan_copy *scene_on(const struct scene *scene,
 const struct capstan_copy *scene_replacement(const struct scene *scene,
                                              unsigned copy);
 
-/** Has it everything, by the word of the one that serves? It need not answer
- *  here. */
+/** True if the copy is the primary, or the primary reports it as in sync. It
+ *  need not be reachable from here. */
 static inline bool scene_is_synced(const struct capstan_copy *copy)
 {
     return copy->leads || copy->state == CAPSTAN_COPY_SYNCED;

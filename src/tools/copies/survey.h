@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Call the roll of the servers (map/report.h), and make a plan of their reports.
+ * Asks all servers for their reports (map/report.h), and fills a plan with
+ * them.
  *
  * Units    nanoseconds.
  * Threads  one.
- * Failure  said on stderr. A server that is silent is one of the answers.
+ * Failure  said on stderr. A silent server is no error; the plan shows it.
  */
 #ifndef CAPSTAN_TOOLS_COPIES_SURVEY_H
 #define CAPSTAN_TOOLS_COPIES_SURVEY_H
@@ -25,7 +26,7 @@
 int survey_take(struct shared_map *map, const char *const *leaves,
                 uint64_t wait_ns, struct plan *plan);
 
-/** What one server of that map says of its disks. It has SURVEY_NS to answer. */
+/** Ask one server of that map about its disks. It has SURVEY_NS to answer. */
 struct plan_server survey_one(struct shared_map *map,
                               const struct cluster_server *server);
 
