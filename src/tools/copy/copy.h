@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The one way in which commands copy files between directories, the cluster and
- * S3: read, stage, guard origins, publish. The caller decides what is copied,
- * and in which order it is published.
+ * Copies files between directories, the cluster and S3, for all commands: read,
+ * stage, guard origins, publish. The caller decides what is copied, and in
+ * which order it is published.
  *
- *     copy_stage()          all but the name; any copier may go on from here
+ *     copy_stage()          write the file; any copier may publish it
  *     copy_publish()
  *     copy_discard()        in any case
  *
- * A source must stay the version that was listed, and the name must still have
- * `there`. Between handles that are like cp(1), a copy takes what it finds.
+ * A source must stay the version that was listed, and the destination must
+ * still be `there`. Handles with `is_like_cp` copy whatever they find.
  *
  * Units    bytes.
  * Threads  a copier belongs to one thread, with its handles.
@@ -28,7 +28,7 @@
 struct copy {
     struct fs_entry from;
     const char *to;               /* a key */
-    const struct fs_entry *there; /* what has that name; NULL: nothing */
+    const struct fs_entry *there; /* the existing file; NULL: none */
     const void *bytes;            /* not NULL: the source, in memory */
     const struct capstan_stat
         *kept;    /* like cp: mode, times and owner to give */
@@ -39,7 +39,7 @@ struct copy {
     struct fs_output out;
 };
 
-/* Set what is above `failed`, and zero the rest. */
+/* The caller sets the fields above `failed`, and zeroes the rest. */
 struct copier {
     struct fs *from, *to;      /* borrowed */
     struct progress *progress; /* borrowed; may be NULL */
@@ -64,40 +64,43 @@ int copier_reserve(struct copier *copier, size_t size);
 
 int copy_stage(struct copier *copier, struct copy *copy);
 
-/** @return -EEXIST: the name has something else than `there`. */
+/** Give a staged copy its name.
+ *  @return -EEXIST: the destination is no longer `there`. */
 int copy_publish(struct copier *copier, struct copy *copy);
 
-/** Drop what is not published. Allowed for any copy. */
+/** Free a copy, and remove its file unless published. Allowed for any copy. */
 void copy_discard(struct copier *copier, struct copy *copy);
 
-/** All three. */
+/** Stage, publish and discard a copy. */
 int copy_file(struct copier *copier, struct copy *copy);
 
-/** See that `there` is as it was listed, or gone. @return as copy_publish(). */
+/** Check that `there` is as it was listed, or gone.
+ *  @return as copy_publish(). */
 int copy_check(struct copier *copier, const struct copy *copy);
 
 /** Remove `there`, if its dependents can be fetched. */
 int copy_remove(struct copier *copier, const struct copy *copy);
 
 /*
- * The same for many small files at once, without S3, as far as they are plain
- * cases. A copy that is like cp gets `bytes`, which last until copy_stage() has
- * to read.
+ * The same steps for many small files at once; not for S3, and only in simple
+ * cases. With `is_like_cp` a copy gets `bytes`, which last until copy_stage()
+ * has to read.
  */
 
-/** @param copies  within the limits of batch.h; borrowed until the end.
+/** Read and stage a batch of copies.
+ *  @param copies  within the limits of batch.h; borrowed until the end.
  *  @return false: there is no memory, and nothing has begun. */
 bool copy_batch_stage(struct copier *copier, struct copy *const *copies,
                       size_t count);
 
-/** Give those their names, durably, for which `is_due` is set; NULL: all. */
+/** Publish durably the copies for which `is_due` is set; NULL: all. */
 void copy_batch_publish(struct copier *copier, const bool *is_due);
 
-/** Of a file that was due. @return 0, -EAGAIN (copy it by itself), or why not.
- */
+/** The result for a file that was due.
+ *  @return 0, -EAGAIN (copy it by itself), or an error code. */
 int copy_batch_result(struct copier *copier, size_t index);
 
-/** Drop what is not published. */
+/** End the batch, and remove files that are not published. */
 void copy_batch_end(struct copier *copier);
 
 /*
@@ -106,7 +109,8 @@ void copy_batch_end(struct copier *copier);
 struct capstan_layout copy_layout(const struct copier *copier,
                                   const struct copy *copy);
 
-/** @param path  2 * PATH_MAX bytes, which the result borrows. */
+/** Describe an existing destination for the origin guard.
+ *  @param path  2 * PATH_MAX bytes, which the result borrows. */
 struct origin_victim copy_victim(const struct copier *copier,
                                  const struct fs_entry *there, char *path);
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A file that a command replaces, deletes or renames may be the origin of the user's
- * files in the cluster, and their only copy. These dependents are fetched first,
- * and pinned meanwhile. Afterwards no mover releases them, for their origin has
+ * Protects imported files against the loss of their origin. A file that a
+ * command replaces, deletes or renames may be the origin of the user's files in
+ * the cluster, and their only copy. These dependents are fetched first, and
+ * pinned meanwhile. Afterwards no mover releases them, since their origin has
  * changed.
  *
  *     origins_hold() ...  before a file goes
@@ -20,11 +21,11 @@
 
 #include "fs/file.h"
 
-/* The user's files that have an origin, as they were at the first question. */
+/* The user's files that have an origin, listed once, at the first use. */
 struct origin_index {
     pthread_mutex_t lock;
     bool is_listed, has_warned;
-    int rc; /* not 0: the cluster has not told */
+    int rc; /* not 0: the cluster could not be asked */
     struct dependent *files;
     size_t count, room;
 };
@@ -34,19 +35,19 @@ struct origin_index {
 
 void origin_index_fini(struct origin_index *index);
 
-/* Set the first three and zero the rest. */
+/* The caller sets the first three fields, and zeroes the rest. */
 struct origin_guard {
     struct origin_index *index; /* NULL: nothing is guarded */
     struct capstan_session *session;
-    /* Only known dependents count, not those of repositories that this host does
-     * not see. If the cluster does not tell, that is a warning. */
+    /* Only known dependents count, not those of repositories that this host
+     * does not see. If the cluster cannot be asked, that is only a warning. */
     bool is_lenient;
     struct origin_pin *pins;
     size_t count, room;
     char cause[CAPSTAN_ERROR_TEXT_MAX + 128];
 };
 
-/* A regular file that is about to go. */
+/* A regular file that is about to be replaced, deleted or renamed. */
 struct origin_victim {
     const char *path; /* here, in the cluster, or with s3:// */
     const char *etag; /* in S3; else NULL */
@@ -59,32 +60,36 @@ struct origin_victim {
 struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
                                       const struct capstan_stat *stat_buf);
 
-/** A file in the cluster is an origin only through a mount. Has this host one? */
+/** True if this host has a mount of a cluster. Only through a mount can a file
+ *  in the cluster be an origin. */
 bool origins_may_be_in_cluster(void);
 
 /** False if it is certain that origins_hold() has nothing to do for any file. */
 bool origins_may_exist(struct origin_guard *guard);
 
-/** The same for files of the cluster, by a listing for each repository: false if
- *  none lies on a mount. After origins_may_exist(). */
+/** False if no repository lies on a mount, so that no file of the cluster is an
+ *  origin. Costs a listing for each repository. Call origins_may_exist()
+ *  first. */
 bool origins_may_be_mounted(struct origin_guard *guard);
 
 /** True if it is certain that origins_hold() would have nothing to do. */
 bool origins_are_absent(struct origin_guard *guard,
                         const struct origin_victim *victim);
 
-/** @return 0 or a negative code; nothing is held then. */
+/** Pin and fetch the dependents of a file.
+ *  @return 0, or a negative code, and then nothing is held. */
 int origins_hold(struct origin_guard *guard, const struct origin_victim *victim);
 
 /** The same for output_overwrite(), with a guard as its `ctx`. */
 output_guard_fn origins_hold_old;
 
 /** The same for whatever has this name, if anything.
- *  @param known  its stat, or NULL. @return 0, or -1 (said). */
+ *  @param known  its stat, or NULL.
+ *  @return 0, or -1 (printed). */
 int origins_hold_path(struct origin_guard *guard, const struct side *side,
                       const char *path, const struct capstan_stat *known);
 
-/** Allowed without a hold. */
+/** Unpin the files that the guard has pinned. Allowed without a hold. */
 void origins_drop(struct origin_guard *guard);
 
 #endif
