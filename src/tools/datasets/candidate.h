@@ -17,9 +17,9 @@ struct candidate {
     struct place_entry entry;
     enum index_format named;
     struct content content;
-    bool is_known; /* content */
+    bool is_known; /* `content` has been read */
     bool is_data;
-    const char *why; /* it is not, if a format's rule says so; static */
+    const char *why; /* why a format's rule leaves it out; static */
 };
 
 struct candidates {
@@ -28,21 +28,22 @@ struct candidates {
     bool is_named; /* names say which are data */
 };
 
-/** Read its first bytes, once. @return 0 or -1; a file that is not there is
- *  told of later. */
+/** Read a candidate's first bytes, once.
+ *  @return 0 or -1; a missing file is reported later. */
 int candidate_look(const struct place *place, struct candidate *candidate);
 
-/** Mark the files that are records or tokens, which have no mark of their own:
- *  all but those that are something else. @return 0 or -1. */
+/** Mark the files of records or tokens as data. These have no magic number, so
+ *  all files count that are not recognized as something else.
+ *  @return 0 or -1. */
 int choose_records(const struct dataset *dataset, const struct place *place,
                    struct candidates *all);
 
-/** Mark the files that are a sample each: all but strays. @return 0 or -1. */
+/** Mark all files but strays as data, one sample each. @return 0 or -1. */
 int choose_raw(struct dataset *dataset, struct candidates *all);
 
-/** Where MDS shards have an index.json, make the data those that it lists, in
- *  its order. It also sets the format of a dataset that has none.
- *  @return 0, or -1: also where a shard is missing or is another. */
+/** If MDS shards have an index.json, take the shards that it lists as the data,
+ *  in its order. Also sets the format of a dataset that has none.
+ *  @return 0, or -1: also if a shard is missing or differs from the list. */
 int choose_mds(struct dataset *dataset, const struct place *place,
                struct candidates *all);
 

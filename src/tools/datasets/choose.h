@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which files of a directory are the data of a dataset. Names say so (x.tar,
- * x.tfrecord); where none does, the files' first bytes. What is left out is
- * told, with the reason. Where the directory has no data, its directories may.
+ * Chooses the data files of a dataset in a directory: by name (x.tar,
+ * x.tfrecord) or, if no name shows a format, by their first bytes. Files left
+ * out are reported, with the reason. If the directory has no data, its
+ * subdirectories are searched.
  *
  * Units    bytes.
  * Threads  one.

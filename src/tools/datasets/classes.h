@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Classes of samples, as torchvision's ImageFolder has them: the directories at
- * the top of a tree, in sorted order, with or without samples. They are a text
- * beside the index, INDEX.classes, with a directory a line, as the names of its
- * samples begin: "cat", or "photos/cat" where a list named them so.
+ * Finds the classes of samples as torchvision's ImageFolder does: the
+ * directories at the top of a tree, in sorted order, with or without samples.
+ * They are stored beside the index in INDEX.classes, one directory a line,
+ * spelled as in the samples' names: "cat", or "photos/cat" where a list named
+ * them so.
  *
  * Units    names.
  * Threads  the caller's.
@@ -48,7 +49,7 @@ size_t classes_common_root(classes_name_fn name, const void *context,
 int classes_compare(const char *a, const char *b);
 
 /**
- * Make that text, and tell of classes without samples.
+ * Make the text of INDEX.classes, and report classes without samples.
  *
  * @param text_out  owned; NULL: a sample is in no directory.
  * @return 0, or -1: also where the list lacks the class of a sample.

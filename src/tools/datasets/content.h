@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a file of a dataset holds, by its first bytes.
+ * Detects the format of a dataset's file from its first bytes.
  *
  * Units    bytes.
  * Threads  as places: one a file.
@@ -14,8 +14,8 @@
 
 struct content {
     enum index_format format; /* 0: none that we know */
-    const char *packed;       /* by what it is compressed; NULL: it is not */
-    const char *unpack;       /* what undoes that, from input to output */
+    const char *packed;       /* name of its compression; NULL: none */
+    const char *unpack;       /* command that decompresses it, as a filter */
     bool is_index;            /* of ours, or of the data beside it */
     bool is_table;            /* Parquet or Arrow */
     bool is_text;
@@ -29,30 +29,32 @@ struct content {
     " makes a dataset of it. Or read it by PyArrow with "                      \
     "filesystem=fsspec.filesystem(\"capstan\")"
 
-/* For both of these. */
+/* A format that takes `packed` and `unpack`. */
 #define CONTENT_PACKED                                                         \
     "compressed by %s, and samples cannot be read out of that: first unpack "  \
     "it by `%s <OLD >NEW'. " CONTENT_CONVERT " takes tar, JSON Lines and CSV " \
     "with gzip, zstd, xz, bzip2 or lz4"
 
-/** @param name  of the file. @return 0 or -1. */
+/** Read a file's first bytes, and classify it.
+ *  @param name  of the file.
+ *  @return 0 or -1. */
 int content_read(const char *name, struct place_file *file,
                  struct content *content_out);
 
-/** Is it named as CSV is, also with compression? */
+/** True if the name is that of a CSV or TSV file, compressed or not. */
 bool content_is_csv(const char *name);
 
-/** Is it named as a file that capstan.convert takes, and no index can? */
+/** True if the name is of a format that needs capstan.convert to be indexed. */
 bool content_needs_converting(const char *name);
 
-/** Are these tokens of Megatron's, with their index beside them? */
+/** True if this is a Megatron token file, with its index beside it. */
 bool content_is_megatron(const struct place *place, const char *name);
 
-/** Change the end of a name, such as ".bin"; NULL: it has none such, or there
- * is no memory. @return owned. */
+/** Replace the suffix of a name, such as ".bin".
+ *  @return owned; NULL if the name lacks that suffix, or without memory. */
 char *content_rename(const char *name, const char *from, const char *to);
 
-/** The format of a name, as people name such files; 0: it does not say. */
+/** The format that a name's extension suggests; 0: none. */
 enum index_format content_of_name(const char *name);
 
 #endif

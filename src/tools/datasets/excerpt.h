@@ -17,10 +17,10 @@ struct excerpt {
     size_t count;
 };
 
-/** @param name  borrowed until excerpt_say(). */
+/** Add a name. @param name  borrowed until excerpt_say(). */
 void excerpt_add(struct excerpt *excerpt, const char *name);
 
-/** "capstan: OBJECT: WHAT: NAMES: WHY" on stderr, if there are any names. */
+/** Print "capstan: OBJECT: WHAT: NAMES: WHY" on stderr, if there are names. */
 void excerpt_say(const struct excerpt *excerpt, const char *object,
                  const char *what, const char *why);
 

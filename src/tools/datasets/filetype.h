@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a file is, by its name. Case does not matter.
+ * Classifies a file by its name. Case does not matter.
  *
  * Threads  no state.
  * Failure  none.
@@ -26,7 +26,7 @@ enum filetype filetype_of(const char *name);
 /** What follows the last dot of the last component; "": there is no dot. */
 const char *filetype_extension(const char *name);
 
-/** Are these bytes the extension of a picture, as "jpg"? */
+/** True if these bytes are the extension of a picture, such as "jpg". */
 bool filetype_is_picture(const char *extension, size_t length);
 
 #endif

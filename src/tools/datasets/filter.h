@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What decides which samples are stored (--keep), and what becomes of them
- * (--map): commands, or processes that are connected (capstan.pack() of
- * Python). Threads run them, several at a time, while samples are stored in
- * their order.
+ * Selects the samples to store (--keep) and transforms them (--map), by shell
+ * commands or by connected processes (capstan.pack() of Python). Threads run
+ * several at a time, while samples are stored in their order.
  *
  * Units    bytes.
  * Threads  a queue belongs to one; a filter serves many queues.
@@ -65,7 +64,7 @@ enum filter_verdict {
     FILTER_DROPS,
     FILTER_CANNOT, /* --map failed for it */
     FILTER_UNREADABLE,
-    FILTER_FAILS /* the whole run does */
+    FILTER_FAILS /* the whole run fails */
 };
 
 struct filter_sample {
@@ -77,24 +76,26 @@ struct filter_sample {
     struct filter_sample *next_pending, *next;
 };
 
-/* What was left out so far. */
+/* Counts of the samples left out so far. */
 struct filter_counts {
     uint64_t dropped, dropped_bytes;
     uint64_t unmapped, unmapped_bytes;
 };
 
-/** Start the threads. @param filter_out  NULL if nothing is wished.
+/** Start the threads.
+ *  @param filter_out  NULL if no filter is asked for.
  *  @return 0 or -1. */
 int filter_start(const struct filter_wish *wish, struct filter **filter_out);
 
-/** What was left out; *filter_p becomes NULL, and may be it. */
+/** Stop the threads, and free the filter. *filter_p may be NULL, and becomes
+ *  NULL.
+ *  @return the counts of samples left out. */
 struct filter_counts filter_stop(struct filter **filter_p);
 
-/** A digest of what is wished, for the origin of parts; 0: nothing. */
+/** A digest of the filter's options, for the origin of parts; 0: no filter. */
 uint64_t filter_origin(const struct filter_wish *wish);
 
-/** " by --keep ..." and the like, behind the line that tells what was stored.
- */
+/** Print how many samples and bytes were left out, and why. */
 void filter_say(const struct filter_counts *counts);
 
 /* Samples that are under way, in their order. */
@@ -105,28 +106,31 @@ struct filter_queue {
     uint64_t bytes;
 };
 
-/** An empty sample. @return NULL: no memory (said). */
+/** Allocate a sample of `count` empty files.
+ *  @return NULL: no memory (printed). */
 struct filter_sample *filter_sample_new(size_t count);
 void filter_sample_free(struct filter_sample *sample);
 
-/** May one more be given, of so many bytes? An empty queue takes any. */
+/** True if a sample of this size fits the queue. An empty queue takes any. */
 bool filter_has_room(const struct filter_queue *queue, uint64_t bytes);
 
-/** Takes the sample. */
+/** Queue a sample for filtering. The queue owns it then. */
 void filter_give(struct filter_queue *queue, struct filter_sample *sample);
 
-/** The oldest one, when it is done; owned by the caller. The queue has one. */
+/** Wait for the oldest sample, and pass it to the caller, which then owns it.
+ *  The queue must not be empty. */
 struct filter_sample *filter_take(struct filter_queue *queue);
 
-/** Count one that is left out for it has no bytes any more. */
+/** Count a sample that is left out because --map has made it empty. */
 void filter_count_empty(struct filter *filter,
                         const struct filter_sample *sample);
 
-/** Wait for what is left, and drop it. */
+/** Wait for the remaining samples, and free them. */
 void filter_queue_fini(struct filter_queue *queue);
 
-/** Leave rows out of an index, from `first` on, all of one file. @return 0, -1.
- */
+/** Filter an index's rows from `first` on, which are all of one file, and
+ *  remove the rejected ones.
+ *  @return 0 or -1. */
 int filter_rows(struct filter *filter, struct place_file *data,
                 struct index *part, uint64_t first);
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * How one sample is judged: by commands, each started anew for it, or by a
- * process that is connected and answers for one after another. Both ends of a
- * connection are on one machine, so its numbers, all u64, are in that machine's
- * order:
+ * Filters one sample: by commands, each started anew for it, or by a connected
+ * process that answers for one sample after another. Both ends of a connection
+ * are on one machine, so its numbers, all u64, are in native byte order:
  *
- *     to it     files; for each: bytes of its name, bytes of it, the name, it
- *     from it   a verdict: 0 as it is, 1 left out, 2 changed, 3 failed; where
- * it is changed, the files as above
+ *     request   the number of files; for each: the length of its name, the
+ *               length of its data, the name, the data
+ *     reply     a verdict: 0 unchanged, 1 left out, 2 changed, 3 failed; if
+ *               changed, the files as above
  *
  * Units    bytes.
  * Threads  any; one a connection.
@@ -18,7 +18,7 @@
 
 #include "tools/datasets/filter.h"
 
-/** By the commands of a wish. */
+/** Run the commands of --keep and --map on a sample. */
 enum filter_verdict judge_by_commands(const struct filter_wish *wish,
                                       struct filter_sample *sample);
 

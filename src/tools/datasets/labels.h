@@ -20,9 +20,9 @@ int labels_pair(struct dataset *dataset, struct candidates *all);
 /**
  * Append its label to each sample of a part's last file.
  *
- * @param name        of the file of labels.
+ * @param name  of the file of labels.
  * @param type_inout  of the samples, owned; replaced by the type with labels.
- * @return 0, -EIO (said), -E2BIG or -ENOMEM.
+ * @return 0, -EIO (printed), -E2BIG or -ENOMEM.
  */
 int labels_attach(const struct place *place, const char *name,
                   struct index *part, char **type_inout);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Lists of names, one a line, as any system's programs save them: lines that
- * end in LF, CR LF or CR, with or without a byte-order mark, in UTF-8 or
+ * Reads lists of names, one a line, as any system's programs save them: lines
+ * that end in LF, CR LF or CR, with or without a byte-order mark, in UTF-8 or
  * UTF-16.
  *
  * Units    lines, counted from 1.
@@ -13,8 +13,9 @@
 
 #include <stddef.h>
 
-/** @param name  borrowed, to be changed at will. @return 0, or -1 (said), which
- *               ends the reading. */
+/** Called for each name.
+ *  @param name  borrowed, to be changed at will.
+ *  @return 0, or -1 (printed), which ends the reading. */
 typedef int names_take_fn(void *context, char *name, size_t line);
 
 /**

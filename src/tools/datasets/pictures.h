@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Pictures whose names agree up to the first dot: are they the fields of one
- * sample (07.left.png, 07.right.png), or a sample each (shot 10.15.png,
- * shot 10.16.png)?
+ * Decides whether pictures whose names agree up to the first dot are the fields
+ * of one sample (07.left.png, 07.right.png), or a sample each (shot 10.15.png,
+ * shot 10.16.png).
  *
  * They are fields if a file of their key labels them all (07.txt), or if their
  * names behind the key recur under other keys. Else their keys end at the last
@@ -18,7 +18,7 @@
 #include "tools/datasets/sources.h"
 
 /**
- * Give pictures that are no fields a key each.
+ * Give each picture that is not a field a key of its own.
  *
  * @param sources  sorted, before and after.
  * @param is_each  none are fields.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which files are one sample of a tar shard, and what they are called in it, so
- * that WebDataset and capstan index read them so.
+ * Groups files into the samples of a tar shard, and names them so that
+ * WebDataset and capstan index find the same samples.
  *
  * Both take a name up to the first dot of its last component as the key, and
  * the rest as the field, in lower case. A dot that belongs to the key becomes

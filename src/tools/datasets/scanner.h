@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Finding the samples of data files that are there, for `capstan index`.
+ * Finds the samples in existing data files, for `capstan index`.
  *
  * Units    bytes; tokens.
  * Threads  those of dataset_run(); `told` is under the dataset's lock.
@@ -22,7 +22,8 @@ struct scanner {
     struct filter *filter; /* NULL: all samples are kept */
 };
 
-/** A dataset_make_fn; dataset->context is a struct scanner. */
+/** Scan the data files of one part into its index. This is a dataset_make_fn;
+ *  dataset->context is a struct scanner. */
 int scanner_make(struct dataset *dataset, const struct place *place,
                  struct dataset_file *file);
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Stray files in a tree of samples: a licence beside the classes, a text file
- * among the pictures.
+ * Finds stray files in a tree of samples: a licence beside the classes, a text
+ * file among the pictures.
  *
- * In an image folder all is stray but the pictures in the directories of
- * classes, as for torchvision. A tree is one if little else is in it. In other
- * trees only a few texts beside the classes are.
+ * In an image folder everything is stray but the pictures in the directories of
+ * classes, as for torchvision. A tree is an image folder if it has little else.
+ * In other trees only a few texts beside the classes are stray.
  *
  * Units    samples.
  * Threads  no state.
@@ -32,7 +32,9 @@ struct strays_sample {
 void strays_mark(struct strays_sample *samples, size_t count,
                  enum strays_select select);
 
-/** @param text  of --select; NULL: it was not given. @return 0, or -1: said. */
+/** Parse the argument of --select.
+ *  @param text  NULL: it was not given.
+ *  @return 0, or -1 (printed). */
 int strays_parse(const char *text, enum strays_select *select_out);
 
 #endif

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan index` has to tell of its files, in the end and of all
- * together.
+ * Collects notes and warnings on all files of `capstan index`, and prints them
+ * at the end.
  *
  * Units    members and samples.
  * Threads  one at a time.
- * Failure  -ENOMEM: then there is less to tell.
+ * Failure  -ENOMEM: the report is incomplete then.
  */
 #ifndef CAPSTAN_TOOLS_TOLD_H
 #define CAPSTAN_TOOLS_TOLD_H
@@ -22,7 +22,7 @@ struct told {
 int told_add(struct told *told, const struct group_counts *counts,
              const struct group_keys *keys);
 
-/** What is as it should be goes to the output, the rest to stderr. */
+/** Print the report: harmless notes on stdout, warnings on stderr. */
 void told_say(struct told *told, const char *directory);
 
 void told_fini(struct told *told);
