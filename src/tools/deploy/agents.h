@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Shells on other hosts: an agent, a command to which a host's name and `sh`
- * are appended, starts each, and it reads a script.
+ * Runs scripts on other hosts. An agent is a command, such as ssh, to which a
+ * host's name and `sh` are appended; that shell reads the script.
  *
- * The script's last word is a line AGENTS_VERDICT WORDS. What comes before is
- * shown if there is none. An agent may stay after the verdict, as srun does
- * while servers of its step run.
+ * A script ends by printing its verdict, a line AGENTS_VERDICT WORDS. Its other
+ * output is shown if there is no verdict. An agent may keep running after the
+ * verdict, as srun does while servers of its step run.
  *
  * Units    nanoseconds of CLOCK_MONOTONIC.
  * Threads  one.
@@ -38,19 +38,19 @@ int agent_init(struct agent *agent, const char *host);
 
 void agent_fini(struct agent *agent);
 
-/** End an agent that has stayed after its verdict, if it has. */
+/** Terminate an agent if it still runs after its verdict. */
 void agent_end(struct agent *agent);
 
 typedef void agent_line_fn(void *ctx, const char *host, const char *line);
 
-/** Call `tell` for each line that has come back. */
+/** Call `tell` for each line of the agent's output. */
 void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx);
 
 /** Print text as one word of a POSIX shell. */
 void agent_quote(FILE *script, const char *text);
 
 /**
- * Run all at once.
+ * Run all agents in parallel, and wait for their verdicts.
  *
  * @param command  the agent, in a shell's words.
  * @param noun     of the line that shows progress: "hosts started".

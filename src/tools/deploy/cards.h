@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * RDMA for `capstan up`: which cards each host could serve on, and one address
+ * Finds each host's usable RDMA cards for `capstan up`, and chooses one address
  * for each host. The addresses are kept in the cluster file alone.
  *
  * Threads  one.
@@ -17,7 +17,7 @@
 #define CARDS_MAX 16
 #define CARDS_WHY_MAX 768
 
-/* Of one host, the fastest first. */
+/* The cards of one host, the fastest first. */
 struct cards {
     unsigned count;
     struct {
@@ -28,16 +28,17 @@ struct cards {
     char why[CARDS_WHY_MAX / 2 + 32]; /* with count 0: cause and remedy */
 };
 
-/** Look at this host, for a server of this provider with so many targets. */
+/** Find this host's usable cards, for a server of this provider with so many
+ *  targets. */
 void cards_find(const char *provider, unsigned targets, struct cards *cards_out);
 
-/** Is libfabric installed? It is loaded in a child. */
+/** True if libfabric can be loaded, which a child process tries. */
 bool cards_check_library(struct rdma_fault *fault_out);
 
-/** Print them as lines for cards_parse(). */
+/** Print the cards as lines for cards_parse(). */
 void cards_print(const struct cards *cards, FILE *out);
 
-/** Take one line that a host has printed; others are ignored. */
+/** Parse one line of cards_print(); other lines are ignored. */
 void cards_parse(struct cards *cards, const char *line);
 
 /**

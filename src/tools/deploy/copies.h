@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where `up` puts the copies of targets: each on another host than the target,
- * or, on one machine, on another server; and those of one server's targets on
- * different ones, so that its load spreads when it is lost.
+ * Places the copies of targets for `up`: each on another host than the target
+ * or, on one machine, on another server. The copies of one server's targets go
+ * to different servers, so that its load spreads when it is lost.
  *
  * Copy directory N of server S is ROOT/sS/cN. A copy is filled by the target,
  * so its directory may be made anew whenever it is missing.
@@ -18,25 +18,28 @@
 /** How many copies of others' targets each server has. */
 unsigned deploy_copies_each(const struct deploy_shape *shape);
 
-/** Are there enough hosts or servers for this many? @return 0 or -1. */
+/** Check that there are enough hosts or servers for shape->copies.
+ *  @return 0 or -1. */
 int deploy_copies_check(const struct deploy_shape *shape);
 
-/** The target of which server `server` has copy directory `n`, both from 1. */
+/** The id of the target in copy directory `n` of a server; both are from 1. */
 unsigned deploy_copy_target(const struct deploy_shape *shape, unsigned server,
                             unsigned n);
 
-/** The id of the target that a server has in directory `n` on the first day. */
+/** The id of the target in a server's directory `n`, in the first map. */
 unsigned deploy_target_id(const struct deploy_shape *shape, unsigned server,
                           unsigned n);
 
-/** Make the copies' directories of these servers; of those that came later, the
- *  one in which they get copies. @return 0 or -1. */
+/** Make the copy directories of these servers; for a server that was added
+ *  later, the parent directory of its future copies.
+ *  @return 0 or -1. */
 int deploy_copies_make(const char *root, const struct deploy_shape *shape,
                        unsigned first, unsigned servers);
 
 /**
- * Make the directories of these servers' own targets that are missing. Only of
- * targets that have been served with copies: the others' held the only data.
+ * Recreate the missing directories of these servers' own targets, but only for
+ * targets that have been served with copies: any other directory held the only
+ * data.
  *
  * @return 0 or -1.
  */

@@ -5,11 +5,11 @@
  *
  *     ROOT/lock            held while up or down is at work
  *     ROOT/cluster.yaml    the map, with the record of the shape: cluster_file.h
- *     ROOT/secret          who can read it may join; not with `--auth none`
+ *     ROOT/secret          needed to join; not with `--auth none`
  *     ROOT/sN/tM/          directory of target M of server N
  *     ROOT/sN/cM/          the same of a copy: copies.h
  *     ROOT/sN.pid          the process, which may be long dead
- *     ROOT/sN.log          what it says; sN.log.old: what the one before said
+ *     ROOT/sN.log          its log; sN.log.old: that of the previous process
  *     ROOT/etcdN...        with copies, or once it has grown: etcd.h
  *     ROOT/mover-N...      tier/background.h
  *
@@ -50,9 +50,9 @@ struct deploy_shape {
     unsigned servers; /* the highest number that one has, or had at first */
     unsigned added;   /* the last of them: they came later, without targets */
     bool is_removed[DEPLOY_SERVERS_MAX]; /* by number - 1 */
-    unsigned targets; /* of each of the first servers, on the first day */
+    unsigned targets; /* of each of the first servers, initially */
     unsigned all_targets; /* now; 0: the file is still to be written */
-    bool is_round_robin;  /* ids go round the servers, else one has the first */
+    bool is_round_robin;  /* ids go round the servers, else in blocks */
     unsigned copies;  /* of each target; 1: no other */
     uint32_t stripe_size;
     char provider[DEPLOY_PROVIDER_MAX];
@@ -63,13 +63,13 @@ struct deploy_shape {
     unsigned etcd_hosts[ETCD_MEMBERS_MAX]; /* their hosts' numbers */
 };
 
-/** Does the cluster have the server of this number? */
+/** True if the cluster has the server of this number. */
 static inline bool deploy_has(const struct deploy_shape *shape, unsigned server)
 {
     return server <= shape->servers && !shape->is_removed[server - 1];
 }
 
-/** How many servers it has. */
+/** The number of servers in the cluster. */
 unsigned deploy_count(const struct deploy_shape *shape);
 
 /**
@@ -81,10 +81,10 @@ unsigned deploy_count(const struct deploy_shape *shape);
  */
 int deploy_root(const char *option, char *root);
 
-/** The same, but symlinks stay: other hosts have others. */
+/** The same without resolving symlinks, which differ between hosts. */
 int deploy_root_spell(const char *option, char *root);
 
-/** Is it the default root in the Slurm job that this process belongs to? */
+/** True if this is the default root of this process's Slurm job. */
 bool deploy_is_of_job(const char *root);
 
 /** Make the root and its parents. Resolves it again. @return 0 or -1. */
@@ -93,11 +93,12 @@ int deploy_root_make(char *root);
 /** Make a directory and its parents. @return 0 or -1. */
 int deploy_directory_make(const char *path);
 
-/** Refuse a directory of another user where everybody may make some, as below
- *  /tmp. @return 0 or -1. */
+/** Refuse a root that another user owns in a world-writable directory, such as
+ *  /tmp.
+ *  @return 0 or -1. */
 int deploy_root_check(const char *root);
 
-/** Keep other ups and downs out. Waits for them at most wait_sec.
+/** Lock the root against other runs of `up` and `down`. Waits at most wait_sec.
  *  @return a descriptor that holds the lock until closed, or -1. */
 int deploy_lock(const char *root, uint64_t wait_sec);
 
@@ -105,7 +106,7 @@ int deploy_lock(const char *root, uint64_t wait_sec);
  *  share the root. */
 int deploy_lock_part(const char *root, unsigned first, uint64_t wait_sec);
 
-/** Does an `up` or `down` hold the lock of the whole now? */
+/** True if an `up` or `down` holds the lock of the whole root. */
 bool deploy_is_locked(const char *root);
 
 /** Make the secret unless there is one. @return 0 or -1. */
@@ -115,18 +116,18 @@ int deploy_secret_make(const char *root);
 int deploy_directories_make(const char *root, unsigned first, unsigned servers,
                             unsigned targets);
 
-/** Does the directory of some server, sN, hold data? Empty mount points do not. */
+/** True if any server directory, sN, holds data. Empty mount points do not. */
 bool deploy_has_servers(const char *root);
 
 /** Delete a server's data and logs. @return 0 or -1. */
 int deploy_remove_server(const char *root, unsigned server, unsigned targets);
 
-/** Delete what one host's part had, and all else that `up` made if no other
- *  part is here and no `up` or `down` at work. */
+/** Delete the lock file of one host's part. Also delete all else that `up`
+ *  made, if no server's data are left here and no `up` or `down` runs. */
 void deploy_remove_part(const char *root, unsigned first);
 
-/** Delete all that `up` made but the servers'. The root goes too, unless it
- *  holds something else. */
+/** Delete all that `up` made but the servers' files. The root goes too, unless
+ *  it holds something else. */
 void deploy_remove_rest(const char *root);
 
 /** The live process of a server, or 0. */
@@ -146,26 +147,26 @@ int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
 int deploy_stop(const char *root, const bool *servers, unsigned count,
                 uint64_t wait_sec);
 
-/* What a process of a cluster becomes. */
+/* The command line, environment and directory of a process to start. */
 struct deploy_program {
     char **words;          /* the first is its path */
     char **environment;    /* NULL: ours */
     const char *directory; /* NULL: ours */
 };
 
-/** What deploy_pid(), deploy_start() and deploy_stop() do, for one process by its
- *  name: sN, etcdN or mover-N. */
+/** Find, start or stop one process, or show its log, by its name: sN, etcdN or
+ *  mover-N. As deploy_pid(), deploy_start() and deploy_stop(). */
 pid_t deploy_process(const char *root, const char *name);
 pid_t deploy_process_start(const char *root, const char *name,
                            const struct deploy_program *program);
 int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec);
 void deploy_process_show_log(const char *root, const char *name);
 
-/** Have programs find this cluster without being told, instead of the one that
- *  they found. A file of the user's own stays, which is said. */
+/** Make this cluster the user's default, by a symlink. A cluster file of the
+ *  user's own stays, with a message. */
 void deploy_default_set(const char *root);
 
-/** End that, if this cluster is the one that they find. */
+/** Remove the symlinks that make this cluster the default. */
 void deploy_default_drop(const char *root);
 
 /** Print the end of a server's log on stderr. */

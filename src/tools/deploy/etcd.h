@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The etcd in which the servers of a cluster with copies agree, as `up` makes
- * it: one member on this machine or the first of two hosts, or three on the
- * first three hosts. A cluster without copies gets one member when it grows.
- * They stay where they are until --etcd-hosts names others.
+ * Runs the etcd that `up` makes for a cluster with copies: one member on this
+ * machine or the first of two hosts, or three on the first three hosts. A
+ * cluster without copies gets one member when it grows. Members stay where they
+ * are until --etcd-hosts names others.
  *
- *     ROOT/etcdN/PORT/     what member N keeps; PORT is that between members
+ *     ROOT/etcdN/PORT/     the data of member N; PORT is its peer port
  *     ROOT/etcdN/secret    the one that it was locked with
  *     ROOT/etcdN.pid       and its logs, as of servers
  *     ROOT/etcd.new        where `up` ran, until all members have served: PORT
@@ -15,7 +15,7 @@
  * addresses than before, the cluster begins with an empty etcd. A single member
  * has a socket there instead, which nobody else can open.
  *
- * A member has promised the others to keep what it has. One that has lost it
+ * The other members rely on a member to keep its data. One that has lost them
  * must not come back under its old identity: it leaves, and joins as a new one.
  *
  * Units    a member has the number of its host; 1 on this machine alone.
@@ -42,28 +42,28 @@ struct deploy_etcd {
 /** How many members the cluster has, or is to have. */
 unsigned deploy_etcd_members(const struct deploy_shape *shape);
 
-/** Where the host of the n-th of them, from 0, is in shape->hosts. */
+/** The index in shape->hosts of the host of the n-th member, from 0. */
 unsigned deploy_etcd_host(const struct deploy_shape *shape, unsigned n);
 
-/** Which of them this member is, from 0; etcd->members: none. */
+/** The index of this member, from 0; etcd->members if there is no such one. */
 unsigned deploy_etcd_index(const struct deploy_etcd *etcd, unsigned member);
 
-/** Say where members will be. @param old  where they have been. */
+/** Choose the members' addresses and ports. @param old  the previous ones. */
 void deploy_etcd_choose(const char *root, const struct deploy_shape *shape,
                         const struct deploy_etcd *old,
                         const unsigned ports[ETCD_PORTS],
                         struct deploy_etcd *etcd_out);
 
-/** Find the program. @return 0, or -1: it says which package has it. */
+/** Find etcd in PATH. @return 0, or -1 after naming the package to install. */
 int deploy_etcd_find(char *path);
 
-/** Have the members never served together, so that they begin with nothing? */
+/** True if the members have never served together, and so start empty. */
 bool deploy_etcd_is_new(const char *root);
 void deploy_etcd_has_served(const char *root);
 
 bool deploy_etcd_runs(const char *root, unsigned member);
 
-/** Does a member of several not run, and have nothing to start with? */
+/** True if one of several members is stopped and has lost its data. */
 bool deploy_etcd_is_lost(const char *root, unsigned member);
 
 /** Start such a member as a new one, once the others serve and have taken it in.
@@ -75,8 +75,9 @@ int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
 int deploy_etcd_start(const char *root, unsigned member);
 
 /**
- * Wait until the member serves, with a majority, and let in only servers, or
- * with AUTH_NONE everybody. A member that the others refuse is replaced.
+ * Wait until the member serves, with a majority; then lock etcd with the
+ * servers' secret, or unlock it for AUTH_NONE. A member that the others refuse
+ * is replaced.
  *
  * @param member  of this host; 0: it has none, and any other will do.
  * @return 0; 1: its port is taken; -1.
@@ -84,14 +85,15 @@ int deploy_etcd_start(const char *root, unsigned member);
 int deploy_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
                      uint64_t deadline_ns);
 
-/** Has this target been served since it has copies? etcd must serve.
+/** Ask etcd whether this target has ever been served with copies. etcd must be
+ *  running.
  *  @return 0 or -1. */
 int deploy_etcd_knows(const char *root, const struct deploy_shape *shape,
                       unsigned target, bool *is_known_out);
 
 int deploy_etcd_stop(const char *root, unsigned member);
 
-/** Delete what a member has kept. @return 0 or -1. */
+/** Delete a member's data and logs. @return 0 or -1. */
 int deploy_etcd_remove(const char *root, unsigned member);
 
 #endif

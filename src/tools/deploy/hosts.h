@@ -3,11 +3,12 @@
  * A cluster on several hosts, as `up --hosts` makes it.
  *
  * Each host has the same root with its own servers: s1 .. sEACH are the first
- * host's, and so on; the numbers of a host that has left stay unused. One machine controls: there `up` and `down` run. It has an
- * agent (ssh, srun) start a shell on each host, and the shell reads a script
- * that runs `capstan part`, which starts or stops the servers of that host. All
- * that users have typed, and the secret, travel in the script: no other shell
- * sees them, and no command line.
+ * host's, and so on; the numbers of a host that has left stay unused. One
+ * machine is in control: there `up` and `down` run. It has an agent (ssh, srun)
+ * start a shell on each host, and the shell reads a script that runs `capstan
+ * part`, which starts or stops the servers of that host. All that users have
+ * typed, and the secret, travel in the script: no other shell sees them, and no
+ * command line.
  *
  *     ROOT/hosts   record of the hosts, on each of them and where `up` ran
  *     ROOT/new     there until all servers have answered for the first time
@@ -58,13 +59,13 @@ static inline unsigned hosts_version(const struct hosts *hosts)
     return hosts->count + 2 * hosts->skipped + hosts->changes;
 }
 
-/** The number of a host of the list, from 1. It keeps it. */
+/** The number of a host of the list, from 1. It never changes. */
 static inline unsigned hosts_number(const struct hosts *hosts, unsigned index)
 {
     return index + 1 + hosts->list[index].skipped;
 }
 
-/** Where the host of this number is in the list, or HOSTS_NONE. */
+/** The index of the host with this number, or HOSTS_NONE. */
 static inline unsigned hosts_index(const struct hosts *hosts, unsigned number)
 {
     for (unsigned i = 0; i < hosts->count; i++)
@@ -85,24 +86,24 @@ static inline unsigned hosts_first(const struct hosts *hosts, unsigned index)
     return (hosts_number(hosts, index) - 1) * hosts->each + 1;
 }
 
-/** Where the host of this name is in the list, or HOSTS_NONE. */
+/** The index of the host with this name, or HOSTS_NONE. */
 unsigned hosts_find(const struct hosts *hosts, const char *name);
 
-/** Has a host any server in the cluster? */
+/** True if the host has any server in the cluster. */
 bool hosts_has_servers(const struct hosts *hosts, unsigned index,
                        const struct deploy_shape *shape);
 
 /** Record that a host has lost its servers, or gets some again. */
 void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed);
 
-/** Is this machine such a host? */
+/** True if this machine is recorded as a host that has lost its servers. */
 bool hosts_is_removed_here(const struct hosts *hosts);
 
-/** Take a list of names, with a comma, a space or a line's end between them.
- *  @return 0; -1: none, a name twice, or one that is none. */
+/** Append hosts from a list of names separated by commas, spaces or newlines.
+ *  @return 0; -1: no name, a duplicate, or an invalid name. */
 int hosts_parse(const char *names, struct hosts *hosts);
 
-/** The hosts of the Slurm job that this process belongs to.
+/** List the hosts of the Slurm job that this process belongs to.
  *  @return 0; 1: no job, or a job of one host; -1. */
 int hosts_of_job(struct hosts *hosts);
 
@@ -122,7 +123,7 @@ const char *hosts_agent(const struct hosts *hosts);
 /** Begin the line of a script that runs `capstan COMMAND` on its host. */
 void hosts_write_program(FILE *script, const char *command);
 
-/* What became of one host in hosts_start(). */
+/* The result of hosts_start() for one host. */
 struct hosts_answer {
     bool is_reached;
     bool is_up; /* all of its servers run; in `heard`: it has done as asked */
@@ -130,7 +131,7 @@ struct hosts_answer {
     uint64_t started; /* a bit for each of its servers; the first is 1 */
 };
 
-/* What is to be done on all hosts at once. */
+/* An operation on all hosts at once. */
 struct hosts_task {
     const char *root; /* here: files to send come from it */
     const struct hosts *hosts;
@@ -140,8 +141,8 @@ struct hosts_task {
     bool is_etcd_only; /* start: members of etcd, and no server */
     bool is_new_etcd;  /* start: its members have never served */
     bool is_purge;   /* stop: delete the data */
-    /* One a host. Start: what became of it. Stop: end what was started there,
-     * and purge hosts that were reached; NULL: all. */
+    /* One for each host. Start: its result. Stop: stop only the servers that
+     * were started there, and purge only hosts that were reached; NULL: all. */
     struct hosts_answer *answers;
     struct hosts_answer *heard; /* stop, cards: one a host, all are asked; or NULL */
     struct cards *cards; /* start: one a host, zeroed; NULL: none are wanted */
@@ -154,17 +155,19 @@ struct hosts_task {
  *          answers tell which hosts are up all the same. */
 int hosts_start(const struct hosts_task *task);
 
-/** Is the program there that members of etcd need? @return 0 or -1. */
+/** Check that etcd is installed on its members' hosts. @return 0 or -1. */
 int hosts_find_etcd(const struct deploy_shape *shape, uint64_t wait_sec);
 
-/** Only fill task->cards. @return 0 or -1. */
+/** Ask all hosts for their RDMA cards, into task->cards. @return 0 or -1. */
 int hosts_find_cards(const struct hosts_task *task);
 
-/** A line that a host has said. @param line  NULL: it was not reached. */
+/** Called for each line of a host's output.
+ *  @param line  NULL: the host was not reached. */
 typedef void hosts_line_fn(void *ctx, const char *host, const char *line);
 
-/** Have each host look at its cluster file of this name. Only names and agent of
- *  `hosts` count. @return 0 or -1. */
+/** Run `capstan check` on each host, with its cluster file of this name. Only
+ *  names and agent of `hosts` are used.
+ *  @return 0 or -1. */
 int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
                 hosts_line_fn *tell, void *ctx);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the caller's environment means for an MPI job: which programs PATH finds,
+ * Examines the caller's environment for an MPI job: which programs PATH finds,
  * and which engines for MPI-IO Open MPI may use.
  *
  * Units    buffers have PATH_MAX bytes.

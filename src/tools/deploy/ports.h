@@ -12,7 +12,8 @@
 
 #define PORTS_MAX (DEPLOY_HERE_MAX * DEPLOY_TARGETS_MAX + ETCD_PORTS)
 
-/** Find so many, PORTS_MAX at most, that are free here now. @return 0 or -1. */
+/** Find `count` ports, at most PORTS_MAX, that are free on this machine now.
+ *  @return 0 or -1. */
 int ports_find(unsigned *ports, unsigned count);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan up` does with the cluster map in etcd.
+ * Reads and changes the cluster map in etcd for `capstan up`.
  *
  * Threads  one.
  * Failure  said on stderr.
@@ -14,18 +14,20 @@
 
 #include "map/cluster.h"
 
-/** Write the map into the root's cluster file, if that in etcd counts.
- *  @return 0; -1: etcd does not answer (not said), or has another's map. */
+/** Update the root's cluster file from the map in etcd, unless the file is
+ *  newer.
+ *  @return 0; -1: etcd is silent (not printed), or has another cluster's
+ *  map. */
 int copies_pull_map(const char *root);
 
-/** Write the session's map into this cluster file, if it is that of `up`. */
+/** Write the session's map into this cluster file, if `up` made the file. */
 void copies_keep_file(struct capstan_session *session, const char *file);
 
-/** Does the map in etcd name other members than the cluster file, by which it
- *  was found? Servers that follow it would ask there. */
+/** True if the map in etcd names other members of etcd than the cluster file
+ *  does. Servers that follow the map would ask those. */
 bool copies_etcd_has_moved(const char *root);
 
-/** Put a server into the map in etcd, and that into the root's file.
+/** Add a server to the map in etcd, and write that map to the root's file.
  *  @return 0 or -1. */
 int copies_add_server(const char *root, const struct cluster_edit *server);
 

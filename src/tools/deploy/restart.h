@@ -21,7 +21,8 @@ struct restart {
     bool is_dry;          /* only look for the program */
 };
 
-/** Until the server says that it is ready. @param server  N of sN.
+/** Restart a server, and wait until it is ready.
+ *  @param server  N of sN.
  *  @return 0 or -1. */
 int restart_server(const struct restart *restart, unsigned server);
 

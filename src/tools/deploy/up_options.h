@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the options of `capstan up` ask for, and whether the cluster that is
- * there is that.
+ * Checks the options of `capstan up`, derives hosts and shape from them, and
+ * compares them with an existing cluster.
  *
  * Units    bytes, seconds.
  * Threads  one.
@@ -13,7 +13,7 @@
 #include "map/cluster.h"
 #include "tools/deploy/hosts.h"
 
-/* 0 and NULL: as it is, or the default. */
+/* 0 and NULL keep the existing value, or choose the default. */
 struct up_options {
     const char *root;
     const char *provider;
@@ -34,7 +34,7 @@ struct up_options {
     uint64_t wait_sec;
 };
 
-/** Look at the options alone. @return TOOL_OK or TOOL_USAGE. */
+/** Check the options by themselves. @return TOOL_OK or TOOL_USAGE. */
 int up_options_check(const struct up_options *options);
 
 /**

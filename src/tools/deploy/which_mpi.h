@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which MPI does the user have? Found by its files, without running any of them.
+ * Identifies the user's MPI by its files, without running any of them.
  *
  * Units    none.
  * Threads  any.
@@ -20,9 +20,10 @@ struct which_mpi {
 };
 
 /**
- * @param wanted  NULL: the first on PATH. Else a launcher or a compiler wrapper, the
- *                directory that an MPI is installed in, or how Debian's launchers
- *                end: mpich, openmpi.
+ * Find an MPI's library and compiler wrapper.
+ * @param wanted  NULL: the first on PATH. Else a launcher or a compiler
+ * wrapper, the directory that an MPI is installed in, or how Debian's launchers
+ * end: mpich, openmpi.
  */
 bool which_mpi(const char *wanted, struct which_mpi *mpi_out);
 
