@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What there is to be said of copies: of each one, of a target that nobody
- * serves, and of a cluster's redundancy in one line.
+ * Describes copies for status output: the state of each, why a target has no
+ * primary, and a cluster's redundancy in one line.
  *
  * Units    bytes, seconds.
  * Threads  one.
@@ -27,39 +27,41 @@
     "stop the servers whose disks are swapped, put each disk back, and start " \
     "them; delete nothing"
 
-/** Has misplaced_find() found another copy's directory in its place? */
+/** True if misplaced_find() has found another copy's directory in its place. */
 bool copies_is_misplaced(const struct capstan_copy *copy);
 
-/** The first such copy of a target, or NULL. Allows NULL. */
+/** The first misplaced copy of a target, or NULL. Allows NULL. */
 const struct capstan_copy *copies_misplaced(const struct capstan_copies *all);
 
-/** Do the target's witnesses say that its directory is not the one it had? */
+/** True if the target's witnesses say that its directory is not the one that it
+ *  had. */
 bool copies_is_refused(const struct capstan_answer *answer);
 
-/** Is that because it was put back from an earlier time than theirs? */
+/** True if they refuse it because it was restored from an earlier time. */
 bool copies_is_earlier(const struct capstan_answer *answer);
 
-/** "in sync", "waits for server s2": how a copy is. */
+/** Describe a copy's state: "in sync", "waits for the copy on server s2". */
 void copies_say(const struct capstan_copy *copies, size_t count, size_t index,
                 char text[COPIES_TEXT_MAX]);
 
-/** Why does no copy serve the target?
- *  @param root    of a cluster that `capstan up` made, or NULL.
+/** Explain why a target has no primary.
+ *  @param root  of a cluster that `capstan up` made, or NULL.
  *  @param remedy  what to do about it.
- *  @return false: one does, or will in a moment, or nobody knows. */
+ *  @return false: it has one, or will in a moment, or the cause is unknown. */
 bool copies_say_lost(const struct capstan_copies *all, const char *root,
                      char text[COPIES_TEXT_MAX], char remedy[COPIES_TEXT_MAX]);
 
-/** The same for a target that is served, but whose primary does not get through
- *  to etcd. @return false: it does. */
+/** Explain that no copy can take over, since the target's primary cannot reach
+ *  etcd.
+ *  @return false: it can. */
 bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
                           char text[COPIES_TEXT_MAX],
                           char remedy[COPIES_TEXT_MAX]);
 
 /**
- * Ask all targets for their counters. One that nobody serves is not waited for:
- * its answer says why not. If the servers have another map, they are asked again
- * by that.
+ * Ask all targets for their counters. A target without a primary is not waited
+ * for: its answer gives the reason. If the servers have another map, they are
+ * asked again with that one.
  *
  * @param answers   `target` of each is set.
  * @param list_out  their copies, in the same order; the caller frees it. Set to
@@ -69,18 +71,18 @@ bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
 int copies_ask(struct capstan_session *session, struct capstan_answer *answers,
                size_t count, struct capstan_copies **list_out);
 
-/* How far copies are that are being filled. */
+/* The progress of the copies that are being filled. */
 struct copies_fill {
-    bool is_there; /* else there are none */
+    bool is_there; /* false: no copy is being filled */
     unsigned percent;
     uint64_t seconds; /* left; 0: not known */
 };
 
-/** Sum up what targets have answered. */
+/** Sum up the progress of fills from the targets' answers. */
 void copies_fill_sum(const struct capstan_answer *answers, size_t count,
                      struct copies_fill *out);
 
-/** "43 % copied, 3 min left", or "". */
+/** Format the progress: "43 % copied, 3 min left", or "". */
 void copies_fill_say(const struct copies_fill *fill,
                      char text[COPIES_TEXT_MAX]);
 
@@ -89,7 +91,7 @@ enum redundancy_state {
     REDUNDANCY_FULL,
     REDUNDANCY_DEGRADED, /* a target has fewer copies in sync than it should, or
                             lacks etcd */
-    REDUNDANCY_LOST,     /* nobody serves a target */
+    REDUNDANCY_LOST,     /* a target has no primary */
 };
 
 struct redundancy {
@@ -104,7 +106,7 @@ void redundancy_judge(const struct capstan_answer *answers,
                       const struct capstan_copies *list, size_t count,
                       const char *root, struct redundancy *out);
 
-/** "full", "degraded", "lost". */
+/** The name of a state: "full", "degraded", "lost" or "none". */
 const char *redundancy_word(enum redundancy_state state);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan status` says of the fetches of absent files.
+ * Reports the fetches of absent files in `capstan status`.
  *
  * Threads  one.
  * Failure  none.
@@ -13,11 +13,12 @@
 #include "tools/json.h"
 #include "tools/status/health.h"
 
-/** Add at most two warnings: one user's mover is no fault of the cluster. */
+/** Add at most three warnings about fetches. They are not faults, since one
+ *  user's mover is no fault of the cluster. */
 void fetches_check(const struct capstan_tier_summary *fetches,
                    struct troubles *troubles);
 
-/** A line, if any file was ever queued. */
+/** Print a summary of the fetches, if any file was ever queued. */
 void fetches_print(const struct capstan_tier_summary *fetches);
 
 void fetches_add(struct json *json, const struct capstan_tier_summary *fetches);

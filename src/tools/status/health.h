@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What is wrong with a cluster, in words, and what to do about it.
+ * Describes a cluster's faults and warnings, each with its remedy.
  *
- * Each kind of trouble is told once, with the targets that have it; targets
- * that do not answer are told by server, for each may have a cause of its own.
- * Every target that may need `promote` is told by itself.
+ * Each kind of trouble is reported once, with the targets that have it. Silent
+ * targets are reported by server, since each may have a cause of its own. Every
+ * target that may need `promote` is reported by itself.
  *
  * Threads  one.
  * Failure  said at each call; what is too long is cut.
@@ -23,7 +23,7 @@
 /* The worst first: a target's state is the first that fits. */
 enum health {
     HEALTH_DOWN,
-    HEALTH_REFUSED, /* it answers, but not this user */
+    HEALTH_REFUSED, /* it answers, but refuses this user */
     HEALTH_DISK,    /* a probe of it has failed */
     HEALTH_FULL,
     HEALTH_DAMAGED, /* blocks do not fit their checksums */
@@ -60,15 +60,16 @@ struct health_target {
 /** Make room for all troubles of so many targets. @return 0 or -ENOMEM. */
 int troubles_init(struct troubles *troubles, size_t ntargets);
 
-/** Append one, whose texts the caller writes. */
+/** Append a trouble, whose texts the caller writes. */
 struct trouble *troubles_add(struct troubles *troubles, bool is_fault);
 
 enum health health_of(const struct capstan_answer *answer);
 
-/** "up", "down", "nearly full", ... */
+/** The name of a state: "up", "down", "nearly full", ... */
 const char *health_word(enum health health);
 
-/** @param root  of a cluster that `capstan up` made, or NULL. */
+/** List the troubles that the targets' answers show.
+ *  @param root  of a cluster that `capstan up` made, or NULL. */
 void health_check(const struct health_target *targets, size_t count,
                   const char *root, struct troubles *troubles_out);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Has somebody edited this host's cluster file in vain (map/settings.h)?
+ * Detects edits of this host's cluster file that have no effect, since the
+ * cluster's map overrides them (map/settings.h).
  *
  * Threads  one.
  * Failure  while no target answers, nothing is found.
@@ -11,7 +12,8 @@
 #include "tools/status/health.h"
 
 /** Compare the file with the map of a server that has answered. Servers get
- * five seconds to take up a newer one. @return is *trouble_out set? */
+ *  five seconds to take up a newer one.
+ *  @return true if *trouble_out is set. */
 bool ignored_file_find(struct capstan_session *session, const char *file,
                        const struct capstan_answer *answers, size_t count,
                        struct trouble *trouble_out);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What is wrong with where copies lie, by the map that the servers have.
+ * Warns of badly placed copies, by the map that the servers have.
  *
  * Threads  one; names of hosts are looked up.
  * Failure  without memory nothing is told.
@@ -10,7 +10,8 @@
 
 #include "tools/status/health.h"
 
-/** Add copies of one target that share a host, and servers that take none. */
+/** Add warnings for targets with all copies on one host, and for a server that
+ *  is being emptied. */
 void status_check_layout(const struct capstan_session *session,
                          struct troubles *troubles);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * All targets' counters at two moments, and what has happened between them.
+ * Reads the targets' counters, and computes growth and rates between two
+ * samples.
  *
  * Units    as the counters; rates a second, by the servers' clocks.
  * Threads  one.
@@ -14,15 +15,16 @@
 
 #include <capstan/cluster.h>
 
-/** Room for an answer of each target, the first `count` of them. NULL: no
- *  memory. The caller frees it. */
+/** Allocate an answer for each of the first `count` targets, with its id set.
+ *  The caller frees them.
+ *  @return NULL: no memory. */
 struct capstan_answer *look_create(const struct capstan_session *session,
                                    size_t count);
 
-/** 0 if it lacks the counter. */
+/** The value of a counter; 0 if the answer lacks it. */
 uint64_t look_value(const struct capstan_answer *answer, const char *name);
 
-/** How much a counter has grown; after a restart, what it is. */
+/** How much a counter has grown; after a restart, its new value. */
 uint64_t look_growth(const struct capstan_answer *before,
                      const struct capstan_answer *after, const char *name);
 

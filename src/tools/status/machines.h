@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Warnings about what no target tells of: clocks, members of etcd, and servers
- * that have no copy.
+ * Warns of problems that no target reports: clock skew, silent members of etcd,
+ * and silent servers that have no copy.
  *
  * Units    nanoseconds.
  * Threads  one.
@@ -12,21 +12,22 @@
 
 #include "tools/status/health.h"
 
-/* By this host's wall clock. */
+/* An interval on this host's wall clock. */
 struct wall_span {
     uint64_t first_ns, last_ns;
 };
 
-/** @param asked  when the targets have answered. */
+/** Warn if a server's clock differs from this host's by more than a second.
+ *  @param asked  when the targets have answered. */
 void machines_check_clocks(const struct health_target *targets, size_t count,
                            struct wall_span asked, struct troubles *troubles);
 
-/** A silent member takes a second. */
+/** Warn of members of etcd that do not serve. A silent one takes a second. */
 void machines_check_members(const struct capstan_session *session,
                             struct troubles *troubles);
 
-/** Servers without copies have no port, so this calls the roll in etcd, for
- * those who may. A silent one takes three seconds. */
+/** Warn of silent servers without copies. These have no port, so they are asked
+ *  through etcd, if the user may do that. A silent one takes three seconds. */
 void machines_check_spares(struct capstan_session *session,
                            struct troubles *troubles);
 

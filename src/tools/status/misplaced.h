@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Disks in the wrong place. A server does not open a directory that is another
- * copy's, so nothing answers for it, and only its own host can see why.
+ * Detects disks that are mounted in the wrong place. A server does not open a
+ * directory that is another copy's, so nothing answers for it, and only its own
+ * host can see why.
  *
  * Threads  one.
  * Failure  a directory that cannot be read counts as in its place.

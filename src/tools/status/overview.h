@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster on one screen: health, space and throughput, then a line a target.
- * Where these are many, a line a server; where servers are many, only those
- * that are not well. Last what is wrong, and what to do about it.
+ * Prints a cluster on one screen: health, space and throughput, then a line for
+ * each target. With many targets there is a line for each server; with many
+ * servers, only for those with trouble. The troubles and their remedies come
+ * last.
  *
  * Threads  one.
  * Failure  none; ferror(stdout) tells at the end.
@@ -26,7 +27,7 @@ struct overview_target {
     double write_rate;
 };
 
-/** @param redundancy  what is said of it; "": nothing. */
+/** Print the overview. @param redundancy  the text of that line; "": none. */
 void overview_print(const char *cluster, const char *auth,
                     const char *redundancy,
                     const struct overview_target *targets, size_t count,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The releases of servers and clients, and how far an upgrade has come.
+ * Prints the releases of servers and clients, and the state of an upgrade.
  *
  * Threads  one.
  * Failure  none; ferror(stdout) tells at the end.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * May these servers stop now, all at once? They may if each target that they
- * have is in sync elsewhere, and if etcd goes on without their hosts: it
- * decides which copy serves.
+ * Decides whether a set of servers can stop at once. They can if each of their
+ * targets is in sync elsewhere, and if etcd, which decides on primaries, keeps
+ * its majority without their hosts.
  *
  * Threads  one.
  * Failure  texts that are too long are cut; more reasons than there is room for
@@ -40,13 +40,15 @@ void safety_member_host(const char *place, char *host, size_t size);
 
 bool safety_stops(const struct safety_stop *stop, const char *server);
 
-/** Does a server with copies go on at this node, so that the host must? */
+/** True if a server with copies keeps running on this node, so that the host
+ *  must stay up. */
 bool safety_keeps_node(const struct safety_stop *stop,
                        const struct capstan_copies *list, size_t count,
                        const char *node);
 
-/** The copy that is to serve a target when these servers stop: one in sync, on
- *  a server that serves few. @return NULL: there is none. */
+/** Choose a target's primary for when these servers stop: the current one if it
+ *  stays, else a copy in sync on the server with the fewest primaries.
+ *  @return NULL: there is none. */
 const struct capstan_copy *safety_heir(const struct safety_stop *stop,
                                        const struct capstan_copies *list,
                                        size_t count, size_t target);
