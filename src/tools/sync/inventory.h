@@ -24,7 +24,7 @@ enum item_state {
     ITEM_REMOVED
 };
 
-/* What an item that is not copied keeps from being published. */
+/* Which other items an item holds back as long as it is not copied. */
 enum item_hold {
     HOLD_NOTHING,
     HOLD_MARKERS, /* the younger markers of the directories above it */
@@ -79,30 +79,35 @@ struct inventory_options {
     const char *only;    /* not NULL: just this name in the top */
 };
 
-/** @param inventory_out  empty after a failure. @return as list(). */
+/** List a repository, and sort its entries.
+ *  @param inventory_out  empty after a failure.
+ *  @return as list(). */
 int inventory_read(struct fs *repo, const struct inventory_options *options,
                    struct inventory *inventory_out);
 void inventory_fini(struct inventory *inventory);
 
-/** Of two with one name, as S3 may have them, the file.
+/** Find the item with this key. If S3 has both a file and a directory of that
+ *  name, this is the file.
  *  @return NULL if there is none. */
 struct item *inventory_find(const struct inventory *inventory, const char *key);
 
-/** The directory of this name, or else what is none. May be NULL. */
+/** Find the directory with this key or, without `is_directory`, the item of any
+ *  other type.
+ *  @return NULL if there is none. */
 struct item *inventory_find_kind(const struct inventory *inventory,
                                  const char *key, bool is_directory);
 
-/** The first item behind this one that is not below it; may be the end. */
+/** The first item after this one that is not below it; may be the end. */
 struct item *inventory_behind(const struct inventory *inventory,
                               struct item *item);
 
-/** The directory above one, both as item.parent; above the top: SIZE_MAX. */
+/** The parent of a directory, both as item.parent; SIZE_MAX for the top. */
 size_t inventory_above(const struct inventory *inventory, size_t directory);
 
 /** The directory in which a key would lie, as item.parent; SIZE_MAX: none. */
 size_t inventory_directory_of(const struct inventory *inventory, const char *key);
 
-/** Where the items below a directory begin and end.
+/** Find the range of the items below a directory.
  *  @param directory  as item.parent; SIZE_MAX has none. */
 struct item *inventory_below(const struct inventory *inventory, size_t directory,
                              struct item **behind_out);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the parts of one pass share:
+ * Declarations shared by the parts of a sync pass:
  *
  *     pass.c       matches the two listings, and makes directories
- *     compare.c    decides of a file: unchanged, to be copied, or in conflict
- *     settle.c     holds back what a program may still be writing
+ *     compare.c    classifies a file: unchanged, to be copied, or in conflict
+ *     settle.c     holds back files that a program may still be writing
  *     publish.c    gives the copies their names in order
  *     transfer.c   records and counts what tools/copy copies
  *     delete.c     --delete and its guards
@@ -28,7 +28,8 @@ struct worker {
     struct copier copier;
 };
 
-/** @param worker  NULL: the job is dropped, and need only be ended.
+/** Do one job.
+ *  @param worker  NULL: the job is dropped, and only needs its cleanup.
  *  @return 0 or -1. */
 typedef int pass_job_fn(struct worker *worker, void *job);
 
@@ -53,49 +54,54 @@ struct pass {
     const struct pass_batching *batching; /* of its jobs; changed between waits */
 };
 
-/** Have a worker do a job. All until pass_wait() are of one kind. */
+/** Queue a job for the workers. All jobs until pass_wait() must be of one
+ *  kind. */
 void pass_add(struct pass *pass, pass_job_fn *work, void *job);
 void pass_wait(struct pass *pass);
 
-/** The path by which records know a key. @param path  PASS_PATH_MAX bytes. */
+/** Make the path under which records know a key.
+ *  @param path  PASS_PATH_MAX bytes. */
 void pass_outside_path(const struct pass *pass, const char *key, char *path);
 
-/** Say and count that the last call of the worker's session has failed.
+/** Print and count the failure of the last call on the worker's session.
  *  @return -1. */
 int pass_fail_inside(struct worker *worker, const char *key, int code);
 
-/** Can it be told from the listings that a file need not be copied? */
+/** True if the listings alone show that a file need not be copied. */
 bool compare_looks_same(const struct pass *pass, const struct item *item);
 
 /** Set `may_be_renamed`, once it is known what is deleted. @return 0 or -1. */
 int compare_mark_renamed(struct pass *pass);
 
-/** Set the state of a due file or symbolic link: a job for items. */
+/** Compare a due file or symbolic link, and set its state. The job is an
+ *  item. */
 pass_job_fn compare_item;
 
-/** Say and count a conflict. @return -1. */
+/** Print and count a conflict. @return -1. */
 int compare_conflict(struct worker *worker, struct item *item,
                      const char *what);
 
-/** For --watch: set `hold` and ITEM_WAITING, between comparing and publishing.
+/** Hold back files that may still be written, by setting `hold` and
+ *  ITEM_WAITING. --watch calls it between comparing and publishing.
  *  @return 0 or -1. */
 int settle_all(struct pass *pass);
 
 /** Copy all items that are ITEM_COPY. @return 0 or -1. */
 int publish_all(struct pass *pass);
 
-/** Is this a name with which programs declare a checkpoint complete? */
+/** True for a name with which programs declare a checkpoint complete. */
 bool publish_is_marker(const char *key);
 
-/** Does the item replace something, and is it no log? */
+/** True if the item replaces an existing one, and is not a log. */
 bool publish_is_rewrite(const struct item *item);
 bool publish_is_log(const char *key);
 
-/** Is this a name of rows of text, which are a log if a program is adding to
- *  them? Unlike a log, it may be data: half of it never replaces a whole one. */
+/** True for the name of a text file of rows, which counts as a log while a
+ *  program appends to it. Unlike a log, it may be data: half of it never
+ *  replaces a whole one. */
 bool publish_is_table(const char *key);
 
-/* An item on its way. */
+/* An item that is being copied. */
 struct transfer {
     struct copy copy; /* first */
     struct item *item;
@@ -105,14 +111,15 @@ struct transfer {
 
 void transfer_init(struct transfer *transfer, struct item *item);
 
-/** Copy all but the name; any worker may go on from here, and ends with
- *  copy_discard(). @return 0, or the failure's code. */
+/** Copy a file without publishing it. Any worker may go on from here, and ends
+ *  with copy_discard().
+ *  @return 0, or the failure's code. */
 int transfer_stage(struct worker *worker, struct transfer *transfer);
 
-/** Instead: make it ready for copy_batch_stage(). */
+/** Prepare a transfer for copy_batch_stage(), in place of transfer_stage(). */
 void transfer_join_batch(const struct pass *pass, struct transfer *transfer);
 
-/** See that the destination is as it was listed. @return 0 or -1. */
+/** Check that the destination is as it was listed. @return 0 or -1. */
 int transfer_check(struct worker *worker, const struct transfer *transfer);
 
 /** Remove the file that an item is going to replace. @return 0 or -1. */
@@ -121,16 +128,18 @@ int transfer_withdraw(struct worker *worker, struct item *item);
 /** Publish and count the item. @return 0 or -1. */
 int transfer_commit(struct worker *worker, struct transfer *transfer);
 
-/** Of a copy that has its name: remember, verify and count it. @return 0 or -1. */
+/** Record, verify and count a published copy. @return 0 or -1. */
 int transfer_conclude(struct worker *worker, struct transfer *transfer);
 
-/** For a copier: name what a transfer's item replaces, once. */
+/** Report, once, what a transfer overwrites. This is a copier's announce(). */
 void transfer_tell_loss(void *sync, const struct copy *copy);
 
-/** Mark what stays, remove what killed runs have left. */
+/** Mark the destination's items that --delete must keep, and remove the
+ *  temporary files of killed runs. */
 void delete_sweep(struct pass *pass);
 
-/** Once the listings are matched: clear `is_deleting` unless it is safe.
+/** Clear `is_deleting` unless deleting is safe. The listings must have been
+ *  matched.
  *  @return 0 or -1. */
 int delete_check(struct pass *pass);
 
@@ -138,19 +147,22 @@ int delete_check(struct pass *pass);
  *  that is allowed. @return 0 or -1. */
 int delete_obstacle(struct pass *pass, struct item *there);
 
-/** May an import replace this file by something else?
- *  @param what  says how the source differs. @return 0 or -1. */
+/** Check that an import may replace this file with another type of entry.
+ *  @param what  says how the source differs.
+ *  @return 0 or -1. */
 int delete_allows(struct pass *pass, struct item *there, const char *what);
 
 /** Delete what is still due in the destination. @return 0 or -1. */
 int delete_rest(struct pass *pass);
 
-/** Before files are rewritten beside a marker that has left the source: delete
- *  that marker, or else fail those files. @return 0 or -1. */
+/** Delete each marker that has left the source if files beside it are about to
+ *  be rewritten; if that is not allowed, fail those files.
+ *  @return 0 or -1. */
 int delete_stale_markers(struct pass *pass);
 
-/** Once both are listed: fail if one side lies inside the other, through a
- *  mount of the cluster. @return 0 or -1. */
+/** Fail if one side lies inside the other, through a mount of the cluster. Both
+ *  must have been listed.
+ *  @return 0 or -1. */
 int overlap_check(struct pass *pass);
 
 #endif

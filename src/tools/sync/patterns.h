@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files that --include, --exclude, --exclude-from and --files-from select.
+ * Selects files by --include, --exclude, --exclude-from and --files-from.
  *
  * The first pattern (glob.h) that matches decides, but `--exclude '*'` counts
  * last. If there is an --include, files that match nothing are left out. So are
@@ -41,7 +41,7 @@ int patterns_take(struct option_each *each, const char *name, const char *text);
 int patterns_anchor(struct patterns *patterns, const char *source);
 void patterns_fini(struct patterns *patterns);
 
-/** A directory is excluded only if all below it is. */
+/** True if the key is excluded. A directory is only if all below it is. */
 bool patterns_exclude(const struct patterns *patterns, const char *key,
                       bool is_directory);
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The third state of a sync: what a file in the cluster and one outside were
- * when one was last copied to the other. It is an extended attribute of the
- * cluster's file, one for each path outside, and at most eight. Commands that
- * replace a file hand them on. A file that may not be written gets none.
+ * Sync records: the versions that a file in the cluster and one outside had
+ * when one was last copied to the other. A record is an extended attribute of
+ * the cluster's file, one for each path outside, and at most eight. Commands
+ * that replace a file carry them over. A file that may not be written gets
+ * none.
  *
  * Units    bytes, nanoseconds since the epoch.
  * Threads  as the session.
@@ -24,7 +25,7 @@ struct file_version {
 
 struct record {
     bool is_export; /* else it was copied into the cluster */
-    /* The source was so young that it could change and keep its time. */
+    /* The source was so recent that it could change without a new mtime. */
     bool is_racy;
     /* The cluster's file may have other bytes under its recorded time. */
     bool is_touched;
@@ -39,7 +40,8 @@ struct record_marks {
     bool is_crowded; /* one more record would be too many */
 };
 
-/** @param path  of the file outside, from the root or with s3://.
+/** Read a file's record for one outside path.
+ *  @param path  of the file outside, from the root or with s3://.
  *  @param record_out  set if marks_out says that there is one. */
 int record_read(struct capstan_session *session, uint64_t ino, const char *path,
                 struct record *record_out, struct record_marks *marks_out);
@@ -53,17 +55,19 @@ struct record_text {
 void record_encode(const char *path, const struct record *record,
                    struct record_text *text_out);
 
-/** @return 0, also where the file cannot have one. */
+/** Store a file's record for one outside path.
+ *  @return 0, also if the file cannot have one. */
 int record_write(struct capstan_session *session, uint64_t ino,
                  const char *path, const struct record *record,
                  bool is_crowded);
 
 struct file_version file_version_of(const struct fs_entry *entry);
 
-/** Is `stored` what some file system keeps of this time? */
+/** True if `stored_ns` is `exact_ns` at the resolution of some file system. */
 bool file_time_fits(int64_t exact_ns, int64_t stored_ns);
 
-/** Could a file of this time change now and keep it, for a second or more? */
+/** True if a file with this mtime, in whole seconds, is so recent that it could
+ *  change and keep that mtime. */
 bool file_time_is_racy(int64_t mtime_ns);
 
 #endif

@@ -61,8 +61,9 @@ struct sync_counts {
 
 struct sync;
 
-/* How `capstan import` makes absent files instead of copies. Each call takes a
- * worker's session and its own `to`, and says and counts its failure as -1. */
+/* The operations with which `capstan import` makes absent files instead of
+ * copies. Each takes a worker's session and its own `to`; on failure it prints
+ * and counts the error, and returns -1. */
 struct sync_importer {
     /** Decide on a file or link of the source: set its state, and count it
      *  unless that is ITEM_COPY. */
@@ -71,7 +72,8 @@ struct sync_importer {
     /** Make a file, link or directory; count a file or link. */
     int (*make)(struct sync *sync, struct capstan_session *session,
                 struct fs *to, const struct item *item);
-    /** May --delete take this file of the destination? @return 1, 0 or -1. */
+    /** Decide whether --delete may remove this file of the destination.
+     *  @return 1 (yes), 0 or -1. */
     int (*may_delete)(struct sync *sync, const struct item *there);
 };
 
@@ -83,13 +85,13 @@ struct sync {
     struct fs_options how;
     const char *only;    /* the source is this file of `from` */
     struct fs *parent;   /* then `from`; owned */
-    bool is_compared;             /* --verify: other hosts have done that */
-    bool is_missing;              /* the source, with --if-exists */
+    bool is_compared;             /* --verify: other hosts have verified */
+    bool is_missing;              /* the source is missing, with --if-exists */
     uint64_t unread, unread_said; /* parts of the source that cannot be listed */
-    uint64_t failed_before;       /* this pass */
+    uint64_t failed_before;       /* failures before this pass */
     struct watch *watch;          /* --watch, once it has passed its checks */
-    bool has_objected;            /* a guard of --delete, in the last pass */
-    bool is_behind;               /* the last pass has left something */
+    bool has_objected;            /* --delete was refused in the pass before */
+    bool is_behind;               /* the previous pass was incomplete */
     struct progress progress;
     pthread_mutex_t lock; /* over the rest */
     struct sync_counts counts;
@@ -110,18 +112,18 @@ enum sync_event {
 void sync_count(struct sync *sync, enum sync_event event,
                 const struct fs_entry *entry);
 
-/** Say something of a file. Any thread. */
+/** Print a message about a file. Any thread. */
 void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
                const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /** Print and count the repository's error. Any thread. @return -1. */
 int sync_fail(struct sync *sync, const struct fs *repo);
 
-/** Interrupted, or so many files have failed in a row that the rest would too.
- */
+/** True after an interrupt, or after so many failures in a row that the other
+ *  files would fail too. */
 bool sync_is_stopped(struct sync *sync);
 
-/** Read the source. @return 0 or -1. */
+/** List the source. @return 0 or -1. */
 int sync_list(struct sync *sync, struct inventory *source_out);
 
 enum sync_extent {
@@ -130,28 +132,28 @@ enum sync_extent {
     SYNC_ALL
 };
 
-/** Bring over the items that are due, and set their states. @return 0 or -1. */
+/** Run one pass over the due items, and set their states. @return 0 or -1. */
 int sync_pass(struct sync *sync, struct inventory *source, enum sync_extent extent);
 
-/** List and pass. */
+/** List the source, and run one pass. */
 int sync_once(struct sync *sync, enum sync_extent extent);
 
-/** Go into the background. Returns only there, or on failure (-1); the caller's
- *  process exits once sync_watch() has begun, or has failed.
+/** Fork into the background. Returns only in the child, or on failure (-1); the
+ *  parent exits once sync_watch() has begun, or has failed.
  *  @return the descriptor for sync_watch(). */
 int sync_detach(void);
 
 /** Export until `capstan down` or a signal. @return 0 or -1. */
 int sync_watch(struct sync *sync, int ready_fd);
 
-/** Is this a pass of --watch, and not its last? */
+/** True during any pass of --watch but the last. */
 bool sync_is_looking(const struct sync *sync);
 
 /** Open both sides, do what the options say, and print the summary.
  *  @param ready_fd  for --watch. @return the exit status. */
 int sync_command(struct sync *sync, int ready_fd);
 
-/** A pass in which the hosts copy the files. @return 0 or -1. */
+/** Run a pass in which the hosts of --hosts copy the files. @return 0 or -1. */
 int sync_spread(struct sync *sync);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan sync --watch` keeps from one look at its source to the next.
+ * The state that `capstan sync --watch` keeps from one listing of its source (a
+ * "look") to the next.
  *
  * Units    looks, which are two seconds and a pass apart.
  * Threads  one.
@@ -19,7 +20,7 @@ struct watch {
     char **lost; /* keys of markers that have left the source */
     size_t lost_count, lost_room;
     unsigned looks_since_failure;
-    bool has_lost; /* any name, since the look before */
+    bool has_lost; /* a name has vanished since the previous look */
     bool is_behind, is_unreachable;
     bool is_last; /* `capstan down` has asked for this pass */
 };
