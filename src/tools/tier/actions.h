@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What `capstan tier` does to files, and to all files below directories.
+ * Applies the actions of `capstan tier` to files, and to all files below
+ * directories.
  *
  * Units    bytes, seconds.
  * Threads  the caller's, and workers.
@@ -35,8 +36,8 @@ struct tier_task {
     struct fs_options how;
     bool is_dry, is_forced;
     bool is_policy; /* ARCHIVE: only files without an origin */
-    /* ARCHIVE: a manifest has what has not changed since; 0: none is known. The
-     * run moves it on. */
+    /* ARCHIVE: entries unchanged since this time are in a manifest already; 0:
+     * none is known. The run advances it. */
     int64_t described_ns;
     struct json
         *json; /* where STATUS and a dry run list files; NULL: as text */
@@ -47,7 +48,8 @@ struct tier_task {
     struct progress progress;
 };
 
-/** @return 0, or -1 if anything failed. */
+/** Apply the task's action to the paths.
+ *  @return 0, or -1 if anything failed. */
 int tier_task_run(struct tier_task *task, const char *const *paths,
                   size_t count);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Writing an archive, in which nothing is ever replaced or removed:
+ * Writes an archive, in which nothing is ever replaced or removed:
  *
  *     CLUSTER/PATH.INODE                 a file's bytes
  *     CLUSTER/PATH.INODE-2               if that key has other bytes, and so on

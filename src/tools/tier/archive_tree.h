@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A repository as `capstan import` sees it: an archive's objects and manifests
+ * Lists a repository for `capstan import`: an archive's objects and manifests
  * (archive.h) are listed as the tree that they stand for. All else in the
  * repository is listed as it is, and wins where names collide.
  *
@@ -25,7 +25,7 @@ struct archive_name {
     /* Of a file that is shown: the first of its hard links; NULL: it has none. */
     struct archive_name *first;
     uint64_t ino; /* for the caller */
-    /* inside */
+    /* Private */
     size_t rank;
     const struct fs_entry *object;
     bool is_raw; /* under its own key, like any file of a repository */
@@ -40,16 +40,18 @@ struct archive_tree {
     size_t count, room;
     size_t nmanifests;
     size_t nundescribed; /* objects that no manifest names */
-    /* inside */
+    /* Private */
     struct archive_listing *listing;
 };
 
-/** Change the repository's list(), which may then be called once.
+/** Replace the repository's list() with one that shows archives as trees. It
+ *  may then be called once.
  *  @param tree  zeroed but for `only`; to be ended after the repository. */
 void archive_tree_attach(struct archive_tree *tree, struct fs *repo);
 void archive_tree_fini(struct archive_tree *tree);
 
-/** @param object  NULL: the version that is shown; else any with this object.
+/** Find the archived file with this path.
+ *  @param object  NULL: the version that is shown; else any with this object.
  *  @return NULL: no archived file has this path. */
 struct archive_name *archive_tree_find(const struct archive_tree *tree,
                                        const char *path, const char *object);

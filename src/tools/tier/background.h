@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Movers in the background, one for each repository:
+ * Starts and stops movers in the background, one for each repository:
  *
  *     ROOT/mover-N       how it is started: AWS's settings without the keys,
  *                        the endpoint that they gave,
@@ -19,28 +19,30 @@
 
 #include "tools/options.h"
 
-/* A mover's log has this once it works. */
+/* A mover logs this once it is ready. */
 #define BACKGROUND_READY "serves "
 
-/** Have a mover run. One that has other options or keys is replaced.
+/** Start a mover, unless it runs. One that has other options or keys is
+ *  replaced.
  *  @param rows  the options to pass on; if none is set, the recorded ones stay.
  *  @param is_reached  this process has reached the repository, so its AWS
- *                     variables are all that count; else recorded ones fill in.
+ *  variables are all that count; else recorded ones fill in.
  *  @return 0 or -1. */
 int background_start(const struct tool_place *place, const char *repository,
                      const struct option_row *rows, bool is_reached);
 
-/** Origins name no endpoint. So refuse an S3 repository that this host's mover
- *  serves from another one, while files depend on that. @return 0 or -1. */
+/** Refuse an S3 repository that this host's mover serves from another endpoint,
+ *  while files depend on it: origins do not record the endpoint.
+ *  @return 0 or -1. */
 int background_check(const struct tool_place *place, const char *repository);
 
-/** End a mover for good. @return 0 or -1. */
+/** Stop a mover, and delete its record. @return 0 or -1. */
 int background_stop(const struct tool_place *place, const char *repository);
 
-/** For `capstan up`: start the recorded movers that do not run. */
+/** Start the recorded movers that do not run, for `capstan up`. */
 void background_up(const char *root);
 
-/** For `capstan down`: end all. @return 0 or -1. */
+/** Stop all movers of a root, for `capstan down`. @return 0 or -1. */
 int background_down(const char *root);
 
 #endif

@@ -2,11 +2,11 @@
 /*
  * The mover's policy: which files are released, and when a fetch may begin.
  *
- * The user's files that have an origin could have what they take now, plus what
+ * The user's files that have an origin could use their current size, plus what
  * can be written until the fullest target is full. Their *space* is nine tenths
- * of that, so that writers always find some, and at most --space. The marks
- * then mean the same on a device that other data fill. Files go in the order of
- * their last read:
+ * of that, so that writers always find room, and at most --space. The high and
+ * low marks then mean the same on a device that other data fill. Files are
+ * released in the order of their last read:
  *
  *  - above the high mark, or for a prefetch, those that are *finished*: read
  *    whole, idle for ten minutes, or followed by reads of half the space;
@@ -55,13 +55,15 @@ struct eviction {
     unsigned nwasted;
 };
 
-/** Measure, and release what is due. Call it often. @return 0 or -1. */
+/** Measure the space, and release the files that are due. Call it often.
+ *  @return 0 or -1. */
 int eviction_tend(struct eviction *eviction, struct capstan_session *session);
 
-/** A last survey, before the servers may stop. */
+/** Survey the files once more, so that the servers store their counts of reads
+ *  before they may stop. */
 void eviction_end(struct eviction *eviction, struct capstan_session *session);
 
-/** The largest file that may be prefetched now. */
+/** The size of the largest file that may be prefetched now. */
 uint64_t eviction_prefetch_bytes(struct eviction *eviction);
 
 /** Wait until so many more bytes fit, and count them as incoming.
@@ -77,8 +79,8 @@ int eviction_enter(struct eviction *eviction,
 void eviction_count(struct eviction *eviction, uint64_t *number,
                     uint64_t amount);
 
-/** A fetch writes no more. If it is whole it counts as ending; the caller takes
- *  it off that number. */
+/** Account for a fetch that has stopped writing. If it is whole, its bytes are
+ *  added to `ending`, from which the caller subtracts them later. */
 void eviction_leave(struct eviction *eviction, uint64_t incoming,
                     uint64_t written, bool is_whole);
 

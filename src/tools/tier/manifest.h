@@ -41,16 +41,19 @@ struct manifest {
 void manifest_add(struct manifest *manifest, const struct manifest_entry *entry);
 void manifest_fini(struct manifest *manifest);
 
-/** The same entries, in any order, give the same text.
- *  @return it, to be freed; NULL if memory has lacked, now or before. */
+/** Encode a manifest. The same entries, in any order, give the same text.
+ *  @return the text, to be freed; NULL if an allocation failed, now or
+ *  before. */
 char *manifest_encode(struct manifest *manifest, size_t *size_out);
 
-/** The entry's texts point into the manifest's. @return 0 to go on. */
+/** Called for each entry, whose texts point into the manifest's.
+ *  @return 0 to go on. */
 typedef int manifest_entry_fn(void *ctx, const struct manifest_entry *entry);
 
-/** @param text  followed by a NUL; it is changed.
+/** Parse a manifest, and call take() for each entry.
+ *  @param text  followed by a NUL; it is changed.
  *  @return 0, -EBADMSG, or the value of take(). Damage is found before the
- *          first entry is taken. */
+ *  first entry is taken. */
 int manifest_decode(char *text, size_t size, manifest_entry_fn *take, void *ctx);
 
 #endif

@@ -6,7 +6,7 @@
  * Units    bytes, seconds.
  * Threads  each has a session of its own.
  * Failure  a fetch that fails is logged on stderr, and its readers get the
- * text. While servers do not answer, the mover goes on trying.
+ *          text. While servers do not answer, the mover goes on trying.
  */
 #ifndef CAPSTAN_TOOLS_MOVER_H
 #define CAPSTAN_TOOLS_MOVER_H
@@ -39,11 +39,12 @@ struct mover_options {
     {0, "keep-unread", "AGE", "how long a fetched file waits for a read (1d)", \
      OPTION_AGE, &(o)->keep_unread, 1, OPTION_AGE_MAX}
 
-/** How to reach a repository while readers wait. */
+/** The options with which a mover opens a repository; they limit the wait for a
+ *  silent one, since readers wait too. */
 struct fs_options mover_repo_options(const struct mover_options *options,
                                      fs_stopped_fn *is_stopped);
 
-/** @return OPTIONS_RUN or TOOL_USAGE (said). */
+/** Check the options. @return OPTIONS_RUN or TOOL_USAGE (printed). */
 int mover_options_check(const struct mover_options *options);
 
 /** Serve until a signal comes. @return 0, or -1 if it could not begin. */

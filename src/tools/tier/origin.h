@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Between a file's origin and a repository's entry. An imported file is known
- * by its ETag, or by size and time. An archived one is known by size and
- * checksum, so an archive may be restored from a backup. An L before the time
- * says that symbolic links are followed to the file.
+ * Converts between a file's origin and a repository's entry. An imported file
+ * is known by its ETag, or by size and time. An archived one is known by size
+ * and checksum, so an archive may be restored from a backup. An L before the
+ * time says that symbolic links are followed to the file.
  *
  * The version of an archived file is its object's ETag. If the file was imported
  * before, a tab and hashes of that source's name and version follow.
@@ -30,9 +30,10 @@
     {0, "sse-kms-key-id", "ID", "S3: with this key of KMS", OPTION_TEXT,       \
      &(s3)->kms_key, 0, 0}
 
-/** The name by which origins and movers know a repository: a URL without a
+/** Make the name by which origins and movers know a repository: a URL without a
  *  slash at its end, or a directory's real path.
- *  @param name  CAPSTAN_REPOSITORY_MAX bytes. @return 0 or -1 (said). */
+ *  @param name  CAPSTAN_REPOSITORY_MAX bytes.
+ *  @return 0 or -1 (printed). */
 int origin_repository(const char *typed, char *name);
 
 /** Open s3://BUCKET/PREFIX or a directory. Neither is looked at yet.
@@ -40,18 +41,19 @@ int origin_repository(const char *typed, char *name);
 struct fs *origin_open(const char *name, const struct fs_options *options,
                        char *error);
 
-/** @return 0 or -ENAMETOOLONG. */
+/** Make the origin for a repository's entry. @return 0 or -ENAMETOOLONG. */
 int origin_of(struct fs *repo, const struct fs_entry *entry,
               struct capstan_origin *origin_out);
 
-/** Let a file's new origin, in an archive, remember the import of its old one. */
+/** Copy the import's identity from a file's old origin to its new one in an
+ *  archive. */
 void origin_keep_import(struct capstan_origin *archived,
                         const struct capstan_origin *old);
 
-/** Was it imported through a symbolic link of a directory? */
+/** True if the file was imported from a directory through a symbolic link. */
 bool origin_is_followed(const struct capstan_origin *origin);
 
-/** Was the file imported, whether it was archived since or not? */
+/** True if the file was imported, whether it was archived since or not. */
 bool origin_is_import(const struct capstan_origin *origin);
 
 enum origin_match {
@@ -60,33 +62,37 @@ enum origin_match {
     ORIGIN_SAME
 };
 
-/** Was a file imported from this source? @param source  as from origin_of(). */
+/** Compare the source from which a file was imported with this one.
+ *  @param source  as from origin_of(). */
 enum origin_match origin_compare(const struct capstan_origin *file,
                                  const struct capstan_origin *source);
 
-/** The ETag with which an archived file was read back, or "".
+/** Get the ETag with which an archived file was read back, or "".
  *  @param etag_out  CAPSTAN_VERSION_MAX bytes. */
 void origin_etag(const struct capstan_origin *archived, char *etag_out);
 
-/** The entry with which to read a file; it borrows from `origin` and `repo`.
- *  @param is_asking  ask also where read() would notice a change by itself.
+/** Find the entry with which to read a file's origin; it borrows from `origin`
+ *  and `repo`.
+ *  @param is_asking  call stat() even if read() would notice a change by
+ *  itself.
  *  @return 0, -ESTALE (it has changed or is gone), or as stat(). */
 int origin_find(struct fs *repo, const struct capstan_origin *origin,
                 uint64_t size, bool is_asking, struct fs_entry *entry_out);
 
-/* Asks whether origins still have their files, before these are released. */
+/* Checks that repositories still have files, before these are released. */
 struct origin_checker {
     struct fs_options options;
     struct fs *repo;   /* that of the last origin */
-    int failure;       /* not 0: it could not be asked, and is not again */
+    int failure;       /* not 0: it could not be asked; no retry */
     char name[CAPSTAN_REPOSITORY_MAX];
     char error[FS_ERROR_MAX];
 };
 
-/** The archive of a present file is read back, unless S3 has the ETag that it
- *  had when it was read back first: a directory's times prove nothing.
+/** Check that a file's origin still has its bytes. The archive of a present
+ *  file is read back, unless S3 has the ETag that it had when it was read back
+ *  first: a directory's times prove nothing.
  *  @return as origin_find() and fs_verify(), or -ENOMEDIUM: it is there, but
- *          cold. The cause is in `error`. */
+ *  cold. The cause is in `error`. */
 int origin_check(struct origin_checker *checker,
                  const struct capstan_tier_stat *file);
 
