@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files of a tree that is copied, several at a time.
+ * Copies the files of a tree, several at a time.
  *
  * Units    -
  * Threads  copy_jobs_add() by the one that started them.
@@ -17,12 +17,12 @@
 struct copy_jobs;
 
 /**
- * @param wish     borrowed.
+ * Start the workers.
+ * @param wish  borrowed.
  * @param session  borrowed: with one job at a time no thread is started, and
- *                 copy_jobs_add() copies through it. NULL if neither side is
- *                 remote.
+ * copy_jobs_add() copies through it. NULL if neither side is remote.
  * @param is_timed_out  borrowed: set by a clone's first timeout, and then no
- *                 more files are linked.
+ * more files are linked.
  * @param origins  borrowed; may be NULL.
  * @return 0 or -1.
  */
@@ -31,16 +31,16 @@ int copy_jobs_start(const struct tree_wish *wish,
                     atomic_bool *is_timed_out, struct origin_index *origins,
                     struct copy_jobs **jobs_out);
 
-/** Have a file copied; waits while too many are waiting.
+/** Queue a file for copying; blocks while the queue is full.
  *  @param stat_buf  of the file that is copied.
- *  @param is_free   `to` lies in a directory that was just made. */
+ *  @param is_free  `to` lies in a directory that was just made. */
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
                    const struct capstan_stat *stat_buf, bool is_free);
 
-/** Wait for those so far. */
+/** Wait for the copies queued so far. */
 void copy_jobs_wait(struct copy_jobs *jobs);
 
-/** Wait for all. *jobs_p becomes NULL. @return 0 or -1. */
+/** Wait for all copies, and free; *jobs_p becomes NULL. @return 0 or -1. */
 int copy_jobs_end(struct copy_jobs **jobs_p);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Modes as chmod(1) takes them: "644", "u+x,go-w", "a=rX".
+ * Parses modes as chmod(1) takes them: "644", "u+x,go-w", "a=rX".
  *
  * Threads  pure; any.
  * Failure  -EINVAL: no mode; the output is left unmodified.
@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 /**
- * What a mode becomes.
+ * Apply the change in `text` to a mode.
  *
  * @param mask  the umask, which counts where no class (u, g, o, a) is named.
  * @return 0 or -EINVAL.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A crew of threads that does jobs of one kind, each member with a session of
- * its own.
+ * A thread pool ("crew") for jobs of one kind. Each thread has a session of its
+ * own.
  *
  * Units    -
  * Threads  crew_add() by the one that started the crew.
@@ -15,18 +15,18 @@
 #define CREW_JOBS_MAX 64
 #define CREW_ALONE UINT64_MAX
 
-/* What a crew does. */
+/* The callbacks that define a pool's jobs. */
 struct crew_trade {
     const struct tool_place *place; /* of the sessions; NULL: none is needed */
     void *ctx;
-    /** What a member needs besides its session; NULL: nothing.
-     *  @return 0 or -1 (said); unfit() follows in either case. */
+    /** Create a thread's own state, its `kit`; NULL: none is needed.
+     *  @return 0 or -1 (printed); unfit() follows in either case. */
     int (*fit)(void *ctx, struct capstan_session *session, void **kit_out);
     void (*unfit)(void *kit);
-    /** Do a job, which it frees. @return 0 or -1 (said). */
+    /** Do a job, and free it. @return 0 or -1 (printed). */
     int (*work)(void *ctx, struct capstan_session *session, void *kit,
                 void *job);
-    /** Free a job that is not done: the command was interrupted, or the member
+    /** Free a job that is not done: the command was interrupted, or the thread
      *  has no session. */
     void (*drop)(void *ctx, void *job);
     /** The bytes of a job, or CREW_ALONE. Jobs in a row that fit one batch
@@ -39,22 +39,23 @@ struct crew_trade {
 struct crew;
 
 /**
- * @param trade    borrowed.
- * @param jobs     1 .. CREW_JOBS_MAX at a time; fewer if descriptors are short.
+ * Start a pool.
+ * @param trade  borrowed.
+ * @param jobs  1 .. CREW_JOBS_MAX at a time; fewer if descriptors are short.
  * @param session  borrowed: with one job at a time no thread is started, and
- *                 crew_add() works with it, or crew_wait() on the last batch.
+ * crew_add() works with it, or crew_wait() on the last batch.
  * @return 0 or -1.
  */
 int crew_start(const struct crew_trade *trade, unsigned jobs,
                struct capstan_session *session, struct crew **crew_out);
 
-/** Have a job done; waits while too many are waiting. Takes the job. */
+/** Queue a job, which the pool then owns; blocks while the queue is full. */
 void crew_add(struct crew *crew, void *job);
 
 /** Wait for the jobs so far. @return 0, or -1: one since the last wait failed. */
 int crew_wait(struct crew *crew);
 
-/** Wait for all. *crew_p becomes NULL. @return 0 or -1. */
+/** Wait for all jobs, and free; *crew_p becomes NULL. @return 0 or -1. */
 int crew_end(struct crew **crew_p);
 
 #endif
