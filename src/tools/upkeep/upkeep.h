@@ -20,23 +20,24 @@
 #include "tools/json.h"
 #include "tools/tool.h"
 
-#define UPKEEP_NEVER UINT32_MAX /* a time that is set to 0 */
+#define UPKEEP_NEVER UINT32_MAX /* a period that the user has set to 0 */
 
-/* The state table goes on. A setting that is 0 has its default. */
+/* Further records of the state table. A setting that is 0 has its default. */
 enum upkeep_record {
-    UPKEEP_PAUSED = CAPSTAN_STATE_OTHERS, /* since */
+    UPKEEP_PAUSED = CAPSTAN_STATE_OTHERS, /* start of the pause */
     UPKEEP_REPAIR_AFTER,
     UPKEEP_SCRUB_EVERY,
     UPKEEP_SCRUB_RATE,
     UPKEEP_QUOTA_EVERY,
-    UPKEEP_SCRUB_BEGAN, /* when, is it under way? */
+    UPKEEP_SCRUB_BEGAN, /* start of the last scrub, and whether it still runs */
     UPKEEP_SCRUB_ENDED, /* by enum scrub_value */
     UPKEEP_REPAIR_HELD, /* enum repair_hold */
     UPKEEP_REPAIR_RATE, /* of each fill; 0: no limit */
     UPKEEP_RECORDS
 };
 
-/* Also of CAPSTAN_TABLE_SCRUBBED, where the time is that of the beginning. */
+/* The values of a scrub record. In CAPSTAN_TABLE_SCRUBBED, the time is the
+ * scrub's start. */
 enum scrub_value {
     SCRUB_TIME,
     SCRUB_OBJECTS,
@@ -48,7 +49,7 @@ enum scrub_value {
     SCRUB_OFFSET,
 };
 
-/* Why lost copies whose time has come are not made anew, or not given up. */
+/* Why lost copies that are due are not replaced, or not given up. */
 enum repair_hold { REPAIR_FREE, REPAIR_MANY_AWAY, REPAIR_NO_ROOM, REPAIR_DAMAGE };
 
 /* A copy whose server still answers is replaced after so long at most. */
@@ -64,22 +65,24 @@ int upkeep_read(struct capstan_session *session,
 /** Store a record of the state table that has one value. */
 int upkeep_put(struct capstan_session *session, uint32_t index, uint64_t value);
 
-/** Say the state: on stdout, or as the member "upkeep" of an open object. */
+/** Print the state: on stdout, or as the member "upkeep" of an open object. */
 void upkeep_print(const struct upkeep_state *state, bool has_copies);
 void upkeep_add_json(struct json *json, const struct upkeep_state *state);
 
-/** "2026-03-01 12:00:00 UTC", and "30m" or "never". @return text, 32 bytes. */
+/** Format a time as "2026-03-01 12:00:00 UTC", or a duration as "30m" or
+ *  "never".
+ *  @return text, 32 bytes. */
 const char *upkeep_date(uint64_t time, char *text);
 const char *upkeep_duration(uint64_t seconds, char *text);
 
-/* Copies that are away, as the looks so far have found them. */
+/* The copies that earlier calls of repair_look() have found away. */
 struct absences {
     struct absence *list;
     size_t count;
 };
 
 /** Look at all copies once, and take the next step for those that are lost.
- *  @return an enum repair_hold, or -1 (said). */
+ *  @return an enum repair_hold, or -1 (printed). */
 int repair_look(struct capstan_session *session, struct absences *absences,
                 uint64_t after);
 void repair_forget(struct absences *absences);
