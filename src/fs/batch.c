@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * In a cluster each step is the library's. On this machine it is a loop over the
- * calls of file.h, and one syncfs(2) takes the place of all fsyncs where that is
- * as good.
+ * Implements batch.h. In a cluster each step is a call of the library. On this
+ * machine it is a loop over the calls of file.h, and one syncfs(2) replaces all
+ * fsyncs where that is as safe.
  */
 #include "fs/batch.h"
 
@@ -83,7 +83,8 @@ bool batch_is_unsynced(const struct batch *batch, size_t index)
            batch->temporaries[index] != NULL && batch->files[index].staged == 0;
 }
 
-/* What a silent target keeps is swept by a later command. */
+/* Unlink a staged file, unless its target is silent: a later command sweeps
+ * that one. */
 void batch_discard(struct batch *batch, size_t index)
 {
     if (batch->files[index].staged != 0 && !batch_has_timed_out(batch, index))
@@ -137,7 +138,8 @@ void batch_lookup(struct batch *batch)
         for_each(batch, lookup_here);
 }
 
-/* The size of a file in /proc says nothing, so its end is looked for. */
+/* Read a local file, and check that it ends at the expected length: the size of
+ * a file in /proc means nothing. */
 static int read_here(struct batch *batch, size_t index)
 {
     struct capstan_batch_file *file = &batch->files[index];
@@ -164,7 +166,8 @@ void batch_read(struct batch *batch)
         for_each(batch, read_here);
 }
 
-/* The file system of a batch's first file, if one sync is to serve all on it. */
+/* The files of a batch that one syncfs(2) covers: those on the first file's
+ * file system. */
 struct group {
     int dir_fd; /* -1: each is synced by itself */
     dev_t device;
@@ -270,7 +273,7 @@ static int rename_here(struct batch *batch, size_t index)
     return rc;
 }
 
-/* One sync for each directory. */
+/* Make the new names durable, with one sync for each directory. */
 static void sync_names_here(struct batch *batch)
 {
     bool is_synced[BATCH_FILES] = {false};

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Keys and errors of a repository, on the calls of file.h and walk.h. A file is
- * synced before it gets its name, and then its directory, for the source may go
- * next; but not by a handle that is like cp.
+ * The directory driver: maps a repository's keys and errors to the calls of
+ * file.h and walk.h. A file is synced before it gets its name, and then its
+ * directory, since the source may be deleted next. Handles with `is_like_cp`
+ * sync neither.
  */
 #include "fs/directory.h"
 
@@ -24,7 +25,7 @@ struct directory {
     struct side_file reading;
 };
 
-/* Give a code of the side its text. */
+/* Set the repository's error text if `rc` is a failure. @return rc. */
 static int check(struct directory *dir, int rc, const char *key)
 {
     if (rc != 0)
@@ -62,7 +63,8 @@ struct lister {
     int rc;            /* ends the walk; the error's text is set */
 };
 
-/* Entries that are removed meanwhile are left out. */
+/* Handle an entry that cannot be read. Entries that were removed meanwhile are
+ * left out. */
 static void list_failed(void *ctx, const char *path, int code)
 {
     struct lister *lister = ctx;
@@ -253,7 +255,8 @@ static int directory_create(struct fs *repo, struct fs_output *out)
     return check(dir, rc, out->key);
 }
 
-/* A finished file may have come from another thread's handle. */
+/* Attach an output to this handle's session: a finished file may come from
+ * another thread's handle. */
 static struct output *adopt(struct fs *repo, const struct fs_output *out)
 {
     struct output *file = out->state;
@@ -304,7 +307,7 @@ static int make_directory(struct directory *dir, const char *path,
     return rc == 0 ? file_sync_name(&dir->side, path) : rc == -EEXIST ? 0 : rc;
 }
 
-/* @param path  ends in a slash. */
+/* Make the top directory and its parents. @param path  ends in a slash. */
 static int make_top(struct directory *dir, char *path,
                     const struct fs_entry *top)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reading, writing and renaming, each as a system call or the library's.
- * overwrite.c decides how a file that is there is replaced.
+ * Reads, writes and renames files, by system calls or through the library.
+ * overwrite.c decides how an existing file is replaced.
  */
 #include "fs/file.h"
 
@@ -21,7 +21,9 @@
 #define NAME_TRIES 4096
 #define OWN_FDS "/proc/self/fd"
 
-/* The file may have become a FIFO since it was listed. @return as open(). */
+/* Open a file without following symbolic links from `beneath` on, and without
+ * blocking: it may have become a FIFO since it was listed.
+ * @return as open(). */
 static int open_beneath(const char *path, const char *beneath)
 {
     char name[PATH_MAX];
@@ -165,8 +167,8 @@ int file_wait(struct fs_io *io)
     return rc;
 }
 
-/* In a cluster, a name that the final name's target keeps: the rename then
- * concerns no other. */
+/* In a cluster, choose a temporary name on the same target as the final name,
+ * so that the rename involves no other target. */
 int file_name_temporary(const struct side *side, const char *path, uint64_t dir,
                         char *temporary)
 {
@@ -225,7 +227,8 @@ int output_create(struct output *out, const struct side *side, const char *path,
     return rc;
 }
 
-/* Without privileges, linkat(2) takes such a file only through /proc. */
+/* Open an O_TMPFILE file, if /proc is available: without privileges, linkat(2)
+ * takes such a file only through /proc. */
 static int open_unnamed(const char *path, uint32_t mode)
 {
     char parent[PATH_MAX];
@@ -295,8 +298,8 @@ int output_finish(struct output *out, bool is_durable)
     return file_close(&out->file);
 }
 
-/* Some file systems cannot sync a directory, nor can anyone an unreadable one.
- */
+/* Sync the parent directory. It is no error if that is unreadable, or if its
+ * file system cannot sync directories. */
 int file_sync_name(const struct side *side, const char *path)
 {
     char parent[PATH_MAX];
@@ -314,7 +317,8 @@ int file_sync_name(const struct side *side, const char *path)
     return rc;
 }
 
-/* NFS has no RENAME_NOREPLACE, and some file systems have no links either. */
+/* Rename unless the name exists. Falls back to link(2), since NFS has no
+ * RENAME_NOREPLACE, and to a plain rename where there are no links either. */
 static int rename_exclusive(const char *from, const char *to)
 {
     struct stat st;
@@ -343,7 +347,8 @@ int file_rename(const struct side *side, const char *from, const char *to,
     return rename(from, to) == 0 ? 0 : -errno;
 }
 
-/* A link replaces nothing, so a name that was taken meanwhile needs a rename. */
+/* Link an O_TMPFILE file to its name. If that was taken meanwhile, link it to a
+ * temporary name for a rename, since a link replaces nothing. */
 static int link_unnamed(struct output *out)
 {
     char own[sizeof(OWN_FDS) + 16];

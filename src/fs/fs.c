@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the drivers share. A temporary name holds host and process, so that the
- * next run can tell the remains of a killed one from the work of a running one.
+ * Code that the drivers share. A temporary name includes host and process, so
+ * that a later run can tell the files of a killed run from those of a live one.
  */
 #include "fs/fs.h"
 
@@ -120,8 +120,9 @@ static const char *last_name(const char *key)
     return slash != NULL ? slash + 1 : key;
 }
 
-/* An archive's objects are CLUSTER/PATH.INODE, in 16 and at least 13 digits.
- * @return what follows CLUSTER, or NULL. */
+/* Skip to the end of the CLUSTER in an archive's path. Objects are named
+ * CLUSTER/PATH.INODE, in 16 and at least 13 digits.
+ * @return the rest of the path, or NULL. */
 static const char *behind_cluster(const char *path)
 {
     for (size_t len; *path != '\0'; path += len + (path[len] == '/'))

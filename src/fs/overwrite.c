@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * output_overwrite(): a file that is there gets a successor, which looks like
- * it and takes its name at the end. A free name too gets its file only at the
- * end, so that a kill leaves none that is cut short.
+ * output_overwrite() replaces an existing file with a successor, which inherits
+ * its attributes and takes its name at the end. A new name also gets its file
+ * only at the end, so that a kill leaves no truncated file.
  *
- * A successor will not do for a file with several names, for one whose owner
- * cannot be kept, in a directory that may not be written, and without room for
- * both. A sealed file always gets one, for its other names are other versions.
+ * A file is overwritten in place instead if it has several names, if its owner
+ * cannot be kept, if its directory may not be written, or if there is no room
+ * for both. A sealed file always gets a successor, since its other names are
+ * other versions.
  */
 #include "fs/file.h"
 
@@ -38,7 +39,7 @@ struct old_file {
     bool is_sealed;
 };
 
-/* Empty what is there. */
+/* Open the file itself for writing, and truncate it. */
 static int open_in_place(struct output *out, const struct side *side,
                          const char *path, const struct capstan_layout *layout)
 {
@@ -68,7 +69,8 @@ static int statfs_parent(const char *path, struct statfs *fs_out)
     return statfs(parent, fs_out);
 }
 
-/* @return -ENOENT: the name is free. -ENOLINK: it is a dangling link. */
+/* Follow the symbolic links at the end of the path.
+ * @return -ENOENT: the name is free. -ENOLINK: it is a dangling link. */
 static int follow_links(struct old_file *old)
 {
     for (int links = 0; links <= CAPSTAN_LINKS_MAX; links++) {
@@ -95,8 +97,8 @@ static int follow_links(struct old_file *old)
     return -ELOOP;
 }
 
-/* A file that may not be written is not replaced either. Also on a mount, a
- * sealed file gives EPERM. */
+/* Check that the old file may be written, or is sealed; otherwise it must not
+ * be replaced either. A sealed file gives EPERM, also on a mount. */
 static int check_writable(struct old_file *old)
 {
     const struct capstan_stat *st = &old->stat;
@@ -122,7 +124,7 @@ static int check_writable(struct old_file *old)
     return old->is_sealed ? 0 : rc;
 }
 
-/* @return the caller's bytes in a table of quotas; 0: none, or not known. */
+/* This user's bytes in a table of quotas; 0: none, or not known. */
 static uint64_t own_bytes(struct capstan_session *session, uint32_t table)
 {
     struct capstan_record *records = NULL;
@@ -136,7 +138,8 @@ static uint64_t own_bytes(struct capstan_session *session, uint32_t table)
     return bytes;
 }
 
-/* Servers let such a user empty a file, and then refuse the new bytes. */
+/* True if the user has reached the byte quota. Servers would let such a user
+ * truncate a file, and then refuse the new bytes. */
 static bool is_over_quota(struct capstan_session *session)
 {
     uint64_t limit =
@@ -145,7 +148,7 @@ static bool is_over_quota(struct capstan_session *session)
     return limit > 0 && own_bytes(session, CAPSTAN_TABLE_USAGE) >= limit;
 }
 
-/* Does the new file fit only once the old one is gone? */
+/* True if the new file fits only once the old one is gone. */
 static bool fits_only_alone(const struct old_file *old, uint64_t size)
 {
     struct capstan_statfs cluster;
@@ -220,7 +223,8 @@ void file_sweep(const struct side *side, const char *directory)
     side_each(side, directory, false, sweep_name, &sweep);
 }
 
-/* Not for each file of a directory. */
+/* Remove abandoned temporary files from the file's directory, unless this
+ * thread has swept that directory last. */
 static void sweep_beside(const struct old_file *old, bool is_by_age)
 {
     static _Thread_local char last[PATH_MAX];
@@ -233,7 +237,8 @@ static void sweep_beside(const struct old_file *old, bool is_by_age)
     memcpy(last, parent, sizeof(last));
 }
 
-/* With them come access lists. Those that only user 0 may set are left out. */
+/* Copy the extended attributes, which include access lists. Those that only
+ * user 0 may set are left out. */
 static void inherit_xattrs_here(const struct old_file *old, int fd)
 {
     char names[XATTR_LIST_MAX], value[XATTR_SIZE_MAX];
@@ -247,7 +252,8 @@ static void inherit_xattrs_here(const struct old_file *old, int fd)
     }
 }
 
-/* @return 0, -EPERM (the owner cannot be kept), or another failure. */
+/* Give a local file the old one's owner, extended attributes and mode.
+ * @return 0, -EPERM (the owner cannot be kept), or another failure. */
 static int inherit_here(const struct old_file *old, int fd)
 {
     struct stat st;
@@ -262,7 +268,7 @@ static int inherit_here(const struct old_file *old, int fd)
     return 0;
 }
 
-/* As inherit_here(). */
+/* As inherit_here(), for a file in the cluster. */
 static int inherit_there(const struct old_file *old,
                          const struct capstan_stat *made)
 {
@@ -285,8 +291,9 @@ static int inherit_there(const struct old_file *old,
                : rc;
 }
 
-/* The successor can then take the old file's pages, as after a truncation. In a
- * virtual machine, pages that were long unused cost several times as much. */
+/* Drop the old file from the page cache, so that the successor can reuse its
+ * pages, as after a truncation. In a virtual machine, pages that were long
+ * unused cost several times as much. */
 static void drop_pages(const struct old_file *old)
 {
     int fd = open(old->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
@@ -346,7 +353,8 @@ static int replace(struct output *out, const struct old_file *old,
     return open_in_place(out, old->side, old->path, layout);
 }
 
-/* Other hosts may be putting slow streams into the same directory. */
+/* Create a file under a free name. The sweep spares other hosts' temporary
+ * files, which may be slow streams into the same directory. */
 static int create_new(struct output *out, const struct old_file *none,
                       const struct capstan_layout *layout, uint64_t size)
 {

@@ -44,7 +44,8 @@ static bool is_above(const struct level *level, const struct capstan_stat *st)
     return false;
 }
 
-/* Ask for what the listing lacks. @return -ENOENT: it was removed since. */
+/* Complete a stat that the listing gave only in part.
+ * @return -ENOENT: the entry was removed since. */
 static int complete(const struct level *level, const char *path,
                     struct capstan_dirent *found, bool is_link)
 {
@@ -118,7 +119,8 @@ static void note_reading(struct level *level, int rc)
         level->rc = fail(level->walk, level->entry.path, rc);
 }
 
-/* @return false: enter() has refused it, or the walk has ended. */
+/* Call enter(), and visit a directory's entries.
+ * @return false: enter() has refused it, or the walk has ended. */
 static bool read_directory(struct level *level)
 {
     const struct walk *walk = level->walk;
@@ -142,7 +144,8 @@ static bool read_directory(struct level *level)
     return is_entered;
 }
 
-/* The depth is bounded by the longest path that the side takes. */
+/* Walk a directory and all below it. The side's longest path bounds the depth
+ * of the recursion. */
 static int enter(const struct walk *walk, const struct level *above,
                  const struct walk_entry *entry)
 {

@@ -93,8 +93,10 @@ static int read_file(const char *variable_name, const char *otherwise,
     return ini_read(path, &file->ini, error, S3_TEXT_MAX);
 }
 
-/* botocore prefers AWS_DEFAULT_PROFILE, and version 2 of AWS's command the
- * other. @param profile  to be closed in any case. */
+/* Choose the profile, and read both files. Fails if AWS_PROFILE and
+ * AWS_DEFAULT_PROFILE differ: version 2 of AWS's command prefers the first,
+ * botocore the second.
+ * @param profile  to be closed in any case. */
 static int profile_open(struct profile *profile, char *error)
 {
     const char *named = variable("AWS_PROFILE");
@@ -131,7 +133,10 @@ static const char *in_file(const struct file *file, const char *name)
     return ini_value(&file->ini, file->section, name);
 }
 
-/* @param variable_name  may be NULL. @return NULL: none, or an empty one. */
+/* Get a setting from its variable, else the credentials file, else the config
+ * file.
+ * @param variable_name  may be NULL.
+ * @return NULL: none, or an empty one. */
 static const char *setting(const struct profile *profile,
                            const char *variable_name, const char *name)
 {
@@ -163,7 +168,8 @@ time_t s3_parse_time(const char *text)
     return timegm(&tm) - zone.tm_gmtoff;
 }
 
-/* Keys go into headers. Any text may be NULL. */
+/* Store the keys, unless they have line ends: they go into HTTP headers. Any
+ * text may be NULL. */
 static int set_keys(struct s3_config *config, const char *id,
                     const char *secret, const char *token, char *error)
 {
@@ -194,7 +200,8 @@ static const char *text_of(const json_t *json, const char *name)
     return json_string_value(json_object_get(json, name));
 }
 
-/* The command is not named in errors, for it may hold a secret. */
+/* Get the keys from credential_process. Errors do not quote the command, since
+ * it may hold a secret. */
 static int keys_of_process(struct s3_config *config, const char *command,
                            char *error)
 {
@@ -221,7 +228,8 @@ static int keys_of_process(struct s3_config *config, const char *command,
     return rc;
 }
 
-/* A failure leaves the keys as they were. */
+/* Read the keys from the first source that has them. A failure leaves the keys
+ * as they were. */
 static int read_keys(struct s3_config *config, const struct profile *profile,
                      char *error)
 {

@@ -49,7 +49,7 @@ static const struct ini_row *find(const struct ini *ini, const char *section,
     return NULL;
 }
 
-/* This and the next three return what is wrong, or NULL. */
+/* Append a row. This and the next three return an error text, or NULL. */
 static const char *add_row(struct parser *parser, const char *name, char *value)
 {
     struct ini *ini = parser->ini;
@@ -160,7 +160,8 @@ void ini_fini(struct ini *ini)
     free(ini->rows);
 }
 
-/* Take a word as a shell does. @return what follows; NULL: there is none. */
+/* Parse one word with a shell's quoting.
+ * @return the rest of the text; NULL: there is no word. */
 static const char *take_word(const char *text, char *word)
 {
     char quote = '\0';

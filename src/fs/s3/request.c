@@ -42,7 +42,8 @@ struct attempt {
     char error[CURL_ERROR_SIZE];
 };
 
-/* A dot in the bucket's name would not match a certificate. */
+/* True if the bucket's name can be part of the host name. With a dot it would
+ * not match a TLS certificate. */
 static bool fits_host(const char *bucket, const char *url)
 {
     const char *host = strstr(url, "://") + 3;
@@ -156,7 +157,7 @@ static size_t on_header(char *bytes, size_t size, size_t n, void *ctx)
     return size * n;
 }
 
-/* Returning 0 ends the transfer. */
+/* Store a piece of the reply's body. Returning 0 aborts the transfer. */
 static size_t on_body(char *bytes, size_t size, size_t n, void *ctx)
 {
     const struct attempt *attempt = ctx;
@@ -201,7 +202,7 @@ add_header(struct attempt *attempt, const char *format, ...)
     attempt->headers[attempt->nheaders++] = list->data;
 }
 
-/* In the order of their names. */
+/* Add the request's headers, sorted by name, and then the signature. */
 static void add_headers(struct attempt *attempt)
 {
     const struct s3_keys *keys = &attempt->keys;
@@ -260,7 +261,8 @@ static void add_headers(struct attempt *attempt)
     add_header(attempt, "%s", authorization);
 }
 
-/* Joining the parts of an upload can take minutes. */
+/* How long the store may be silent. A POST gets longer, since joining the parts
+ * of an upload can take minutes. */
 static long silence_sec(const struct attempt *attempt)
 {
     long patience_sec = attempt->connection->options.patience_sec;
@@ -333,7 +335,8 @@ static int transfer_error(const struct attempt *attempt, CURLcode code)
                : -EAGAIN;
 }
 
-/* The reply to HEAD has no body, and so no code. */
+/* True if the reply says that the keys have expired. A reply to HEAD has no
+ * body and so no error code: there status 400 counts. */
 static bool has_expired(const struct attempt *attempt)
 {
     return strcmp(attempt->code, "ExpiredToken") == 0 ||
@@ -384,8 +387,9 @@ static int code_of(const struct attempt *attempt)
                : -EIO;
 }
 
-/* A reply of 200 may hold an error too. The server's message may quote the
- * request with its credentials, so only its code is shown. */
+/* Turn a reply into an error code and text; one of status 200 may hold an error
+ * too. The server's message may quote the request with its credentials, so only
+ * its code is shown. */
 static int reply_error(struct attempt *attempt)
 {
     struct s3_connection *connection = attempt->connection;
@@ -436,8 +440,9 @@ static bool has_quoted_write(const struct attempt *attempt)
            *attempt->request->etag == '"';
 }
 
-/* Change what the store has refused, each thing once. MD5 takes time, so only
- * the buckets that ask for it get it. */
+/* Adapt a refused request (keys, ETag, MD5, condition), each change once. MD5
+ * takes time, so only buckets that ask for it get it.
+ * @return true: send it again. */
 static bool adapt(struct attempt *attempt, int rc)
 {
     struct s3_config *config = attempt->connection->config;
@@ -495,7 +500,7 @@ static bool may_repeat(const struct attempt *attempt, unsigned done)
            (patience_ns == 0 || attempt->silent_ns < patience_ns);
 }
 
-/* Between half and all of it, so that threads do not come back together. */
+/* Sleep between half and all of `ms`, so that threads do not retry together. */
 static void pause_ms(const struct attempt *attempt, unsigned ms)
 {
     ms -= (unsigned)(clock_now(clock_real()) / NS_PER_US % (ms / 2));

@@ -39,7 +39,7 @@ struct upload {
     char bytes[]; /* of a file of one chunk */
 };
 
-/* request.key is relative to the prefix. */
+/* Send a request whose key is relative to the prefix. */
 static int call(struct s3 *s3, struct s3_request request)
 {
     const char *key = request.key;
@@ -102,8 +102,8 @@ static int hold(struct lister *lister, const struct fs_entry *entry)
     return 0;
 }
 
-/* Decide on the held objects, by the next key. Keys come sorted: "a", "a.b",
- * "a/b", "ab". */
+/* Report the held objects that the next key shows to be files, and drop those
+ * that mark directories. Keys come sorted: "a", "a.b", "a/b", "ab". */
 static int settle(struct lister *lister, const char *next)
 {
     char key[sizeof(lister->last)];
@@ -124,7 +124,8 @@ static int settle(struct lister *lister, const char *next)
     return rc;
 }
 
-/* A key that ends in a slash only stands for a directory. */
+/* Report an object, and the directories that its key implies. An empty object
+ * whose key ends in a slash only stands for a directory. */
 static int list_object(struct lister *lister, struct s3_xml xml)
 {
     char whole[S3_KEY_MAX + 8], etag[S3_ETAG_MAX], size[32], modified[48];
@@ -168,7 +169,9 @@ static int list_object(struct lister *lister, struct s3_xml xml)
                            : lister->found(lister->ctx, &entry);
 }
 
-/* @param token  of this page, then of the next; "": the first, and none. */
+/* List one page.
+ * @param token  of this page, and set to that of the next; "": the first page,
+ * or no next one. */
 static int list_page(struct lister *lister, char *token)
 {
     char prefix[3 * sizeof(lister->s3->prefix)], before[3 * ID_MAX];
@@ -375,7 +378,8 @@ static int s3_finish(struct fs *repo, struct fs_output *out)
                : 0;
 }
 
-/* An attempt whose reply was lost may have made the object that is in the way. */
+/* Handle a conditional write that has failed. It counts as done if the existing
+ * object is ours, from an attempt whose reply was lost. */
 static int condition_failed(struct s3 *s3, struct fs_output *out)
 {
     struct fs_entry now = {.key = out->key};
@@ -438,7 +442,8 @@ static void s3_discard(struct fs *repo, struct fs_output *out)
     out->state = NULL;
 }
 
-/* Each request stands for itself, and is done when it returns. */
+/* Open, check, wait and release do nothing: each request is independent, and
+ * complete when it returns. */
 static int s3_open(struct fs *repo, const struct fs_entry *entry,
                    uint64_t *size_out)
 {
@@ -510,7 +515,7 @@ static const struct fs_ops ops = {.is_flat = true,
                                   .remove = s3_remove,
                                   .close = s3_close};
 
-/* It goes into a header. NULL is allowed. */
+/* True if the text is NULL or one word, as an HTTP header needs it. */
 static bool is_word(const char *text)
 {
     return text == NULL || (*text != '\0' && strpbrk(text, " \t\r\n") == NULL);

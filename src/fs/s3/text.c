@@ -37,7 +37,7 @@ void s3_md5(const void *bytes, size_t length, char *md5_out)
                       sodium_base64_VARIANT_ORIGINAL);
 }
 
-/* mac_out may be the key. */
+/* Compute an HMAC-SHA256. mac_out may be the key. */
 static void hmac(const void *key, size_t key_len, const char *text,
                  unsigned char *mac_out)
 {
@@ -149,7 +149,8 @@ bool s3_xml_next(struct s3_xml *xml, const char *name,
     return true;
 }
 
-/* The character of "&...;", or 0. An element's text ends in "<". */
+/* Decode the XML reference "&...;", or return 0. Needs no length, since an
+ * element's text ends in "<". */
 static unsigned long resolve(const char **text_p)
 {
     static const char *const names[] = {"&&amp;", "<&lt;", ">&gt;", "\"&quot;",
