@@ -37,7 +37,9 @@
  * tar.
  */
 
-/* @param words  after "tar", and a NULL. @param in_fd, out_fd  or -1. */
+/* Run tar.
+ * @param words  its arguments, and a NULL.
+ * @param in_fd,  out_fd or -1. */
 static int run_tar(const char *const *words, int in_fd, int out_fd)
 {
     char *argv[WORDS_MAX + 2] = {strdupa("tar"), strdupa("--force-local")};
@@ -86,7 +88,8 @@ static const char *whole_path(const char *path, char whole[PATH_MAX])
     return whole;
 }
 
-/* With "/." a symbolic link to the directory is followed. */
+/* Add a directory to tar's list. With "/." a symbolic link to it is
+ * followed. */
 static void list_directory(FILE *list, const char *directory)
 {
     fprintf(list, "%s/.%c", directory, '\0');
@@ -191,7 +194,8 @@ int archive_write(const char *path, const struct cluster *map)
  * Reading.
  */
 
-/* tar looks at every member for further ones of that name. */
+/* Extract the map. This also checks that the archive is whole, since tar reads
+ * on to its end for further members of that name. */
 int archive_open(struct archive *archive, const char *path, const char *name)
 {
     char error[CLUSTER_TEXT_MAX];
@@ -276,7 +280,8 @@ static bool is_foreign(const struct archive *archive,
            (owner->server[0] != '\0' && !archive_has(archive, owner->server));
 }
 
-/* tar would make the parent of a directory whose disk is not mounted. */
+/* Check that a directory is not another server's or cluster's, and that its
+ * parent is writable: tar would create that if the disk is not mounted. */
 static int check_place(const struct archive *archive,
                        const struct cluster_target *copy, void *ctx)
 {
@@ -321,7 +326,8 @@ static int delete_one(const char *path, const struct stat *at, int kind,
     return 1;
 }
 
-/* Only what a server makes is deleted, and its identity last. */
+/* Empty a copy's directory. Only the files that a server makes are deleted, and
+ * its identity last. */
 static int empty(const struct archive *archive,
                  const struct cluster_target *copy, void *ctx)
 {
@@ -362,7 +368,8 @@ static int sync_one(const struct archive *archive,
     return rc;
 }
 
-/* Without a name in its list, tar would unpack everything. */
+/* Empty and unpack the directories. tar is not run with an empty list, with
+ * which it would unpack everything. */
 int archive_unpack(const struct archive *archive, const struct cluster *present)
 {
     FILE *list = open_scratch();

@@ -57,7 +57,8 @@ static bool is_own_name(const char *name)
     return strcmp(own, name) == 0;
 }
 
-/* Hosts have the same paths: a directory tells whose it is, from 0.4 on. */
+/* Decide by the owner that directories record since 0.4: the paths are the same
+ * on all hosts. */
 bool directories_are_here(const struct cluster *map,
                           const struct cluster_server *server)
 {
@@ -77,7 +78,7 @@ bool directories_are_here(const struct cluster *map,
 }
 
 /*
- * One time.
+ * Checks that all directories exist, and date from the same run.
  */
 
 static int check_missing(const struct cluster_target *copy, bool is_forced)
@@ -96,7 +97,8 @@ static int check_missing(const struct cluster_target *copy, bool is_forced)
     return is_forced ? 0 : -1;
 }
 
-/* @param first  a directory that is there, or NULL. */
+/* Check that a directory dates from one run, the same as `first`.
+ * @param first  an existing directory, or NULL. */
 static int check_time(const struct cluster_target *copy,
                       const struct cluster_target *first)
 {
@@ -184,7 +186,7 @@ int directories_check_unused(const struct cluster *map)
     return 0;
 }
 
-/* @return a socket that connects, or -1. */
+/* Start a nonblocking connect to a copy. @return the socket, or -1. */
 static int begin_connect(const struct cluster_target *copy)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -204,7 +206,7 @@ static int begin_connect(const struct cluster_target *copy)
     return fd;
 }
 
-/* Closes the socket. */
+/* True if the socket connects before the deadline. Closes it. */
 static bool connects(int fd, uint64_t until_ns)
 {
     struct pollfd wanted = {.fd = fd, .events = POLLOUT};
@@ -216,7 +218,7 @@ static bool connects(int fd, uint64_t until_ns)
     return is_connected;
 }
 
-/* Try one port of each of so many servers. @return one that runs, or NULL. */
+/* Try one port of each server. @return a server that runs, or NULL. */
 static const struct cluster_server *
 find_running(const struct cluster_server *servers, unsigned count)
 {

@@ -19,7 +19,7 @@
 #define PAUSE_NS 200000000
 #define LOCK_MS 20000
 
-/* @return a member that serves, or NULL. */
+/* Wait for a member of etcd to serve. @return its address, or NULL. */
 static const char *await_member(const struct cluster *backup, bool *is_open_out)
 {
     uint64_t until_ns = tool_now_ns() + START_NS;
@@ -81,8 +81,9 @@ static int check_no_key(struct incarnation *self, const char *key)
     return op.found.version != 0 ? refuse_etcd() : 0;
 }
 
-/* Views of later times would make every copy stale. A cluster without copies
- * leaves only its entry (registry/entry.h). */
+/* Check that no server runs, and that etcd has no state of the cluster: later
+ * views would make every copy stale. A cluster without copies leaves only its
+ * entry (registry/entry.h). */
 static int check_unused(struct incarnation *self)
 {
     const struct cluster *backup = self->backup;
@@ -97,7 +98,8 @@ static int check_unused(struct incarnation *self)
     return rc == 0 ? check_no_key(self, "entry") : rc;
 }
 
-/* A server that was down at the backup may have had an older map than ours. */
+/* True if etcd has no map, or was restored from an older map than ours, as that
+ * of a server that was down at the backup. */
 static bool is_to_publish(const struct incarnation *self)
 {
     return self->now == NULL ||
@@ -151,7 +153,8 @@ int incarnation_note_server(struct incarnation *self, const char *server)
     return rc == 0 || rc == -ESTALE ? 0 : -1;
 }
 
-/* @return 0; 1: another host was faster; -1. */
+/* Publish the backup's map for the new incarnation.
+ * @return 0; 1: another host was faster; -1. */
 static int publish(struct incarnation *self)
 {
     const struct cluster_edit edits[] = {
