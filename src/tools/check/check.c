@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: the cluster file is read, its names are looked up, all
- * targets are asked for their counters at once, and those of this host that do
- * not run are looked at: could they start? Then etcd's members are asked.
+ * Checks a cluster from this host: reads the cluster file, resolves its names,
+ * asks all targets for their counters at once, checks that this host's stopped
+ * targets could start, and asks the members of etcd.
  *
- * Before anything runs, a port where nothing listens is as it should be. Once
- * one target answers, the others should, and so should a cluster that has run.
+ * Before the first start, a closed port is no fault. Once one target answers,
+ * the others must too, and so must a cluster that has run before.
  */
 #include "tools/check/check.h"
 
@@ -31,7 +31,7 @@
 
 #define CLOCK_NS NS_PER_SEC /* clocks may differ so much */
 
-/* All that one look needs. */
+/* The state of one check. */
 struct look {
     struct check *check;
     struct capstan_session *session;
@@ -82,7 +82,7 @@ void check_fini(struct check *check)
 }
 
 /*
- * What the file says.
+ * The cluster file.
  */
 
 static int by_name(const void *a, const void *b)
@@ -92,7 +92,7 @@ static int by_name(const void *a, const void *b)
     return strcmp(x->name, y->name);
 }
 
-/* Its servers, each once, and a number of all that hosts must agree on. */
+/* List each server once, and compute a digest on which all hosts must agree. */
 static void list_servers(struct look *look)
 {
     struct capstan_target target;
@@ -117,7 +117,7 @@ static void list_servers(struct look *look)
     look->check->digest = digest;
 }
 
-/* Each once, though it may have several servers. */
+/* List each node once, though it may have several servers. */
 static void list_nodes(struct look *look)
 {
     char **nodes = &look->check->nodes;
@@ -142,7 +142,7 @@ static bool has_network(const struct look *look)
 }
 
 /*
- * What servers answer.
+ * The servers' answers.
  */
 
 static bool is_reply(int rc)
@@ -150,8 +150,9 @@ static bool is_reply(int rc)
     return rc == 0 || rc == -EACCES || capstan_errno(rc) == EPROTO;
 }
 
-/* Is a server at the target's own entry, though it may refuse us, wait, or leave
- * the target to another copy? What it said follows the text of a timeout. */
+/* True if a server listens at the target's own entry, even if it refuses us,
+ * waits, or leaves the target to another copy. Its answer then follows the text
+ * of a timeout. */
 static bool is_there(const struct health_target *target)
 {
     const struct capstan_answer *answer = target->answer;
@@ -185,7 +186,7 @@ static void ask(struct look *look)
     }
 }
 
-/* As `capstan status`, but for targets that have not been started. */
+/* Add the faults of `capstan status`, except for targets not started yet. */
 static void check_health(const struct look *look)
 {
     struct health_target *asked = calloc(look->check->targets, sizeof(*asked));
@@ -220,8 +221,8 @@ static void add_clock(struct check *check, const struct health_target *at,
               at->where.server, (double)apart_ns / 1e9, how);
 }
 
-/* One target of each server that answers, asked again: the first answers had
- * time to grow old. */
+/* Compare a server's clock with ours. One of its targets is asked again, since
+ * the first answers may be old by now. */
 static void check_clock(const struct look *look, const struct health_target *at)
 {
     struct capstan_answer answer = {.target = at->where.id};
@@ -238,7 +239,8 @@ static void check_clock(const struct look *look, const struct health_target *at)
         add_clock(look->check, at, there_ns - after_ns, "ahead of");
 }
 
-/* This release mixes with those from 0.3 on, and with the next one. */
+/* Check that a server's release works with ours: all from 0.3 up to the next
+ * one do. */
 static void check_version(const struct look *look,
                           const struct health_target *at)
 {
@@ -275,7 +277,7 @@ static void check_targets(const struct look *look)
     }
 }
 
-/* `capstan down` takes the files of processes away. */
+/* True if a server has left its pid file, which `capstan down` removes. */
 static bool has_died(const struct look *look)
 {
     char root[PATH_MAX], path[PATH_MAX];
@@ -290,7 +292,8 @@ static bool has_died(const struct look *look)
     return has_pid;
 }
 
-/* Only a host with directories that were never used can tell that. */
+/* True if this host has target directories, and none was ever used. Other hosts
+ * cannot tell. */
 static bool is_yet_to_start(const struct look *look)
 {
     bool has_any = false, is_used = false;
@@ -334,7 +337,8 @@ static void look_at_all(struct look *look)
     check_map(look->check, look->session, look->answers);
 }
 
-/* What capstan_open_error() says names the file. */
+/* Add a fault for a session that did not open. capstan_open_error() names the
+ * file already. */
 static void add_open_error(struct check *check)
 {
     const char *text = capstan_open_error();

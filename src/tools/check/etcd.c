@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Does each member of etcd serve, and let in whom it should?
+ * Checks that each member of etcd serves, and is locked as configured.
  */
 #include "tools/check/check.h"
 
@@ -13,7 +13,8 @@
 
 #define LOOK_MS 2000
 
-/* libcurl has many texts for a handshake that the other side ends. */
+/* True if the error looks like a failed TLS handshake. libcurl has many texts
+ * for one that the other side ends. */
 static bool is_tls_failure(const char *place, const char *text)
 {
     static const char *const words[] = {"certificate", "SSL", "TLS", "reset",

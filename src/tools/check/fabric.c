@@ -62,7 +62,7 @@ static int find_provider(struct run *run)
     return 0;
 }
 
-/* Where `capstan up` made the cluster it has left a record; else the nodes. */
+/* List all hosts: from the record of `capstan up`, else the servers' nodes. */
 static int find_all(struct run *run)
 {
     char root[PATH_MAX];
@@ -117,7 +117,8 @@ static const char *toward(const struct run *run, unsigned index)
                : "127.0.0.1";
 }
 
-/* @param service  NULL: a server's script, else a probe's. */
+/* Write a host's script.
+ * @param service  NULL: for a server, else for a probe. */
 static int write_script(const struct run *run, struct agent *agent, unsigned index,
                         const char *node, const char *service)
 {

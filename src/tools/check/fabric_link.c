@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * An endpoint whose calls wait. A transfer is cut into pieces of a stripe's usual
- * size, which are under way together.
+ * A blocking endpoint. A transfer is cut into pieces of a stripe's usual size,
+ * which are in flight together.
  */
 #include "tools/check/fabric_link.h"
 

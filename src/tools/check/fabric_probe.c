@@ -75,7 +75,7 @@ static int client_open(struct client *client, const struct fabric_end *end)
     return rc != 0 ? say(client, rc, "%s: %s", end->node, err_text(rc)) : 0;
 }
 
-/* When a call that begins now has failed: after 6 s, by default. */
+/* The deadline of a call that begins now: after 6 s, by default. */
 static uint64_t call_deadline(const struct client *client)
 {
     return tool_now_ns() + client->end->wait_sec * NS_PER_SEC / 8;
@@ -164,7 +164,8 @@ static int test_connection(struct client *client)
                (double)first_ns / 1e6, (double)times[n / 2] / 1e3, n);
 }
 
-/* Transfers grow while they are quick, so that a slow link meets no deadline. */
+/* Measure the bandwidth. Transfers grow only while they are quick, so that a
+ * slow link causes no timeout. */
 static int measure(struct client *client, enum fabric_verb verb, uint8_t byte,
                    double *mib_s_out)
 {
@@ -263,8 +264,9 @@ static int get_once(struct client *client)
     return get(client, SMALL_BYTES, 3);
 }
 
-/* The parent writes to its registered pages while a child shares them. A kernel
- * that then gives it copies has left the card with the child's. */
+/* Test RMA across fork(). The parent writes to its registered pages while a
+ * child shares them: if the kernel copies them then, the card keeps the
+ * child's. */
 static int test_fork(struct client *client)
 {
     char text[NET_WHY_MAX];
@@ -311,8 +313,8 @@ static int test_dead_client(struct client *client)
     return say(client, rc, "the server goes on with others");
 }
 
-/* Timeouts end a call that the provider does not fail. But no call may block, and
- * the endpoint must close. */
+/* Test that no call blocks after the server's death, and that the endpoint
+ * closes. The provider need not fail calls: timeouts end them. */
 static int test_dead_server(struct client *client)
 {
     int rc = call(client, FABRIC_DIE, 0, 0);

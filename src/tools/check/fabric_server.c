@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The server of `capstan check --fabric`. It tells its address as its verdict,
- * answers one request after the other, and ends when told to, or by an alarm.
+ * The server of `capstan check --fabric`. It prints its address as its verdict,
+ * answers one request after the other, and ends on request or by an alarm.
  *
- * It has no data but the byte that a caller names, so it asks for no proof.
+ * It has no data but the byte that a caller names, so it needs no
+ * authentication.
  */
 #include "tools/check/fabric.h"
 
@@ -49,8 +50,8 @@ static int find_caller(struct server *server, const struct fabric_message *reque
     return rc;
 }
 
-/* As a target does, it replies to a write without waiting for it, if the provider
- * promises to keep that order. */
+/* Answer one request. Like a target, it replies to a write without waiting for
+ * it, if the provider promises to keep that order. */
 static void answer(struct server *server, struct fabric_message *request)
 {
     struct fabric_link *link = &server->link;

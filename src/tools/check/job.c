@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Would this shell's settings shut Capstan out of an MPI job, or give the job
- * another MPI than the user has loaded?
+ * Checks whether this shell's settings would keep Capstan out of an MPI job, or
+ * give the job another MPI than the user has loaded.
  */
 #include "tools/check/check.h"
 
@@ -11,7 +11,8 @@
 #include "tools/deploy/job_env.h"
 #include "tools/tool.h"
 
-/* The parameter concerns only Open MPI's component, not the preloaded library. */
+/* Check that Open MPI's parameter `io` allows Capstan. It concerns only the
+ * component, not the preloaded library. */
 static void check_engines(struct check *check)
 {
     const char *preloaded = getenv("LD_PRELOAD");
@@ -29,9 +30,9 @@ static void check_engines(struct check *check)
               engines.source, engines.list);
 }
 
-/* Modules and environments go before a directory of the system. If it is first,
- * with Capstan and an MPI in it, the output of an earlier `capstan env` has most
- * likely moved it there. */
+/* Check that a system directory with Capstan and an MPI, first on PATH, hides
+ * no other mpirun. Modules and environments normally go first, so the output of
+ * an earlier `capstan env` has most likely moved it there. */
 static void check_path(struct check *check)
 {
     const char *list = getenv("PATH"), *rest;

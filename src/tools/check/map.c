@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Does this host's file count, and can the map's other servers be found?
+ * Checks that this host's file agrees with the map, and that the map's other
+ * servers resolve.
  */
 #include "tools/check/check.h"
 

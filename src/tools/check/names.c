@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Do the servers' nodes lead to addresses that all hosts can reach?
+ * Checks that the servers' nodes resolve to addresses that all hosts can reach.
  *
- * A server listens at the address to which its node leads on its own host, and
- * clients call the one to which it leads on theirs. Debian's /etc/hosts leads a
- * host's own name to 127.0.1.1: servers then listen at all addresses, but for
- * those that libfabric's ofi_rxm serves. A cluster whose nodes are all written
- * as loopback is meant to be so.
+ * A server listens at the address to which its node resolves on its own host,
+ * and clients call the one to which it resolves on theirs. Debian's /etc/hosts
+ * maps a host's own name to 127.0.1.1: servers then listen at all addresses,
+ * except with libfabric's ofi_rxm. If all nodes are written as loopback, that
+ * is taken as intended.
  */
 #include "tools/check/check.h"
 
@@ -28,7 +28,7 @@ static bool is_meant_local(const char *node)
     return is_loopback(node) || strcmp(node, "localhost") == 0;
 }
 
-/* Can a socket be bound there? */
+/* True if a socket can be bound to this address. */
 static bool is_here(const struct addrinfo *at)
 {
     int fd = socket(at->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -39,7 +39,8 @@ static bool is_here(const struct addrinfo *at)
     return is_bound;
 }
 
-/* The address that servers and clients take: the first of IPv4, else the first.
+/* Resolve a node as servers and clients do: the first IPv4 address, else the
+ * first one.
  * @return 0 or as getaddrinfo(3). */
 static int look_up(struct check_server *server)
 {

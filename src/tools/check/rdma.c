@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Can this host use the cluster's RDMA? A server's host must. So must every
- * host where the provider is verbs. Another host may have no device, since it
- * uses TCP then; but a device that it has should work.
+ * Checks that this host can use the cluster's RDMA. A server's host must. So
+ * must every host where the provider is verbs. Another host may have no device,
+ * since it uses TCP then; but a device that it has should work.
  */
 #include "tools/check/check.h"
 
@@ -33,7 +33,7 @@ bool check_rdma_host(struct check *check, const char *address, uint64_t pinned)
     return is_well;
 }
 
-/* As digits; a name without an address stays as it is. */
+/* Resolve a node to a numeric address; an unknown name stays as it is. */
 static const char *look_up(const char *node, char digits[NI_MAXHOST])
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -48,7 +48,8 @@ static const char *look_up(const char *node, char digits[NI_MAXHOST])
     return rc == 0 ? digits : node;
 }
 
-/* Only the servers of `capstan up` inherit this process's limit. */
+/* Check RDMA for a server of this host. Its memlock limit is checked only with
+ * `capstan up`, whose servers inherit this process's. */
 static bool check_server(struct check *check, const struct capstan_session *session,
                          const struct check_server *server, uint64_t for_session)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Could a target of this host start? Its directory and device are there, its
- * server's user may use them, and its port is free.
+ * Checks that a target of this host could start: its directory and device
+ * exist, its server's user may use them, and its port is free.
  *
  * Servers run as root where they mount a device, as the user of the cluster
  * that `capstan up` made, and else as the user `capstan`, if there is one.
@@ -86,7 +86,7 @@ static void check_directory(struct check *check, const char *directory,
             check_add(check, "mount its file system; make it only for a target "
                              "that is new, or whose data are lost",
                       "directory %s is missing", directory);
-        else if (errno != EACCES) /* who may not look cannot tell */
+        else if (errno != EACCES) /* without access it is unknown */
             check_add(check, "correct it, or name another in the cluster file",
                       "directory %s: %s", directory, strerror(errno));
     } else if (!S_ISDIR(at.st_mode)) {
@@ -115,7 +115,7 @@ static void check_device(struct check *check, const char *device)
                   device);
 }
 
-/* Another program, or a server of ours that does not answer. */
+/* True if the port is in use, by another program or a silent server of ours. */
 static bool is_taken(const char *address, const char *service)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
