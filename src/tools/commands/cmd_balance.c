@@ -76,7 +76,8 @@ static unsigned count_primaries(const struct plan *plan,
     return n;
 }
 
-/* Also names the directories that the map has and their servers lack. */
+/* Print a server's disks, and warn of directories that the map has and the
+ * server lacks. */
 static void print_server(struct output *out, const struct plan *plan,
                          unsigned index)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan check: what is wrong with the cluster file and the hosts that it
- * names, before anything starts or while all runs.
+ * capstan check: finds faults in the cluster file and on the hosts that it
+ * names, before the start or while the cluster runs.
  *
- * This host looks at what it can see. With --hosts the others do the same, each
- * by `capstan part --check` and its own copy of the file, and the copies are
+ * This host runs its checks. With --hosts the others do the same, each by
+ * `capstan part --check` and its own copy of the file, and the copies are
  * compared.
  */
 #include <errno.h>
@@ -22,7 +22,7 @@
 #include "tools/json.h"
 #include "tools/options.h"
 
-/* What is silent takes so long; a port where nothing listens takes 4 s. */
+/* The wait for a silent target; a port where nothing listens takes 4 s. */
 #define TIMEOUT_SEC_DEFAULT 8
 #define TIMEOUT_SEC_MIN 6
 #define DIGEST AGENTS_VERDICT "checked "
@@ -37,7 +37,7 @@ struct up_options {
     bool is_json;
 };
 
-/* "fault TEXT REMEDY", with tabs between them, and the digest. */
+/* Parse a line from a host: "fault TEXT REMEDY", with tabs, or the digest. */
 static void take_line(void *ctx, const char *host, const char *line)
 {
     struct check *check = ctx;
@@ -63,7 +63,7 @@ static void take_line(void *ctx, const char *host, const char *line)
     }
 }
 
-/* Where `capstan up` made the cluster it has left a record; else the nodes. */
+/* List all hosts: from the record of `capstan up`, else the servers' nodes. */
 static int find_all(const struct check *check, struct hosts *hosts)
 {
     char root[PATH_MAX];

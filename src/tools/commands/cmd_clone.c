@@ -100,7 +100,7 @@ static void set_names(struct clone *clone, const char *destination)
              (unsigned)crc32c(0, name, strlen(name)));
 }
 
-/* Before anything is sealed. */
+/* Check source and destination, before anything is sealed. */
 static int check(const struct clone *clone, const char *source,
                  struct capstan_stat *source_out)
 {
@@ -120,7 +120,8 @@ static int check(const struct clone *clone, const char *source,
     return rc == 0 ? 0 : side_fail(&side, source, rc);
 }
 
-/* @return 0, -ETIMEDOUT, or another negative value. */
+/* Build the clone under its temporary name, and rename it.
+ * @return 0, -ETIMEDOUT, or another negative value. */
 static int build(struct clone *clone, const char *source, const char *temporary)
 {
     const struct side side = {clone->session};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* capstan format of a build for clients, which has no libblkid. */
+/* A stub of `capstan format` for client builds, which have no libblkid. */
 #include "tools/tool.h"
 
 int cmd_format(const struct tool_command *command, int argc, char **argv)

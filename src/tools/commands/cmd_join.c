@@ -47,7 +47,8 @@ static void find_secret(struct join *join)
                   slash != NULL ? (int)(slash + 1 - join->file) : 0, join->file);
 }
 
-/* Without a secret, etcd may let everybody in. */
+/* Derive etcd's password from the secret. A missing secret is no error, since
+ * etcd may be open. */
 static int find_password(const struct join *join, struct registry_config *config,
                          char password[AUTH_PASSWORD_SIZE])
 {
@@ -66,7 +67,8 @@ static int find_password(const struct join *join, struct registry_config *config
     return 0;
 }
 
-/* @return the text, which the caller frees; NULL: it was said why not. */
+/* Get the cluster file's text from etcd.
+ * @return the text, which the caller frees; NULL after a message. */
 static char *fetch(const struct join *join)
 {
     char password[AUTH_PASSWORD_SIZE], why[REGISTRY_TEXT_MAX], place[300];
@@ -127,7 +129,8 @@ static int write_file(const struct join *join)
     return rc;
 }
 
-/* The packages' service runs as a user of its own. */
+/* Make the server's directory. For the packages' service, give it and the
+ * secret to the service's user. */
 static int make_room(const struct join *join)
 {
     const struct passwd *user =
@@ -163,7 +166,8 @@ static int add_server(const struct join *join)
     return rc;
 }
 
-/* The unit serves the system's file, under the host's name. */
+/* Start the server by systemd, or else print its command line: the unit serves
+ * only the system's file, under the host's name. */
 static int start_server(const struct join *join)
 {
     char program[] = "systemctl", verb[] = "enable", now[] = "--now";

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan chmod and chown: whose files are, and who may use them. Each operand
- * is tried, whatever became of the one before; with -R also what is below it.
+ * capstan chmod and chown. Each operand is tried, even after a failure; with -R
+ * also everything below it.
  */
 #include <errno.h>
 #include <grp.h>
@@ -26,7 +26,8 @@ struct owner {
     struct capstan_change change; /* chown */
 };
 
-/* A mode is changed from what it is now: a listing does not know all. */
+/* Change one file's mode or owner. The old mode is read anew, since a listing
+ * may be incomplete. */
 static int change_one(struct owner *owner, const char *path, unsigned flags)
 {
     struct capstan_change change = owner->change;
@@ -51,7 +52,8 @@ static int change_one(struct owner *owner, const char *path, unsigned flags)
     return -1;
 }
 
-/* Links that a walk finds are not followed, and have no mode. */
+/* Change an entry that is not a directory. Links are not followed, and have no
+ * mode. */
 static int found(void *ctx, const struct walk_entry *entry)
 {
     struct owner *owner = ctx;
@@ -63,8 +65,8 @@ static int found(void *ctx, const struct walk_entry *entry)
     return 0;
 }
 
-/* Before what is in it, as chmod(1): a directory may be opened to us by this.
- */
+/* Change a directory before its contents, as chmod(1) does: the change may give
+ * us access to it. */
 static int enter(void *ctx, const struct walk_entry *entry)
 {
     change_one(ctx, entry->path, CAPSTAN_NOFOLLOW);
@@ -90,7 +92,7 @@ static void change_path(struct owner *owner, const char *path)
     }
 }
 
-/* @param paths  argv from the first path on. */
+/* Change all operands. @param paths  argv from the first path on. */
 static int change_all(struct owner *owner, const struct tool_place *place,
                       char **paths)
 {
@@ -131,7 +133,7 @@ int cmd_chmod(const struct tool_command *command, int argc, char **argv)
  * chown
  */
 
-/* @return false if it is no number. */
+/* Parse a numeric user or group id. @return false if it is not one. */
 static bool parse_id(const char *text, uint32_t *id_out)
 {
     unsigned long value;
@@ -174,7 +176,7 @@ static int find_group(const char *name, struct capstan_change *change)
     return 0;
 }
 
-/* USER, USER:GROUP, :GROUP, or USER: with the user's own group. */
+/* Parse USER, USER:GROUP, :GROUP, or USER: with the user's own group. */
 static int parse_owner(const char *text, struct capstan_change *change)
 {
     const char *colon = strchr(text, ':');

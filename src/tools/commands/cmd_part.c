@@ -70,8 +70,8 @@ struct part {
  * The files.
  */
 
-/* The name of a temporary file, which another host may not have chosen, too,
- * should they share the directory. */
+/* Make a temporary file name that differs between hosts, which may share the
+ * directory. */
 static void name_next(const struct part *part, const char *name, char *next)
 {
     tool_path(next, "%s/%s.s%" PRIu64, part->root, name, part->first);
@@ -92,7 +92,8 @@ static bool write_digits(FILE *file, const char *digits)
     return *digits == '\n' && ferror(file) == 0;
 }
 
-/* The secret is nobody else's from the first moment. */
+/* Write a file from hexadecimal digits. The secret is private from its creation
+ * on. */
 static int take_file(const struct part *part, const char *name,
                      const char *digits)
 {
@@ -139,7 +140,7 @@ static int take_map(const struct part *part, const char *digits)
     return rc != 0 ? -1 : 0;
 }
 
-/* The map is the last one, and ends the message. */
+/* Write the files that come on standard input. The map is the last one. */
 static int take_files(const struct part *part)
 {
     bool is_last = false;
@@ -166,8 +167,9 @@ static int take_files(const struct part *part)
     return is_last ? rc : -1;
 }
 
-/* Without a file nobody knows whose the data of servers are: they are neither
- * taken over nor deleted. @return 0 or -1. */
+/* Check that the root holds this cluster or none. Servers' data without a
+ * cluster file have no known owner, so they are neither taken over nor deleted.
+ * @return 0 or -1. */
 static int compare_cluster(const struct part *part)
 {
     struct deploy_shape shape;
@@ -189,7 +191,8 @@ static int compare_cluster(const struct part *part)
     return -1;
 }
 
-/* The caller may be a host that has left, and knows nothing of it. */
+/* True if our record of the hosts is newer than the caller's. The caller may be
+ * a host that has left the cluster without knowing it. */
 static bool is_ahead(const struct part *part)
 {
     struct deploy_shape shape;
@@ -207,7 +210,8 @@ static bool is_ahead(const struct part *part)
  * Start.
  */
 
-/* @return as deploy_wait_ready(). */
+/* Start this host's servers that do not run, and wait for them.
+ * @return as deploy_wait_ready(). */
 static int start_missing(struct part *part, const char *program,
                          uint64_t *started_out)
 {
@@ -237,13 +241,14 @@ static int start_missing(struct part *part, const char *program,
     return worst;
 }
 
-/* The number of this host's member of etcd, which may have none. */
+/* The number that this host's member of etcd has, or would have. */
 static unsigned member_of(const struct part *part)
 {
     return (unsigned)((part->first - 1) / part->servers + 1);
 }
 
-/* @return as deploy_wait_ready(). */
+/* Start this host's member of etcd, if any, and wait until etcd serves.
+ * @return as deploy_wait_ready(). */
 static int start_etcd(struct part *part)
 {
     unsigned member = member_of(part);
@@ -266,8 +271,9 @@ static int start_etcd(struct part *part)
     return deploy_etcd_wait(part->root, member, auth, part->deadline_ns);
 }
 
-/* The host may have lost its disk. Where the map in etcd has other ports, `up`
- * chooses new ones. @return as deploy_wait_ready(). */
+/* Recreate missing target directories: the host may have lost its disk. If the
+ * map in etcd has other ports, `up` chooses new ones.
+ * @return as deploy_wait_ready(). */
 static int replace_targets(const struct part *part)
 {
     if (part->shape.etcd_count > 0 && copies_etcd_has_moved(part->root))
@@ -276,7 +282,7 @@ static int replace_targets(const struct part *part)
                                   (unsigned)part->servers);
 }
 
-/* It goes with the host's last server. */
+/* Stop this host's member of etcd, unless a server still runs here. */
 static int stop_etcd(const struct part *part)
 {
     for (unsigned i = 0; i < part->servers; i++)
@@ -296,7 +302,7 @@ static int stop_ours(const struct part *part)
                : -1;
 }
 
-/* @return false: nobody listens any more. */
+/* Print the verdict. @return false: the caller no longer listens. */
 static bool __attribute__((format(printf, 1, 2))) say(const char *format, ...)
 {
     va_list args;
@@ -321,7 +327,7 @@ static void purge(const struct part *part)
         deploy_remove_part(part->root, first);
 }
 
-/* Until the last server has ended, or the job. */
+/* Wait until the last server has ended; if the job ends first, stop them. */
 static void stay(const struct part *part)
 {
     if (chdir("/") != 0) /* the caller's directory may be on a mount */
@@ -410,7 +416,7 @@ static int stop_part(const struct part *part)
  * Check.
  */
 
-/* Tabs are between the fields. */
+/* Print a field, with its tabs and newlines replaced: they separate fields. */
 static void print_field(char end, const char *text)
 {
     for (; *text != '\0'; text++)
@@ -444,7 +450,7 @@ static int find_etcd(void)
     return TOOL_OK;
 }
 
-/* In a step of Slurm it stays, as after a start. */
+/* Restart one server. In a Slurm step, stay as long as it runs. */
 static int restart_part(const struct restart *restart, unsigned server)
 {
     if (restart_here(restart, server) != 0 || !say("restarted"))

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan quota: show what users own and may own, set and remove limits, scan.
- * Each order ends by showing the users that it concerns.
+ * capstan quota: shows usage and limits of users, sets and removes limits, and
+ * scans. Each subcommand ends by showing the users that it concerns.
  */
 #include "base/env.h"
 #include "tools/options.h"
@@ -29,7 +29,7 @@ static int read_table(struct capstan_session *session, uint32_t table,
                                &records->count);
 }
 
-/* A limit that is not given stays. */
+/* Set a user's limits. A limit that is not given stays. */
 static int set(struct capstan_session *session, uint32_t uid, uint64_t *most)
 {
     struct records old = {0};

@@ -108,7 +108,7 @@ static void take_addresses(struct cluster_editor *editor,
     }
 }
 
-/* "SERVER=NODE" or "SERVER=NODE,RDMA" */
+/* Apply one --node option: "SERVER=NODE" or "SERVER=NODE,RDMA". */
 static int take_node(struct cluster_editor *editor, const struct cluster *saved,
                      const char *word)
 {
@@ -128,7 +128,7 @@ static int take_node(struct cluster_editor *editor, const struct cluster *saved,
     return 0;
 }
 
-/* Would a server go by the file, as far as versions tell? */
+/* True if a server would prefer the file to this map, by their versions. */
 static bool is_file_newer(const struct cluster *file, const struct cluster *map)
 {
     return file != NULL && file->id == map->id &&
@@ -137,7 +137,8 @@ static bool is_file_newer(const struct cluster *file, const struct cluster *map)
              (map->version == 0 || map->etcd_count == 0)));
 }
 
-/* Addresses come from the options, or from a cluster file that is newer. */
+/* Set restore->backup to the saved map with today's addresses, from the options
+ * or from a newer cluster file. */
 static int adapt(struct restore *restore, const struct cluster *saved)
 {
     const struct cluster *file = restore->file;
@@ -166,8 +167,9 @@ static int adapt(struct restore *restore, const struct cluster *saved)
     return rc;
 }
 
-/* A file may be of the abandoned time, but not one of version 0, and without
- * etcd it is all there is. */
+/* Choose the map for directories that were restored by other means. The stored
+ * map wins, since the file may date from after the backup. A newer file wins
+ * only if it has version 0, or no etcd and so is the only map. */
 static const struct cluster *map_put_back(const struct restore *restore)
 {
     const struct cluster *file = restore->file, *stored = restore->stored;
@@ -200,8 +202,9 @@ static int find_backup(struct restore *restore, const char *path)
     return -1;
 }
 
-/* Release 0.3 has kept its map in etcd alone. Commands may have changed that
- * only if some target has had several copies, of which a record is left. */
+/* Refuse directories without a stored map if they show that a target has had
+ * several copies. Release 0.3 kept its map in etcd alone, and only in that case
+ * may commands have changed it. */
 static int check_has_map(const struct restore *restore)
 {
     const struct cluster *map = restore->backup;
@@ -252,7 +255,7 @@ static int check_etcd(struct restore *restore)
     return rc;
 }
 
-/* All that can be known before a directory is changed. */
+/* Run all checks that are possible before a directory is changed. */
 static int check(struct restore *restore)
 {
     const struct archive *archive = &restore->archive;
@@ -331,7 +334,8 @@ static int take_up(struct restore *restore)
     return rc;
 }
 
-/* The servers may find their map and their etcd by this file alone. */
+/* Write the restored map into the cluster file, which may be the servers' only
+ * way to their map and their etcd. */
 static int write_file(const struct restore *restore)
 {
     const struct cluster *map = restore->incarnation.now != NULL

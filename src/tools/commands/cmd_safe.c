@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan safe-to-stop: may these servers stop now, all at once? With
- * --handover other servers serve their targets before it says so.
+ * capstan safe-to-stop: reports whether these servers can stop now, all at
+ * once. With --handover their targets are first handed over to other servers.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -41,7 +41,7 @@ struct question {
 };
 
 /*
- * What there is.
+ * Gathering the state.
  */
 
 static int ask_copies(struct question *question)
@@ -60,7 +60,7 @@ static int ask_copies(struct question *question)
     return rc;
 }
 
-/* Does the host of a member have servers, all of which stop? */
+/* True if a member's host has servers, and all of them stop. */
 static bool stops_with_host(const struct question *question,
                             const struct cluster *map, const char *place)
 {
@@ -123,7 +123,8 @@ static bool is_server(const struct question *question, const char *name)
  * Handing over.
  */
 
-/* @return TOOL_OK, or it was said why not. */
+/* Hand over the targets whose primaries stop.
+ * @return TOOL_OK, or TOOL_FAILED after a message. */
 static int hand_over(struct question *question)
 {
     const struct capstan_copy *heir;
@@ -153,7 +154,7 @@ static int hand_over(struct question *question)
     return TOOL_OK;
 }
 
-/* Is a copy of a stopping server not back in sync? */
+/* True if a copy on a stopping server is not back in sync. */
 static bool is_unsettled(const struct question *question)
 {
     for (size_t i = 0; i < question->count; i++)
@@ -167,8 +168,8 @@ static bool is_unsettled(const struct question *question)
     return false;
 }
 
-/* A copy that has handed over takes its leave when its server stops; but first
- * it must have become one that can. */
+/* Wait until the former primaries are secondaries in sync. Only then can they
+ * sign off when their server stops. */
 static int settle(struct question *question)
 {
     uint64_t until_ns = tool_now_ns() + SETTLE_NS;
@@ -282,7 +283,8 @@ int cmd_safe(const struct tool_command *command, int argc, char **argv)
     return rc;
 }
 
-/* Targets without another copy cannot be spared, and no wait changes that. */
+/* Ignore targets that have one copy: they are unavailable during the restart,
+ * and no wait changes that. */
 static void drop_lone_targets(struct question *question)
 {
     size_t kept = 0;
@@ -293,7 +295,8 @@ static void drop_lone_targets(struct question *question)
     question->count = kept;
 }
 
-/* Only the process ends, so the members of etcd on its host go on. */
+/* Decide whether a server can restart. Only its process ends, so the members of
+ * etcd on its host go on. */
 static int judge_restart(struct question *question)
 {
     int rc = ask_copies(question);

@@ -102,7 +102,7 @@ static int on_entry(void *ctx, const struct walk_entry *entry)
     return 0;
 }
 
-/* A symbolic link is followed if it is the operand. */
+/* Seal the file or tree that an operand names, following it if it is a link. */
 static void seal_operand(struct sealing *all, const char *path)
 {
     const struct walk walk = {.session = all->session,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan secret: make the file by which the servers of a cluster know each
- * other, and print the lines for the cluster file. With --etcd use it to lock
- * the etcd in which they agree on copies; with --etcd-password tell by what.
+ * capstan secret: makes the file with which a cluster's servers authenticate
+ * each other, and prints the lines for the cluster file. --etcd locks their
+ * etcd with it; --etcd-password prints the password for that.
  */
 #include <errno.h>
 #include <limits.h>

@@ -26,8 +26,8 @@ struct request {
     bool is_removal;
 };
 
-/* The servers that a name stands for: one, or those of a host of `up`.
- * @return false (said): there is none, and no host is left of one. */
+/* List the servers that a name stands for: one, or those of a host of `up`.
+ * @return false (printed): it names neither a server nor a host. */
 static bool find_leaving(const struct request *request,
                          const struct cluster *cluster, const char **leaves)
 {
@@ -85,7 +85,8 @@ static int remove_disk(const struct cluster_edit *disk, struct shared_map *map)
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
-/* Only the server can tell. One that is silent is given the benefit. */
+/* True if the server reports that it cannot write to its newest disk. Only the
+ * server can tell; a silent one is assumed to accept it. */
 static bool refuses_last_disk(struct shared_map *map, const char *name)
 {
     const struct cluster_server *server = cluster_server(map->cluster, name);

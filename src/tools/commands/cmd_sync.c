@@ -27,8 +27,9 @@ static int usage(const char *object, const char *cause)
     return TOOL_USAGE;
 }
 
-/* "s3:/b" is what Python's pathlib makes of a URL, "remote:b" is rclone's. A
- * directory with such a name is meant only if it is there already. */
+/* True for a name that looks like a mistyped URL: Python's pathlib makes
+ * "s3:/b" of one, and "remote:b" is rclone's form. The latter is taken as a
+ * directory if it exists. */
 static bool is_mistyped(const char *name)
 {
     size_t scheme = strcspn(name, ":/");

@@ -83,7 +83,7 @@ static void print_json(uint16_t id, const struct capstan_copy *copies,
     json_end(&json);
 }
 
-/* Is there one that serves, and all that can be wished for? */
+/* Print a target's copies. Fails unless one serves and all are in sync. */
 static int show(struct capstan_session *session, uint16_t id,
                 const struct options *options)
 {
@@ -106,8 +106,8 @@ static int show(struct capstan_session *session, uint16_t id,
     return is_served && nsynced == count ? TOOL_OK : TOOL_FAILED;
 }
 
-/* The copy on a server; without one, one that does not serve and is in sync, if
- * there is any. */
+/* Choose the copy on `server`; without one, a secondary that answers and is not
+ * empty, preferably one in sync. */
 static const struct capstan_copy *choose(const struct capstan_copy *copies,
                                          size_t count, const char *server)
 {
@@ -137,7 +137,8 @@ static const struct capstan_copy *leader_of(const struct capstan_copy *copies,
     return NULL;
 }
 
-/* @return TOOL_OK, or it was said why not. */
+/* Check that a handover or promotion is allowed.
+ * @return TOOL_OK, or TOOL_FAILED after a message. */
 static int check_change(uint16_t id, const struct capstan_copy *leader,
                         const struct capstan_copy *copy, bool is_promotion,
                         bool is_forced)
@@ -172,7 +173,8 @@ static int check_change(uint16_t id, const struct capstan_copy *leader,
     return TOOL_OK;
 }
 
-/* @param furthest  NULL: no copy holds anything. */
+/* Print what a promotion may have lost.
+ * @param furthest  NULL: no copy holds anything. */
 static void tell_promotion(const struct capstan_copy *copy,
                            const struct capstan_copy *furthest, const char *why)
 {
@@ -190,7 +192,8 @@ static void tell_promotion(const struct capstan_copy *copy,
     puts(" What that one may have taken alone since is lost.");
 }
 
-/* A copy that has had others waits if it lacks what it had. */
+/* Force a target's only copy to serve. One that once had other copies waits if
+ * it has lost data. */
 static int promote_only(struct capstan_session *session,
                         const struct capstan_copies *only)
 {
@@ -205,8 +208,9 @@ static int promote_only(struct capstan_session *session,
     return TOOL_OK;
 }
 
-/* All its copies came back empty, and the one that serves is refused by the
- * target's witnesses. */
+/* Force a primary that the target's witnesses refuse, as after all its copies
+ * came back empty.
+ * @return -1 if it is not refused. */
 static int promote_refused(struct capstan_session *session, uint16_t id,
                            const struct capstan_copy *leader)
 {

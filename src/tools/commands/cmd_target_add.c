@@ -52,7 +52,8 @@ static int check_stopped(struct capstan_session *session, bool is_of_up)
     return at < count ? -1 : 0;
 }
 
-/* A server without copies has no port, and one of copies alone serves nothing. */
+/* Check through etcd that no server runs. Asking targets would miss a server
+ * without copies, which has no port, and one with only secondaries. */
 static int check_silent(struct shared_map *map)
 {
     struct plan plan = {0};
@@ -68,7 +69,8 @@ static int check_silent(struct shared_map *map)
     return rc;
 }
 
-/* etcd first: servers take the map from there, whatever their files say. */
+/* Add the targets to the map in etcd, then to the file: servers take the map
+ * from etcd, whatever their files say. */
 static int grow_file(const char *file, struct shared_map *map,
                      const struct cluster_growth *growth)
 {
@@ -91,8 +93,8 @@ static int grow_file(const char *file, struct shared_map *map,
     return rc;
 }
 
-/* An emptied etcd is filled by running servers alone. A server of this host may
- * have stored a newer map than its file. */
+/* Check that no server of this host has stored a newer map than the file. Only
+ * running servers refill an emptied etcd. */
 static int check_file(const char *file, const struct cluster *cluster)
 {
     int rc = 0;
@@ -138,7 +140,8 @@ static int grow_by_file(struct capstan_session *session, const char *file,
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
-/* After `capstan down` programs no longer find its cluster by themselves. */
+/* Find the cluster file, else that of the default root: after `capstan down`
+ * that cluster is no longer the default. */
 static void find_file(struct tool_place *place, char *file)
 {
     static char root[PATH_MAX];

@@ -96,11 +96,13 @@ static int finish(const struct upgrade *upgrade)
  * Servers.
  */
 
-/* A look at the cluster. @return 0; 1: not yet, for the reason in `why`; -1. */
+/* Test a condition of the cluster.
+ * @return 0; 1: not yet, for the reason in `why`; -1. */
 typedef int look_fn(struct capstan_session *session, const char *server,
                     char *why, size_t why_size);
 
-/* @return the copies of each target, which the caller frees; NULL: said. */
+/* Ask for the copies of each target.
+ * @return a list that the caller frees; NULL after a message. */
 static struct capstan_copies *ask_copies(struct capstan_session *session)
 {
     size_t count = capstan_target_count(session);
@@ -163,7 +165,9 @@ static int is_back(struct capstan_session *session, const char *server,
     return rc;
 }
 
-/* Else the last server would serve nothing. @param before  the restart. */
+/* Give the restarted server its former primary roles back; otherwise the last
+ * server would serve nothing.
+ * @param before  the copies before the restart. */
 static int hand_back(struct capstan_session *session,
                      const struct capstan_copies *before, const char *server)
 {
@@ -179,7 +183,8 @@ static int hand_back(struct capstan_session *session,
     return 0;
 }
 
-/* Reasons that last for more than a few seconds are said, each once. */
+/* Repeat look() until it succeeds or the time is up. Reasons that last for more
+ * than a few seconds are printed, each once. */
 static int wait_until(const struct upgrade *upgrade, look_fn *look,
                       const char *server)
 {
@@ -232,7 +237,8 @@ static bool is_named(const char *server, char **names)
     return false;
 }
 
-/* NULL for a server without targets and copies, which has no endpoint to ask. */
+/* Find a server's release; NULL for one without targets and copies, which has
+ * no endpoint to ask. */
 static const struct capstan_server_release *
 find_server(const struct capstan_releases *releases, const char *name)
 {
@@ -242,8 +248,8 @@ find_server(const struct capstan_releases *releases, const char *name)
     return NULL;
 }
 
-/* Servers that do not answer are due in the first round, for the others would
- * wait for them. */
+/* True if the server is to restart in this round. Silent servers go in the
+ * first round, since the others would wait for them. */
 static bool is_due(const struct upgrade *upgrade,
                    const struct capstan_server_release *server, const char *name,
                    char **names, bool is_first_round)
@@ -270,7 +276,8 @@ static int check_names(const struct deploy_shape *shape, char **names)
     return 0;
 }
 
-/* @param names  NULL-terminated; none: those of another release. */
+/* Restart servers one at a time.
+ * @param names  NULL-terminated; none: those of another release. */
 static int restart_all(const struct upgrade *upgrade, const struct restart *how,
                        const struct capstan_releases *releases, char **names)
 {
@@ -294,7 +301,7 @@ static int restart_all(const struct upgrade *upgrade, const struct restart *how,
     return TOOL_OK;
 }
 
-/* No server stops before every host is known to have a program that fits. */
+/* Check that every host has a suitable program, and only then restart. */
 static int check_and_restart(const struct upgrade *upgrade,
                              const struct capstan_releases *releases,
                              char **names)

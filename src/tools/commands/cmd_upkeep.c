@@ -30,7 +30,8 @@ static void add(struct changes *changes, uint32_t index, uint64_t value)
         (struct capstan_record){CAPSTAN_TABLE_STATE, index, {value}};
 }
 
-/* @param given  the options' values, by record. */
+/* Turn the options and `pause` or `resume` into records.
+ * @param given  the options' values, by record. */
 static int gather(struct changes *changes, const char *order,
                   const uint64_t *given)
 {
@@ -78,7 +79,8 @@ static void show(const struct upkeep_state *state, bool is_json)
     upkeep_print(state, state->values[UPKEEP_REPAIR_HELD][0] != REPAIR_FREE);
 }
 
-/* It ends with the server however that ends, and lacks its priority. */
+/* Run the keeper for a server. It dies with the server, however that ends, and
+ * drops the server's raised priority. */
 static int run(const struct tool_place *place, const char *server,
                const char *pid)
 {
