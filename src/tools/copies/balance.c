@@ -38,7 +38,7 @@ static void add_move(struct balance *balance, struct moves *moves,
                       balance->plan.targets[index].bytes);
 }
 
-/* Those of a command that was stopped. */
+/* List the moves that an interrupted command has left in the map. */
 static void list_begun(struct balance *balance, struct moves *moves)
 {
     const struct cluster *cluster = balance->plan.cluster;
@@ -139,7 +139,7 @@ static int survey(struct balance *balance)
     return rc;
 }
 
-/* Discards leave the map once they are deleted. */
+/* Remove discarded copies from the map once their servers have deleted them. */
 static enum outcome forget_discards(struct balance *balance)
 {
     const struct plan *plan = &balance->plan;
@@ -167,7 +167,8 @@ static enum outcome forget_discards(struct balance *balance)
  * Primaries.
  */
 
-/* @return are all copies in sync? */
+/* Record in the plan which copies serve or could.
+ * @return true if all copies are in sync. */
 static bool take_roles(struct plan *plan, const struct capstan_copies *list)
 {
     bool is_whole = true;
@@ -205,7 +206,7 @@ static int hand_over(struct balance *balance, const struct capstan_copies *all,
     return 0;
 }
 
-/* Until all copies are in sync, or SYNC_NS are over. */
+/* Wait until all copies are in sync, at most SYNC_NS. */
 static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
 {
     struct plan *plan = &balance->plan;
@@ -221,8 +222,9 @@ static int wait_for_roles(struct balance *balance, struct capstan_copies *list)
     return rc;
 }
 
-/* A copy that has handed over is out of sync for a moment, in which its partner
- * could not be stopped: the command ends after that. */
+/* Even out the primaries by handovers, and wait until all are in sync again. A
+ * copy that has handed over is out of sync for a moment, in which its partner
+ * could not be stopped. */
 static int even_primaries(struct balance *balance)
 {
     struct capstan_session *session = balance->map->session;
@@ -282,7 +284,8 @@ static int mark_leaves(struct balance *balance, bool is_leaving)
     return 0;
 }
 
-/* The mark keeps other commands from filling them. It stays after an interrupt. */
+/* Mark the servers as leaving, empty them and remove them. The mark keeps other
+ * commands from filling them, and stays after an interrupt. */
 int balance_remove(struct balance *balance)
 {
     struct shared_map *map = balance->map;
@@ -305,7 +308,8 @@ int balance_remove(struct balance *balance)
     return rc == 0 ? TOOL_OK : TOOL_FAILED;
 }
 
-/* @return 0 (it was there, or is now), 1 (again) or -1. */
+/* Add a server or disk to the map.
+ * @return 0 (added, or there already), 1 (try again) or -1. */
 static int add(struct shared_map *map, struct cluster_edit edit)
 {
     const struct cluster_server *server =

@@ -37,7 +37,8 @@ struct edit {
     bool is_open;       /* to everybody */
 };
 
-/* As git does: the variable may hold options. */
+/* Run the editor through a shell, as git does: the variable may hold
+ * options. */
 static int run_editor(char *path)
 {
     char shell[] = "sh", option[] = "-c";
@@ -80,8 +81,8 @@ static int offer(const struct cluster *cluster, char path[PATH_MAX])
  * The present map.
  */
 
-/* etcd says whether it wants the password, since the file may have been edited.
- */
+/* Open etcd, with the password only if etcd asks for one: the file may have
+ * been edited. */
 static int open_etcd(struct edit *edit, const struct cluster *file)
 {
     struct cluster as_etcd_is = *file;
@@ -161,7 +162,8 @@ static bool keeps_servers(const struct edit *edit)
     return true;
 }
 
-/* A running server would leave its data, and begin in an empty directory. */
+/* True unless a directory of a running server changes: it would leave its data
+ * behind, and begin in an empty directory. */
 static bool may_move_directories(struct edit *edit)
 {
     const struct cluster *now = edit->map.cluster;
@@ -186,7 +188,7 @@ static bool may_move_directories(struct edit *edit)
     return may;
 }
 
-/* Can running servers and the hosts' files stay as they are? */
+/* True if running servers can follow the edit, and hosts keep their files. */
 static bool is_followed(const struct edit *edit, char why[CLUSTER_TEXT_MAX])
 {
     return cluster_may_follow(edit->map.cluster, edit->edited, why) &&
@@ -223,7 +225,8 @@ static bool may_replace(struct edit *edit)
  * Publishing.
  */
 
-/* The record of `capstan up` is not people's to change. */
+/* Make the next version of the map. The record of `capstan up` is kept as it
+ * was, since users must not change it. */
 static int write_next(const struct edit *edit, struct cluster **next_out)
 {
     const struct cluster *now = edit->map.cluster;
@@ -243,7 +246,9 @@ static int write_next(const struct edit *edit, struct cluster **next_out)
     return rc;
 }
 
-/* @param password  set if the next map has a secret. */
+/* Check that the next map's secret is readable, and the one that has locked
+ * etcd.
+ * @param password  set if the next map has a secret. */
 static int check_secret(const struct edit *edit, const struct cluster *next,
                         char password[AUTH_PASSWORD_SIZE])
 {

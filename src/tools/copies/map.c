@@ -131,7 +131,7 @@ struct cluster *shared_map_of_session(const struct capstan_session *session)
     return map;
 }
 
-/* The session's map is the one that counts. */
+/* Set map->cluster to the session's map, which is authoritative. */
 static int follow_session(struct shared_map *map)
 {
     char error[CLUSTER_TEXT_MAX];
@@ -176,7 +176,8 @@ static int take(struct shared_map *map, const char *value)
     return 0;
 }
 
-/* Without a map in etcd, that of the servers counts: it may have been emptied. */
+/* Read the map from etcd or, if it has none, from the servers: etcd may have
+ * been emptied. */
 int shared_map_read(struct shared_map *map)
 {
     struct registry_op op = {.verb = REGISTRY_GET, .key = REGISTRY_MAP};
@@ -221,7 +222,7 @@ int shared_map_get(struct shared_map *map, const char *name,
     return rc != 0 ? -1 : 0;
 }
 
-/* @param op  may have a guard. */
+/* Store the map by compare-and-swap. @param op  may have a guard. */
 static int put(struct shared_map *map, struct registry_op *op, const char *text)
 {
     int rc;
@@ -246,8 +247,9 @@ int shared_map_put(struct shared_map *map, const char *text)
     return put(map, &(struct registry_op){0}, text);
 }
 
-/* A copy that serves its target, or begins to meanwhile, must stay.
- * @return 0, 1 (it serves) or -1. */
+/* Guard a copy's removal, so that it fails if the copy is the primary or
+ * becomes it meanwhile.
+ * @return 0, 1 (it is the primary) or -1. */
 static int guard_removal(struct shared_map *map,
                          const struct cluster_edit *edit, char *key,
                          struct registry_op *change)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Each turn looks at the target as it is, and at the map, and does the next
- * thing that is missing. So nothing goes wrong if another command, or a
- * failover, has changed either meanwhile.
+ * Drives moves in turns. Each turn reads the target's state and the map, and
+ * takes the next missing step. So it is safe if another command, or a failover,
+ * has changed either meanwhile.
  */
 #include "tools/copies/move.h"
 
@@ -63,7 +63,9 @@ fail(struct move *move, const char *format, ...)
     move->state = MOVE_FAILED;
 }
 
-/* @param is_silent  nothing moves until somebody answers again. */
+/* Let a move wait, for this reason.
+ * @param is_silent  it waits for a peer that does not answer, and fails after
+ * SILENT_NS. */
 static void __attribute__((format(printf, 3, 4)))
 wait_for(struct move *move, bool is_silent, const char *format, ...)
 {
@@ -84,7 +86,8 @@ wait_for(struct move *move, bool is_silent, const char *format, ...)
                                 "away that cannot start");
 }
 
-/* @return true if it took effect; else another turn decides anew. */
+/* Change the map.
+ * @return true if it took effect; else a later turn decides anew. */
 static bool edit(struct moves *moves, struct move *move,
                  const struct cluster_edit *edits, size_t count)
 {
@@ -98,10 +101,11 @@ static bool edit(struct moves *moves, struct move *move,
 }
 
 /*
- * Where to.
+ * Choosing a server.
  */
 
-/* Another command may have marked it since it was chosen. */
+/* True if the map marks a server as leaving, which another command may have
+ * done since it was chosen. */
 static bool is_leaving(const struct moves *moves, const char *name)
 {
     const struct cluster_server *server = cluster_server(moves->map->cluster, name);
@@ -146,7 +150,8 @@ static const char *find_silent(const struct moves *moves,
     return NULL;
 }
 
-/* Set `to`. @return false: the move waits until one answers, or has failed. */
+/* Choose the server and disk of the new copy.
+ * @return false: the move waits for a silent server, or has failed. */
 static bool choose_server(struct moves *moves, struct move *move,
                           const struct scene *scene)
 {
@@ -183,7 +188,7 @@ static bool choose_server(struct moves *moves, struct move *move,
  * Steps.
  */
 
-/* @return is the copy in sync? Else the move waits for it. */
+/* True if the copy is in sync; otherwise the move waits for it. */
 static bool is_filled(struct move *move, const struct scene *scene,
                       const struct capstan_copy *copy)
 {
@@ -202,7 +207,7 @@ static bool is_filled(struct move *move, const struct scene *scene,
     return false;
 }
 
-/* The same check for a server of release 0.4, all at once. */
+/* Check the copies by a whole scrub, for a server of release 0.4. */
 static int scrub(const struct moves *moves, const struct move *move,
                  const struct scene *scene, struct capstan_verify *check_out)
 {
@@ -233,7 +238,8 @@ static int scrub(const struct moves *moves, const struct move *move,
     return 0;
 }
 
-/* The check has found damage. It is no loss to give up a copy that took part. */
+/* True if the old copy may go although the check has found damage: with
+ * --force, or if it took part in the check, so that nothing is lost with it. */
 static bool may_leave_damage(const struct moves *moves, struct move *move,
                              const struct capstan_copy *old,
                              const struct capstan_verify *check)
@@ -255,7 +261,7 @@ static bool may_leave_damage(const struct moves *moves, struct move *move,
     return false;
 }
 
-/* Can it take part in a check, now or soon? */
+/* True if the copy can take part in a check, now or soon. */
 static bool may_take_part(const struct capstan_copy *copy)
 {
     return scene_is_synced(copy) || copy->state == CAPSTAN_COPY_FILLED ||
@@ -263,8 +269,8 @@ static bool may_take_part(const struct capstan_copy *copy)
             strcmp(copy->error, CAPSTAN_COPY_FULL) != 0);
 }
 
-/* @return do the copies that stay have all that `old` has whole? Else the move
- * waits, or has failed. */
+/* True once a check has shown that the remaining copies have all intact data of
+ * `old`. Otherwise the move waits, or has failed. */
 static bool is_checked(const struct moves *moves, struct move *move,
                        const struct scene *scene, const struct capstan_copy *old,
                        struct progress *progress)
@@ -308,7 +314,7 @@ static bool is_checked(const struct moves *moves, struct move *move,
     return move->is_checked;
 }
 
-/* @return true when another copy serves. */
+/* Hand the target over to another copy. @return true when that one serves. */
 static bool hand_over(const struct moves *moves, struct move *move,
                       const struct scene *scene, struct progress *progress)
 {
@@ -339,7 +345,8 @@ static bool hand_over(const struct moves *moves, struct move *move,
     return rc == 0;
 }
 
-/* The command that has begun a replacement decides, not the one that ends it. */
+/* True if the old copy is to be deleted. The command that began a replacement
+ * decides that, not the one that ends it. */
 static bool discards(const struct moves *moves, const struct move *move,
                      const struct scene *scene)
 {
@@ -352,8 +359,8 @@ static bool discards(const struct moves *moves, const struct move *move,
                                              : move->discards;
 }
 
-/* The old copy goes, and a new one comes with the same edit, if there is to be
- * one. */
+/* Remove the old copy from the map. If `to` is set, the same edit adds a new
+ * copy there. */
 static void let_go(struct moves *moves, struct move *move,
                    const struct scene *scene, const struct capstan_copy *old,
                    const char *to, struct progress *progress)
@@ -430,7 +437,8 @@ static void step_removal(struct moves *moves, struct move *move,
         let_go(moves, move, scene, old, NULL, progress);
 }
 
-/* The command is given again: that copy is the new one. */
+/* End the move once this copy is in sync: it is the new one, which this or an
+ * earlier run of the command has added. */
 static void end_filled(const struct moves *moves, struct move *move,
                        const struct scene *scene,
                        const struct capstan_copy *copy,
@@ -442,7 +450,7 @@ static void end_filled(const struct moves *moves, struct move *move,
     say(moves, progress, move, "the copy on server %s is in sync", copy->server);
 }
 
-/* There is no new copy yet. */
+/* Begin a replacement that has no new copy yet. */
 static void begin_replacement(struct moves *moves, struct move *move,
                               const struct scene *scene,
                               const struct capstan_copy *old,
@@ -480,7 +488,7 @@ static void begin_replacement(struct moves *moves, struct move *move,
         add(moves, move, to, progress);
 }
 
-/* The server that was to have the new copy is away. */
+/* Remove a new copy that does not answer, and try another server or port. */
 static void turn_elsewhere(struct moves *moves, struct move *move,
                            const struct capstan_copy *next,
                            struct progress *progress)
@@ -506,7 +514,8 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
     wait_for(move, false, "another server is chosen");
 }
 
-/* A new copy that serves, or has what the old one lacks, must stay. */
+/* True if the new copy may be dropped: it is not the primary, and has nothing
+ * that the old one lacks. */
 static bool may_give_up(const struct scene *scene, const struct capstan_copy *old,
                         const struct capstan_copy *next)
 {
@@ -531,7 +540,8 @@ static void give_up(struct moves *moves, struct move *move,
     move->state = MOVE_ENDED;
 }
 
-/* The command that began it may have had another limit.
+/* Set the fill's rate limit, since the command that began it may have had
+ * another one.
  * @return false: nothing was to be changed. */
 static bool change_rate(struct moves *moves, struct move *move,
                         const struct capstan_copy *next)
@@ -620,7 +630,7 @@ static void step(struct moves *moves, struct move *move,
 }
 
 /*
- * All of them.
+ * All moves.
  */
 
 static unsigned count_in(const struct moves *moves, enum move_state state)
@@ -665,7 +675,7 @@ static bool is_due(const struct moves *moves, const struct move *move)
     return count_in(moves, MOVE_WAITS) < moves->at_once;
 }
 
-/* A copy that has just been added answers after a moment. */
+/* True when all moves have ended or failed, or after an interrupt. */
 static bool is_over(const struct moves *moves, struct progress *progress)
 {
     if (count_in(moves, MOVE_BEGINS) + count_in(moves, MOVE_WAITS) == 0)

@@ -24,7 +24,7 @@ static int refuse(const char *object, const char *cause)
     return TOOL_USAGE;
 }
 
-/* One move, of one target. */
+/* Set up a single move for the target that the operand names. */
 static int begin(struct moves *moves, const char *operand,
                  const struct order *order)
 {
@@ -49,8 +49,8 @@ static int begin(struct moves *moves, const char *operand,
     return TOOL_OK;
 }
 
-/* By the name of its server, else by its number. One that is gone has none: the
- * order was carried out before. */
+/* Find the copy by the name of its server, else by its number. A server without
+ * a copy is no error: the command was carried out before. */
 static int find_copy(struct moves *moves, const char *name)
 {
     struct capstan_session *session = moves->map->session;
@@ -139,7 +139,7 @@ static int drain(struct moves *moves, const char *operand,
     return TOOL_OK;
 }
 
-/* Of one target, or of all. */
+/* Cancel the moves of one target, or of all. */
 static int cancel(struct moves *moves, const char *operand, const struct order *order)
 {
     const struct cluster *cluster = moves->map->cluster;
@@ -174,7 +174,8 @@ static int cancel(struct moves *moves, const char *operand, const struct order *
     return TOOL_OK;
 }
 
-/* A new copy lies beside the server's others, unless these are mounted disks. */
+/* Choose the disk for new copies. They go beside the server's others, unless
+ * these are mounted disks. */
 static void choose_disk(struct moves *moves, const struct order *order)
 {
     const struct cluster_server *server =

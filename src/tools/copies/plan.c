@@ -140,7 +140,7 @@ void plan_take_host(struct plan *plan, unsigned server, uint64_t machine)
             plan->hosts[i] = plan->hosts[same];
 }
 
-/* Servers of a host may have one file system. */
+/* True if two disks are one file system, which servers of a host may share. */
 static bool is_same_device(const struct plan *plan, const struct plan_disk *a,
                            const struct plan_disk *b)
 {
@@ -148,8 +148,8 @@ static bool is_same_device(const struct plan *plan, const struct plan_disk *a,
            host_of(plan, a->server) == host_of(plan, b->server);
 }
 
-/* What a copy leaves behind is free only later, so room is never given back at
- * its home. */
+/* Assign a copy to a disk. Its present disk gets no room back, since that space
+ * is freed only later. */
 static void put(struct plan *plan, const struct plan_target *target,
                 struct plan_copy *copy, struct plan_disk *disk)
 {
@@ -174,7 +174,8 @@ static void put(struct plan *plan, const struct plan_target *target,
     disk->copies++;
 }
 
-/* Until now `capacity` is the size of a disk's own copies. */
+/* Divide a file system's capacity evenly among the disks that share it. Before
+ * this, `capacity` is the size of a disk's own copies. */
 static void share_capacity(struct plan *plan, struct plan_disk *first)
 {
     struct plan_disk *end = plan->disks + plan->ndisks;
@@ -215,7 +216,8 @@ void plan_settle(struct plan *plan)
  * One copy.
  */
 
-/* @param more  times the target: 0 is the level as it is. */
+/* A disk's level with `more` times the target added; 0 gives the present
+ * one. */
 static double level(const struct plan_disk *disk,
                     const struct plan_target *target, double more)
 {
@@ -235,7 +237,8 @@ static bool is_at(const struct plan *plan, const struct cluster_server *a,
     return a != NULL && (by_node ? host_of(plan, a) == host_of(plan, b) : a == b);
 }
 
-/* Is another copy there, now or as planned? Then moves need no order. */
+/* True if another copy of the target is on this server or host, now or as
+ * planned. Avoiding both lets moves run in any order. */
 static bool meets(const struct plan *plan, const struct plan_target *target,
                   const struct plan_copy *copy, const struct cluster_server *server,
                   bool by_node)
@@ -260,9 +263,9 @@ static bool takes(const struct plan *plan, const struct plan_disk *disk,
            !meets(plan, target, copy, disk->server, false);
 }
 
-/* How near the target is to the others of a server, in the ring of ids. Those that
- * have their other copies where it has count too: when a server is lost, many
- * are to share its load. */
+/* The cost of putting a target on a server: how near it is to the server's
+ * other targets in the ring of ids. Those whose other copies share servers with
+ * its own cost extra, so that many servers share the load of a lost one. */
 static double crowding(const struct plan *plan, const struct plan_target *target,
                        const struct plan_copy *copy,
                        const struct cluster_server *server)
@@ -336,7 +339,8 @@ static bool is_leaving(const struct plan *plan, const struct plan_copy *copy)
     return copy->server != NULL && state_of(plan, copy->server)->is_leaving;
 }
 
-/* Two copies come to share a host only if they do now. */
+/* True if moving a copy to this disk is allowed, and clearly evens out the
+ * levels. It may share a host with another copy only if it does now. */
 static bool is_worth(const struct plan *plan, const struct plan_target *target,
                      const struct plan_copy *copy, const struct plan_disk *to)
 {
@@ -347,7 +351,8 @@ static bool is_worth(const struct plan *plan, const struct plan_target *target,
             meets(plan, target, copy, copy->disk->server, true));
 }
 
-/* A move between two disks. A copy that moves anyway costs nothing more. */
+/* Plan the best move between two disks, if there is one. A copy that moves
+ * anyway costs nothing more. */
 static bool shift(struct plan *plan, const struct plan_disk *from,
                   struct plan_disk *to)
 {
@@ -374,8 +379,8 @@ static bool shift(struct plan *plan, const struct plan_disk *from,
     return best != NULL;
 }
 
-/* The lowest after `last`, in the order of levels and then of places; with
- * sign -1 the highest. */
+/* The next disk after `last`, by rising level and then by index; with sign -1,
+ * by falling level. */
 static struct plan_disk *next_disk(const struct plan *plan,
                                    const struct plan_disk *last, int sign)
 {

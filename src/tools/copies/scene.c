@@ -9,7 +9,8 @@
 
 #include "tools/tool.h"
 
-/* The only copy: if it answers, it serves and has everything. */
+/* Fill in the state of a target's only copy: if it answers, it is the primary
+ * and in sync. */
 static void look_alone(struct capstan_session *session, struct scene *scene,
                        int rc)
 {
@@ -29,7 +30,8 @@ static void look_alone(struct capstan_session *session, struct scene *scene,
     scene->count = 1;
 }
 
-/* @return as capstan_target_counters(). */
+/* Read the target's counters, for `lacking`.
+ * @return as capstan_target_counters(). */
 static int look_counters(struct capstan_session *session, struct scene *scene)
 {
     struct capstan_counter counters[CAPSTAN_COUNTERS_MAX];

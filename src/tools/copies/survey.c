@@ -9,7 +9,8 @@
 
 #define PAUSE_NS 100000000
 
-/* Another command's call will do, if it has come after our look. */
+/* Ask all servers for new reports, by raising a key's version in etcd. Another
+ * command's request will do, if it came after we read the key. */
 static int call(struct shared_map *map, uint64_t *call_out)
 {
     struct registry_op op = {.verb = REGISTRY_LOOK, .key = REPORT_CALL};
@@ -51,7 +52,8 @@ static int listen_to(struct shared_map *map, struct plan *plan, unsigned server,
     return 0;
 }
 
-/* @return 0; 1: a server is to be waited for; -1. */
+/* Collect the reports that have arrived.
+ * @return 0; 1: a server is still awaited; -1. */
 static int listen_to_all(struct shared_map *map, struct plan *plan,
                          uint64_t called, bool with_leaving)
 {
