@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A ring of slots, each a buffer that is read into and then written from. The
- * slots move on in order; where an end lies in the cluster its part is a
- * request, and up to DEPTH of them are under way:
+ * Copies a file through a ring of buffers. Each slot is read into and then
+ * written from, in order. Reads and writes in the cluster are asynchronous
+ * requests, of which up to DEPTH are in flight:
  *
  *     start a read    as long as a slot is free and the source goes on
  *     move            end the oldest read, start the write of its bytes
@@ -69,7 +69,7 @@ static bool may_start(const struct ring *ring)
     return !ring->is_over && ring->started - ring->ended < ring->depth;
 }
 
-/* An empty file has one empty chunk. */
+/* Start to read the next chunk. An empty file has one empty chunk. */
 static int start_read(struct ring *ring)
 {
     size_t index = ring->started % ring->depth;
@@ -91,9 +91,9 @@ static int start_read(struct ring *ring)
     return blame(copier, copier->from, rc);
 }
 
-/* The version is checked after the last chunk, and after some before it, so
- * that a file that changes is given up early. Like cp, a file that has become
- * shorter just ends: what was started behind its end reads nothing. */
+/* Wait for a read. The version is checked after the last chunk, and after some
+ * before it, so that a changing file fails early. With `is_like_cp`, a file
+ * that has shrunk just ends: reads beyond its end return nothing. */
 static int end_read(struct ring *ring, struct fs_io *slot)
 {
     struct fs *from = ring->copier->from;
@@ -143,7 +143,7 @@ static int step(struct ring *ring)
         int rc = start_read(ring);
         size_t last = (ring->started - 1) % ring->depth;
 
-        /* As many requests to read as there may be, before any is ended. */
+        /* Start as many reads as possible before waiting for one. */
         if (rc != 0 || (ring->slots[last].request != NULL && may_start(ring)))
             return rc;
     }
@@ -152,8 +152,8 @@ static int step(struct ring *ring)
     return ring->ended < ring->moved ? end_write(ring) : 0;
 }
 
-/* A signal may have ended the writer of a pipe too, so that the source only
- * seems to be whole. */
+/* Copy all chunks. An interrupt fails the copy even at EOF: the signal may have
+ * ended the writer of a pipe too, so that the source only seems whole. */
 static int move_all(struct ring *ring)
 {
     struct copier *copier = ring->copier;
@@ -238,7 +238,7 @@ int copy_stage(struct copier *copier, struct copy *copy)
     return rc;
 }
 
-/* Servers differ in whether an ETag has quotes. */
+/* Compare ETags without their quotes, which only some servers send. */
 static bool is_same_etag(const char *a, const char *b)
 {
     a += *a == '"';
@@ -247,7 +247,8 @@ static bool is_same_etag(const char *a, const char *b)
            strncmp(a, b, strcspn(a, "\"")) == 0;
 }
 
-/* Not every file system keeps the numbers of inodes. */
+/* Compare by ETag, or by type, size and time: not every file system keeps inode
+ * numbers. */
 int copy_check(struct copier *copier, const struct copy *copy)
 {
     const struct fs_entry *was = copy->there;
@@ -294,7 +295,8 @@ static int hold(struct copier *copier, const struct fs_entry *there)
                : fs_fail(copier->to, rc, there->key, "%s", copier->guard.cause);
 }
 
-/* S3 checks the ETag itself, in the same step. */
+/* Guard origins, check the destination, and publish. S3 checks the ETag itself,
+ * in the same step. */
 int copy_publish(struct copier *copier, struct copy *copy)
 {
     const struct fs_entry *there = copy->there;

@@ -7,8 +7,8 @@
  *   3. For those whose turn has come: see that the destination is as it was
  *      listed, and rename.
  *
- * Like cp, the plain cases are a free name in the cluster, and a file there
- * that output_overwrite() would give a successor without asking further.
+ * With `is_like_cp`, a batch handles only a free name in the cluster, or a file
+ * there that output_overwrite() would replace without further checks.
  */
 #include <errno.h>
 #include <string.h>
@@ -47,7 +47,8 @@ static struct capstan_batch_file *add(struct batch *batch, struct fs *repo,
     return file;
 }
 
-/* fs_read() follows no symbolic link that has come since the listing. */
+/* Read all sources into memory. Listed local files go through fs_read(), which
+ * follows no symbolic link that has appeared since the listing. */
 static void read_all(struct copier *copier, size_t count)
 {
     struct copy_batch *all = copier->batch;
@@ -90,8 +91,9 @@ static struct capstan_change change_to(const struct capstan_stat *st,
                                    .mtime_ns = st->mtime_ns};
 }
 
-/* @param file  has the stat of what it replaces. @return false: no plain case.
- */
+/* Set a new file's attributes as cp would.
+ * @param file  has the stat of the file that it replaces.
+ * @return false: it must be copied by itself. */
 static bool describe_like_cp(struct copier *copier, const struct copy *copy,
                              struct capstan_batch_file *file)
 {
@@ -157,7 +159,7 @@ static void describe(struct copier *copier, size_t index)
         fs_sum_chunk(&copy->crc, 0, from->bytes, from->length);
 }
 
-/* Only the source of a copy that is staged gets its attribute. */
+/* Set the extended attribute on the sources whose copies are staged. */
 static void mark_sources(struct copy_batch *all)
 {
     for (size_t i = 0; i < all->to.count; i++)
@@ -205,7 +207,8 @@ bool copy_batch_stage(struct copier *copier, struct copy *const *copies,
     return true;
 }
 
-/* Leave the others out of the next call. */
+/* Exclude files from the next call: those that are not due and, with
+ * `only_replacing`, those that replace nothing. */
 static void select_files(struct copy_batch *all, const bool *is_due,
                          bool only_replacing)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The cluster lists sizes cheaply, but tells origins one by one. So the origins
+ * Finds the cluster's files that depend on a victim, a file about to be lost.
+ * The cluster lists sizes cheaply, but origins only one by one. So the origins
  * of one size are asked for when the first victim has that size. Hashes stand
  * for their texts: a collision costs a needless fetch.
  *
@@ -70,7 +71,7 @@ static int by_size_and_name(const void *a_p, const void *b_p)
     return (a->name > b->name) - (a->name < b->name);
 }
 
-/* @return the first that is not below these. */
+/* The index of the first file that does not sort before this size and name. */
 static size_t lower_bound(const struct origin_index *index, uint64_t size,
                           uint64_t name)
 {
@@ -100,7 +101,8 @@ static int add_file(void *ctx, const struct capstan_tier_entry *entry)
     return 0;
 }
 
-/* An empty directory may be a mount point. */
+/* True if this host can see a repository. An empty directory does not count,
+ * since it may be a mount point. */
 static bool is_seen(const char *repository)
 {
     DIR *directory = opendir(repository);
@@ -114,7 +116,8 @@ static bool is_seen(const char *repository)
     return count > 2; /* with . and .. */
 }
 
-/* After --copy-links the bytes are where the links lead. */
+/* Record where a file's origin lies. Links are resolved, since after
+ * --copy-links the bytes are where they lead. */
 static void locate(struct dependent *file, const struct capstan_origin *origin)
 {
     char named[CAPSTAN_REPOSITORY_MAX + CAPSTAN_KEY_MAX], real[PATH_MAX];
@@ -162,7 +165,8 @@ static int ask_origins(struct origin_guard *guard, size_t first, size_t behind)
     return 0;
 }
 
-/* With the lock. */
+/* List the user's files that have an origin, once. The caller holds the
+ * lock. */
 static void list_files(struct origin_guard *guard)
 {
     struct origin_index *index = guard->index;
@@ -176,7 +180,8 @@ static void list_files(struct origin_guard *guard)
     }
 }
 
-/* With the lock. @return the index's code, or 0 if the guard goes on without. */
+/* Return the index's error; a lenient guard warns once and gets 0. The caller
+ * holds the lock. */
 static int judge_index(const struct origin_guard *guard)
 {
     struct origin_index *index = guard->index;
@@ -192,7 +197,8 @@ static int judge_index(const struct origin_guard *guard)
     return 0;
 }
 
-/* With the lock. */
+/* Get the origins of all files of this size, once. The caller holds the
+ * lock. */
 static int learn_size(struct origin_guard *guard, uint64_t size)
 {
     struct origin_index *index = guard->index;
@@ -230,7 +236,7 @@ static bool depends_on(const struct dependent *file,
            hash_of(text) == file->path;
 }
 
-/* Add to the guard's pins, without making them. */
+/* Add a victim's dependents to guard->pins, without pinning them yet. */
 static int find_dependents(struct origin_guard *guard,
                            const struct origin_victim *victim)
 {
