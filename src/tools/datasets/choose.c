@@ -11,18 +11,18 @@
 #include "tools/datasets/excerpt.h"
 #include "tools/datasets/labels.h"
 
-/* Where names say which files are data, so many others are looked into, to tell
+/* If names show which files are data, at most so many others are read, to say
  * why they are left out: there may be a million pictures beside some shards. */
 #define LOOKS_MAX 100
-/* Where none does, one of so many shows the format, or there is none. */
+/* If no name shows a format, at most so many files are read to find one. */
 #define FORMAT_LOOKS_MAX 1000
 #define WHY_SIZE 320
 /* More files than these beside directories are no strays, but the data. */
 #define STRAYS_MAX 100
 #define REASONS_MAX 20 /* more than there are */
 
-/* Small files share a part, for each is written to the device; there are a few
- * for each thread, if there are so many files. */
+/* Small files share a part, since each part is written to the device. Each
+ * thread gets a few parts, if there are enough files. */
 #define PART_BYTES (64u << 20)
 #define PART_FILES 1024u
 #define PARTS_A_THREAD 4u
@@ -61,7 +61,7 @@ int candidate_look(const struct place *place, struct candidate *candidate)
     return rc;
 }
 
-/* Files that are never data. */
+/* True for files that are never data: hidden files, and our index's own. */
 static bool is_ours(const struct dataset *dataset, const char *name)
 {
     const char *slash = strrchr(name, '/');
@@ -74,7 +74,7 @@ static bool is_ours(const struct dataset *dataset, const char *name)
              strcmp(name + length, CLASSES_SUFFIX) == 0));
 }
 
-/* What was named: files, and all files of directories. */
+/* List the operands: files, and all files of directories. */
 static int list_named(const struct place *place, char **names, size_t count,
                       struct place_entries *entries)
 {
@@ -98,7 +98,7 @@ static int list_named(const struct place *place, char **names, size_t count,
     return rc;
 }
 
-/* Entries become candidates. */
+/* Turn entries into candidates. */
 static int take_entries(struct candidates *all, const struct dataset *dataset,
                         struct place_entries *entries)
 {
@@ -121,8 +121,9 @@ static int take_entries(struct candidates *all, const struct dataset *dataset,
     return 0;
 }
 
-/* By the first name that says one, else by the first file that is one. JSON
- * Lines often describe other data, or are their source: see fall_back(). */
+/* Find the format: by the first name that shows one, else by the first file's
+ * content that does. JSON Lines are skipped, since they often describe other
+ * data or are their source: see fall_back(). */
 static int find_format(struct dataset *dataset, const struct place *place,
                        struct candidates *all)
 {
@@ -146,7 +147,7 @@ static int find_format(struct dataset *dataset, const struct place *place,
     return rc;
 }
 
-/* Those that are of the format; files that were named all are. */
+/* Mark the files of the dataset's format as data, and all named files. */
 static int mark_by_format(const struct dataset *dataset,
                           const struct place *place, struct candidates *all)
 {
@@ -192,7 +193,8 @@ static int mark(struct dataset *dataset, const struct place *place,
     return rc;
 }
 
-/* @param is_deep  in directories, too. */
+/* List the candidates, and mark the data.
+ * @param is_deep  also in subdirectories. */
 static int choose(struct dataset *dataset, const struct place *place,
                   char **names, size_t count, bool is_deep,
                   struct candidates *all)
@@ -288,7 +290,7 @@ static uint64_t clamp(uint64_t value, uint64_t least, uint64_t most)
     return value < least ? least : value > most ? most : value;
 }
 
-/* What a part may have. */
+/* The largest size and number of files of a part. */
 struct limits {
     uint64_t bytes, files;
 };
@@ -309,7 +311,7 @@ static struct limits limits_of(const struct candidates *all, unsigned threads)
     return limits;
 }
 
-/* The dataset gets the names. */
+/* Move the data files into the dataset, grouped into parts. */
 static int take(struct dataset *dataset, struct candidates *all)
 {
     struct limits limits = limits_of(all, dataset->threads);
@@ -377,7 +379,7 @@ static bool has_jsonl(const struct candidates *all)
     return false;
 }
 
-/* Do the directories have to be looked into? */
+/* True if the subdirectories have to be searched for data. */
 static bool may_be_deep(const struct dataset *dataset,
                         const struct candidates *top)
 {
@@ -387,8 +389,9 @@ static bool may_be_deep(const struct dataset *dataset,
                                                  count <= STRAYS_MAX));
 }
 
-/* No other format was found: JSON Lines, those at the top if there are any.
- * @param chosen_out  set to one of the two if they have some. */
+/* Take JSON Lines as the data when no other format was found, preferably those
+ * at the top.
+ * @param chosen_out  set to `top` or `deep` if it has some. */
 static int fall_back(struct dataset *dataset, const struct place *place,
                      struct candidates *top, struct candidates *deep,
                      struct candidates **chosen_out)

@@ -53,7 +53,7 @@ static bool is_manifest(const struct candidate *candidate)
            strcmp(slash != NULL ? slash + 1 : name, MANIFEST) == 0;
 }
 
-/* The length of its directory, with the slash. */
+/* The length of a manifest's directory, with the slash. */
 static size_t directory_length(const char *manifest)
 {
     return strlen(manifest) - strlen(MANIFEST);
@@ -104,7 +104,7 @@ static bool read_shard(struct json *json, const char *manifest,
            strcmp(shard->format, "mds") == 0;
 }
 
-/* Add a shard, and compare it with what is there. */
+/* Add a listed shard, and compare it with its file. */
 static int take_shard(struct survey *survey, const struct shard *shard)
 {
     struct place_entry entry = {.size = shard->raw.bytes, .has_size = true};
@@ -135,7 +135,8 @@ static int take_shard(struct survey *survey, const struct shard *shard)
     return rc;
 }
 
-/* @return 0, -1, or -EPROTO, which is not said. */
+/* Add all shards of a manifest.
+ * @return 0, -1, or -EPROTO, which is not printed. */
 static int take_shards(struct survey *survey, struct json *json,
                        const char *manifest)
 {
@@ -199,7 +200,7 @@ static void sort(struct place_entries *entries)
         qsort(entries->list, entries->count, sizeof(*entries->list), by_name);
 }
 
-/* Is another manifest in the directory of a name, or above it? */
+/* True if another manifest is in the directory of a name, or above it. */
 static bool is_covered(const struct place_entries *manifests, const char *name)
 {
     char path[INDEX_NAME_MAX + sizeof(MANIFEST)];
@@ -237,7 +238,8 @@ static int find_manifests(struct dataset *dataset, const struct place *place,
     return rc;
 }
 
-/* @return whether there are any. */
+/* Report missing, compressed and differing shards.
+ * @return true if there are any. */
 static bool say_faults(const struct survey *survey, const char *directory)
 {
     excerpt_say(&survey->missing, directory, "missing",
@@ -251,7 +253,7 @@ static bool say_faults(const struct survey *survey, const char *directory)
            survey->other.count > 0;
 }
 
-/* The listed shards come first, then all other candidates. */
+/* Rebuild the candidates: the listed shards first, then all others. */
 static int replace(struct candidates *all, struct place_entries *listed,
                    const struct place_entries *manifests)
 {

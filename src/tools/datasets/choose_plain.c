@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Formats in which any bytes are data: records, tokens, raw. No scan would
- * notice a readme among them, so it has to be left out here.
+ * Chooses the files of formats in which any bytes are data: records, tokens,
+ * raw. No scan would notice a readme among them, so it has to be left out here.
  */
 #include "tools/datasets/candidate.h"
 
@@ -18,8 +18,9 @@
     "not tokens, by name or content; a file that is named is taken"
 #define WHY_RECORDS "not records, by name; a file that is named is taken"
 
-/* Do its first bytes show that it has no tokens? Short marks may be tokens by
- * chance, so they do not count against a name such as x.bin. */
+/* True if a file's first bytes show that it has no tokens. Short magic numbers
+ * may be tokens by chance, so they do not count against a name such as
+ * x.bin. */
 static bool has_other_content(const struct dataset *dataset,
                               const struct candidate *candidate)
 {
@@ -35,7 +36,8 @@ static bool has_other_content(const struct dataset *dataset,
             (content->is_text && dataset->token_bytes > 1));
 }
 
-/* @param has_numbers  some file is named as x.bin. */
+/* True if a file is not records or tokens, by name or content.
+ * @param has_numbers  some file has a name such as x.bin. */
 static bool is_other(const struct dataset *dataset,
                      const struct candidate *candidate, bool has_numbers)
 {
@@ -51,8 +53,8 @@ static bool is_other(const struct dataset *dataset,
             isalpha((unsigned char)*filetype_extension(name)));
 }
 
-/* Lines of one length, plain pictures and bytes of text are records too, where
- * there are no others. */
+/* Take texts and pictures as the records, when there are no others: lines of
+ * one length, plain pictures and bytes of text can be records too. */
 static void take_texts(struct candidates *all)
 {
     for (size_t i = 0; i < all->count; i++) {

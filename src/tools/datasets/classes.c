@@ -132,8 +132,8 @@ int classes_compare(const char *a, const char *b)
     return order != 0 ? order : strcmp(a, b);
 }
 
-/* The classes that have samples. @param outside  gets samples that are in
- * none. */
+/* List the classes that have samples.
+ * @param outside  gets the samples without a class. */
 static int find_used(const struct classes_tree *tree, struct names *used,
                      struct excerpt *outside)
 {
@@ -166,7 +166,8 @@ static const char *base_of(const char *name)
     return slash != NULL ? slash + 1 : name;
 }
 
-/* Has it no samples: nothing but readmes, hidden files and one other stray? */
+/* True if a directory has no samples: only readmes, hidden files and at most
+ * one other stray. */
 static bool is_empty(const struct place *place, const char *directory)
 {
     struct place_entries entries = {.list = NULL};
@@ -237,7 +238,8 @@ static int take_listed(void *context, char *name, size_t line)
     return add(context, base_of(name), strlen(base_of(name)));
 }
 
-/* The classes of a list, in its order. */
+/* Read the classes from a list, in its order, and check that none is
+ * missing. */
 static int read_listed(const struct classes_tree *tree,
                        const struct names *used, struct names *all)
 {

@@ -77,8 +77,8 @@ bool content_needs_converting(const char *name)
            has_any_suffix(name, ".jsonl", compressions + 1);
 }
 
-/* "x.tfrecord", "x.tfrecords", "x.tfrecord-00000-of-00010", "x.tfrecord.3"; not
- * "x.tfrecord.gz" or "x.tfrecord.idx". */
+/* True for "x.tfrecord", "x.tfrecords", "x.tfrecord-00000-of-00010" and
+ * "x.tfrecord.3"; not for "x.tfrecord.gz" or "x.tfrecord.idx". */
 static bool is_tfrecord_name(const char *name)
 {
     const char *at = strstr(name, ".tfrecord");
@@ -102,7 +102,7 @@ enum index_format content_of_name(const char *name)
     return is_tfrecord_name(name) ? INDEX_TFRECORD : (enum index_format)0;
 }
 
-/* Does it begin with the length of a record, and the sum of that? */
+/* True if a file begins with a record's length and that length's checksum. */
 static bool is_tfrecord(const unsigned char *head, uint64_t size)
 {
     uint64_t length;
@@ -162,7 +162,7 @@ bool content_is_megatron(const struct place *place, const char *name)
     return is_it;
 }
 
-/* A character that the end of `head` cuts does not count against it. */
+/* True if `head` is UTF-8 text. A character cut off at its end is allowed. */
 static bool is_text(const unsigned char *head, size_t length)
 {
     for (size_t at = 0, step; at < length; at += step) {
@@ -175,7 +175,8 @@ static bool is_text(const unsigned char *head, size_t length)
     return length > 0;
 }
 
-/* Arrow's streams, as Hugging Face saves them, have no magic of their own. */
+/* True for Parquet and Arrow, by magic number or name: Arrow's streams, as
+ * Hugging Face saves them, have no magic number. */
 static bool is_table(const char *name, const unsigned char *head)
 {
     return memcmp(head, "PAR1", 4) == 0 || memcmp(head, "ARROW1", 6) == 0 ||

@@ -57,7 +57,7 @@ void filter_sample_free(struct filter_sample *sample)
     free(sample);
 }
 
-/* The files that are still to be read. */
+/* Read those of a sample's files that are not in memory yet. */
 static enum filter_verdict read_files(struct filter_sample *sample)
 {
     for (size_t i = 0; i < sample->count; i++) {
@@ -141,7 +141,7 @@ static size_t processors(void)
                : 1;
 }
 
-/* @return 0, or -1: they are no numbers. */
+/* Parse the list of socket descriptors. @return 0, or -1: it is invalid. */
 static int take_sockets(struct filter *filter, const char *text)
 {
     filter->jobs = 0;
@@ -219,8 +219,8 @@ struct filter_counts filter_stop(struct filter **filter_p)
     return counts;
 }
 
-/* Connected processes are new ones each time, and nothing is known of them but
- * their time. */
+/* Hash the filter's commands. For connected processes hash the time too, since
+ * they are new in each run and nothing else is known of them. */
 uint64_t filter_origin(const struct filter_wish *wish)
 {
     const char *texts[] = {wish->keep, wish->map, wish->field};
@@ -307,8 +307,7 @@ void filter_queue_fini(struct filter_queue *queue)
         filter_sample_free(filter_take(queue));
 }
 
-/* The bytes of a sample that lies in a data file. @return owned, or NULL
- * (said). */
+/* Read a sample's bytes from a data file. @return owned, or NULL (printed). */
 static char *read_row(struct place_file *data, const struct index *part,
                       const struct index_row *row)
 {
@@ -342,7 +341,8 @@ static bool set_file(struct filter_file *file, const struct tar_file *from)
     return true;
 }
 
-/* The files of a tar sample. @return NULL: no memory. */
+/* Split a tar sample into its files, and free `bytes`.
+ * @return NULL: no memory. */
 static struct filter_sample *split(char *bytes, size_t length)
 {
     struct filter_sample *sample;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A command gets the sample as a file in memory, so it may read it in any
- * order, or not at all, and nobody waits for the other in writing.
+ * order, or not at all, and no pipe can deadlock.
  *
- * Possible failures: a command that cannot be run, or dies of a signal, ends
- * all: else a filter with a mistake would leave out everything without a word.
+ * A command that cannot be run, or dies of a signal, fails the whole run:
+ * otherwise a broken filter would silently leave out everything.
  */
 #include "tools/datasets/judge.h"
 
@@ -27,7 +27,8 @@
 
 extern char **environ;
 
-/* The file that commands get. @return false: it is not told (said). */
+/* Find the file of a sample that commands get.
+ * @return false (printed): --field is needed to choose. */
 static bool find_file(const struct filter_wish *wish,
                       const struct filter_sample *sample,
                       struct filter_file **file_out)
@@ -72,8 +73,8 @@ static int make_input(const struct filter_file *file)
     return fd;
 }
 
-/* Our environment, and the sample's name. @return ended by free(3), of which
- * the first is ours, too. */
+/* Make a command's environment: ours, and the sample's name.
+ * @return a vector; the caller frees it and its first string. */
 static char **make_environment(const char *name)
 {
     size_t count = 0;
@@ -92,8 +93,9 @@ static char **make_environment(const char *name)
     return all;
 }
 
-/* @param output  -1: nobody wants what it says. @return 0 or a positive errno.
- */
+/* Start a command.
+ * @param output  -1: discard its output.
+ * @return 0 or a positive errno. */
 static int start(const char *command, const char *name, int input, int output,
                  pid_t *pid_out)
 {
@@ -117,7 +119,7 @@ static int start(const char *command, const char *name, int input, int output,
     return rc;
 }
 
-/* All that comes, into fresh memory. @return 0 or a positive errno. */
+/* Read up to EOF into new memory. @return 0 or a positive errno. */
 static int read_output(int fd, char **data_out, size_t *length_out)
 {
     size_t length = 0, room = 0;
@@ -146,7 +148,8 @@ static int read_output(int fd, char **data_out, size_t *length_out)
     return 0;
 }
 
-/* What a command's end means. @param refusal  if it ended with a status. */
+/* Turn a command's wait status into a verdict.
+ * @param refusal  the verdict for exit statuses 1 to 125. */
 static enum filter_verdict judge_status(const char *command, const char *name,
                                         int status, enum filter_verdict refusal)
 {
@@ -165,7 +168,9 @@ static enum filter_verdict judge_status(const char *command, const char *name,
     return FILTER_FAILS;
 }
 
-/* @return 0 or a positive errno: where SIGCHLD is ignored, nobody knows. */
+/* Wait for a child.
+ * @return 0 or a positive errno, as when SIGCHLD is ignored and the status is
+ * lost. */
 static int reap(pid_t pid, int *status_out)
 {
     while (waitpid(pid, status_out, 0) < 0)
@@ -174,7 +179,8 @@ static int reap(pid_t pid, int *status_out)
     return 0;
 }
 
-/* Run a command on a file, whose place its output takes if that is wanted. */
+/* Run a command on a file. With `is_map` its output replaces the file's
+ * data. */
 static enum filter_verdict run(const char *command, struct filter_file *file,
                                bool is_map)
 {
@@ -294,7 +300,7 @@ static bool receive_file(int socket, struct filter_file *file)
            receive_all(socket, file->data, sizes[1]);
 }
 
-/* The files that take the place of a sample's. */
+/* Receive the files that replace those of a sample. */
 static bool receive_sample(int socket, struct filter_sample *sample)
 {
     struct filter_sample *other;

@@ -32,7 +32,8 @@ static const struct {
              {"data", "labels"},
              {"inputs", "targets"}};
 
-/* "x" is a word in "x_train" and "x1", "X" also in "trainX"; not in "max". */
+/* True if `word` is a whole word at `at`: "x" is one in "x_train" and "x1", "X"
+ * also in "trainX"; not in "max". */
 static bool is_word_at(const char *base, const char *at, const char *word)
 {
     size_t length = strlen(word);
@@ -93,7 +94,7 @@ static struct data_file *find_labels(const struct data_files *files,
     return NULL;
 }
 
-/* @return whether each file is in a pair. */
+/* Pair files with their labels. @return true if each file is in a pair. */
 static bool mark_pairs(const struct data_files *files)
 {
     for (size_t i = 0; i < files->count; i++) {

@@ -24,14 +24,15 @@ static bool is_utf16(const char *data, size_t length)
                            memcmp(data, "\xfe\xff", 2) == 0);
 }
 
-/* So that a data file, given by mistake, is not read to its end. */
+/* True unless the new bytes have a NUL outside of UTF-16. This keeps a data
+ * file, given by mistake, from being read to its end. */
 static bool is_text(const struct text *text, size_t from)
 {
     return is_utf16(text->data, text->length) ||
            memchr(text->data + from, '\0', text->length - from) == NULL;
 }
 
-/* @return 0 or a positive errno; EILSEQ: it is no text. */
+/* Read a whole list. @return 0 or a positive errno; EILSEQ: it is not text. */
 static int slurp(FILE *file, struct text *text)
 {
     size_t room = 0, got;
@@ -55,7 +56,7 @@ static int slurp(FILE *file, struct text *text)
     return ferror(file) ? errno : 0;
 }
 
-/* Into UTF-8, of which a character takes at most 3 bytes for 2 of UTF-16. */
+/* Convert UTF-16 to UTF-8, which takes at most 3 bytes for every 2. */
 static int convert(struct text *text)
 {
     size_t left = text->length, room = text->length / 2 * 3 + 1, space = room;

@@ -68,8 +68,8 @@ static int by_field(const void *left, const void *right)
     return order != 0 ? order : strcasecmp(a->base, b->base);
 }
 
-/* The same names in each class's directory are not a recurring field, and nor
- * is the rest of a number. */
+/* True if a field recurs under enough keys. The same names in each class's
+ * directory do not count, and nor does the rest of a number. */
 static bool recurs(const struct use *uses, size_t count, size_t keys)
 {
     return !isdigit((unsigned char)*field_of(uses[0].source)) &&
@@ -78,7 +78,7 @@ static bool recurs(const struct use *uses, size_t count, size_t keys)
             (count >= KEYS_MANY && count * KEYS_PART >= keys));
 }
 
-/* Step 1. @param uses  room for all sources. */
+/* Step 1: mark the fields that recur. @param uses  room for all sources. */
 static void find_fields(struct sources *sources, struct use *uses)
 {
     size_t count = 0, keys = 0, end;
@@ -111,7 +111,7 @@ static void find_fields(struct sources *sources, struct use *uses)
     }
 }
 
-/* Are the files of a key in doubt one sample? */
+/* True if the files of a key in doubt are one sample. */
 static bool is_one_sample(const struct source *files, size_t count)
 {
     size_t dotted = 0, dotted_others = 0, plain_others = 0, plain_fields = 0;
@@ -132,7 +132,8 @@ static bool is_one_sample(const struct source *files, size_t count)
     return dotted == 0 && plain_fields == count;
 }
 
-/* At the last dot; x.jpg.json belongs to x.jpg. */
+/* The length of a key that ends at the last dot; x.jpg.json belongs to
+ * x.jpg. */
 static size_t key_of(const struct source *source)
 {
     const char *name = source->name, *last = strrchr(name, '.');
@@ -145,7 +146,7 @@ static size_t key_of(const struct source *source)
     return (size_t)(last - name);
 }
 
-/* Step 2. */
+/* Step 2: give each picture that is not a field its own key. */
 static int cut_names(struct sources *sources, bool is_each)
 {
     size_t end;
@@ -171,7 +172,8 @@ static int cut_names(struct sources *sources, bool is_each)
     return rc;
 }
 
-/* One picture, and the other files of its name unless `first` has that too. */
+/* Append a number to the key of a picture, and of the other files of its name
+ * unless `first` has that name too. */
 static int number_picture(struct source *files, size_t count,
                           struct source *picture, const struct source *first)
 {
@@ -190,7 +192,7 @@ static int number_picture(struct source *files, size_t count,
     return rc == 0 ? source_set_key(picture, picture->key, suffix) : rc;
 }
 
-/* Were keys changed, so that pictures met that are no fields of one sample? */
+/* True if renaming has given one key to pictures of different samples. */
 static bool is_clash(const struct source *files, size_t count)
 {
     bool is_changed = false;
@@ -204,7 +206,7 @@ static bool is_clash(const struct source *files, size_t count)
     return is_changed;
 }
 
-/* Step 3. */
+/* Step 3: number the pictures that still share a key. */
 static int number_clashes(struct sources *sources)
 {
     size_t end;
@@ -263,7 +265,8 @@ static int by_picture(const void *left, const void *right)
     return order != 0 ? order : (a->first > b->first) - (a->first < b->first);
 }
 
-/* @return how many there are; 0 if one has no picture in a directory. */
+/* List the samples with their first pictures.
+ * @return their number; 0 if one has no picture in a directory. */
 static size_t find_runs(const struct sources *sources, bool has_keys,
                         struct run *runs)
 {

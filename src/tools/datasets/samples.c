@@ -36,7 +36,7 @@ static void drop_nameless(struct sources *sources)
     sources->count = kept;
 }
 
-/* Of KEY.NUMBER.EXT, where ".EXT" begins; 0: the name is another. */
+/* The offset of ".EXT" in KEY.NUMBER.EXT; 0: the name has another form. */
 static size_t number_end(const struct source *source)
 {
     const char *number = source->name + source->key + 1;
@@ -45,7 +45,7 @@ static size_t number_end(const struct source *source)
     return digits > 0 && number[digits] == '.' ? source->key + 1 + digits : 0;
 }
 
-/* Are all files of a key of that form, with one EXT? */
+/* True if all files of a key are named KEY.NUMBER.EXT, with the same EXT. */
 static bool is_numbered(const struct source *files, size_t count)
 {
     const char *extension = files[0].name + number_end(&files[0]);
@@ -90,7 +90,7 @@ static int split_at_last(struct sources *sources)
     return rc;
 }
 
-/* Neighbours of one key. */
+/* Check that two neighbouring files of one key can be in one sample. */
 static int check_pair(const struct source *a, const struct source *b)
 {
     if (strcmp(a->path, b->path) == 0)
@@ -142,7 +142,7 @@ static void drop_torn(struct sources *sources)
     sources->count = kept;
 }
 
-/* Names like "v1.5_0001.wav" make one sample of all files. */
+/* Warn of a sample with very many files, as names like "v1.5_0001.wav" make. */
 static void warn_of_large(const struct sources *sources)
 {
     size_t end;
@@ -162,7 +162,9 @@ static void warn_of_large(const struct sources *sources)
     }
 }
 
-/* @param samples  room for all. @return how many there are. */
+/* List the samples for strays_mark().
+ * @param samples  room for all.
+ * @return their number. */
 static size_t list_samples(const struct sources *sources,
                            struct strays_sample *samples)
 {

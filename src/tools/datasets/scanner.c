@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One function a format finds the samples; what a file's samples are, goes into
- * the index as its type.
+ * Each format has a function that finds the samples. The samples' type goes
+ * into the index.
  *
  * Possible failures: a file that is not of the dataset's format, is damaged, or
  * has samples beyond 2 GiB or of another type than the files before it.
@@ -38,7 +38,7 @@ struct job {
     const char *why; /* what, if that is known */
 };
 
-/* Samples of a tar file, and what there is to tell of them. */
+/* Find the samples of a tar file, and collect its counts for the report. */
 static int scan_tar(struct job *job)
 {
     struct scanner *scanner = job->dataset->context;
@@ -67,8 +67,8 @@ static int scan_records_as(struct job *job, const struct scan_records *records,
                         &job->at);
 }
 
-/* Sequences of tokens that lie from `begin` to the end of the file, across
- * documents; each has one token more, which the next one begins with. */
+/* Cut the tokens from `begin` to the end of the file into sequences, across
+ * documents. Each has one extra token, with which the next one begins. */
 static int scan_tokens(struct job *job, uint64_t begin, struct type type)
 {
     uint64_t wanted = job->scanner->tokens;
@@ -103,7 +103,7 @@ static int read_npy(struct job *job, struct npy *npy_out)
     return rc;
 }
 
-/* A file that says what its numbers are is not read as others. */
+/* Check that --type, if given, agrees with the type in a file's header. */
 static int check_type(struct job *job, const char *name)
 {
     const struct type *given = &job->scanner->type;
@@ -152,7 +152,7 @@ static int pass_llmc_header(struct job *job, const uint32_t head[3],
                : check_type(job, bytes == 2 ? "<u2" : "<u4");
 }
 
-/* Where records begin: behind --header-size, or a header that we know. */
+/* Find where the records begin: after --header-size, or a known header. */
 static int find_begin(struct job *job, uint64_t *begin_out)
 {
     uint32_t head[3];
@@ -199,7 +199,7 @@ static int scan_npy(struct job *job)
                         dataset_take_row, job->part, &job->at);
 }
 
-/* Tell of tokens that NAME.idx does not put into documents. */
+/* Warn of tokens that NAME.idx does not put into documents. */
 static void say_loose(const struct job *job, const struct megatron *header)
 {
     bool is_all = job->scanner->tokens > 0;
@@ -218,7 +218,7 @@ static void say_loose(const struct job *job, const struct megatron *header)
                    header->loose);
 }
 
-/* NAME.idx has to say where the documents of NAME.bin are. */
+/* Find the documents of NAME.bin by its index, NAME.idx. */
 static int scan_megatron(struct job *job)
 {
     char *name = content_rename(job->name, ".bin", ".idx");
@@ -361,7 +361,8 @@ static void say_wrong(struct job *job, int rc)
                    job->at, format);
 }
 
-/* The files of a part have one type, as those of the dataset will. */
+/* Set the part's type, or check that the file has it: all files of a dataset
+ * must have one type. */
 static int keep_type(struct job *job)
 {
     struct index *part = job->part;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files that are to be packed. They are sorted, so that the same tree packs
+ * Finds the files to be packed. They are sorted, so that the same tree packs
  * alike on any file system, and so that files of one key come together.
  */
 #include "tools/datasets/sources.h"
@@ -103,14 +103,14 @@ static int add(struct sources *sources, const char *path, size_t root,
     return 0;
 }
 
-/* The rights of the user are not those of the mode alone. */
+/* True if the user may read the file, which its mode alone does not show. */
 static bool is_readable(const char *path)
 {
     return faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0;
 }
 
-/* Take a file if it can be a sample, or part of one: then one that cannot be
- * packed is taken too, so that the others are not packed without it.
+/* Add a file if it can be a sample, or part of one. A part that cannot be
+ * packed is added too, so that its sample is not packed without it.
  * @return 0 or -1: no memory. */
 static int consider(struct sources *sources, const char *path, size_t root,
                     const struct capstan_stat *info,
@@ -188,7 +188,8 @@ struct list {
     uint64_t wrong; /* names that are no file */
 };
 
-/* As side_stat(). Blanks behind a name are rarely part of it: then they go. */
+/* As side_stat(), but if the name does not exist, strip its trailing blanks and
+ * try again: they are rarely part of it. */
 static int stat_name(char *name, struct capstan_stat *info)
 {
     size_t length = strlen(name);
@@ -202,7 +203,7 @@ static int stat_name(char *name, struct capstan_stat *info)
     return side_stat(&here, name, true, info);
 }
 
-/* @param name  of a list, all of whose names are to be files. */
+/* Add a file from a list, all of whose names must be readable files. */
 static int take_name(void *context, char *name, size_t line)
 {
     struct list *list = context;
@@ -238,7 +239,7 @@ static int read_list(struct sources *sources, const char *from,
     return -1;
 }
 
-/* By key, then by name: so "a.x", "a.y", whatever sorts between. */
+/* Compare by key, then by name, so that "a.x" and "a.y" stay together. */
 static int by_key(const void *left, const void *right)
 {
     const struct source *a = left, *b = right;
@@ -319,7 +320,7 @@ const char *sources_name(const void *context, size_t i)
     return ((const struct sources *)context)->list[i].name;
 }
 
-/* Keep the first samples that are `limit` bytes together, at least one. */
+/* Keep the first samples up to limits->total bytes, but at least one. */
 static void keep(struct sources *sources, const struct sources_limits *limits)
 {
     size_t kept = 0, end;

@@ -23,7 +23,7 @@ struct census {
     bool has_other_class; /* a directory of data that are no pictures */
 };
 
-/* Of the class's directory, with its slash; 0: the sample is in none. */
+/* The length of a sample's class directory, with its slash; 0: it has none. */
 static size_t class_length(const struct strays_sample *sample)
 {
     const char *slash = strchr(sample->name, '/');
@@ -31,7 +31,7 @@ static size_t class_length(const struct strays_sample *sample)
     return slash != NULL ? (size_t)(slash + 1 - sample->name) : 0;
 }
 
-/* As in .ipynb_checkpoints. */
+/* True if any component of the name is hidden, as .ipynb_checkpoints is. */
 static bool is_hidden(const struct strays_sample *sample)
 {
     return sample->name[0] == '.' || strstr(sample->name, "/.") != NULL;
@@ -78,7 +78,8 @@ static struct census census_of(const struct strays_sample *samples,
     return census;
 }
 
-/* Else the pictures at the top are the dataset, and it has no classes. */
+/* True if the pictures lie in class directories. Otherwise those at the top are
+ * the dataset, and it has no classes. */
 static bool has_picture_classes(const struct census *census)
 {
     size_t below = census->below.pictures;
@@ -110,7 +111,7 @@ static bool is_extension_below(const struct strays_sample *samples,
     return false;
 }
 
-/* Is all at the top a readme, or one of a few texts unlike the samples? */
+/* True if the top has only readmes, and a few texts unlike the samples. */
 static bool is_top_stray(const struct census *census,
                          const struct strays_sample *samples, size_t count)
 {

@@ -37,8 +37,8 @@ static int by_key(const void *left, const void *right)
     return (a->key > b->key) - (a->key < b->key);
 }
 
-/* Samples with a key that another has, and none of its fields: in one file they
- * would have been put together. */
+/* Count the samples that share a key with another, but no field: in one file
+ * they would have been put together. */
 static uint64_t count_torn(struct group_keys *keys)
 {
     uint64_t torn = 0, fields = 0;
@@ -54,7 +54,7 @@ static uint64_t count_torn(struct group_keys *keys)
     return torn;
 }
 
-/* Nothing is lost, or it was not meant to be there. */
+/* Print the harmless notes: nothing is lost, or it was not meant as data. */
 static void say_what_is_well(const struct group_counts *counts)
 {
     if (counts->left_out > 0)
