@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: a script is written to memory, the agent gets it as standard
- * input and more memory as output, and the output is looked at until it holds
- * a verdict. So nobody has to feed a pipe, and an agent that stays when this
- * program ends is not killed by its next word.
+ * Writes each script to a file in memory, gives it to the agent as standard
+ * input, and polls a second such file, its output, for the verdict. So there is
+ * no pipe to feed, and an agent that outlives this program gets no SIGPIPE.
  *
  * Possible failure modes are: the agent does not reach the host, the host has
- * no capstan, the script fails, nothing comes until the deadline. A line that
- * the script says first tells them apart.
+ * no capstan, the script fails, nothing comes until the deadline. The script's
+ * first line of output tells them apart.
  */
 #include "tools/deploy/agents.h"
 
@@ -96,8 +95,8 @@ static const char *const step_variables[] = {
     "SLURM_LABELIO", "SLURM_UNBUFFEREDIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE",
     "SLURM_STDERRMODE", "SRUN_INPUT", "SRUN_OUTPUT", "SRUN_ERROR"};
 
-/* In the child. A session of its own: an interrupt from the terminal is for us,
- * and what has to stay outlives it. */
+/* Execute the agent, in the child. It gets a session of its own, so that an
+ * interrupt from the terminal reaches only us, and it can outlive us. */
 static void __attribute__((noreturn))
 become(const struct agent *agent, const char *command)
 {
@@ -130,7 +129,7 @@ static int start(struct agent *agent, const char *command)
     return -1;
 }
 
-/* The end of what has come back. @param text  SAID_MAX + 1 bytes. */
+/* Read the end of the agent's output. @param text  SAID_MAX + 1 bytes. */
 static void read_said(const struct agent *agent, char *text)
 {
     off_t end = lseek(agent->said_fd, 0, SEEK_CUR);
@@ -158,10 +157,10 @@ void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx)
         fclose(said);
 }
 
-/* Has it ended, or said what it was asked for? */
+/* True if the agent has ended, or has printed its verdict. */
 static bool is_done(struct agent *agent)
 {
-    /* In this order: what it said last is there when it has ended. */
+    /* Check for the end first: the output is complete then. */
     bool has_ended = agent->pid == 0 ||
                      waitpid(agent->pid, &agent->status, WNOHANG) == agent->pid;
     char text[SAID_MAX + 1], *line, *end;
@@ -195,8 +194,9 @@ void agent_end(struct agent *agent)
     agent->pid = 0;
 }
 
-/* Each line with the host's name, but for our own. @return how many others;
- * sets whether the script was begun. */
+/* Print the agent's output but for our greeting, each line with the host's
+ * name; set whether the script has begun.
+ * @return the number of lines printed. */
 static unsigned print_said(const struct agent *agent, bool *has_begun_out)
 {
     char text[SAID_MAX + 1], *line = text, *next;

@@ -16,7 +16,8 @@
 
 /* --- One host --- */
 
-/* libfabric's libraries take over signals, which `up` needs. */
+/* Load libfabric in a child, since its libraries take over signals that `up`
+ * needs. */
 bool cards_check_library(struct rdma_fault *fault_out)
 {
     const char *name = env_text(ENV_FABRIC);
@@ -37,7 +38,8 @@ bool cards_check_library(struct rdma_fault *fault_out)
     return false;
 }
 
-/* With iWARP a port number cannot serve TCP and RDMA at once. */
+/* Add the active ports that have an address. iWARP is left out beside TCP,
+ * since a port number cannot serve both at once. */
 static bool add_ports(struct cards *cards, const struct rdma_port *ports,
                       unsigned count, bool is_beside_tcp,
                       struct rdma_fault *fault_out)
@@ -120,7 +122,9 @@ static bool is_in_network(const char *address, const char *member,
     return true;
 }
 
-/* @param member  of the network; NULL: each host's own address. */
+/* Give each host its card in one network.
+ * @param member  an address in that network; NULL: each host's own address.
+ * @return false: a host has none. */
 static bool choose_in(struct hosts *hosts, const struct cards *cards,
                       const char *member, unsigned prefix_bits)
 {

@@ -56,8 +56,8 @@ struct cluster *deploy_map_load(const char *root)
     return map;
 }
 
-/* @return N of server sN; 0: it was put into the map by hand, and is not for `up`
- * to start. */
+/* The N of server sN; 0 if it was put into the map by hand, so that `up` does
+ * not start it. */
 static unsigned number_of(const struct cluster *map, const struct cluster_server *server)
 {
     unsigned long n = server->name[0] == 's' ? strtoul(server->name + 1, NULL, 10) : 0;
@@ -76,8 +76,7 @@ static unsigned number_of(const struct cluster *map, const struct cluster_server
                : 0;
 }
 
-/* @return where the server's host is in the list, 0 on this machine alone; or
- * HOSTS_NONE. */
+/* The index of a server's host, 0 on this machine alone; or HOSTS_NONE. */
 static unsigned host_of(const struct hosts *hosts, unsigned server)
 {
     if (server == 0)
@@ -85,7 +84,7 @@ static unsigned host_of(const struct hosts *hosts, unsigned server)
     return hosts != NULL && hosts->count > 0 ? hosts_of_server(hosts, server) : 0;
 }
 
-/* More servers than one machine has, only where several are. */
+/* The most servers that this cluster can have: more if it has several hosts. */
 static unsigned servers_max(const char *root)
 {
     char path[PATH_MAX];
@@ -94,7 +93,8 @@ static unsigned servers_max(const char *root)
     return access(path, F_OK) == 0 ? DEPLOY_SERVERS_MAX : DEPLOY_HERE_MAX;
 }
 
-/* The shape of the first day. @return as deploy_shape_read(). */
+/* Read the shape with which `up` made the cluster.
+ * @return as deploy_shape_read(). */
 static int read_record(const char *root, struct deploy_shape *shape)
 {
     char path[PATH_MAX], error[CLUSTER_TEXT_MAX];
@@ -127,7 +127,7 @@ static int read_record(const char *root, struct deploy_shape *shape)
     return 0;
 }
 
-/* What has changed since. */
+/* Update that shape from the current map. */
 static void read_changes(const struct cluster *map, struct deploy_shape *shape)
 {
     unsigned entries = 0;
@@ -280,8 +280,8 @@ static const char *root_there(const char *root, const struct deploy_shape *shape
     return shape->hosts != NULL ? shape->hosts->root : root;
 }
 
-/* The secret by its whole path: the file is also read through a symlink from
- * elsewhere, and copied. */
+/* Set the authentication. The secret gets an absolute path, since the file is
+ * also read through a symlink from elsewhere, and copied. */
 static void edit_auth(struct cluster_editor *editor, const char *root,
                       enum auth_kind auth)
 {
@@ -328,7 +328,7 @@ void deploy_server_address(const struct deploy_shape *shape, unsigned server,
         edit->rdma = card;
 }
 
-/* The first are etcd's. All hosts have the same. */
+/* Find free ports: first etcd's, then `count` more. All hosts use the same. */
 static int find_ports(const char *root, unsigned count, unsigned ports[PORTS_MAX])
 {
     if (count <= PORTS_MAX - ETCD_PORTS)
@@ -338,7 +338,7 @@ static int find_ports(const char *root, unsigned count, unsigned ports[PORTS_MAX
     return -1;
 }
 
-/* Directory `n` of a server's targets, or of its copies. */
+/* Add a server's target or copy `n` to the map, with its directory and port. */
 static void add_entry(struct cluster_editor *editor, const char *root,
                       const struct deploy_shape *shape, unsigned server, bool is_copy,
                       unsigned n, unsigned port)
@@ -409,7 +409,9 @@ int deploy_shape_write(const char *root, const struct deploy_shape *shape)
     return finish(root, &editor);
 }
 
-/* @param editor  NULL: only count. @return the most ports that one host takes. */
+/* Give all servers their addresses and new ports.
+ * @param editor  NULL: only count.
+ * @return the most ports that one host takes. */
 static unsigned edit_addresses(struct cluster_editor *editor, const struct cluster *map,
                                const struct deploy_shape *shape, const unsigned *ports)
 {

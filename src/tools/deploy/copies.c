@@ -7,7 +7,7 @@
 #include "tools/deploy/hosts.h"
 #include "tools/tool.h"
 
-/* What may fail together: a host, or a server of this machine. */
+/* The number of failure domains: hosts, or the servers of this machine. */
 static unsigned groups(const struct deploy_shape *shape)
 {
     return shape->hosts != NULL ? shape->hosts->count : deploy_count(shape);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which cluster programs find without being told: a symlink in the place of the
- * user's cluster file (base/own_cluster.h) leads to that of the last `up`.
+ * Sets the user's default cluster: a symlink in the place of the user's cluster
+ * file (base/own_cluster.h) leads to that of the last `up`.
  *
  * The user may have a file there, or a symlink, and those stay. Ours are known
  * by the way they are spelled, ROOT/./cluster.yaml, whether they lead anywhere
@@ -23,7 +23,8 @@
 #define MARK "/./cluster.yaml"
 #define OLD_TEXT "local/cluster.yaml"
 
-/* Where does a link of ours lead? @return false: it is none. */
+/* Read the root to which one of our links leads.
+ * @return false: the link is not ours. */
 static bool read_ours(const char *link, char *root)
 {
     char text[PATH_MAX], resolved[PATH_MAX];
@@ -43,7 +44,7 @@ static bool read_ours(const char *link, char *root)
     return true;
 }
 
-/* Does a file of the user's own lead to this cluster anyway? */
+/* True if a file of the user's own leads to this cluster anyway. */
 static bool leads_here(const char *link, const char *root)
 {
     char file[PATH_MAX], resolved[PATH_MAX];
@@ -52,7 +53,7 @@ static bool leads_here(const char *link, const char *root)
     return realpath(link, resolved) != NULL && strcmp(resolved, file) == 0;
 }
 
-/* In one step, so that there is always a link to read. */
+/* Replace the link atomically, so that there is always one to read. */
 static int replace(const char *link, const char *root)
 {
     char text[PATH_MAX], next[PATH_MAX];

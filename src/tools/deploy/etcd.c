@@ -83,7 +83,8 @@ static bool have_moved(const struct deploy_etcd *old,
     return false;
 }
 
-/* Before the cluster file names the port. */
+/* Record that the members with this peer port start empty. This must happen
+ * before the cluster file names the port. */
 static void mark_new(const char *root, unsigned port)
 {
     char path[PATH_MAX];
@@ -196,9 +197,10 @@ static void print_all(char list[LIST_MAX], const struct deploy_etcd *etcd)
     }
 }
 
-/* Its passwords are random, so slow hashes protect nothing. No setting of the
- * user's environment is for this one, and no proxy leads to other members. Its
- * version 3.4 runs on ARM when told that this is known. */
+/* Start a member of etcd. Its passwords are random, so slow hashes would
+ * protect nothing. It gets none of the user's environment: no setting there is
+ * for it, and no proxy leads to other members. Version 3.4 runs on ARM only
+ * with ETCD_UNSUPPORTED_ARCH. */
 static pid_t start(const char *root, const char *name, const char *program,
                    const struct deploy_etcd *etcd, unsigned member,
                    bool is_replaced)
@@ -269,7 +271,7 @@ int deploy_etcd_start(const char *root, unsigned member)
                : -1;
 }
 
-/* Has a member that ended said this? */
+/* True if the beginning of an ended member's log has these words. */
 static bool has_said(const char *root, const char *name, const char *words)
 {
     char path[PATH_MAX], head[LOG_HEAD + 1];
@@ -299,7 +301,8 @@ static int read_password(const char *root, const char *name,
     return 0;
 }
 
-/* @param old  the secret that it was locked with, below the root.
+/* Lock etcd with the current secret, or unlock it for AUTH_NONE.
+ * @param old  the secret that it was locked with, below the root.
  * @return as etcd_lock(). */
 static int set_auth(const char *root, const char *place, enum auth_kind auth,
                     const char *old, char text[AUTH_TEXT_MAX])
@@ -325,7 +328,8 @@ static int set_auth(const char *root, const char *place, enum auth_kind auth,
                : rc;
 }
 
-/* `up` makes another secret if there is none, or hosts get a new file. */
+/* Keep a link to the secret that has locked etcd. The root's may be replaced:
+ * `up` makes another if there is none, or hosts get a new file. */
 static void keep_secret(const char *root, const char *old)
 {
     char path[PATH_MAX], kept[PATH_MAX];
@@ -337,8 +341,9 @@ static void keep_secret(const char *root, const char *old)
         tool_error(kept, "cannot keep the secret: %m");
 }
 
-/* Its disk is a new one, but others remember it. All are then where the cluster
- * file has them. @return 0 or -1: try again. */
+/* Replace a member that has lost its data, but that the others remember, with a
+ * new one. All are then where the cluster file has them.
+ * @return 0 or -1: try again. */
 static int replace_member(const char *root, const char *name, unsigned member,
                           const struct deploy_etcd *etcd, enum auth_kind auth,
                           char text[AUTH_TEXT_MAX])
@@ -364,7 +369,7 @@ static int replace_member(const char *root, const char *name, unsigned member,
                : -1;
 }
 
-/* etcd goes by these files, too. */
+/* True if a member has a write-ahead log, by which etcd judges too. */
 static bool has_log(const char *root, const char *name, unsigned port)
 {
     char path[PATH_MAX];
@@ -419,7 +424,8 @@ int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
     return 0;
 }
 
-/* A member has ended. @return 0: it is replaced, or may be later; 1; -1. */
+/* Handle the exit of a member.
+ * @return 0: it is replaced, or may be later; 1: its port is taken; -1. */
 static int take_end(const char *root, const char *name, unsigned member,
                     const struct deploy_etcd *etcd, enum auth_kind auth,
                     char text[AUTH_TEXT_MAX])
@@ -511,8 +517,9 @@ int deploy_etcd_knows(const char *root, const struct deploy_shape *shape,
     return rc == 0 ? 0 : -1;
 }
 
-/* One that hands leadership to another that ends, too, waits for it for 7 s.
- * What it has answered is on its disk: it may be killed. */
+/* Stop a member, and kill it after STOP_SEC: a leader waits 7 s for a successor
+ * that is stopping too. That is safe, since all that it has answered is on
+ * disk. */
 int deploy_etcd_stop(const char *root, unsigned member)
 {
     char name[DEPLOY_NAME_MAX];

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which hosts a cluster lies on. The record has a line for each thing:
+ * Keeps the record of a cluster's hosts, and resolves their addresses. The
+ * record has these lines:
  *
  *     each 2
  *     root /scratch/capstan
@@ -10,8 +11,8 @@
  *     removed 1 node2      changes of the list, and hosts that have lost their servers
  *
  * Hosts are named in the cluster file by address. Debian's /etc/hosts leads a
- * host's own name to 127.0.1.1: a server that took its address from there
- * would listen to nobody else.
+ * host's own name to 127.0.1.1: a server that took its address from there could
+ * not be reached from other hosts.
  */
 #include "tools/deploy/hosts.h"
 
@@ -32,8 +33,9 @@
 #define BETWEEN ", \t\r\n"
 #define LINE_MAX_BYTES (PATH_MAX + 16)
 
-/* Names go to an agent, which may be a shell's line: nothing but what names and
- * addresses have, and no option. */
+/* True for a valid host name. Names go to an agent, which may be a shell's
+ * line, so only the characters of names and addresses are allowed, and no
+ * option. */
 static bool is_name(const char *name, size_t len)
 {
     static const char letters[] = "abcdefghijklmnopqrstuvwxyz"
@@ -60,7 +62,8 @@ bool hosts_has_servers(const struct hosts *hosts, unsigned index,
     return false;
 }
 
-/* The oldest names fall off the end. */
+/* Add or remove the name. When the list is full, the oldest names are
+ * dropped. */
 void hosts_set_removed(struct hosts *hosts, const char *name, bool is_removed)
 {
     char word[HOSTS_NAME_MAX + 2], before[sizeof(hosts->removed)], *at;
@@ -141,7 +144,7 @@ int hosts_of_job(struct hosts *hosts)
     return -1;
 }
 
-/* @return false: a line of no kind that we know. */
+/* Parse one line of the record. @return false: it is unknown or invalid. */
 static bool read_line(struct hosts *hosts, const char *line)
 {
     if (strncmp(line, "each ", 5) == 0)
@@ -231,7 +234,8 @@ void hosts_destroy(struct hosts *hosts)
  * Addresses.
  */
 
-/* Of an interface of this machine, or of a host, but nobody else's loopback. */
+/* True if other hosts could reach this address: it is neither loopback nor IPv6
+ * link-local. */
 static bool is_far(const struct sockaddr *address)
 {
     const struct sockaddr_in *in = (const struct sockaddr_in *)address;
@@ -253,8 +257,8 @@ static bool print_address(const struct sockaddr *address, char *text)
                        NI_NUMERICHOST) == 0;
 }
 
-/* @return 0; 1: its name leads to this machine's loopback only; -1: nobody
- *  knows it. */
+/* Resolve a host's address.
+ * @return 0; 1: its name resolves to loopback only; -1: it is unknown. */
 static int look_up(struct hosts_host *host, bool is_quiet)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -276,7 +280,7 @@ static int look_up(struct hosts_host *host, bool is_quiet)
     return rc;
 }
 
-/* The address from which this machine reaches another one. Nothing is sent. */
+/* Find the source address for reaching another host. Nothing is sent. */
 static bool find_source(const char *toward, char *text)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM,
@@ -300,7 +304,8 @@ static bool find_source(const char *toward, char *text)
     return is_found;
 }
 
-/* Without another host: the first address that others could reach. */
+/* Find the first local address that others could reach, for when there is no
+ * other host. */
 static bool find_interface(char *text)
 {
     struct ifaddrs *list, *entry;

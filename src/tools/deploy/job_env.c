@@ -107,7 +107,7 @@ static bool take_file(const char *directory, const char *name,
     return is_set;
 }
 
-/* Where the site's files lie: beside the MPI's bin, or where Debian has them. */
+/* Find the directory of the site's files: beside the MPI's bin, or Debian's. */
 static void find_site(const struct which_mpi *mpi, char *directory)
 {
     const char *named = getenv("OPAL_SYSCONFDIR");
@@ -125,7 +125,8 @@ static void find_site(const struct which_mpi *mpi, char *directory)
         tool_path(directory, "/etc/openmpi/");
 }
 
-/* A variable can name other files in place of the user's and the site's. */
+/* Read the parameter from the user's and the site's file, or from the files
+ * that a variable names in their place. */
 static bool take_files(const char *site, struct job_engines *engines)
 {
     const char *list = getenv("OMPI_MCA_mca_base_param_files");

@@ -52,7 +52,8 @@ bool missing_has_server(const char *server, const struct hosts *hosts,
            !answers[hosts_of_server(hosts, n)].is_up;
 }
 
-/* One that answers will not come if it is empty, though the other is not. */
+/* True if an awaited copy will not come: its host is missing, or it is empty
+ * while the waiting copy is not. */
 static bool is_lost(const struct capstan_copy *copy,
                     const struct capstan_copy *other, const struct hosts *hosts,
                     const struct hosts_answer *answers)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The controlling side of a cluster on several hosts: what each host's shell is
- * told, and what its answers mean. commands/cmd_part.c is the other side.
+ * The controlling side of a cluster on several hosts: writes each host's
+ * script, and interprets its answers. commands/cmd_part.c is the other side.
  *
  *     exec capstan part OPTION... <<'END'
  *     secret 3132...
@@ -29,11 +29,11 @@
 #include "tools/tool.h"
 
 #define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
-/* One task with all the processors and memory that the job has on its node, beside
- * the job's other steps; agents.c removes the variables that would say otherwise.
- * --export=LIST would leave it without a PATH; where the job has none, the shell's
- * default is exported. It stays as long as the servers, so not in the caller's
- * directory. */
+/* Runs one task with all the processors and memory that the job has on its
+ * node, beside the job's other steps; agents.c removes the variables that would
+ * say otherwise. --export=LIST would leave it without a PATH; where the job has
+ * none, the shell's default is exported. It stays as long as the servers, so
+ * not in the caller's directory. */
 #define SRUN                                                                   \
     "env -C / PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --mem=0 " \
     "--nodes=1 --ntasks=1 --cpu-bind=none --mpi=none --nodelist"
@@ -46,7 +46,7 @@ const char *hosts_agent(const struct hosts *hosts)
     return own_cluster_job() != NULL ? SRUN : SSH;
 }
 
-/* This program, there: at the same place, else by the shell's PATH. */
+/* Call this program on the other host: at the same path, else by its PATH. */
 void hosts_write_program(FILE *script, const char *command)
 {
     char own[PATH_MAX], path[PATH_MAX];
@@ -163,8 +163,8 @@ static bool is_wanted(const struct hosts_task *task, unsigned host,
     return task->is_purge ? answer->is_reached : answer->started != 0;
 }
 
-/* @param map  to start with; NULL: stop.
- * @return an agent for each host that has something to do. */
+/* Make an agent for each host that has something to do.
+ * @param map  to start with; NULL: stop. */
 static struct agent *make_agents(const struct hosts_task *task,
                                  const struct cluster *map, unsigned *count_out)
 {

@@ -3,7 +3,7 @@
  * Ports are chosen at random outside the range from which the kernel takes
  * those of outgoing connections: one of them could hold the port of a server
  * that is being restarted, and a client that calls a port of that range while
- * nobody listens may reach itself. All are held until all are known, so that
+ * nothing listens may reach itself. All are held until all are known, so that
  * they differ; then they are let go, and another process may take one before
  * our server does. The server then says so (its exit status) and `up` writes
  * the file anew.
@@ -23,8 +23,9 @@
 #define PORTS_SPARE 4000u /* copies that move take those after the highest */
 #define PORT_TRIES 20
 
-/* Ports that no outgoing connection gets: most of those between 10000 and the
- * kernel's range, or what is above it. @return false if there are too few. */
+/* Find a range of ports that no outgoing connection gets: most of those between
+ * 10000 and the kernel's range, or those above it.
+ * @return false if there are too few. */
 static bool quiet_range(unsigned *first_out, unsigned *count_out)
 {
     FILE *file = fopen("/proc/sys/net/ipv4/ip_local_port_range", "re");
@@ -47,7 +48,7 @@ static bool quiet_range(unsigned *first_out, unsigned *count_out)
     return *count_out >= PORTS_ENOUGH;
 }
 
-/* @param port  0: any. @return a socket that holds it, or -1. */
+/* Bind a loopback port. @param port  0: any. @return the socket, or -1. */
 static int bind_port(unsigned port, unsigned *port_out)
 {
     struct sockaddr_in address = {.sin_family = AF_INET,

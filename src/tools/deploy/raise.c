@@ -20,7 +20,7 @@ static int keep(const char *root, const struct capstan_session *session)
     return version > 0 ? deploy_map_keep(root, version, text) : 0;
 }
 
-/* Does the session's map name other members of etcd than those that told it? */
+/* True if the session's map names other members of etcd than those asked. */
 static bool is_elsewhere(const struct shared_map *map)
 {
     const char *place;
@@ -33,7 +33,9 @@ static bool is_elsewhere(const struct shared_map *map)
     return false;
 }
 
-/* @param is_elsewhere_out  NULL: write the map into the cluster file. */
+/* Read the map in etcd, and compare its members of etcd with the file's.
+ * @param is_elsewhere_out  NULL: write the map into the cluster file
+ * instead. */
 static int look(const char *root, bool *is_elsewhere_out)
 {
     const struct tool_place place = {.root = root};
@@ -100,7 +102,8 @@ int copies_add_server(const char *root, const struct cluster_edit *server)
     return rc;
 }
 
-/* The copies that a target lacks come one after the other. */
+/* Add one copy to each target that has too few, so that a target's new copies
+ * come one after the other. */
 static int add_one_each(struct shared_map *map, unsigned copies,
                         unsigned *added_out)
 {

@@ -38,7 +38,8 @@ static int remove_tree(const char *path)
     return nftw(path, remove_entry, TREE_FDS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }
 
-/* With the mark that a server leaves beside a mounted target. */
+/* Delete a target's directory, and the mark that a server leaves beside a
+ * mounted one. */
 static int remove_target(const char *path)
 {
     char mark[PATH_MAX];
@@ -73,8 +74,8 @@ int deploy_etcd_remove(const char *root, unsigned member)
     return 0;
 }
 
-/* Copies that commands have put there: map/cluster_edit.c names them. And the
- * server's stored map: map/stored.h. */
+/* Delete the copies that commands have moved to a server (map/cluster_edit.c
+ * names them), and the server's stored map (map/stored.h). */
 static int remove_moved(const char *root, unsigned server)
 {
     char path[PATH_MAX];
@@ -119,7 +120,7 @@ int deploy_remove_server(const char *root, unsigned server, unsigned targets)
     return 0;
 }
 
-/* A mover that still runs ends when its pid file is gone. */
+/* Delete the movers' files. One that still runs ends when its pid file goes. */
 static void remove_movers(const char *root)
 {
     const struct dirent *entry;
@@ -150,8 +151,9 @@ void deploy_remove_rest(const char *root)
     rmdir(root); /* stays if it holds what is not ours */
 }
 
-/* Does it hold nothing but `levels` of directories? Such are mount points for
- * a server or its targets, where a new file system has only lost+found. */
+/* True if the path holds nothing but `levels` of directories. Such are mount
+ * points for a server or its targets, where a new file system has only
+ * lost+found. */
 static bool is_unused(const char *path, unsigned levels)
 {
     char below[PATH_MAX];

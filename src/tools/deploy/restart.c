@@ -35,7 +35,7 @@ static int find_program(const struct restart *restart, char *program)
     return -1;
 }
 
-/* @return what `PROGRAM --version` says; 0: it is no capstan-server. */
+/* The release that `PROGRAM --version` prints; 0: it is no capstan-server. */
 static uint32_t release_of(char *program)
 {
     char option[] = "--version", *words[] = {program, option, NULL}, said[64] = "";

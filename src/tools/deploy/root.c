@@ -22,8 +22,9 @@
 
 #define ROOT_LEN_MAX (PATH_MAX - 64) /* what is below it still fits */
 
-/* In a job of several hosts: a disk of each host, and a place of the job's own.
- * @return false: it is no such job. */
+/* Set the default root for a Slurm job of several hosts: a directory of the
+ * job's own on each host's disk.
+ * @return false: this is no such job. */
 static bool job_root(char *root)
 {
     const char *nodes = getenv("SLURM_JOB_NUM_NODES");

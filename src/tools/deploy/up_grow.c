@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster of `capstan up` gets or loses servers while it runs.
+ * Adds servers to a running cluster of `capstan up`, and removes them.
  *
- * The happy path of growth: the cluster file names an etcd, and all that there is
- * runs; new hosts are asked whether they answer, and come into the record; their
- * servers come into the map in etcd; `up` starts what is missing.
+ * The steps of growth: the cluster file names an etcd, and all existing servers
+ * run; new hosts are checked, and added to the record; their servers are added
+ * to the map in etcd; `up` starts what is missing.
  *
  * Possible failure modes are: etcd is not installed or its hosts are missing, a
  * new host does not answer or has no card (no server is added), a new server does
@@ -60,8 +60,9 @@ static bool has_member(const struct up *up, unsigned host)
     return false;
 }
 
-/* The map changes in etcd, and all servers must look there. A host that is
- * missing beside that learns of the change when it is back. */
+/* Check that enough hosts are up to change the map: most members of etcd or, if
+ * there is no etcd yet, all hosts, which must learn of it. Any other missing
+ * host learns of the change when it is back. */
 static int check_hosts(struct up *up)
 {
     struct hosts_task task = up_task(up);
@@ -85,7 +86,8 @@ static int check_hosts(struct up *up)
     return -1;
 }
 
-/* Without copies the loss of any host stops programs, so one member will do. */
+/* Add an etcd of one member. That is enough, since without copies the loss of
+ * any host stops programs anyway. */
 int up_add_etcd(struct up *up, const struct up_options *options)
 {
     struct hosts new = {0};
@@ -115,7 +117,7 @@ int up_add_etcd(struct up *up, const struct up_options *options)
  * More servers.
  */
 
-/* Asking for cards also shows that the hosts answer. */
+/* Ask hosts for their RDMA cards, which also shows that they answer. */
 static int ask_cards(struct up *up, struct hosts *asked)
 {
     struct hosts_task task = up_task(up);
@@ -134,8 +136,9 @@ static int ask_cards(struct up *up, struct hosts *asked)
     return 0;
 }
 
-/* An old host that is missing is not asked: a new one may be for its place. Those
- * that are up show the network of the cards, and keep theirs. */
+/* Resolve the new hosts, and choose their cards. Old hosts that are up show the
+ * cards' network, and keep theirs. A missing one is not asked, since a new one
+ * may be its replacement. */
 static int greet(struct up *up, const struct hosts *new)
 {
     struct hosts *hosts = &up->hosts, asked = *hosts;
@@ -241,10 +244,11 @@ int up_grow(struct up *up, const struct up_options *options)
 }
 
 /*
- * Fewer.
+ * Fewer servers.
  */
 
-/* One that does not answer may be lost for good, and is forgotten all the same.
+/* Purge a host, and drop it from the record, even if it is silent: it may be
+ * lost for good.
  * @return -1: it has a newer record, which ours must not catch up with. */
 static int drop_host(struct up *up, unsigned index)
 {
@@ -290,7 +294,8 @@ static int drop_idle_hosts(struct up *up)
     return 0;
 }
 
-/* The new members begin empty, and the servers fill them. */
+/* Move etcd to other hosts. The new members begin empty, and the servers fill
+ * them. */
 int up_move_etcd(struct up *up, const struct up_options *options)
 {
     struct deploy_shape before = up->shape;
@@ -317,7 +322,8 @@ int up_move_etcd(struct up *up, const struct up_options *options)
     return up_start(up);
 }
 
-/* Only the map in etcd shows that a host has nothing. */
+/* Read the map from etcd, and drop idle hosts: only that map shows that a host
+ * has no servers. */
 int up_shrink(struct up *up)
 {
     int rc = -1;

@@ -47,7 +47,7 @@ static int find_cards(struct up *up)
     return 0;
 }
 
-/* The user has asked for RDMA. */
+/* Choose RDMA cards or fail, when the user has asked for RDMA. */
 static int demand_cards(struct up *up)
 {
     char why[CARDS_WHY_MAX];
@@ -60,7 +60,8 @@ static int demand_cards(struct up *up)
     return -1;
 }
 
-/* --rdma adds to TCP. With verbs, `on` finds the cards' addresses again. */
+/* Check --rdma against the provider. The option adds RDMA to TCP; with verbs,
+ * `on` finds the cards' addresses again. */
 static int check_rdma_option(const struct up *up, const struct up_options *options)
 {
     if (options->rdma == NULL || strcmp(up->shape.provider, "capstan-tcp") == 0 ||

@@ -19,7 +19,7 @@ static int refuse(const char *option, const char *cause)
     return TOOL_USAGE;
 }
 
-/* A provider goes into one line of the file, as one word. */
+/* True if a provider's name is one word, as its line in the file needs it. */
 static bool is_provider(const char *provider)
 {
     size_t len = strlen(provider);
@@ -30,7 +30,7 @@ static bool is_provider(const char *provider)
     return len > 0 && len < DEPLOY_PROVIDER_MAX;
 }
 
-/* And an agent into one of the record. */
+/* True if an agent fits one line of the hosts' record. */
 static bool is_agent(const char *agent)
 {
     return *agent != '\0' && strlen(agent) < HOSTS_AGENT_MAX &&
@@ -68,7 +68,7 @@ int up_options_check(const struct up_options *options)
  * Hosts.
  */
 
-/* @return one with servers that is not named, or NULL. */
+/* A host with servers that --hosts does not name, or NULL. */
 static const char *find_omitted(const struct hosts *asked,
                                 const struct hosts *has,
                                 const struct deploy_shape *there)
@@ -109,13 +109,14 @@ static int compare_hosts(const struct up_options *options, const char *root,
     return 0;
 }
 
-/* @return 0, with no hosts for this machine alone, or -1. */
+/* List the hosts of --hosts, or of the Slurm job.
+ * @return 0, with no hosts for this machine alone, or -1. */
 static int ask_hosts(const struct up_options *options, bool is_there,
                      struct hosts *hosts)
 {
     if (options->hosts != NULL)
         return hosts_parse(options->hosts, hosts);
-    /* What is there stays where it is. */
+    /* An existing cluster stays where it is. */
     return options->servers != 0 || is_there || hosts_of_job(hosts) >= 0 ? 0 : -1;
 }
 
@@ -180,8 +181,9 @@ int up_options_etcd(const struct up_options *options, struct deploy_shape *shape
     return -1;
 }
 
-/* Targets are what moves to new servers, and each costs every stat and sync of a
- * large file a request. One machine and a job of Slurm get no more servers. */
+/* Choose the number of targets of each server. Only whole targets move to new
+ * servers, but each costs every stat and sync of a large file a request. One
+ * machine and a Slurm job get no more servers, so one target each will do. */
 static void choose_targets(const struct up_options *options, struct deploy_shape *shape)
 {
     shape->is_round_robin = options->targets == 0 && options->hosts != NULL;

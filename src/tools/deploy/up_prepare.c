@@ -25,7 +25,7 @@ int up_read_shape(struct up *up)
     return rc == 0 ? 0 : -1;
 }
 
-/* Asked before anything is changed. */
+/* Check for etcd's program, before anything is changed. */
 int up_find_etcd(struct up *up, const struct deploy_shape *shape)
 {
     char path[PATH_MAX];
@@ -37,7 +37,8 @@ int up_find_etcd(struct up *up, const struct deploy_shape *shape)
     return hosts_find_etcd(shape, up_task(up).wait_sec);
 }
 
-/* Hosts that have members tell when they start them. */
+/* Check for etcd's program, for this many copies. Hosts that have members
+ * already report it when they start them. */
 static int find_etcd(struct up *up, unsigned copies)
 {
     struct deploy_shape shape = up->shape;
@@ -47,7 +48,8 @@ static int find_etcd(struct up *up, unsigned copies)
                                                        : up_find_etcd(up, &shape);
 }
 
-/* Servers and clients read it when they start, so no server may stay. */
+/* Change the authentication, and stop all servers: servers and clients read it
+ * only when they start. */
 static int change_auth(struct up *up, enum auth_kind auth)
 {
     bool alive[DEPLOY_SERVERS_MAX];
@@ -66,7 +68,8 @@ static int change_auth(struct up *up, enum auth_kind auth)
     return 0;
 }
 
-/* Running servers have read a secret: another one would lock everybody out. */
+/* Apply --auth, and make a missing secret. Running servers have read theirs, so
+ * another one would lock everybody out. */
 static int check_auth(struct up *up, const struct up_options *options)
 {
     enum auth_kind auth = up->shape.auth;
@@ -81,7 +84,8 @@ static int check_auth(struct up *up, const struct up_options *options)
     return auth != up->shape.auth ? change_auth(up, auth) : 0;
 }
 
-/* Where all targets have not answered yet, their directories may be made. */
+/* Write the hosts' record, and the file `new`, which allows target directories
+ * to be made until all targets have answered. */
 static int make_record(struct up *up)
 {
     char path[PATH_MAX];
@@ -105,7 +109,8 @@ static int make_record(struct up *up)
     return 0;
 }
 
-/* The cluster file comes last: what it names was there once. */
+/* Make the files of a new cluster. The cluster file comes last, so all that it
+ * names has existed. */
 static int make_cluster(struct up *up, const struct up_options *options)
 {
     char record[PATH_MAX];
@@ -129,7 +134,7 @@ static int make_cluster(struct up *up, const struct up_options *options)
     return rc == 0 ? deploy_shape_write(up->root, &up->shape) : -1;
 }
 
-/* Copies of a time when servers did without. */
+/* Add etcd to a cluster whose copies date from a release without it. */
 static int check_etcd(struct up *up)
 {
     struct deploy_etcd etcd;
@@ -142,8 +147,8 @@ static int check_etcd(struct up *up)
     return up_renumber(up);
 }
 
-/* More copies than there were. A first map without etcd is written anew, and
- * servers and clients read of them when they start. */
+/* Apply --copies, which can only rise. A first map without etcd is written anew
+ * and all servers stop, since servers and clients read it when they start. */
 static int check_copies(struct up *up, const struct up_options *options)
 {
     unsigned copies = up->shape.copies;

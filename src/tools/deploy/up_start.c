@@ -37,8 +37,8 @@ struct hosts_task up_task(struct up *up)
                                .wait_sec = left_ns / 1000000000u + 1};
 }
 
-/* A cluster that has never been is taken away: another try may be on other
- * hosts. */
+/* Stop the servers that this run has started on the hosts. A cluster that it
+ * has made is deleted, since another try may be on other hosts. */
 static void stop_hosts(struct up *up)
 {
     struct hosts_task task = up_task(up);
@@ -52,7 +52,7 @@ static void stop_hosts(struct up *up)
         deploy_remove_rest(up->root);
 }
 
-/* On this machine. etcd goes with the last server. */
+/* Stop these servers of this machine, and etcd with the last one. */
 static int stop_here(const struct up *up, const bool *servers)
 {
     bool alive[DEPLOY_SERVERS_MAX];
@@ -70,8 +70,8 @@ static void stop_ours(struct up *up)
         stop_here(up, up->is_ours);
 }
 
-/* Some hosts have failed. @return 0 if the cluster does without them, else -1.
- */
+/* Decide whether the cluster can run without the hosts that have failed.
+ * @return 0 if it can, else -1. */
 static int lack_hosts(struct up *up)
 {
     up->missing = missing_count(&up->hosts, up->answers);
@@ -212,7 +212,7 @@ int up_renumber(struct up *up)
     return deploy_map_renumber(up->root, &up->shape, true);
 }
 
-/* After a failure: do some servers run, which copies may make do with? */
+/* True if, after a failure, some servers run whose copies may be enough. */
 static bool is_of_use(const struct up *up)
 {
     bool alive[DEPLOY_SERVERS_MAX];

@@ -62,7 +62,8 @@ static void write_script(const struct up *up, const struct cluster *next,
     fputs("echo '" AGENTS_VERDICT "made'\n", script);
 }
 
-/* All hosts must answer: one that keeps the old targets would serve nobody. */
+/* Make the new targets' directories on the hosts. All must answer, since one
+ * that keeps the old targets could serve no client. */
 static int make_on_hosts(struct up *up, const struct cluster *next,
                          unsigned first)
 {
@@ -85,7 +86,8 @@ static int make_on_hosts(struct up *up, const struct cluster *next,
     return rc;
 }
 
-/* Only the last name of each: a disk may have to be mounted above it. */
+/* Make the new targets' directories, but not their parents, where a disk may
+ * have to be mounted. */
 static int make_directories(struct up *up, const struct cluster *next,
                             unsigned first)
 {

@@ -42,8 +42,8 @@ bool up_has_left(struct up *up, unsigned server)
            up_read_shape(up) == 0 && !deploy_has(&up->shape, server);
 }
 
-/* Has a server of this machine ended? Says so, unless it is one that may be
- * tried again. */
+/* Check that no server of this machine has ended. Prints why it has, unless its
+ * port was in use, which allows a retry. */
 static enum up_outcome check_servers(struct up *up)
 {
     char name[16];

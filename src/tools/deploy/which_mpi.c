@@ -24,7 +24,7 @@ static bool is_program(const char *path, char *real_out)
            access(path, X_OK) == 0 && realpath(path, real_out) != NULL;
 }
 
-/* The first directory of a list that has any program of an MPI counts. */
+/* Find an MPI's program in the first directory of a list that has any. */
 static bool find_in(const char *list, const char *only, const char *suffix,
                     char *real_out)
 {
@@ -61,7 +61,8 @@ static bool find_program(const char *wanted, char *real_out)
            find_in(list, NULL, text, real_out);
 }
 
-/* Not under another name: Debian 13's libmpi.so.12 leads to libmpich. */
+/* True if the path resolves to a library of this name, not of another: Debian
+ * 13's libmpi.so.12 leads to libmpich. */
 static bool is_library(const char *path, const char *stem, char *real_out)
 {
     size_t len = strlen(stem);
@@ -100,8 +101,9 @@ static void name_of(const char *library, char *name_out, size_t size)
     snprintf(name_out, size, "%s%s", stem, version);
 }
 
-/* MPICH 5 and Open MPI 6 have a second library, and a wrapper mpicc_abi for it, which
- * may be a symbolic link to mpicc. */
+/* Find the library for the standard ABI. MPICH 5 and Open MPI 6 have it as a
+ * second one, with a wrapper mpicc_abi, which may be a symbolic link to
+ * mpicc. */
 static void find_abi(const char *prefix, const char *wanted, struct which_mpi *mpi)
 {
     const char *suffix = wanted != NULL ? strrchr(wanted, '_') : NULL;
