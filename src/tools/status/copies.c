@@ -17,7 +17,7 @@
  * One copy.
  */
 
-/* By the copy's number, which is none of the map's if it was removed. */
+/* The server of the copy with this number; a placeholder if it was removed. */
 static const char *server_of(const struct capstan_copy *copies, size_t count,
                              unsigned copy)
 {
@@ -88,10 +88,10 @@ static bool is_away(const struct capstan_copies *all, unsigned copy)
     return false;
 }
 
-/* The copy whose word tells most: etcd first, for without it the others know
- * nothing new; then a stale one, for which others may wait; then one that waits
- * for a copy that is away, for others may wait for it in turn; then one that
- * knows of newer data. */
+/* Rank a waiting copy by how well it explains the wait. First is one that waits
+ * for etcd, without which the others know nothing new; then a stale one, for
+ * which others may wait; then one that waits for a copy that is away, as others
+ * may wait for it in turn; then one that knows of newer data. */
 static unsigned rank_of(const struct capstan_copies *all,
                         const struct capstan_copy *copy)
 {
@@ -120,8 +120,8 @@ static const struct capstan_copy *witness(const struct capstan_copies *all)
     return best;
 }
 
-/* An etcd that has lost its data has lost its users too, and the servers refuse
- * it until it is locked again. */
+/* Write the remedy for an error of etcd. An etcd that has lost its data has
+ * lost its users too, and the servers refuse it until it is locked again. */
 static void advise_etcd(const char *error, const char *root,
                         char remedy[COPIES_TEXT_MAX])
 {
@@ -160,8 +160,8 @@ bool copies_say_unguarded(const struct capstan_copies *all, const char *root,
     return false;
 }
 
-/* "s1", "s1 and s3" or "": the servers that are away, and may be further than
- * what `promote` would find. */
+/* List the servers that are away ("s1", "s1 and s3" or ""). They may have newer
+ * data than `promote` would find. */
 static void name_missing(const struct capstan_copies *all, char *text,
                          size_t room)
 {
@@ -175,7 +175,8 @@ static void name_missing(const struct capstan_copies *all, char *text,
                                     all->copies[i].server);
 }
 
-/* A copy that runs may have come back empty, or not be reached. */
+/* Describe the copy that this one waits for. Even if that runs, it may have
+ * come back empty, or be unreachable. */
 static void say_awaited(const struct capstan_copies *all,
                         const struct capstan_copy *copy,
                         char text[COPIES_TEXT_MAX])
@@ -240,7 +241,7 @@ bool copies_say_lost(const struct capstan_copies *all, const char *root,
     return true;
 }
 
-/* Does nothing listen at any copy, as before the servers are started? */
+/* True if nothing listens at any copy, as before the servers are started. */
 static bool is_stopped(const struct capstan_copies *all)
 {
     for (size_t i = 0; i < all->count; i++)
@@ -267,7 +268,8 @@ static struct capstan_copies *list_copies(struct capstan_session *session,
     return NULL;
 }
 
-/* @return is there nothing to ask for? */
+/* Set the error of a target that is stopped or has no primary.
+ * @return true if the target need not be asked. */
 static bool is_answered(const struct capstan_copies *all,
                         struct capstan_answer *answer)
 {
@@ -400,7 +402,7 @@ static void extend(char *text, size_t room, const char *more)
     snprintf(text + len, room - len, "%s", more);
 }
 
-/* One that nobody may ask is not away. */
+/* Append the servers that are away. A copy that refuses this user is not. */
 static void say_away(const struct capstan_copies *list, size_t count,
                      struct redundancy *out)
 {
@@ -443,7 +445,7 @@ static void say_full(const struct capstan_answer *answers, size_t count,
              text[0] != '\0' ? "; copies are moving, " : "", text);
 }
 
-/* The first of them, and how many more. */
+/* Describe the first lost target, and count the others. */
 static void say_lost(const struct capstan_answer *answers,
                      const struct capstan_copies *list, size_t first,
                      const char *root, struct redundancy *out)

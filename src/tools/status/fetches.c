@@ -16,7 +16,8 @@ static struct trouble *warn(struct troubles *troubles)
                                             : NULL;
 }
 
-/* Targets do not know how far a fetch is. */
+/* True if readers have waited too long, by the age and size of the fetches:
+ * targets do not know their progress. */
 static bool is_stalled(const struct capstan_tier_summary *fetches)
 {
     return fetches->awaited > 0 && fetches->fetching > 0 &&

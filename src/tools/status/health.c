@@ -88,7 +88,8 @@ static bool is_nearly_full(const struct capstan_answer *answer)
            (double)total * NEARLY_FULL_PERCENT / 100;
 }
 
-/* A server of 0.3 has only the counter of what it found since its start. */
+/* The counter `name`, else `older`: a server of 0.3 counts only what it has
+ * found since its start. */
 static uint64_t value_or(const struct capstan_answer *answer, const char *name,
                          const char *older)
 {
@@ -211,8 +212,8 @@ static const struct capstan_copy *full_copy(const struct health_target *target)
     return NULL;
 }
 
-/* A target has the free space of its fullest copy in sync, which the serving
- * copy reports as its own, a few writes late. */
+/* The server with a target's fullest copy in sync. The primary reports that
+ * copy's free space as its own, a few writes late. */
 static const char *fullest_server(const struct health_target *target)
 {
     const struct capstan_copies *all = target->copies;
@@ -293,7 +294,8 @@ static void check_kind(const struct health_target *targets, size_t count,
              kinds[health].remedy);
 }
 
-/* Such a target gets no other advice: its data are not lost. */
+/* Report a target's misplaced disks. It gets no other advice, since its data
+ * are not lost. */
 static void check_misplaced(const struct health_target *target,
                             struct troubles *troubles)
 {
@@ -366,7 +368,7 @@ static bool waits(const struct health_target *target, const char *root,
            copies_say_lost(target->copies, root, text, remedy);
 }
 
-/* Does its remedy name the target? */
+/* True if the target's remedy is `promote`, which names a single target. */
 static bool may_need_promote(const struct health_target *target)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
@@ -375,7 +377,7 @@ static bool may_need_promote(const struct health_target *target)
            (waits(target, NULL, text, remedy) && strstr(remedy, "promote") != NULL);
 }
 
-/* Are both down for one cause? */
+/* True if both targets are down for the same cause. */
 static bool is_alike(const struct health_target *a,
                      const struct health_target *b)
 {
@@ -440,7 +442,8 @@ static void check_down(const struct health_target *targets, size_t count,
              "capstan status --all names them");
 }
 
-/* Told of the first target: the others have the same etcd. */
+/* Report a primary that cannot reach etcd; only the first, since the others
+ * have the same etcd. */
 static void check_takeover(const struct health_target *targets, size_t count,
                            const char *root, struct troubles *troubles)
 {
@@ -520,7 +523,8 @@ static void check_links(const struct health_target *targets, size_t count,
                  "switches");
 }
 
-/* A replacement is no copy that the target lacks, so nothing else tells of it. */
+/* Warn of a stalled or unfinished move. Nothing else does, since a replacement
+ * is not a copy that the target lacks. */
 void health_check_move(const struct capstan_copies *all, unsigned number,
                        struct troubles *troubles)
 {

@@ -43,7 +43,8 @@ static void say(const char *name, const struct cluster *map, const char *names,
             : "give all hosts one file, and restart the servers");
 }
 
-/* Until a version is given, each host goes by its own file. */
+/* True if the servers' map overrides settings of the file. Until either has a
+ * version, each host goes by its own file. */
 static bool compare(struct capstan_session *session, uint16_t target,
                     const char *name, const struct cluster *file,
                     struct trouble *trouble_out)

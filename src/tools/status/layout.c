@@ -9,7 +9,8 @@
 
 #include "map/cluster.h"
 
-/* A copy whose host has all others too, or NULL. A move may pass through that. */
+/* A target's second copy if all its copies are on one host; else NULL. Also
+ * NULL during a move, which may pass through that state. */
 static const struct cluster_target *find_twin(const struct cluster *cluster,
                                               const unsigned *hosts,
                                               const struct cluster_target *first)
@@ -23,7 +24,8 @@ static const struct cluster_target *find_twin(const struct cluster *cluster,
     return first->next;
 }
 
-/* A cluster of one machine has no better place. */
+/* Warn of targets with all copies on one host, unless there is no other
+ * host. */
 static void check_hosts(const struct cluster *cluster, const unsigned *hosts,
                         struct troubles *troubles)
 {

@@ -11,7 +11,8 @@
 #include "map/stored.h"
 #include "tools/status/copies.h"
 
-/* Hosts have the same paths, and may have one target at the same one. */
+/* True if a directory belongs to another server's copy of this target. Hosts
+ * have the same paths, and may have one target at the same one. */
 static bool is_other_copy(const struct capstan_copies *all,
                           const struct capstan_copy *copy,
                           const struct stored_owner *owner)

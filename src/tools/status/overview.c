@@ -9,7 +9,7 @@
 
 #define ROWS_MAX 16
 
-/* What a row tells: of a target, a server or all. */
+/* The totals of a row: of a target, a server or all. */
 struct sum {
     size_t targets;
     size_t down;
@@ -26,7 +26,7 @@ static bool is_same_server(const struct overview_target *a,
     return strcmp(a->where.server, b->where.server) == 0;
 }
 
-/* Is one before it on the same file system? */
+/* True if an earlier target is on the same file system. */
 static bool is_counted(const struct overview_target *targets, size_t index)
 {
     uint64_t file_system = targets[index].file_system;
@@ -37,7 +37,8 @@ static bool is_counted(const struct overview_target *targets, size_t index)
     return false;
 }
 
-/* @param server  one of its targets; NULL: all servers. */
+/* Sum up the targets of a server.
+ * @param server  one of its targets; NULL: all servers. */
 static struct sum sum_up(const struct overview_target *targets, size_t count,
                          const struct overview_target *server)
 {
@@ -86,7 +87,7 @@ static void print_target(const struct overview_target *target)
     print_row(id, target->where.server, health_word(target->health), &sum);
 }
 
-/* @return rows printed: 0 or 1. */
+/* Print a server's row. @return the rows printed: 0 or 1. */
 static size_t print_server(const struct overview_target *targets, size_t count,
                            size_t first, bool only_unwell)
 {

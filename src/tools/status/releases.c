@@ -7,7 +7,7 @@
 
 #define NAMES_SHOWN 8u
 
-/* The name number `nth` (from 0) of a list. */
+/* Print the `nth` name (from 0) of a list, unless the list is cut before it. */
 static void print_name(const char *name, size_t nth, bool is_full)
 {
     if (is_full || nth < NAMES_SHOWN)

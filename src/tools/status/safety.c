@@ -101,7 +101,8 @@ static bool is_touched(const struct safety_stop *stop,
     return false;
 }
 
-/* How the copies are that stay. */
+/* Add the reason why a target cannot spare these servers, with the states of
+ * its remaining copies. */
 static void judge_target(const struct safety_stop *stop,
                          const struct capstan_copies *all, struct safety *out)
 {
