@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Whether a file is copied. Besides the two sides there is what they were when
- * they last agreed: the origin of an imported file, or a record.
+ * Decides whether a file is copied. Besides the two sides it uses their state
+ * when they last agreed: the origin of an imported file, or a record.
  *
  *     source      destination
  *     as it was   as it was      unchanged
@@ -10,9 +10,10 @@
  *     imported    changed, gone  skipped: the cluster has nothing new
  *     no record                  copied if size or time differ, and named
  *
- * Times in whole seconds prove nothing of a file that was copied in its first
- * seconds. Then the bytes are compared, and the record says so next time. So
- * they are where a file may have been renamed over one of its size and time.
+ * Times in whole seconds prove nothing for a file that was copied in its first
+ * seconds. Then the bytes are compared, and the result is recorded for next
+ * time. They are also compared if a file may have been renamed over one of the
+ * same size and time.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -42,7 +43,8 @@ struct comparison {
     char path[PASS_PATH_MAX];
 };
 
-/* A file of the cluster keeps the time of its creation as its atime. */
+/* Compare sizes and times. For whole seconds the time of the copy counts too,
+ * which a file of the cluster keeps as its atime. */
 bool compare_looks_same(const struct pass *pass, const struct item *item)
 {
     const struct sync *sync = pass->sync;
@@ -74,11 +76,12 @@ static int by_version(const void *a_p, const void *b_p)
 }
 
 /*
+ * True if the source may have been renamed over a file of its size and time.
  * Unpacked files often have one time, and labels one size. A rename of one over
  * another shows only in its ctime, and in the name that has left the source.
  * Clocks may differ, so either sign counts, as far as it does not make every
- * later sync read the file: a comparison renews the ctime of the cluster's file,
- * and an export has its record.
+ * later sync read the file: a comparison renews the ctime of the cluster's
+ * file, and an export has its record.
  *
  * @param has_twin  only the destination has a file of this size and time.
  */
@@ -142,7 +145,8 @@ static int leave_unchanged(struct sync *sync, struct item *item)
     return 0;
 }
 
-/* @param why  NULL: an option has asked for it. */
+/* Skip an item.
+ * @param why  for the message; NULL: an option has asked for it. */
 static int skip(struct worker *worker, struct item *item, const char *why)
 {
     struct sync *sync = worker->pass->sync;
@@ -182,7 +186,8 @@ int compare_conflict(struct worker *worker, struct item *item, const char *what)
     return -1;
 }
 
-/* Of a file in the cluster. @return 1, 0 also without a record, or -1. */
+/* Check whether a file in the cluster has changed since its record.
+ * @return 1, 0 (also without a record), or -1. */
 static int has_changed_inside(struct worker *worker,
                               const struct fs_entry *inside)
 {
@@ -200,7 +205,7 @@ static int has_changed_inside(struct worker *worker,
                                 inside->mtime_ns != record.inside.mtime_ns);
 }
 
-/* A link has no record, but a copy gets its time. */
+/* Compare a symbolic link. It has no record, but its copy gets its time. */
 static int compare_link(struct worker *worker, struct item *item)
 {
     struct sync *sync = worker->pass->sync;
@@ -235,7 +240,8 @@ static struct fs *outside_of(const struct comparison *c)
     return c->is_export ? c->worker->to : c->worker->from;
 }
 
-/* A listing of S3 has the time of the upload. @return 0 or -1. */
+/* Get an S3 object's own mtime, once: a listing has the time of the upload.
+ * @return 0 or -1. */
 static int ask_times(struct comparison *c)
 {
     struct fs *repo = outside_of(c);
@@ -273,14 +279,15 @@ static bool is_outside_as_recorded(const struct comparison *c)
     return c->marks.has_record && is_outside(c, &c->record.outside);
 }
 
-/* The recorded export may not have taken place. */
+/* True if the outside file is the one that the recorded export was to replace:
+ * that export may not have taken place. */
 static bool is_outside_as_before(const struct comparison *c)
 {
     return c->marks.has_record && c->record.has_replaced &&
            is_outside(c, &c->record.replaced);
 }
 
-/* @return 1: the same bytes, 0: others, or -1. */
+/* Compare both files by checksum. @return 1: the same, 0: different, or -1. */
 static int compare_bytes(struct comparison *c)
 {
     struct fs_entry from = c->item->entry, to = c->item->there->entry;
@@ -295,7 +302,8 @@ static int compare_bytes(struct comparison *c)
     return from_sum == to_sum;
 }
 
-/* @param is_racy  as it was before the two were compared. */
+/* Record that both files are equal.
+ * @param is_racy  as it was before the two were compared. */
 static int record_agreement(struct comparison *c, bool is_racy)
 {
     const struct record record = {
@@ -312,7 +320,8 @@ static int record_agreement(struct comparison *c, bool is_racy)
                    : pass_fail_inside(c->worker, c->inside.key, rc);
 }
 
-/* The repository of an origin may end at any slash of the path. */
+/* Compare a file's origin with the outside file. The origin's repository may
+ * end at any slash of the path. */
 static enum origin_match match_origin(struct comparison *c,
                                       const struct capstan_origin *has)
 {
@@ -338,8 +347,8 @@ static enum origin_match match_origin(struct comparison *c,
                : match;
 }
 
-/* An import with --copy-links has taken what the destination's links lead to.
- * @return true if that is still the file's origin, and has its bytes. */
+/* True if the destination's links still lead to the file's origin, and that has
+ * its bytes. An import with --copy-links has followed those links. */
 static bool is_origin_behind_links(struct comparison *c,
                                    const struct capstan_origin *has)
 {
@@ -364,7 +373,8 @@ static bool is_newer_there(const struct comparison *c)
                         : c->inside.mtime_ns > c->outside.mtime_ns;
 }
 
-/* The destination's file is not what the two sides last agreed on. */
+/* Handle a destination that has changed since the two sides last agreed: copy,
+ * skip, or report a conflict. */
 static int settle_conflict(struct comparison *c, const char *what)
 {
     const struct sync_options *options = &c->sync->options;
@@ -388,9 +398,9 @@ static int settle_conflict(struct comparison *c, const char *what)
     return rc;
 }
 
-/* Two files that differ.
- * @param is_imported  under this name, from what may be this place by another
- * path. */
+/* Decide on two files that differ.
+ * @param is_imported  the file was imported under this name, possibly from this
+ * place by another path. */
 static int choose(struct comparison *c, bool is_imported)
 {
     const struct item_history *history = &c->item->history;
@@ -417,7 +427,7 @@ static int choose(struct comparison *c, bool is_imported)
     return settle_conflict(c, CHANGED);
 }
 
-/* Sizes and times agree; do they prove it? */
+/* True if equal sizes and times do not prove that the files are equal. */
 static bool is_in_doubt(const struct comparison *c, bool is_as_recorded)
 {
     const struct fs_entry *from = c->is_export ? &c->inside : &c->outside;
@@ -456,7 +466,7 @@ static int compare_alike(struct comparison *c, bool is_as_recorded)
         return copy(c->item, "had other bytes, with the same size and time");
     if (!is_as_recorded)
         return choose(c, false);
-    /* The source of the recorded copy has changed behind its time's back. */
+    /* The source of the recorded copy has changed, but has kept its time. */
     return c->record.is_export == c->is_export ? copy(c->item, NULL)
                                                : settle_conflict(c, CHANGED);
 }
@@ -477,7 +487,9 @@ static int compare_imported(struct comparison *c, enum origin_match match)
                 c->outside.key != NULL ? "changed" : "been removed");
 }
 
-/* What was exported is exported again, and an empty repository is restored. */
+/* Decide on a file that is missing outside. It is copied, unless an earlier
+ * sync brought it from there and the repository is not empty: that is a
+ * conflict. */
 static int compare_missing(struct comparison *c)
 {
     if (is_inside_as_recorded(c) && !c->record.is_export &&
@@ -525,7 +537,8 @@ static int compare_files(struct comparison *c)
                                            basename(c->inside.key)) == 0);
 }
 
-/* --watch waits for the program instead. */
+/* Fail a replacement while a program is rewriting the file. --watch waits for
+ * the program instead. */
 static int check_closed(const struct comparison *c)
 {
     const struct sync_options *options = &c->sync->options;

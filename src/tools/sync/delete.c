@@ -36,7 +36,7 @@ void delete_sweep(struct pass *pass)
     }
 }
 
-/* @return 1, 0, or -1 (said). */
+/* Decide whether an item may be deleted. @return 1, 0, or -1 (printed). */
 static int may_delete(struct sync *sync, const struct item *there)
 {
     if (there->state != ITEM_DUE)
@@ -46,7 +46,8 @@ static int may_delete(struct sync *sync, const struct item *there)
                : sync->import->may_delete(sync, there);
 }
 
-/* --include selects files, so it selects no empty directory. */
+/* True if the patterns keep an item from --delete. --include selects files, so
+ * it selects no empty directory. */
 static bool is_unselected(const struct pass *pass, size_t index)
 {
     const struct patterns *patterns = &pass->sync->options.patterns;
@@ -59,8 +60,8 @@ static bool is_unselected(const struct pass *pass, size_t index)
            (index + 1 == pass->there.count || item[1].parent != index);
 }
 
-/* Mark what an import did not make, and the directories above all that stays.
- */
+/* Mark the items that must stay, such as files that an import did not make, and
+ * the directories above them. */
 static int spare(struct pass *pass)
 {
     for (size_t i = pass->there.count; i-- > 0;) {
@@ -78,7 +79,8 @@ static int spare(struct pass *pass)
     return 0;
 }
 
-/* A target, a root of `capstan up`, and a member of etcd. */
+/* Pairs of files that identify a target, a root of `capstan up`, and a member
+ * of etcd. */
 static const char *const cluster_signs[][2] = {{"objects", "names/CURRENT"},
                                                {"cluster.yaml", "lock"},
                                                {"snap", "../member/wal"}};
@@ -130,8 +132,9 @@ static bool has_files(const struct inventory *source)
     return false;
 }
 
-/* @param why  FS_ERROR_MAX bytes; "" if there is no objection.
- * @return false: the objection is no failure. */
+/* Check the guards of --delete.
+ * @param why  FS_ERROR_MAX bytes; "" if none objects.
+ * @return false: the objection is not a failure. */
 static bool find_objection(struct pass *pass, char *why)
 {
     const struct sync_options *options = &pass->sync->options;
@@ -208,7 +211,8 @@ static int remove_entry(struct worker *worker, const struct item *there)
     return 0;
 }
 
-/* A directory of S3 is at most an object whose key ends in a slash. */
+/* Remove an item of the destination. A directory of S3 is at most an object
+ * whose key ends in a slash. */
 static int remove_item(struct worker *worker, void *job)
 {
     struct item *item = job;
@@ -237,7 +241,8 @@ static int refuse(struct pass *pass, const struct item *there, const char *what,
     return sync_fail(pass->sync, pass->sync->to);
 }
 
-/* Markers go first, so that half a checkpoint never looks whole. */
+/* Remove the due items of a range: markers first, so that half a checkpoint
+ * never looks whole; then other files, then directories. */
 static int remove_due(struct pass *pass, struct item *first,
                       struct item *behind, bool has_prefixes)
 {
@@ -302,7 +307,8 @@ int delete_obstacle(struct pass *pass, struct item *there)
     return remove_due(pass, there, behind, true);
 }
 
-/* Has this source brought the marker? Of an export that cannot be told.
+/* Check whether the marker came from this source. For an export that is not
+ * known, so any that may be deleted counts.
  * @return 1, 0 or -1. */
 static int is_of_source(struct pass *pass, const struct item *marker)
 {

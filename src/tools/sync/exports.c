@@ -19,7 +19,9 @@ static bool is_record(const char *name)
            strlen(name) == strlen(PREFIX RANDOM);
 }
 
-/* @param operands  2 * PATH_MAX bytes, all zeros. @return 0 or -1. */
+/* Read a record's operands.
+ * @param operands  2 * PATH_MAX bytes, all zeros.
+ * @return 0 or -1. */
 static int read_operands(int fd, char *operands)
 {
     if (pread(fd, operands, 2 * PATH_MAX - 1, 0) < 0)
@@ -28,7 +30,8 @@ static int read_operands(int fd, char *operands)
     return 0;
 }
 
-/* A watcher does the work of a killed one that had the same operands. */
+/* Remove the records of killed watchers with the same operands, whose work this
+ * one takes over. */
 static void take_over(const char *root, const struct export_record *record)
 {
     char own[2 * PATH_MAX] = "";
@@ -111,7 +114,7 @@ static int finish(const char *path)
     } else {
         printf("waiting for capstan sync %s\n", operands);
         fflush(stdout);
-        /* Longer by a hole, which a full disk has room for. */
+        /* Extend the file by a hole, which works on a full disk too. */
         if (ftruncate(fd, lseek(fd, 0, SEEK_END) + 1) != 0 ||
             flock(fd, LOCK_EX) != 0)
             rc = -1;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The pattern is read once. Each of its elements moves on the set of offsets up
- * to which the path can match, so the time is at most the product of the two
+ * Matches in one scan of the pattern. Each element advances the set of offsets
+ * up to which the path can match, so the time is at most the product of the two
  * lengths.
  */
 #include "tools/sync/glob.h"
@@ -34,7 +34,8 @@ static uint32_t take_character(const char **text_p)
     return length > 0 ? c : RAW_BYTE + c;
 }
 
-/* @return false at the pattern's end, and for an escape such as \d. */
+/* Parse one literal character.
+ * @return false at the pattern's end, and for an escape such as \d. */
 static bool take_literal(const char **at_p, uint32_t *c_out)
 {
     if (**at_p == '\\' && isalnum((unsigned char)*++*at_p))
@@ -42,7 +43,9 @@ static bool take_literal(const char **at_p, uint32_t *c_out)
     return **at_p != '\0' && (*c_out = take_character(at_p)) != 0;
 }
 
-/* @param at  the opening bracket. @return what follows the class, or NULL. */
+/* Test a character against a class.
+ * @param at  the opening bracket.
+ * @return the rest of the pattern, or NULL. */
 static const char *test_class(const char *at, uint32_t c, bool *has_out)
 {
     bool is_negated = at[1] == '!' || at[1] == '^', has = false;
@@ -72,7 +75,9 @@ static const char *test_class(const char *at, uint32_t c, bool *has_out)
     return at + 1;
 }
 
-/* @param at  `?`, a class or a literal. @return what follows it, or NULL. */
+/* Test a character against one element.
+ * @param at  `?`, a class or a literal.
+ * @return the rest of the pattern, or NULL. */
 static const char *test_element(const char *at, uint32_t c, bool *has_out)
 {
     uint32_t own = 0;
@@ -145,7 +150,9 @@ static const char *step_braces(const struct subject *subject, const char *at,
     return at != NULL && *at == '}' ? at + 1 : NULL;
 }
 
-/* @return the end of the pattern, or in braces of one choice; NULL: invalid. */
+/* Advance `reached` over all elements.
+ * @return the end of the pattern or, in braces, of one choice; NULL:
+ * invalid. */
 static const char *step_all(const struct subject *subject, const char *at,
                             unsigned depth, bool *reached)
 {

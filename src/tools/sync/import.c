@@ -63,7 +63,8 @@ static int fail(struct sync *sync, const struct arrival *file, int code)
     return sync_fail(sync, file->to);
 }
 
-/* Less than a second before the link's time, by a hash of its name. */
+/* The atime that marks an imported link: up to a second before its mtime, by a
+ * hash of its name. */
 static int64_t link_stamp(const struct fs_entry *link)
 {
     const char *name = basename(link->key);
@@ -108,7 +109,8 @@ static int make_name(struct arrival *file, const char *path)
     return file->item->is_pinned ? capstan_pin(file->session, st.ino, true) : 0;
 }
 
-/* @return -EEXIST: the name has another file than the one that was compared. */
+/* Make a file under a temporary name, and rename it into place.
+ * @return -EEXIST: the name has another file than the one that was compared. */
 static int replace(struct arrival *file, const char *temporary, const char *path)
 {
     const struct item *there = file->item->there;
@@ -147,7 +149,7 @@ static int make_file(struct sync *sync, struct arrival *file)
     return 0;
 }
 
-/* Does the archive that is being imported know the file under this name? */
+/* True if the archive being imported has this origin under this name. */
 static bool is_in_tree(const struct import *import, const char *key,
                        const struct capstan_origin *origin)
 {
@@ -185,7 +187,8 @@ static int find_origin(struct sync *sync, struct arrival *file)
     return 0;
 }
 
-/* A file that a user has renamed is that user's. */
+/* True if an import has made the file. One that a user has renamed counts as
+ * that user's. */
 static bool is_imported(const struct import *import, const char *key,
                         const struct capstan_origin *old)
 {
@@ -201,7 +204,7 @@ static pthread_mutex_t *lock_of(struct import *import,
     return &import->locks[(size_t)(first - import->tree.names) % LINK_LOCKS];
 }
 
-/* What becomes of a name that is taken. */
+/* Decide whether an existing entry is unchanged, replaced or skipped. */
 static enum sync_event judge(struct import *import, struct arrival *file,
                              const struct capstan_tier_stat *old)
 {
@@ -235,7 +238,7 @@ static enum sync_event judge(struct import *import, struct arrival *file,
     return SYNC_UNCHANGED;
 }
 
-/* Its mover could not fetch a file that this user may not read. */
+/* Fail a source that this user may not read: the mover could not fetch it. */
 static int check_readable(struct sync *sync, const struct arrival *file)
 {
     const struct fs_entry *entry = &file->item->entry;
@@ -346,7 +349,8 @@ static bool is_from(const struct capstan_origin *origin, const char *repository,
            origin_compare(origin, &source) != ORIGIN_OTHER;
 }
 
-/* An import deletes only the files that it has made, under their own names. */
+/* Allow --delete only for files that this import has made, under their own
+ * names. */
 static int may_delete(struct sync *sync, const struct item *there)
 {
     struct import *import = (struct import *)sync;
@@ -394,7 +398,7 @@ static void add_alias(struct import *import, const char *repository)
     import->aliases_len += size;
 }
 
-/* An absolute path without empty names and ".", in which links stay. */
+/* Make a path absolute, without empty names and "."; links are not resolved. */
 static void spell_out(const char *typed, char *path)
 {
     size_t used = *typed != '/' && getcwd(path, PATH_MAX) && path[1] != '\0'
@@ -434,7 +438,8 @@ static void read_aliases(struct import *import, struct capstan_session *session)
         import->attribute[0] = '\0';
 }
 
-/* If this fails, a later --delete tells of the files that it leaves. */
+/* Store the source's other names on the destination. If this fails, a later
+ * --delete reports the files that it leaves. */
 static void write_aliases(const struct import *import,
                           struct capstan_session *session)
 {
@@ -451,7 +456,8 @@ static void write_aliases(const struct import *import,
  * The run.
  */
 
-/* The deepest first, for a mode may close a directory. */
+/* Give an archive's directories their modes and times; the deepest first, since
+ * a mode may deny access. */
 static int restore_directories(const struct import *import,
                                struct capstan_session *session)
 {

@@ -57,7 +57,8 @@ static int compare_key(const void *key, const void *item)
     return rank(*a) - rank(*b);
 }
 
-/* S3 may have a directory and a file of one name: the directory comes first. */
+/* Compare items by key. S3 may have a directory and a file of one name: the
+ * directory comes first. */
 static int compare(const void *a_p, const void *b_p)
 {
     const struct item *a = a_p, *b = b_p;
@@ -128,7 +129,8 @@ static void find_parents(struct inventory *all)
     }
 }
 
-/* As list(); a directory of that name is not read. */
+/* List only the name `only`; a directory of that name is not read.
+ * @return as list(). */
 static int list_one(struct reader *reader)
 {
     struct fs *repo = reader->repo;

@@ -9,7 +9,8 @@
 #include "fs/side.h"
 #include "tools/sync/pass.h"
 
-/* @return the key of this directory among those that take part, or NULL. */
+/* Find a directory that is not excluded, by inode and atime.
+ * @return its key, or NULL. */
 static const char *find_key(const struct inventory *inventory, uint64_t ino,
                             int64_t atime_ns)
 {
@@ -63,7 +64,8 @@ static bool has_destination(const struct pass *pass,
     return !patterns_exclude(&pass->sync->options.patterns, path, true);
 }
 
-/* An import only adds names around its source, unless it deletes. */
+/* Fail if one side contains the other. An import may have its source inside the
+ * destination unless it deletes, since it only adds names. */
 int overlap_check(struct pass *pass)
 {
     struct sync *sync = pass->sync;

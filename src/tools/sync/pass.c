@@ -27,7 +27,7 @@
 #include "fs/walk.h"
 #include "tools/tier/origin.h"
 
-/* Another handle of the same place. @return NULL without memory. */
+/* Open another handle of the same repository. @return NULL without memory. */
 static struct fs *reopen(const struct fs *repo, struct capstan_session *session)
 {
     return repo->ops->is_flat ? fs_s3_clone(repo)
@@ -35,7 +35,8 @@ static struct fs *reopen(const struct fs *repo, struct capstan_session *session)
                                                repo->top, repo->is_stopped);
 }
 
-/* An import replaces only what it has made, so it guards no origins. */
+/* Set up a worker. An import replaces only files that it has made, so it guards
+ * no origins. */
 static struct worker worker_of(struct pass *pass,
                                struct capstan_session *session, struct fs *from,
                                struct fs *to)
@@ -59,7 +60,7 @@ static struct worker worker_of(struct pass *pass,
             .ctx = sync}};
 }
 
-/* An import reads no file of its source. */
+/* Create a thread's worker. An import reads no file, so it gets no source. */
 static int worker_create(void *ctx, struct capstan_session *session,
                          void **kit_out)
 {
@@ -172,7 +173,8 @@ static void refuse(struct pass *pass, struct item *item, const char *cause)
     pass->is_failed = true;
 }
 
-/* Bad names, conflicts and markers are left to the controlling host. */
+/* True if this host copies the item, with --hosts. Bad names, conflicts and
+ * markers are left to the controlling host. */
 static bool is_of_share(const struct sync *sync, const struct item *item)
 {
     const char *key = item->entry.key;
@@ -190,7 +192,7 @@ static bool is_copied(const struct sync *sync, const struct item *item)
            !(item->entry.type == FS_SYMLINK && sync->to->ops->is_flat);
 }
 
-/* Has S3 a directory of this name too? */
+/* True if the source, in S3, also has a directory of this name. */
 static bool is_second(const struct pass *pass, const struct item *item)
 {
     return item > pass->source->items &&
@@ -261,8 +263,9 @@ static void visit_all(struct pass *pass)
     pass_wait(pass);
 }
 
-/* An export makes no directory all of whose files it leaves out: its keeper may
- * have withdrawn it. Nor is an empty one, if only some files are wanted. */
+/* Mark the directories that are to be made. An export skips one whose files are
+ * all left out, since its owner may have removed it. With --include, empty ones
+ * are skipped too. */
 static void mark_needed(struct pass *pass)
 {
     struct inventory *source = pass->source;
@@ -304,7 +307,8 @@ static int make_directory(struct pass *pass, struct item *item)
     return 0;
 }
 
-/* An import replaces a file by a link only as it would delete it. */
+/* Remove what is in an item's way, and make it if it is a directory. An import
+ * replaces a file by a link only if it could delete the file. */
 static int prepare(struct pass *pass, struct item *item)
 {
     bool is_directory = item->entry.type == FS_DIRECTORY;
@@ -349,7 +353,8 @@ static void prepare_all(struct pass *pass)
     }
 }
 
-/* Only one process can replace a checkpoint in order: the controlling one. */
+/* Leave rewrites under a marker to the controlling host: only a single process
+ * can replace a checkpoint in order. */
 static void leave_checkpoints(struct pass *pass)
 {
     for (size_t i = 0; i < pass->there.count; i++) {
@@ -368,8 +373,8 @@ static void leave_checkpoints(struct pass *pass)
     }
 }
 
-/* What cannot be read there stays. It is a failure only if the source has
- * something for it. */
+/* Keep an unreadable entry of the destination. It is a failure only if the
+ * source has something below that name. */
 static void pass_over_there(void *ctx, const struct fs *repo, const char *key)
 {
     struct pass *pass = ctx;
@@ -494,7 +499,8 @@ struct gaps {
     bool is_short; /* of memory */
 };
 
-/* What is not listed must not count as deleted. --watch says it once. */
+/* Record an unreadable part of the source, which must not count as deleted.
+ * --watch reports it once. */
 static void pass_over(void *ctx, const struct fs *repo, const char *key)
 {
     struct gaps *gaps = ctx;
@@ -513,7 +519,8 @@ static void pass_over(void *ctx, const struct fs *repo, const char *key)
                                "cannot be read; --exclude leaves it out");
 }
 
-/* The source is no directory: take its parent, and of that only one name. */
+/* Sync a source that is a single file: open its parent, and take only that
+ * name. */
 static void try_single_file(struct sync *sync)
 {
     const struct fs *from = sync->from;
@@ -549,7 +556,8 @@ static void mark_gap(struct inventory *source, const char *key)
                                 : &source->has_gap) = true;
 }
 
-/* --watch and --if-exists expect that listed names may be missing. */
+/* Report the names of --files-from that the source lacks; not with --watch and
+ * --if-exists, which expect that. */
 static void find_listed(struct gaps *gaps, const struct inventory *source)
 {
     const struct sync_options *options = &gaps->sync->options;

@@ -54,7 +54,8 @@ static int add_name(struct patterns *all, const char *text)
     return 0;
 }
 
-/* Blanks and comments are rclone's; "- " and "+ " are rsync's, "!" is git's. */
+/* Parse a line of patterns or names. Blanks and comments are as in rclone; "- "
+ * and "+ " are rsync's, "!" is git's. */
 static int take_line(void *ctx, char *text, size_t line)
 {
     const struct list_reader *reader = ctx;
@@ -137,7 +138,7 @@ static int insert(struct patterns *all, char *key)
     }
 }
 
-/* @return what follows an absolute `top` in the name, or the name. */
+/* Strip an absolute `top` from the name, if it begins with that. */
 static const char *below(const char *name, const char *top)
 {
     size_t length = strlen(top);

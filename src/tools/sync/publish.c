@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The order in which copies get their names. Programs write the file last that
- * declares a checkpoint complete, so copies begin in the order of their times.
+ * Publishes copies in a safe order. Programs write the file last that declares
+ * a checkpoint complete, so copies begin in the order of their times.
  *
  *   - A marker is the youngest file of its directory, or has a well-known name.
  *     It waits for all older files at and below that directory. One of those
@@ -43,7 +43,7 @@ struct step {
     bool is_named, is_marker, must_withdraw, is_over;
 };
 
-/* What concerns a directory and all below it; indices are of steps. */
+/* The state of a directory and all below it; indices are of steps. */
 struct folder {
     struct step *markers;
     size_t count, rewrites;        /* so far, while the steps are planned */
@@ -74,8 +74,8 @@ static bool has_name(const char *key, const char *const *patterns)
     return *patterns != NULL;
 }
 
-/* Of PyTorch, DeepSpeed, Megatron, Hugging Face, TensorFlow, Orbax and Spark.
- */
+/* Match the marker names of PyTorch, DeepSpeed, Megatron, Hugging Face,
+ * TensorFlow, Orbax and Spark. */
 bool publish_is_marker(const char *key)
 {
     static const char *const names[] = {".metadata",
@@ -136,7 +136,8 @@ static struct folder *above(const struct queue *queue,
     return index != SIZE_MAX ? &queue->folders[index] : NULL;
 }
 
-/* Times may be coarse: then markers come last, the outermost at the end. */
+/* Compare steps by time. Times may be coarse: among equal ones markers come
+ * last, the outermost at the end. */
 static int by_age(const void *a_p, const void *b_p)
 {
     const struct step *a = a_p, *b = b_p;
@@ -170,7 +171,8 @@ static void raise_time(int64_t *latest_ns, int64_t time_ns)
         *latest_ns = time_ns;
 }
 
-/* A marker that waits longer takes the markers above it along. */
+/* Order each named marker after the younger files that it must wait for, and
+ * postpone the markers above it as well. */
 static void postpone_markers(struct queue *queue)
 {
     bool is_flat = queue->pass->sync->from->ops->is_flat;
@@ -255,7 +257,8 @@ static void lower(size_t *least, size_t index)
         *least = index;
 }
 
-/* An item that is not done holds others back, as its `hold` says. */
+/* End a step, and wake its waiters. An item that is not done holds others back,
+ * as its `hold` says. */
 static void end(struct step *step)
 {
     struct queue *queue = step->queue;
@@ -298,7 +301,8 @@ static bool is_held(const struct step *step)
     return folder != NULL && publish_is_rewrite(step->item);
 }
 
-/* @param is_waiting  for the older steps. @return false: it is held back. */
+/* True unless the step is held back.
+ * @param is_waiting  first wait for the older steps. */
 static bool may_go(struct step *step, bool is_waiting)
 {
     struct queue *queue = step->queue;
@@ -332,8 +336,8 @@ static bool is_after_markers(const struct step *step)
     return at == NULL;
 }
 
-/* Of a file that has changed during its copy: true for a log, and for a new file
- * that is younger than all markers or, with --watch, has gone. */
+/* True if a file that changed during its copy belongs to no checkpoint: a log,
+ * or a new file that is younger than all markers or, with --watch, has gone. */
 static bool is_no_part(struct worker *worker, const struct step *step)
 {
     struct fs_entry now = step->item->entry;
@@ -347,7 +351,8 @@ static bool is_no_part(struct worker *worker, const struct step *step)
                : is_after_markers(step);
 }
 
-/* A file that will fail again must not stop the export for ever. */
+/* Decide what a failed copy holds back. A file that will fail again must not
+ * stop the export for ever. */
 static void judge_failure(struct worker *worker, struct step *step, int code)
 {
     if (code == -ESTALE && is_no_part(worker, step))
@@ -356,7 +361,7 @@ static void judge_failure(struct worker *worker, struct step *step, int code)
         step->item->hold = HOLD_ALL;
 }
 
-/* @return false: the step is to end. */
+/* Stage a step's file. @return false: the step is to end. */
 static bool stage(struct worker *worker, struct step *step,
                   struct transfer *transfer)
 {
@@ -373,7 +378,8 @@ static bool stage(struct worker *worker, struct step *step,
     return rc == 0;
 }
 
-/* A staged file whose job is dropped is left to discard_staged(). */
+/* Free a step's transfer, and end the step. A staged file whose job is dropped
+ * is left to discard_staged(). */
 static int finish(struct worker *worker, struct step *step,
                   struct transfer *transfer)
 {
@@ -420,7 +426,8 @@ static int copy_job(struct worker *worker, void *job)
     return finish(worker, step, transfer);
 }
 
-/* --watch publishes one file after the other. */
+/* A step's size for batching, or CREW_ALONE if it cannot be batched, as with
+ * --watch, which publishes one file after the other. */
 static uint64_t weigh_step(const void *job)
 {
     const struct step *step = job;
@@ -457,7 +464,8 @@ static void find_wave(struct step *const *steps, size_t count, bool *is_due,
     pthread_mutex_unlock(&queue->lock);
 }
 
-/* @param rc  as copy_batch_result(). */
+/* End a step of a batch, or copy its file by itself.
+ * @param rc  as copy_batch_result(). */
 static int end_batched(struct worker *worker, struct step *step,
                        struct transfer *transfer, int rc)
 {
@@ -524,7 +532,8 @@ static void run_steps(struct queue *queue, pass_job_fn *job, size_t first,
     queue->pass->batching = NULL;
 }
 
-/* @return where staging ends: behind the last marker, or at a limit. */
+/* The end of the steps to stage ahead: after the last marker that is to be
+ * removed, or at a limit. */
 static size_t staging_end(const struct queue *queue, size_t first)
 {
     bool is_flat = queue->pass->sync->to->ops->is_flat;
@@ -543,7 +552,7 @@ static size_t staging_end(const struct queue *queue, size_t first)
     return behind;
 }
 
-/* The youngest goes first, as it came last. */
+/* Remove the old markers; the youngest first, since it was written last. */
 static void withdraw_markers(struct queue *queue)
 {
     for (size_t i = 0; i < queue->count; i++) {
@@ -565,7 +574,8 @@ static void withdraw_markers(struct queue *queue)
     }
 }
 
-/* Renames are quick, and no signal is to come between them. */
+/* Publish the staged files on this thread: renames are quick, and a signal must
+ * not stop them halfway. */
 static void commit_staged(struct queue *queue, size_t first, size_t behind)
 {
     for (size_t i = first; i < behind && !queue->pass->sync->to->ops->is_flat;

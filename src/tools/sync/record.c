@@ -26,7 +26,7 @@
 
 enum { IS_EXPORT = 1, IS_RACY = 2, HAS_REPLACED = 4 };
 
-/* Servers differ in whether an ETag has quotes. */
+/* Hash an ETag without its quotes, which only some servers send. */
 static uint64_t hash_etag(const char *etag)
 {
     etag += *etag == '"';
@@ -95,7 +95,8 @@ static bool decode(const char *text, struct record *record)
            decode_version(&text, &record->replaced);
 }
 
-/* The file has taken the place of an imported one: that was a copy too. */
+/* Make a record from the attribute of a file that has replaced an imported one:
+ * the import was a copy too. */
 static bool decode_import(char *text, const char *path, struct record *record)
 {
     char *line = strchr(text, '\n');
@@ -154,7 +155,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
     return is_no_failure(rc) ? 0 : rc;
 }
 
-/* Records have no age, so any of the others goes. */
+/* Remove records until one more fits. They have no age, so any may go. */
 static void make_room(struct capstan_session *session, uint64_t ino,
                       const char *own)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a sync counts and says, from any of its threads.
+ * Counts and reports the events of a sync, from any of its threads.
  */
 #include <errno.h>
 #include <stdarg.h>
@@ -58,8 +58,8 @@ void sync_tell(struct sync *sync, const struct fs *repo, const char *key,
     fprintf(stderr, "capstan: %s/%s: %s\n", repo->top, key, text);
 }
 
-/* A file that changed, is cold or private, or has a bad name, says nothing of
- * the others. */
+/* True if the error is likely to hit other files too. A file that changed, is
+ * cold or private, or has a bad name, says nothing of the others. */
 static bool concerns_all(const struct sync *sync, const struct fs *repo)
 {
     return repo->code != -ESTALE && repo->code != -EINVAL &&

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which of the files that have rested --watch exports now. Nobody tells it
- * where a checkpoint begins and ends, so it keeps the destination's old files
- * while there is a sign that the program is still at work. A rewritten file
- * waits
+ * Decides which of the files that have stopped changing --watch exports now. It
+ * cannot know where a checkpoint begins and ends, so it keeps the destination's
+ * old files while there is a sign that the program is still at work. A
+ * rewritten file waits
  *
  *   - while it, or one beside it, is open after it was emptied;
  *   - while a marker above it has left the source, but not the destination;
  *   - while another file is being rewritten;
  *   - for a minute, while a new file grows beside it, or while a marker above
- * it is older than it and has not been written anew.
+ *     it is older than it and has not been written anew.
  *
  * The first two hold in the last pass too, which then fails. A file that is
  * being written also holds back all that is younger. Logs, and small files that
@@ -26,7 +26,7 @@
 
 #define CHATTER_LOOKS 3
 
-/* Of a directory. */
+/* The signs of a program's work in one directory. */
 struct signs {
     bool has_open, has_growing, has_lost_marker, has_marker;
     int64_t marker_ns; /* of one that is exported and has not changed */
@@ -126,7 +126,8 @@ static const char *find_obstacle(const struct survey *survey,
     return NULL;
 }
 
-/* The old file was complete before the marker, and the new one is not. */
+/* True if the old file was complete before an exported marker, and the new one
+ * is younger than that marker. */
 static bool awaits_marker(const struct survey *survey, const struct item *item)
 {
     int64_t old_ns = item->history.has_exported

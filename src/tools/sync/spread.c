@@ -108,7 +108,7 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
     write_input(script, &options->patterns);
 }
 
-/* @return 0, or -1 if a host has not done all of its share. */
+/* Run each host's share. @return 0, or -1 if a host has not done all of it. */
 static int run_hosts(struct sync *sync, const struct hosts *hosts)
 {
     struct agent *agents = mem_calloc(hosts->count, sizeof(*agents));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a sync adds to the copy of a file (tools/copy): its record, the naming
- * of losses and conflicts, --verify, and the counts.
+ * Adds the parts of a sync to the copy of a file (tools/copy): its record,
+ * reports of overwrites and conflicts, --verify, and the counts.
  */
 #include <errno.h>
 #include <unistd.h>
@@ -13,7 +13,8 @@
 
 #define TICK_NS 20000000 /* of file systems whose times have fractions */
 
-/* A write in the tick of the file's time would not change that. */
+/* Wait until the clock tick of a file's mtime is over: a write in that tick
+ * would not change the mtime. */
 static void await_tick(int64_t mtime_ns)
 {
     int64_t now = (int64_t)clock_wall(clock_real());
@@ -48,8 +49,9 @@ static void fill_record(struct transfer *transfer)
     }
 }
 
-/* Before the copy shows, so that a command that is killed leaves a record that
- * fits. A new file in the cluster also takes over the old one's. */
+/* Write the record before the copy is published, so that a killed command
+ * leaves one that fits. A new file in the cluster also inherits the old one's
+ * records. */
 static int record_ahead(struct worker *worker, struct transfer *transfer)
 {
     const struct fs_entry *there = transfer->copy.there;
@@ -110,7 +112,8 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
     return worker->copier.failed == worker->from ? rc : -EIO;
 }
 
-/* The loss is named first, so that no kill comes between. */
+/* Report each overwrite before the rename, so that a killed sync never
+ * overwrites silently. */
 void transfer_tell_loss(void *sync_p, const struct copy *copy)
 {
     struct item *item = ((const struct transfer *)copy)->item;
@@ -124,7 +127,7 @@ void transfer_tell_loss(void *sync_p, const struct copy *copy)
     item->loss = NULL;
 }
 
-/* Say and count a failure of the copier. @return 0 or -1. */
+/* Print and count a failure of the copier, if `rc` is one. @return 0 or -1. */
 static int judge(struct worker *worker, struct item *item, int rc)
 {
     if (rc == -EEXIST)
@@ -152,7 +155,8 @@ int transfer_withdraw(struct worker *worker, struct item *item)
     return 0;
 }
 
-/* With its ETag in the record, the next sync need not ask for the object. */
+/* Record, verify and count a copy. With its ETag in the record, the next sync
+ * need not ask for the object. */
 int transfer_conclude(struct worker *worker, struct transfer *transfer)
 {
     const struct copy *copy = &transfer->copy;
@@ -179,7 +183,8 @@ int transfer_conclude(struct worker *worker, struct transfer *transfer)
     return 0;
 }
 
-/* Another sync of the same source may have been quicker. */
+/* True if the destination has this version already, as when another sync of the
+ * same source was quicker. */
 static bool is_there_already(struct fs *to, const struct fs_entry *entry)
 {
     struct fs_entry now = {.key = entry->key};

@@ -114,7 +114,8 @@ static void forget_markers(struct watch *watch, const struct inventory *now)
         }
 }
 
-/* @return 0 or -ENOMEM. */
+/* Record the names and markers that have left the source.
+ * @return 0 or -ENOMEM. */
 static int note_losses(struct watch *watch, const struct inventory *now)
 {
     watch->has_lost = false;
@@ -167,7 +168,7 @@ static void look(struct sync *sync, struct watch *watch)
     for (size_t i = 0; rc == 0 && i < watch->known.count; i++) {
         const struct item *item = &watch->known.items[i];
 
-        /* What has failed, and what that holds back, waits for the retry. */
+        /* Failed items, and those they hold back, wait for the retry. */
         is_due |= item->state == ITEM_DUE && item->entry.type != FS_DIRECTORY &&
                   (is_retry || item->history.rests <= 1);
         watch->is_behind |= item->state == ITEM_DUE;
@@ -183,7 +184,8 @@ static void look(struct sync *sync, struct watch *watch)
         watch->looks_since_failure = 0;
 }
 
-/* Every file is compared anew, and none has to rest. */
+/* Run the last pass, which compares every file anew, and does not wait for
+ * files to stop changing. */
 static int last_pass(struct sync *sync, struct watch *watch)
 {
     watch->is_last = true;
@@ -204,7 +206,7 @@ static int last_pass(struct sync *sync, struct watch *watch)
                : -1;
 }
 
-/* @return false: it is time to end. */
+/* Sleep until the next listing. @return false: it is time to end. */
 static bool rest(const struct export_record *record)
 {
     for (unsigned done = 0; !tool_interrupted() && !exports_is_ending(record);
@@ -223,7 +225,7 @@ int sync_watch(struct sync *sync, int ready_fd)
     struct export_record record;
     int rc;
 
-    /* A wrong name or secret is to fail the command, not its background. */
+    /* Fail on a wrong name or secret while the command still waits. */
     if (sync_once(sync, SYNC_CHECK) != 0 ||
         exports_register(&options->place, options->source, options->destination,
                          &record) != 0)
