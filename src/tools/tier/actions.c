@@ -94,7 +94,7 @@ static const char *state_word(const struct capstan_tier_stat *st)
     }
 }
 
-/* Listings have one worker. */
+/* Print a file's state. Needs no lock, since listings have one worker. */
 static void print_file(struct json *json, const struct job *job,
                        const struct capstan_tier_stat *st)
 {
@@ -133,7 +133,8 @@ static bool is_in_archive(const struct tier_task *task,
            strcmp(st->origin.repository, task->repository) == 0;
 }
 
-/* An object that has gone cold is where its owner wants it. */
+/* True if the file has to be archived. An object in cold storage counts as
+ * archived: its owner wants it there. */
 static bool needs_upload(const struct tier_task *task, struct kit *kit,
                          const struct capstan_tier_stat *st)
 {
@@ -145,7 +146,7 @@ static bool needs_upload(const struct tier_task *task, struct kit *kit,
     return rc != 0 && rc != -ENOMEDIUM;
 }
 
-/* Is there something to do? DONE: yes. */
+/* Decide whether the action applies to a file. @return DONE if it does. */
 static enum outcome judge(const struct tier_task *task, struct kit *kit,
                           const struct job *job,
                           const struct capstan_tier_stat *st)
@@ -237,7 +238,7 @@ static void describe_file(struct run *run, const struct job *job,
     manifest_add(&run->manifest, &entry);
 }
 
-/* @param st  kept up to date. */
+/* Apply the action to one file. @param st  kept up to date. */
 static enum outcome do_job(struct run *run, struct capstan_session *session,
                            struct kit *kit, struct job *job,
                            struct capstan_tier_stat *st)
@@ -316,8 +317,9 @@ static uint64_t weigh(void *ctx, const void *job)
                : CREW_ALONE;
 }
 
-/* Movers take prefetches in batches, and awaited files one by one. So queue all
- * before waiting for the first. Failures are left to work(). */
+/* Fetch several files. All are queued before the first is waited for, since
+ * movers take prefetches in batches, and awaited files one by one. Failures are
+ * left to work(). */
 static int fetch_many(void *ctx, struct capstan_session *session, void *kit,
                       void **jobs, size_t count)
 {
@@ -350,7 +352,8 @@ static int fail(struct run *run, const char *path, int code)
     return -1;
 }
 
-/* A directory or a symbolic link. A listing lacks a directory's last change. */
+/* Add a directory or symbolic link to the manifest. Its stat is read anew,
+ * since a listing lacks a directory's last change. */
 static int describe(struct run *run, const char *real)
 {
     char target[PATH_MAX];
@@ -376,7 +379,7 @@ static int describe(struct run *run, const char *real)
     return 0;
 }
 
-/* Set real_top. A link at the end is not followed, as the walk has it. */
+/* Resolve `top` into real_top. As in the walk, a link at its end stays. */
 static int resolve_top(struct run *run, const char *top)
 {
     char rest[PATH_MAX], target[PATH_MAX], *real = run->real_top, *name = rest;
@@ -459,7 +462,8 @@ static int found(void *ctx, const struct walk_entry *entry)
     return 0;
 }
 
-/* Also after a signal, or a failure, if files have reached the archive. */
+/* Store the manifest; also after a signal or a failure, if files have reached
+ * the archive. */
 static int store_manifest(struct run *run, int64_t start_ns)
 {
     struct tier_task *task = run->task;

@@ -66,8 +66,9 @@ static uint64_t cluster_of(const struct archive *archive)
     return cluster.digest;
 }
 
-/* Those who may enter a directory in the cluster may use its counterpart, as far
- * as the umask allows. Others must not see its files there either. */
+/* The mode for an archive's directory. Users who may enter the directory in the
+ * cluster may use its counterpart, as far as the umask allows; others must not
+ * see its files there either. */
 static uint32_t directory_mode(const struct archive *archive, const char *path,
                                unsigned depth)
 {
@@ -84,7 +85,7 @@ static uint32_t directory_mode(const struct archive *archive, const char *path,
                                                          : 0;
 }
 
-/* A symbolic link among the key's directories is refused.
+/* Make the directories of a key; a symbolic link among them is refused.
  * @param path  of the file in the cluster, or NULL. */
 static int make_directories(const struct archive *archive, char *key,
                             const char *path)
@@ -110,14 +111,15 @@ static int make_directories(const struct archive *archive, char *key,
     return rc;
 }
 
-/* S3 tells only those who may list a bucket that a key is missing. */
+/* True if stat() suggests a missing key. S3 answers EACCES instead to users who
+ * may not list the bucket. */
 static bool seems_free(const struct fs *repo, int rc)
 {
     return rc == -ENOENT || (rc == -EACCES && repo->ops->is_flat);
 }
 
 /*
- * README and manifests.
+ * Make the key of the README or of a manifest.
  */
 
 static void name_own(const struct archive *archive, const char *name, char *key)
@@ -126,7 +128,7 @@ static void name_own(const struct archive *archive, const char *name, char *key)
              cluster_of(archive), name);
 }
 
-/* Write it under a free key, and read it back. */
+/* Write a text under a free key, and read it back. */
 static int put_text(const struct archive *archive, char *key, const char *text,
                     size_t size)
 {
@@ -147,7 +149,8 @@ static int put_text(const struct archive *archive, char *key, const char *text,
     return rc != 0 ? rc : fs_verify(repo, &entry, size, crc32c(0, text, size));
 }
 
-/* This also tries the credentials, so that wrong ones seal no file. */
+/* Write the README unless it exists. This also tests the credentials, so that
+ * wrong ones seal no file. */
 static int begin(struct archive *archive)
 {
     struct fs *repo = archive->repo;
@@ -169,7 +172,8 @@ static int keep_last(void *last, const struct fs_entry *entry)
     return 0;
 }
 
-/* Without the right to list, none is known. */
+/* True if the newest manifest's name has this ending; false without the right
+ * to list. */
 static bool is_last(const struct archive *archive, const char *ending)
 {
     char top[PATH_MAX], last[OWN_KEY_MAX] = "", error[FS_ERROR_MAX];
@@ -218,7 +222,8 @@ int archive_manifest(struct archive *archive, struct manifest *manifest)
  * Files.
  */
 
-/* S3 takes only UTF-8. The inode's number keeps keys apart. */
+/* Replace bytes that are not UTF-8, which S3 refuses. The inode's number keeps
+ * keys apart. */
 static void make_utf8(char *key)
 {
     for (size_t left = strlen(key), len; left > 0; key += len, left -= len)
@@ -273,7 +278,8 @@ static int send_bytes(struct upload *upload)
     return 0;
 }
 
-/* @return 0, KEY_TAKEN, or INT_MAX: the file cannot be read. */
+/* Compare a chunk of the object with the file.
+ * @return 0, KEY_TAKEN, or INT_MAX: the file cannot be read. */
 static int compare_chunk(void *ctx, uint64_t offset, const void *bytes,
                          size_t length)
 {
@@ -315,7 +321,8 @@ static int try_key(struct upload *upload)
                                                  : KEY_TAKEN;
 }
 
-/* A key that another run has just written may have this file: look again. */
+/* Store the file under the first key that is free or has its bytes. A key that
+ * another run has just written is tried again, since it may have this file. */
 static int store(struct upload *upload)
 {
     char *end = upload->key + strlen(upload->key);

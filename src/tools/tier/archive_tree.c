@@ -44,7 +44,8 @@ static int no_memory(const struct archive_listing *listing)
     return fs_fail(listing->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
 }
 
-/* Takes the text, which may be NULL. @return it, or NULL. */
+/* Own a text, which may be NULL, until the listing is freed.
+ * @return the text, or NULL. */
 static char *keep(struct archive_listing *listing, char *text)
 {
     if (text != NULL && mem_reserve(&listing->texts, &listing->texts_room,
@@ -102,7 +103,7 @@ static bool was_passed(const struct archive_listing *listing, const char *key,
                    by_number) != NULL;
 }
 
-/* Is it CLUSTER/.capstan-archive, or below? */
+/* True if the key is CLUSTER/.capstan-archive, or below it. */
 static bool is_own(const char *key)
 {
     size_t len = strlen("/" FS_MANIFESTS);
@@ -143,7 +144,8 @@ static int see(void *ctx, const struct fs_entry *entry)
     return listing->found(listing->ctx, entry);
 }
 
-/* There is no archive. found() may turn down what is below a directory. */
+/* Pass the held entries on unchanged, when there is no archive. found() may
+ * skip the contents of a directory. */
 static int pass_held_on(const struct archive_listing *listing)
 {
     const char *skipped = "";
@@ -233,7 +235,8 @@ static int by_last_name(const void *a_p, const void *b_p)
     return strcmp(last_name(a->key), last_name(b->key));
 }
 
-/* The last one whose name begins as `only` does. @return count: there is none. */
+/* The index of the last manifest whose name begins as `only` does; nmanifests
+ * if there is none. */
 static size_t choose(const struct archive_tree *tree,
                      const struct fs_entry *all)
 {
@@ -274,7 +277,8 @@ static int read_manifests(struct archive_listing *listing)
     return rc;
 }
 
-/* With the directories above it, unless the name before has them too. */
+/* Add a name that no manifest describes, and the directories above it unless
+ * the previous name has them too. */
 static int add_undescribed(struct archive_listing *listing, const char *path,
                            const struct fs_entry *object, bool is_raw)
 {
@@ -341,7 +345,7 @@ static int by_path_and_rank(const void *a_p, const void *b_p)
     return strcmp(b->entry.text, a->entry.text);
 }
 
-/* In sorted order: is its directory this one, or one above it? */
+/* True if the path's parent is `directory` or above it; paths come sorted. */
 static bool follows(const char *path, const char *directory)
 {
     size_t len = (size_t)(last_name(path) - path);

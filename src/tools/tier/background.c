@@ -72,7 +72,7 @@ static bool is_setting(const char *word)
     return strncmp(word, "AWS_", 4) == 0;
 }
 
-/* A file that cannot be read has no words. */
+/* Read a file's NUL-separated words. One that cannot be read has none. */
 static struct words read_words(const char *path)
 {
     struct words words = {.len = 0};
@@ -145,7 +145,7 @@ static char **vector_of(const struct words *words)
     return vector;
 }
 
-/* The record's settings replace all of this process's. */
+/* Start a mover from its record, whose settings replace this process's. */
 static int launch(const struct home *home, const struct words *record)
 {
     struct deploy_program program = {.directory = home->root};
@@ -226,7 +226,8 @@ static void add_settings(struct words *record)
     }
 }
 
-/* These are kept one by one; the others are replaced together. */
+/* True for options about the bucket. These are kept one by one; the others are
+ * replaced together. */
 static bool is_about_bucket(const char *word)
 {
     return strncmp(word, "--sse", 5) == 0 || strcmp(word, "--requester-pays") == 0;
@@ -259,7 +260,8 @@ static void add_options(struct words *record, const struct option_row *row,
             add(record, word);
 }
 
-/* Keys that this process lacks do not count. */
+/* True if the process has the same AWS keys as ours. Keys that we lack do not
+ * count. */
 static bool has_our_keys(pid_t pid)
 {
     char path[PATH_MAX];
@@ -283,7 +285,9 @@ static bool is_bucket(const char *repository)
     return strncmp(repository, FS_S3, strlen(FS_S3)) == 0;
 }
 
-/* @param fd  of the record, locked. */
+/* Write the record, and start the mover unless it runs with the same record and
+ * keys.
+ * @param fd  of the record, locked. */
 static int start(const struct home *home, int fd, const char *path,
                  const char *repository, const struct option_row *rows,
                  bool is_reached)
@@ -341,7 +345,8 @@ static int stop_at_first(void *ctx, const struct capstan_tier_entry *entry)
     return entry->size > 0;
 }
 
-/* @return 1, 0, or -1. */
+/* Check whether any file has its origin in the repository.
+ * @return 1, 0, or -1. */
 static int has_files(const struct tool_place *place, const char *repository)
 {
     struct capstan_session *session;
@@ -397,7 +402,9 @@ int background_stop(const struct tool_place *place, const char *repository)
     return -1;
 }
 
-/* @param dir  may be NULL; closed at the end. @return false: the end. */
+/* Set home->name to the next mover's record.
+ * @param dir  may be NULL; closed at the end.
+ * @return false: there is no more. */
 static bool next_record(DIR *dir, struct home *home)
 {
     const struct dirent *entry;

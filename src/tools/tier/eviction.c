@@ -6,7 +6,8 @@
  * file go.
  *
  * Servers count reads in memory, until the owner asks. So every survey asks for
- * the unread files: after a restart they would be kept as if nobody had come.
+ * the unread files: after a restart they would be kept as if they had never
+ * been read.
  */
 #include "tools/tier/eviction.h"
 
@@ -56,7 +57,8 @@ struct devices {
     uint64_t lacking; /* what has to go so that refused writes fit */
 };
 
-/* Files are spread evenly, so each target takes what the fullest one takes. */
+/* Add one target's free and lacking space to the totals. Files are spread
+ * evenly, so each target takes only what the fullest one takes. */
 static void see_target(const struct capstan_answer *answers, size_t count,
                        size_t i, struct devices *all)
 {
@@ -95,8 +97,9 @@ static int measure_devices(struct capstan_session *session, struct devices *all)
     return rc;
 }
 
-/* Bytes that are written meanwhile must not count as ours and as free. Nothing
- * goes for a write that would not fit anyway. */
+/* Compute the space. Our bytes are counted first, so that those written
+ * meanwhile do not count as both ours and free. Nothing is released for a write
+ * that would not fit anyway. */
 static int measure(struct eviction *eviction, struct capstan_session *session)
 {
     uint64_t ours, limit = eviction->options->space;
@@ -144,7 +147,8 @@ static bool is_older(int64_t stamp_ns, uint64_t age_sec)
            (int64_t)(age_sec * NS_PER_SEC);
 }
 
-/* The mover of a directory knows no endpoint: it would ask AWS. */
+/* True if this mover can check files in that repository. The mover of a
+ * directory knows no S3 endpoint, and would ask AWS. */
 static bool can_ask(const struct mover_options *options, const char *repository)
 {
     return repository[0] == '/' || options->repository[0] != '/';
@@ -209,7 +213,7 @@ static int survey_read(struct eviction *eviction,
     return 0;
 }
 
-/* With the lock. */
+/* Account for a released file. The caller holds the lock. */
 static void note_release(struct eviction *eviction, uint64_t ino,
                          const struct capstan_tier_stat *st)
 {
@@ -224,7 +228,8 @@ static void note_release(struct eviction *eviction, uint64_t ino,
     eviction->moved_ns = tool_now_ns();
 }
 
-/* With the lock. Would this file complete a third round of a few files? */
+/* True if this fetch would complete a third round of a few files that displace
+ * each other. The caller holds the lock. */
 static bool thrashes(const struct eviction *eviction, uint64_t ino)
 {
     unsigned distinct = 0;
@@ -243,7 +248,8 @@ static bool thrashes(const struct eviction *eviction, uint64_t ino)
     return false;
 }
 
-/* @return 0, -EBUSY (it is being read), or why it has to stay. */
+/* Release a file if its origin still has it.
+ * @return 0, -EBUSY (it is being read), or why it has to stay. */
 static int release(struct eviction *eviction, struct capstan_session *session,
                    struct origin_checker *checker, const struct file *file)
 {
@@ -279,7 +285,8 @@ static int release(struct eviction *eviction, struct capstan_session *session,
     return rc;
 }
 
-/* @param is_draining  the high mark was passed; kept up to date. */
+/* True if the file is to be released now.
+ * @param is_draining  the high mark was passed; kept up to date. */
 static bool must_go(struct eviction *eviction, const struct file *file,
                     bool *is_draining)
 {
@@ -312,7 +319,7 @@ static void release_due(struct eviction *eviction,
     origin_checker_reset(&checker);
 }
 
-/* Might something have to go, or a queued prefetch get room? */
+/* True if a file may have to be released, or a queued prefetch lacks room. */
 static bool is_tight(struct eviction *eviction, struct capstan_session *session)
 {
     struct capstan_tier_summary queue;
@@ -342,8 +349,8 @@ static int make_room(struct eviction *eviction, struct capstan_session *session,
     return rc;
 }
 
-/* Unless a fetch waits, surveys take a fifth of the time at most, and become
- * rarer the longer nothing has moved. */
+/* Measure, and survey when that is due. Unless a fetch waits, surveys take a
+ * fifth of the time at most, and become rarer the longer nothing has moved. */
 int eviction_tend(struct eviction *eviction, struct capstan_session *session)
 {
     uint64_t age_ns = eviction->options->release_after * NS_PER_SEC / 2;

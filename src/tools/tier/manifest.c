@@ -48,7 +48,7 @@ static void print_field(FILE *out, const char *text, char end)
     putc(end, out);
 }
 
-/* @return the text of a memory stream, or NULL. */
+/* Close a memory stream. @return its text, or NULL. */
 static char *close_stream(FILE *out, char **text_p)
 {
     bool is_short = ferror(out);
@@ -140,7 +140,7 @@ static char *take_field(char **line_p)
     return field;
 }
 
-/* Further fields are left to later releases. */
+/* Parse one line. Further fields, of later releases, are ignored. */
 static bool decode_line(char *line, struct manifest_entry *entry)
 {
     const char *fields[8], *type;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Fetching. A thread that has claimed a file starts another if none is idle, so
- * large files hold up no others until --jobs are at work. Only one thread at a
- * time asks for prefetches, so that their room is not given twice, and they
- * leave three quarters of the threads to readers that wait.
+ * Fetches files. A thread that has claimed a file starts another if none is
+ * idle, so large files hold up no others until --jobs are at work. Only one
+ * thread at a time asks for prefetches, so that their room is not given twice,
+ * and they leave three quarters of the threads to readers that wait.
  *
  * A small prefetch takes others along that are queued already. The thread
  * copies such a batch file by file, and ends all together. A reader may begin
@@ -117,7 +117,8 @@ static void end_batch_if_due(struct worker *worker)
         end_batch(worker);
 }
 
-/* Called during every wait, it also keeps the leases and the batch's time. */
+/* True if the fetch has to stop. Called during every wait, it also renews the
+ * lease, and ends a batch that is due. */
 static bool is_stopped(void)
 {
     end_batch_if_due(this_worker);
@@ -126,7 +127,9 @@ static bool is_stopped(void)
             capstan_fetch_renew(this_worker->fetch) == -ESTALE);
 }
 
-/* The remedy always fits; a long cause loses its beginning. @return -1. */
+/* Set the failure's text. The remedy always fits; a long cause loses its
+ * beginning.
+ * @return -1. */
 static int fail(struct worker *worker, const char *cause, const char *remedy)
 {
     size_t room = sizeof(worker->failure) - strlen(remedy) - 1,
@@ -155,7 +158,8 @@ static int fail_in_repository(struct worker *worker)
     return -1;
 }
 
-/* Have the rest of the file let in, again if a target has refused it. */
+/* Wait for room for the rest of the file.
+ * @param is_refused  a target has refused a write. */
 static int enter(struct worker *worker, bool is_refused)
 {
     uint64_t rest = worker->info.size - worker->written;
@@ -206,8 +210,9 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     return 0;
 }
 
-/* Some file systems keep times in steps of one or two seconds. A file that is
- * read sooner could change again under the same time. */
+/* Wait until a recent mtime in whole seconds has aged. Some file systems keep
+ * times in steps of one or two seconds, so a file that is read sooner could
+ * change again under the same time. */
 static void outwait_time(struct worker *worker, int64_t mtime_ns)
 {
     int64_t age_ns = (int64_t)clock_wall(clock_real()) - mtime_ns;
@@ -218,7 +223,7 @@ static void outwait_time(struct worker *worker, int64_t mtime_ns)
     usleep((useconds_t)((COARSE_NS - age_ns) / 1000));
 }
 
-/* @return 0 if the file is whole. */
+/* Copy the claimed file from the repository. @return 0 if it is whole. */
 static int copy_in(struct worker *worker)
 {
     const struct mover_options *options = &worker->mover->options;
@@ -241,8 +246,8 @@ static int copy_in(struct worker *worker)
     return rc < 0 ? fail_in_repository(worker) : rc;
 }
 
-/* A file that fails ends at once; a whole one waits for the end of the batch.
- */
+/* Copy one file of the batch. A failed fetch ends at once; a whole file waits
+ * for the end of the batch. */
 static void copy_file(struct worker *worker, size_t index)
 {
     struct capstan_batch_fetch *file = &worker->batch[index];
@@ -267,7 +272,8 @@ static void copy_file(struct worker *worker, size_t index)
         mover_log("failed %s: %s", worker->info.origin.key, worker->failure);
 }
 
-/* Each prefetching thread may fill its part of the room. */
+/* How many files the next batch may claim. Each prefetching thread may fill its
+ * part of the room. */
 static size_t batch_files(struct mover *mover)
 {
     uint64_t files = eviction_prefetch_bytes(&mover->eviction) /
@@ -280,7 +286,8 @@ static size_t batch_files(struct mover *mover)
     return files > 1 ? files : 1;
 }
 
-/* A batch doubles at most, so a short queue costs few claims in vain. */
+/* Size the next batch by this one's speed. It doubles at most, so a short queue
+ * costs few claims in vain. */
 static void size_next_batch(struct mover *mover, size_t copied,
                             uint64_t took_ns)
 {
@@ -315,7 +322,7 @@ static void fetch(struct worker *worker)
 
 static void *work(void *arg);
 
-/* With the lock. */
+/* Start another fetching thread. The caller holds the lock. */
 static void start_thread(struct mover *mover)
 {
     pthread_t thread;
@@ -327,7 +334,8 @@ static void start_thread(struct mover *mover)
     mover->idle++;
 }
 
-/* @param is_prefetch_out  it counts among `prefetching`. */
+/* Claim the next file.
+ * @param is_prefetch_out  set if it counts among `prefetching`. */
 static int claim(struct worker *worker, bool *is_prefetch_out)
 {
     struct mover *mover = worker->mover;
@@ -426,7 +434,8 @@ static void *archive_by_age(void *arg)
     return NULL;
 }
 
-/* Its starter writes the file just after the start. */
+/* True if the pid file is gone or names another process; never in the first 10
+ * s, since the starter writes it just after the start. */
 static bool is_replaced(const char *pid_file, uint64_t start_ns)
 {
     FILE *file = fopen(pid_file, "re");

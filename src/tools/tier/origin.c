@@ -92,7 +92,8 @@ static uint64_t hash_of(uint64_t seed, const char *text)
     return hash_name(seed, text, strlen(text));
 }
 
-/* @param import  IMPORT_MAX bytes; "" if it was not imported. */
+/* Write the hashes that identify a file's import.
+ * @param import  IMPORT_MAX bytes; "" if it was not imported. */
 static void describe_import(const struct capstan_origin *origin, char *import)
 {
     const char *mark = strchr(origin->version, IMPORT_MARK);
