@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Copying as the trade of a crew: each member has a copier of its own.
+ * Copies files in a thread pool (workers.h), with a copier for each thread.
  */
 #include "tools/trees/copy_jobs.h"
 
@@ -78,8 +78,8 @@ static int say(const struct copier *copier, int rc)
     return rc == 0 ? 0 : -1;
 }
 
-/* As for cp(1), a copy onto itself is a mistake, unless two versions share the
- * file. */
+/* Copy one file. As for cp(1), a copy onto itself is an error, unless two
+ * versions share the file. */
 static int copy_one(struct copier *copier, struct copy_job *job)
 {
     struct capstan_session *session = copier->to->session;
@@ -98,7 +98,8 @@ static int copy_one(struct copier *copier, struct copy_job *job)
     return -1;
 }
 
-/* By number, so that the file that is linked is the one that was sealed. */
+/* Seal and link one file, by inode number, so that the linked file is the
+ * sealed one. */
 static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
                     const struct copy_job *job)
 {
@@ -150,7 +151,7 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
     return rc;
 }
 
-/* Do what a batch has left of a job. */
+/* Finish a job after its batch, which may have left it undone. */
 static int finish(struct copy_jobs *jobs, struct capstan_session *session,
                   void *kit, struct copy_job *job)
 {
@@ -213,8 +214,8 @@ static void copy_batch(struct copier *copier, struct copy_job **all,
     copy_batch_end(copier);
 }
 
-/* The batch's bytes lie in the buffers that copy_file() needs, so the jobs that
- * have them come first. */
+/* Copy or link a batch. Leftover jobs whose bytes are in memory come first,
+ * since copy_file() reuses those buffers. */
 static int work_many(void *ctx, struct capstan_session *session, void *kit,
                      void **jobs_p, size_t count)
 {

@@ -37,7 +37,7 @@ static uint32_t class_bits(char letter)
     }
 }
 
-/* One permission, for all classes. @return 0: no letter of a permission. */
+/* The bits of a permission, for all classes; 0: the letter is none. */
 static uint32_t permission(char letter)
 {
     switch (letter) {
@@ -56,13 +56,13 @@ static uint32_t permission(char letter)
     }
 }
 
-/* X: x, if it is a directory or somebody has it. */
+/* The bits of X: x, for a directory or if any class has x. */
 static uint32_t conditional(const struct state *state)
 {
     return state->is_directory || (state->mode & ANY_EXEC) ? 0111 : 0;
 }
 
-/* What a class has, for all classes. */
+/* The permissions of one class, repeated for all classes. */
 static uint32_t copied(char letter, uint32_t mode)
 {
     unsigned shift = letter == 'u' ? 6 : letter == 'g' ? 3 : 0;
@@ -121,7 +121,8 @@ static int clause(const char **at, struct state *state)
     return 0;
 }
 
-/* A directory keeps its set-id bits unless five digits say otherwise. */
+/* Parse an octal mode. A directory keeps its set-id bits unless there are five
+ * digits. */
 static int octal(const char *text, struct state *state)
 {
     uint32_t kept =

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: one thread walks the tree; what is no directory becomes a job
- * of a crew. Each directory on the way counts what is left in it, itself
- * included while it is walked; whoever removes the last of that removes the
+ * One thread walks the tree, and each entry but a directory becomes a job of a
+ * thread pool. Each directory counts its remaining entries, itself included
+ * while it is walked; the thread that removes the last one removes the
  * directory, and so on upwards. A tree of a few entries is removed by the
  * caller alone: more sessions would take longer to open. One operand is gone
- * before the next is looked at, for that may lead to the same files. The walker
- * itself removes the origins of imported files (origins.h); only where there are
- * imports does it need the sizes and times that tell those.
+ * before the next is looked at, since that may lead to the same files. The
+ * walker itself removes the origins of imported files (origins.h); only if
+ * there are imports does it need the sizes and times that identify those.
  *
  * Possible failure modes are: an entry that cannot be removed (its directories
  * stay, without a further word); entries that others make meanwhile (the
@@ -34,12 +34,12 @@
 #define JOBS 4
 #define ALONE_MAX 64 /* entries before there is a crew */
 
-/* A directory on its way out. */
+/* A directory that is being removed. */
 struct doomed {
     struct doomed *above; /* NULL: the operand */
     char *path;
     size_t left;
-    bool is_kept; /* something in it is */
+    bool is_kept; /* an entry in it stays */
 };
 
 /* An entry that is no directory. */
@@ -68,7 +68,9 @@ static bool is_missing(int rc)
     return rc == -ENOENT || rc == -ENOTDIR;
 }
 
-/* @param rc  of the call that was to remove it. @return 0: it is gone. */
+/* Count or report the result of a removal.
+ * @param rc  of the call that was to remove the entry.
+ * @return 0: it is gone. */
 static int tell(struct removal *removal, struct capstan_session *session,
                 const char *path, bool is_directory, int rc)
 {
@@ -94,7 +96,7 @@ static int remove_entry(struct removal *removal,
     return tell(removal, session, path, false, capstan_unlink(session, path));
 }
 
-/* Count one less in a directory. @return true: that was the last. */
+/* Count down a directory's entries. @return true: that was the last one. */
 static bool is_last(struct removal *removal, struct doomed *dir, bool is_gone)
 {
     bool is_last;
@@ -106,8 +108,10 @@ static bool is_last(struct removal *removal, struct doomed *dir, bool is_gone)
     return is_last;
 }
 
-/* One thing in a directory is gone, or stays. @param session  NULL: nothing
- * more is removed. @return 0, or -1: a directory could not be removed. */
+/* Account for an entry that is gone or stays, and remove the directories that
+ * become empty.
+ * @param session  NULL: nothing more is removed.
+ * @return 0, or -1: a directory could not be removed. */
 static int settle(struct removal *removal, struct capstan_session *session,
                   struct doomed *dir, bool is_gone)
 {
@@ -132,7 +136,8 @@ static int settle(struct removal *removal, struct capstan_session *session,
  * The crew.
  */
 
-/* @param rc  0: the entry is gone. */
+/* Account for a job's entry, and free the job.
+ * @param rc  0: the entry is gone. */
 static int end_job(struct removal *removal, struct capstan_session *session,
                    struct job *job, int rc)
 {
@@ -193,7 +198,7 @@ static void drop(void *ctx, void *job_p)
     free(job);
 }
 
-/* Without threads the caller goes on alone. */
+/* Queue a job, or do it on this thread, as while there is no pool. */
 static void add_job(struct removal *removal, struct job *job)
 {
     uint64_t jobs = removal->wish->jobs > 0 ? removal->wish->jobs : JOBS;
@@ -211,7 +216,7 @@ static void add_job(struct removal *removal, struct job *job)
  * The walk.
  */
 
-/* One thing more is in the directory that is walked. */
+/* Count one more entry in the directory that is being walked. */
 static struct doomed *hold(struct removal *removal)
 {
     if (removal->at != NULL) {
@@ -229,7 +234,9 @@ static int fail(struct removal *removal, const char *path, const char *reason)
     return -1;
 }
 
-/* @param st  NULL: not known. @return 0, or -1: the file must stay. */
+/* Fetch and pin the files whose origin this is.
+ * @param st  NULL: not known.
+ * @return 0, or -1: the file must stay. */
 static int hold_dependents(struct removal *removal, const char *path,
                            const struct capstan_stat *st)
 {
@@ -353,8 +360,8 @@ int removal_start(const struct removal_wish *wish, struct removal **removal_out)
     return TOOL_OK;
 }
 
-/* "." and ".." too: to remove what one stands in is mostly a mistake, and above
- * some directory is the root. @return why a path is refused, or NULL. */
+/* Why a path must not be removed, or NULL. Besides the root, "." and ".." are
+ * refused: removing them is mostly a mistake, and ".." may be the root. */
 static const char *refusal(const char *path, size_t len)
 {
     const char *name;

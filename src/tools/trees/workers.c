@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A queue with a bound, a lock and three conditions. A member that cannot open a
- * session still empties the queue, so that nobody waits for it; its jobs count
- * as failed.
+ * A bounded queue with a lock and three conditions. A thread that cannot open a
+ * session still empties the queue, so that no caller waits for it; its jobs
+ * count as failed.
  */
 #include "tools/trees/workers.h"
 
@@ -18,8 +18,8 @@
 #define WAITING_MAX 4096
 #define BATCH_MIN 4  /* fewer jobs are done one by one */
 #define SHARE_MIN 32 /* of a batch, although other members then stay idle */
-/* Of a member: its session's own, the connections that it may always have, and
- * the files on both sides. */
+/* The descriptors of a thread: its session's own, the connections that it may
+ * always have, and the files on both sides. */
 #define MEMBER_DESCRIPTORS 12
 
 struct crew {
@@ -61,7 +61,8 @@ static uint64_t weigh(const struct crew *crew, const void *job)
     return trade->weigh != NULL ? trade->weigh(trade->ctx, job) : CREW_ALONE;
 }
 
-/* How many of the waiting jobs go together. Each member gets its share. */
+/* How many of the queued jobs form the next batch. Each thread gets its
+ * share. */
 static size_t batch_size(const struct crew *crew)
 {
     size_t most = crew->count / (crew->nthreads > 0 ? crew->nthreads : 1), n = 0;
@@ -124,7 +125,7 @@ static bool serve_next(struct crew *crew, struct capstan_session *session,
     return true;
 }
 
-/* Without threads the caller does all that waits. */
+/* Do all queued jobs on the calling thread, if the pool has no threads. */
 static void drain(struct crew *crew)
 {
     while (crew->nthreads == 0 && crew->count > 0)
@@ -147,7 +148,7 @@ static void *serve(void *arg)
     return NULL;
 }
 
-/* As many threads as can be had; none is an error. */
+/* Start as many of `count` threads as possible; fail only if none starts. */
 static int start_threads(struct crew *crew, unsigned count)
 {
     while (crew->nthreads < count &&
@@ -173,7 +174,8 @@ static unsigned count_descriptors(void)
     return count;
 }
 
-/* Sessions spend up to half of all descriptors on connections. */
+/* Limit the number of threads to what the descriptors allow. Sessions spend up
+ * to half of all descriptors on connections. */
 static unsigned affordable(unsigned jobs)
 {
     unsigned half = fd_limit() / 2 + fd_peers(), used = count_descriptors();
