@@ -37,7 +37,7 @@ struct keeper {
     char said[CAPSTAN_ERROR_TEXT_MAX];
 };
 
-/* Also if the clock was set back. */
+/* True if so many seconds have passed, or the clock was set back. */
 static bool has_passed(uint64_t since, uint64_t seconds)
 {
     uint64_t now = (uint64_t)time(NULL);
@@ -116,7 +116,8 @@ static int scrub_step(struct keeper *keeper, struct capstan_record *record)
     return capstan_records_put(keeper->session, record, 1);
 }
 
-/* A record of an earlier scrub counts as none. */
+/* Take one scrub step on each unfinished target. A record of an earlier scrub
+ * counts as none. */
 static int scrub_targets(struct keeper *keeper,
                          const struct capstan_record *old, size_t nold,
                          uint64_t began)
@@ -148,7 +149,8 @@ static int scrub_targets(struct keeper *keeper,
     return is_done ? capstan_records_put(keeper->session, end, 2) : 0;
 }
 
-/* The first scrub is due a whole period after the first keeper has begun. */
+/* Start or continue a scrub. The first is due a whole period after the first
+ * keeper has begun. */
 static int keep_scrubbing(struct keeper *keeper)
 {
     const uint64_t *began = keeper->state.values[UPKEEP_SCRUB_BEGAN];
@@ -198,8 +200,8 @@ static int keep_copies(struct keeper *keeper)
     return upkeep_put(keeper->session, UPKEEP_REPAIR_HELD, (uint64_t)hold);
 }
 
-/* A server that was cut off may not know yet that another one has taken over.
- */
+/* True if `server` is still the first target's primary; rereads the state. A
+ * server that was cut off may not know yet that another one has taken over. */
 static bool is_in_charge(struct keeper *keeper, const char *server)
 {
     struct capstan_target first;
@@ -213,7 +215,8 @@ static bool is_in_charge(struct keeper *keeper, const char *server)
     return strcmp(first.server, server) == 0;
 }
 
-/* Targets that were added, or promoted empty, begin at level 0. */
+/* Raise targets to the cluster's level: those that were added, or promoted
+ * empty, begin at level 0. */
 static int keep_level(struct keeper *keeper)
 {
     if (!has_passed(keeper->level_tried, LEVEL_SEC))

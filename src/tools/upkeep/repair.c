@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Lost copies are made anew.
+ * Replaces lost copies.
  *
- * A copy is away if it does not answer here and the copy that serves its target
- * does not have it in sync. The happy path: all looks for the set time find it
- * so; the map gets a copy that replaces it; a later look finds that in sync,
- * and the lost one leaves the map. Until then it stays, for if its host returns
- * it may be all there is.
+ * A copy is away if it does not answer here and its primary does not have it in
+ * sync. Once it has been away for the set time, the map gets a copy that
+ * replaces it. When that is in sync, the lost one leaves the map. Until then it
+ * stays, since it may be the only one left if its host returns.
  *
- * If the copy's server still answers, its disk is dead. That takes less time to
- * believe, and its host does not count as away.
+ * If the copy's server still answers, its disk is dead. Then the wait is
+ * shorter, and its host does not count as away.
  *
- * Nothing happens to a target that nobody serves or that has one copy; nor
- * without etcd; nor while several hosts are away, more than one in ten. That is
- * a network's failure rather than theirs, and may be on our side.
+ * Nothing happens to a target without a primary or with one copy; nor without
+ * etcd; nor while several hosts are away, more than one in ten. That is more
+ * likely a failure of the network, and may be on our side.
  */
 #include "tools/upkeep/upkeep.h"
 
@@ -67,7 +66,7 @@ static void add_name(const char **names, size_t *count, const char *name)
         names[(*count)++] = name;
 }
 
-/* Hosts that have copies. Uses `away` as room. */
+/* Count the hosts that have copies. Uses `away` as scratch space. */
 static size_t count_hosts(struct look *look)
 {
     size_t n = 0;
@@ -83,7 +82,8 @@ static uint64_t seconds_since(uint64_t ns)
     return ns != 0 ? (tool_now_ns() - ns) / 1000000000u : 0;
 }
 
-/* Servers report through etcd, also when none of their copies can start. */
+/* True if the server reports through etcd, as it does even when none of its
+ * copies can start. */
 static bool server_answers(struct look *look, const char *name)
 {
     const struct cluster *cluster = look->map->cluster;
@@ -115,7 +115,8 @@ static const struct absence *note_absence(struct look *look, uint16_t target,
     return absence;
 }
 
-/* On one machine each server counts as a host. */
+/* Record a target's absent copies, and queue the move that is due, if any. On
+ * one machine each server counts as a host. */
 static void judge_target(struct look *look, const struct capstan_copies *all,
                          uint64_t after, bool has_hosts)
 {
@@ -202,7 +203,7 @@ static int look_at_all(struct look *look, struct shared_map *map,
     return judge(look, map, after);
 }
 
-/* After a look that fails all absences begin anew. */
+/* Run one round of repair. If it fails, all absences are timed anew. */
 int repair_look(struct capstan_session *session, struct absences *absences,
                 uint64_t after)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The state of upkeep: read, and said for people and programs.
+ * Reads the state of upkeep, and prints it as text or JSON.
  */
 #include "tools/upkeep/upkeep.h"
 
