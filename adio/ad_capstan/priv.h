@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The inside of the driver of capstan: paths. Operations are those of struct
- * adio_driver.
+ * Internals of the driver for "capstan:" paths. Its operations are those of
+ * struct adio_driver. "Locked" means that the caller holds the driver's lock.
  *
  * Units    bytes.
  * Threads  any; the library is called between adc_enter() and adc_leave().
@@ -16,7 +16,7 @@
 
 #define ADC_IDLE_US 100 /* longest wait between two tests of a request */
 
-/* A file of ours: what driver_data points to. */
+/* An open file of this driver; driver_data points to it. */
 struct adc_opened {
     struct capstan_file *file;
     struct capstan_session *session;
@@ -43,13 +43,16 @@ void adc_progress(void);
 /** Unplug all sessions; locked. */
 void adc_unplug_sessions(void);
 
-/** The session of a cluster; locked. */
+/** Get the session of a cluster, and open it on first use; locked. */
 int adc_session_need(const char *path, const char *cluster_file,
                      struct capstan_session **session_out,
                      struct adio_error *error);
 
-/** Turn a failure of the library into an adio error; locked. session NULL: it
- * could not be opened. @return code */
+/**
+ * Turn a failure of the library into an adio error; locked.
+ * @param session  NULL if it could not be opened.
+ * @return code.
+ */
 int adc_fail_in(const struct capstan_session *session, const char *path,
                 int code, struct adio_error *error);
 int adc_fail(struct adio_file *file, int code, struct adio_error *error);
@@ -58,19 +61,22 @@ int adc_fail(struct adio_file *file, int code, struct adio_error *error);
 
 void adc_plug(struct adio_file *file);
 
-/* What a transfer knows of plugs. */
+/* A transfer's state in the plug, which batches requests (plug.c). */
 struct adc_ticket {
     uint64_t plug;   /* in which it began, or 0 */
     uint64_t nended; /* transfers that had ended at its start or last test */
 };
 
-/** A transfer is about to start; locked. */
+/** Count a transfer that starts, and add it to an announced plug; locked. */
 struct adc_ticket adc_plug_join(void);
 
-/** A transfer of adc_plug_join() is over; locked. */
+/** Count the end of a transfer that called adc_plug_join(); locked. */
 void adc_plug_leave(void);
 
-/** It is tested; locked. @return true: it goes on waiting for others. */
+/**
+ * True if a tested transfer must stay plugged, to wait for others. Ends the
+ * transfer's plug otherwise; locked.
+ */
 bool adc_plug_holds(struct adc_ticket *ticket);
 
 /** End the timer's thread; not locked. */
@@ -98,7 +104,10 @@ int adc_unlock(struct adio_file *file, struct adio_lock *lock,
 int adc_pointer_step(struct adio_file *file, bool is_set, int64_t value,
                      int64_t *before_out, struct adio_error *error);
 
-/** A counter that cannot be dropped now goes when it has been idle for long. */
+/**
+ * Drop the counter of the shared file pointer. If that fails now, the counter
+ * expires after a long idle time.
+ */
 void adc_pointer_drop(struct adio_file *file);
 
 /* --- many_files.c --- */
@@ -106,7 +115,7 @@ void adc_pointer_drop(struct adio_file *file);
 int adc_open_many(struct multifile_file *const *files, size_t count,
                   size_t *failed_out, struct adio_error *error);
 
-/** Takes the pieces that lie in the cluster of the first. */
+/** Start one gather for the pieces that are in the cluster of the first. */
 int adc_igather(struct multifile_piece *pieces, size_t count,
                 bool *is_taken, struct adio_gather **gather_out,
                 struct adio_error *error);

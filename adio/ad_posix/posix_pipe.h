@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Files that cannot seek, as posix_io.h has those that can: pipes, terminals,
- * sockets, and the standard streams of the process, wherever these lead.
+ * I/O on files that cannot seek (for the others, see posix_io.h): pipes,
+ * terminals, sockets, and the standard streams of the process, wherever these
+ * lead.
  *
  * Accesses of a process are made in the order of their start, each whole. So
  * are those of several ranks to one pipe: they hold a lock of the file
@@ -18,11 +19,11 @@
 
 #include <sys/types.h>
 
-/* What struct adio_file.pipe says of a file that rank 0 has opened. */
+/* Values of adio_file.pipe for a file that rank 0 has opened. */
 #define POSIX_PIPE_NONE 0 /* it can seek */
 #define POSIX_PIPE_OWN 1  /* each rank has its own; above: a pipe's number */
 
-/* An access that waits for its turn, or is over. */
+/* An access in a pipe's queue, and its result. */
 struct posix_turn {
     struct posix_io *io;
     struct posix_turn *next;
@@ -37,26 +38,31 @@ struct posix_pipe {
 };
 
 /**
- * Open for MPI_MODE_SEQUENTIAL. Rank 0 comes first and waits for the other end
- * of a named pipe, as open(2) does; the others do not.
+ * Open a file for MPI_MODE_SEQUENTIAL. Rank 0 opens first and waits for the
+ * other end of a named pipe, as open(2) does; the other ranks do not wait.
  *
- * @param which_inout  of rank 0: set. Of the others: what rank 0 has.
- * @return a descriptor, or a negative errno; -EXDEV: this rank's machine has
- * not the pipe that rank 0 opened.
+ * @param which_inout  set on rank 0. The other ranks pass rank 0's value.
+ * @return a descriptor, or a negative errno; -EXDEV if the pipe that rank 0
+ *         opened is not on this rank's machine.
  */
 int posix_pipe_open(const char *path, int how, mode_t mode, bool is_first,
                     uint64_t *which_inout);
 
-/** Is it a file that cannot seek, and whose opening may wait? */
+/** True if the path is a named pipe: it cannot seek, and opening may block. */
 bool posix_pipe_is_named(const char *path);
 
-/** Does the path stand for a descriptor of the process? Others need that name. */
+/**
+ * True if the path names a descriptor of this process, such as /dev/stdout.
+ * Other ranks must then open it by that same name.
+ */
 bool posix_pipe_is_own(const char *path);
 
 void posix_pipe_start(struct posix_pipe *pipe, struct posix_turn *turn,
                       struct posix_io *io);
 
-/** Move on what is under way. @return whether this one is over: see its code.
+/**
+ * Advance the queued accesses.
+ * @return true if `turn` has ended; turn->code has its result.
  */
 bool posix_pipe_test(struct posix_pipe *pipe, struct posix_turn *turn);
 

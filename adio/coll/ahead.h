@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Repeated accesses: a rank moves its bytes before it hears of the others.
+ * Speculates on repeated accesses: a rank moves its bytes before it has
+ * exchanged summaries with the other ranks.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -11,13 +12,13 @@
 
 #include "adio/coll/core/op.h"
 
-/** Does this access continue the pattern of the last ones? */
+/** True if this access continues the pattern of the previous ones. */
 bool coll_ahead_is_expected(const struct coll_op *op);
 
 /** The step of COLL_AHEAD. */
 enum coll_state coll_ahead_step(struct coll_op *op);
 
-/** All ranks have moved their bytes in COLL_AHEAD: end the operation. */
+/** End an operation in which all ranks moved their bytes in COLL_AHEAD. */
 void coll_ahead_end(struct coll_op *op);
 
 /** Remember the operation, to recognise the next one as its continuation. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What kind of access is it, and which way do its bytes go?
+ * Classifies a collective access, and chooses the strategy that moves its
+ * bytes.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -14,11 +15,13 @@
 /** Describe op->mine and this rank's hints, and choose the first state. */
 void coll_classify_start(struct coll_op *op);
 
-/** The step of COLL_CLASSIFY: hear of all ranks, and choose. */
+/** The step of COLL_CLASSIFY: combine all summaries, and choose a strategy. */
 enum coll_state coll_classify_step(struct coll_op *op);
 
-/** The way for what needs more than each rank's own transfers: through memory
- *  that the ranks share, or by messages. */
+/**
+ * Choose how ranks exchange data if their own transfers do not suffice: through
+ * shared memory, or by messages.
+ */
 enum coll_state coll_classify_way(struct coll_op *op);
 
 #endif

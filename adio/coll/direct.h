@@ -11,7 +11,7 @@
 
 #include "adio/coll/core/op.h"
 
-/** This rank's own part by itself. @return true when that is over. */
+/** Advance this rank's own transfer. @return true when it has ended. */
 bool coll_direct_move(struct coll_op *op);
 
 /** The step of COLL_DIRECT. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Operations, taken and given back.
+ * Allocates collective operations, and recycles them.
  *
  * Threads  as coll.h.
  * Failure  see the calls.
@@ -10,18 +10,21 @@
 
 #include "adio/coll/core/op.h"
 
-/** An operation, all zeros but for memory that it may use. Never fails. */
+/** Get an operation, zeroed except for reusable memory. Never fails. */
 struct coll_op *coll_op_get(struct coll_context *context);
 
-/** Make what each way to move bytes keeps, before CLASSIFY, so that a rank
- *  without memory is found out there. @return false: no memory. */
+/**
+ * Allocate the state of every strategy. This precedes CLASSIFY, so that all
+ * ranks learn there of a rank without memory.
+ * @return false without memory.
+ */
 bool coll_op_has_parts(struct coll_op *op);
 
-/** Give an operation back: to be used again, or freed. */
+/** Release an operation: keep it for reuse, or free it. */
 void coll_op_put(struct coll_op *op);
 void coll_op_free(struct coll_op *op);
 
-/** Free the one that waits to be used again. */
+/** Free the operation that is kept for reuse. */
 void coll_op_free_rested(struct coll_context *context);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Takeover: other ranks move the bytes that a rank's storage failed at.
+ * Takeover: when a rank's storage fails, other ranks move the missing bytes.
  *
  * Units    bytes.
  * Threads  as coll.h.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a rank does while an operation waits for others.
+ * Frees the CPU while a collective operation waits for other ranks.
  *
  * Threads  as coll.h.
  * Failure  none.
@@ -20,11 +20,13 @@ struct coll_wait {
     uint64_t used_ns; /* processor time of the thread, at the last step */
 };
 
-/** A step brought nothing: let somebody else have the core. */
+/** Yield the CPU after a step that made no progress. */
 void coll_wait(struct coll_op *op, struct coll_wait *wait);
 
-/** The same from MPI's progress engine, where a program may test and compute:
- *  returns at once unless it seems to do nothing but wait. */
+/**
+ * As coll_wait(), from MPI's progress engine. The program may compute between
+ * tests, so this returns at once unless it seems to do nothing but wait.
+ */
 void coll_wait_in_mpi(struct coll_op *op, struct coll_wait *wait);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Programs that use MPI's sessions may have no MPI_COMM_WORLD.
+ * Tells whether MPI_COMM_WORLD exists. Programs that use MPI's sessions may
+ * have none.
  *
  * Units    none.
  * Threads  any.

@@ -18,11 +18,11 @@
 
 #define COMMS_KEPT 8 /* for a communicator: as many files open at once */
 
-struct comms; /* what is kept for one communicator */
+struct comms; /* the cache of one program communicator */
 
 enum comms_state { COMMS_FREE, COMMS_EMPTY, COMMS_BUSY };
 
-/* A place for what a file uses. */
+/* A cache slot: the communicator and collective state of one file. */
 struct comms_slot {
     struct comms *home;
     enum comms_state state;
@@ -30,16 +30,16 @@ struct comms_slot {
     void *coll;    /* adio_file.coll */
 };
 
-/* What this rank could use for the file that is being opened. */
+/* The slots that this rank could use for the file that is being opened. */
 struct comms_offer {
     struct comms *home;
     uint64_t states[COMMS_KEPT];
 };
 
-/** The MPI has ended, and the keys of attributes with it. */
+/** Forget the attribute keys, which are invalid once the MPI has ended. */
 void comms_forget_keys(void);
 
-/** Offer all slots that are not busy; they are until comms_accept(). */
+/** Offer all slots that are not busy, and reserve them until comms_accept(). */
 void comms_offer(MPI_Comm comm, struct comms_offer *offer);
 
 /**

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A file as all ranks have it open together.
+ * Opens, syncs and closes a file collectively.
  *
  * Units    bytes.
  * Threads  as adio.h.
@@ -29,19 +29,24 @@ int adio_open(const struct adio_driver *driver, MPI_Comm comm,
  *  was written is flushed first (MPI-3.1, 13.2.2). */
 int adio_close(struct adio_file **file_p, struct adio_error *error);
 
-/** Close when no rank can be spoken to any more (MPI is finalizing): local,
- *  the communicator is left, nothing is deleted. *file_p is NULL. */
+/**
+ * Close a file locally, when MPI is finalizing and no other rank can be
+ * reached. The communicator is not freed, and nothing is deleted. *file_p
+ * becomes NULL.
+ */
 void adio_abandon(struct adio_file **file_p, struct adio_error *error);
 
 /** Flush collectively if any rank wrote. @return the same on all ranks. A flush
  *  that failed is tried again by the next one. */
 int adio_sync(struct adio_file *file, struct adio_error *error);
 
-/** The file was cut to nothing: what others than rank 0 wrote before needs no
- *  flush any more. */
+/**
+ * Forget unflushed writes of all ranks but rank 0, after a truncation to size
+ * zero has made their flush unnecessary.
+ */
 void adio_forget_written(struct adio_file *file);
 
-/** Make rank 0's hints everybody's. Collective. */
+/** Give all ranks the hints of rank 0. Collective. */
 void adio_share_hints(struct adio_file *file);
 
 #endif

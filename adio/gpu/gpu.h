@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Memory on a GPU, by the CUDA or ROCm library that the program has loaded.
- * Capstan links neither, and loads neither.
+ * Finds and copies GPU memory, through the CUDA or ROCm library that the
+ * program has loaded. Capstan neither links nor loads them.
  *
  * Units    bytes.
  * Threads  any.
@@ -12,7 +12,7 @@
 
 #include "base/run.h"
 
-/* An allocation: who made it, and where. */
+/* A GPU allocation: its vendor, device and address range. */
 struct gpu_memory {
     bool is_hip;
     void *context; /* CUDA's; NULL for memory of pools and of cuMemMap() */
@@ -20,8 +20,11 @@ struct gpu_memory {
     uint64_t begin, end; /* its addresses; all, if the vendor does not tell */
 };
 
-/** Is this address on a GPU? Pinned host memory is not. Managed memory is with
- *  CUDA; with HIP, memory that the processor can read is the host's. */
+/**
+ * True if the address is GPU memory; *memory_out is then its allocation. Pinned
+ * host memory does not count. Managed memory counts with CUDA; with HIP, all
+ * memory that the CPU can read is host memory.
+ */
 bool gpu_find(uint64_t address, struct gpu_memory *memory_out);
 
 /** Copy between the blocks of a run, at run->mem on the GPU, and packed host

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Accesses whose memory is on a GPU: they go through host memory, either whole
- * or in chunks. While one chunk is on its way to or from storage, the other is
- * copied.
+ * Stages accesses to GPU memory through host memory, either whole or in chunks.
+ * While one chunk moves to or from storage, the other is copied.
  *
  * Units    bytes.
  * Threads  as the file.
@@ -35,11 +34,13 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
                                    struct run_list *list_inout,
                                    struct adio_error *error);
 
-/** Is it longer than one chunk? NULL is not. */
+/** True if the access is longer than one chunk; false for NULL. */
 bool gpu_stage_is_chunked(const struct gpu_stage *stage);
 
-/** Move the chunks on, by this rank alone. Waits for copies, not for storage.
- *  @return true when it is over; the outputs are set then. */
+/**
+ * Advance a chunked independent access. Waits for copies, not for storage.
+ * @return true when it has ended; the outputs are set then.
+ */
 bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
                     struct adio_error *error);
 
@@ -54,7 +55,10 @@ int gpu_stage_rounds(struct gpu_stage *stage, struct adio_file *adio,
                      enum coll_verb verb, const struct run_list *list,
                      uint64_t *bytes_out, struct adio_error *error);
 
-/** Deliver a read that was staged whole, and free. A NULL *stage_p is allowed. */
+/**
+ * Free a stage; first copy a read that was staged whole to the GPU. A NULL
+ * *stage_p is allowed.
+ */
 void gpu_stage_end(struct gpu_stage **stage_p, uint64_t *bytes_inout,
                    struct adio_error *error);
 

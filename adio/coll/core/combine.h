@@ -14,8 +14,7 @@
 
 #include "adio/coll/core/op.h"
 
-/** What is combined: `count` of a type, at most a struct coll_summary in all.
- */
+/** The operands: `count` elements, no larger than a struct coll_summary. */
 struct coll_words {
     const void *local;
     void *all_out; /* set when all have come */
@@ -24,8 +23,10 @@ struct coll_words {
     MPI_Op how; /* associative; need not be commutative */
 };
 
-/** A step: starts at the state's first call, on op->request. @return have the
- *  words of all ranks come? */
+/**
+ * Advance the reduction. The first call in a state starts it, on op->request.
+ * @return true once the words of all ranks are combined.
+ */
 bool coll_combine(struct coll_op *op, const struct coll_words *words);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What is kept between collective operations: adio_file.coll.
+ * The state that the collective engine keeps between operations:
+ * adio_file.coll.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -30,8 +31,9 @@ enum coll_tag {
     COLL_TAG_PASS, /* and on: one for each owner, or flow */
 };
 
-/* The last operation, when each rank moved its own bytes: the next one may well
- * be alike, at the same place or as far on as that one was from the one before.
+/*
+ * The last operation in which each rank moved its own bytes. It predicts the
+ * next one: the same shape, at the same offset or one stride further.
  */
 struct coll_plan {
     bool is_set;
@@ -44,8 +46,10 @@ struct coll_plan {
     char why[128];
 };
 
-/* What aggregators were asked for by the last two-phase operation: when all ask
- * for the same again nothing is exchanged. */
+/*
+ * The requests that aggregators got in the last two-phase operation. If all
+ * ranks repeat theirs, the exchange of requests is skipped.
+ */
 struct coll_asked {
     bool is_set;
     uint64_t bytes;
@@ -54,7 +58,7 @@ struct coll_asked {
     struct coll_exchange *exchange; /* its wishes */
 };
 
-/* What the file's operations have measured of links and storage. */
+/* The windows (window.h) that the file has measured for links and storage. */
 struct coll_windows {
     struct coll_window sends;     /* share: chunks for other nodes */
     struct coll_window reads;     /* share */
@@ -65,7 +69,7 @@ struct coll_windows {
 #define COLL_BUFFERS_MAX TRACE_BUFFERS /* rounds of an aggregator under way */
 
 struct coll_context {
-    MPI_Comm comm; /* so that nobody else's messages can meet ours */
+    MPI_Comm comm; /* private, so that no other messages match ours */
     MPI_Op combine;
     MPI_Datatype summary_type;
     MPI_Datatype run_type; /* struct coll_wire_run */
@@ -91,8 +95,11 @@ struct coll_context {
     struct coll_op *spare; /* so that a start cannot fail for want of memory */
 };
 
-/** One of a file's collective buffers, or NULL: only one operation moves at
- *  a time. It stays the file's; a larger size ends the earlier buffers. */
+/**
+ * Get collective buffer i of a file, or NULL without memory. Operations share
+ * the buffers, since only one moves data at a time. The file owns them, and a
+ * larger size frees the earlier ones.
+ */
 char *coll_buffer(struct coll_context *context, int i, uint64_t size);
 void coll_buffers_free(struct coll_context *context);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The memory that runs name, as MPI wants it: an address, a count, a datatype.
+ * Describes the memory of a list of runs for MPI: an address, a count and a
+ * datatype.
  *
  * Units    bytes.
  * Threads  pure; any.
@@ -23,7 +24,7 @@ enum coll_flow {
 
 struct coll_packing;
 
-/* Memory as MPI wants it; coll_memory_free() ends it. */
+/* A message buffer for MPI; coll_memory_free() ends it. */
 struct coll_memory {
     void *base;
     int count;
@@ -32,7 +33,7 @@ struct coll_memory {
     struct coll_packing *packing; /* many small pieces, or NULL */
 };
 
-/* Arrays for building datatypes, used again and again. */
+/* Reusable arrays for building datatypes. */
 struct coll_scratch {
     struct coll_list list;
     MPI_Aint *displacements; /* owns the memory of the next two */
@@ -49,15 +50,15 @@ void coll_scratch_fini(struct coll_scratch *scratch);
  * Describe the memory that scratch->list names; blocks and counts are at most
  * COLL_PART_MAX. Many small pieces are sent from, and received into, a buffer.
  *
- * @return 0 or -ENOMEM; 0 for a list of which coll_scratch_reserve() knows.
+ * @return 0 or -ENOMEM; 0 if coll_scratch_reserve() has made room for the list.
  */
 int coll_memory_make(struct coll_scratch *scratch, enum coll_flow flow,
                      struct coll_memory *out);
 
-/** The message is over: what was received is where the list wanted it. */
+/** Free the description after the message; unpack received bytes first. */
 void coll_memory_free(struct coll_memory *memory);
 
-/** The same for a message that may be short: only so many bytes have come. */
+/** As coll_memory_free(), for a message that brought only `bytes`. */
 void coll_memory_end(struct coll_memory *memory, uint64_t bytes);
 
 #endif

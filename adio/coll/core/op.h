@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One collective operation, as all parts of the engine know it.
+ * The state of one collective operation, shared by all parts of the engine.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -17,7 +17,7 @@
 
 /* The steps of an operation: coll.c has their functions and their order. */
 enum coll_state {
-    COLL_CLASSIFY, /* what do all ranks ask for? */
+    COLL_CLASSIFY, /* combine the summaries of all ranks */
     COLL_AHEAD,    /* ahead.h */
     COLL_DIRECT,   /* direct.h */
     COLL_ASSIGN,   /* share/share.h */
@@ -27,7 +27,7 @@ enum coll_state {
     COLL_STREAM,   /* shm/stream.h */
     COLL_REQUEST,  /* twophase/twophase.h */
     COLL_MOVE,
-    COLL_AGREE, /* did anybody fail? */
+    COLL_AGREE, /* all ranks learn whether any has failed */
     COLL_TAKEOVER,
     COLL_TEXT, /* the failing rank's text goes to all */
     COLL_OVER,
@@ -92,40 +92,40 @@ struct coll_op {
     struct coll_agg *agg;
 };
 
-/** Note a failure of this rank; the first one stays. */
+/** Record a failure of this rank; only the first one is kept. */
 void coll_fail(struct coll_op *op, const struct adio_error *error);
 
-/** Note a failure of this rank as aggregator, which another may make good. */
+/** Record a failure of this rank as aggregator; another rank may take over. */
 void coll_fail_owner(struct coll_op *op, const struct adio_error *error);
 
-/** Note -ENOMEM, saying for what. */
+/** Record -ENOMEM; `what` names the purpose of the allocation. */
 void coll_fail_memory(struct coll_op *op, const char *what);
 
 #define COLL_WHY_APART "no byte is wanted twice, and lists are cheap here"
 
-/** Say which strategy is taken, and why. */
+/** Record the chosen strategy and its reason in op->explain. */
 void coll_explain(struct coll_op *op, enum adio_strategy strategy,
                   const char *why);
 
 /** Count a message with data for another rank. */
 void coll_count_message(struct coll_op *op, uint64_t bytes, bool is_other_node);
 
-/** Count what this rank has allocated; what a pass had is free after it. */
+/** Record this rank's peak allocation. A pass frees its memory at its end. */
 void coll_count_memory(struct coll_op *op);
 
 /** True once op->request is over. */
 bool coll_request_done(struct coll_op *op);
 
-/** Do all ranks read the same pieces, in order? */
+/** True if all ranks read the same pieces, in order. */
 bool coll_is_one_list(const struct coll_op *op);
 
-/** Lay op->realm over a part of the file. */
+/** Divide bytes begin .. end - 1 among the aggregators, in op->realm. */
 void coll_lay_realm(struct coll_op *op, uint64_t begin, uint64_t end);
 
 /** The rank that moves the realm of an owner in this try. */
 int coll_owner_rank(const struct coll_op *op, uint32_t owner);
 
-/** A rank's storage has failed: lay op->realm so that others own it. */
+/** Divide op->realm again, without a rank whose storage has failed. */
 void coll_avoid_rank(struct coll_op *op, int rank);
 
 #endif

@@ -39,7 +39,7 @@ struct coll_traffic {
     uint32_t lane;        /* routes of other lanes load other ranks */
 };
 
-/* A rank that wants the bytes. */
+/* A rank on a route. */
 struct coll_member {
     uint64_t group; /* members of one group have one route */
     int rank;
@@ -50,8 +50,7 @@ struct coll_member {
     uint32_t onward; /* nodes of a chain behind this one; 0 in a tree */
 };
 
-/** The size of a message that keeps the start of a chain of so many nodes
- * short. */
+/** Choose a message size with which a chain of `nnodes` fills quickly. */
 uint64_t coll_route_chunk_bytes(uint64_t bytes, size_t nnodes);
 
 /** Sort by group, node and rank. */
@@ -65,7 +64,9 @@ size_t coll_route_nodes(const struct coll_member *members, size_t n);
 void coll_route_members(struct coll_member *members, size_t n,
                         const struct coll_traffic *traffic);
 
-/** A rank's part in the route from aggregator traffic->lane of n to all ranks.
+/**
+ * Compute a rank's links in the route from aggregator traffic->lane, one of n,
+ * to all ranks.
  */
 struct coll_route coll_route_all(const struct coll_nodes *nodes, int rank,
                                  uint32_t n,

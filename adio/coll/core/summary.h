@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the ranks of a collective ask for, in a few words: each rank describes
- * its own access, and the descriptions of all are combined into one.
+ * A fixed-size summary of a collective access. Each rank describes its own
+ * access, and one reduction combines the descriptions.
  *
  * Units    bytes.
  * Threads  pure; any.
@@ -17,8 +17,8 @@
 #define COLL_NOBODY UINT64_MAX
 
 /*
- * What one Allreduce tells of all ranks. Everything is 64 bits wide, so that
- * the whole is one vector of MPI_UINT64_T.
+ * The result of one Allreduce over all ranks. Every field is 64 bits wide, so
+ * that the struct is one vector of MPI_UINT64_T.
  */
 struct coll_summary {
     uint64_t begin; /* hull of the requested bytes; begin > end: none */
@@ -36,7 +36,7 @@ struct coll_summary {
     uint64_t is_tangled; /* a rank's own runs interleave or overlap */
     uint64_t is_same;    /* every rank asks for what it asked for last time */
     uint64_t failing;    /* lowest rank with an error, or COLL_NOBODY */
-    /* The lowest rank's word goes, so that ranks with other hints agree. */
+    /* The lowest rank's values win, so ranks with other hints agree. */
     uint64_t strategy;
     uint64_t toggle;
     uint64_t buffer_size;
@@ -57,10 +57,10 @@ uint64_t coll_summary_describe(struct coll_summary *sum,
 void coll_summary_combine(void *left, void *right_inout, int *len,
                           MPI_Datatype *type);
 
-/** Does every byte from the first to the last belong to somebody? */
+/** True if some rank accesses every byte from the first to the last. */
 bool coll_has_no_holes(const struct coll_summary *all);
 
-/** Is no byte wanted twice? Told for certain, without a look at the blocks. */
+/** True if the summary alone proves that no byte is accessed twice. */
 bool coll_is_disjoint(const struct coll_summary *all);
 
 #endif

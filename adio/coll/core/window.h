@@ -17,7 +17,7 @@
 
 #include <stdint.h>
 
-/* What holds for a series of transfers. */
+/* The limits of a window for one series of transfers. */
 struct coll_window_limits {
     uint64_t unit_bytes; /* of a usual transfer */
     unsigned least;      /* transfers */
@@ -45,14 +45,14 @@ struct coll_stamp {
 void coll_window_open(struct coll_window *window,
                       const struct coll_window_limits *limits);
 
-/** How many transfers may be under way now. */
+/** Return how many transfers may be in flight now. */
 unsigned coll_window_size(const struct coll_window *window);
 
-/** A transfer starts. */
+/** Stamp the start of a transfer, for coll_window_measure(). */
 struct coll_stamp coll_window_stamp(const struct coll_window *window,
                                     double now_s);
 
-/** A transfer of so many bytes has ended. */
+/** Adjust the window after a transfer of `bytes` has ended. */
 void coll_window_measure(struct coll_window *window,
                          const struct coll_stamp *start, uint64_t bytes,
                          double now_s);

@@ -21,10 +21,12 @@
 #include "adio/coll/core/op.h"
 #include "adio/coll/core/route.h"
 
-/* A rank's windows (window.h): of chunks on their way to other nodes, and of
- * reads. The answer to a send queues behind the receiver's own sends. If the
- * window shrank quickly for that, the next rank of the chain would starve. A
- * send needs two round trips if MPI asks the receiver first. */
+/*
+ * Limits of a rank's windows (window.h): one for chunks sent to other nodes,
+ * one for reads. The acknowledgement of a send queues behind the receiver's own
+ * sends. If the window shrank quickly for that, the next rank of the chain
+ * would starve. A send needs two round trips if MPI uses a rendezvous.
+ */
 #define FLOW_SENDS_MAX 64
 #define FLOW_READS_MAX 32
 #define FLOW_SEND_LIMITS(chunk_bytes, round_trip_s)                            \
@@ -39,7 +41,7 @@
 
 #define FLOW_ONWARD_MAX 2047u
 
-/* A flow as a rank is told it. It travels in the place of a coll_wire_run. */
+/* A flow as it is sent to a rank. It has the size of a coll_wire_run. */
 struct flow_spec {
     struct coll_route route;
     int32_t tag;
@@ -82,8 +84,7 @@ struct flow_read {
     struct coll_stamp start;
 };
 
-/* Reads the flows that begin here in steps, the same share of each in a step.
- */
+/* Reads the flows that begin here; a step reads the same fraction of each. */
 struct flow_reader {
     uint64_t nsteps;
     uint64_t nstarted;
@@ -116,11 +117,13 @@ struct flows {
     struct coll_scratch scratch;
 };
 
-/** The chunk size for a flow of this operation through so many nodes. */
+/**
+ * Choose the chunk size for a flow of this operation through `nnodes` nodes.
+ */
 struct coll_traffic flow_traffic(const struct coll_op *op, size_t nnodes,
                                  uint32_t lane);
 
-/** A rank's part in such a flow, without runs. */
+/** Describe a member's part in such a flow, without runs. */
 struct flow_spec flow_spec_make(const struct coll_member *member,
                                 const struct coll_traffic *traffic, int tag);
 
@@ -128,37 +131,43 @@ struct flow_spec flow_spec_make(const struct coll_member *member,
 int flows_add(struct flows *flows, const struct flow_spec *spec,
               struct coll_list *list);
 
-/** Take the memory that messages need, and open the window of sends; no flow is
- *  added after it. @return 0 or -ENOMEM. */
+/**
+ * Allocate the memory for messages, and open the window of sends. No flow may
+ * be added afterwards.
+ * @return 0 or -ENOMEM.
+ */
 int flows_reserve(struct coll_op *op, struct flows *flows);
 
-/** Does the flow go on to another node from here? */
+/** True if this rank sends the flow on to another node. */
 static inline bool flow_is_leaving(const struct flow *flow)
 {
     return flow->spec.route.to[0] != COLL_NO_RANK;
 }
 
-/** Free all, and leave no flows. */
+/** Free all flows, and leave the table empty. */
 void flows_fini(struct flows *flows);
 
 /** Post a flow's receives that are due, and its sends if all stay on the node.
  */
 void flow_relay(struct coll_op *op, struct flows *flows, struct flow *flow);
 
-/** The same for each flow. */
+/** Call flow_relay() for each flow. */
 void flows_relay_all(struct coll_op *op, struct flows *flows);
 
-/** Move all messages on. @return true when none is under way. */
+/** Advance all messages. @return true when none is in flight. */
 bool flows_relay_step(struct coll_op *op, struct flows *flows);
 
 /**
- * How many of its steps a reader may have started when it has sent so many of
- * its chunks for other nodes. Reads that run far ahead take the link from the
- * chunks that come in. Reads that only keep pace leave the chain to drain at the
- * end. The rank that has read the least can always go on, because all that it
- * has to send of so much has been read.
+ * Return how many of its steps a reader may have started after sending `nsent`
+ * of its `nleaving` chunks for other nodes.
  *
- * @param nleaving  0 if it passes on no chunks of others: then it reads freely.
+ * Reads that run far ahead take the link from incoming chunks. Reads that only
+ * keep pace leave the chain to drain at the end. The rank that has read the
+ * least can always go on, because everything that it has to send up to that
+ * point has been read.
+ *
+ * @param nleaving  0 if it relays no chunks of others: reads are then
+ *                  unlimited.
  */
 uint64_t flow_steps_due(uint64_t nsteps, uint64_t nsent, uint64_t nleaving,
                         const struct coll_window *reads);
@@ -166,11 +175,14 @@ uint64_t flow_steps_due(uint64_t nsteps, uint64_t nsent, uint64_t nleaving,
 /** Start the first reads of the flows that begin here. No message is sent. */
 void flows_read_start(struct coll_op *op, struct flows *flows);
 
-/** The flows will not move: await the reads that were started, and forget their
- *  failures. @return true when none is under way. */
+/**
+ * Abandon the flows: wait for the reads that were started, and discard their
+ * failures.
+ * @return true when none is in flight.
+ */
 bool flows_read_drain(struct coll_op *op, struct flows *flows);
 
-/** Move the reads on. @return true when all have ended. */
+/** Advance the reads. @return true when all have ended. */
 bool flows_read_step(struct coll_op *op, struct flows *flows);
 
 #endif

@@ -16,7 +16,7 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
-/* Ranks, and the bytes that they want and no other rank. */
+/* A set of ranks, and the bytes that exactly these ranks request. */
 struct rank_set {
     uint64_t key;
     struct coll_list list;
@@ -26,7 +26,8 @@ struct rank_set {
 };
 
 /**
- * Find the sets, and reorder the wishes. Their runs ascend and do not overlap.
+ * Split the requested bytes into rank sets. This reorders the requests
+ * (`wishes`), whose runs must ascend and not overlap.
  *
  * @param most      ranks times runs, over all sets.
  * @param sets_out  the first one, or NULL; ended by rank_sets_free(), also

@@ -11,13 +11,13 @@
 
 #include "adio/coll/core/op.h"
 
-/** Can each rank of a write move a part of it out of its own memory? */
+/** True if each rank can write a part of the range from its own memory. */
 bool coll_cover_is_possible(const struct coll_op *op);
 
 /** The step of COLL_COVER. */
 enum coll_state coll_cover_step(struct coll_op *op);
 
-/** Some part failed: all go another way. */
+/** Switch all ranks to another strategy after a part has failed. */
 void coll_cover_undo(struct coll_op *op);
 
 #endif

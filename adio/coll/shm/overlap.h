@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Does any rank want a byte that another one wants too?
+ * Detects whether the accesses of a node's ranks overlap.
  *
  * Threads  as coll.h.
  * Failure  none.
@@ -12,7 +12,9 @@
 
 enum coll_apart { COLL_APART_UNKNOWN, COLL_APART, COLL_OVERLAP };
 
-/** Told by what the ranks of a node have put on their boards. After CLASSIFY.
+/**
+ * Compare the runs that the ranks have published on their shared-memory boards.
+ * Call it after CLASSIFY.
  */
 enum coll_apart coll_ring_apart(const struct coll_op *op);
 

@@ -12,14 +12,17 @@
 
 #include "adio/coll/core/runs.h"
 
-/* A place in this rank's runs, laid end to end. */
+/* A position in this rank's runs, laid end to end. */
 struct packed_place {
     struct coll_cursor cursor;
     uint64_t at;
 };
 
-/** The pieces of positions lo .. hi - 1, as they lie in the file and end to end
- *  from data on. @return 0 or -ENOMEM. */
+/**
+ * List the runs of positions lo .. hi - 1, with their file offsets and with
+ * contiguous memory from `data` on.
+ * @return 0 or -ENOMEM.
+ */
 int coll_packed_list(const struct coll_list *mine, struct packed_place *place,
                      uint64_t lo, uint64_t hi, char *data,
                      struct coll_list *out);

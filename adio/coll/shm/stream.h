@@ -20,7 +20,7 @@
 #include "adio/coll/shm/packed.h"
 #include "adio/coll/shm/ring.h"
 
-/* A step between the ring and storage, by this rank. */
+/* This rank's transfer of one step between the ring and storage. */
 struct stream_io {
     bool is_under_way;
     bool is_second_try;

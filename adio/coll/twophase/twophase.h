@@ -12,8 +12,10 @@
 
 #include "adio/coll/core/op.h"
 
-/** A pass has gone well. @return true: there is another one, from COLL_REQUEST
- *  on. */
+/**
+ * Advance to the next pass after a successful one.
+ * @return true if there is one; it starts at COLL_REQUEST.
+ */
 bool coll_twophase_goes_on(struct coll_op *op);
 
 /** The steps of COLL_REQUEST and COLL_MOVE. */
