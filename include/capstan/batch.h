@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Many small files at once. Each step of a batch has the requests of all its
- * files under way together, so they share round trips, and the servers commit
- * and sync them in groups.
+ * Operations on many small files at once. Each step of a batch sends the
+ * requests of all its files together, so they share round trips, and the
+ * servers commit and sync them in groups.
  *
- * A batch takes only the plain case. Where a file's `rc` is not 0 afterwards, use
- * the ordinary calls for that file: they succeed, or name the cause. Batches of
- * fetches are in capstan/tier.h.
+ * A batch handles only the common case. Where a file's `rc` is not 0
+ * afterwards, use the ordinary calls for that file: they succeed, or name the
+ * cause. Batches of fetches are in capstan/tier.h.
  *
  *     files[i] = (struct capstan_batch_file){.dir = dir, .name = "a",
  *                   .temporary = ".a.new", .bytes = bytes, .length = length};
@@ -15,11 +15,11 @@
  *
  * Units    bytes.
  * Threads  as the session.
- * Failure  each file has its own code; -EAGAIN means that it is no plain case.
- *          Calls pass over files whose `rc` is not 0. After -ETIMEDOUT a step
- *          may still take effect, and that target is not asked again in the same
- *          call. Calls return -ETIMEDOUT, with the session's text, if any file
- *          has got it; else 0.
+ * Failure  each file has its own code; -EAGAIN means that a batch cannot handle
+ *          it. Calls skip files whose `rc` is not 0. After -ETIMEDOUT a step
+ *          may still take effect, and that target is not asked again in the
+ *          same call. Calls return -ETIMEDOUT, with the session's text, if any
+ *          file has got it; else 0.
  */
 #ifndef CAPSTAN_BATCH_H
 #define CAPSTAN_BATCH_H
@@ -31,12 +31,12 @@
 extern "C" {
 #endif
 
-/* Texts and bytes are borrowed for the length of a call. */
+/* One file of a batch. Strings and bytes are borrowed during a call. */
 struct capstan_batch_file {
     uint64_t dir;
     const char *name; /* a symbolic link is never followed */
     int rc;
-    struct capstan_stat stat; /* of what has the name; ino 0: nothing has */
+    struct capstan_stat stat; /* of the named file; ino 0: there is none */
     void *bytes;
     size_t length;
 
@@ -51,7 +51,10 @@ struct capstan_batch_file {
     uint64_t staged; /* set to its inode while it has the temporary name */
 };
 
-/** Set `stat`, as capstan_lookup_at() with CAPSTAN_LOOKUP_QUICK. */
+/**
+ * Look each name up and set `stat`, as capstan_lookup_at() does with
+ * CAPSTAN_LOOKUP_QUICK.
+ */
 int capstan_batch_lookup(struct capstan_session *session,
                          struct capstan_batch_file *files, size_t count);
 
@@ -60,14 +63,14 @@ int capstan_batch_lookup(struct capstan_session *session,
 int capstan_batch_read(struct capstan_session *session,
                        struct capstan_batch_file *files, size_t count);
 
-/** Set the extended attribute of `stat.ino`, unless that may not be written. */
+/** Set the extended attribute on `stat.ino`; skip files that deny it. */
 int capstan_batch_xattr_set(struct capstan_session *session,
                             struct capstan_batch_file *files, size_t count);
 
 /**
- * Make durable files under their temporary names. Each inherits from `stat.ino`,
- * as by capstan_inherit_xattrs(), and then gets its own extended attribute.
- * One of more than a stripe gets -EAGAIN.
+ * Create the files durably under their temporary names. Each inherits from
+ * `stat.ino`, as by capstan_inherit_xattrs(), and then gets its own extended
+ * attribute. A file longer than one stripe gets -EAGAIN.
  *
  * After a failure the caller removes the temporary name, if `staged` is not 0.
  */
@@ -75,16 +78,17 @@ int capstan_batch_stage(struct capstan_session *session,
                         struct capstan_batch_file *files, size_t count);
 
 /**
- * Rename staged files, in no order and durably, if their names still stand for
- * `stat.ino`. After a loss of power a name has its old file or all of the new.
+ * Rename staged files to their final names, durably and in any order, if those
+ * names still refer to `stat.ino`. After a power loss a name has either its old
+ * file or the complete new one.
  *
- * Like capstan_batch_unlink(), this does not keep a file that goes for the
+ * Like capstan_batch_unlink(), this does not keep a removed file alive for the
  * session's own open files.
  */
 int capstan_batch_publish(struct capstan_session *session,
                           struct capstan_batch_file *files, size_t count);
 
-/** Seal the regular file `stat.ino`, and durably give it the name too. */
+/** Seal the regular file `stat.ino`, and durably link it under `name`. */
 int capstan_batch_clone(struct capstan_session *session,
                         struct capstan_batch_file *files, size_t count);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * For programs that keep the bytes of files, as a mount does in the page cache.
+ * Cache validation, for programs that cache file contents as a mount does in
+ * the page cache.
  *
  *     capstan_file_version(file, &before, &stat);
  *     ...                                   read, and keep what was read
@@ -20,14 +21,14 @@
 extern "C" {
 #endif
 
-/* Equal to no version, not even to itself: a server is of release 0.3. */
+/* The version from a server of release 0.3. It matches none, even itself. */
 #define CAPSTAN_VERSION_UNKNOWN 0u
-/* Of every sealed file. */
+/* The version of every sealed file. */
 #define CAPSTAN_VERSION_SEALED 1u
 
 /**
- * The version of a file's bytes, and its attributes, in one round trip for a
- * small file. The version changes with every write and truncation that has
+ * Get the version of a file's bytes, and its attributes, in one round trip for
+ * a small file. The version changes with every write and truncation that has
  * returned, whatever the clocks or the file's times say. It may also change
  * without one, as when a server restarts.
  *
@@ -36,16 +37,21 @@ extern "C" {
 int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
                          struct capstan_stat *stat_out);
 
-/** True if the file had no extended attributes when it was opened; false says
- *  nothing. Asks no server. */
+/**
+ * True if the file had no extended attributes when it was opened; false means
+ * unknown. Asks no server.
+ */
 bool capstan_file_lacks_xattrs(const struct capstan_file *file);
 
 /** The same for the file that capstan_dir_read() returned last. */
 bool capstan_dir_lacks_xattrs(const struct capstan_dir *dir);
 
-/** Tell the home of a sealed file that it is being read from a cache, so that
- *  movers count it as in use. An absent one is fetched. The session's user has
- *  opened it for reading. @return 0, -ESTALE, -EACCES, -ETIMEDOUT. */
+/**
+ * Tell the home of a sealed file that it is being read from a cache, so that
+ * movers count it as in use. An absent file is fetched. The session's user must
+ * have opened it for reading.
+ * @return 0, -ESTALE, -EACCES, -ETIMEDOUT.
+ */
 int capstan_inode_used(struct capstan_session *session, uint64_t ino);
 
 #ifdef __cplusplus

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Copies of a target: which there are, how they are, and which one serves.
+ * Lists the copies of a target with their states, and changes which one serves.
  *
  * Only users that may act for others (root, the servers' user, admins in the
  * cluster file) may ask.
@@ -24,17 +24,17 @@ extern "C" {
 
 #define CAPSTAN_COPIES_MAX 4
 
-/* The `error` of a copy that answers, but has no room for what it lacks. */
+/* The `error` of a copy that answers, but has no space for its missing data. */
 #define CAPSTAN_COPY_FULL "its device is full"
 
 enum capstan_copy_state {
     CAPSTAN_COPY_AWAY,   /* it does not answer */
-    CAPSTAN_COPY_SERVES, /* the target */
-    CAPSTAN_COPY_SYNCED, /* it has everything */
+    CAPSTAN_COPY_SERVES, /* it is the primary */
+    CAPSTAN_COPY_SYNCED, /* it is in sync */
     CAPSTAN_COPY_FILLED, /* it is being filled with what it lacks */
     CAPSTAN_COPY_BEHIND, /* it may lack something, and is not yet filled */
     CAPSTAN_COPY_EMPTY,  /* the same; it never held anything */
-    /* Nobody serves the target, and this copy cannot: */
+    /* No copy serves the target, and this one cannot: */
     CAPSTAN_COPY_WAITS_ETCD,   /* etcd does not answer. Or it serves, but may
                                   answer nobody for that reason */
     CAPSTAN_COPY_WAITS_NEWER,  /* the copy `awaited` has newer data */
@@ -64,7 +64,7 @@ struct capstan_copy {
     uint64_t space_free;
 };
 
-/** How many copies a target has, its own entry included; 0: no such target. */
+/** Count a target's copies, its own entry included; 0: no such target. */
 size_t capstan_copy_count(const struct capstan_session *session,
                           uint16_t target);
 
@@ -77,8 +77,8 @@ struct capstan_copies {
 };
 
 /**
- * Ask all copies of several targets at once. Where one serves the target, those
- * that do not answer within half a second are not waited for.
+ * Query all copies of several targets at once. If a copy serves the target,
+ * silent copies are waited for no longer than half a second.
  *
  * @param list  `target` of each is set.
  * @return 0 (see each copy's rc), -EINVAL (no such target), -ENOMEM.
@@ -87,7 +87,7 @@ int capstan_cluster_copies(struct capstan_session *session,
                            struct capstan_copies *list, size_t n);
 
 /**
- * The same for one target.
+ * As capstan_cluster_copies(), for one target.
  *
  * @param copies     room for CAPSTAN_COPIES_MAX.
  * @param count_out  how many were set.
@@ -97,9 +97,9 @@ int capstan_target_copies(struct capstan_session *session, uint16_t target,
                           struct capstan_copy *copies, size_t *count_out);
 
 /**
- * Find the copy to promote: of those that answer and do not serve, one that
- * etcd lists as in sync, or else the one that has everything up to the latest
- * change.
+ * Find the best copy to promote. Among the copies that answer and do not serve,
+ * it prefers one that etcd lists as in sync, and else the one that is complete
+ * up to the latest change.
  *
  * @param why  set with 0: the reason in words, and which copies were silent.
  * @return 0, -ENOENT (none answers and holds anything), or as
@@ -110,8 +110,8 @@ int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
                           char why[CAPSTAN_ERROR_TEXT_MAX]);
 
 /**
- * Have a copy serve the target from now on. If another copy serves it, that one
- * hands over, and nothing is lost. Else the copy is promoted.
+ * Make a copy the target's primary. If another copy serves the target, that one
+ * hands over, and nothing is lost. Otherwise the copy is promoted.
  *
  * @param is_forced  promote it though it may lack what the lost copy had. The
  *                   only copy of a target can be forced too, even an empty one.

@@ -35,7 +35,7 @@ struct capstan_piece {
 
 /* A checksum that the caller knows of a piece, as from a dataset's index. */
 struct capstan_piece_sum {
-    uint64_t length; /* of the piece's beginning that it covers; 0: none is known */
+    uint64_t length; /* leading bytes that the sum covers; 0: no sum is known */
     uint32_t crc32c;
     bool has_matched; /* set on success: those bytes were found to have it */
 };
@@ -52,8 +52,10 @@ int capstan_file_open_many(struct capstan_session *session,
                            const char *const *paths, size_t count,
                            struct capstan_file **files_out, size_t *failed_out);
 
-/** The target that has a byte of a file. Pieces of one target come fastest if they
- *  also follow each other in memory: they need no copy then. */
+/**
+ * Return the target that stores a byte of a file. Pieces of one target arrive
+ * fastest if they are also adjacent in memory, which saves a memcpy.
+ */
 unsigned capstan_file_target(const struct capstan_file *file, uint64_t offset);
 
 /** Read pieces and wait. Those of one file are best given in a row.
@@ -75,13 +77,13 @@ int capstan_gather_start(struct capstan_session *session,
                          struct capstan_gather **gather_out);
 
 /**
- * As capstan_gather_start(), at less cost for pieces whose CRC32C is known: that
- * one comparison replaces those of their blocks, at both ends.
+ * As capstan_gather_start(), but cheaper for pieces whose CRC32C is known: one
+ * comparison replaces the block checksums at both client and server.
  *
  * A piece without has_matched was read as capstan_file_read() would, which also
- * mends damaged blocks. Whether it has the known sum is for the caller to find. Of
- * a piece with has_matched, bytes that the sum does not cover may be damaged: they
- * are for padding.
+ * mends damaged blocks. The caller must compare it with the known sum itself.
+ * Of a piece with has_matched, bytes that the sum does not cover may be
+ * damaged: they are for padding.
  *
  * @param sums  one for each piece, borrowed as they are; NULL: none is known.
  * @return as capstan_gather_start(), and -EINVAL (a sum is longer than its piece).
@@ -92,14 +94,17 @@ int capstan_gather_start_summed(struct capstan_session *session,
                                 struct capstan_gather **gather_out);
 
 /**
- * Has it ended? Moves the session on. When *done_out is true, *gather_p is NULL
- * and no server reaches the memory any more.
+ * Test whether a gather has ended, and advance the session. When *done_out is
+ * true, *gather_p is NULL and no server accesses the memory any more.
  *
  * @return 0 (also: not yet), or as capstan_file_readv().
  */
 int capstan_gather_test(struct capstan_gather **gather_p, bool *done_out);
 
-/** Wait for its end. *gather_p becomes NULL. @return as capstan_file_readv(). */
+/**
+ * Wait for a gather to end. *gather_p becomes NULL.
+ * @return as capstan_file_readv().
+ */
 int capstan_gather_wait(struct capstan_gather **gather_p);
 
 #ifdef __cplusplus

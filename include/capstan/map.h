@@ -22,7 +22,7 @@ extern "C" {
 
 #define CAPSTAN_COPY_NONE 255 /* no copy's number */
 
-/* Where a copy of a target lies. All texts live as long as the session. */
+/* The location of a target's copy. Strings live as long as the session. */
 struct capstan_copy_place {
     unsigned copy; /* its number */
     unsigned
@@ -32,41 +32,54 @@ struct capstan_copy_place {
     const char *directory;
 };
 
-/** The place of a target's copy; index 0 .. capstan_copy_count() - 1.
- *  @return 0, or -EINVAL: there is none. */
+/**
+ * Get the location of a target's copy; index 0 .. capstan_copy_count() - 1.
+ * @return 0, or -EINVAL: there is no such copy.
+ */
 int capstan_copy_place(const struct capstan_session *session, uint16_t target,
                        size_t index, struct capstan_copy_place *place_out);
 
 /** The cluster's id. */
 uint64_t capstan_session_cluster_id(const struct capstan_session *session);
 
-/** The name of a server; NULL: there are fewer. */
+/** Return the name of server `index`, or NULL past the last one. */
 const char *capstan_session_server(const struct capstan_session *session,
                                    size_t index);
 
-/** The file with the cluster's secret; NULL: it has none. */
+/** Return the path of the cluster's secret, or NULL if it has none. */
 const char *capstan_session_secret(const struct capstan_session *session);
 
-/** The map that the session goes by. The text lives as long as the session.
- *  @param version_out  rises with each edit. */
+/**
+ * Return the text of the session's map; it lives as long as the session.
+ * @param version_out  rises with each edit.
+ */
 const char *capstan_session_map(const struct capstan_session *session,
                                 uint64_t *version_out);
 
-/** Go by the map in etcd, unless it is older than the session's.
- *  @return 0, -EINVAL (no map of this cluster) or -ENOMEM. */
+/**
+ * Adopt the map read from etcd, unless it is older than the session's.
+ * @return 0, -EINVAL (no map of this cluster) or -ENOMEM.
+ */
 int capstan_session_set_map(struct capstan_session *session, const char *text);
 
-/** The same even if it is older: a cluster file may have any version. */
+/**
+ * As capstan_session_set_map(), but also adopt an older map: a cluster file may
+ * have any version.
+ */
 int capstan_session_take_map(struct capstan_session *session, const char *text);
 
-/** Go by the map that the servers have, though the cluster file's version is higher.
- *  Waits for three seconds at most.
- *  @return 0, or -ETIMEDOUT: no server answers. */
+/**
+ * Adopt the servers' map, even if the cluster file has a higher version. Waits
+ * for three seconds at most.
+ * @return 0, or -ETIMEDOUT: no server answers.
+ */
 int capstan_session_ask_map(struct capstan_session *session);
 
-/** The map that a target's server goes by, whatever its version.
- *  @param text_out  set on success; free(3) it.
- *  @return 0, -EAGAIN (it has changed meanwhile), -ETIMEDOUT or -ENOMEM. */
+/**
+ * Fetch the map that a target's server uses, whatever its version.
+ * @param text_out  set on success; free(3) it.
+ * @return 0, -EAGAIN (it has changed meanwhile), -ETIMEDOUT or -ENOMEM.
+ */
 int capstan_target_map(struct capstan_session *session, uint16_t target,
                        char **text_out);
 
@@ -81,7 +94,8 @@ struct capstan_map_edit {
 };
 
 /**
- * Write the next version of the session's map. The session stays with its own.
+ * Apply edits to the session's map, and return the text of the next version.
+ * The session keeps its current map.
  *
  * @param edits     in order.
  * @param text_out  set on success; free(3) it.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a mount holds at the servers under leases: the locks of flock(2) and
- * fcntl(2), and files that stay while programs have them open.
+ * Leased state that a mount holds at the servers: the locks of flock(2) and
+ * fcntl(2), and removed files that programs still have open.
  *
  * Both need a cluster whose upgrade to release 0.4 is finished. A session of the
  * same process must have the file open.
@@ -23,13 +23,17 @@
 extern "C" {
 #endif
 
-/* Locks may be relied on for so long from the start of the call that was last
- * granted. Servers keep them, and open files, somewhat longer. */
+/*
+ * The lease of locks, counted from the start of the last granted call. Servers
+ * keep locks and open files somewhat longer.
+ */
 #define CAPSTAN_LEASE_MS 15000u
 #define CAPSTAN_LOCKS_MAX 2048u /* of one session on one file */
 
-/** Call this before the session's first request. Servers then keep each removed
- *  file for 10 s, in which capstan_keep_open_start() can name it. */
+/**
+ * Mark a session as a mount's, before its first request. Servers then keep each
+ * removed file for 10 s, in which capstan_keep_open_start() can name it.
+ */
 void capstan_session_set_mount(struct capstan_session *session);
 
 /**
@@ -46,12 +50,12 @@ void capstan_session_set_mount(struct capstan_session *session);
 void capstan_session_lease_entries(struct capstan_session *session,
                                    uint64_t mount, unsigned ms);
 
-/** The time that is left of the last such lookup's lease; 0 if it got none. */
+/** Return the remaining lease of the last such lookup; 0 if it got none. */
 uint64_t capstan_entry_lease_ns(const struct capstan_session *session);
 
 /* Flags of a lock. */
 #define CAPSTAN_LOCK_SHARED 1u
-#define CAPSTAN_LOCK_FLOCK 2u   /* meets only other locks with this flag */
+#define CAPSTAN_LOCK_FLOCK 2u   /* conflicts only with locks of this flag */
 #define CAPSTAN_LOCK_CLOSING 4u /* tells others that it may be about to go */
 
 struct capstan_range_lock {
@@ -66,8 +70,10 @@ enum capstan_locks_how {
     CAPSTAN_LOCKS_TEST, /* change nothing */
 };
 
-/* All locks that a session is to hold on a file, in place of those it holds.
- * Those of one session never conflict with each other. */
+/*
+ * The complete set of locks that a session is to hold on a file; it replaces
+ * the current set. Locks of one session never conflict with each other.
+ */
 struct capstan_locks {
     uint64_t ino;
     enum capstan_locks_how how;
@@ -87,26 +93,28 @@ int capstan_locks_start(struct capstan_session *session,
                         const struct capstan_locks *locks,
                         struct capstan_lease_call **call_out);
 
-/** Begin to tell the homes of these files that they are open.
- *  @return 0 or -ENOMEM; the call as above. */
+/**
+ * Start to tell the homes of these files that they are still open.
+ * @return 0 or -ENOMEM; the call as above.
+ */
 int capstan_keep_open_start(struct capstan_session *session, const uint64_t *inos,
                             size_t count, struct capstan_lease_call **call_out);
 
 /**
- * Has a call ended? Then it is freed, and *call_p becomes NULL. The caller moves
- * the session on.
+ * Test whether a call has ended. If so, free it and set *call_p to NULL. The
+ * caller must advance the session itself.
  *
  * @param conflict_out  set with -EAGAIN; may be NULL.
- * @return -EINPROGRESS: not yet. 0. Of locks, with nothing changed: -EAGAIN
- *         (another session's is in the way), -EBUSY (ask again: after a takeover
- *         holders reclaim theirs first), -ENOSPC, -ENOTSUP (the upgrade is not
- *         finished); -ESTALE (the session's are lost). After -ETIMEDOUT it is not
- *         known which of them the session holds.
+ * @return -EINPROGRESS (not yet) or 0. For locks, with nothing changed: -EAGAIN
+ *         (another session's lock conflicts), -EBUSY (ask again: after a
+ *         takeover, holders reclaim their locks first), -ENOSPC, -ENOTSUP (the
+ *         upgrade is not finished). -ESTALE: the session's locks are lost.
+ *         After -ETIMEDOUT it is unknown which locks the session holds.
  */
 int capstan_lease_call_test(struct capstan_lease_call **call_p,
                             struct capstan_range_lock *conflict_out);
 
-/** Give a call up, before its session closes. A NULL *call_p is allowed. */
+/** Cancel a call, before its session closes. A NULL *call_p is allowed. */
 void capstan_lease_call_cancel(struct capstan_lease_call **call_p);
 
 /**
@@ -125,7 +133,8 @@ int capstan_file_append_locked(struct capstan_file *file, const void *memory,
                                size_t length);
 
 /*
- * For a thread that keeps requests under way, and takes new ones from other threads:
+ * These calls serve a thread that keeps requests in flight, and takes new ones
+ * from other threads:
  *
  *     capstan_session_watch(session, event_fd);
  *     for (;;) {
@@ -136,15 +145,18 @@ int capstan_file_append_locked(struct capstan_file *file, const void *memory,
  *     }
  */
 
-/** Let each write to an eventfd end a sleep, for the session's life. Nobody need
- *  read it. @return 0 or -errno. */
+/**
+ * Let each write to an eventfd wake capstan_session_sleep(), for the life of
+ * the session. The eventfd need not be read.
+ * @return 0 or -errno.
+ */
 int capstan_session_watch(struct capstan_session *session, int event_fd);
 
 /** Sleep until the session has work, the eventfd is written, or the time is over.
  *  It may end sooner. A write from before the last progress does not end it. */
 void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us);
 
-/** True if capstan_request_wait() would return at once. Moves nothing on. */
+/** True if capstan_request_wait() would return at once. Makes no progress. */
 bool capstan_request_is_done(const struct capstan_request *request);
 
 #ifdef __cplusplus

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The samples of a dataset for processes that read them by themselves: workers
- * that were forked, ranks that something else than MPI started. Nothing here
- * calls MPI, or reads: it says which samples are whose in a step, the same ones
- * as capstan_loader_next() gives, and where their bytes are. libcapstan_samples
+ * Plans the samples of a dataset for processes that do their own reading, such
+ * as forked workers or ranks that MPI did not start. Nothing here calls MPI or
+ * reads data. It tells which samples a rank gets in a step, the same ones as
+ * capstan_loader_next() gives, and where their bytes are. libcapstan_samples
  * has these calls and capstan_sample_*(), and links no MPI; libcapstan_loader
  * has them too.
  *
@@ -36,7 +36,7 @@ struct capstan_loader_options;
 struct capstan_sample;
 
 /**
- * Take an index.
+ * Open a dataset's samples from the bytes of its index.
  *
  * @param index    the bytes of DATASET/index; not needed any more afterwards.
  * @param options  batch (0: 32 a rank), seed, shuffle, tail, window and group
@@ -51,10 +51,11 @@ int capstan_samples_open(const void *index, size_t size,
                          struct capstan_samples **samples_out);
 
 /**
- * Take an index that processes share, in three steps. One process puts its bytes
- * into capstan_samples_room(size) bytes of memory, aligned to 8, and calls
- * capstan_samples_prepare(). Then each process that maps this memory calls
- * capstan_samples_attach(), which borrows it until the close, and only reads it.
+ * Open an index in memory that processes share, in three steps. One process
+ * puts its bytes into capstan_samples_room(size) bytes of memory, aligned to 8,
+ * and calls capstan_samples_prepare(). Then each process that maps this memory
+ * calls capstan_samples_attach(), which borrows it until the close, and only
+ * reads it.
  *
  * @return as capstan_samples_open().
  */
@@ -65,29 +66,33 @@ int capstan_samples_attach(const void *memory,
                            uint32_t rank, uint32_t ranks,
                            struct capstan_samples **samples_out);
 
-/** *samples_p becomes NULL. */
+/** Free the samples, and set *samples_p to NULL. */
 void capstan_samples_close(struct capstan_samples **samples_p);
 
-/** How many there are, and steps of an epoch. */
+/** Return the number of samples, and of steps in an epoch. */
 uint64_t capstan_samples_count(const struct capstan_samples *samples);
 uint64_t capstan_samples_steps(const struct capstan_samples *samples);
 
-/** The most that this rank gets in a step. */
+/** Return the largest number of samples that this rank gets in a step. */
 size_t capstan_samples_share(const struct capstan_samples *samples);
 
-/** How many steps may be read at once without reaching far into other files. */
+/** Return how many steps to read at once without touching far later files. */
 uint64_t capstan_samples_steps_at_once(const struct capstan_samples *samples);
 
-/** This rank's samples of a step, without their data.
- *  @param list  room for capstan_samples_share().
- *  @return 0, -EINVAL (there is no such step). */
+/**
+ * List this rank's samples of a step, without their data.
+ * @param list  room for capstan_samples_share().
+ * @return 0, -EINVAL (there is no such step).
+ */
 int capstan_samples_step(struct capstan_samples *samples, uint64_t epoch,
                          uint64_t step, struct capstan_sample *list,
                          size_t *count_out);
 
-/** After capstan_samples_step(), until it returns -1: the next file that this
- *  rank should have fetched (capstan_want() of capstan/tier.h), for later steps.
- *  Follows the options epoch, epochs and depth too. */
+/**
+ * Return the next file that this rank should prefetch for later steps
+ * (capstan_want() of capstan/tier.h), or -1. After capstan_samples_step(), call
+ * it until it returns -1. It also follows the options epoch, epochs and depth.
+ */
 int64_t capstan_samples_prefetch(struct capstan_samples *samples, uint64_t step);
 
 /** Set the lengths of samples whose numbers are set.
@@ -95,7 +100,7 @@ int64_t capstan_samples_prefetch(struct capstan_samples *samples, uint64_t step)
 int capstan_samples_lengths(const struct capstan_samples *samples,
                             struct capstan_sample *list, size_t count);
 
-/* A run of a file, and where it belongs. */
+/* A byte range of a file, and its destination in memory. */
 struct capstan_extent {
     uint64_t offset;
     uint64_t length;
@@ -104,8 +109,8 @@ struct capstan_extent {
 };
 
 /**
- * What has to be read for samples whose data point to memory. What is in no
- * file, such as holes, is written there.
+ * List the extents to read for samples whose `data` points to memory. Bytes
+ * that are in no file, such as holes, are written to that memory here.
  *
  * @param extents_out  by file and offset; borrowed until the next call.
  * @return 0, -ENOMEM.
@@ -115,7 +120,7 @@ int capstan_samples_extents(struct capstan_samples *samples,
                             const struct capstan_extent **extents_out,
                             size_t *nextents_out);
 
-/** The CRC32C of each sample, for capstan_gather_start_summed(). */
+/** Get the CRC32C of each sample, for capstan_gather_start_summed(). */
 void capstan_samples_sums(const struct capstan_samples *samples,
                           const struct capstan_sample *list, size_t count,
                           uint32_t *sums_out);
@@ -126,19 +131,21 @@ int capstan_samples_check(const struct capstan_samples *samples,
                           const struct capstan_sample *list, size_t count,
                           size_t *wrong_out);
 
-/** The name of a file, relative to the dataset. NULL: there is no such file. */
+/** Return a file's name, relative to the dataset; NULL: no such file. */
 const char *capstan_samples_file(const struct capstan_samples *samples,
                                  uint64_t file);
 
-/** The name of the file that a sample is. NULL: the samples of this dataset are
- *  parts of files, also one that is alone in its shard. */
+/**
+ * Return the file name of a sample that is a whole file. NULL if this dataset's
+ * samples are parts of files, even a sample that is alone in its shard.
+ */
 const char *capstan_samples_name(const struct capstan_samples *samples,
                                  uint64_t number);
 
 /** As capstan_loader_type(). */
 const char *capstan_samples_type(const struct capstan_samples *samples);
 
-/** The name of the file that a sample is, for one that a loader gave. */
+/** As capstan_samples_name(), for a sample that a loader returned. */
 const char *capstan_loader_name(const struct capstan_loader *loader,
                                 uint64_t number);
 

@@ -22,8 +22,8 @@
  * Units    bytes, nanoseconds since the epoch.
  * Threads  as the session.
  * Failure  as capstan/inode.h. Calls for the owner (or user 0) give others
- *          -EPERM. What is no regular file gives -EINVAL. After any failure or
- *          crash a call may be repeated, which finishes it.
+ *          -EPERM. Anything but a regular file gives -EINVAL. After any failure
+ *          or crash a call may be repeated, which finishes it.
  */
 #ifndef CAPSTAN_TIER_H
 #define CAPSTAN_TIER_H
@@ -47,8 +47,10 @@ enum capstan_state {
     CAPSTAN_ABSENT, /* sealed, and the bytes are only at the origin */
 };
 
-/* Where the bytes of a sealed file are, too. Servers keep these texts and do
- * not interpret them. */
+/*
+ * The location of a sealed file's bytes in a repository. Servers store these
+ * strings and do not interpret them.
+ */
 struct capstan_origin {
     char repository[CAPSTAN_REPOSITORY_MAX]; /* not ""; no credentials */
     char key[CAPSTAN_KEY_MAX];
@@ -58,19 +60,23 @@ struct capstan_origin {
     bool is_archive; /* Capstan put it there; else it was imported */
 };
 
-/** The state as this opening last saw it. Asks no server. */
+/** Return the state as this open file last saw it. Asks no server. */
 enum capstan_state capstan_file_state(const struct capstan_file *file);
 
 /** The state of the entry that capstan_dir_read() returned last. WRITABLE also
  *  if its stat is partial. */
 enum capstan_state capstan_dir_state(const struct capstan_dir *dir);
 
-/** While this is set, a read that is started and finds its file absent asks for
- *  a fetch and fails with -ENODATA. */
+/**
+ * Turn waiting for absent files off or on. With `is_nowait`, a new read of an
+ * absent file requests a fetch and fails with -ENODATA.
+ */
 void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait);
 
-/** While a call waits for a mover it asks this function four times a second, and
- *  fails with -ECANCELED if that says so. NULL: it asks nobody. */
+/**
+ * Set a callback that cancels waits for a mover. A waiting call polls it four
+ * times a second, and fails with -ECANCELED if it returns true. NULL: none.
+ */
 void capstan_session_set_stop(struct capstan_session *session,
                               bool (*is_stopped)(void));
 
@@ -87,8 +93,10 @@ struct capstan_tier_stat {
     struct capstan_origin origin;
 };
 
-/** For the owner, or with the right to read. Servers count reads in memory; when the owner
- *  calls this, the file's record keeps the time of the last one, to the hour.
+/**
+ * Get a file's state, origin and use. Needs ownership or the right to read.
+ * Servers count reads in memory; a call by the owner stores the time of the
+ * last read in the file's record, to the hour.
  */
 int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
                       struct capstan_tier_stat *stat_out);
@@ -105,7 +113,7 @@ struct capstan_tier_entry {
     bool is_pinned;
 };
 
-/** May not use the session. @return 0 to go on. */
+/** Receives one entry; must not use the session. @return 0 to continue. */
 typedef int capstan_tier_list_fn(void *ctx,
                                  const struct capstan_tier_entry *entry);
 
@@ -115,8 +123,11 @@ typedef int capstan_tier_list_fn(void *ctx,
 int capstan_tier_list(struct capstan_session *session, const char *repository,
                       capstan_tier_list_fn *each, void *ctx);
 
-/** Seal a file, for its owner. Writes that have returned are in it, durably;
- *  later ones fail. A file that is sealed already gives anybody 0. */
+/**
+ * Seal a file; only its owner may. It durably contains all writes that have
+ * returned, and later writes fail. An already sealed file gives 0 to any
+ * caller.
+ */
 int capstan_seal(struct capstan_session *session, uint64_t ino);
 
 /** Replace a sealed file, under this name only, by a copy that can be written.
@@ -132,20 +143,28 @@ struct capstan_import {
     const struct capstan_origin *origin;
 };
 
-/** Make name, absent file and origin in one step; an empty file is SEALED.
- *  To replace a name, import under another one and rename.
- *  @return 0, -EEXIST, -EINVAL (origin), -EFBIG, -ENOSPC. */
+/**
+ * Create a name, an absent file and its origin in one step; an empty file is
+ * SEALED. To replace a name, import under another one and rename.
+ * @return 0, -EEXIST, -EINVAL (origin), -EFBIG, -ENOSPC.
+ */
 int capstan_import_at(struct capstan_session *session, uint64_t dir,
                       const char *name, const struct capstan_import *import,
                       struct capstan_stat *stat_out);
 
-/** Give a file an origin or another one, for its owner, who vouches that the
- *  bytes are durable there. @return 0, -EINVAL (not SEALED; origin). */
+/**
+ * Set or replace a file's origin. Only its owner may, and thereby vouches that
+ * the bytes are durable there.
+ * @return 0, -EINVAL (not SEALED; invalid origin).
+ */
 int capstan_origin_set(struct capstan_session *session, uint64_t ino,
                        const struct capstan_origin *origin);
 
-/** A pinned file is not released. For its owner; this does not fetch it.
- *  @return 0, -EINVAL (no origin). */
+/**
+ * Pin or unpin a file; a pinned file is not released. Only its owner may. This
+ * does not fetch the file.
+ * @return 0, -EINVAL (no origin).
+ */
 int capstan_pin(struct capstan_session *session, uint64_t ino, bool is_pinned);
 
 enum capstan_release_flags {
@@ -162,10 +181,12 @@ enum capstan_want_flags {
     CAPSTAN_WANT_WAIT = 1, /* until it is there, as a read does */
 };
 
-/** Ask for a file to be fetched; of one that is there this counts as a read of
- *  no bytes. Needs the right to read.
- *  @return 0 (it is there, or queued), -EIO (WAIT: no mover, or the fetch
- *          failed), -EAGAIN (without WAIT: the queue is full), -ETIMEDOUT. */
+/**
+ * Request the fetch of a file. For a present file this counts as a read of no
+ * bytes. Needs the right to read.
+ * @return 0 (it is there, or queued), -EIO (WAIT: no mover, or the fetch
+ *          failed), -EAGAIN (without WAIT: the queue is full), -ETIMEDOUT.
+ */
 int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags);
 
 /*
@@ -187,8 +208,10 @@ struct capstan_fetch_info {
     struct capstan_origin origin;
 };
 
-/* A fetch that is not written to or renewed for so long goes to another mover.
- * A mover that has not claimed, written or renewed for so long counts as gone.
+/*
+ * The lease of a fetch: without a write or renewal for this long, the fetch
+ * goes to another mover. A mover that has not claimed, written or renewed for
+ * this long counts as gone.
  */
 #define CAPSTAN_FETCH_LEASE_MS 15000u
 
@@ -215,9 +238,9 @@ int capstan_fetch_write(struct capstan_fetch *fetch, const void *memory,
 int capstan_fetch_renew(struct capstan_fetch *fetch);
 
 /**
- * Make the bytes durable and let readers have them; or give up. The bytes must
- * be all of the file and fit the origin's CRC32C, which is stored if it had
- * none. *fetch_p becomes NULL.
+ * End a fetch: make the bytes durable and readable, or give up. The bytes must
+ * be the whole file and match the origin's CRC32C, which is stored if the
+ * origin had none. *fetch_p becomes NULL.
  *
  * @param failure  NULL, or why the fetch failed: waiting readers get this text.
  *                 "": nothing is wrong, and the file is queued again.
@@ -258,7 +281,7 @@ size_t capstan_fetch_claim_batch(struct capstan_batch_fetch *batch, size_t count
  *  without a failure. Those to which nothing was written are queued again. */
 void capstan_fetch_end_batch(struct capstan_batch_fetch *batch, size_t count);
 
-/* Of all users and all targets that answer. */
+/* Fetch statistics, over all users and all targets that answer. */
 struct capstan_tier_summary {
     uint64_t queued; /* files to fetch, including those under way */
     uint64_t queued_bytes;
@@ -276,7 +299,7 @@ struct capstan_tier_summary {
     char unserved_repository[CAPSTAN_REPOSITORY_MAX]; /* of one such file */
 };
 
-/** @return 0, or why no target answers. */
+/** Collect the fetch statistics. @return 0, or why no target answers. */
 int capstan_tier_summary(struct capstan_session *session,
                          struct capstan_tier_summary *summary_out);
 

@@ -3,7 +3,7 @@
  * Upgrades: which releases servers and clients run, and the cluster's level.
  *
  * Servers store only what the previous release reads until the level is raised.
- * That ends the way back.
+ * After that, no downgrade is possible.
  *
  * Units    a release 1.2.3 is the number 1002003.
  * Threads  as the session.
@@ -61,7 +61,7 @@ struct capstan_releases {
                                        look for no newer map */
 
 /**
- * Ask every target and copy at once.
+ * Query the release and level of every target and copy at once.
  *
  * @param releases_out  set on success only; ended with capstan_releases_free().
  * @return 0 (see each server) or -ENOMEM.

@@ -12,7 +12,7 @@
  *
  * Units    bytes, seconds; times count from 1970.
  * Threads  as the session.
- * Failure  as the session; -EPERM for a user who may not.
+ * Failure  as the session; -EPERM for a user without the right.
  */
 #ifndef CAPSTAN_UPKEEP_H
 #define CAPSTAN_UPKEEP_H
@@ -62,7 +62,8 @@ int capstan_records_get(struct capstan_session *session, uint32_t table,
 int capstan_records_put(struct capstan_session *session,
                         const struct capstan_record *records, size_t count);
 
-/** Store a user's limits; 0: none. They count from the next scan or apply on.
+/**
+ * Store a user's limits; 0: none. They take effect at the next scan or apply.
  */
 int capstan_quota_set(struct capstan_session *session, uint32_t uid,
                       uint64_t bytes, uint64_t files);
@@ -74,7 +75,7 @@ int capstan_quota_set(struct capstan_session *session, uint32_t uid,
  */
 int capstan_quota_scan(struct capstan_session *session);
 
-/** Tell all targets who is at a limit, by the stored limits and usage. */
+/** Send all targets the users at a limit, by the stored limits and usage. */
 int capstan_quota_apply(struct capstan_session *session);
 
 #ifdef __cplusplus
