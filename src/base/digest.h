@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Digests: do two places hold the same bytes? 128 bits of XXH3, so that equal
- * digests mean equal bytes unless somebody made them so on purpose.
+ * Digests, to compare bytes in two places: 128 bits of XXH3. Equal digests mean
+ * equal bytes, unless a collision was crafted on purpose.
  *
  * Threads  pure; any.
  * Failure  none.

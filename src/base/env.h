@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The environment variables of Capstan: one table of names, kinds and values.
- * An empty variable counts as unset, and a value that is not allowed as none.
+ * An empty variable counts as unset, and so does a value that is not allowed.
  *
  * Units    as the variable's name says.
  * Threads  any, while nobody changes the environment.
@@ -70,32 +70,39 @@ enum env_var {
 #undef X
 };
 
-/** What a variable says, or NULL. */
+/** Return a variable's value, or NULL if it is unset or empty. */
 const char *env_text(enum env_var var);
 
-/** SET: is it in the environment? */
+/** True if a SET variable is in the environment, even if it is empty. */
 bool env_is_set(enum env_var var);
 
-/** NUMBER. */
+/** Return a NUMBER variable, or `otherwise` if it is unset or invalid. */
 uint32_t env_number(enum env_var var, uint32_t otherwise);
 
-/** SWITCH. */
+/** Return a SWITCH variable, or `otherwise` if it is unset or invalid. */
 bool env_switch(enum env_var var, bool otherwise);
 
-/** Parse a decimal number, with spaces around it at most. @return false: it is
- *  none, or out of range; *number_out is as it was. */
+/**
+ * Parse a decimal number, which spaces may surround.
+ * @return false if it is invalid or out of range; *number_out is unchanged
+ *         then.
+ */
 bool env_parse_number(const char *text, uint32_t least, uint32_t most,
                       uint32_t *number_out);
 
-/** Which of the words, in any case? -1: none. */
+/** Return the index of `text` in `words`, ignoring case; -1: not found. */
 int env_parse_word(const char *const *words, size_t nwords, const char *text);
 
-/** Is it up to this process to say what all processes of a job would say? True
- *  for rank 0, and outside of a job. */
+/**
+ * True if this process prints the messages that all processes of a job would
+ * print: rank 0, or a process outside a job.
+ */
 bool env_is_speaker(void);
 
-/** Warn of each CAPSTAN_* variable that does not exist or has a value that is
- *  not allowed: the first call of a process, of rank 0 in a job. */
+/**
+ * Warn of each CAPSTAN_* variable that is unknown or has an invalid value. Only
+ * the first call of a process warns, and in a job only on rank 0.
+ */
 void env_check(void);
 
 #endif

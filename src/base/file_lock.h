@@ -12,10 +12,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The values travel. */
+/* These values are part of the wire protocol. */
 enum file_lock_flags {
     FILE_LOCK_SHARED = 1,
-    FILE_LOCK_FLOCK = 2,   /* never meets a lock of fcntl(2) */
+    FILE_LOCK_FLOCK = 2,   /* never conflicts with a lock of fcntl(2) */
     FILE_LOCK_CLOSING = 4, /* its file was just closed, so it may be about to go */
 };
 

@@ -17,7 +17,7 @@ enum level {
     LEVEL_MAX = LEVEL_2,
 };
 
-/** The first release that knows a level, as in base/release.h. */
+/** Return the first release that knows a level, as in base/release.h. */
 static inline unsigned level_release(unsigned level)
 {
     return level >= LEVEL_2 ? 5000 : level == LEVEL_1 ? 4000 : 3000;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which machine this is, since when.
+ * Identifies this machine and its current boot.
  *
  * Threads  any.
  * Failure  0: not known.
@@ -12,8 +12,10 @@
 
 #define MACHINE_BOOT_ID "/proc/sys/kernel/random/boot_id"
 
-/** The machine since it was started, told from others by that file; 0: no such
- *  file. */
+/**
+ * Hash the file `boot_id` into a number that identifies this boot of this
+ * machine; 0 if there is no such file.
+ */
 uint64_t machine_number(const char *boot_id);
 
 #endif

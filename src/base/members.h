@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which targets a cluster consists of: its id and the set of target ids, as a
- * bitmap, so that any set has the same short form in memory, in messages and on
- * a device. Where names and stripes lie is computed from this set, so all
+ * The membership of a cluster: its id and the set of its target ids. The set is
+ * a bitmap, so that it has the same short form in memory, in messages and on a
+ * device. The placement of names and stripes is computed from this set, so all
  * clients and servers must have the same one.
  *
  * Units    a bit for each target id; bytes of the bitmap.
@@ -37,40 +37,42 @@ struct members {
     struct members_range ranges[GENERATIONS_MAX]; /* of a map's members alone */
 };
 
-/** How often targets were added. */
+/** Return the generation: how many times targets were added. */
 static inline unsigned members_generation(const struct members *members)
 {
     return members->generation & 0xff;
 }
 
-/** The members of a cluster's map. */
+/** Initialize the members from the cluster id and target ids of a map. */
 void members_set(struct members *members, uint64_t cluster,
                  const uint16_t *target_ids, unsigned n);
 
-/** Give them their generations: 1 .. GENERATIONS_MAX. */
+/** Set the target range of each generation; count is 1 .. GENERATIONS_MAX. */
 void members_set_ranges(struct members *members,
                         const struct members_range *ranges, unsigned count);
 
-/** Are `earlier` the members of a map at one of its earlier generations? */
+/** True if `earlier` equals `members` at one of its earlier generations. */
 bool members_have_grown(const struct members *earlier,
                         const struct members *members);
 
-/** Take a bitmap from outside. @return 0 or -EINVAL (longer than any, or with a
- *  zero at its end). */
+/**
+ * Decode an untrusted bitmap.
+ * @return 0 or -EINVAL (too long, or its last byte is zero).
+ */
 int members_decode(const uint8_t *bitmap, size_t len, struct members *members);
 
 bool members_has(const struct members *members, uint64_t target);
 bool members_is_same(const struct members *a, const struct members *b);
 
-/** A number that two have in common only if they are the same. */
+/** Return a hash that is equal only for equal memberships. */
 uint64_t members_digest(const struct members *members);
 
-/** "cluster 7d3c1a55 with targets 1-4, 7". */
+/** Format the members, as in "cluster 7d3c1a55 with targets 1-4, 7". */
 void members_text(const struct members *members, char text[MEMBERS_TEXT_MAX]);
 
 /**
- * Say how two differ: both clusters, or both lists and the first target that only
- * one of them has.
+ * Describe how two memberships differ: name both clusters, or both lists and
+ * the first target that only one of them has.
  *
  * @param a_name, b_name  whose they are, such as "this server".
  */

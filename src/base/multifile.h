@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads of many files in one call: what src/mpiio offers the loader beside
- * MPI_File.
+ * Reads many files in one call: the interface that src/mpiio offers the loader
+ * beside MPI_File.
  *
  * MPI has no access to several files at once, and each MPI_File costs a
  * communicator. Files here belong to one process, are only read, and cost a few
@@ -35,9 +35,9 @@ struct multifile_piece {
     uint64_t length;
     void *memory;
     uint64_t done; /* set on success: bytes below the end of the file */
-    uint32_t summed;  /* so many bytes should have this sum; the rest is padding */
+    uint32_t summed;  /* bytes that crc32c covers; the rest is padding */
     uint32_t crc32c;  /* unless `summed` is 0 */
-    bool has_matched; /* set if they were found to; else nobody may have looked */
+    bool has_matched; /* the sum matched; false: perhaps not compared */
     uint16_t source;  /* set by locate() */
 };
 
@@ -47,25 +47,27 @@ struct multifile_ops {
     int (*open)(const char *const *paths, size_t count,
                 struct multifile_file **files_out, size_t *failed_out,
                 char *text);
-    /** No read of it is under way. */
+    /** Close a file, which must have no read in flight. */
     void (*close)(struct multifile_file *file);
-    /** Does it hold one of the process's file descriptors? */
+    /** True if the file holds one of the process's descriptors. */
     bool (*has_descriptor)(const struct multifile_file *file);
-    /** @return its size now, or -1. */
+    /** Return the file's current size, or -1. */
     int64_t (*size)(const struct multifile_file *file);
-    /** Set where pieces come from: not 0, unless local. Those of one source
-     *  need no copy if they follow each other in memory. */
+    /**
+     * Set each piece's `source`, which is 0 only for local files. Pieces of one
+     * source need no memcpy if they are adjacent in memory.
+     */
     void (*locate)(struct multifile_piece *pieces, size_t count);
     /** Start to read. Pieces and memory are borrowed until test() says done. */
     int (*start)(struct multifile_piece *pieces, size_t count,
                  struct multifile_read **read_out, char *text);
-    /** Move on. When *done_out is true the read is freed, and *read_p NULL. */
+    /** Advance a read. When *done_out is true it is freed, and *read_p NULL. */
     int (*test)(struct multifile_read **read_p, bool *done_out, char *text);
     /** Have a file fetched if it is absent; does not wait for that. */
     void (*prefetch)(const char *path);
 };
 
-/** @return NULL: libcapstan_mpi does not serve this process's MPI. */
+/** Return the table, or NULL if libcapstan_mpi does not serve this MPI. */
 typedef const struct multifile_ops *multifile_finder_fn(void);
 
 #endif

@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/** The caller's library must be linked with the MPI. */
+/** True if Open MPI is loaded. The caller's library must link the MPI. */
 static inline bool open_mpi_is_loaded(void)
 {
     return dlsym(RTLD_DEFAULT, "opal_progress") != NULL;

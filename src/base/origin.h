@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where the bytes of a sealed file are, too, and what decides whether they may
- * be released. The same bytes on disk and on the wire: doc/disk-format.md.
+ * The origin of a sealed file: its location in a repository, and the state that
+ * decides whether its bytes may be released. The encoding is the same on disk
+ * and on the wire: doc/disk-format.md.
  *
  * Units    nanoseconds since the epoch.
  * Threads  pure; any.
@@ -13,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Each with its NUL. */
+/* Longest strings, each with its NUL. */
 #define ORIGIN_REPOSITORY_MAX 1024u
 #define ORIGIN_KEY_MAX 2048u
 #define ORIGIN_VERSION_MAX 192u
@@ -37,13 +38,13 @@ struct origin {
     char version[ORIGIN_VERSION_MAX];
 };
 
-/** @return bytes. */
+/** Encode an origin. @return its length in bytes. */
 uint32_t origin_encode(const struct origin *origin, uint8_t at[ORIGIN_MAX]);
 
-/** @return 0 or -EINVAL. */
+/** Decode and validate an origin. @return 0 or -EINVAL. */
 int origin_decode(const void *at, size_t len, struct origin *origin_out);
 
-/** A number that stands for a repository; never 0. */
+/** Hash a repository's name; the result is never 0. */
 uint64_t origin_repository(const char *repository);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where the cluster file of a user lies, unless a variable names one:
+ * Finds a user's default cluster file, for when no variable names one:
  *
  *     ~/.capstan/job-ID.yaml    in Slurm job ID: `capstan up` ran there
  *     ~/.capstan/cluster.yaml   else
@@ -19,12 +19,18 @@
  */
 const char *own_cluster_job(void);
 
-/** Name the file that `capstan up` gives to this job, or to the user.
- *  @param path  PATH_MAX bytes. @return false: HOME is not set, or too long. */
+/**
+ * Build the path of the file that `capstan up` writes for this job or user.
+ * @param path  PATH_MAX bytes.
+ * @return false: HOME is not set, or too long.
+ */
 bool own_cluster_name(char *path);
 
-/** Find the file that holds here. @param path  PATH_MAX bytes.
- *  @return false: there is none. */
+/**
+ * Find the job's cluster file, or else the user's.
+ * @param path  PATH_MAX bytes.
+ * @return false: neither exists.
+ */
 bool own_cluster_find(char *path);
 
 #endif

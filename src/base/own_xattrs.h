@@ -16,25 +16,29 @@
 
 #define OWN_XATTR "user.capstan."
 
-/* No value: a program has emptied the file, and has not closed it yet. */
+/* Marks a file that a program has emptied and not yet closed; has no value. */
 #define OWN_XATTR_WRITING OWN_XATTR "writing"
 
 /* "SIZE MTIME VERSION\nREPOSITORY/KEY" of the imported file that this one has
  * replaced. */
 #define OWN_XATTR_IMPORTED OWN_XATTR "imported"
 
-/* With 16 hex digits behind it: see tools/sync/record.h. */
+/* A prefix, followed by 16 hex digits: see tools/sync/record.h. */
 #define OWN_XATTR_SYNC OWN_XATTR "sync."
 
-/* Put in front of the value of these two when the file is replaced, or its time
- * is set: size and time then prove nothing. Release 0.4 skips it. */
+/*
+ * Prefixed to the value of the two attributes above when the file is replaced
+ * or its time is set: size and time then prove nothing. Release 0.4 skips it.
+ */
 #define OWN_XATTR_TOUCHED ' '
 
-/* Never stored. A mount that is asked for it drops what it has cached of the
- * file. */
+/*
+ * Asking a mount for this attribute drops its cache of the file. It is never
+ * stored.
+ */
 #define OWN_XATTR_REFRESH OWN_XATTR "refresh"
 
-/** Take them out of a list of names. @return its new length. */
+/** Remove these attributes from a list of names. @return its new length. */
 static inline size_t own_xattrs_hide(char *names, size_t length)
 {
     size_t kept = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a host offers for RDMA: its ports as sysfs shows them, and how much
+ * Checks a host's RDMA support: its ports as sysfs shows them, and how much
  * memory this process may pin. No library is loaded, so a host without a device
  * pays one failed opendir(3).
  *
@@ -42,25 +42,28 @@ struct rdma_fault {
     char remedy[200];
 };
 
-/** Is this one of libfabric's providers over libibverbs and librdmacm? */
+/** True for libfabric's providers over libibverbs and librdmacm. */
 bool rdma_is_verbs(const char *provider);
 
-/** Is this one of libfabric's providers for cards, not for sockets or shared
- *  memory? */
+/**
+ * True for libfabric's providers for cards; false for sockets or shared memory.
+ */
 bool rdma_is_card(const char *provider);
 
 /** List the ports, the fastest first. @return how many. */
 unsigned rdma_list_ports(struct rdma_port ports[RDMA_PORTS_MAX]);
 
 /**
- * Can this process use a port?
+ * True if this process can use an RDMA port; else *fault_out says why not.
  *
  * @param address  as digits: the port must have it. NULL: any active port.
  */
 bool rdma_check_port(const char *address, struct rdma_fault *fault_out);
 
-/** May this process pin so many more bytes? Raises the soft limit on locked
- *  memory to the hard one. */
+/**
+ * True if this process may pin `bytes` more. Raises the soft limit on locked
+ * memory to the hard one.
+ */
 bool rdma_check_pinning(uint64_t bytes, struct rdma_fault *fault_out);
 
 #endif

@@ -16,7 +16,7 @@
 /** The release of this program. */
 uint32_t release_number(void);
 
-/** @return text, which is "1.2.3". */
+/** Format a release as "1.2.3". @return text. */
 const char *release_text(uint32_t release, char text[RELEASE_TEXT_MAX]);
 
 #endif

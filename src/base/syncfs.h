@@ -15,13 +15,18 @@
  *  ext4, XFS or Btrfs, from Linux 5.8 on. */
 bool syncfs_is_reliable(int fd);
 
-/** True if it is likely to be quicker than so many fsyncs. It also waits for
- *  all that other programs have written. */
+/**
+ * True if one syncfs(2) is likely to be faster than `files` fsyncs. It also
+ * waits for everything that other programs have written.
+ */
 bool syncfs_pays(unsigned files);
 
-/** @param dir_fd   a directory that was opened before the files were written.
- *  @param file_fd  one of the files; the directory will do if all are new.
- *  @return 0 or -errno. */
+/**
+ * Sync a whole file system, and flush its device's cache.
+ * @param dir_fd   a directory that was opened before the files were written.
+ * @param file_fd  one of the files; the directory will do if all are new.
+ * @return 0 or -errno.
+ */
 int syncfs_run(int dir_fd, int file_fd);
 
 #endif

@@ -13,8 +13,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/** The length of the well-formed sequence at s; 0: it is not one.
- *  @param left  bytes from s on, at least 1. */
+/**
+ * Return the length of the well-formed sequence at s; 0 if it is malformed.
+ * @param left  bytes from s on, at least 1.
+ */
 static inline unsigned utf8_sequence(const unsigned char *s, size_t left)
 {
     unsigned char low = 0x80, high = 0xbf;
