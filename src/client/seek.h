@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where a session looks for the map when none of its servers answers: in its
- * cluster file again, and in etcd, if it has the secret or none is needed.
+ * Looks for a newer map when none of a session's servers answers: in the
+ * cluster file again, and in etcd if the session has the secret or none is
+ * needed.
  *
  * Threads  the session's; a request to etcd has a thread while it lasts.
  * Failure  silent: the calls that wait for a server tell.
@@ -13,12 +14,18 @@
 
 struct cli_seek;
 
-/** @param file     the cluster file, or NULL: where cluster_load() looks.
- *  @param secret   copied; NULL: unknown.
- *  @return NULL: no memory. */
+/**
+ * Create the state of the search.
+ * @param file    the cluster file, or NULL: where cluster_load() looks.
+ * @param secret  copied; NULL: unknown.
+ * @return NULL: no memory.
+ */
 struct cli_seek *cli_seek_create(const char *file, const struct auth_secret *secret);
 
-/** @param is_ours  false in a child of fork(2), which lacks the thread. */
+/**
+ * Free the state, and set *seek_p to NULL.
+ * @param is_ours  false in a child of fork(2), which lacks the thread.
+ */
 void cli_seek_destroy(struct cli_seek **seek_p, bool is_ours);
 
 rpc_seek_fn cli_seek;

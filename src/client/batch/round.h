@@ -16,7 +16,7 @@
 
 #include "client/paths/lookup.h"
 
-/* A file on its way through the rounds of one public call. */
+/* The state of one file during the rounds of one public call. */
 struct batch_slot {
     struct capstan_batch_file *file;
     struct cli_call call; /* of a transfer, only the target is set */
@@ -43,21 +43,31 @@ struct batch {
  *  May make calls itself. @return 0, BATCH_SKIP, or the file's failure. */
 typedef int batch_begin_fn(struct batch *batch, struct batch_slot *slot);
 
-/** May make calls itself. @param rc  of the call or transfer.
- *  @return the file's code. */
+/**
+ * Handle a file's result in a round. May make calls itself.
+ * @param rc  of the call or transfer.
+ * @return the file's code.
+ */
 typedef int batch_end_fn(struct batch *batch, struct batch_slot *slot, int rc);
 
-/** If this fails, all files have its code, and rounds do nothing. */
+/** Set up a batch. On failure all files get the code, and rounds do nothing. */
 void batch_init(struct batch *batch, struct capstan_session *session,
                 struct capstan_batch_file *files, size_t count);
 
-/** @return what the public call returns. */
+/** Free a batch. @return the public call's result: 0 or -ETIMEDOUT. */
 int batch_fini(struct batch *batch);
 
-/** @param end  NULL: the code is the file's. */
+/**
+ * Run one round: `begin` prepares each file's call or transfer, and `end`
+ * handles its result.
+ * @param end  NULL: the result becomes the file's code.
+ */
 void batch_round(struct batch *batch, batch_begin_fn *begin, batch_end_fn *end);
 
-/** A name in the file's directory, which may be searched. @return 0 or a code. */
+/**
+ * Build a name in the file's directory, and check the right to search there.
+ * @return 0 or a code.
+ */
 int batch_name(struct batch *batch, const struct batch_slot *slot,
                const char *text, struct cli_name *name_out);
 

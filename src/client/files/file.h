@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Open files, beside their reads and writes.
+ * Internal calls on open files, other than reads and writes.
  *
  * Units    bytes.
  * Threads  the session's owner.
@@ -11,12 +11,15 @@
 
 #include "client/io/open_file.h"
 
-/** A file as it is known, for later. @return 0 or -ENOMEM. */
+/** Save an inode, to open the file from it later. @return 0 or -ENOMEM. */
 struct capstan_opened;
 int cli_opened(const struct inode *inode, struct capstan_opened **opened_out);
 
-/** Open a regular file for reading whose inode its home has just sent, having
- *  judged that it may be read. @return as capstan_file_open(). */
+/**
+ * Open a regular file for reading from an inode that its home has just sent,
+ * after checking the right to read.
+ * @return as capstan_file_open().
+ */
 int cli_open_found(struct capstan_session *session, const char *path,
                    const struct inode *inode, struct capstan_file **file_out);
 
@@ -27,20 +30,24 @@ void cli_create_init(const struct capstan_session *session,
                      const struct capstan_layout *layout, unsigned flags,
                      struct cli_call *call);
 
-/** Open for writing what that call has made. The caller syncs it. */
+/** Open the file that such a CREATE made, for writing. The caller syncs it. */
 int cli_open_created(struct capstan_session *session, const char *path,
                      const struct inode *inode, struct capstan_file **file_out);
 
-/** Open an absent file for the writes of its turn. @return as above. */
+/**
+ * Open an absent file for the writes of its current fetch. @return as above.
+ */
 int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
                      struct capstan_file **file_out);
 
-/** Cut or extend the objects of a file of this layout, which is made striped if
- *  it needs be. @return 0; the text is set. */
+/**
+ * Truncate or extend a file's objects, and stripe the file if necessary.
+ * @return 0, or a code with the session's error text set.
+ */
 int cli_resize(struct capstan_session *session, struct inode *inode,
                uint64_t size, uint64_t deadline_ns, const char *what);
 
-/** Free all open files without a word to servers: the session ends. */
+/** Free all open files without telling the servers, as the session closes. */
 void cli_files_abandon(struct capstan_session *session);
 
 #endif

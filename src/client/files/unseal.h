@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan_unseal(), also for CAPSTAN_OPEN_UNSEAL.
+ * Implements capstan_unseal() and CAPSTAN_OPEN_UNSEAL.
  *
  * Units    -
  * Threads  as the session.
@@ -11,7 +11,10 @@
 
 #include <capstan/session.h>
 
-/** @param is_emptied  the copy gets the attributes, and no bytes. */
+/**
+ * Replace a sealed file by a writable copy, as capstan_unseal() does.
+ * @param is_emptied  the copy gets the attributes, and no bytes.
+ */
 int cli_unseal(struct capstan_session *session, const char *path,
                bool is_emptied);
 

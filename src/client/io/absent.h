@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Waiting for an absent file: WANT is sent to its home again and again, after
- * an eighth of the time waited so far.
+ * Waits for an absent file by polling its home with WANT. Each pause is an
+ * eighth of the time waited so far.
  *
  * Units    nanoseconds.
  * Threads  the session's owner.
@@ -14,7 +14,10 @@
 
 #include "client/session/call.h"
 
-/* Zero it once for each read. Must not move; cli_call_stop() ends it early. */
+/*
+ * The state of one wait. Zero it once for each read, and do not move it in
+ * memory. cli_call_stop() ends it early.
+ */
 struct cli_want {
     /* results */
     int rc;
@@ -29,14 +32,17 @@ struct cli_want {
     struct cli_call call;
 };
 
-/** A WANT that does not wait. */
+/** Build a WANT call that does not wait for the fetch. */
 struct cli_call cli_want_call(const struct capstan_session *session,
                               uint64_t ino);
 
 void cli_want_start(struct capstan_session *session, struct cli_want *want,
                     uint64_t ino, bool waits);
 
-/** Go on; again by ask_ns. @return true when it has ended: results are set. */
+/**
+ * Advance the wait; call it again by want->ask_ns.
+ * @return true when it has ended; the results are set then.
+ */
 bool cli_want_step(struct capstan_session *session, struct cli_want *want);
 
 #endif

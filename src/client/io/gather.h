@@ -31,7 +31,7 @@
 
 #define GATHER_SINGLES_MAX 32u /* under way at once */
 
-/* What a piece has in one stripe. */
+/* The part of a piece that lies in one stripe. */
 struct gather_chunk {
     uint64_t ino;
     uint64_t offset; /* in the object */
@@ -85,18 +85,25 @@ struct capstan_gather {
     char text[CAPSTAN_ERROR_TEXT_MAX];
 };
 
-/** Fill is_single, missing, chunks, memory, is_staged and messages.
- *  @return 0 or -ENOMEM. */
+/**
+ * Plan a gather: fill is_single, missing, chunks, memory, is_staged and
+ * messages.
+ * @return 0 or -ENOMEM.
+ */
 int gather_plan(struct capstan_gather *gather);
 
-/** Do so many bytes, in so many runs of memory, travel through a bounce buffer? */
+/**
+ * True if `bytes` in `nruns` runs of memory are packed into a bounce buffer.
+ */
 static inline bool gather_is_packed(uint64_t nruns, uint64_t bytes)
 {
     return nruns >= IO_PACK_PIECES_MIN && bytes <= nruns * IO_PACK_LENGTH_MAX;
 }
 
-/** Send a waiting message; if that fails, it is answered with the cause.
- *  @return false: it waits on, for the bounce buffer of another message. */
+/**
+ * Send a waiting message. If that fails, mark it as answered with the error.
+ * @return false: it must wait for another message's bounce buffer.
+ */
 bool gather_message_send(struct gather_message *message);
 
 /** Compare the summed pieces that an answered message has completed; those that
@@ -106,7 +113,7 @@ unsigned gather_message_compare(const struct gather_message *message);
 /** End a message in any state, and give up its buffers. */
 void gather_message_end(struct gather_message *message);
 
-/** Move every gather on. @return how many did. */
+/** Advance every gather. @return how many made progress. */
 int cli_gathers_pump(struct capstan_session *session);
 
 /** Free every gather: the session ends. Comes before cli_requests_abandon(). */

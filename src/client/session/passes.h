@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Passes that servers have given to this program's user, by inode number, and
- * which of them each request shows.
+ * Caches the passes (proofs of access rights) that servers have issued to this
+ * program's user, by inode number, and picks those that each request carries.
  *
- * Numbers go from one session of a program to another (a mount has several), so
- * all sessions with one cluster and user share a table. It keeps those of open
- * files, and of what was looked up last, PASSES_MAX more.
+ * Inode numbers move between the sessions of a program (a mount has several),
+ * so all sessions with the same cluster and user share a table. It keeps the
+ * passes of open files, and those of the PASSES_MAX most recently used other
+ * inodes.
  *
- * Threads  any; a lock is held for the length of a look.
+ * Threads  any; a lock is held during each lookup.
  * Failure  without memory a pass is not kept: the server refuses, and the name
- * is looked up again.
+ *          is looked up again.
  */
 #ifndef CAPSTAN_CLIENT_PASSES_H
 #define CAPSTAN_CLIENT_PASSES_H
@@ -23,15 +24,15 @@
 
 struct passes;
 
-/** The table for a cluster and a user. @return NULL: no memory. */
+/** Get a reference to the table of a cluster and user. NULL: no memory. */
 struct passes *passes_get(uint64_t cluster, uint32_t user);
 void passes_put(struct passes **passes_p);
 
-/** Keep the passes of an inode until it is let go as often. */
+/** Pin an inode's passes until a matching passes_let_go(). */
 void passes_hold(struct passes *passes, uint64_t ino);
 void passes_let_go(struct passes *passes, uint64_t ino);
 
-/** The pass to show for an inode and these rights. @return false if there is none. */
+/** Find an inode's pass for these rights. @return false if there is none. */
 bool passes_find(struct passes *passes, uint64_t ino, unsigned rights,
                  uint8_t pass_out[PASS_SIZE]);
 

@@ -27,29 +27,32 @@ struct capstan_fetch {
     struct cli_call renewal;
 };
 
-/** A fetch that has no file yet. @return NULL: no memory. */
+/** Create a fetch that has no file yet. @return NULL: no memory. */
 struct capstan_fetch *cli_fetch_create(struct capstan_session *session,
                                        uint64_t repository);
 
-/** The home is not told: a lease that it still has runs out. */
+/** Free a fetch without telling the home; a remaining lease expires there. */
 void cli_fetch_destroy(struct capstan_fetch *fetch);
 
-/** A FETCH_CLAIM, whose answer gives the fetch its file. */
+/** Build the FETCH_CLAIM call, whose reply gives the fetch its file. */
 struct cli_call cli_fetch_claim_call(struct capstan_fetch *fetch,
                                      uint16_t target, uint64_t ahead_bytes);
 
-/** After the claim: open the file, and renew the lease from now on. */
+/** Open the claimed file, and renew the lease from now on. */
 int cli_fetch_open(struct capstan_fetch *fetch);
 
 /** Stop renewing the lease. @return the FETCH_STEP that ends it. */
 struct cli_call cli_fetch_last_call(struct capstan_fetch *fetch,
                                     enum proto_fetch what, const char *text);
 
-/** Have the bytes the file's size and checksum? @return 0 or -EIO. */
+/** Check the fetched bytes against size and checksum. @return 0 or -EIO. */
 int cli_fetch_check(const struct capstan_fetch *fetch);
 
-/** Give up, and tell the readers the session's text, which stays. If a column
- *  has lost power, the file is queued again instead. @return rc. */
+/**
+ * Fail a fetch: readers get the session's error text, which is preserved. If a
+ * column has lost power, the file is queued again instead.
+ * @return rc.
+ */
 int cli_fetch_fail(struct capstan_fetch *fetch, int rc);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * capstan/tier.h from inside: seal.c (what an owner does with a file), fetch.h
- * (a mover) and lists.c (questions to all targets).
+ * The implementation of capstan/tier.h: seal.c (an owner's operations on a
+ * file), fetch.h (a mover's) and lists.c (queries to all targets).
  *
  * Threads  the session's owner.
  * Failure  as public; the text is set.
@@ -27,11 +27,14 @@ int cli_mark(struct capstan_session *session, const struct inode *inode,
              struct cli_columns *columns_out);
 #define CLI_ALL_COLUMNS UINT64_MAX
 
-/** Decode an origin, in both forms. @return 0 or -ERR_PROTOCOL. */
+/**
+ * Decode an origin into its internal and its public form.
+ * @return 0 or -ERR_PROTOCOL.
+ */
 int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
                     struct capstan_origin *public_out);
 
-/* For fsck. */
+/* The result of fsck's check of a sealed file, by cli_tier_judge(). */
 struct cli_verdict {
     bool is_wrong;
     enum capstan_problem_kind kind;
