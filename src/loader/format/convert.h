@@ -34,7 +34,7 @@ struct convert_scan {
     const char *why;            /* on failure: static, or NULL */
 };
 
-/* What a cell of CSV can spell. Only a null is of the first kind. */
+/* The types that a CSV cell can be parsed as. Only nulls have CELL_NULL. */
 enum convert_cell {
     CELL_NULL = 1 << 0,
     CELL_INT = 1 << 1,
@@ -53,8 +53,10 @@ enum convert_cell {
 void capstan_convert_join(const struct convert_batch *batch,
                           unsigned char *data_out, struct index_row *rows_out);
 
-/** Those of `kinds`, bits of enum convert_cell, that fit all cells.
- *  @param nulls  the spellings that fit every kind, ended by NULL. */
+/**
+ * Return the subset of `kinds`, bits of enum convert_cell, that fits all cells.
+ * @param nulls  the spellings that fit every kind, ended by NULL.
+ */
 unsigned capstan_convert_kinds(const struct convert_segment *cells,
                                uint64_t count, const char *const *nulls,
                                unsigned kinds);

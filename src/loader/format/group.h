@@ -16,7 +16,7 @@
 #include "loader/format/index.h"
 #include "loader/format/window.h"
 
-/* What somebody may want to know. */
+/* Counts of the irregularities that a scan found, to report to the user. */
 struct group_counts {
     uint64_t left_out; /* files that are no field of a sample */
     uint64_t symlinks; /* left out, though they are named as fields are */
@@ -26,8 +26,10 @@ struct group_counts {
     uint64_t again;    /* samples with the key of an earlier one */
 };
 
-/* What tells samples that were torn, their members in different files: they
- * have one key, and no field in common. */
+/*
+ * Identifies a sample, to detect samples that are split over several files: the
+ * parts have the same key, and no field in common.
+ */
 struct group_key {
     uint64_t key;    /* its hash */
     uint64_t fields; /* a bit each, by its hash */

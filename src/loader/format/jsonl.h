@@ -18,12 +18,17 @@
 /* For capstan_loader_type(). */
 #define JSONL_TYPE "{\"json\": {}}"
 
-/** @param line_out  set on failure, as is why_out: static, or NULL. */
+/**
+ * Call `found` for each sample of a JSON Lines file.
+ * @param line_out  set on failure, as is why_out: static, or NULL.
+ */
 int jsonl_scan(const struct scan_source *source, scan_row_fn found,
                void *context, uint64_t *line_out, const char **why_out);
 
-/** Is the first line an object, and does another one begin behind it? A JSON
- *  document is not so. */
+/**
+ * True if the file looks like JSON Lines: its first line is an object, and the
+ * next line begins another. A single JSON document fails this test.
+ */
 bool jsonl_is_likely(const struct scan_source *source);
 
 #endif

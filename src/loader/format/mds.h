@@ -17,8 +17,11 @@
 
 #include "loader/format/scan.h"
 
-/** @param type_out  what samples are, as JSON: {"mds": OBJECT}; ended with
- *                   free(3). */
+/**
+ * Call `found` for each sample of a shard.
+ * @param type_out  the samples' type, as JSON: {"mds": OBJECT}; ended with
+ *                  free(3).
+ */
 int mds_scan(const struct scan_source *source, scan_row_fn found, void *context,
              char **type_out, uint64_t *at_out);
 

@@ -33,12 +33,12 @@ struct members {
     int64_t size; /* by a pax record; -1: by the header */
 };
 
-/* Names and map are the walker's, until the next member. */
+/* One member. The walker owns its names and map, until the next member. */
 struct member {
     char type; /* '0' a file, '1' a hard link, '2' a symbolic link, ... */
     const struct members_name *name;
     const struct members_name *link; /* what a link leads to */
-    const struct sparse *sparse;     /* NULL: it is not */
+    const struct sparse *sparse;     /* NULL: not a sparse member */
     uint64_t begin;                  /* of its headers */
     uint64_t data;                   /* where its bytes are */
     uint64_t stored;                 /* how many */
@@ -48,7 +48,7 @@ struct member {
 void members_init(struct members *members, struct window *window);
 void members_fini(struct members *members);
 
-/** The next member. @return also -ENODATA: there is none. */
+/** Read the next member. @return also -ENODATA: there is none. */
 int members_next(struct members *members, struct member *member_out);
 
 #endif

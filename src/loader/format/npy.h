@@ -31,9 +31,12 @@ struct npy {
     bool is_fortran; /* the elements of a row lie apart */
 };
 
-/** @param why_out  set on failure: static, or NULL.
- *  @return 0, -EPROTO (not such a file, or not one that can be read in rows),
- *          -ENOMEM or what reading returned. */
+/**
+ * Parse the header of a .npy file.
+ * @param why_out  set on failure: static, or NULL.
+ * @return 0, -EPROTO (not such a file, or not one that can be read in rows),
+ *         -ENOMEM or what reading returned.
+ */
 int npy_read(struct window *window, struct npy *npy_out, const char **why_out);
 
 /** Add the rows of an array that is_fortran to the last file of an index.

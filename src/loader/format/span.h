@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which bytes of a file go where in memory, for samples that may be put
- * together of pieces.
+ * Maps byte ranges of a file to memory, for samples that may consist of several
+ * pieces.
  *
  * Units    bytes.
  * Threads  one.
@@ -26,15 +26,19 @@ struct spans {
 
 void spans_fini(struct spans *spans);
 
-/** Add what a sample needs of its file. What is not there (holes, headers) is
- *  written into memory at once.
- *  @param memory  it lies there at `to`. NULL: it has none. */
+/**
+ * Add the file ranges that a sample needs. Bytes that are not in the file
+ * (holes, headers) are written to memory at once.
+ * @param memory  the sample starts at offset `to` in it. NULL: write nothing.
+ */
 int spans_add(struct spans *spans, const struct index *index,
               const struct index_row *row, unsigned char *memory, uint64_t to);
 
-/** Sort by their places in the file. What comes twice, for a hard link and its
- *  target, is left once; the rest is added to `copies`, to be copied in memory
- *  in that order when all has been read. */
+/**
+ * Sort spans by file offset. A range that occurs twice, for a hard link and its
+ * target, is kept once. The repeats are added to `copies`, to be copied in
+ * memory in that order after all reads.
+ */
 int spans_sort(struct spans *spans, struct spans *copies);
 
 #endif

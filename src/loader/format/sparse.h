@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where the data of a sparse tar member belong in the file that it was. GNU tar
- * has four ways to say that ("Sparse Formats" in its manual): numbers in a
- * header of type 'S' and in blocks behind it; in two forms of pax records; and
- * as text before the data.
+ * Parses the map of a sparse tar member: where its data belong in the original
+ * file. GNU tar has four formats for it ("Sparse Formats" in its manual):
+ * numbers in a header of type 'S' and in blocks behind it; in two forms of pax
+ * records; and as text before the data.
  *
  * Units    bytes.
  * Threads  one.
@@ -31,11 +31,11 @@ struct sparse {
     uint64_t offset; /* said by a pax record whose length is still to come */
 };
 
-/** Forget what the last member was; the memory stays. */
+/** Reset the map for the next member, and keep its memory. */
 void sparse_clear(struct sparse *sparse);
 void sparse_fini(struct sparse *sparse);
 
-/** Take a pax record, if it is about this. */
+/** Apply a pax record if it is a GNU.sparse one; ignore others. */
 int sparse_take_record(struct sparse *sparse, const struct tar_pax *record);
 
 /** Read the map of a header of type 'S', and of the blocks behind it.
@@ -48,7 +48,7 @@ int sparse_read_header(struct sparse *sparse, struct window *window,
 int sparse_read_text(struct sparse *sparse, struct window *window,
                      uint64_t *at_inout, uint64_t *size_inout);
 
-/** Does the map fit so many bytes of data? @return 0 or -EPROTO. */
+/** Check that the map matches `stored` bytes of data. @return 0 or -EPROTO. */
 int sparse_check(const struct sparse *sparse, uint64_t stored);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Put a sample of an index together out of pieces, and its sum out of theirs.
- * If they turn out to be one run of the file, that is what the index gets.
+ * Assembles a sample of an index from pieces, and its checksum from theirs. If
+ * the pieces form one range of the file, the index stores just that range.
  *
  * Units    bytes.
  * Threads  one.
@@ -22,13 +22,13 @@ struct splice {
 
 void splice_begin(struct splice *splice, struct index *index);
 
-/** Add a piece whose bytes are summed otherwise. */
+/** Add a piece without its checksum, which splice_sum() adds separately. */
 int splice_add(struct splice *splice, const struct index_piece *piece);
 
-/** The sum of the bytes that come next. */
+/** Extend the sample's checksum by the `sum` of the next `length` bytes. */
 void splice_sum(struct splice *splice, uint32_t sum, uint64_t length);
 
-/** Add bytes of the file, which have that sum. */
+/** Add a range of the file, whose checksum is `sum`. */
 int splice_file(struct splice *splice, uint64_t offset, uint64_t length,
                 uint32_t sum);
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Finds the last thing of a hash, by its number in a list. The things
- * themselves have their hashes: `hashes` is that of the first, and `stride`
- * bytes on is the next.
+ * A hash table that maps a hash to the index of the latest array element with
+ * that hash. The elements store their own hashes: `hashes` points to the first,
+ * and the others follow every `stride` bytes.
  *
- * Units    things; 64-bit hashes, of which no two are alike by chance.
+ * Units    array elements; 64-bit hashes, of which no two are alike by chance.
  * Threads  one.
  * Failure  -ENOMEM.
  */
@@ -25,15 +25,18 @@ struct table {
 
 void table_fini(struct table *table);
 
-/** Have room for one more. */
+/** Make room for one more element. */
 int table_grow(struct table *table, const void *hashes);
 
-/** @return its number, or TABLE_NONE. */
+/** Look a hash up. @return its element's index, or TABLE_NONE. */
 uint32_t table_find(const struct table *table, const void *hashes,
                     uint64_t hash);
 
-/** Put a thing in the place of the last one of its hash. Room for it is there.
- *  @return the number of that one, or TABLE_NONE. */
+/**
+ * Insert an element, replacing the previous one with its hash. table_grow()
+ * must have made room.
+ * @return the index of the replaced element, or TABLE_NONE.
+ */
 uint32_t table_put(struct table *table, const void *hashes, uint32_t number);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the samples of a dataset are, as JSON (capstan_loader_type()):
+ * The type of a dataset's samples, as JSON (capstan_loader_type()):
  *
  *     {"type": "<f4", "shape": [3, 224, 224]}
  *
@@ -25,14 +25,17 @@ struct type {
     unsigned ndims;
 };
 
-/** Read "f4", "<u2", "uint8,28,28". @return 0 or -EINVAL. */
+/** Parse a type such as "f4", "<u2" or "uint8,28,28". @return 0 or -EINVAL. */
 int type_parse(const char *text, struct type *type_out);
 
-/** Bytes of a sample; 0: too many for 64 bits. */
+/** Return the size of a sample in bytes; 0 if it overflows 64 bits. */
 uint64_t type_sample_size(const struct type *type);
 
-/** The JSON. @param name  NULL: type->name; else a type as JSON. @return owned,
- *  NULL: no memory. */
+/**
+ * Format a type as JSON.
+ * @param name  NULL: use type->name; else a type as JSON.
+ * @return an owned string, or NULL without memory.
+ */
 char *type_write(const struct type *type, const char *name);
 
 #endif

@@ -14,7 +14,7 @@
 
 #define WINDOW_SIZE (4u << 20)
 
-/* The file, wherever it lies. */
+/* A file to scan, behind a read callback. */
 struct scan_source {
     /* Fill the buffer. @return 0 or a negative code, which ends the scan. */
     int (*read)(void *context, uint64_t offset, void *buffer, size_t length);
@@ -30,16 +30,18 @@ struct window {
     uint64_t at; /* where it was looked at last: for messages */
 };
 
-/** @return 0 or -ENOMEM. */
+/** Allocate the buffer. @return 0 or -ENOMEM. */
 int window_init(struct window *window, const struct scan_source *source);
 void window_fini(struct window *window);
 
-/** Have bytes at..at + length - 1, at most WINDOW_SIZE of them.
- *  @param bytes_out  borrowed until the next call. */
+/**
+ * Get bytes at .. at + length - 1 of the file, at most WINDOW_SIZE of them.
+ * @param bytes_out  borrowed until the next call.
+ */
 int window_look(struct window *window, uint64_t at, size_t length,
                 const unsigned char **bytes_out);
 
-/** Continue a sum over any number of bytes. */
+/** Extend a CRC32C over a range of the file, of any length. */
 int window_sum(struct window *window, uint64_t at, uint64_t length,
                uint32_t *crc_inout);
 

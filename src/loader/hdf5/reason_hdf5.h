@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Why HDF5 refused, in words for the user.
+ * Explains a failed HDF5 call to the user.
  *
  * Units    none.
  * Threads  as HDF5: one at a time; the reason is of the calling thread's last

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the rows of an HDF5 dataset are, as NumPy names it (type.h).
+ * Translates the row type of an HDF5 dataset into NumPy's notation (type.h).
  *
  * Threads  as HDF5: one at a time.
  * Failure  NULL: no memory, or more dimensions than NumPy has.
@@ -11,12 +11,12 @@
 #include <stdint.h>
 
 /**
- * The JSON for a row.
+ * Format the type of a row as JSON.
  *
- * @param type   of the dataset (a hid_t). What NumPy has no name for is "|V",
- * bytes.
- * @param dims   of a row.
- * @return owned.
+ * @param type  of the dataset (a hid_t). A type that NumPy has no name for
+ *              becomes "|V", raw bytes.
+ * @param dims  of a row.
+ * @return an owned string.
  */
 char *type_hdf5(int64_t type, const uint64_t *dims, unsigned ndims);
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which files to fetch from cheap storage before they are read: those of the
- * next window, once the one before the current is finished. So a cluster needs
- * room for two windows. Without a shuffle, windows are files in the index's
- * order. A full shuffle has none: every step may touch every file.
+ * Chooses the files to fetch from cheap storage before they are read: those of
+ * the next window, once the one before the current is finished. So a cluster
+ * needs room for two windows. Without a shuffle, windows are files in the
+ * index's order. A full shuffle has none: every step may touch every file.
  *
  * Units    files, by their number in the index.
  * Threads  one.
@@ -24,14 +24,17 @@ struct prefetch {
     uint64_t next;        /* 0: nothing was asked for yet */
 };
 
-/** After a step of plan->epoch was started: call until it returns false. */
+/**
+ * Get the next file to prefetch. Call it after starting a step of plan->epoch,
+ * until it returns false.
+ */
 bool prefetch_next(struct prefetch *prefetch, const struct plan *plan,
                    uint64_t step, uint32_t *file_out);
 
 #define PREFETCH_SAMPLES_MAX 8192u /* of a rank, in steps that are read at once */
 
 /**
- * How many steps one of `depth` reads ahead may have; at least 1.
+ * Return how many steps each of `depth` read-aheads may cover; at least 1.
  *
  * @param files_max  that one read may use; 0: any number.
  */

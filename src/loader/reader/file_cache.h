@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The files that this rank reads by itself. They stay open from batch to batch,
- * up to a limit; then those go that were not used for longest.
+ * Caches the open files that this rank reads independently. They stay open from
+ * batch to batch, up to a limit; then the least recently used are closed.
  *
  * They are files of base/multifile.h where Capstan's component is loaded and can
  * open all of the dataset, and MPI_Files on MPI_COMM_SELF otherwise.
@@ -37,7 +37,8 @@ void file_cache_init(struct capstan_loader *loader, const char *index_path);
 void file_cache_fini(struct capstan_loader *loader);
 
 /**
- * Have up to MULTIFILE_OPEN_MAX different files open until they are put.
+ * Open and hold up to MULTIFILE_OPEN_MAX distinct files, until
+ * file_cache_put().
  *
  * @param descriptors_inout  grows by the number of them that hold a descriptor.
  * @return 0, or the noted failure: none of them is held then.
@@ -46,12 +47,12 @@ int file_cache_get(struct capstan_loader *loader, const uint32_t *files,
                    uint32_t count, uint32_t *descriptors_inout,
                    struct note *note);
 
-/** Have this rank's share of the coming files fetched (plan/prefetch.h). */
+/** Prefetch this rank's part of the upcoming files (plan/prefetch.h). */
 void file_cache_prefetch(struct capstan_loader *loader, uint64_t step);
 
 void file_cache_put(struct file_cache *cache, uint32_t file);
 
-/** @return NULL if it is not open. */
+/** Look a file up. @return NULL if it is not open. */
 const struct open_file *file_cache_find(const struct file_cache *cache,
                                         uint32_t file);
 
