@@ -14,7 +14,7 @@
 
 /* In each list MPI_File_NAME is X(NAME, ...). Their first argument is a file. */
 
-/* Those with a count, and a form NAME_c: which argument it is, from 0. */
+/* Calls with a count and a form NAME_c, with the count's position from 0. */
 #define COUNT_CALLS_OF(X, v)                                                   \
     X(v##_at, 3) X(v##_at_all, 3) X(v##_at_all_begin, 3) X(i##v##_at, 3)       \
     X(i##v##_at_all, 3) X(v, 2) X(v##_all, 2) X(v##_all_begin, 2) X(i##v, 2)   \
@@ -22,7 +22,7 @@
     X(v##_ordered_begin, 2)
 #define COUNT_CALLS(X) COUNT_CALLS_OF(X, read) COUNT_CALLS_OF(X, write)
 
-/* The others, each with what serves it: in both shells, and in the library. */
+/* The other calls and their handlers: for both shells, then for the library. */
 #define END_CALLS_OF(X, v)                                                     \
     X(v##_at_all_end, file_##v##_at_all_end)                                   \
     X(v##_all_end, file_##v##_all_end)                                         \
@@ -44,10 +44,13 @@
     X(get_errhandler, handle_get_errhandler)                                   \
     X(call_errhandler, handle_call_errhandler)
 
-/* X(NAME, loads): MPI_NAME goes to library_NAME(), whose first argument is the
- * function that would be called without us. Until a call that loads the backend
- * has come, they go straight there. If the MPI is too old to have a function, the
- * backend is loaded to say so, and that argument is NULL. */
+/*
+ * X(NAME, loads): MPI_NAME goes to library_NAME(), whose first argument is the
+ * function that would be called without this library. Until a call with `loads`
+ * has loaded the backend, calls go straight to that function. If the MPI is too
+ * old to have it, the backend is loaded to report that, and the argument is
+ * NULL.
+ */
 #define OTHER_CALLS(X)                                                         \
     X(File_open, 1) X(File_delete, 1) X(File_create_errhandler, 1)             \
     X(Register_datarep, 1) X(Register_datarep_c, 1) X(File_close, 0)           \
@@ -80,11 +83,14 @@ enum call {
 typedef void call_fn(void); /* each has a type of its own */
 
 struct backend {
-    /* Files of ours are addresses from here to before there. */
+    /* The address range of our file handles; files_end is exclusive. */
     const void *files_begin, *files_end;
     call_fn *calls[NCALLS];
-    /** Is the file, the first argument, open, and have the results a place?
-     *  @return an error code. */
+    /**
+     * Check that the file, the first argument, is open, and that no result
+     * pointer is NULL.
+     * @return an error code.
+     */
     int (*check)(enum call call, const intptr_t *arguments);
     /** Call a file's error handler. @return the code, as the handler leaves it. */
     int (*raise)(void *file, int code);

@@ -3,8 +3,9 @@
  * MPI's reads and writes, as static functions for a shell's table:
  * file_read_at() for MPI_File_read_at(), and so on.
  *
- * They differ by four things: verb, place, who takes part, and how the call
- * returns. So macros make them from the list below the signatures.
+ * They differ in four ways: read or write, how the offset is given, independent
+ * or collective, and how the call returns. So macros make them from the list
+ * below the signatures.
  *
  * Units, threads and failure are the core's (face.h).
  */
@@ -45,8 +46,10 @@
         return face_rw_end(fh, &rw, status);                                   \
     }
 
-/* All of one verb that take a count. C is const for writes; s ends each name;
- * N is the count's type. */
+/*
+ * Define all reads, or all writes, that take a count. C is const for writes; s
+ * is a suffix of each name; N is the count's type.
+ */
 #define VERB_SLOTS(v, C, verb, s, N)                                           \
     SLOT_AT(v##_at##s, C, verb, N, face_rw_alone, SLOT_STATUS)                 \
     SLOT_AT(v##_at_all##s, C, verb, N, face_rw_all, SLOT_STATUS)               \
@@ -67,7 +70,7 @@
     SLOT(v##_ordered_begin##s, C, verb, N, face_rw_begin, FACE_ORDERED,        \
          SLOT_NOTHING)
 
-/* The ends of its split collectives. */
+/* Define the _end calls of the split collectives. */
 #define END_SLOTS(v, C, verb)                                                  \
     SLOT_END(v##_at_all_end, C, verb, FACE_AT)                                 \
     SLOT_END(v##_all_end, C, verb, FACE_POINTER)                               \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The shell that is Open MPI's io component "capstan". What its files share.
+ * Declarations shared by the files of Open MPI's io component "capstan".
  *
  * Units, threads and failure are the core's (mpiio/face.h).
  */
@@ -15,23 +15,23 @@ extern compat_component mca_io_capstan_component;
 extern const compat_module component_module;
 extern const struct face_shell component_shell;
 
-/** Leave Open MPI's progress engine. */
+/** Unregister from Open MPI's progress engine. */
 void component_shell_fini(void);
 
 /* info.c */
 bool component_take_info(void *given, struct adio_hints *hints,
                          struct hint_warned *warned);
 
-/** Hear of MPI_File_set_info(). */
+/** Subscribe to the hints of MPI_File_set_info(). */
 void component_info_subscribe(ompi_file_t *fh);
 
-/** Put what is in force where MPI_File_get_info() finds it. */
+/** Store the effective hints where MPI_File_get_info() finds them. */
 void component_info_refresh(ompi_file_t *fh);
 
 /* pvars.c */
 void component_pvars_register(void);
 
-/** Add what the last collective of a file did. */
+/** Add a file's last collective to the performance variables. */
 void component_pvars_count(const struct adio_file *adio);
 
 #endif

@@ -48,8 +48,10 @@ typedef char *compat_info_text;
 #define COMPAT_STRING(field) (field)
 #endif
 
-/* Where Open MPI 4 keeps what the user said beside what is in force, and
- * prefers it in MPI_File_get_info. */
+/*
+ * The key prefix under which Open MPI 4 saves the user's hints beside the
+ * effective ones. MPI_File_get_info prefers the saved values.
+ */
 #define COMPAT_INFO_SAVED "_OMPI_IN_"
 
 #endif

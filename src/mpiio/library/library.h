@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The shell that stands on the profiling interface: the backend of libcapstan_mpi
- * for one MPI. What its files share.
+ * Declarations shared by the backend of libcapstan_mpi for one MPI, the shell
+ * that uses MPI's profiling interface.
  *
  * library_NAME() serves MPI_NAME; `next` is what the program would call without us.
  *
@@ -26,14 +26,20 @@ struct handle {
 
 extern struct handle handles[HANDLES_MAX];
 
-/** @return NULL: it is the MPI's. */
+/** Return our handle behind an MPI_File, or NULL if the MPI owns the file. */
 struct handle *handle_of(MPI_File fh);
 
-/** One with the handler of MPI_FILE_NULL. @return NULL: all are in use. */
+/**
+ * Allocate a handle with the error handler of MPI_FILE_NULL.
+ * @return NULL: all are in use.
+ */
 struct handle *handle_create(void);
 void handle_destroy(struct handle *handle);
 
-/* MPI-5's standard ABI has neither MPI_Fint nor the first two. */
+/*
+ * Convert between handles and integers. MPI-5's standard ABI has neither
+ * MPI_Fint nor the first two functions.
+ */
 int library_File_c2f(int (*next)(MPI_File), MPI_File fh);
 MPI_File library_File_f2c(MPI_File (*next)(int), int number);
 #define library_File_toint library_File_c2f
@@ -45,7 +51,7 @@ MPI_File library_File_f2c(MPI_File (*next)(int), int number);
  *  @return the code, as the handler leaves it. */
 int handle_raise(MPI_File fh, int code);
 
-/** Is this thread opening a file that must be the MPI's own? */
+/** True while this thread opens a file that the MPI itself must serve. */
 bool errhandler_is_opening(void);
 
 int handle_set_errhandler(MPI_File fh, MPI_Errhandler handler);
@@ -72,22 +78,22 @@ void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler, handler_of_cxx
 
 /* progress.c */
 
-/** Find out how this MPI lets us move on. */
+/** Detect whether this MPI has a progress hook. */
 void progress_init(void);
 
-/** As struct face_shell has them. */
+/** The `wake` and `idle` operations of struct face_shell. */
 void progress_wake(void);
 void progress_idle(void);
 
-/** Must those who wait call face_progress() themselves, now? */
+/** True if waiting callers must now call face_progress() themselves. */
 bool progress_needs_polls(void);
 
-/** Before MPI ends. */
+/** Remove the hook and stop the thread; call it before MPI ends. */
 void progress_stop(void);
 
 /* requests.c */
 
-/** As struct face_shell has them. */
+/** The `request` and `complete` operations of struct face_shell. */
 void *request_create(MPI_File fh, MPI_Request *request_out);
 void request_complete(void *state, uint64_t bytes, int code);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What libcapstan_mpi asks the dynamic linker: which objects the process has
- * loaded, in which order, and what they define and import.
+ * Queries the dynamic linker for libcapstan_mpi: the loaded objects, their
+ * order, and the symbols that they define and import.
  *
  * Units    none.
  * Threads  any.
@@ -18,19 +18,19 @@ const struct link_map *linker_object_of(const void *address);
 /** libcapstan_mpi itself. */
 const struct link_map *linker_self(void);
 
-/** The definition that the process would use without libcapstan_mpi's own. */
+/** Find the definition that the process would use without libcapstan_mpi's. */
 void *linker_next(const char *name);
 
-/** The process's MPI library, as opposed to profiling tools that stand before it. */
+/** Find the process's MPI library, skipping profiling tools in front of it. */
 const struct link_map *linker_mpi(void);
 
-/** @return borrowed; "" if it has none. */
+/** Return an object's soname, borrowed; "" if it has none. */
 const char *linker_soname(const struct link_map *map);
 
-/** Does an object use this symbol without defining it? */
+/** True if the object uses this symbol without defining it. */
 bool linker_imports(const struct link_map *map, const char *name);
 
-/** Was `first` loaded before `second`? */
+/** True if `first` was loaded before `second`. */
 bool linker_precedes(const struct link_map *first, const struct link_map *second);
 
 #endif
