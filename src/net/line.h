@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Operations in a line: first in, first out. The first word of an operation's
- * room for drivers is the link to the next.
+ * A FIFO queue ("line") of operations. The link to the next one is the first
+ * word of net_op.driver.
  *
  * Threads  the endpoint's owner.
  * Failure  none.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What drivers of real networks share.
+ * Helpers shared by the drivers of real networks.
  *
  * Units    nanoseconds.
  * Threads  the endpoint's owner.
@@ -27,7 +27,7 @@
  */
 bool net_source_find(const struct net_config *config, char text[NI_MAXHOST]);
 
-/** Does the endpoint listen at a service that others know? */
+/** True if the endpoint listens at a fixed service, which others know. */
 static inline bool net_is_server(const struct net_config *config)
 {
     return config->service != NULL &&
@@ -42,18 +42,21 @@ void net_explain(const struct net_config *config, const char *format, ...)
 int net_dual_open(const struct net_config *tcp, const struct net_config *rdma,
                   struct net **net_out);
 
-/* What a dual endpoint needs of its endpoint of net_ofi. */
+/* The calls of net_ofi that a dual endpoint needs. */
 
-/** Is it one of the endpoint's receive buffers? */
+/** True if `buffer` is one of the endpoint's receive buffers. */
 bool net_ofi_has_buffer(const struct net *net, const void *buffer);
 
-/** The descriptor that shows its events, if caps.has_wait_fd. */
+/** Return the descriptor that signals its events, if caps.has_wait_fd. */
 int net_ofi_wait_fd(const struct net *net);
 
-/** Prepare for a sleep on that. @return for how long at most; 0: do not. */
+/**
+ * Prepare to sleep on that descriptor.
+ * @return the longest sleep in microseconds; 0: do not sleep.
+ */
 int net_ofi_arm(struct net *net, int for_us);
 
-/** The code for a failure of getaddrinfo(3). */
+/** Translate an error of getaddrinfo(3) into a negative code. */
 int net_lookup_code(int error);
 
 #define NET_ADDRESSES_MAX 8
@@ -72,7 +75,8 @@ struct net_addresses {
 
 /**
  * Find the addresses of a host and service, in the order of getaddrinfo(3). A
- * name that the process has found before is looked up aside (lookup.c).
+ * name that the process has found before is looked up again in the background
+ * (lookup.c).
  *
  * @param family     AF_UNSPEC: any.
  * @param is_server  do not wait for a new name either.
@@ -81,24 +85,26 @@ struct net_addresses {
 int net_look_up(const char *node, const char *service, int family,
                 bool is_server, struct net_addresses *found_out);
 
-/* Random numbers in stock: one system call for many. */
+/* A buffer of random numbers, so that one system call serves many keys. */
 struct net_keys {
     uint64_t numbers[32];
     unsigned nleft;
 };
 
-/** A key that nobody can guess, from other keys either. @return 0: the system
- *  gives none. */
+/**
+ * Make a key that cannot be guessed, even from other keys.
+ * @return 0 if the system gives no random numbers.
+ */
 uint64_t net_key_make(struct net_keys *keys);
 
-/** epoll_wait(2), but below a millisecond the time counts, too. */
+/** As epoll_wait(2), but also honours timeouts below a millisecond. */
 int net_epoll_wait(int epoll_fd, struct epoll_event *events, int most,
                    int for_us);
 
 /**
- * net_wait(): poll, spin while spins catch events (base/spin.h), then sleep. It
- * yields between polls: the processors are shared with the peers that it waits
- * for.
+ * Implement net_wait(): poll, spin while spins catch events (base/spin.h), then
+ * sleep. It yields between polls, since the peers that it waits for may need
+ * the same CPUs.
  */
 int net_wait_awake(struct net *net, const struct clock *clock,
                    struct spin *spin, uint64_t until_ns);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Inside of the wrapper for processes of one machine: it stands in front of a
- * network driver, carries messages through shared memory and copies between the
- * processes' memories. Everything else goes on to the driver below.
+ * Internals of the shortcut between processes of one machine. It wraps a
+ * network driver, carries messages through shared-memory ring buffers
+ * ("lanes"), and copies directly between the processes' memories. Everything
+ * else goes to the driver below.
  *
  *   endpoint.c  open, close, poll, the ops table
  *   peer.c      which way an operation takes; operations that wait
@@ -31,8 +32,7 @@
 
 enum local_verb { LOCAL_SEND, LOCAL_WRITE, LOCAL_READ };
 
-/* What an operation is to do: lives in net_op.driver while the wrapper has it.
- */
+/* An operation's arguments, in net_op.driver while the wrapper has it. */
 struct local_start {
     struct net_op *next; /* first: net/line.h */
     enum local_verb verb;
@@ -62,7 +62,7 @@ struct local_peer {
     uint64_t rest_ns;        /* between looks for a table that is not there */
     uint64_t nbreaks;        /* tables whose owner has gone */
     bool has_ended;          /* one has, and our owner is to be told */
-    bool can_copy;           /* may we touch its memory? */
+    bool can_copy;           /* we may access its memory */
     bool is_wired;           /* the driver below has moved bytes for it */
     struct local_lane *lane; /* ours in its table, or NULL */
     uint8_t *lane_bytes;
@@ -117,7 +117,7 @@ static inline struct local_start *local_start_of(struct net_op *op)
 
 /* --- endpoint.c --- */
 
-/** How many bytes of a name are the address? */
+/** Return how many leading bytes of a name are the address. */
 size_t local_address_len(const struct local_net *net, size_t name_len);
 
 /**
@@ -134,23 +134,25 @@ int local_peer_insert(struct net *net, const void *name, size_t len,
 void local_peer_remove(struct net *net, uint64_t id);
 void local_peers_free(struct local_net *net);
 
-/** Start an operation by whichever way. @return as net_send(). */
+/**
+ * Start an operation, locally or by the driver below. @return as net_send().
+ */
 int local_begin(struct local_net *net, uint64_t id, struct net_op *op,
                 const struct local_start *start);
 
-/** The peer, after a look whether it is on this machine and lives. */
+/** Return a peer; now and then, check that it is on this machine and alive. */
 struct local_peer *local_peer_look(struct local_net *net, uint64_t id);
 
-/** Give operations that wait another chance. @return how many went. */
+/** Retry the waiting operations. @return how many left their queues. */
 int local_peers_retry(struct local_net *net);
 
 /** Detach peers that died. */
 void local_peers_let_go(struct local_net *net);
 
-/** Tell the owner of those. @return how many. */
+/** Report dead peers to the endpoint's owner. @return how many. */
 int local_peers_tell(struct local_net *net);
 
-/** Call back what has ended. @return how many. */
+/** Run the callbacks of ended operations. @return how many. */
 int local_tell(struct local_net *net);
 
 /* --- table.c --- */
@@ -167,7 +169,7 @@ struct local_entry {
 
 enum { LOCAL_LANE_FREE, LOCAL_LANE_OPEN, LOCAL_LANE_SHUT };
 
-/* Counts of bytes that ever went in and out, each on a cache line. */
+/* A ring buffer's state and running byte counts, each on a cache line. */
 struct local_lane {
     _Alignas(64) _Atomic uint32_t state;
     _Alignas(64) _Atomic uint64_t tail; /* the sender's */
@@ -198,7 +200,7 @@ void local_table_destroy(struct local_net *net);
 /** Map the peer's table. @return false: it is not here, or not alive. */
 bool local_table_attach(struct local_net *net, struct local_peer *peer);
 
-/** Has the peer died? It must be attached. */
+/** True if the peer has died. It must be attached. */
 bool local_table_is_stale(const struct local_peer *peer);
 
 /** Unmap the peer's table, if there is one. */
@@ -206,32 +208,33 @@ void local_table_detach(struct local_peer *peer);
 
 /* --- lane.c --- */
 
-/** Get ready for senders, if there is a table. A failure means no lanes. */
+/** Set up the receiving side, if there is a table. A failure means no lanes. */
 void local_lanes_open(struct local_net *net, const struct net_config *config);
 void local_lanes_close(struct local_net *net);
 
-/** Take a lane of an attached peer, if there is one to be had. */
+/** Claim a free lane in an attached peer's table, if there is one. */
 void local_lane_take(struct local_net *net, struct local_peer *peer);
 void local_lane_drop(struct local_peer *peer);
 
 /** Send by the peer's lane. @return 0, -EAGAIN (full) or -ERR_LINK (shut). */
 int local_lane_send(struct local_peer *peer, const void *message, size_t len);
 
-/** Hand over what has come. @return how many messages. */
+/** Deliver the messages that have arrived. @return how many. */
 int local_lanes_poll(struct local_net *net);
 
-/** Take a buffer back. @return false: it is none of the lanes'. */
+/** Release a receive buffer. @return false: it belongs to no lane. */
 bool local_lanes_release(struct local_net *net, void *buffer);
 
-/** Say in the table that we sleep. @return false: something has come. */
+/** Mark this endpoint as asleep. @return false: a message has arrived. */
 bool local_lanes_rest(struct local_net *net);
 
-/** The sleep is over. */
+/** Mark this endpoint as awake again. */
 void local_lanes_wake(struct local_net *net);
 
 /* --- copy.c --- */
 
-/** Find a place for a registration. @return its key, or 0: the table is full.
+/**
+ * Find a free entry for a registration. @return its key, or 0: none is free.
  */
 uint64_t local_key(struct local_net *net);
 
@@ -239,8 +242,7 @@ uint64_t local_key(struct local_net *net);
 void local_publish(struct local_table *table, uint64_t key, const void *memory,
                    size_t len, uint64_t addr, unsigned access);
 
-/** Take a key away, if it is there; when this returns nobody uses the memory.
- */
+/** Revoke a key, if it is present. On return no peer uses the memory. */
 void local_revoke(struct local_table *table, uint64_t key,
                   const struct clock *clock);
 

@@ -58,7 +58,7 @@ struct ofi_port {
     size_t name_len;
 };
 
-/* A receive buffer or an operation that the provider has. */
+/* A receive buffer or an operation that is posted to the provider. */
 struct ofi_slot {
     struct fi_context2 context; /* first: the provider's, while it has it */
     struct ofi_slot *next;      /* free list, or the peer's list */
@@ -73,7 +73,7 @@ struct ofi_slot {
 
 enum ofi_verb { OFI_SEND, OFI_WRITE, OFI_READ };
 
-/* What an operation is to do: lives in net_op.driver while it waits. */
+/* An operation's arguments, in net_op.driver while it waits. */
 struct ofi_start {
     struct net_op *next; /* first: net/line.h */
     enum ofi_verb verb;
@@ -188,7 +188,7 @@ static inline struct ofi_start *ofi_start_of(struct net_op *op)
     return (struct ofi_start *)op->driver;
 }
 
-/** End an operation that the provider does not have, at the next poll. */
+/** Complete an operation that is not posted, at the next poll. */
 static inline void ofi_end_later(struct ofi_net *net, struct net_op *op, int rc)
 {
     ofi_start_of(op)->rc = rc;
@@ -215,20 +215,23 @@ int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config);
 /** Set the open domain up for clients and servers. @return 0 or -ENOTSUP. */
 int ofi_provider_tune(struct ofi_net *net, const struct net_config *config);
 
-/** Take that key out of net->info again, before it is freed. */
+/** Remove that key from net->info, before the info is freed. */
 void ofi_provider_restore(struct ofi_net *net);
 
 /* --- port.c --- */
 
-/** @return 0, or the provider's code: the port is closed then. */
+/** Open a port. @return 0, or the provider's code: the port is closed then. */
 int ofi_port_open(struct ofi_net *net, struct ofi_port *port,
                   struct fi_info *info);
 
-/** A closed one is allowed. */
+/** Close a port; a closed one is allowed. */
 void ofi_port_close(struct ofi_net *net, struct ofi_port *port);
 
-/** Call peers from a new port. Operations of one that is closed for that end
- *  with ERR_LINK. Not from a callback. @return 0 or -EHOSTUNREACH. */
+/**
+ * Open a new port for outgoing connections. If that closes an old port, its
+ * operations end with ERR_LINK. Do not call it from a callback.
+ * @return 0 or -EHOSTUNREACH.
+ */
 int ofi_port_renew(struct ofi_net *net);
 
 /** fi_close(), with a warning if it fails. */
@@ -243,7 +246,7 @@ void ofi_mr_dereg(struct net *net, struct net_mr *mr);
 void ofi_mr_remote(struct net *net, const struct net_mr *mr,
                    struct net_remote *remote_out);
 
-/** Would a key stay valid after it was closed? */
+/** True if the provider caches registrations, so a closed key stays valid. */
 bool ofi_memory_is_cached(struct ofi_net *net);
 
 /**
@@ -259,8 +262,8 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
 /* --- lib.c --- */
 
 /**
- * libfabric, loaded by the first call. Any thread; all wait for the one that
- * loads.
+ * Return libfabric's functions; the first call loads the library. Any thread
+ * may call this, and all wait for the one that loads.
  *
  * @return it, for the life of the process, or NULL (net_explain()).
  */
@@ -271,18 +274,23 @@ void ofi_lib_enter(const struct ofi_lib *lib);
 
 /* --- signals.c --- */
 
-/** What a library of libfabric's takes from the process that loads it. */
+/** The signal state that one of libfabric's libraries changes when it loads. */
 struct ofi_signals {
     sigset_t mask;
     struct sigaction actions[OFI_SIGNALS];
 };
 
-/** Around the loading: between them no signal reaches this thread. */
+/**
+ * Save and restore that state around the loading. In between, no signal reaches
+ * this thread.
+ */
 void ofi_signals_keep(struct ofi_signals *kept);
 void ofi_signals_restore(const struct ofi_signals *kept);
 
-/** Put signals back to their default that the library still handles, when other
- *  code of the program has loaded it. */
+/**
+ * Reset the signals that the library still handles to their defaults, for when
+ * other code of the program has loaded it.
+ */
 void ofi_signals_free(void);
 
 /* --- info.c --- */
@@ -291,28 +299,31 @@ void ofi_signals_free(void);
 int ofi_info_get(const struct ofi_lib *lib, const struct net_config *config,
                  struct fi_info **info_out);
 
-/** Does a host's address and port lead to endpoints of this provider? */
+/** True if this provider's endpoints are addressed by host address and port. */
 bool ofi_info_has_ports(const struct fi_info *info);
 
-/** A host and service's address, for the provider in use. */
+/** Resolve a host and service to an address of the provider in use. */
 int ofi_info_resolve(const struct ofi_net *net, const char *node,
                      const char *service, void *name, size_t *len_inout);
 
 /* --- announce.c --- */
 
 /**
- * Tell everybody who connects to config's node and service where our endpoint
- * is, until ofi_announce_end().
+ * Listen at config's node and service, and send our endpoint's fabric address
+ * to each TCP client, until ofi_announce_end().
  *
  * @return 0, -EADDRINUSE, -EINVAL (not our address; both logged), or -errno.
  */
 int ofi_announce(const struct ofi_net *net, const struct net_config *config,
                  struct ofi_announcer **self_out);
 
-/** NULL is allowed. */
+/** Stop announcing, and free the announcer. NULL is allowed. */
 void ofi_announce_end(struct ofi_announcer *self);
 
-/** Ask there. @return 0 or -EHOSTUNREACH: nobody of our provider answers. */
+/**
+ * Fetch the fabric address that is announced at a node and service.
+ * @return 0 or -EHOSTUNREACH: no endpoint of our provider answers.
+ */
 int ofi_announce_ask(const struct ofi_net *net, const char *node,
                      const char *service, void *name, size_t *len_inout);
 
@@ -329,16 +340,16 @@ void ofi_peer_wait(struct ofi_net *net, struct ofi_peer *peer,
 /** Offer waiting operations to the provider again. @return how many went. */
 int ofi_peers_retry(struct ofi_net *net);
 
-/** The link is dead: end all that waits. */
+/** Fail all operations that wait for the peer's link, which is dead. */
 void ofi_peer_fail(struct ofi_net *net, struct ofi_peer *peer);
 
-/** The same, and over verbs its connection is not used again. */
+/** As ofi_peer_fail(); over verbs, also never use the connection again. */
 void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer);
 
-/** Would a call to this name use a connection that broke or stands still? */
+/** True if a call to this name would use a broken or stalled connection. */
 bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len);
 
-/** The port was closed: all operations for its peers fail from now on. */
+/** Detach the peers of a closed port; their operations fail from now on. */
 void ofi_peers_detach(struct ofi_net *net, const struct ofi_port *port);
 
 /* --- neighbor.c --- */
@@ -346,12 +357,14 @@ void ofi_peers_detach(struct ofi_net *net, const struct ofi_port *port);
 /** Find the interface of the first port. */
 void ofi_neighbors_init(struct ofi_net *net);
 
-/** Is our interface down? No connection is opened or closed then: the peer would
- *  not hear of it, and soft RoCE makes no more connections once it has failed to
- *  send such a message. */
+/**
+ * True if our interface is down. No connection is opened or closed then: the
+ * peer would not notice, and soft RoCE makes no more connections once it has
+ * failed to send such a message.
+ */
 bool ofi_interface_is_down(const struct ofi_net *net);
 
-/** Would connecting to this peer wait for ARP? Starts ARP if so. */
+/** True if connecting to this peer would wait for ARP. Starts ARP if so. */
 bool ofi_neighbor_is_pending(struct ofi_net *net, struct ofi_peer *peer);
 
 /* --- start.c --- */
@@ -367,15 +380,15 @@ int ofi_read(struct net *net, struct net_op *op, uint64_t peer, void *memory,
 int ofi_post(struct ofi_net *net, struct ofi_peer *peer, struct net_op *op,
              const struct ofi_start *start);
 
-/** Take an operation back from its slot, which is free then. */
+/** Free a slot, and return its operation. */
 struct net_op *ofi_slot_end(struct ofi_net *net, struct ofi_slot *slot);
 
 /* --- poll.c --- */
 
-/** Give receive buffers to the provider, as many as it may have. */
+/** Post as many receive buffers as the provider may have. */
 void ofi_receives_post(struct ofi_net *net);
 
-/** A posted receive will not complete: its buffer is free. */
+/** Reclaim the buffer of a posted receive that will not complete. */
 void ofi_receive_cancel(struct ofi_net *net, struct ofi_slot *slot);
 void ofi_release(struct net *net, void *buffer);
 int ofi_poll(struct net *net);
