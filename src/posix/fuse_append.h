@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Appends that the kernel has split into several requests.
+ * Keeps an append atomic when the kernel splits it into several requests.
  *
  * No request says whether another one of the same write(2) follows. So after a
  * request of nearly the largest size the mount keeps the file's append lock. It
@@ -52,8 +52,7 @@ int append_write(struct appends *appends, struct capstan_file *file,
 /** Keep the lock until the write is over. A NULL hold is allowed. */
 void append_hold(struct appends *appends, struct append_hold *hold);
 
-/** The file is being closed or synced: no further request of a write follows.
- */
+/** Release the append lock at close or fsync: no part of a write follows. */
 void append_end(struct appends *appends, uint64_t ino);
 
 #endif

@@ -30,14 +30,18 @@ struct behind_open {
     uint64_t failures; /* of the file, before this opening */
 };
 
-/** @param options  borrowed. @return NULL without memory or a thread. */
+/**
+ * Create the write-behind state, and start its timer thread.
+ * @param options  borrowed.
+ * @return NULL without memory or a thread.
+ */
 struct behind *behind_create(struct fuse_fs *fs,
                              const struct capstan_options *options);
 
-/** After the crew has ended: sends what is left. */
+/** Send the remaining buffers, and free. Call it after the crew has ended. */
 void behind_destroy(struct behind **behind_p);
 
-/** A file was opened for writing. Without memory its writes are not buffered. */
+/** Buffer the writes of a file just opened for writing, if memory allows. */
 void behind_open(struct behind *behind, struct open_file *file);
 
 /** Drain the file, and end what behind_open() began. */
@@ -48,23 +52,29 @@ void behind_close(struct behind *behind, struct open_file *file);
 bool behind_write(fuse_req_t req, struct open_file *file, const char *data,
                   size_t size, uint64_t offset);
 
-/** Return when all writes to the inode that were answered have ended. This
- *  changes the identity of the thread's session: call it before fs_enter(). */
+/**
+ * Send the inode's buffered writes, and wait until all answered writes have
+ * ended. This changes the identity of the thread's session: call it before
+ * fs_enter().
+ */
 void behind_drain(struct behind *behind, uint64_t ino);
 
-/** The same for all files. */
+/** As behind_drain(), for all files. */
 void behind_drain_all(struct behind *behind);
 
 /** True if no write is buffered or being sent. */
 bool behind_is_empty(struct behind *behind);
 
-/** @return 0, or the error of a write since this opening began. */
+/** Return the error of a write that failed since this opening began, or 0. */
 int behind_error(const struct open_file *file);
 
-/** For callers that learn of the inode from the servers: take a mark before. */
+/**
+ * Take a mark for behind_is_newer(). Callers that learn the inode from the
+ * servers take it before they ask.
+ */
 uint64_t behind_mark(struct behind *behind);
 
-/** May attributes that were asked for after the mark lack an answered write? */
+/** True if attributes requested after the mark may lack an answered write. */
 bool behind_is_newer(struct behind *behind, uint64_t ino, uint64_t mark);
 
 #endif

@@ -39,7 +39,11 @@ void dir_attrs_init(struct dir_attrs *attrs, double keep_sec);
 void dir_attrs_put(struct dir_attrs *attrs, uint64_t changes,
                    const struct capstan_stat *stat);
 
-/** @param changes  the mount's count now. @return false: not cached. */
+/**
+ * Look up a directory's cached attributes.
+ * @param changes  the mount's count now.
+ * @return false: not cached.
+ */
 bool dir_attrs_get(struct dir_attrs *attrs, uint64_t changes, uint64_t ino,
                    struct capstan_stat *stat_out);
 

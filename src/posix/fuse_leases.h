@@ -17,10 +17,10 @@
  *  @return 0, -ENOMEM or -EAGAIN. */
 int leases_start(struct fuse_fs *fs, const struct capstan_options *options);
 
-/** After the crew has ended. Nothing happens if it was not started. */
+/** Stop the thread, if it was started. Call it after the crew has ended. */
 void leases_stop(struct fuse_fs *fs);
 
-/** Takes the request, which is from malloc(3). */
+/** Queue a lock request for the thread. Takes it; it is from malloc(3). */
 void leases_submit(struct leases *leases, struct lock_request *request);
 
 /** Tell a program that it has its lock, once the kernel has dropped what it has

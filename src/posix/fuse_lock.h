@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the operations on open files have to do with locks.
+ * The lock handling that operations on open files need.
  *
  * Threads  any of the crew's.
  * Failure  as each call says.
@@ -10,14 +10,17 @@
 
 #include "posix/fuse_open.h"
 
-/** @return 0, or -EIO: the open file has lost its locks, so another program may
- *  be changing what they guarded. */
+/**
+ * Check that an open file still has its locks.
+ * @return 0, or -EIO: they are lost, so another program may be changing the
+ *         data that they guarded.
+ */
 int fs_locks_check(const struct open_file *file);
 
-/** A descriptor is closed: end the process's locks, then answer with rc. */
+/** Release the process's locks when it closes a descriptor; answer with rc. */
 void fs_locks_close(fuse_req_t req, const struct fuse_file_info *info, int rc);
 
-/** The open file ends, and so do its locks. */
+/** Release the locks of an open file that ends. */
 void fs_locks_release(struct fuse_fs *fs, struct open_file *file);
 
 #endif

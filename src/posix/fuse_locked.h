@@ -50,7 +50,7 @@ struct lock_user {
     atomic_uint_fast64_t until_ns;
 };
 
-/* Zeroed, but for `fs`, it is empty. */
+/* All files with locks or lock requests. Empty if zeroed except for `fs`. */
 struct locked_files {
     struct fuse_fs *fs;
     struct capstan_session *session; /* borrowed; NULL: there is none */
@@ -62,14 +62,14 @@ struct locked_files {
 void locked_add(struct locked_files *all, struct lock_request *request);
 
 /**
- * Do what is due.
+ * Handle replies, and serve the requests and lease renewals that are due.
  *
  * @param has_calls_out  set to true if calls are under way.
- * @return when to come again at the latest.
+ * @return the latest time for the next call.
  */
 uint64_t locked_step(struct locked_files *all, bool *has_calls_out);
 
-/** Give up all calls and requests. */
+/** Cancel all calls, and fail all requests. */
 void locked_fini(struct locked_files *all);
 
 #endif

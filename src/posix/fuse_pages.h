@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the kernel may keep of a file from one opening to the next.
+ * Decides whether the kernel may keep a file's cached pages from one opening to
+ * the next.
  *
  * Sealed files are read through the page cache, and with --close-to-open all
  * files are; mapped ones always. The mount remembers the version of a file
  * (capstan/cache.h) from before its pages were read. An opening asks for the
- * version again, and the pages stay if it is the same. A sealed file needs no
- * question, and neither does one that has no pages.
+ * version again, and the pages stay if it is the same. Sealed files and files
+ * without pages need no such query.
  *
  * Units    seconds, nanoseconds.
  * Threads  any of the crew's; pages_spoil() and pages_drop_then() any; create and
@@ -33,11 +34,11 @@ struct pages_open {
     bool is_use; /* movers are to be told of this opening */
 };
 
-/** @return NULL without memory. */
+/** Create the table of cached files. @return NULL without memory. */
 struct pages *pages_create(void);
 void pages_destroy(struct pages **pages_p);
 
-/* How an opening came by the file's attributes. */
+/* The source of the attributes that an opening has. */
 enum pages_source {
     PAGES_ASKED,     /* by its number; the kernel's may be old */
     PAGES_LOOKED_UP, /* from the lookup that the kernel made for it */
@@ -54,18 +55,24 @@ int pages_open(fuse_req_t req, struct open_file *file,
                const struct capstan_stat *stat, enum pages_source source,
                struct fuse_file_info *info);
 
-/** Before a read is served. */
+/** Record the file's version for its pages, before a read is served. */
 void pages_read(fuse_req_t req, struct open_file *file,
                 const struct fuse_file_info *info);
 
-/** @param was_open  the kernel has taken the answer to the opening. */
+/**
+ * End what pages_open() began.
+ * @param was_open  the kernel has taken the answer to the opening.
+ */
 void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open);
 
-/** The attributes that an opening has just seen, once. @return false: ask. */
+/**
+ * Take the attributes that an opening has just fetched; they serve only once.
+ * @return false: there are none, so ask the servers.
+ */
 bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
                      struct capstan_stat *stat_out);
 
-/** The pages may hold bytes that the file has not: the next opening drops them. */
+/** Mark the pages as possibly wrong, so that the next opening drops them. */
 void pages_spoil(struct fuse_fs *fs, uint64_t ino);
 
 /**
@@ -87,8 +94,11 @@ bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino);
  *  writes past it. */
 bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file);
 
-/** The kernel asks before writes and chown(2) whether a file has capabilities.
- *  With --close-to-open, what it lacks is remembered as long as attributes are. */
+/**
+ * The extended attributes that a file is known to lack. The kernel asks for
+ * capabilities before writes and chown(2). With --close-to-open, their absence
+ * is cached as long as attributes are.
+ */
 enum pages_lack { PAGES_LACKS_NOTHING, PAGES_LACKS_CAPS, PAGES_LACKS_XATTRS };
 
 enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino);

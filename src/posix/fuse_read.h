@@ -18,11 +18,14 @@
 
 struct open_file;
 
-/** Starts nothing yet. @param options  borrowed. @return NULL without memory.
+/**
+ * Create the state for reads; the queue starts on first use.
+ * @param options  borrowed.
+ * @return NULL without memory.
  */
 struct reads *reads_create(const struct capstan_options *options);
 
-/** After the crew has ended. NULL is allowed. */
+/** Stop the queue and free, after the crew has ended. NULL is allowed. */
 void reads_destroy(struct reads **reads_p);
 
 /** Read, and answer the request, now or later. */

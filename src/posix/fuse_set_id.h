@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A write by anybody but user 0 takes a program's privileges away: its setuid
- * and setgid bits, and its capabilities.
+ * Removes a program file's privileges when a user other than user 0 writes it:
+ * its setuid and setgid bits, and its capabilities.
  *
- * The kernel does nothing of that for a write past the page cache. For others
- * it may send a change of mode in the writer's name, who need not be the owner.
+ * The kernel does none of that for a write that bypasses the page cache. For
+ * other writes it may send a change of mode in the name of the writer, who need
+ * not be the owner.
  *
  * Threads  any of the crew's.
  * Failure  none: the next write tries again.
@@ -18,8 +19,10 @@
 
 struct open_file;
 
-/** Before the caller changes the bytes of an open file. This changes the
- *  identity of the thread's session. */
+/**
+ * Remove an open file's privileges, before the caller changes its bytes. This
+ * changes the identity of the thread's session.
+ */
 void set_id_drop(fuse_req_t req, struct open_file *file);
 
 /** True if a new mode only lacks the bits that the caller's write would clear.

@@ -25,36 +25,46 @@ struct held_lock {
     pid_t pid;
 };
 
-/* Zeroed, it is empty. */
+/* A file's locks. A zeroed table is empty. */
 struct lock_table {
     struct held_lock *locks; /* free() it */
     size_t count;
 };
 
-/** Another owner's lock that is in the way, or NULL. One that is not closing
- *  comes first. */
+/**
+ * Find a conflicting lock of another owner, or NULL. Prefers one that is not
+ * closing.
+ */
 const struct held_lock *lock_table_find(const struct lock_table *table,
                                         const struct held_lock *wanted);
 
-/** Does the owner hold all of the range, at least as strongly? */
+/** True if the owner holds the whole range, at least as strongly. */
 bool lock_table_covers(const struct lock_table *table,
                        const struct held_lock *wanted);
 
-/** Would the owner give something up by this lock, or by unlocking its range? */
+/**
+ * True if this lock, or unlocking its range, would weaken the owner's locks.
+ */
 bool lock_table_would_shrink(const struct lock_table *table,
                              const struct held_lock *wanted, bool is_unlock);
 
-/** Lock or unlock, without a look at other owners.
- *  @param count_max  of the locks afterwards. @return 0 or -ENOLCK. */
+/**
+ * Lock or unlock a range, without checking for conflicts with other owners.
+ * @param count_max  of the locks afterwards.
+ * @return 0 or -ENOLCK.
+ */
 int lock_table_set(struct lock_table *table, const struct held_lock *wanted,
                    bool is_unlock, size_t count_max);
 
-/** A descriptor is closed: the owner's locks of fcntl(2) end, and the others of
- *  that open file are marked as closing. @return true if anything changed. */
+/**
+ * Apply the close of a descriptor: remove the owner's locks of fcntl(2), and
+ * mark the other locks of that open file as closing.
+ * @return true if anything changed.
+ */
 bool lock_table_close(struct lock_table *table, uint64_t owner,
                       const struct lock_user *user);
 
-/** The open file has ended, and so do its locks. @return as above. */
+/** Remove the locks of an open file that has ended. @return as above. */
 bool lock_table_release(struct lock_table *table, const struct lock_user *user);
 
 #endif

@@ -19,7 +19,10 @@
 struct read_queue;
 struct queued_file;
 
-/* The caller's, from read_queue_submit() until `done` is called. */
+/*
+ * A read. The caller owns it, and keeps it from read_queue_submit() until
+ * `done` is called.
+ */
 struct queued_read {
     struct queued_file *file;
     uint64_t offset;
@@ -34,7 +37,7 @@ struct queued_read {
     struct capstan_request *request;
 };
 
-/* Either may be NULL. */
+/* Callbacks in the queue's thread. Either may be NULL. */
 struct read_queue_hooks {
     void (*thread_started)(void);
     void (*batch_done)(
