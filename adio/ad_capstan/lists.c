@@ -11,7 +11,7 @@ struct adio_io {
     struct adc_ticket ticket;
 };
 
-/* @return our runs in the library's form, or NULL; ended with free(). */
+/* Convert runs to the library's form. @return an array to free(), or NULL. */
 static struct capstan_run *convert(const struct run *runs, size_t nruns)
 {
     struct capstan_run *out = mem_calloc(nruns > 0 ? nruns : 1, sizeof(*out));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What processes share at a file's home: byte-range locks, and file pointers. */
+/* Byte-range locks and shared file pointers, both kept at a file's home. */
 #include "adio/ad_capstan/priv.h"
 
 #include "base/clock.h"
@@ -8,8 +8,11 @@
 
 #define LOCK_NAP_NS 300000 /* between two looks at a lock that others hold */
 
-/* One step of waiting. The session is free between steps, since the holder may
- * be another file of this process; and so is the core, which he may need. */
+/*
+ * Test a lock once, and nap if it is not granted. The nap frees the session,
+ * since the holder may be another file of this process, and the CPU, which the
+ * holder may need.
+ */
 static int lock_step(struct adio_file *file, struct capstan_lock *lock,
                      bool *is_held_out, struct adio_error *error)
 {

@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-/* Locked. */
+/* Open the files in one call of the library; the driver's lock is held. */
 static int open_many(struct multifile_file *const *files, size_t count,
                      struct adc_opened *const *opened, size_t *failed_out,
                      struct adio_error *error)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Nonblocking calls that follow each other leave together.
+ * Batches consecutive nonblocking calls: a "plug" holds their requests back, so
+ * that they are sent together.
  *
  * The happy path: a transfer that is started beside others joins the session's
  * plug. The plug ends when the program waits and has nothing else to do: no
@@ -79,7 +80,7 @@ static void *run(void *unused)
     return NULL;
 }
 
-/* Signals stay with the program's threads. */
+/* Start the timer's thread, with all signals blocked. */
 static bool start_thread(void)
 {
     sigset_t all, before;
@@ -93,7 +94,7 @@ static bool start_thread(void)
     return rc == 0;
 }
 
-/* @return false: there is no thread. */
+/* Start or wake the timer for a new plug. @return false: there is no thread. */
 static bool set_timer(void)
 {
     timer.plugged_ns = clock_now(clock_real());

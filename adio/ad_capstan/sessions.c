@@ -9,9 +9,12 @@
 #include <stdio.h>
 #include <string.h>
 
-/* One session a process and cluster: the endpoint and its connections are what
- * costs. A session belongs to one thread at a time, and files of several threads
- * share it, so the lock is held through every call of the library. */
+/*
+ * One session for each process and cluster, since the endpoint and its
+ * connections are expensive. A session belongs to one thread at a time, and
+ * files of several threads share it, so the lock is held through every call of
+ * the library.
+ */
 struct link {
     struct link *next;
     struct capstan_session *session;

@@ -35,7 +35,7 @@ bool posix_pipe_is_named(const char *path)
     return stat(path, &st) == 0 && S_ISFIFO(st.st_mode);
 }
 
-/* The descriptor that a path stands for, or -1. */
+/* Return the descriptor that a path such as /dev/stdout names, or -1. */
 static int find_own(const char *path)
 {
     static const struct {
@@ -79,7 +79,10 @@ static int use_own(int own, int how)
     return fd >= 0 ? fd : -errno;
 }
 
-/* A pipe is a file's on one machine: another one that mounts it has its own. */
+/*
+ * Identify a named pipe by machine, device and inode. Another machine that
+ * mounts the same file has a different pipe.
+ */
 static uint64_t number_of(const struct stat *st)
 {
     uint64_t number = machine_number(MACHINE_BOOT_ID);
@@ -98,7 +101,7 @@ static int open_file(const char *path, int how, mode_t mode)
     return fd >= 0 ? fd : -errno;
 }
 
-/* An open that waits. */
+/* The arguments and result of an open that may block. */
 struct opening {
     const char *path;
     int how;
@@ -114,7 +117,10 @@ static void *open_aside(void *argument)
     return NULL;
 }
 
-/* A named pipe opens together with its other end, which may never happen. */
+/*
+ * Open a named pipe, and warn if that takes long. The open blocks until the
+ * other end is opened, which may never happen.
+ */
 static int open_named(const char *path, int how, mode_t mode)
 {
     struct opening opening = {.path = path, .how = how, .mode = mode};
@@ -133,7 +139,10 @@ static int open_named(const char *path, int how, mode_t mode)
     return opening.fd;
 }
 
-/* Of an open file: POSIX_PIPE_NONE, or its number. */
+/*
+ * Return POSIX_PIPE_NONE for a file that can seek. Otherwise make the
+ * descriptor nonblocking, and return the pipe's number.
+ */
 static uint64_t look_at(int fd)
 {
     struct stat st;
@@ -181,7 +190,10 @@ void posix_pipe_start(struct posix_pipe *pipe, struct posix_turn *turn,
     *last = turn;
 }
 
-/* flock(2), since it asks for no right to write, as locks of fcntl(2) do. */
+/*
+ * Lock a shared pipe; false if another process holds it. This uses flock(2),
+ * which unlike fcntl(2) needs no right to write.
+ */
 static bool hold(struct posix_pipe *pipe, int fd)
 {
     if (!pipe->is_shared || pipe->is_held)
@@ -197,8 +209,10 @@ static void let_go(struct posix_pipe *pipe, int fd)
     pipe->is_held = false;
 }
 
-/* Move what goes, and take back the SIGPIPE that a pipe without reader sends to
- * the thread. */
+/*
+ * Move as many bytes as possible, and consume the SIGPIPE that a pipe without a
+ * reader sends to the thread.
+ */
 static int move(struct posix_io *io)
 {
     const struct timespec now = {0, 0};

@@ -53,7 +53,7 @@ bool posix_pipe_is_named(const char *path);
 
 /**
  * True if the path names a descriptor of this process, such as /dev/stdout.
- * Other ranks must then open it by that same name.
+ * Other processes need that name too, so it must not be deleted.
  */
 bool posix_pipe_is_own(const char *path);
 

@@ -15,7 +15,10 @@
 
 #include <string.h>
 
-/* A stride is known after two accesses at the same distance. */
+/*
+ * True if the access starts at the previous offset, or one stride further. A
+ * stride is known after two accesses at the same distance.
+ */
 static bool is_where_expected(const struct coll_op *op)
 {
     const struct coll_plan *plan = &op->context->plan;
@@ -46,8 +49,11 @@ enum coll_state coll_ahead_step(struct coll_op *op)
     return COLL_CLASSIFY;
 }
 
-/* Each rank was where it was expected, but ranks with different strides may
- * meet: when they overlap, the next operation asks first. */
+/*
+ * End the operation, and keep the prediction only if the ranks were disjoint.
+ * Ranks with different strides may run into each other; the next operation then
+ * classifies first.
+ */
 void coll_ahead_end(struct coll_op *op)
 {
     struct coll_plan *plan = &op->context->plan;

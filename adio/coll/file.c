@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the engine keeps between operations: its own communicator, the summary
- * operator and types, the nodes and the memory that the ranks of one share.
+ * Creates and frees the engine's state between operations: its communicator,
+ * the summary operator and types, the nodes, and a node's shared memory.
  *
  * Possible failure modes: no memory. Every rank takes part in all collectives
  * here whatever happens, and all ranks return alike. MPI itself failing aborts
@@ -50,8 +50,10 @@ static bool all_have(MPI_Comm comm, bool mine)
     return has;
 }
 
-/* A context is of a communicator, whichever file has it. @return NULL on all
- * ranks when one has no memory. */
+/*
+ * Create a context. It belongs to the communicator, whichever file uses that.
+ * @return NULL on all ranks when one has no memory.
+ */
 static struct coll_context *create(MPI_Comm comm)
 {
     struct coll_context *context = mem_calloc(1, sizeof(*context));
@@ -71,8 +73,11 @@ static struct coll_context *create(MPI_Comm comm)
     return context;
 }
 
-/* The ranks have just met. An Allreduce crosses the network once for each
- * doubling of the nodes, so two of them take that many round trips. */
+/*
+ * Measure the round-trip time between nodes; the ranks have just synchronized.
+ * An Allreduce crosses the network once for each doubling of the nodes, so two
+ * of them take that many round trips.
+ */
 static double time_round_trip(const struct coll_context *context)
 {
     double begin_s = PMPI_Wtime();
@@ -85,7 +90,7 @@ static double time_round_trip(const struct coll_context *context)
     return (PMPI_Wtime() - begin_s) / doublings;
 }
 
-/* Who aggregates depends on a hint of the file. */
+/* Find the nodes and their aggregators, again if cb_config_list has changed. */
 static int find_nodes(struct coll_context *context, const char *list)
 {
     bool is_first = context->nodes.nodes == NULL;

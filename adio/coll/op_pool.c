@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * An operation of which all parts are as they were made serves another time, so
- * that small accesses that repeat take no memory.
+ * Reuses an operation whose strategy state was never touched, so that repeated
+ * small accesses allocate no memory.
  *
  * Possible failure modes: no memory. One operation is kept in reserve; a second
  * one at the same time aborts the job.
@@ -19,7 +19,7 @@
 
 #define RUNS_KEPT 4096 /* memory for so many stays for the next operation */
 
-/* The parts of one that needed none of them serve another one. */
+/* Take the operation kept for reuse, or NULL. It keeps its allocations. */
 static struct coll_op *take_rested(struct coll_context *context)
 {
     struct coll_op *op = context->rested;
@@ -54,7 +54,7 @@ struct coll_op *coll_op_get(struct coll_context *context)
     return op;
 }
 
-/* The spare comes back into reserve first. */
+/* Free an operation, or keep it as the spare if that is missing. */
 void coll_op_free(struct coll_op *op)
 {
     struct coll_context *context = op->context;
@@ -73,7 +73,10 @@ void coll_op_free(struct coll_op *op)
     context->spare = op;
 }
 
-/* All ranks went ahead, so that its parts are as they were made. */
+/*
+ * True if the operation can be reused: all ranks finished in COLL_AHEAD, so its
+ * strategy state is untouched.
+ */
 static bool is_unused(const struct coll_op *op)
 {
     return op->all.is_ahead && !op->local.is_same && op->error.code == 0 &&

@@ -56,7 +56,7 @@ static void prepare(struct pass *pass, const struct run *runs, size_t nruns,
         adio_error_set(error, -ENOMEM, "%s: ordered access", path);
 }
 
-/* By rank 0. @return bytes that were moved. */
+/* Read or write runs on rank 0. @return bytes that were moved. */
 static uint64_t move(struct pass *pass, const struct run *runs, size_t nruns,
                      struct adio_error *error)
 {
@@ -79,7 +79,7 @@ static uint64_t part_of(uint64_t left)
     return left < PART ? left : PART;
 }
 
-/* By rank 0, for another one. */
+/* Move the bytes of another rank, on rank 0. */
 static void serve(struct pass *pass, int rank, struct adio_error *error)
 {
     MPI_Comm comm = pass->file->comm;
@@ -104,7 +104,7 @@ static void serve(struct pass *pass, int rank, struct adio_error *error)
     }
 }
 
-/* By another one than rank 0. @return bytes that were moved. */
+/* Exchange this rank's bytes with rank 0. @return bytes that were moved. */
 static uint64_t take_part(struct pass *pass)
 {
     uint64_t bytes = runs_bytes(pass->list.runs, pass->list.n), done = 0, n;

@@ -20,7 +20,7 @@ struct coll_wait {
     uint64_t used_ns; /* processor time of the thread, at the last step */
 };
 
-/** Yield the CPU after a step that made no progress. */
+/** Yield the CPU, or sleep briefly, after a step that made no progress. */
 void coll_wait(struct coll_op *op, struct coll_wait *wait);
 
 /**

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What is kept for a communicator is its attribute, and has a reference from it
- * and from each open file. So it goes when the program has freed the
- * communicator and closed the files, in any order. Communicators with the ranks
- * of MPI_COMM_WORLD share what is kept, since libraries such as HDF5 duplicate
- * it for each file. That is an attribute of MPI_COMM_SELF, which MPI_Finalize
- * deletes while MPI can still be called.
+ * Caches communicators in an attribute of the program's communicator. The
+ * attribute and each open file hold a reference, so the cache is freed once the
+ * program has freed the communicator and closed the files, in any order.
+ * Communicators with the ranks of MPI_COMM_WORLD share one cache, since
+ * libraries such as HDF5 duplicate it for each file. That cache is an attribute
+ * of MPI_COMM_SELF, which MPI_Finalize deletes while MPI can still be called.
  *
  * All ranks must choose the same slot, but with several threads one rank may
  * have closed a file that another is still closing. So each rank offers its
@@ -105,7 +105,7 @@ static int keyval_of(int *place)
     return *place;
 }
 
-/* Find what is kept for a communicator, or begin. */
+/* Find a communicator's cache, or create it. */
 static struct comms *find(MPI_Comm comm)
 {
     bool is_shared = is_world(comm);
@@ -150,7 +150,7 @@ void comms_offer(MPI_Comm comm, struct comms_offer *offer)
     pthread_mutex_unlock(&shared.lock);
 }
 
-/* One that has contents, else an empty one. */
+/* Choose a free slot with contents, else an empty one; -1 if all are busy. */
 static int choose(const uint64_t *states)
 {
     int chosen = -1;

@@ -30,7 +30,9 @@ struct multifile_read {
     struct adio_error rest_error; /* the thread's until then */
 };
 
-/* Drivers take a whole adio_file, which is too large to keep for each. */
+/*
+ * Build the adio_file that drivers take; it is too large to keep for each file.
+ */
 static struct adio_file as_adio(const struct multifile_file *file)
 {
     return (struct adio_file){.driver = file->driver,
@@ -73,7 +75,7 @@ static int open_one(struct multifile_file *file, struct adio_error *error)
     return rc;
 }
 
-/* Files in a row that have one driver are opened in one call, if it can. */
+/* Open all files; consecutive ones of one driver in one call, if it can. */
 static int open_all(struct multifile_file **files, size_t count,
                     size_t *failed_out, struct adio_error *error)
 {
@@ -138,7 +140,10 @@ static struct run run_of(const struct multifile_piece *piece)
                         .mem = (uintptr_t)piece->memory};
 }
 
-/* The advice keeps the device's queue full while pieces are read in turn. */
+/*
+ * Read the pieces that are not gathered, one by one. Advising the driver of all
+ * of them first keeps the device's queue full.
+ */
 static void *read_rest(void *argument)
 {
     struct multifile_read *read = argument;
@@ -163,7 +168,7 @@ static void *read_rest(void *argument)
     return NULL;
 }
 
-/* Signals stay with the program's threads. */
+/* Start the thread for those pieces, with all signals blocked. */
 static void start_rest(struct multifile_read *read)
 {
     sigset_t all, before;

@@ -123,8 +123,10 @@ static int match_object(struct dl_phdr_info *info, size_t size, void *state)
     return 1;
 }
 
-/* Python loads libraries outside of the global scope. The handle is kept, so
- * that the library stays. */
+/*
+ * Get a handle of a loaded library, else RTLD_DEFAULT. Python loads libraries
+ * outside the global scope. The handle is never closed, so the library stays.
+ */
 static void *find_library(const char *name)
 {
     struct search search = {.name = name};
@@ -208,8 +210,11 @@ static bool cuda_find(uint64_t address, struct gpu_memory *memory_out)
     return true;
 }
 
-/* The kernel refuses a GPU's memory even where the processor has it mapped: it has
- * no pages. Where a sandbox forbids the call, HIP is asked about every address. */
+/*
+ * True if the kernel can read the address. It refuses GPU memory even where the
+ * CPU has it mapped, since that has no pages. Where a sandbox forbids the call,
+ * HIP is asked about every address.
+ */
 static bool is_host_memory(uint64_t address)
 {
     char byte;
@@ -320,8 +325,11 @@ static int hip_copy(const struct run *run, void *host, bool is_to_gpu)
                            kind);
 }
 
-/* A copy runs in the null stream of the thread's device. A thread that has never
- * chosen one, such as that of progress, has device 0. */
+/*
+ * Copy a run with HIP, on the memory's device. A copy runs in the null stream
+ * of the thread's device, and a thread that has never chosen one, such as the
+ * progress thread, has device 0.
+ */
 static const char *hip_call(const struct gpu_memory *memory, const struct run *run,
                             void *host, bool is_to_gpu)
 {
@@ -338,8 +346,10 @@ static const char *hip_call(const struct gpu_memory *memory, const struct run *r
     return rc == 0 ? NULL : lib.hipGetErrorName(rc);
 }
 
-/* Make *memory the allocation of an address. If it is in none, the vendor is left
- * to refuse the copy. */
+/*
+ * Set *memory to the allocation that contains an address. If there is none, the
+ * vendor's library will refuse the copy.
+ */
 static const char *enter(struct gpu_memory *memory, uint64_t address, bool is_to_gpu)
 {
     struct gpu_memory next = *memory;
@@ -356,8 +366,11 @@ static const char *enter(struct gpu_memory *memory, uint64_t address, bool is_to
     return cause;
 }
 
-/* The blocks from this one on that one copy can take, or the part of this one that
- * lies in the allocation. @param skip  its bytes that are copied already. */
+/*
+ * Return the largest part of a run, from `block` on, that one copy can take:
+ * whole blocks, or the part of this block that lies in the allocation.
+ * @param skip  bytes of this block that are copied already.
+ */
 static struct run next_part(const struct gpu_memory *memory, const struct run *run,
                             uint64_t block, uint64_t skip)
 {
@@ -400,8 +413,10 @@ const char *gpu_copy(struct gpu_memory *memory_inout, const struct run *run,
     return cause;
 }
 
-/* CUDA returns from a copy out of pageable memory once it has staged the
- * bytes; HIP returns when they have arrived. */
+/*
+ * Wait for CUDA, which returns from a copy out of pageable memory once it has
+ * staged the bytes. HIP returns only when they have arrived.
+ */
 const char *gpu_wait(const struct gpu_memory *memory)
 {
     return memory->is_hip ? NULL : cuda_call(memory, NULL, NULL, true);

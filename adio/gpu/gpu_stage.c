@@ -49,7 +49,7 @@ static uint64_t smaller(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* The next whole blocks, or part of one, of at most `room` bytes. */
+/* Take the next whole blocks, or part of one, of at most `room` bytes. */
 static struct run take(const struct run_list *list, struct cursor *at,
                        uint64_t room)
 {
@@ -162,7 +162,7 @@ static void cut(struct gpu_stage *stage, struct chunk *chunk)
         list->nruns = list->bytes = 0;
 }
 
-/* The transfer of a chunk is over. */
+/* Account a chunk's finished transfer; copy a read's bytes to the GPU. */
 static void deliver(struct gpu_stage *stage, struct chunk *chunk,
                     uint64_t bytes)
 {
@@ -252,8 +252,11 @@ bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
     return true;
 }
 
-/* One round. Meanwhile the chunk before it is delivered, and the next is cut.
- * @param bytes_inout  of the round before; of this one. */
+/*
+ * Run one collective round. Meanwhile deliver the previous chunk, and prepare
+ * the next.
+ * @param bytes_inout  in: of the previous round; out: of this one.
+ */
 static int move_round(struct gpu_stage *stage, uint64_t *bytes_inout,
                       struct adio_error *error)
 {

@@ -20,7 +20,7 @@ static void start(struct coll_op *op, const struct coll_words *words)
                         words->count, words->type, context->comm, &op->request);
 }
 
-/* In the order of ranks. */
+/* Reduce the gathered words locally, in rank order. */
 static void combine_here(struct coll_op *op, const struct coll_words *words)
 {
     char *at = (char *)op->context->told;

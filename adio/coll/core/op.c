@@ -87,7 +87,7 @@ void coll_lay_realm(struct coll_op *op, uint64_t begin, uint64_t end)
                                (uint32_t)all->width, all->bytes));
 }
 
-/* One aggregator fewer: the last one stands in. */
+/* Divide the realm among one aggregator fewer; the last one replaces `rank`. */
 void coll_avoid_rank(struct coll_op *op, int rank)
 {
     bool has_passes = op->passes.n > 1;

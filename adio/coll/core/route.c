@@ -47,7 +47,7 @@ static struct tree tree_of_nodes(size_t n, size_t root,
                          !is_chain && traffic->lane % 2 != 0};
 }
 
-/* The vertex that has a number of the heap. */
+/* Map a heap number to its vertex. */
 static size_t vertex_at(const struct tree *tree, size_t number)
 {
     return (tree->root + (tree->is_mirrored ? tree->n - number : number)) %
@@ -61,7 +61,10 @@ static size_t number_of(const struct tree *tree, size_t vertex)
     return tree->is_mirrored ? (tree->n - number) % tree->n : number;
 }
 
-/* In trees a node that favoured some lanes would starve the subtrees of others. */
+/*
+ * Count the nodes of a chain behind a vertex. Trees get 0, since a node that
+ * favoured some lanes would starve the subtrees of others.
+ */
 static uint32_t onward_of(const struct tree *tree, size_t vertex)
 {
     return tree->arity > 1 ? 0

@@ -14,11 +14,11 @@
 #define SEAMS_MAX (1u << 20)
 
 /*
- * Do the blocks of all ranks tile what lies between the first and the last
- * byte, each byte asked for once? mix(end) - mix(begin) summed over all blocks
- * telescopes to that of the whole exactly when every seam but the outermost is
- * an end as often as a begin, that is when as many blocks cover either side of
- * it. (By chance it would once in 2^64.)
+ * Compute a run's part of a sum that tells whether the blocks of all ranks
+ * cover their range exactly once. Summed over all blocks, mix(end) - mix(begin)
+ * telescopes to that of the whole range exactly when every inner boundary is an
+ * end as often as a begin, that is, when as many blocks cover either side of
+ * it. (A false match has a chance of 1 in 2^64.)
  */
 static uint64_t seams_of(const struct run *run)
 {
@@ -69,7 +69,7 @@ uint64_t coll_summary_describe(struct coll_summary *sum,
     return shape;
 }
 
-/* right = left then right. */
+/* Merge `left`, the summary of the lower ranks, into `right`. */
 static void combine(const struct coll_summary *left, struct coll_summary *right)
 {
     struct coll_summary both = *left; /* its hints and layout stay */

@@ -28,7 +28,7 @@
 static_assert(sizeof(struct flow_spec) == sizeof(struct coll_wire_run),
               "an answer is a vector of context->run_type");
 
-/* The runs that a member is sent of its set. */
+/* Count the runs that a member gets for its set; 0 if that is all it wants. */
 static size_t runs_told(const struct rank_set *set, uint64_t bytes,
                         const struct coll_wish *wish)
 {
@@ -58,8 +58,11 @@ static int reserve_answers(struct coll_wishes *wishes,
     return 0;
 }
 
-/* A set's flows of different owners begin at different members. The order of
- * the sets must not count: it differs from owner to owner. */
+/*
+ * Route a set's flow, and add it to each member's answer. Flows of different
+ * owners begin at different members. The route must not depend on the order of
+ * the sets, which differs from owner to owner.
+ */
 static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t owner,
                        int tag)
 {
@@ -82,7 +85,10 @@ static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t owner,
     }
 }
 
-/* Flows of several ranks need tags: those of one owner lie `owners` apart. */
+/*
+ * Write the answers for all sets. Flows of several ranks need tags: those of
+ * one owner are `owners` apart.
+ */
 static int write_answers(struct coll_op *op, struct rank_set *set)
 {
     uint64_t end, nshared = 0;
@@ -143,7 +149,7 @@ static void start(struct coll_op *op)
     }
 }
 
-/* The part of this rank's list that the runs of a flow name. */
+/* Find the part of this rank's list that the runs of a flow name. */
 static int find_memory(const struct coll_list *part,
                        const struct flow_spec *spec,
                        const struct coll_wire_run *wire, struct coll_list *out)
@@ -182,7 +188,9 @@ static int take_answer(struct coll_share *share, const struct coll_list *part)
     return rc;
 }
 
-/* @return true when the answer of the next owner has been taken. */
+/*
+ * Receive the next owner's answer, and add its flows. @return true when done.
+ */
 static bool receive_answer(struct coll_op *op, const struct coll_part *part)
 {
     struct coll_share *share = op->share;

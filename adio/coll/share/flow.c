@@ -89,7 +89,10 @@ static size_t count_targets(const struct flow *flow)
     return n;
 }
 
-/* Chunks of small pieces are packed, so cb_buffer_size bounds their number. */
+/*
+ * Return the limit on chunks in flight. Chunks of small pieces are packed into
+ * buffers, so cb_buffer_size bounds their number.
+ */
 static uint64_t most_chunks(const struct coll_op *op, uint64_t chunk_bytes)
 {
     uint64_t n = op->all.buffer_size / chunk_bytes;
@@ -97,7 +100,7 @@ static uint64_t most_chunks(const struct coll_op *op, uint64_t chunk_bytes)
     return n < FLOW_DEPTHS ? n : FLOW_DEPTHS;
 }
 
-/* A flow's depth follows its part of all chunks that have messages. */
+/* Set each flow's depth by its fraction of all chunks that have messages. */
 static void set_depths(const struct coll_op *op, struct flows *flows)
 {
     uint64_t nchunks = 0;

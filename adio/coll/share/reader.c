@@ -19,7 +19,7 @@ static bool is_being_read(const struct flow *flow)
            flow->narrived < flow->nchunks;
 }
 
-/* Chunks of a flow that the steps before `step` read. */
+/* Count the chunks of a flow that the steps before `step` read. */
 static uint64_t chunks_before(const struct flows *flows,
                               const struct flow *flow, uint64_t step)
 {
@@ -37,7 +37,7 @@ static uint64_t bytes_before(const struct flows *flows, const struct flow *flow,
     return bytes < flow->bytes ? bytes : flow->bytes;
 }
 
-/* Nothing more is read, and the chunks that are left are empty. */
+/* Stop reading, and make all remaining chunks empty. */
 static void cut_all(struct flows *flows)
 {
     flows->reader.nsteps = flows->reader.nstarted;
@@ -122,7 +122,7 @@ void flows_read_start(struct coll_op *op, struct flows *flows)
     start_reads(op, flows);
 }
 
-/* An offset below which a list has so many bytes. Its runs may interleave. */
+/* Find the offset below which a list has `bytes`. Its runs may interleave. */
 static uint64_t find_end(const struct coll_list *list, uint64_t bytes)
 {
     uint64_t lo = 0, hi = UINT64_MAX;
@@ -138,7 +138,7 @@ static uint64_t find_end(const struct coll_list *list, uint64_t bytes)
     return lo;
 }
 
-/* A step has been read, as far as it lies below `end`. */
+/* Account a finished step's bytes below `end` to a flow, and relay them. */
 static void deliver(struct coll_op *op, struct flows *flows, struct flow *flow,
                     uint64_t end)
 {
@@ -157,7 +157,7 @@ static void deliver(struct coll_op *op, struct flows *flows, struct flow *flow,
     flow_relay(op, flows, flow);
 }
 
-/* The next read to start gets the list's memory. */
+/* Remove the oldest read; the next read to start reuses its list's memory. */
 static void drop_oldest(struct flow_reader *reader)
 {
     for (uint64_t i = 0; i < reader->nstarted - reader->nended; i++) {
@@ -168,7 +168,7 @@ static void drop_oldest(struct flow_reader *reader)
     }
 }
 
-/* @return true when the oldest read has ended. */
+/* Test the oldest read, and deliver its bytes. @return true if it has ended. */
 static bool end_read(struct coll_op *op, struct flows *flows)
 {
     struct flow_reader *reader = &flows->reader;

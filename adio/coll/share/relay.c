@@ -118,8 +118,11 @@ void flows_relay_all(struct coll_op *op, struct flows *flows)
         flow_relay(op, flows, &flows->all[i]);
 }
 
-/* Chunks with the farthest to go leave first. Then a link that falls behind holds
- * up only those that end at the next node, and not the rest of the chain. */
+/*
+ * Pick the flow whose next chunk has the farthest to go. A link that falls
+ * behind then holds up only chunks that end at the next node, and not the rest
+ * of the chain.
+ */
 static struct flow *next_to_leave(struct flows *flows)
 {
     struct flow *next = NULL;

@@ -108,7 +108,7 @@ static void leave(struct sweep *sweep, struct group *group)
         ++group->run < list->runs + list->n ? group->run->offset : UINT64_MAX;
 }
 
-/* The set of the groups that the line is inside of. @return NULL: no memory. */
+/* Add a set for the groups under the sweep line. @return NULL: no memory. */
 static struct rank_set *add_set(struct sweep *sweep)
 {
     struct rank_set *set =

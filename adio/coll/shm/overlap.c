@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Does any rank want a byte that another one wants too? Told by the runs that
- * the ranks of a node have put on their boards: every rank walks through all of
- * them at once, by offset, and so all find the same.
+ * Detects whether the accesses of a node's ranks overlap, from the runs on
+ * their shared-memory boards. Every rank walks all lists together, by offset,
+ * and so all get the same result.
  *
  * Possible failure modes: none. Where a rank's runs have no room on its board,
  * or the walk would take longer than it may save, the answer is "unknown".
@@ -20,7 +20,7 @@ struct walker {
     uint64_t block;
 };
 
-/* @return false: it has passed its last block. */
+/* Get the walker's current block. @return false: it has passed the last. */
 static bool block_at(const struct walker *walker, uint64_t *begin_out,
                      uint64_t *end_out)
 {
@@ -41,7 +41,7 @@ static void next_block(struct walker *walker)
     walker->run++;
 }
 
-/* The walker that stands at the lowest block, or NULL: all have passed. */
+/* Find the walker at the lowest block, or NULL if all are done. */
 static struct walker *lowest(struct walker *walkers, int n, uint64_t *begin_out,
                              uint64_t *end_out)
 {
