@@ -100,8 +100,10 @@ bool env_switch(enum env_var var, bool otherwise)
     return env_number(var, otherwise) != 0;
 }
 
-/* Launchers say the rank; the innermost one comes first, since a job's script
- * has the variables of the outer one too. */
+/*
+ * Read the rank from the launcher's variables. The innermost launcher comes
+ * first, since a job's script has the variables of the outer one too.
+ */
 bool env_is_speaker(void)
 {
     static const char *const ranks[] = {"OMPI_COMM_WORLD_RANK", "PMIX_RANK",
@@ -118,7 +120,9 @@ bool env_is_speaker(void)
 
 /* --- The check --- */
 
-/* @return what the value should have been, or NULL: it is allowed. */
+/*
+ * Validate a value. @return a description of the valid ones; NULL if it is one.
+ */
 static const char *find_fault(size_t i, const char *value, char *room,
                               size_t size)
 {
@@ -144,8 +148,7 @@ static const char *find_fault(size_t i, const char *value, char *room,
     }
 }
 
-/* Letters to add, drop or change (Levenshtein 1966), of names below
- * LETTERS_MAX. */
+/* Compute the edit distance (Levenshtein 1966) of names below LETTERS_MAX. */
 static unsigned distance(const char *a, const char *b)
 {
     unsigned row[LETTERS_MAX + 1], n = (unsigned)strlen(b);
@@ -170,7 +173,7 @@ static unsigned distance(const char *a, const char *b)
     return row[n];
 }
 
-/* The variable that was meant: it begins with the name, or nearly is it. */
+/* Suggest a variable that starts with `name` or is close to it, or NULL. */
 static const char *find_meant(const char *name)
 {
     size_t len = strlen(name), third = (len - strlen(OURS)) / 3;

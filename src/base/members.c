@@ -87,7 +87,7 @@ uint64_t members_digest(const struct members *members)
                      (const char *)members->targets, members->len);
 }
 
-/* The next target that is a member, or is none; TARGETS_MAX: there is none. */
+/* Find the next id whose membership equals `is_in`; TARGETS_MAX if none. */
 static unsigned next(const struct members *members, unsigned from, bool is_in)
 {
     while (from < TARGETS_MAX && members_has(members, from) != is_in)
@@ -95,7 +95,7 @@ static unsigned next(const struct members *members, unsigned from, bool is_in)
     return from;
 }
 
-/* "1-4, 7"; of a long list the beginning and how many there are. */
+/* Format targets as "1-4, 7". A long list is cut, and ends with its count. */
 static void print_targets(const struct members *members, char *text,
                           size_t room)
 {

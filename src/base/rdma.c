@@ -53,7 +53,7 @@ bool rdma_is_card(const char *provider)
     return false;
 }
 
-/* The first line of a file, or "". */
+/* Read the first line of a file, or "". */
 __attribute__((format(printf, 2, 3))) static const char *
 read_line(char line[LINE_BYTES], const char *format, ...)
 {
@@ -97,7 +97,7 @@ static unsigned count_bits(const void *mask, size_t len)
     return n;
 }
 
-/* @return false: it is no address that a cluster file could name. */
+/* Copy an address to the port. @return false: no cluster file could name it. */
 static bool take_address(const struct ifaddrs *entry, struct rdma_port *port)
 {
     const struct sockaddr_in6 *in6 = (const void *)entry->ifa_addr;
@@ -120,7 +120,7 @@ static bool take_address(const struct ifaddrs *entry, struct rdma_port *port)
                        NI_NUMERICHOST) == 0;
 }
 
-/* Keeps the list sorted by speed. */
+/* Insert a port, and keep the list sorted by speed. */
 static void add(struct listing *list, const struct rdma_port *port)
 {
     unsigned i = list->count;
@@ -133,7 +133,7 @@ static void add(struct listing *list, const struct rdma_port *port)
     list->count++;
 }
 
-/* Once for each address, or once without. */
+/* List a port once for each of its addresses, or once if it has none. */
 static void add_addresses(struct listing *list, struct rdma_port *port)
 {
     unsigned before = list->count;
@@ -152,8 +152,11 @@ static void add_addresses(struct listing *list, struct rdma_port *port)
         add(list, port);
 }
 
-/* Only the card itself can tell, by ibv_query_device(3). These drivers say yes
- * for all their cards; irdma, for one, does not. */
+/*
+ * True if the device's driver has shared receive queues on all its cards;
+ * irdma, for one, does not. Only the card itself can tell for certain, by
+ * ibv_query_device(3).
+ */
 static bool has_srq(const char *device)
 {
     char path[PATH_BYTES], driver[PATH_BYTES];
@@ -212,7 +215,7 @@ unsigned rdma_list_ports(struct rdma_port ports[RDMA_PORTS_MAX])
     return list.count;
 }
 
-/* @return false. */
+/* Fill in a fault and its remedy. @return false. */
 __attribute__((format(printf, 3, 4))) static bool
 fail(struct rdma_fault *fault, const char *remedy, const char *format, ...)
 {
@@ -274,7 +277,10 @@ bool rdma_check_port(const char *address, struct rdma_fault *fault_out)
 
 /* --- Pinning --- */
 
-/* The kernel compares VmPin with the limit, unless we have CAP_IPC_LOCK. */
+/*
+ * Read how much memory is pinned, and whether the limit applies. The kernel
+ * compares VmPin with the limit, unless we have CAP_IPC_LOCK.
+ */
 static void read_status(unsigned long long *pinned_kib_out, bool *is_exempt_out)
 {
     FILE *file = fopen(STATUS, "re");

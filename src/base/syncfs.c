@@ -51,9 +51,11 @@ bool syncfs_pays(unsigned files)
                DIRTY_KIB + (unsigned long long)files * DIRTY_KIB_A_FILE;
 }
 
-/* The fsync flushes the device's cache. XFS does not do that for bytes that
- * were only overwritten, and ext4 without a journal does it before its last
- * writes. */
+/*
+ * Call syncfs, then fsync to flush the device's cache. XFS does not flush it
+ * for bytes that were only overwritten, and ext4 without a journal flushes it
+ * before its last writes.
+ */
 int syncfs_run(int dir_fd, int file_fd)
 {
     return syncfs(dir_fd) == 0 && fsync(file_fd) == 0 ? 0 : -errno;

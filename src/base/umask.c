@@ -3,7 +3,8 @@
  * The happy path: the second line of /proc/thread-self/status, "Umask:\t0022".
  *
  * Possible failure modes are: no /proc, as below chroot(2), or a Linux before
- * 4.7: a new thread leaves the mask that all share, with a copy, and sets that.
+ * 4.7: a new thread then unshares the mask, and reads its own copy with
+ * umask(2).
  */
 #include "base/umask.h"
 
@@ -19,7 +20,10 @@
 #define FIELD "\nUmask:\t"
 #define PRIVATE 077u
 
-/* Before the field is the thread's name: at most 15 bytes, some escaped. */
+/*
+ * Read the mask from a status file. Only the thread's name precedes it: at most
+ * 15 bytes, some escaped.
+ */
 static int read_status(const char *path, uint32_t *mask_out)
 {
     char text[128];
