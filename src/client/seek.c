@@ -98,7 +98,7 @@ static void ask_etcd(struct cli_seek *seek, const struct cluster *ours)
     submit(seek);
 }
 
-/* A file that is neither newer nor of this cluster is of no use. */
+/* Reread the cluster file. @return NULL unless it is a newer map of ours. */
 static struct cluster *read_file(const struct cli_seek *seek,
                                  const struct cluster *ours)
 {

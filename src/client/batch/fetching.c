@@ -46,7 +46,7 @@ static void note_error(struct capstan_batch_fetch *entry, const char *text)
              (int)sizeof(entry->error) - 1, text);
 }
 
-/* The session has the text. @return rc. */
+/* Copy the session's error text to the slot's entry. @return rc. */
 static int keep_text(struct batch *batch, struct batch_slot *slot, int rc)
 {
     note_error(entry_of(batch, slot), batch->session->error);
@@ -81,7 +81,7 @@ static int ask_mark(const struct capstan_fetch *fetch, struct batch_slot *slot,
 }
 
 /*
- * The beginning. A slot is due if its file stays in the batch.
+ * The rounds that begin fetches. A slot is due if its file stays in the batch.
  */
 
 static int begin_claim(struct batch *batch, struct batch_slot *slot)
@@ -106,7 +106,9 @@ static int end_claim(struct batch *batch, struct batch_slot *slot, int rc)
     return rc;
 }
 
-/* A claim cannot refuse a file for which a reader waits. It goes back at once.
+/*
+ * Mark a due file's column for the fetch, or put any other file back at once: a
+ * claim cannot refuse a file for which a reader waits.
  */
 static int begin_absent(struct batch *batch, struct batch_slot *slot)
 {
@@ -156,9 +158,7 @@ size_t capstan_fetch_claim_batch(struct capstan_batch_fetch *batch,
     return claimed;
 }
 
-/*
- * The end. A slot is due if its file was written to.
- */
+/* The rounds that end fetches. A slot is due if its file was written to. */
 
 static int begin_sync(struct batch *batch, struct batch_slot *slot)
 {

@@ -8,7 +8,9 @@
 
 #include <string.h>
 
-/* The cache may have a symbolic link of that name. */
+/*
+ * Drop the changed name from the cache, which may hold it as a symbolic link.
+ */
 static int end_change(struct batch *batch, struct batch_slot *slot, int rc)
 {
     const struct capstan_batch_file *file = slot->file;
@@ -18,7 +20,10 @@ static int end_change(struct batch *batch, struct batch_slot *slot, int rc)
     return rc;
 }
 
-/* @param only_out  as cli_may_remove(). */
+/*
+ * Build the file's name, and check the right to remove it.
+ * @param only_out  as cli_may_remove().
+ */
 static int name_to_remove(struct batch *batch, const struct batch_slot *slot,
                           struct cli_name *name_out, uint64_t *only_out)
 {
@@ -53,7 +58,10 @@ int capstan_batch_unlink(struct capstan_session *session,
     return batch_fini(&batch);
 }
 
-/* The right to make a name there was judged for the temporary one. */
+/*
+ * Prepare the RENAME to the final name. The right to create a name there was
+ * already checked for the temporary one.
+ */
 static int begin_rename(struct batch *batch, struct batch_slot *slot)
 {
     const struct capstan_batch_file *file = slot->file;
@@ -79,7 +87,10 @@ static int begin_rename(struct batch *batch, struct batch_slot *slot)
                : rc;
 }
 
-/* If the sync fails, the file may have either name: `staged` stays. */
+/*
+ * Rename, then sync. If the sync fails, the file may have either name, so
+ * `staged` stays set.
+ */
 int capstan_batch_publish(struct capstan_session *session,
                           struct capstan_batch_file *files, size_t count)
 {

@@ -20,13 +20,18 @@ static bool wants_bytes(const struct batch_slot *slot)
                                                 : slot->call.req.getattr.may != 0;
 }
 
-/* One more than it should have: a sealed file comes only if it is shorter. */
+/*
+ * Return how many bytes to request inline: the length plus one, since a sealed
+ * file comes inline only if it is shorter than that.
+ */
 static uint32_t want_of(const struct capstan_batch_file *file)
 {
     return file->length < PROTO_INLINE_MAX ? (uint32_t)file->length + 1 : 0;
 }
 
-/* The replies of LOOKUP and GETATTR are alike. */
+/*
+ * Store the inode and inline bytes from LOOKUP or GETATTR, which reply alike.
+ */
 static int take_inode(void *ctx, const union proto_rep *rep)
 {
     const struct proto_rep_getattr *got = &rep->getattr;

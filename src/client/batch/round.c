@@ -51,7 +51,7 @@ static bool is_silent(const struct batch *batch, uint16_t target)
     return (batch->silent[target / 8] >> target % 8 & 1) != 0;
 }
 
-/* The session has the text of a timeout. */
+/* Set a file's code and close it; save the text of the first timeout. */
 static void settle(struct batch *batch, struct batch_slot *slot, int rc)
 {
     slot->file->rc = rc;
@@ -159,8 +159,10 @@ int batch_ask_home(struct batch *batch, struct batch_slot *slot, uint64_t ino,
                : -ESTALE;
 }
 
-/* A sync of any object is one of its target's names too. The first file of each
- * target asks for all. */
+/*
+ * Prepare one OBJ_SYNC for each target, from its first file. A sync of any
+ * object also syncs its target's names.
+ */
 static int begin_sync(struct batch *batch, struct batch_slot *slot)
 {
     if (!slot->is_due)

@@ -56,8 +56,8 @@ static int begin_write(struct batch *batch, struct batch_slot *slot)
 }
 
 /*
- * The predecessor. Mostly it has nothing to hand on, or only the attribute that
- * the new file gets anyway.
+ * Inheriting from the replaced file. It mostly has no attributes, or only the
+ * one that the new file gets anyway.
  */
 
 static int inherit(struct batch *batch, struct batch_slot *slot)
@@ -117,9 +117,7 @@ static int end_list(struct batch *batch, struct batch_slot *slot, int rc)
     return rc == 0 && slot->is_due ? inherit(batch, slot) : rc;
 }
 
-/*
- * Its own attributes, and the sync.
- */
+/* The new file's own attributes, and the sync. */
 
 static int begin_xattr(struct batch *batch, struct batch_slot *slot)
 {
@@ -146,7 +144,9 @@ static int end_xattr(struct batch *batch, struct batch_slot *slot, int rc)
     return rc == -EACCES ? 0 : rc;
 }
 
-/* Owner and mode are mostly right already. */
+/*
+ * Prepare SETATTR. Skip owner, group and mode if they match, as they mostly do.
+ */
 static int begin_setattr(struct batch *batch, struct batch_slot *slot)
 {
     struct capstan_change change = slot->file->change;

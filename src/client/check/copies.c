@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: COPY_ASK to every copy, over links of their own; COPY_LEAD to
- * the one that serves, or, if there is none, to the one that is to. If our map
- * has one copy of a target, a server is first asked for a newer map.
+ * Queries the copies of targets, and changes which one serves.
+ *
+ * The happy path: COPY_ASK goes to every copy, each over its own link.
+ * COPY_LEAD goes to the primary or, if there is none, to the copy to promote.
+ * If our map has one copy of a target, a server is first asked for a newer map.
  */
 #include "client/session/call.h"
 
@@ -64,7 +66,7 @@ static int take_words(void *ctx, const union proto_rep *rep)
     return 0;
 }
 
-/* @param asked  COPIES_MAX of them. */
+/* Send COPY_ASK to each copy of a target. @param asked  COPIES_MAX of them. */
 static void start(struct capstan_session *session, struct asked *asked,
                   const struct cluster_target *copy, uint64_t deadline_ns)
 {
@@ -79,8 +81,10 @@ static void start(struct capstan_session *session, struct asked *asked,
     }
 }
 
-/* The copy that serves the target, or NULL. One that was replaced may not know
- * it yet. */
+/*
+ * Find the primary, or NULL. The highest term wins, since a replaced primary
+ * may not know yet that it was replaced.
+ */
 static const struct asked *leader_of(const struct asked *asked)
 {
     const struct asked *leader = NULL;
@@ -94,7 +98,7 @@ static const struct asked *leader_of(const struct asked *asked)
     return leader;
 }
 
-/* Does it know that nobody serves the target? */
+/* True if this copy reports that no copy serves the target. */
 static bool waits(const struct asked *asked)
 {
     uint8_t why = asked->call.rep.copy_ask.waits;
@@ -143,9 +147,7 @@ static void ask_patiently(struct capstan_session *session, uint16_t target,
                  deadline_ns);
 }
 
-/*
- * What they have said.
- */
+/* Interpreting the answers. */
 
 static bool counts(const struct asked *witness, uint64_t id)
 {
@@ -248,7 +250,7 @@ static bool may_lack_copies(const struct capstan_session *session,
     return has_one && session->cluster->etcd_count > 0;
 }
 
-/* The version that the first server to answer has; 0: none does. */
+/* Return the map version of the first server to answer; 0 if none does. */
 static uint64_t ask_version(struct capstan_session *session,
                             uint64_t deadline_ns)
 {
@@ -278,7 +280,9 @@ static uint64_t ask_version(struct capstan_session *session,
     return version;
 }
 
-/* The session takes a newer map by itself, a moment after a server told of it.
+/*
+ * Wait until the session has the servers' map. It adopts a newer one by itself,
+ * a moment after a server has announced it.
  */
 void cli_await_map(struct capstan_session *session)
 {
@@ -355,9 +359,7 @@ int capstan_target_copies(struct capstan_session *session, uint16_t target,
     return 0;
 }
 
-/*
- * Who serves.
- */
+/* Choosing the primary. */
 
 static bool is_candidate(const struct asked *asked)
 {
@@ -367,7 +369,10 @@ static bool is_candidate(const struct asked *asked)
            rep->id != 0;
 }
 
-/* Its word counts for the newest view only: etcd may be an older one. */
+/*
+ * True if etcd lists this copy as in sync. Its report counts only for the
+ * newest view, since etcd may have an older one.
+ */
 static bool is_listed(const struct asked *asked, const struct asked *all)
 {
     const struct proto_rep_copy_ask *rep = &asked->call.rep.copy_ask;
@@ -380,8 +385,10 @@ static bool is_listed(const struct asked *asked, const struct asked *all)
     return rep->is_listed && !rep->is_stale;
 }
 
-/* After loss of power a mark may be lower than it was: the view comes first. A
- * copy that was never complete has progress 0. */
+/*
+ * True if `a` is better to promote than `b`. The view counts first, since a
+ * power loss may lower a mark. A copy that was never complete has progress 0.
+ */
 static bool is_further(const struct asked *a, const struct asked *b,
                        const struct asked *all)
 {
@@ -459,9 +466,12 @@ int capstan_copy_furthest(struct capstan_session *session, uint16_t target,
     return 0;
 }
 
-/* Ask the copy that serves to hand over, or else the one that is to. @return 0;
- * -ERR_ELSEWHERE: it has changed meanwhile, and must be looked at again;
- * -EAGAIN: one serves that we have not heard, as just after its restart. */
+/*
+ * Ask the primary to hand over, or else ask `copy` to take over.
+ * @return 0; -ERR_ELSEWHERE: the roles have changed, so query them again;
+ *         -EAGAIN: a primary exists that has not answered us, as just after its
+ *         restart.
+ */
 static int ask_to_lead(struct capstan_session *session, uint16_t target,
                        unsigned copy, bool is_forced)
 {

@@ -16,8 +16,8 @@ struct capstan_opened;
 int cli_opened(const struct inode *inode, struct capstan_opened **opened_out);
 
 /**
- * Open a regular file for reading from an inode that its home has just sent,
- * after checking the right to read.
+ * Open a regular file for reading from an inode that its home has just sent.
+ * The home has already checked the right to read.
  * @return as capstan_file_open().
  */
 int cli_open_found(struct capstan_session *session, const char *path,
@@ -34,9 +34,7 @@ void cli_create_init(const struct capstan_session *session,
 int cli_open_created(struct capstan_session *session, const char *path,
                      const struct inode *inode, struct capstan_file **file_out);
 
-/**
- * Open an absent file for the writes of its current fetch. @return as above.
- */
+/** Open an absent file for its current fetch's writes. @return as above. */
 int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
                      struct capstan_file **file_out);
 

@@ -63,7 +63,7 @@ static struct capstan_lease_call *call_create(struct capstan_session *session,
     return call;
 }
 
-/* Room for calls, none of which is started. Frees the call if there is none. */
+/* Allocate room for `count` calls. On failure free `call`, and return false. */
 static bool make_calls(struct capstan_lease_call *call, size_t count)
 {
     call->calls = mem_calloc(count + 1, sizeof(*call->calls));
@@ -170,7 +170,7 @@ static int compare_inos(const void *left, const void *right)
     return a < b ? -1 : a > b;
 }
 
-/* How many of the sorted numbers go into one message. */
+/* Count how many of the sorted inode numbers go into the next message. */
 static size_t batch_size(const uint64_t *inos, size_t count)
 {
     size_t n = 1;

@@ -65,7 +65,10 @@ static void ask_home(const struct round *round, struct cli_call *call)
     cli_call_start(session, call, round->deadline_ns);
 }
 
-/* Behind a path whose walk has timed out nothing is asked. */
+/*
+ * Look up a round's paths, then fetch the inodes that other targets keep. Paths
+ * after one whose walk timed out are skipped.
+ */
 static void find_all(struct round *round)
 {
     struct capstan_session *session = round->session;
@@ -96,7 +99,10 @@ static int fail_silent(const struct round *round, unsigned i)
     return -ETIMEDOUT;
 }
 
-/* The replies of LOOKUP and GETATTR are alike. */
+/*
+ * Open a file from its LOOKUP or GETATTR reply, which are alike, or else by
+ * capstan_file_open().
+ */
 static int open_one(const struct round *round, unsigned i,
                     struct capstan_file **file_out)
 {

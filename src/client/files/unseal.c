@@ -78,8 +78,11 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
     return rc;
 }
 
-/* Owner and group where that is allowed; set-id bits only with both. The times
- * come first, so that the records of `capstan sync` stay untouched. */
+/*
+ * Copy times, extended attributes, group, owner and mode. Owner and group are
+ * copied where that is allowed; set-id bits only with both. The times come
+ * first, so that the records of `capstan sync` stay untouched.
+ */
 static int copy_attributes(struct unseal *u, uint64_t ino)
 {
     struct capstan_change change = {.valid = CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,

@@ -44,8 +44,11 @@ static int read_hint(struct capstan_session *session,
     return 0;
 }
 
-/* A directory lacks the attribute if it is older than its ancestor's, or if a
- * client of release 0.3 made it. Only a caller's own count is worth this walk. */
+/*
+ * Search the ancestors for the hint. A directory lacks the attribute if it is
+ * older than its ancestor's, or if a client of release 0.3 made it. The walk
+ * pays only if the caller gave its own count of names.
+ */
 static void find_hint_above(struct capstan_session *session,
                             const struct inode *parent, uint64_t deadline_ns,
                             struct hint *hint)
@@ -58,7 +61,7 @@ static void find_hint_above(struct capstan_session *session,
             return;
 }
 
-/* @return 0 for a narrow directory. */
+/* Choose a directory's width for `names` entries; 0 for a narrow one. */
 static uint16_t width_for(const struct cluster *cluster, uint64_t names)
 {
     unsigned generation = members_generation(&cluster->members);

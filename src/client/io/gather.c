@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The life of a gather.
+ * Runs a gather from its start to its end.
  *
  * The happy path: messages go out, MESSAGES_PER_TARGET at a time to each target,
  * until all are answered. Then the registrations go, and single pieces, if there
@@ -23,7 +23,7 @@
 
 #define MESSAGES_PER_TARGET 4u
 
-/* The session's text is that of the failure. */
+/* Record the gather's first failure, with the session's error text. */
 static void keep_failure(struct capstan_gather *gather, int rc)
 {
     if (gather->rc != 0)
@@ -102,7 +102,7 @@ static void step_messages(struct capstan_gather *gather)
     }
 }
 
-/* @return false: there is none to start. */
+/* Start the read of the next single piece. @return false: none was started. */
 static bool start_single(struct capstan_gather *gather,
                          struct gather_single *single)
 {
@@ -127,8 +127,10 @@ static bool start_single(struct capstan_gather *gather,
     return rc == 0;
 }
 
-/* Collect what is over, and start the next in its place. @return true if that
- * happened. */
+/*
+ * Collect a finished single read, or start the next one in a free slot.
+ * @return true if either happened.
+ */
 static bool step_single(struct capstan_gather *gather,
                         struct gather_single *single)
 {
@@ -152,7 +154,7 @@ static void finish(struct capstan_gather *gather)
     gather->is_done = true;
 }
 
-/* @return true if anything moved. */
+/* Advance a gather. @return true if it made progress. */
 static bool pump(struct capstan_gather *gather)
 {
     bool has_moved = gather->has_news, is_waiting = false;
@@ -269,7 +271,7 @@ int capstan_gather_start(struct capstan_session *session,
     return capstan_gather_start_summed(session, pieces, NULL, count, gather_out);
 }
 
-/* Hand the end over, and free the gather. */
+/* Free the gather, and return its code with the session's error text set. */
 static int end(struct capstan_gather **gather_p)
 {
     struct capstan_gather *gather = *gather_p;

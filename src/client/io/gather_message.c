@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * One GATHER.
+ * Sends one GATHER, and handles its reply.
  *
  * The happy path: the server writes the chunks into the caller's memory, or
  * small ones packed into a bounce buffer (pack.h); they are compared with the
@@ -20,7 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Compare a chunk, which lies at `bytes`, with the next sums, and take those. */
+/* True if a chunk at `bytes` matches the next checksums, which it consumes. */
 static bool fits_sums(const struct gather_chunk *chunk, const char *bytes,
                       struct proto_bytes *sums)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * From the pieces of a gather to its messages: one for each target, unless that
+ * Turns the pieces of a gather into messages: one for each target, unless that
  * would have too many chunks, files, checksums or bytes.
  *
  * Possible failure modes are: no memory; the caller frees what was made.
@@ -16,7 +16,10 @@
 #define PIECE_MAX (IO_PART_BYTES / 2) /* a longer one is worth its requests */
 #define PASS_RENEW_S (2 * 24 * 3600)  /* servers renew after one day */
 
-/* Only a READ brings a new pass, so a file in use for days gets one. */
+/*
+ * True if a file's pass is due for renewal. Only a READ brings a new pass, so a
+ * file in use for days needs one.
+ */
 static bool has_old_pass(const struct capstan_session *session, uint64_t ino)
 {
     uint8_t bytes[PASS_SIZE];
@@ -42,13 +45,15 @@ static bool must_be_single(const struct capstan_piece *piece)
            has_old_pass(file->session, file->inode.ino);
 }
 
-/* A gather that may be staged has no chunk larger than a bounce buffer. */
+/*
+ * Return the largest chunk size: a bounce buffer, if the gather may be staged.
+ */
 static uint64_t chunk_max(const struct capstan_piece *piece)
 {
     return piece->file->session->pins_memory ? IO_BOUNCE_BYTES : UINT64_MAX;
 }
 
-/* At most. */
+/* Return an upper bound on the number of a piece's chunks. */
 static size_t count_chunks(const struct capstan_piece *piece)
 {
     uint32_t size = piece->file->inode.layout.stripe_size;
@@ -98,7 +103,7 @@ static void add_chunks(struct capstan_gather *gather, size_t number)
     }
 }
 
-/* Within a target the caller's order stays. */
+/* Order chunks by target, summed ones first, and else in the caller's order. */
 static int by_target(const void *left, const void *right)
 {
     const struct gather_chunk *a = left, *b = right;
@@ -167,7 +172,7 @@ static uint64_t count_fragments(const struct gather_chunk *chunk)
            chunk->offset / PROTO_FRAGMENT + 1;
 }
 
-/* Does the chunk lie in the message's span, and fit its bounce buffer? */
+/* True if the chunk lies in the message's span, and fits its bounce buffer. */
 static bool fits_memory(const struct gather_message *message,
                         const struct gather_chunk *chunk)
 {
@@ -183,7 +188,7 @@ static bool fits_memory(const struct gather_message *message,
            message->span;
 }
 
-/* The message that begins with a chunk. */
+/* Build the longest message that begins with chunk `first`. */
 static struct gather_message cut_message(struct capstan_gather *gather,
                                          size_t first)
 {

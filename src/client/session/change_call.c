@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The call of a change of names, whose target may need other targets.
+ * Makes a call that changes names, and fails it early if its target cannot
+ * reach another target that the change needs.
  *
- * A target that does not reach such a one answers "busy" and names it. It cannot
- * tell a cut link from a server that is down; a client can, for it reaches the
- * other server. If no copy on a third server can take over, waiting for the
- * deadline helps nobody.
+ * Such a target answers "busy" and names the other one. It cannot tell a cut
+ * link from a server that is down; a client can, since it reaches the other
+ * server. If no copy on a third server can take over, waiting for the deadline
+ * is useless.
  *
  * The happy path: each "busy" that names a target is followed by a ping of that
  * target. When it has answered for a while, and is still named, the call fails.

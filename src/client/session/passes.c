@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: an answer brings a pass, which takes the place of the older
- * one; a request shows one for each inode that it names.
+ * The happy path: a reply brings a pass, which replaces the older one; a
+ * request carries one for each inode that it names.
  *
- * A file that is open keeps its rights when its mode changes, but the pass of a
- * later look at it has the new ones: the last pass that may read and the last
- * that may write are kept beside the last of all.
+ * An open file keeps its rights when its mode changes, but a later lookup
+ * brings a pass with the new rights. So the last pass that allows reading and
+ * the last that allows writing are kept beside the newest one.
  */
 #include "client/session/passes.h"
 
@@ -50,9 +50,11 @@ static void unlock(void)
     pthread_mutex_unlock(&mutex);
 }
 
-/* A child has the table of its parent, and no thread that could unlock it. As
- * the first to know of forks we lock last, and unlock before others' handlers
- * close sessions. */
+/*
+ * Hold the lock across fork: a child has its parent's table, but no thread that
+ * could unlock it. These handlers are registered first, so they lock last, and
+ * unlock before other handlers close sessions.
+ */
 static void __attribute__((constructor(101))) mind_forks(void)
 {
     pthread_atfork(lock, unlock, unlock);
@@ -112,7 +114,10 @@ static struct entry *find(const struct passes *passes, uint64_t ino)
     return entry;
 }
 
-/* The oldest goes, unless it is held or was used: then it is the newest. */
+/*
+ * Evict the oldest entry if the table is full. Held or recently used entries
+ * move to the end instead.
+ */
 static void make_room(struct passes *passes)
 {
     struct entry *oldest;
@@ -202,7 +207,7 @@ void passes_keep(void *ctx, const uint8_t *passes, unsigned count)
     unlock();
 }
 
-/* The one that has the rights, if any has. */
+/* Choose the pass that has the needed rights, else the newest, or NULL. */
 static const uint8_t *choose(const struct entry *entry, const struct need *need)
 {
     unsigned wanted = need->all | need->any;
@@ -214,7 +219,9 @@ static const uint8_t *choose(const struct entry *entry, const struct need *need)
     return entry->has[LAST] ? entry->pass[LAST] : NULL;
 }
 
-/* The lock is held. */
+/*
+ * Copy the pass for a need to `at`; false if there is none. The lock is held.
+ */
 static bool copy(struct passes *passes, const struct need *need,
                  uint8_t at[PASS_SIZE])
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Turning a session: what is under way moves while the program is in here.
+ * A session's progress loop. Requests advance only while the program is in it.
  *
  * The happy path: cli_turn() moves the calls, then the parts of the session that
  * wait for them (struct cli_part), and sleeps in the net when nothing moved.
@@ -30,8 +30,8 @@ bool cli_is_ours(const struct capstan_session *session)
 }
 
 /*
- * Nothing moves while the program is elsewhere: what is under way has had no
- * chance in that time, and its deadline moves on.
+ * Extend the deadlines by the time that the program spent outside the library,
+ * in which its requests could make no progress.
  */
 static void come_back(struct capstan_session *session)
 {
@@ -49,7 +49,7 @@ static void come_back(struct capstan_session *session)
     session->left_ns = now;
 }
 
-/* Waiting in the net is not being away. */
+/* Wait for the network. That time does not extend deadlines. */
 static int wait_in_net(struct capstan_session *session, uint64_t until_ns)
 {
     int moved = net_wait(session->net, until_ns);
@@ -59,7 +59,7 @@ static int wait_in_net(struct capstan_session *session, uint64_t until_ns)
     return moved;
 }
 
-/* When the session must be turned again, until_ns at the latest. */
+/* Return when the session next needs progress, until_ns at the latest. */
 static uint64_t next_timer(const struct capstan_session *session,
                            uint64_t until_ns)
 {

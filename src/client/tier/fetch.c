@@ -36,8 +36,11 @@ static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
                   CAPSTAN_FAILURE_MAX == PROTO_TEXT_MAX,
               "as the wire has them");
 
-/* A question that a silent target has not answered is left to wait, from one
- * claim to the next: only so does its link look for another copy. */
+/*
+ * Send a target a new FETCH_WAIT. One that a silent target has not answered
+ * stays pending from claim to claim, since only then does its link look for
+ * another copy.
+ */
 static void start_ask(struct capstan_fetch *fetch, struct cli_call *ask,
                       uint64_t ahead_bytes, uint64_t hold_ns)
 {
@@ -158,7 +161,10 @@ static int last_step(struct capstan_fetch *fetch, enum proto_fetch what,
     return 0;
 }
 
-/* Columns that are sealed in this turn refuse the cut. */
+/*
+ * Fail the fetch, or requeue it if `text` is "", and free the written bytes.
+ * Columns that are sealed in this turn refuse that truncation.
+ */
 static int give_up(struct capstan_fetch *fetch, const char *text)
 {
     int rc = last_step(
@@ -198,7 +204,10 @@ int cli_fetch_check(const struct capstan_fetch *fetch)
                     origin->key);
 }
 
-/* No column is sealed before all are known to have lost nothing. */
+/*
+ * Check, sync and seal the columns, then mark the file present. No column is
+ * sealed before all are known to have lost nothing.
+ */
 static int complete(struct capstan_fetch *fetch)
 {
     int rc = cli_fetch_check(fetch);
@@ -270,7 +279,7 @@ struct answers {
     bool has_work;
 };
 
-/* An answer to an older question does not count. */
+/* Summarize the targets' answers; ask again where the request was another. */
 static struct answers answers_of(struct capstan_fetch *fetch,
                                  uint64_t ahead_bytes)
 {
@@ -293,7 +302,10 @@ static struct answers answers_of(struct capstan_fetch *fetch,
     return all;
 }
 
-/* A target that is down does not hold up the files of the others for long. */
+/*
+ * Ask all targets for work. After the first answer, wait only LAGGARD_NS more,
+ * so that a target that is down does not delay the others' files.
+ */
 static struct answers ask_all(struct capstan_fetch *fetch, uint64_t ahead_bytes)
 {
     struct capstan_session *session = fetch->session;
@@ -351,7 +363,10 @@ struct cli_call cli_fetch_claim_call(struct capstan_fetch *fetch,
                              .take_ctx = fetch};
 }
 
-/* The first sign of life also ends the questions that targets still hold. */
+/*
+ * Claim a file at a target. The first renewal is due at once, and also ends the
+ * FETCH_WAITs that targets still hold.
+ */
 static int claim_at(struct capstan_fetch *fetch, uint16_t target,
                     uint64_t ahead_bytes)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What all targets are asked about sealed files: the caller's files that have
- * an origin, and the state of the queues.
+ * Queries to all targets about sealed files: the caller's files that have an
+ * origin, and the state of the queues.
  */
 #include "client/tier/tier.h"
 
@@ -70,7 +70,9 @@ static void take_text(char *text, size_t room, const struct proto_bytes *bytes)
     snprintf(text, room, "%.*s", (int)bytes->len, (const char *)bytes->data);
 }
 
-/* Every mover is known to every target. */
+/*
+ * Add a target's summary. Every target knows every mover, so take the maximum.
+ */
 static int add_summary(void *ctx, const union proto_rep *rep)
 {
     const struct proto_rep_tier_summary *one = &rep->tier_summary;

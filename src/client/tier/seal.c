@@ -8,8 +8,8 @@
  * new turn; then each column does, and frees its bytes.
  *
  * Possible failure modes are: any step fails, and the caller repeats the whole;
- * somebody else has gone on meanwhile, so that a column has a later turn (that
- * is no failure).
+ * another client has changed the state meanwhile, so that a column has a later
+ * turn (that is no failure).
  */
 #include "client/tier/tier.h"
 
@@ -100,7 +100,10 @@ static void see_column(const struct layout *layout, unsigned column,
     all->unsealed |= (uint64_t)!rep->is_sealed << column;
 }
 
-/* A column that has a later turn does not hide the failure of another one. */
+/*
+ * Pick the failed call to report. -ESTALE, from a column with a later turn,
+ * must not hide the failure of another column.
+ */
 static const struct cli_call *worst(const struct cli_call *calls, unsigned n)
 {
     const struct cli_call *failed = NULL;
@@ -161,7 +164,7 @@ static int call_home(struct capstan_session *session, uint64_t ino,
     return 0;
 }
 
-/* @param inode_out  may be NULL. */
+/* Send TIER_SET to the file's home. @param inode_out  may be NULL. */
 static int tier_set(struct capstan_session *session,
                     const struct proto_req_tier_set *req, const char *what,
                     struct inode *inode_out)
@@ -174,7 +177,7 @@ static int tier_set(struct capstan_session *session,
     return rc;
 }
 
-/* A file as its home has it, and then as its columns do. */
+/* A file's state as its home and its columns report it. */
 struct look {
     struct inode inode;
     struct origin origin;
@@ -223,7 +226,7 @@ static int look_at_columns(struct capstan_session *session, struct look *look)
                     &look->columns);
 }
 
-/* Add what the columns know of reads, and have the record keep it. */
+/* Add the columns' read statistics, and store news in the file's record. */
 static int take_reads(struct capstan_session *session, struct look *look)
 {
     struct capstan_tier_stat *stat = &look->stat;
@@ -282,7 +285,10 @@ int capstan_tier_stat(struct capstan_session *session, uint64_t ino,
  * Seal.
  */
 
-/* @return 0 if the file is sealed by now; else rc, whose text stays. */
+/*
+ * Ignore a failure if the file is sealed by now.
+ * @return 0 if so; else rc, whose text stays.
+ */
 static int unless_sealed(struct capstan_session *session, uint64_t ino, int rc)
 {
     struct cli_call call = {.target = cli_home(session, ino),
@@ -460,7 +466,10 @@ static int judge(struct capstan_session *session, uint64_t ino,
     return rc;
 }
 
-/* What cannot be read is told with the records and the objects. */
+/*
+ * Check a sealed file for fsck. -EIO is no error here: the checks of records
+ * and objects report unreadable data.
+ */
 int cli_tier_judge(struct capstan_session *session, uint64_t ino,
                    struct cli_verdict *verdict_out)
 {

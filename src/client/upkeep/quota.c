@@ -41,7 +41,7 @@ struct scan {
     bool is_end;
 };
 
-/* @return the place of the user's record, or where it belongs. */
+/* Return the index of the user's record, or the index to insert it at. */
 static size_t place_of(const struct table *table, uint32_t uid)
 {
     size_t low = 0, high = table->count;
@@ -96,7 +96,9 @@ static int add_inode(struct scan *scan, uint64_t ino, uint32_t uid)
     return charge(&scan->usage, uid, 0, 1);
 }
 
-/* Runs never overlap, so this finds an inode's as well as it sorts them. */
+/*
+ * Order runs. They never overlap, so bsearch() finds an inode's run by it too.
+ */
 static int compare_runs(const void *a, const void *b)
 {
     const struct owned *x = a, *y = b;
@@ -156,7 +158,10 @@ static int read_table(struct capstan_session *session, uint32_t which,
                                &table->records, &table->count);
 }
 
-/* Users who own nothing any more get zeros, which remove their records. */
+/*
+ * Store the usage. Users who own nothing any more get zeros, which remove their
+ * records.
+ */
 static int store_usage(struct capstan_session *session, struct table *usage)
 {
     struct table old = {0};
@@ -214,7 +219,7 @@ static int judge(struct capstan_session *session, struct over *over)
     return rc;
 }
 
-/* A target that fails does not keep the list from the others. */
+/* Send the list to every target, even after one has failed. */
 static int tell(struct capstan_session *session, const struct over *over)
 {
     int rc = 0;
@@ -230,8 +235,10 @@ static int tell(struct capstan_session *session, const struct over *over)
     return rc;
 }
 
-/* Of several that apply at once, each ends by seeing that what it has told is
- * still true. So the last one leaves the right list. */
+/*
+ * Send the list of users at a limit, and repeat until it is still current
+ * afterwards. So the last of several concurrent callers leaves the right list.
+ */
 static int apply(struct capstan_session *session, uint64_t *nover_out)
 {
     struct over *told = malloc(2 * sizeof(*told)), *now;

@@ -4,7 +4,7 @@
  *
  * The happy path: RELEASE goes to every copy of every target. If all of them
  * know the level, RAISE_LEVEL goes to the first target and then to the others.
- * The first target thus tells whether the way back has ended.
+ * The first target thus tells whether a downgrade is still possible.
  *
  * Possible failure modes are: a server of release 0.3, which refuses RELEASE
  * (that tells its release and level); a copy that does not answer (it may run
@@ -45,7 +45,10 @@ static int compare_clients(const void *left, const void *right)
     return strcmp(a->host, b->host);
 }
 
-/* Every target tells of the same clients again, so the list is kept sorted. */
+/*
+ * Merge a client into the list, which is sorted because every target reports
+ * the same clients again.
+ */
 static int add_client(struct capstan_releases *releases,
                       const struct capstan_client_release *client)
 {
@@ -117,8 +120,11 @@ static void see_level(struct capstan_releases *releases, uint32_t level)
     releases->has_level = true;
 }
 
-/* The copies of one target. A server of 0.3 does not tell whether it serves; if
- * no other copy does, the target is at level 0. @return how many they are. */
+/*
+ * Record the answers of one target's copies. A server of 0.3 does not report
+ * whether it serves; if no other copy does, the target is at level 0.
+ * @return the number of copies.
+ */
 static size_t see_target(struct capstan_releases *releases,
                          const struct question *questions)
 {
@@ -149,8 +155,11 @@ static size_t see_target(struct capstan_releases *releases,
     return n;
 }
 
-/* @param questions  room for COPIES_MAX of each target. @return how many were
- * started, or -ENOMEM. */
+/*
+ * Send RELEASE to every copy.
+ * @param questions  room for COPIES_MAX of each target.
+ * @return how many calls were started, or -ENOMEM.
+ */
 static long start_all(struct capstan_session *session, unsigned flags,
                       uint64_t deadline_ns, struct question *questions,
                       struct capstan_releases *releases)
