@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Tells of which kinds the cells of a CSV column can be. Whatever passes here,
- * capstan/_rows.py can parse.
+ * Infers the possible types of a CSV column from its cells. capstan/_rows.py
+ * can parse every cell that is accepted here.
  */
 #include "loader/format/convert.h"
 
@@ -27,7 +27,7 @@ static bool take_sign(struct text *text)
     return take(text, '-') || take(text, '+');
 }
 
-/* @return how many. */
+/* Skip digits. @return how many. */
 static size_t take_digits(struct text *text)
 {
     const char *begin = text->at;

@@ -83,7 +83,7 @@ struct group {
     bool has_clash;         /* a member of it was in an earlier archive */
 };
 
-/* Room for one more in a list, whose pointer is at `list`. */
+/* Make room for one more element in the array whose pointer is at `list`. */
 static int grow(void *list, uint64_t count, uint64_t *room, size_t size)
 {
     uint64_t more = *room == 0 ? 64 : *room * 2;
@@ -105,7 +105,7 @@ static int grow(void *list, uint64_t count, uint64_t *room, size_t size)
 #define GROW(list)                                                             \
     grow(&(list)->at, (list)->count, &(list)->room, sizeof(*(list)->at))
 
-/* Sum the data of a member, and note its pieces if it has any of its own. */
+/* Compute the checksum of a sparse member's data, holes included. */
 static int sum_sparse(struct group *g, const struct member *member,
                       struct entry *entry)
 {
@@ -209,7 +209,7 @@ static int read_file(struct group *g, const struct member *member,
     return rc;
 }
 
-/* A hard link is the file that it leads to, which came before. */
+/* Give a hard link the data of its target, which came earlier. */
 static int follow_link(struct group *g, const struct member *member,
                        struct entry *entry)
 {
@@ -250,7 +250,7 @@ static void link_entry(struct group *g, struct sample *sample, uint32_t number,
     sample->last = number;
 }
 
-/* Take a member out of its sample; it stays in the list, as nobody's. */
+/* Remove a replaced member from its sample; it stays linked in the list. */
 static void drop_older(struct group *g, uint32_t older, struct sample *sample)
 {
     g->entries.at[older].sample = NONE;
@@ -258,7 +258,7 @@ static void drop_older(struct group *g, uint32_t older, struct sample *sample)
     g->counts->replaced++;
 }
 
-/* Give a sample all that another has. */
+/* Move all members of `from` into sample `to`. */
 static void join(struct group *g, uint32_t to, const struct sample *from)
 {
     struct sample *sample = &g->samples.at[to];
@@ -273,7 +273,7 @@ static void join(struct group *g, uint32_t to, const struct sample *from)
     sample->fields |= from->fields;
 }
 
-/* How many members of the run does a sample have? */
+/* Count the run's members whose names a sample already has. */
 static uint32_t count_common(const struct group *g, uint32_t sample)
 {
     uint32_t count = 0;
@@ -306,7 +306,7 @@ static int new_sample(struct group *g, uint32_t twin)
     return 0;
 }
 
-/* The run has ended: see above what becomes of it. */
+/* End a run: make it a sample, or merge it, by the rules at the top. */
 static int close_run(struct group *g)
 {
     uint32_t old, common;
@@ -335,7 +335,9 @@ static int close_run(struct group *g)
     return 0;
 }
 
-/* An archive has ended, and maybe another begins. */
+/*
+ * End an archive, and merge its samples into earlier ones unless names clash.
+ */
 static int close_archive(struct group *g)
 {
     int rc = close_run(g);
@@ -358,7 +360,7 @@ static int close_archive(struct group *g)
     return rc;
 }
 
-/* The bit of an extension, in any case. */
+/* Hash an extension to one bit, ignoring case. */
 static uint64_t field_bit(const char *extension)
 {
     uint64_t hash = 0;
@@ -369,7 +371,7 @@ static uint64_t field_bit(const char *extension)
     return (uint64_t)1 << (hash >> 58);
 }
 
-/* Was a member of that name in a sample of an earlier archive? */
+/* True if a member of that name was in a sample of an earlier archive. */
 static bool is_clash(const struct group *g, uint32_t older)
 {
     uint32_t sample = older != NONE ? g->entries.at[older].sample : NONE;
@@ -462,7 +464,7 @@ static int write_made(struct group *g, struct splice *splice,
     return rc;
 }
 
-/* A member, without what pads it. */
+/* Add a member to a sample, without its padding. */
 static int write_entry(struct group *g, struct splice *splice,
                        const struct entry *entry)
 {

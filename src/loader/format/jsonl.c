@@ -90,7 +90,7 @@ static bool is_blank(const struct line *line)
     return true;
 }
 
-/* The next line that is not blank. @return -ENODATA: there is none. */
+/* Read the next line that is not blank. @return -ENODATA: there is none. */
 static int next_line(struct lines *lines, struct line *line)
 {
     do {
@@ -137,7 +137,7 @@ static bool is_json(const struct line *line)
     return json_is_over(&json);
 }
 
-/* @return NULL: it is a sample. */
+/* Validate a line. @return why it is no sample, or NULL if it is one. */
 static const char *fault_of(const struct lines *lines, const struct line *line)
 {
     if (line->offset == 0 && line->length >= 2 &&

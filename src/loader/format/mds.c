@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* What is behind the columns in the object, whose keys are sorted, is how it
- * was written: shards may differ in it. */
+/*
+ * Ends the columns in the object, whose keys are sorted. The rest says how the
+ * shard was written, and may differ between shards.
+ */
 #define BEHIND_COLUMNS ", \"compression\":"
 
 static uint32_t number_at(const unsigned char *bytes)

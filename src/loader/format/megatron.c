@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The three arrays are read side by side, each through a window of its own, so
- * that an index of any size takes as much memory. */
+/*
+ * The three arrays are read side by side, each through a window of its own, so
+ * memory does not grow with the index.
+ */
 #include "loader/format/megatron.h"
 
 #include <endian.h>
@@ -49,7 +51,7 @@ static int read_header(struct window *window, struct megatron *out)
     return 0;
 }
 
-/* A number of one of the arrays, which begins at `base`. */
+/* Read element i, of `size` bytes, of the array that begins at `base`. */
 static int look(struct window *window, uint64_t base, uint64_t i, size_t size,
                 uint64_t *out)
 {
@@ -98,7 +100,10 @@ int megatron_read(const struct scan_source *index, struct megatron *out)
     return rc;
 }
 
-/* Sequences first .. past - 1, which lie one behind the other from `row` on. */
+/*
+ * Set a row's length and checksum from sequences first .. past - 1, which must
+ * be contiguous from row->offset on.
+ */
 static int join(struct arrays *arrays, uint64_t first, uint64_t past,
                 struct index_row *row)
 {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A member is some headers that say more of it (GNU's long names, pax records),
- * its own header, and its data.
+ * A member consists of optional extension headers (GNU's long names, pax
+ * records), its own header, and its data.
  *
- * An archive ends with blocks of zeros. What follows them is another archive,
- * if it begins as one does; else it is nothing of ours, as for tar(1).
+ * An archive ends with blocks of zeros. A valid header after them begins
+ * another archive; anything else is ignored, as by tar(1).
  */
 #include "loader/format/members.h"
 
@@ -45,8 +45,10 @@ static void forget(struct members *m)
     sparse_clear(&m->sparse);
 }
 
-/* The next header that is not zeros, at m->at. It is copied, for the window may
- * move on. */
+/*
+ * Read the next nonzero header, and leave m->at there. The block is copied,
+ * since the window may move on.
+ */
 static int next_header(struct members *m, unsigned char *block,
                        struct tar_header *header)
 {
@@ -97,7 +99,7 @@ static int take_records(struct members *m, const char *data, size_t size)
     return rc;
 }
 
-/* What a header of such a type says of the member behind it. */
+/* Apply an extension header to the member that follows it. */
 static int take_more(struct members *m, char type, uint64_t at, uint64_t size)
 {
     const unsigned char *bytes;
@@ -121,8 +123,11 @@ static bool says_more(char type)
     return type == 'L' || type == 'K' || type == 'x' || type == 'X';
 }
 
-/* Links, directories and devices have no data; some programs say a size all the
- * same, and others do store a hard link's. So it depends on what follows. */
+/*
+ * Decide whether data follow a header. Links, directories and devices have
+ * none, but some programs give a size all the same, and others do store a hard
+ * link's data. So this tests whether the next block is a header.
+ */
 static int has_data(struct members *m, char type, uint64_t at, uint64_t size,
                     bool *has_out)
 {
@@ -143,7 +148,7 @@ static int has_data(struct members *m, char type, uint64_t at, uint64_t size,
     return rc;
 }
 
-/* Fill in what the header itself says, unless more was said before it. */
+/* Complete a member from its own header; extension headers take precedence. */
 static int finish(struct members *m, const unsigned char *block,
                   const struct tar_header *header, struct member *member)
 {

@@ -39,7 +39,9 @@ static bool take(struct literal *text, char what)
     return true;
 }
 
-/* A string as it is written, without its quotes. @return false: it is none. */
+/*
+ * Take a string literal, without quotes or unescaping; false if there is none.
+ */
 static bool take_string(struct literal *text, const char **begin, int *length)
 {
     const char *end;
@@ -60,8 +62,7 @@ static bool take_string(struct literal *text, const char **begin, int *length)
     return true;
 }
 
-/* The character of an escape of repr(), behind its backslash. @return -1: it is
- * none. */
+/* Decode an escape of repr(), after its backslash. @return -1 if invalid. */
 static long take_escape(const char **at, const char *end)
 {
     static const char from[] = "\\'\"nrt", to[] = "\\'\"\n\r\t";
@@ -80,7 +81,7 @@ static long take_escape(const char **at, const char *end)
                : -1;
 }
 
-/* In UTF-8, so that a name is one text in files of all versions. */
+/* Print a character in UTF-8, so that names match across file versions. */
 static void print_character(FILE *json, unsigned long code)
 {
     static const unsigned char leads[] = {0, 0xc0, 0xe0, 0xf0};
@@ -96,7 +97,7 @@ static void print_character(FILE *json, unsigned long code)
         fputc((int)(0x80 | (code >> 6 * more & 0x3f)), json);
 }
 
-/* What take_string() found, as a JSON string. */
+/* Print a literal from take_string() as a JSON string. */
 static bool print_string(struct literal *text, const char *at, int length)
 {
     const char *end = at + length;
@@ -131,7 +132,7 @@ static bool take_number(struct literal *text, int64_t *out)
     return errno == 0;
 }
 
-/* "(3, 4)", "(3,)", "()" or a number. */
+/* Parse a shape: "(3, 4)", "(3,)", "()" or a number. */
 static bool take_shape(struct literal *text, int64_t *dims, unsigned *ndims)
 {
     *ndims = 0;
@@ -155,7 +156,7 @@ static bool multiply(uint64_t *size, const int64_t *dims, unsigned ndims)
     return true;
 }
 
-/* "<f4", "|S10", "<M8[ns]", "<U7" */
+/* Parse a simple type, such as "<f4", "|S10", "<M8[ns]" or "<U7". */
 static bool take_plain(struct literal *text, uint64_t *bytes)
 {
     const char *name;
@@ -177,7 +178,10 @@ static bool take_plain(struct literal *text, uint64_t *bytes)
 
 static bool take_type(struct literal *text, uint64_t *bytes);
 
-/* ('x', '<f4') or ('x', '<f4', (3,)); instead of 'x' also ('title', 'x'). */
+/*
+ * Parse a field: ('x', '<f4') or ('x', '<f4', (3,)). The name may also be
+ * ('title', 'x').
+ */
 static bool take_field(struct literal *text, uint64_t *bytes)
 {
     int64_t dims[TYPE_DIMS_MAX];
@@ -305,7 +309,7 @@ static int judge(const struct parsed *parsed, uint64_t size, struct npy *npy,
     return *why != NULL ? -EPROTO : 0;
 }
 
-/* @param json  the type of an element. */
+/* Set the type of a row. @param json  the type of an element. */
 static int describe(const struct parsed *parsed, const char *json,
                     struct npy *npy)
 {

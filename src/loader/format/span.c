@@ -32,7 +32,7 @@ static int add(struct spans *spans, uint64_t from, uint64_t length, uint64_t to)
     return 0;
 }
 
-/* What is not in the file. */
+/* Generate a piece that is not in the file: zeros, a literal or a header. */
 static void write_piece(const struct index *index,
                         const struct index_piece *piece, unsigned char *to)
 {
@@ -53,7 +53,7 @@ static void write_piece(const struct index *index,
     tar_frame_encode(to, name, size);
 }
 
-/* A span for each element. @param to_inout  moved behind the last. */
+/* Add a span for each element. @param to_inout  moved behind the last. */
 static int add_strided(struct spans *spans, const struct index_piece *strided,
                        unsigned ndims, uint64_t *to_inout)
 {
@@ -95,7 +95,7 @@ int spans_add(struct spans *spans, const struct index *index,
     return rc;
 }
 
-/* By place; of two that begin there, the longer one first. */
+/* Order spans by file offset; at equal offsets, the longer one first. */
 static int by_place(const void *left, const void *right)
 {
     const struct span *a = left, *b = right;
@@ -105,8 +105,11 @@ static int by_place(const void *left, const void *right)
     return (a->length < b->length) - (a->length > b->length);
 }
 
-/* Take off a span what the first `count` have: those are sorted, share nothing,
- * and leave no gap between where it begins and where the last of them ends. */
+/*
+ * Move the bytes of `span` that the first `count` spans cover to `copies`.
+ * Those spans are sorted and disjoint, and have no gap between the start of
+ * `span` and the end of the last one.
+ */
 static int take_known(const struct spans *spans, size_t count,
                       struct span *span, struct spans *copies)
 {

@@ -32,7 +32,7 @@ void sparse_fini(struct sparse *sparse)
     *sparse = (struct sparse){.runs = NULL};
 }
 
-/* A run of no bytes says where the file ends, which we know. */
+/* Append a run. An empty one only marks the file's end, and is skipped. */
 static int add(struct sparse *sparse, int64_t offset, int64_t length)
 {
     const struct sparse_run *last =
@@ -68,7 +68,7 @@ int sparse_check(const struct sparse *sparse, uint64_t stored)
     return sum == stored && end <= sparse->size ? 0 : -EPROTO;
 }
 
-/* Form 0.1: "offset,length,offset,length,...". */
+/* Parse a map of form 0.1: "offset,length,offset,length,...". */
 static int take_list(struct sparse *sparse, const char *at, const char *end)
 {
     int rc = 0;
@@ -116,7 +116,7 @@ int sparse_take_record(struct sparse *sparse, const struct tar_pax *record)
     return 0;
 }
 
-/* An entry that begins with a NUL is none, and the last. */
+/* Parse up to `count` entries; one that begins with a NUL ends the list. */
 static int take_entries(struct sparse *sparse, const unsigned char *at,
                         int count)
 {
@@ -153,7 +153,7 @@ int sparse_read_header(struct sparse *sparse, struct window *window,
     return rc;
 }
 
-/* A number and the end of its line. */
+/* Read a decimal number and its newline. */
 static int read_number(struct window *window, uint64_t *at, uint64_t end,
                        int64_t *number_out)
 {

@@ -13,7 +13,7 @@ void splice_begin(struct splice *splice, struct index *index)
     *splice = (struct splice){.index = index, .first = index->npieces};
 }
 
-/* Does a piece go on where the last one ends? */
+/* True if `next` continues `last`, so that the two can merge. */
 static bool goes_on(const struct index_piece *last,
                     const struct index_piece *next)
 {

@@ -22,7 +22,7 @@ static uint64_t hash_of(const struct table *table, const void *hashes,
     return hash;
 }
 
-/* The slot of a hash, or the free one where it belongs. */
+/* Find the slot of a hash, or the free one where it belongs. */
 static uint32_t *slot_of(const struct table *table, const void *hashes,
                          uint64_t hash)
 {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* What is looked at twice, a header and then its sum, is mostly still there. */
+/*
+ * The buffer lets a second read of the same bytes, such as a header for its
+ * checksum, mostly avoid the file.
+ */
 #include "loader/format/window.h"
 
 #include "base/crc32c.h"

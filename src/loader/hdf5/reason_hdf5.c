@@ -13,8 +13,10 @@ struct reason {
     size_t room;
 };
 
-/* HDF5 stores no name of the filters that belong to it, and forgets it where it
- * was built without one. */
+/*
+ * Supply a filter's name if it is empty. HDF5 stores no names for its own
+ * filters, and forgets them where it was built without one.
+ */
 static void name_filter(H5Z_filter_t id, char name[NAME_ROOM])
 {
     if (name[0] != '\0')
@@ -35,7 +37,10 @@ static bool can_undo(H5Z_filter_t id)
            (able & H5Z_FILTER_CONFIG_DECODE_ENABLED) != 0;
 }
 
-/* @param reason  has HDF5's own words, which go unless they say more. */
+/*
+ * Explain a missing filter.
+ * @param reason  holds HDF5's own text, which is kept only if it says more.
+ */
 static void tell_filter(const struct reason *reason, const char *name)
 {
     char own[REASON_ROOM];
@@ -74,7 +79,7 @@ static void look_at_filters(hid_t set, const struct reason *reason)
         H5Pclose(plan);
 }
 
-/* Of the stack's entries the first to be pushed says most. */
+/* Format the innermost entry of the error stack, which says most. */
 static herr_t take(unsigned n, const H5E_error2_t *error, void *context)
 {
     const struct reason *reason = context;

@@ -19,7 +19,7 @@ static char order_of(hid_t type)
     return H5Tget_order(type) == H5T_ORDER_BE ? '>' : '<';
 }
 
-/* Is it one of the numbers of IEEE 754, which processors have? */
+/* True for the IEEE 754 formats of 16, 32 and 64 bits, which CPUs have. */
 static bool is_ieee(hid_t type)
 {
     static const struct {
@@ -54,7 +54,7 @@ static bool is_boolean(hid_t type)
     return is_it;
 }
 
-/* A pair of numbers, as h5py stores it. */
+/* True if the type is a complex number as h5py stores it: a pair r, i. */
 static bool is_complex(hid_t type)
 {
     bool is_it = H5Tget_nmembers(type) == 2;
@@ -90,7 +90,8 @@ static void write_plain(FILE *out, char order, char kind, size_t size)
 
 static void write_type(FILE *out, hid_t type);
 
-/* NumPy's lists have no places, so what is not used between fields is one, too.
+/*
+ * Write the padding between fields as a field: NumPy's lists have no offsets.
  */
 static size_t write_hole(FILE *out, size_t from, size_t to)
 {
@@ -126,7 +127,7 @@ static void write_field(FILE *out, hid_t type, unsigned i)
     H5Tclose(field);
 }
 
-/* Do the fields come in the order of their places? */
+/* True if the fields are in the order of their offsets. */
 static bool is_ordered(hid_t type)
 {
     int count = H5Tget_nmembers(type);

@@ -6,7 +6,7 @@
  */
 #include "loader/plan/prefetch.h"
 
-/* The position of the first file of a step's window. */
+/* Return the position of the first file of a step's window. */
 static uint64_t position_of(const struct plan *plan, uint64_t step)
 {
     uint64_t place = plan_step(plan, step).first, window = plan->shape.window;
@@ -16,7 +16,7 @@ static uint64_t position_of(const struct plan *plan, uint64_t step)
     return plan_window_of(plan, place) * window;
 }
 
-/* The position behind the window that follows a step's. */
+/* Return the position after the end of the window that follows a step's. */
 static uint64_t end_of(const struct prefetch *prefetch, const struct plan *plan,
                        uint64_t step)
 {
@@ -69,8 +69,10 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Read-ahead stays within a quarter of a window, for the files of later ones may
- * have to be fetched first. */
+/*
+ * Keep read-ahead within a quarter of a window, since the files of later
+ * windows may have to be fetched first.
+ */
 uint32_t prefetch_steps_max(const struct plan *plan, uint32_t depth,
                             uint32_t files_max)
 {

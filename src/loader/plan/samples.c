@@ -68,7 +68,7 @@ static int make_plan(struct capstan_samples *samples,
     return rc;
 }
 
-/* Takes the index, also on failure. */
+/* Create the samples of an index. Takes the index, also on failure. */
 static int create(struct index *index,
                   const struct capstan_loader_options *options, uint32_t rank,
                   uint32_t ranks, struct capstan_samples **samples_out)
@@ -228,7 +228,7 @@ static int by_place(const void *left, const void *right)
     return (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-/* @return 0 or -ENOMEM. */
+/* Append an extent for each span. @return 0 or -ENOMEM. */
 static int add_extents(struct capstan_samples *samples, size_t *used,
                        const struct spans *spans, uint32_t file, void *memory)
 {

@@ -34,13 +34,16 @@ struct cached_file {
     UT_hash_handle hh;
 };
 
-/* "ufs:/x" names a driver of another MPI-IO. */
+/* True unless a prefix, as in "ufs:/x", names a driver of another MPI-IO. */
 static bool is_ours(const char *path)
 {
     return !index_has_prefix(path) || strncmp(path, "capstan:", 8) == 0;
 }
 
-/* Open MPI keeps the component loaded until MPI_Finalize. */
+/*
+ * Find the table of base/multifile.h, or NULL if it cannot serve the dataset.
+ * Open MPI keeps the component loaded until MPI_Finalize.
+ */
 static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
                                             const char *index_path)
 {
@@ -137,7 +140,10 @@ void file_cache_fini(struct capstan_loader *loader)
         drop_oldest(&loader->cache);
 }
 
-/* Where some files hold descriptors, the next ones are taken to do so too. */
+/*
+ * Close idle files to make room for `count` more. If some files hold
+ * descriptors, the new ones are assumed to do so too.
+ */
 static void make_room(struct file_cache *cache, uint32_t count)
 {
     while (cache->idle != NULL &&
@@ -147,7 +153,7 @@ static void make_room(struct file_cache *cache, uint32_t count)
         drop_oldest(cache);
 }
 
-/* Takes the file, also on failure. It is idle then. */
+/* Add an open file to the cache, as idle. Takes it, also on failure. */
 static void add(struct capstan_loader *loader, struct open_file open,
                 const char *path, struct note *note)
 {
@@ -228,7 +234,7 @@ static void open_missing(struct capstan_loader *loader, const uint32_t *files,
         free(paths[i]);
 }
 
-/* @return false if it is not open. */
+/* Take a reference to a cached file. @return false if it is not open. */
 static bool hold(struct file_cache *cache, uint32_t file, uint32_t *descriptors)
 {
     struct cached_file *found = find(cache, file);

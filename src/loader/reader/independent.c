@@ -38,7 +38,7 @@ void independent_fini(struct independent *own)
     *own = (struct independent){.pieces = NULL};
 }
 
-/* An array that cannot grow stays as it is. */
+/* Grow an array. On failure return it unchanged, and set *rc_inout. */
 static void *grow(void *array, size_t room, size_t size, int *rc_inout)
 {
     void *grown = mem_grow(array, room, size);
@@ -136,8 +136,10 @@ static void note_failed(const struct capstan_loader *loader, struct slot *slot,
                  loader->dataset, text);
 }
 
-/* May the samples still move in memory? Not if others must know where they lie, or
- * if some bytes are there already. */
+/*
+ * True if the samples may still be rearranged in memory: no other rank depends
+ * on their layout, and none of their bytes have arrived.
+ */
 static bool may_regroup(const struct capstan_loader *loader, const struct slot *slot)
 {
     const struct independent *own = &slot->independent;
@@ -147,8 +149,11 @@ static bool may_regroup(const struct capstan_loader *loader, const struct slot *
            slot->until - slot->good == slot->nsteps;
 }
 
-/* Read a piece up to the next sample's place, if its file has those bytes. Not if
- * that sample follows in the file too: the server reads both at once. */
+/*
+ * Extend a piece over the gap up to the next sample, if its file has those
+ * bytes. Not if that sample follows in the file too: the server then reads both
+ * at once.
+ */
 static void pad(const struct capstan_loader *loader, struct independent *own, size_t i)
 {
     struct multifile_piece *piece = &own->pieces[i];

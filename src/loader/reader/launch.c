@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What is wrong with how this process was started, where MPI is content: the
- * causes of errors that would name another one, or of none at all.
+ * Detects launch mistakes that MPI accepts, and that would cause a misleading
+ * error or none at all:
  *
  *   - Something that is not MPI's launcher started several processes. Each is
  * an MPI job of its own, so all would load the same samples.
@@ -20,9 +20,11 @@
 
 #define PREFIX "capstan:"
 
-/* Who says how many processes there are. In a batch script of Slurm the script
- * itself is number 0 of SLURM_NTASKS, so only a higher number is one of
- * several. */
+/*
+ * The variables in which launchers give the number of processes. A Slurm batch
+ * script is itself number 0 of SLURM_NTASKS, so there only a higher number
+ * proves that several processes run.
+ */
 static const struct {
     const char *count;
     const char *number; /* NULL: it does not matter */
@@ -43,13 +45,16 @@ static long number_in(const char *variable)
     return value != NULL ? strtol(value, NULL, 10) : 0;
 }
 
-/* Launchers of MPI, whose word counts before that of the others. */
+/* True if an MPI launcher started this process; it overrides the others. */
 static bool is_launched_by_mpi(void)
 {
     return getenv(open_mpi_is_loaded() ? "OMPI_COMM_WORLD_SIZE" : "PMI_SIZE") != NULL;
 }
 
-/* A communicator of one's own choice is meant as it is. */
+/*
+ * True if comm is an MPI_COMM_WORLD of one process. Any other communicator is
+ * taken as deliberate.
+ */
 static bool is_alone(MPI_Comm comm)
 {
     int size, result;
@@ -88,7 +93,7 @@ const struct multifile_ops *launch_library(void)
     return find != NULL ? find() : NULL;
 }
 
-/* Components register their variables when Open MPI has loaded them. */
+/* True if Open MPI has loaded the component, which then has its variables. */
 static bool has_component(void)
 {
     int provided, index;

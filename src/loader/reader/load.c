@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The index, once a node: a billion samples are 16 GB, and a node has many
- * ranks.
+ * Loads the index once for each node: a billion samples take 16 GB, and a node
+ * has many ranks.
  *
  *   1. The first ranks of all nodes read it together, into memory that can be
  *      shared, and settle it (index.h).
@@ -86,7 +86,7 @@ static bool block_init_own(struct block *block, size_t size)
     return block->data != NULL;
 }
 
-/* Memory to be shared, if there is somebody to share it with. */
+/* Allocate a block: shareable if the node has several ranks, else private. */
 static bool block_init(struct block *block, size_t size, int ranks)
 {
     if (ranks == 1)
@@ -100,8 +100,10 @@ static bool block_init(struct block *block, size_t size, int ranks)
     return block_init_own(block, size);
 }
 
-/* How to open a block's file, and what it is: in another container the path may
- * lead to another one. */
+/*
+ * The words that locate a block's file and identify it. In another container
+ * the path may lead to a different file.
+ */
 enum { NAME_SIZE, NAME_PID, NAME_NUMBER, NAME_DEVICE, NAME_INODE, NAME_WORDS };
 
 static void name_file(const struct block *block, uint64_t name[NAME_WORDS])
@@ -133,7 +135,7 @@ static bool map_named(struct block *block, const uint64_t name[NAME_WORDS])
            found[NAME_INODE] == name[NAME_INODE] && map(block, PROT_READ);
 }
 
-/* The first rank's bytes, into memory of each. */
+/* Broadcast the first rank's block into private memory of each rank. */
 static bool copy(const struct nodes *nodes, struct block *block)
 {
     size_t size = block->size;
@@ -151,7 +153,9 @@ static bool copy(const struct nodes *nodes, struct block *block)
     return has != 0;
 }
 
-/* Step 2. Collective on a node, whose first rank has the block. */
+/*
+ * Step 2: share the first rank's block with its node. Collective on the node.
+ */
 static void spread(const struct nodes *nodes, struct block *block,
                    struct note *note)
 {
@@ -172,9 +176,12 @@ static void spread(const struct nodes *nodes, struct block *block,
     block->file = -1;
 }
 
-/* Open MPI's own implementation walks its list of requests while another thread
- * changes it, and the heap is broken then (capstan_loader(3)). Capstan's says its
- * hints; of others there we do not know. */
+/*
+ * True if this MPI-IO allows reads from a second thread. Open MPI's own walks
+ * its list of requests while another thread changes it, which corrupts the heap
+ * (capstan_loader(3)). Capstan's is recognized by its hints; other engines
+ * under Open MPI are unknown, and count as unsafe.
+ */
 static int bears_thread(MPI_File file)
 {
     int bears = 0;
@@ -220,8 +227,10 @@ static void settle(struct block *block, size_t size, const char *path,
                                : "not an index, or damaged");
 }
 
-/* Step 1. Collective for the first ranks of all nodes. @param bears_out  may a
- * thread of ours read as well? */
+/*
+ * Step 1: read the index. Collective for the first ranks of all nodes.
+ * @param bears_out  set to whether a thread of ours may read as well.
+ */
 static void read_first(struct capstan_loader *loader, const struct nodes *nodes,
                        const char *path, int *bears_out)
 {
@@ -249,7 +258,7 @@ static void read_first(struct capstan_loader *loader, const struct nodes *nodes,
         settle(block, (size_t)size, path, note);
 }
 
-/* Step 3. */
+/* Step 3: validate this rank's part of the index. */
 static void check(struct capstan_loader *loader, const struct nodes *nodes,
                   const char *path)
 {
