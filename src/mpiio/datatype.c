@@ -40,7 +40,7 @@ static bool is_predefined(int combiner)
            combiner == MPI_COMBINER_F90_INTEGER;
 }
 
-/* How many ints come before the others. */
+/* Count the ints that precede the addresses or large counts. */
 static size_t ints_before(const struct envelope *e)
 {
     if (e->nlarge > 0 && e->combiner == MPI_COMBINER_SUBARRAY)
@@ -66,7 +66,10 @@ static size_t counts_of(const struct datatype_parts *parts, size_t nnumbers)
     }
 }
 
-/* A type has addresses or large counts, never both. */
+/*
+ * Read a type's contents in the order of its constructor's parameters. A type
+ * has addresses or large counts, never both.
+ */
 static void fill(struct datatype_parts *parts, MPI_Datatype type,
                  const struct envelope *e, int *ints)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Do all ranks open the file through Capstan?
+ * Checks that all ranks open a file through Capstan, and aborts the job if not.
  *
  * On a host that lacks the component or the library, or where no cluster is
  * mounted, the MPI's own engine opens the file. ROMIO begins with an
@@ -64,7 +64,7 @@ static int keyval(void)
     return key;
 }
 
-/* @return ways or'ed. */
+/* Return the ways, or'ed, that were already checked on this communicator. */
 static uintptr_t recall(MPI_Comm comm, int key)
 {
     void *value = NULL;
@@ -109,7 +109,10 @@ static void name_other(MPI_Comm comm, int rank, const char *path,
                   "%d: all ranks need libcapstan_mpi", path, mount, comma, rank);
 }
 
-/* All ranks of ours come here. */
+/*
+ * Abort the job, and name a rank that does not use Capstan. All ranks that do
+ * use it call this.
+ */
 static void __attribute__((noreturn))
 give_up(MPI_Comm comm, const char *path, enum face_way way)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The component: how Open MPI finds us and when we say yes.
+ * The component: its registration with Open MPI, and the choice of files that
+ * it serves.
  *
  * Open MPI opens every io component, asks each for each file, and takes the
  * one of the highest priority. We answer for paths that drivers.c knows and
@@ -36,7 +37,10 @@ static void register_one(const char *name, const char *prose,
                                     MCA_BASE_VAR_SCOPE_READONLY, value);
 }
 
-/* Silent where the library serves this process. */
+/*
+ * True if this Open MPI has our major version. Warns once if not, unless
+ * libcapstan_mpi serves this process.
+ */
 static bool is_our_version(void)
 {
     static bool has_said;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Hints in, and what is in force out.
+ * Takes hints from Open MPI, and reports the effective ones back.
  *
  * Open MPI answers MPI_File_get_info() from an info of its own at the file,
  * without asking us. So after whatever may have changed something (open, set
@@ -33,7 +33,7 @@ bool component_take_info(void *given, struct adio_hints *hints,
     return !opal_list_is_empty(&info->super);
 }
 
-/* Rank 0 says why, as when a file is opened. */
+/* Reject a hint. Rank 0 logs why, as when a file is opened. */
 static compat_info_text refuse(struct face_file *face, compat_info_text key,
                                  compat_info_text value)
 {
@@ -66,7 +66,10 @@ static compat_info_text hear(opal_infosubscriber_t *subscriber,
     return value;
 }
 
-/* Open MPI repeats what the program said; the ranks have agreed already. */
+/*
+ * Subscribe to every hint, and then restore those that the ranks agreed on:
+ * Open MPI replays the program's values during the subscription.
+ */
 void component_info_subscribe(ompi_file_t *fh)
 {
     struct adio_file *adio = face_of(fh)->adio;
@@ -78,7 +81,7 @@ void component_info_subscribe(ompi_file_t *fh)
     adio->hints = agreed;
 }
 
-/* Drop what Open MPI keeps of the user's words. */
+/* Remove the copies that Open MPI has saved of the user's hints. */
 static void forget_saved(opal_info_t *info)
 {
     opal_info_entry_t *entry, *next;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * struct face_shell by Open MPI's internals. Types are held by their reference
- * counts, and flattened from its own description, which is up to 9 times as fast
- * as by their contents. Requests are of Open MPI's kind for I/O, whose errors go to the file's
- * handler. Its progress engine calls face_progress() whenever any thread waits
- * inside MPI.
+ * Implements struct face_shell with Open MPI's internals. Types are held by
+ * their reference counts, and flattened from its own description, which is up
+ * to 9 times as fast as by their contents. Requests are Open MPI's I/O
+ * requests, whose errors go to the file's handler. Its progress engine calls
+ * face_progress() whenever any thread waits inside MPI.
  *
  * Possible failure modes are: no memory for a request.
  */
@@ -35,8 +35,11 @@ static uint64_t elem_length(const ddt_elem_desc_t *elem)
     return elem->blocklen * opal_datatype_basicDatatypes[elem->common.type]->size;
 }
 
-/* A committed type is loops and elements in typemap order, and an element is equal
- * blocks. A loop of one block a turn is a vector, whatever the number of turns. */
+/*
+ * Flatten Open MPI's description of a committed type: loops and elements in
+ * typemap order, where an element is equal blocks. A loop of one block becomes
+ * a vector, whatever its count.
+ */
 static int push_items(struct flat *flat, const dt_elem_desc_t *items,
                       size_t nitems, int64_t base)
 {
@@ -74,7 +77,7 @@ static int push_type(struct flat *flat, MPI_Datatype type)
     return push_items(flat, desc->desc, desc->used, 0);
 }
 
-/* The program's hold on the request ends; ours may last longer. */
+/* Drop the program's reference to a request; ours may last longer. */
 static int release(ompi_request_t **request)
 {
     OMPI_REQUEST_FINI(*request);
@@ -83,13 +86,13 @@ static int release(ompi_request_t **request)
     return OMPI_SUCCESS;
 }
 
-/* What is under way is not called back: the request completes as usual. */
+/* Ignore a cancellation: the request completes as usual. */
 static int cancel(ompi_request_t *request, int is_complete)
 {
     return OMPI_SUCCESS;
 }
 
-/* A request of two references: the program's and ours. */
+/* Create a request with two references: the program's and ours. */
 static void *request_new(MPI_File fh, MPI_Request *request_out)
 {
     ompi_request_t *request = OBJ_NEW(ompi_request_t);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The table of calls.h for one MPI, and struct face_shell by standard MPI: a type
- * is held as a duplicate, and an info is read and written by MPI's functions.
+ * Implements the table of calls.h for one MPI, and struct face_shell with
+ * standard MPI: a type is held as a duplicate, and an info is read and written
+ * by MPI's functions.
  *
  * The component's parameters are read from the variables that would set them, so
  * that a job's settings mean the same with either shell.
@@ -41,7 +42,10 @@ static void drop(MPI_Datatype type)
     PMPI_Type_free(&type);
 }
 
-/* MPI has no call that tells, but it refuses to pack a type that is not. */
+/*
+ * True if a type is committed. MPI has no query for that, but it refuses to
+ * pack an uncommitted type.
+ */
 static bool is_committed(MPI_Datatype type, MPI_Comm comm)
 {
     int position = 0;
@@ -99,7 +103,7 @@ static int set_info(MPI_File fh, MPI_Info info)
     return face_set_info(fh, &info);
 }
 
-/* MPI refuses an empty value. */
+/* Set a hint in an info, unless its value is empty, which MPI refuses. */
 static void put(void *info, const char *key, const char *value)
 {
     if (*value != '\0')
@@ -125,7 +129,7 @@ static int get_group(MPI_File fh, MPI_Group *group_out)
     return PMPI_Comm_group(file(fh)->adio->comm, group_out);
 }
 
-/* What is wrong with a communicator is for the MPI to say. */
+/* Open a file of ours. Other files and invalid communicators go to the MPI. */
 static int library_File_open(NEXT(File_open), MPI_Comm comm, const char *path,
                              int amode, MPI_Info info, MPI_File *fh_out)
 {
@@ -183,7 +187,7 @@ static int library_File_delete(NEXT(File_delete), const char *path, MPI_Info inf
     return handle_raise(MPI_FILE_NULL, face_delete(path));
 }
 
-/* For our files alone: no other engine can use a representation. */
+/* Register a representation for our files alone; no other engine can use it. */
 #define REGISTER_DATAREP(function, is_large)                                   \
     static int function(call_fn *next, const char *name, datarep_fn *read_fn,  \
                         datarep_fn *write_fn,                                  \
@@ -197,7 +201,10 @@ static int library_File_delete(NEXT(File_delete), const char *path, MPI_Info inf
 REGISTER_DATAREP(library_Register_datarep, false)
 REGISTER_DATAREP(library_Register_datarep_c, true)
 
-/* MPICH 4.0 loses the text of a code that is added to a class of the standard. */
+/*
+ * Give the text of our error codes. MPICH 4.0 loses the text of a code that is
+ * added to a class of the standard.
+ */
 static int library_Error_string(NEXT(Error_string), int code, char *text,
                                 int *length_out)
 {
@@ -251,7 +258,10 @@ static void skip_pair_types(void)
     }
 }
 
-/* The MPI may be older than MPI_Session, so its handles pass as pointers. */
+/*
+ * Count a session, and reset our state if it starts the MPI. The MPI may be
+ * older than MPI_Session, so its handles pass as pointers.
+ */
 static int library_Session_init(int (*next)(MPI_Info, MPI_Errhandler, void *),
                                 MPI_Info info, MPI_Errhandler handler,
                                 void *session_out)
@@ -298,8 +308,10 @@ static int library_Session_finalize(int (*next)(void *), void *session)
 
 #define ARGUMENT(i) (1u << (i)) /* the file is number 0 */
 
-/* Which arguments are places for results. The core checks those of accesses, in
- * which other ranks may take part. */
+/*
+ * The arguments of each call that are result pointers. The core checks those of
+ * reads and writes, in which other ranks may take part.
+ */
 static const uint8_t results[NCALLS] = {
     [CALL_File_get_amode] = ARGUMENT(1),
     [CALL_File_get_atomicity] = ARGUMENT(1),

@@ -41,7 +41,7 @@ typedef word words_fn(word, word, word, word, word, word);
 static const struct backend *backend; /* atomic; NULL: not loaded */
 static char why_not[PATH_MAX];        /* after load() */
 
-/* libmpich.so.12 has libcapstan_mpi_mpich12.so. */
+/* Load an MPI's backend: libcapstan_mpi_mpich12.so for libmpich.so.12. */
 static void *open_backend(const struct link_map *mpi)
 {
     const char *us = linker_self()->l_name, *slash = strrchr(us, '/');
@@ -79,8 +79,10 @@ static const struct backend *loaded(void)
 
 EXPORT multifile_finder_fn capstan_mpi_multifile_3;
 
-/* We serve only where our names are found before the MPI's. A tool's may be found
- * before ours. */
+/*
+ * Return the multifile table, but only if our symbols are found before the
+ * MPI's. A tool's may be found before ours.
+ */
 const struct multifile_ops *capstan_mpi_multifile_3(void)
 {
     void *first = dlsym(dlopen(NULL, RTLD_LAZY), "PMPI_File_open");
@@ -103,8 +105,11 @@ struct entry {
     bool is_tool;     /* next calls our PMPI_ name */
 };
 
-/* A program such as mpi4py looks whether a name exists, and finds ours. If the MPI
- * lacks it, the function that the program would have taken stands in. */
+/*
+ * Find a substitute for a function that the MPI lacks. A program such as mpi4py
+ * tests whether a name exists, and finds ours; so use the function that it
+ * would have called otherwise.
+ */
 static void *find_substitute(struct entry *entry)
 {
     size_t length = strlen(entry->name);

@@ -34,7 +34,7 @@ static struct callback *callbacks; /* one for each value of a handle */
 static size_t ncallbacks;
 static _Thread_local bool is_opening;
 
-/* Under the lock. The MPI checks the handler's kind. */
+/* Take a reference to a handler, under the lock. The MPI checks its kind. */
 static int retain(MPI_Errhandler handler, MPI_Errhandler *handler_out)
 {
     MPI_Errhandler before;
@@ -79,7 +79,7 @@ int handle_get_errhandler(MPI_File fh, MPI_Errhandler *handler_out)
     return code;
 }
 
-/* Under the lock. */
+/* Find a handler's recorded callback, or NULL; under the lock. */
 static struct callback *find(MPI_Errhandler handler)
 {
     for (size_t i = 0; i < ncallbacks; i++)
@@ -88,7 +88,7 @@ static struct callback *find(MPI_Errhandler handler)
     return NULL;
 }
 
-/* The MPI uses the handles of freed handlers again. */
+/* Record a callback, replacing any old one: the MPI reuses freed handles. */
 static void record(struct callback callback)
 {
     struct callback *place;
@@ -166,7 +166,10 @@ static void call_by_mpi(MPI_Errhandler handler, int code)
     PMPI_File_close(&file);
 }
 
-/* MPICH's C++ throws its exception itself, when it gets the code. */
+/*
+ * True if the handler just returns the code. MPICH's C++ binding throws its
+ * exception itself, when it gets the code.
+ */
 static bool only_returns(MPI_Errhandler handler)
 {
 #ifdef MPIR_ERRORS_THROW_EXCEPTIONS

@@ -31,7 +31,7 @@ const struct link_map *linker_self(void)
     return linker_object_of(&inside);
 }
 
-/* A symbol of an object or of the libraries that it needs. */
+/* Look a symbol up in an object and the libraries that it needs. */
 static void *find_from(const struct link_map *map, const char *name)
 {
     void *object = dlopen(map->l_name, RTLD_LAZY | RTLD_NOLOAD), *found;
@@ -43,7 +43,10 @@ static void *find_from(const struct link_map *map, const char *name)
     return found;
 }
 
-/* Objects before us are left out: a tool there has called us. */
+/*
+ * Search the objects after us. Earlier ones are skipped: a tool there has
+ * called us.
+ */
 void *linker_next(const char *name)
 {
     const struct link_map *self = linker_self(), *map = self->l_next;
@@ -59,7 +62,7 @@ void *linker_next(const char *name)
     return found;
 }
 
-/* The value of an entry of the dynamic section, or 0. */
+/* Return the value of an entry of the dynamic section, or 0. */
 static uintptr_t dynamic_value(const struct link_map *map, Elf64_Sxword tag)
 {
     for (const Elf64_Dyn *entry = map->l_ld; entry->d_tag != DT_NULL; entry++)
@@ -68,7 +71,10 @@ static uintptr_t dynamic_value(const struct link_map *map, Elf64_Sxword tag)
     return 0;
 }
 
-/* The linker has relocated addresses, except where the section is read-only. */
+/*
+ * Return the address of a table of the dynamic section. The linker has
+ * relocated it, except where the section is read-only.
+ */
 static const void *dynamic_table(const struct link_map *map, Elf64_Sxword tag)
 {
     uintptr_t address = dynamic_value(map, tag);
@@ -83,8 +89,11 @@ const char *linker_soname(const struct link_map *map)
     return strings + dynamic_value(map, DT_SONAME);
 }
 
-/* A tool that wraps every function has the mark too, but not the name. A layer that
- * translates between ABIs has both, and is the MPI that the program knows. */
+/*
+ * Find the object that defines MARK_OF_MPI, preferably one named libmpi. A tool
+ * that wraps every function has the mark too, but not the name. A layer that
+ * translates between ABIs has both, and is the MPI that the program knows.
+ */
 const struct link_map *linker_mpi(void)
 {
     const struct link_map *mpi = NULL;
@@ -120,7 +129,7 @@ static bool relocates_undefined(const struct link_map *map, Elf64_Sxword table_t
     return false;
 }
 
-/* Calls go through the PLT, or with -fno-plt through the GOT. */
+/* Search the relocations of the PLT and, for -fno-plt, of the GOT. */
 bool linker_imports(const struct link_map *map, const char *name)
 {
     return (dynamic_value(map, DT_PLTREL) == DT_RELA &&

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The callers of face_progress(): standard MPI has no hook for it.
+ * Arranges for face_progress() to be called: standard MPI has no hook for it.
  *
  * Open MPI exports its own, so that all is as with the component. With other MPIs
  * the functions that wait and test do it (requests.c), and under
@@ -63,7 +63,9 @@ static void *run(void *unused)
     return NULL;
 }
 
-/* Signals stay with the program's threads. */
+/*
+ * Start the progress thread, with all signals blocked, if MPI allows threads.
+ */
 static void start_thread(void)
 {
     int level = MPI_THREAD_SINGLE;

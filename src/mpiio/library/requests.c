@@ -64,7 +64,7 @@ static int put(void *state)
     return MPI_SUCCESS;
 }
 
-/* What is under way is not called back: the request completes as usual. */
+/* Ignore a cancellation: the request completes as usual. */
 static int cancel(void *state, int is_complete)
 {
     return MPI_SUCCESS;
@@ -106,7 +106,10 @@ static void begin(struct completion *completion)
     current = completion;
 }
 
-/* @param code  the MPI's. */
+/*
+ * End a wait or test, and raise a failed request's error on its file.
+ * @param code  the MPI's.
+ */
 static int end(const struct completion *completion, int code)
 {
     const struct request *failed = &completion->failed;
@@ -119,7 +122,7 @@ static int end(const struct completion *completion, int code)
     return failed->code;
 }
 
-/* The same for a call that has completed *count requests, if it succeeded. */
+/* As end(), for a call that has completed *count requests if it succeeded. */
 static int end_many(struct completion *completion, int code, const int *count,
                     MPI_Status *statuses)
 {
@@ -218,7 +221,7 @@ int library_Iprobe(NEXT(Iprobe), int source, int tag, MPI_Comm comm, int *flag,
     return next(source, tag, comm, flag, status);
 }
 
-/* Is a wait over, after a test that said this? */
+/* True if a test's result ends the wait; otherwise idle once. */
 static bool is_over(int code, const int *flag)
 {
     if (code == MPI_SUCCESS && *flag == 0)
