@@ -47,7 +47,10 @@ static struct net *side_of(const struct net *net, uint64_t peer)
     return (peer & NET_PEER_TCP) != 0 ? dual_of(net)->tcp : dual_of(net)->rdma;
 }
 
-/* The side for an operation, which will have something to report. */
+/*
+ * Return the side for an operation. A TCP side stops counting as quiet, since
+ * it will have something to report.
+ */
 static struct net *start_on(struct net *net, uint64_t peer)
 {
     if ((peer & NET_PEER_TCP) != 0)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Why an endpoint cannot be opened: for the caller, or for the log. */
+/* Reports why an endpoint cannot be opened, to the caller or in the log. */
 #include "net/real.h"
 
 #include "base/log.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Host names. When a host dies, links to it are opened again and again, and a
- * name server may have died with it: getaddrinfo(3) then takes seconds.
+ * Resolves host names, with a cache. When a host dies, links to it are opened
+ * again and again, and a name server may have died with it: getaddrinfo(3) then
+ * takes seconds.
  *
  * The happy path: a name that is new to the process is looked up in place.
  * Later its last addresses serve. A thread looks it up again, at most once in
@@ -47,7 +48,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct host *hosts;
 static unsigned nasked; /* by threads, now */
 
-/* @return 0 or as net_lookup_code(). */
+/* Resolve a name with getaddrinfo(3). @return 0 or as net_lookup_code(). */
 static int ask(const char *node, int family, int flags,
                struct net_addresses *found_out)
 {
@@ -95,7 +96,7 @@ static void *ask_aside(void *arg)
     return NULL;
 }
 
-/* The program's signals are for its own threads. */
+/* Start a detached thread for a look-up, with all signals blocked. */
 static bool start_thread(struct host *host)
 {
     sigset_t all, before;
@@ -111,7 +112,10 @@ static bool start_thread(struct host *host)
     return rc == 0;
 }
 
-/* Nobody waits while another look-up is late: there may be one a target. */
+/*
+ * Look a name up again in a thread, and wait up to WAIT_MS. Do not wait while
+ * another look-up is pending: there may be one for each target.
+ */
 static void refresh(struct host *host)
 {
     bool is_worth_it = nasked == 0;
@@ -164,7 +168,7 @@ static int find(struct host *host, bool is_server,
     return host->found.count > 0 ? 0 : host->rc;
 }
 
-/* A service is a port, or a name of one. */
+/* Set the port of all addresses from a service: a port's number or name. */
 static int add_port(const char *service, struct net_addresses *found)
 {
     const struct addrinfo hints = {.ai_family = AF_INET,

@@ -21,7 +21,7 @@ static bool is_sane(const struct net_config *config)
            config->receives <= RECEIVES_MAX;
 }
 
-/* Providers of our own; all others are libfabric's. */
+/* Choose the driver: ours for "capstan-tcp" and "shm", else libfabric. */
 static const struct net_driver *find_driver(const char *provider)
 {
     return strcmp(provider, "capstan-tcp") == 0 || strcmp(provider, "shm") == 0
@@ -37,8 +37,10 @@ static int open_one(const struct net_config *config, struct net **net_out)
                                : local_open(driver, config, net_out);
 }
 
-/* The card must be the one by which the route to the server leaves. A host
- * without a card does not load libfabric. */
+/*
+ * Open a client's RDMA endpoint on the card by which the route to the server
+ * leaves. A host without a card does not load libfabric.
+ */
 static int open_rdma_client(struct net_config config, struct net **net_out)
 {
     char source[NI_MAXHOST];

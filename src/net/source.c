@@ -48,7 +48,9 @@ static bool is_loopback(const char *address)
     return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0;
 }
 
-/* Connect a datagram socket, which sends nothing: the kernel chooses a source.
+/*
+ * Find the source address for `to`, by connecting a datagram socket. That sends
+ * nothing, but makes the kernel choose a source.
  */
 static bool source_of(const struct addrinfo *to, char text[NI_MAXHOST])
 {

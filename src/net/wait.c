@@ -32,7 +32,9 @@ int net_epoll_wait(int epoll_fd, struct epoll_event *events, int most,
                : 0;
 }
 
-/* Without a descriptor no event ends a sleep: naps that grow to a millisecond.
+/*
+ * Sleep briefly, longer each time up to a millisecond. This serves drivers
+ * without a descriptor, where no event ends a sleep.
  */
 static void nap(uint64_t *nap_ns, uint64_t limit_ns)
 {

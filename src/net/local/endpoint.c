@@ -40,8 +40,10 @@ static void on_ended(void *ctx, uint64_t peer)
     net->on_ended(net->recv_ctx, peer);
 }
 
-/* A look below costs a system call. It is put off while lanes have messages or
- * the owner is to be told of something, and while all messages come by lanes.
+/*
+ * True if the driver below should be polled now, which costs a system call.
+ * That is deferred while lanes have messages or callbacks are pending, and
+ * while all messages come by lanes.
  */
 static bool is_below_due(struct local_net *net, int nhandled)
 {
@@ -79,7 +81,10 @@ static int local_poll(struct net *base)
     return nhandled + local_tell(net);
 }
 
-/* No event tells that a full lane has room again. */
+/*
+ * Sleep in the driver below; only briefly while a lane is full, since no event
+ * signals that it has room again.
+ */
 static bool local_sleep(struct net *base, int for_us)
 {
     struct local_net *net = local_of(base);
@@ -120,7 +125,7 @@ static void local_release(struct net *base, void *buffer)
 
 /* --- Memory --- */
 
-/* The registration below gets the wrapper's key, so that both have the same. */
+/* Register memory below and in the table, under the same key. */
 static int local_mr_reg(struct net *base, void *memory, size_t len,
                         enum net_mem_kind kind, unsigned access, uint64_t key,
                         struct net_mr **mr_out)
@@ -219,8 +224,10 @@ static uint64_t local_placed(const struct net *net, uint64_t peer)
     return net_placed(local_of(net)->below, peer);
 }
 
-/* By a lane, one message costs less than a request for the bytes and their
- * copying by the kernel. */
+/*
+ * Return the eager limit. Over a lane, one message costs less than a request
+ * for the bytes and their copy by the kernel.
+ */
 static size_t local_eager_max(const struct net *base, uint64_t id)
 {
     const struct local_net *net = local_of(base);
@@ -231,7 +238,7 @@ static size_t local_eager_max(const struct net *base, uint64_t id)
     return peer->lane != NULL ? net_caps(base)->message_max : 0;
 }
 
-/* A near peer copies the bytes itself. */
+/* Pass an offer to the driver below, unless a local peer copies the bytes. */
 static void local_offer(struct net *base, uint64_t id, uint64_t key,
                         uint64_t addr, size_t len)
 {
@@ -244,7 +251,7 @@ static void local_offer(struct net *base, uint64_t id, uint64_t key,
 
 /* --- Opening and closing --- */
 
-/* Revokes the keys first: after that no peer touches the caller's memory. */
+/* Close the endpoint. Keys go first, so no peer touches the caller's memory. */
 static void local_close(struct net *base)
 {
     struct local_net *net = local_of(base);

@@ -233,9 +233,7 @@ void local_lanes_wake(struct local_net *net);
 
 /* --- copy.c --- */
 
-/**
- * Find a free entry for a registration. @return its key, or 0: none is free.
- */
+/** Pick a free entry for a registration. @return its key; 0: none is free. */
 uint64_t local_key(struct local_net *net);
 
 /** Let peers reach this memory by its key. */

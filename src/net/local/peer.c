@@ -39,7 +39,7 @@ static void end_later(struct local_net *net, struct net_op *op, int rc)
     net_line_add(&net->ended, op);
 }
 
-/* Callbacks may add more: not this time. */
+/* Operations that the callbacks add wait for the next call. */
 int local_tell(struct local_net *net)
 {
     struct net_op *op, *next = net->ended.first;
@@ -148,9 +148,11 @@ void local_peers_free(struct local_net *net)
 
 /* --- Tables of peers --- */
 
-/* A look for a table that is not there costs more than one at a lock, and a
- * peer on another machine stays there: ever fewer are taken. A server has many
- * peers, and finds a restarted one by inserting it anew. */
+/*
+ * Try to attach a peer's table, and back off on failure. That costs more than
+ * testing a lock, and a peer on another machine stays there. A server has many
+ * peers, and finds a restarted one by inserting it anew.
+ */
 static void look_for_table(struct local_net *net, struct local_peer *peer)
 {
     if (local_table_attach(net, peer))
@@ -165,7 +167,7 @@ static void look_for_table(struct local_net *net, struct local_peer *peer)
     peer->next_check_ns += peer->rest_ns;
 }
 
-/* The peer is gone. */
+/* Detach a dead peer, and schedule its report to the owner. */
 static void let_go(struct local_net *net, struct local_peer *peer)
 {
     peer->has_ended = net->has_ended_peers = net->on_ended != NULL;
@@ -173,7 +175,7 @@ static void let_go(struct local_net *net, struct local_peer *peer)
     local_table_detach(peer);
 }
 
-/* Each look costs a system call: only now and then. */
+/* Each check costs a system call, so checks are at least CHECK_NS apart. */
 struct local_peer *local_peer_look(struct local_net *net, uint64_t id)
 {
     struct local_peer *peer;
@@ -222,7 +224,10 @@ int local_peers_tell(struct local_net *net)
 
 /* --- Operations --- */
 
-/* @return 0 or an error: it has ended; -EAGAIN: the lane is full; or BELOW. */
+/*
+ * Try an operation through shared memory or a direct copy.
+ * @return 0 or an error: it has ended; -EAGAIN: the lane is full; or BELOW.
+ */
 static int do_here(struct local_net *net, struct local_peer *peer,
                    const struct local_start *start)
 {
@@ -290,7 +295,9 @@ int local_begin(struct local_net *net, uint64_t id, struct net_op *op,
     return 0;
 }
 
-/* @return how many went. */
+/*
+ * Retry a peer's waiting operations in order. @return how many left the line.
+ */
 static int retry(struct local_net *net, struct local_peer *peer)
 {
     struct local_start start;

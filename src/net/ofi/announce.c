@@ -37,7 +37,7 @@
 #define ASK_NS (200 * NS_PER_MS)
 #define NAP_MS 10
 
-/* What a caller is sent (doc/protocol.md). */
+/* The announcement that a caller receives (doc/protocol.md). */
 struct card {
     char magic[8];
     uint32_t format; /* FI_ADDR_* */
@@ -75,7 +75,7 @@ static void *serve(void *arg)
     return NULL;
 }
 
-/* The program's signals are for its own threads. */
+/* Start the announcer's thread, with all signals blocked. */
 static int start_thread(struct ofi_announcer *self)
 {
     sigset_t all, before;
@@ -164,7 +164,7 @@ void ofi_announce_end(struct ofi_announcer *self)
 
 /* --- Asking --- */
 
-/* @return false: the time is over. */
+/* Wait for events on a descriptor. @return false on a timeout. */
 static bool wait_for(int fd, short events, const struct clock *clock,
                      uint64_t until_ns)
 {

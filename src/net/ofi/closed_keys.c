@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The test that a closed key is dead. Clients rely on it: after a timeout they
- * close the key and give the memory back to the program, and a late server must
- * not write there.
+ * Tests that the provider refuses RMA with a closed key. Clients rely on it:
+ * after a timeout they close the key and give the memory back to the program,
+ * and a late server must not write there.
  *
  * The happy path: an endpoint that is opened for this writes to itself with a
  * key, and the byte arrives. It closes the key and writes again, and that write
@@ -64,7 +64,9 @@ static uint64_t in_ns(uint64_t ns)
     return clock_now(clock_real()) + ns;
 }
 
-/* A passive side gets no event for RMA, so it wakes often. */
+/*
+ * Poll for half a millisecond at most: the passive side of RMA gets no event.
+ */
 static void poll_once(struct trial *trial)
 {
     net_wait(trial->net, in_ns(NS_PER_MS / 2));
@@ -82,7 +84,10 @@ static bool arrives_with_live_key(struct trial *trial)
     return trial->is_done && trial->target == 1;
 }
 
-/* A write can end before it has arrived, so some polls follow its end. */
+/*
+ * True if a write with the closed key arrives. A write can complete before it
+ * has arrived, so some polls follow its completion.
+ */
 static bool arrives_with_closed_key(struct trial *trial)
 {
     uint64_t until_ns = in_ns(CLOSED_NS);
@@ -117,7 +122,10 @@ static enum verdict try_keys(struct trial *trial)
     return arrives_with_closed_key(trial) ? KEYS_ALIVE : KEYS_DEAD;
 }
 
-/* @return false: the endpoint does not open, which the caller's will explain. */
+/*
+ * Run the test on a temporary endpoint.
+ * @return false if that does not open; the caller's own open will say why.
+ */
 static bool run_trial(const struct net_config *like, enum verdict *verdict_out)
 {
     char why[NET_WHY_MAX];
@@ -145,7 +153,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static char tested[64]; /* the provider of the last trial */
 static enum verdict verdict;
 
-/* A thread that is in a trial does not exist in the child. */
+/* Reset the lock after fork: a thread that held it is not in the child. */
 static void in_child(void)
 {
     pthread_mutex_init(&lock, NULL);

@@ -98,8 +98,10 @@ static bool find_functions(void *handle, struct ofi_lib *lib)
 
 /* --- Settings: libfabric reads them from the environment. A user's stay. --- */
 
-/* True if nobody has decided about shared receive queues, and every card of this
- * host has them. The variable also counts for the program's MPI. */
+/*
+ * True if the user has not set RXM_SHARED, and every card of this host has
+ * shared receive queues. The variable also affects the program's MPI.
+ */
 static bool wants_srq(void)
 {
     struct rdma_port ports[RDMA_PORTS_MAX];
@@ -112,10 +114,10 @@ static bool wants_srq(void)
 }
 
 /*
- * ofi_rxm fills receive buffers of 16 KiB when an endpoint is enabled: 4096
- * that all connections share, or over verbs 128 for each connection. 1024
- * shared ones suffice: senders are held back when they are used up. A user who
- * decides about sharing sets the number too.
+ * Configure ofi_rxm for 1024 shared receive buffers. It fills buffers of 16 KiB
+ * when an endpoint is enabled: 4096 that all connections share, or over verbs
+ * 128 for each connection. 1024 suffice, since senders are held back when they
+ * are used up. A user who decides about sharing sets the number too.
  */
 static void take_less_memory(setenv_fn *set)
 {
@@ -136,7 +138,10 @@ static bool has_software_device(void)
     return false;
 }
 
-/* For a library that nobody else uses. Removing a peer closes its connection. */
+/*
+ * Set the variables for verbs, in a libfabric that only Capstan uses. With
+ * them, removing a peer closes its connection.
+ */
 static void configure_verbs(setenv_fn *set)
 {
     take_less_memory(set);
@@ -157,8 +162,10 @@ void net_prepare_server(const char *provider)
 
 /* --- Loading --- */
 
-/* The copy's C library starts with our array of variables, and would change it
- * in place. */
+/*
+ * Give a private copy its own environment, and configure it. Its C library
+ * starts with our array of variables, and would change that in place.
+ */
 static bool configure_private(void *handle, struct loaded *loaded)
 {
     int (*clear)(void), (*put)(char *);
@@ -222,7 +229,7 @@ static bool is_loaded(const char *name)
     return handle != NULL;
 }
 
-/* The parent's MPI may have opened the device, too. */
+/* True if a parent process, or its MPI, may have opened the device. */
 static bool has_inherited_device(void)
 {
     return for_card != NULL ||
@@ -285,8 +292,10 @@ const struct ofi_lib *ofi_lib_get(const struct net_config *config)
     return &loaded->lib;
 }
 
-/* A second C library sets up its tables for <ctype.h> only in the thread that
- * loads it. */
+/*
+ * Set up a private C library's tables for <ctype.h> in this thread. It does
+ * that by itself only in the thread that loads it.
+ */
 void ofi_lib_enter(const struct ofi_lib *lib)
 {
     const struct loaded *loaded = (const struct loaded *)lib;

@@ -36,7 +36,7 @@ static uint64_t access_bits(unsigned access)
     return bits;
 }
 
-/* Some providers want a registration bound to the endpoint that uses it. */
+/* Bind a registration to the endpoint, if the provider requires that. */
 static int bind_mr(struct ofi_net *net, struct fid_mr *fid)
 {
     int rc;
@@ -68,7 +68,7 @@ int ofi_register(struct ofi_net *net, const void *memory, size_t len,
     return 0;
 }
 
-/* A cache answers two registrations of the same memory with one key. */
+/* Register the same memory twice: a cache returns the same key both times. */
 bool ofi_memory_is_cached(struct ofi_net *net)
 {
     struct fid_mr *first, *second;
@@ -95,7 +95,9 @@ static void link_mr(struct ofi_net *net, struct net_mr *mr)
     net->mrs = mr;
 }
 
-/* Random where there is room for that. */
+/*
+ * Make a key: random if the provider's keys are long enough, else sequential.
+ */
 static uint64_t own_key(struct ofi_net *net)
 {
     uint64_t key = net->caps.takes_keys ? net_key_make(&net->keys) : 0;

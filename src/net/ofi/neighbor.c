@@ -57,7 +57,10 @@ bool ofi_interface_is_down(const struct ofi_net *net)
     return is_down;
 }
 
-/* @return 1: its hardware address is known; 0: not yet; -1: it has no entry. */
+/*
+ * Query the ARP table for a peer.
+ * @return 1: its hardware address is known; 0: not yet; -1: it has no entry.
+ */
 static int look(int fd, const struct ofi_net *net, const struct sockaddr_in *to)
 {
     struct arpreq request = {0};

@@ -39,7 +39,7 @@
 
 /* --- Adding and removing --- */
 
-/* Is this an address of the format that our provider speaks? */
+/* True if the name is a valid address in our provider's format. */
 static bool is_name(const struct ofi_net *net, const void *name, size_t len)
 {
     struct sockaddr_in in;
@@ -65,7 +65,7 @@ static bool is_name(const struct ofi_net *net, const void *name, size_t len)
     }
 }
 
-/* *id_out: its number, else a free place or net->npeers. */
+/* Find a peer by name. *id_out is its id, else a free id or net->npeers. */
 static struct ofi_peer *find(const struct ofi_net *net,
                              const struct ofi_port *port, const void *name,
                              size_t len, size_t *id_out)
@@ -101,7 +101,7 @@ static int grow(struct ofi_net *net)
     return 0;
 }
 
-/* Has ofi_resolve() made this name? Then the mark is cut off. */
+/* True if ofi_resolve() made this name; its mark is then cut off. */
 static bool take_mark(const struct ofi_net *net, const char *name,
                       size_t *len_inout)
 {
@@ -253,7 +253,9 @@ int ofi_peers_retry(struct ofi_net *net)
 
 /* --- Connections that broke --- */
 
-/* In a server, removing an address closes its connection (lib.c). */
+/*
+ * Close a server's connection by removing and reinserting the address (lib.c).
+ */
 static void disconnect(struct ofi_peer *peer)
 {
     fi_av_remove(peer->port->av, &peer->addr, 1, 0);
@@ -273,7 +275,9 @@ void ofi_peer_break(struct ofi_net *net, struct ofi_peer *peer)
         disconnect(peer);
 }
 
-/* A card may take a minute to give an operation up. */
+/*
+ * A stall of LINK_NS counts too: a card may take a minute to fail an operation.
+ */
 bool ofi_peer_needs_port(struct ofi_net *net, const void *name, size_t len)
 {
     size_t id;

@@ -112,7 +112,10 @@ void ofi_release(struct net *base, void *buffer)
 
 /* --- Completions --- */
 
-/* Every error ends a verbs connection. @return the operation's code. */
+/*
+ * Update a verbs connection's state after a completion; every error breaks it.
+ * @return the operation's code.
+ */
 static int watch_connection(struct ofi_net *net, struct ofi_slot *slot, int rc)
 {
     struct ofi_peer *peer = slot->peer;
@@ -128,8 +131,9 @@ static int watch_connection(struct ofi_net *net, struct ofi_slot *slot, int rc)
 }
 
 /*
- * Operations that wait behind one that died with its connection must not travel
- * by the next one: a reply would tell of RMA writes that never arrived.
+ * Complete an operation. If it died with its connection, fail those that wait
+ * behind it too: over the next connection, a reply would report RMA writes that
+ * never arrived.
  */
 static void end_op(struct ofi_net *net, struct ofi_slot *slot, int rc)
 {
@@ -160,7 +164,10 @@ static void handle(struct ofi_net *net, const struct fi_cq_msg_entry *entry)
     net->recv(net->recv_ctx, &net->net, slot->buffer, entry->len);
 }
 
-/* Errors of a link are the caller's to report: it knows what it was doing. */
+/*
+ * Handle one error completion. Link errors are logged only for debugging: the
+ * caller reports them, since it knows what it was doing.
+ */
 static int handle_error(struct ofi_net *net, struct fid_cq *cq)
 {
     struct fi_cq_err_entry entry = {0};
@@ -209,8 +216,10 @@ static int read_queue(struct ofi_net *net, struct fid_cq *cq)
     return nhandled;
 }
 
-/* Call back operations that ended outside the queue. Callbacks may add more:
- * not this time. */
+/*
+ * Run the callbacks of operations that ended outside the queue. Those that the
+ * callbacks add wait for the next poll.
+ */
 static int call_ended(struct ofi_net *net)
 {
     struct net_op *op, *next = net->ended.first;
@@ -277,7 +286,9 @@ int net_ofi_wait_fd(const struct net *base)
     return ofi_of(base)->sleep_fd;
 }
 
-/* The sleeper sees only edges of our descriptor, so it must not be ready. */
+/*
+ * Refuse to sleep if our descriptor is ready: the sleeper sees only its edges.
+ */
 int net_ofi_arm(struct net *base, int for_us)
 {
     struct ofi_net *net = ofi_of(base);

@@ -19,7 +19,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 
-/* With a descriptor, if the provider has one. */
+/* Open the completion queue, with a wait descriptor if the provider has one. */
 static int open_queue(struct ofi_net *net, struct ofi_port *port)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.u32 = 1};
@@ -101,7 +101,10 @@ void ofi_port_close(struct ofi_net *net, struct ofi_port *port)
     port->av = NULL;
 }
 
-/* Its queue is gone, so nothing else will report what the port had. */
+/*
+ * Fail a closed port's operations, and reclaim its receives. Its queue is gone,
+ * so nothing else will report them.
+ */
 static void take_back(struct ofi_net *net, struct ofi_port *port)
 {
     for (size_t i = 0; i < OFI_OPS_MAX; i++)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What single providers need so that servers and clients, which are no ranks of
- * one job, can use them. It follows libfabric's manual and sources. No cxi card
- * has run it.
+ * Settings that individual providers need so that servers and clients, which
+ * are not ranks of one job, can use them. This follows libfabric's manual and
+ * sources. No cxi card has run it.
  *
  * psm2, psm3: endpoints talk only if they have the same job key. By default it
  * comes from the MPI job or the user, so Capstan gives its own. FI_PSM3_UUID
@@ -43,7 +43,10 @@ static bool is_provider(const struct net_config *config, const char *name)
     return strncmp(config->provider, name, strlen(name)) == 0;
 }
 
-/* Lend a key to net->info. A private libfabric has another free() than we. */
+/*
+ * Point net->info at our key, until ofi_provider_restore(). It is only lent,
+ * since a private libfabric has a different free().
+ */
 static void lend_key(struct ofi_net *net, const void *key, size_t size)
 {
     struct fi_domain_attr *domain = net->info->domain_attr;
@@ -70,7 +73,7 @@ void ofi_provider_restore(struct ofi_net *net)
     net->auth_key.is_lent = false;
 }
 
-/* The item of a list with commas that has this index, or NULL. */
+/* Return item `index` of a comma-separated list, or NULL. */
 static const char *item_at(const char *list, unsigned index)
 {
     for (; list != NULL && index > 0; index--)
@@ -78,7 +81,7 @@ static const char *item_at(const char *list, unsigned index)
     return list;
 }
 
-/* The service that the launcher has made for a card, as text, or NULL. */
+/* Return the id of the launcher's service for a card, as text, or NULL. */
 static const char *service_of(const char *card)
 {
     const char *cards = getenv("SLINGSHOT_DEVICES"), *item;
@@ -134,8 +137,11 @@ int ofi_provider_prepare(struct ofi_net *net, const struct net_config *config)
     return is_provider(config, "cxi") ? choose_vni(net, config) : 0;
 }
 
-/* fi_cxi(7), "Memory Registration Modes": the settings for clients and servers.
- * The last two concern only keys that the provider chooses. */
+/*
+ * Apply the settings for clients and servers from fi_cxi(7), "Memory
+ * Registration Modes". The last two concern only keys that the provider
+ * chooses.
+ */
 int ofi_provider_tune(struct ofi_net *net, const struct net_config *config)
 {
     struct fid *domain = &net->domain->fid;

@@ -52,7 +52,9 @@ struct net_op *ofi_slot_end(struct ofi_net *net, struct ofi_slot *slot)
     return op;
 }
 
-/* Local memory that came without a registration, where one is demanded. */
+/*
+ * Register local memory for one operation, if the provider requires that.
+ */
 static int register_own(struct ofi_net *net, struct ofi_slot *slot,
                         const struct ofi_start *start)
 {

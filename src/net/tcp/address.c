@@ -11,8 +11,8 @@
  * frees with the process: "capstan-<uid>-<service>" and a zero byte. A service
  * that may be any gets a random one.
  *
- * Behind an Internet address a name has a random number, which proves it: a
- * connection that came in gets a peer's messages only if it says the peer's
+ * After an Internet address a name has a random number, which authenticates it:
+ * an incoming connection gets a peer's messages only if it presents the peer's
  * whole name. An endpoint tells its number to peers that it looked up, which
  * are servers, and to nobody else. Those peers have a number that this endpoint
  * keeps to itself, so they are served by its own connections alone. Names
@@ -45,7 +45,9 @@ bool tcp_name_is(const struct tcp_name *a, const struct tcp_name *b)
 
 /* --- Numbers --- */
 
-/* sockaddr_in ends with room for it, sockaddr_in6 does not. */
+/*
+ * Store a name's number: in the padding of sockaddr_in, or after sockaddr_in6.
+ */
 void tcp_name_number(struct tcp_name *name, uint64_t number)
 {
     int family = name->address.any.sa_family;
@@ -114,7 +116,9 @@ static int name_unix(const char *service, struct tcp_name *name_out)
     return 0;
 }
 
-/* Ends with its only zero byte, but for the first. */
+/*
+ * True for an abstract Unix address: zero bytes first and last, none between.
+ */
 static bool is_unix_name(const void *name, size_t len)
 {
     const struct sockaddr_un *un = name;
@@ -126,7 +130,9 @@ static bool is_unix_name(const void *name, size_t len)
 
 /* --- Internet addresses --- */
 
-/* @return 0 or as net_look_up(). */
+/*
+ * Resolve a host and service, preferring IPv4. @return 0 or as net_look_up().
+ */
 static int look_up(const char *node, const char *service, int family,
                    bool is_server, struct tcp_name *name_out)
 {
@@ -152,7 +158,10 @@ static in_port_t *port_of(struct tcp_name *name)
                : &name->address.in6.sin6_port;
 }
 
-/* Of the first interface that is up and leads elsewhere, else loopback. */
+/*
+ * Use the address of the first non-loopback interface that is up, else
+ * loopback.
+ */
 static void find_any(struct tcp_name *name)
 {
     struct in_addr *address = &name->address.in.sin_addr;
@@ -170,7 +179,7 @@ static void find_any(struct tcp_name *name)
     freeifaddrs(list);
 }
 
-/* Can a socket be bound there, whatever its port? */
+/* True if the address is this machine's: a socket can be bound to it. */
 static bool is_here(const struct tcp_name *name)
 {
     struct tcp_name any = *name;
@@ -224,7 +233,7 @@ int tcp_address_find(const struct tcp_net *net, const char *node,
     return 0;
 }
 
-/* Other versions say no number there. */
+/* True for an IPv6 name without a number, as other versions send it. */
 static bool is_bare_in6(const struct tcp_name *name, size_t len)
 {
     return name->address.any.sa_family == AF_INET6 &&

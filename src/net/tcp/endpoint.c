@@ -47,7 +47,7 @@ void tcp_deliver(struct tcp_net *net, void *message, size_t len)
     tell_later(net, &(struct tcp_done){.message = message, .len = len});
 }
 
-/* Callbacks may add more: not this time. */
+/* Run the pending callbacks. Those that they add wait for the next poll. */
 static int tell(struct tcp_net *net)
 {
     size_t until = net->done_tail;
@@ -69,7 +69,7 @@ static int tell(struct tcp_net *net)
 
 /* --- Polling and sleeping --- */
 
-/* Take what has come, or what comes within a time. */
+/* Handle the events of the epoll set; wait up to `for_us` for the first. */
 static void look(struct tcp_net *net, int for_us)
 {
     struct epoll_event events[EVENTS_MAX];
@@ -116,7 +116,9 @@ static bool tcp_sleep(struct net *base, int for_us)
            net->untold != NULL || net->is_deaf;
 }
 
-/* Its edges are shown once, so nobody reads the descriptor here. */
+/*
+ * Let a descriptor end sleeps. It is edge-triggered, so it is never read here.
+ */
 static int tcp_watch(struct net *base, int fd)
 {
     struct tcp_net *net = tcp_of(base);
@@ -170,7 +172,7 @@ static bool uses(const struct tcp_link *link, const struct net_mr *mr)
            (link->offered != NULL && link->offered->mr == mr);
 }
 
-/* After this no peer touches the memory: links in the middle of it end. */
+/* Deregister memory. Links that still use it fail, so no peer touches it. */
 static void tcp_mr_dereg(struct net *base, struct net_mr *mr)
 {
     struct tcp_net *net = tcp_of(base);
@@ -287,7 +289,10 @@ static void init(struct tcp_net *net, const struct net_config *config)
     net->listen_fd = -1;
 }
 
-/* Each operation and each receive buffer is told of once. */
+/*
+ * Allocate the receive buffers and the completion ring, which has one entry for
+ * each operation and each buffer.
+ */
 static int make_room(struct tcp_net *net, const struct net_config *config)
 {
     int rc = pool_init(&net->pool, config->receives, config->message_max);

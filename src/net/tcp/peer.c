@@ -60,7 +60,7 @@ static void free_if_unused(struct tcp_net *net, struct tcp_peer *peer)
     free(peer);
 }
 
-/* Have a free id, and room to give every id back. */
+/* Make sure that there is a free id, and room to give every id back. */
 static bool reserve_id(struct tcp_net *net)
 {
     size_t n = net->npeers + 1;
@@ -150,7 +150,7 @@ int tcp_peers_tell(struct tcp_net *net)
     return ntold;
 }
 
-/* End all that waits in line. @param rc  why, for those who sent messages. */
+/* Fail all waiting operations: messages with `rc`, others with -ERR_LINK. */
 static void give_up(struct tcp_net *net, struct tcp_peer *peer, int rc)
 {
     struct tcp_out *out;
@@ -164,7 +164,7 @@ static void give_up(struct tcp_net *net, struct tcp_peer *peer, int rc)
     }
 }
 
-/* Its link goes with it. */
+/* Drop a reference to a peer; the last one also closes its link. */
 void tcp_peer_remove(struct net *base, uint64_t id)
 {
     struct tcp_net *net = tcp_of(base);
@@ -184,7 +184,7 @@ void tcp_peer_remove(struct net *base, uint64_t id)
         free_if_unused(net, peer);
 }
 
-/* The links have ended. */
+/* Free all peers, after their links have ended. */
 void tcp_peers_free(struct tcp_net *net)
 {
     HASH_CLEAR(hh, net->by_name);
@@ -260,7 +260,10 @@ static void send_line(struct tcp_net *net, struct tcp_peer *peer)
     tcp_out_go(net, peer->link, false);
 }
 
-/* Replies to a job that was killed must not hold up those to others. */
+/*
+ * True if connecting is pointless: no descriptor is free, or a former caller
+ * refuses. Replies to a killed job must not hold up those to others.
+ */
 static bool is_hopeless(const struct tcp_net *net, const struct tcp_peer *peer)
 {
     return peer->link == NULL &&
