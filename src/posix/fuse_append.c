@@ -29,7 +29,7 @@ void appends_init(struct appends *appends)
                                 .changed = PTHREAD_COND_INITIALIZER};
 }
 
-/* Locked. */
+/* Find an inode's hold, or NULL. The lock is held. */
 static struct append_hold *find(struct appends *appends, uint64_t ino)
 {
     for (unsigned i = 0; i < APPEND_HOLDS_MAX; i++)
@@ -38,7 +38,9 @@ static struct append_hold *find(struct appends *appends, uint64_t ino)
     return NULL;
 }
 
-/* The file's hold, or a new one without a lock, marked busy; or NULL. */
+/*
+ * Get the file's hold, or a new one without a lock, and mark it busy; or NULL.
+ */
 static struct append_hold *begin_part(struct appends *appends, uint64_t ino,
                                       bool may_continue)
 {
@@ -90,7 +92,10 @@ int append_write(struct appends *appends, struct capstan_file *file,
     return rc;
 }
 
-/* Locked, but not while it waits, or while the session renews its lock. */
+/*
+ * Wait for a change, then let the session renew its append lock. The mutex is
+ * held on entry and return, but not in between.
+ */
 static void wait_a_while(struct appends *appends)
 {
     struct timespec until;

@@ -184,7 +184,10 @@ static void file_put(struct behind *behind, struct behind_file *file)
  * Sending.
  */
 
-/* With the file's lock. @return the caller's to send, or NULL. */
+/*
+ * Move the filling buffer to the queue, with the file's lock held.
+ * @return the buffer, which the caller must send, or NULL.
+ */
 static struct buffer *take(struct behind_file *file)
 {
     struct buffer *buffer = file->filling;
@@ -207,7 +210,10 @@ static bool overlaps_older(const struct behind_file *file,
     return false;
 }
 
-/* The timer's thread opens the file for this write alone. */
+/*
+ * Write a buffer to the servers. The timer's thread opens the file for this
+ * write alone.
+ */
 static int write_out(struct capstan_session *session,
                      const struct buffer *buffer)
 {
@@ -237,7 +243,10 @@ static int write_out(struct capstan_session *session,
     return rc;
 }
 
-/* The caller is among the file's users. */
+/*
+ * Send a queued buffer after older overlapping ones, and release it. The caller
+ * holds a reference to the file.
+ */
 static void send_buffer(struct behind *behind, struct capstan_session *session,
                         struct behind_file *file, struct buffer *buffer)
 {
@@ -266,7 +275,9 @@ static void send_buffer(struct behind *behind, struct capstan_session *session,
     buffer_put(behind, buffer);
 }
 
-/* @return the number of the newest buffer in the queue. */
+/*
+ * Send the filling buffer, if any. @return the newest queued buffer's number.
+ */
 static uint64_t send_filling(struct behind *behind,
                              struct capstan_session *session,
                              struct behind_file *file)
@@ -302,7 +313,9 @@ void behind_drain(struct behind *behind, uint64_t ino)
     file_put(behind, file);
 }
 
-/* The next file after `file`, or the first, with the caller among its users. */
+/*
+ * Return the file after `file`, or the first, with a reference for the caller.
+ */
 static struct behind_file *file_next(struct behind *behind,
                                      const struct behind_file *file)
 {
@@ -393,7 +406,7 @@ static void start_buffer(struct behind *behind, struct behind_file *file,
     pthread_mutex_unlock(&behind->lock);
 }
 
-/* With the file's lock. */
+/* Copy a write into buffers, and collect the full ones. The file is locked. */
 static void copy_in(struct behind *behind, struct behind_file *file,
                     struct write *write)
 {
@@ -415,7 +428,10 @@ static void copy_in(struct behind *behind, struct behind_file *file,
     }
 }
 
-/* With too many senders the writer waits, and leaves threads to others. */
+/*
+ * Answer a write, and send its full buffers. With too many senders the answer
+ * comes last, so that the writer waits and leaves threads to others.
+ */
 static void answer_and_send(fuse_req_t req, struct behind_file *file,
                             const struct write *write, size_t size)
 {
@@ -499,7 +515,7 @@ int behind_error(const struct open_file *writer)
  * The timer.
  */
 
-/* With the table's lock, as the next one. */
+/* Find the file due first. Here and in sleep_for() the table's lock is held. */
 static struct behind_file *first_due(struct behind *behind)
 {
     struct behind_file *file, *first = NULL;
@@ -521,8 +537,11 @@ static void sleep_for(struct behind *behind, uint64_t ns)
     pthread_cond_timedwait(&behind->due, &behind->lock, &until);
 }
 
-/* @return with the caller among its users; NULL: the mount has ended, and
- *         nothing is left. */
+/*
+ * Wait until a file is due.
+ * @return it, with a reference for the caller; NULL: the mount has ended, and
+ *         nothing is left.
+ */
 static struct behind_file *await_due(struct behind *behind)
 {
     struct behind_file *file;

@@ -41,7 +41,7 @@ static ssize_t channel_read(int fd, void *buffer, size_t room, void *ctx)
     return len;
 }
 
-/* The answer to INIT, as libfuse made it: add our flag. */
+/* Add our flag to libfuse's answer to INIT. */
 static void ask_mmap(struct iovec *iov, int count)
 {
     struct fuse_init_out *init;

@@ -54,7 +54,10 @@ static struct capstan_session *need_session(struct leases *leases)
     return *session;
 }
 
-/* A home that has not answered by the next round is simply told again. */
+/*
+ * Tell the homes which files have been open for OPEN_NS. A home that has not
+ * answered by the next round is simply told again.
+ */
 static void name_open_files(struct leases *leases, uint64_t now)
 {
     uint64_t *inos;
@@ -74,8 +77,11 @@ static void name_open_files(struct leases *leases, uint64_t now)
     free(inos);
 }
 
-/* Locked. Our clock also counts while the machine is suspended; a condition
- * variable cannot wait by it. */
+/*
+ * Wait for a change until `until_ns`, with the lock held. The time is
+ * converted, since our clock also counts while the machine is suspended, and a
+ * condition variable cannot wait by it.
+ */
 static void sleep_until(struct leases *leases, uint64_t until_ns)
 {
     uint64_t now = clock_now(clock_real()), ns;
@@ -90,8 +96,10 @@ static void sleep_until(struct leases *leases, uint64_t until_ns)
     pthread_cond_clockwait(&leases->changed, &leases->lock, CLOCK_MONOTONIC, &until);
 }
 
-/* Sleep until then, or until there is a request.
- * @return false if the mount has ended. */
+/*
+ * Sleep until `until_ns` or a request, and queue the requests that arrived.
+ * @return false if the mount has ended.
+ */
 static bool take_arrived(struct leases *leases, uint64_t until_ns)
 {
     struct lock_request *arrived, *request, *next;

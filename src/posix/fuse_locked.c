@@ -78,7 +78,9 @@ static void finish(struct lock_request *request, int rc)
     free(request);
 }
 
-/* @param pid  0: a program of another mount. */
+/*
+ * Answer a LOCK_TEST, and free it. @param pid  0: a program of another mount.
+ */
 static void finish_test(struct lock_request *request,
                         const struct file_lock *conflict, pid_t pid)
 {
@@ -106,7 +108,10 @@ static void tell_users(const struct locked_file *file, uint64_t until_ns)
         atomic_store(&file->table.locks[i].user->until_ns, until_ns);
 }
 
-/* Some users may hold nothing any more. @param before  the table as it was. */
+/*
+ * Update the users' leases after a change; 0 for those that now hold nothing.
+ * @param before  the users of the table before the change.
+ */
 static void retell_users(const struct locked_file *file,
                          struct lock_user *const *before, size_t count)
 {
@@ -183,7 +188,10 @@ static struct capstan_range_lock public_lock(const struct file_lock *lock)
     return (struct capstan_range_lock){lock->first, lock->last, lock->flags};
 }
 
-/* @param request  waits for the call; NULL: none. It is answered on failure. */
+/*
+ * Start a call to the file's home.
+ * @param request  waits for the call; NULL: none. It is answered on failure.
+ */
 static void start_call(struct locked_files *all, struct locked_file *file,
                        enum capstan_locks_how how, struct lock_request *request)
 {
@@ -205,7 +213,7 @@ static void start_call(struct locked_files *all, struct locked_file *file,
         finish(request, how == CAPSTAN_LOCKS_KEEP ? 0 : -ENOLCK);
 }
 
-/* The request takes effect here, and is answered when the home knows. */
+/* Apply a request to the table, and answer it once the home knows. */
 static void apply(struct locked_files *all, struct locked_file *file,
                   struct lock_request *request)
 {
@@ -225,7 +233,7 @@ static void ask_later(struct locked_file *file, struct lock_request *request)
     DL_APPEND(file->queue, request);
 }
 
-/* As in Linux, a flock(2) that cannot convert a lock gives the old one up. */
+/* Drop the old lock of a flock(2) that cannot convert it, as Linux does. */
 static bool drop_flock(struct locked_file *file,
                        const struct lock_request *request)
 {
@@ -268,7 +276,7 @@ static void go_local(struct locked_files *all, struct locked_file *file)
     file->until_ns = file->renew_ns = 0;
 }
 
-/* The answer to a call that asked for more, or looked for a conflict. */
+/* Handle the answer to a call that asked for a lock, or tested for one. */
 static void take_verdict(struct locked_files *all, struct locked_file *file,
                          struct lock_request *request, int rc,
                          const struct capstan_range_lock *theirs)
@@ -345,7 +353,7 @@ static const struct lock_request *waiter_of(const struct locked_files *all,
     return NULL;
 }
 
-/* Among the programs of this mount. */
+/* True if waiting would deadlock among the programs of this mount. */
 static bool would_deadlock(const struct locked_files *all,
                            const struct lock_request *request)
 {
@@ -437,7 +445,10 @@ static void end_closing(struct locked_file *file)
     }
 }
 
-/* @return when the first of them is due. */
+/*
+ * Serve a file's due requests until one needs a call to the home.
+ * @return when the next request is due.
+ */
 static uint64_t serve_queue(struct locked_files *all, struct locked_file *file)
 {
     struct lock_request *request;

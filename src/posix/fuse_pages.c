@@ -132,8 +132,11 @@ void pages_destroy(struct pages **pages_p)
     *pages_p = NULL;
 }
 
-/* The kernel also forgets a lookup that it could not use: it may still have the
- * inode then, but an open one keeps its node. */
+/*
+ * Handle FORGET: drop the node, or let it go at the last close. The kernel also
+ * forgets a lookup that it could not use, and may still have the inode then; so
+ * an open file keeps its node.
+ */
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
     struct pages *pages = fs_of(req)->pages;
@@ -229,7 +232,10 @@ static int ask_version(fuse_req_t req, struct opening *opening)
     return capstan_file_version(opening->handle, &ours->version, &opening->stat);
 }
 
-/* With the lock. A writer may have changed the file since it was asked. */
+/*
+ * Cache an opening's attributes for the next GETATTR, with the lock held. Not
+ * while the file has writers, which may have changed it since the query.
+ */
 static void keep_stat(struct pages_node *node, const struct opening *opening)
 {
     if (opening->stat.type != CAPSTAN_FILE || opening->stat.is_partial ||
@@ -242,7 +248,7 @@ static void keep_stat(struct pages_node *node, const struct opening *opening)
                                          opening->stat};
 }
 
-/* With the lock. @return true: the pages stay. */
+/* Decide whether the cached pages stay, with the lock held. True if they do. */
 static bool judge(struct pages_node *node, const struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
@@ -301,7 +307,10 @@ int pages_open(fuse_req_t req, struct open_file *file,
     return 0;
 }
 
-/* With the lock: the kernel has dropped the pages of before this opening. */
+/*
+ * Give the node this opening's version, once the kernel has dropped the older
+ * pages. The lock is held.
+ */
 static void commit(struct pages_open *ours)
 {
     if (!atomic_exchange(&ours->is_due, false))
@@ -311,7 +320,10 @@ static void commit(struct pages_open *ours)
         ours->node->version = ours->version;
 }
 
-/* Each thread that finds no pages asks, so that none reads before an answer. */
+/*
+ * Fetch the file's version before its first page is read. Each thread that
+ * finds no pages asks, so that none reads before an answer.
+ */
 static void before_first_page(struct pages *pages, struct open_file *file)
 {
     struct pages_node *node = file->pages.node;
@@ -328,7 +340,7 @@ static void before_first_page(struct pages *pages, struct open_file *file)
     pthread_mutex_unlock(&pages->lock);
 }
 
-/* Only a read past the page cache has a lock owner. */
+/* Skip reads that bypass the page cache; only those have a lock owner. */
 void pages_read(fuse_req_t req, struct open_file *file,
                 const struct fuse_file_info *info)
 {

@@ -28,7 +28,7 @@ struct process {
     char space[64]; /* its mount namespace */
 };
 
-/** @return true: enough was seen. */
+/** Visits one process. @return true to stop the walk. */
 typedef bool visit_fn(const struct process *process, void *ctx);
 
 static ssize_t read_link(int dir, const char *name, char *text, size_t room)
@@ -177,7 +177,7 @@ static bool has_open(const struct process *process, const char *point)
     return is_one;
 }
 
-/* A mapping outlives its descriptor. */
+/* True if a process maps a file of the mount; that outlives its descriptor. */
 static bool has_mapped(const struct process *process, const char *point)
 {
     int fd = openat(process->dir, "maps", O_RDONLY | O_CLOEXEC);
@@ -228,8 +228,11 @@ struct mounting {
     char space[64]; /* seen last, for most processes share one */
 };
 
-/* Where is it mounted for a process? @param dir  of the process.
- *  @param point  PATH_MAX bytes. */
+/*
+ * Find where a device is mounted for a process.
+ * @param dir    the process's directory in /proc.
+ * @param point  PATH_MAX bytes.
+ */
 static bool find_point(int dir, const char *device, char *point)
 {
     struct mountinfo *mount = malloc(sizeof(*mount));

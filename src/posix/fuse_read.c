@@ -41,7 +41,10 @@ struct mount_read {
     char buffer[];
 };
 
-/* The kernel turns every fatal signal into a pending SIGKILL. */
+/*
+ * True if the caller is being killed. The kernel turns every fatal signal into
+ * a pending SIGKILL.
+ */
 static bool is_being_killed(fuse_req_t req)
 {
     unsigned long long pending = 0;
@@ -83,7 +86,7 @@ static void on_done(struct queued_read *queued, long result)
     free(read);
 }
 
-/* Locked. */
+/* Start the read queue. The lock is held. */
 static void start_queue(struct reads *reads)
 {
     static const struct read_queue_hooks hooks = {NULL, NULL};
@@ -96,7 +99,9 @@ static void start_queue(struct reads *reads)
         log_error("a session for queued reads: %s", capstan_open_error());
 }
 
-/* @return NULL without a queue, or without memory. */
+/*
+ * Get the file's handle in the queue. @return NULL without a queue or memory.
+ */
 static struct queued_file *queued_file(struct reads *reads,
                                        struct open_file *file)
 {
@@ -115,7 +120,7 @@ static struct queued_file *queued_file(struct reads *reads,
     return file->queued;
 }
 
-/* @return false: the request is still the caller's. */
+/* Hand a read to the queue. @return false: the caller must still answer it. */
 static bool enqueue(fuse_req_t req, struct open_file *file, uint64_t offset,
                     size_t size)
 {

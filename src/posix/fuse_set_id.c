@@ -6,7 +6,10 @@
 #include <errno.h>
 #include <unistd.h>
 
-/* Without the group's x bit, S_ISGID gives no privilege. */
+/*
+ * Clear the set-id bits. S_ISGID stays without the group's x bit, where it
+ * gives no privilege.
+ */
 static uint32_t without_set_id(uint32_t mode)
 {
     return mode & ~(uint32_t)(mode & S_IXGRP ? S_ISUID | S_ISGID : S_ISUID);

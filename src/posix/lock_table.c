@@ -40,8 +40,10 @@ const struct held_lock *lock_table_find(const struct lock_table *table,
     return closing;
 }
 
-/* An owner's locks never overlap, so their lengths add up. Offsets are below
- * 2^63. */
+/*
+ * Subtract the owner's overlapping locks from the range's length. They never
+ * overlap each other, so their lengths add up. Offsets are below 2^63.
+ */
 bool lock_table_covers(const struct lock_table *table,
                        const struct held_lock *wanted)
 {

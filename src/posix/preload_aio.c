@@ -68,8 +68,11 @@ static long kernel_submit(aio_context_t context, long count,
  * Events.
  */
 
-/* Locked. Posts the ended requests of one context from `first` on, as far as
- * one system call takes them. @return the ended request to go on with. */
+/*
+ * Post the ended requests of one context from `first` on, as many as one system
+ * call takes. The lock is held.
+ * @return the ended request to go on with.
+ */
 static struct aio_request *post_run(struct aio_request *first)
 {
     struct aio_request *request = first, *behind;
@@ -163,7 +166,10 @@ static long run_now(const struct iocb *iocb, struct px_open *open)
     }
 }
 
-/* @return 0, or the code with which io_submit(2) refuses it. */
+/*
+ * Validate a request. @return 0, or the code with which io_submit(2) refuses
+ * it.
+ */
 static int check(const struct iocb *iocb, const struct px_open *open)
 {
     unsigned opcode = iocb->aio_lio_opcode;
@@ -185,7 +191,7 @@ static int check(const struct iocb *iocb, const struct px_open *open)
     return iocb->aio_offset < 0 ? -EINVAL : 0;
 }
 
-/* Makes sure that a context is one, and that its events pass through us. */
+/* Check that a context is valid, and make its events pass through us. */
 static int prepare(aio_context_t context)
 {
     long rc = kernel_submit(context, 0, NULL);
@@ -201,7 +207,7 @@ static int prepare(aio_context_t context)
     return rc < 0 ? (int)rc : 0;
 }
 
-/* @param open  taken on success. */
+/* Submit a request on a file of ours. @param open  taken on success. */
 static int submit_ours(aio_context_t context, const struct iocb *iocb,
                        struct px_open *open)
 {
@@ -283,7 +289,7 @@ long px_aio_submit(aio_context_t context, long count, struct iocb **iocbs)
  * The end of a context.
  */
 
-/* Locked. */
+/* Move a context's requests from one list to another. The lock is held. */
 static void move_requests(aio_context_t context, struct aio_request **from,
                           struct aio_request **to)
 {

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The working directory, and the true names of directories.
+ * The working directory, and the canonical names of directories.
  *
- * A working directory below the prefix is kept here, by its number, for the
- * kernel knows no such directory. Paths that begin at it go on working when it
- * is renamed. Its name is what the program called it, until somebody asks: then
- * it is walked name by name, links are replaced, and if it now leads elsewhere
- * each parent is asked what it calls its child.
+ * A working directory below the prefix is kept here, by its inode number, since
+ * the kernel knows no such directory. Relative paths go on working when it is
+ * renamed. Its name is the one that the program gave, until the name is needed:
+ * then it is walked component by component, and links are resolved. If it now
+ * leads elsewhere, each parent is searched for its child's name.
  *
  * Possible failure modes are: a directory that was removed (-ENOENT); a cluster
- * that does not answer: the last name is told.
+ * that does not answer: the last known name is returned.
  */
 #include "posix/preload.h"
 
@@ -36,7 +36,7 @@ static struct {
     uint64_t left_began; /* when it did: its number may come again */
 } cwd;
 
-/* When this process began, in ticks since the machine did; 0: not known. */
+/* Return this process's start time in ticks since boot; 0 if unknown. */
 static uint64_t when_begun(void)
 {
     char text[1024]; /* a child of vfork must not allocate any */
@@ -75,7 +75,10 @@ static void set(uint64_t ino, const char *pass, const char *name)
     cwd.ino = ino;
 }
 
-/* A child of vfork has its parent's memory, but a working directory of its own.
+/*
+ * Forget our working directory if the kernel's chdir succeeded. A child of
+ * vfork only notes that it has left: it shares its parent's memory, but has a
+ * working directory of its own.
  */
 static long leave(long rc)
 {
@@ -161,9 +164,7 @@ long px_cwd_ask(const char **name_out)
     return strncmp(cwd.name, px_prefix(), strlen(px_prefix())) == 0 ? 0 : rc;
 }
 
-/*
- * Going there.
- */
+/* Changing the directory. */
 
 static long go_to(struct px_way *way)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads that go past the process's session, through a read queue: those of a
+ * Sends reads through a read queue instead of the process's session: those of a
  * thread that finds another one reading, and those of Linux's AIO.
  *
  * The first of them starts the queue. A child of fork leaves its parent's queue
@@ -33,7 +33,7 @@ static void on_thread_started(void)
     px_set_inside(true);
 }
 
-/* Locked. */
+/* Start the queue if necessary, with the lock held. True if there is one. */
 static bool need_queue(void)
 {
     static const struct capstan_options options = CAPSTAN_OPTIONS_INIT;

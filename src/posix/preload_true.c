@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * True names: without links, as they are now.
+ * Resolves paths to their canonical ("true") names: current, and without
+ * symbolic links.
  *
- * The happy path: a path is walked name by name, the text of a link taking its
- * place. A directory that is known by number is looked for under its last name;
- * if something else has that now, each parent is asked what it calls its child.
- * MPI is told the true names of files, for its sessions know no prefix.
+ * The happy path: a path is walked component by component, and each link is
+ * replaced by its text. A directory that is known by inode number is looked for
+ * under its last name; if another file has that name now, each parent is
+ * searched for its child. MPI gets canonical names, since its sessions know no
+ * prefix.
  *
  * Possible failure modes are: a directory that was removed (-ESTALE, -ENOENT);
  * a parent with very many entries, which are listed until the child is found.
@@ -33,7 +35,7 @@ struct trace {
     bool is_last_kept; /* also if it is a link */
 };
 
-/* The text of a link, and what was left behind it, become what is left. */
+/* Follow a link: its text and `rest` become the path that remains to walk. */
 static long follow(struct trace *trace, uint64_t link, const char *rest)
 {
     size_t room = strlen(rest) + 1, len = 0;
@@ -52,7 +54,7 @@ static long follow(struct trace *trace, uint64_t link, const char *rest)
     return *text == '/' ? -EXDEV : 0;
 }
 
-/* Above the root the prefix's directory follows. */
+/* Handle ".." at the cluster's root: go on in the prefix's parent directory. */
 static long leave_root(struct trace *trace, const char *rest)
 {
     const char *prefix = px_prefix();
@@ -84,7 +86,7 @@ static long go_up(struct trace *trace, const char *rest)
     return 0;
 }
 
-/* @param rest  "", or what is behind the name. */
+/* Append a component to trace->name. @param rest  "", or the path after it. */
 static long add_name(struct trace *trace, const char *name, const char *rest)
 {
     size_t len = strlen(trace->name), room = sizeof(trace->name) - len;
@@ -147,7 +149,8 @@ static long walk(struct trace *trace)
     return rc;
 }
 
-/* What a directory calls its child. @param name  a guess, then what is right.
+/*
+ * Find a child's name in a directory. @param name  in: a guess; out: the name.
  */
 static long name_child(struct capstan_session *session, uint64_t dir,
                        uint64_t child, char name[NAME_ROOM])
@@ -174,7 +177,10 @@ static long name_child(struct capstan_session *session, uint64_t dir,
     return rc;
 }
 
-/* Up to the root. @param name  what it was called; then what it is called. */
+/*
+ * Build a directory's path by walking up to the root.
+ * @param name  in: its last known path; out: its current one.
+ */
 static long climb(struct capstan_session *session, uint64_t ino, char *name)
 {
     char text[PX_PATH_MAX], last[NAME_ROOM];
@@ -232,7 +238,7 @@ long px_true_name(uint64_t ino, char *name)
     return rc;
 }
 
-/* The name of the directory, or file, that a relative path begins at. */
+/* Get the name of the directory, or file, at which a relative path begins. */
 static long name_start(const struct px_way *way, char *name)
 {
     struct px_open *open;
@@ -253,7 +259,7 @@ static long name_start(const struct px_way *way, char *name)
     return px_true_name(way->dir, name);
 }
 
-/* Walk what lies in the cluster. */
+/* Resolve the part of a path that lies in the cluster. */
 static long trace_way(struct px_way *way, struct trace *trace)
 {
     size_t len = strlen(px_prefix());
@@ -311,8 +317,10 @@ PX_EXPORT char *realpath(const char *path, char *out)
     return out == NULL ? strdup(name) : memcpy(out, name, strlen(name) + 1);
 }
 
-/* libcapstan's capstan_place_find() and capstan_place_find_name() ask by these
- * names. */
+/*
+ * Entry points that libcapstan's capstan_place_find() and
+ * capstan_place_find_name() look up by name.
+ */
 PX_EXPORT int capstan_posix_claim(const char *path, char *out, size_t room);
 PX_EXPORT int capstan_posix_claim_name(const char *path, char *out,
                                        size_t room);

@@ -5,7 +5,7 @@
  * The happy path: each path is walked to its last name; if both end in the
  * cluster, the library acts on the two names; if neither, the kernel does.
  *
- * Possible failure modes are: one ends here and one there (-EXDEV).
+ * Possible failure modes are: only one path ends in the cluster (-EXDEV).
  */
 #include "posix/preload.h"
 
@@ -56,7 +56,9 @@ static bool may_be_stale(long rc)
     return rc == -ENOENT || rc == -ENOTDIR || rc == -ESTALE;
 }
 
-/* Both are ours. What was remembered of the way may be old: walk again, once.
+/*
+ * Act on two paths in the cluster. If cached lookups may have been stale, walk
+ * both again and retry once.
  */
 static long act_here(struct end *from, struct end *to, unsigned flags,
                      two_fn *act)
@@ -106,7 +108,7 @@ static long act_on(struct end *from, struct end *to, unsigned flags,
     return is_mixed ? -EXDEV : rc;
 }
 
-/* @return 1: the name stands for a directory; 0: for something else. */
+/* Look a name up. @return 1 for a directory, 0 for another type, or a code. */
 static long is_directory(struct capstan_session *session, const struct end *end)
 {
     struct capstan_stat stat;

@@ -145,7 +145,7 @@ static int start_read(struct read_queue *queue, struct queued_read *read)
                : capstan_file_readv_start(file->file, &run, 1, &read->request);
 }
 
-/* @return the number of reads that could not start, and have ended. */
+/* Start the reads that arrived. @return how many failed to start, and ended. */
 static unsigned start_all(struct read_queue *queue, struct queued_read *arrived)
 {
     struct queued_read *read, *next;
@@ -165,7 +165,7 @@ static unsigned start_all(struct read_queue *queue, struct queued_read *arrived)
     return ended;
 }
 
-/* @return the number of reads that have ended. */
+/* Complete the finished reads. @return how many. */
 static unsigned end_finished(struct read_queue *queue)
 {
     struct queued_read *read, *next;
@@ -200,7 +200,7 @@ static void tell_waiting(struct read_queue *queue)
     }
 }
 
-/* Locked, but not while it sleeps. */
+/* Sleep unless there is work. The lock is held, except during the sleep. */
 static void sleep_if_idle(struct read_queue *queue)
 {
     if (queue->arrived != NULL || queue->closed != NULL || queue->is_ending)
@@ -217,8 +217,11 @@ static void sleep_if_idle(struct read_queue *queue)
     queue->state = THREAD_RUNS;
 }
 
-/* @param may_sleep  the last turn moved nothing.
- * @return true: this one has moved something. */
+/*
+ * Run one turn of the queue's thread.
+ * @param may_sleep  the last turn made no progress.
+ * @return true if this one made progress.
+ */
 static bool turn(struct read_queue *queue, bool may_sleep, bool *is_ending_out)
 {
     struct queued_file *closed, *file, *next;
