@@ -2,7 +2,7 @@
 /*
  * Batches that change names: publish, clone and unlink. Permissions are judged
  * as for the single calls (files/names.c); a seal takes the three steps of
- * tiers/seal.c, each as a round.
+ * tier/seal.c, each as a round.
  */
 #include "client/batch/round.h"
 

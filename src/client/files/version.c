@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The version of a file: a hash over those of its columns' objects
+ * Computes a file's version: a hash over the versions of its columns' objects
  * (server/data/versions.h).
  *
  * The happy path: OBJ_VERSION goes to the columns that the opening knows of,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * How many targets a new directory spreads over.
+ * Chooses how many targets a new directory spreads over.
  *
  * The happy path: the caller says how many names will come, or the parent has
  * CAPSTAN_XATTR_DIR_NAMES, which the new directory inherits. Many names get

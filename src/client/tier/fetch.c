@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A mover's side of a fetch (the home's: src/server/tier/op_fetch.c).
+ * Implements the mover's side of a fetch; src/server/tier/op_fetch.c has the
+ * home's.
  *
  * The happy path: all targets are asked for work, and hold the question if none
  * has any. The one with the most urgent file is claimed from. The columns are
