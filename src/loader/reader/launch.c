@@ -3,10 +3,10 @@
  * Detects launch mistakes that MPI accepts, and that would cause a misleading
  * error or none at all:
  *
- *   - Something that is not MPI's launcher started several processes. Each is
- * an MPI job of its own, so all would load the same samples.
- *   - The MPI has neither Capstan's component nor libcapstan_mpi. To its own engines
- * "capstan:" is the beginning of a file's name, and there is no such file.
+ *   - A launcher other than MPI's started several processes. Each is an MPI job
+ * of its own, so all would load the same samples. - The MPI has neither
+ * Capstan's component nor libcapstan_mpi. To its own engines "capstan:" is the
+ * beginning of a file's name, and there is no such file.
  */
 #include "loader/reader/priv.h"
 
