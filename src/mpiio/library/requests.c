@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Requests are MPI's generalized ones. The functions that wait and test for them
- * pass through here, for two reasons.
+ * Implements requests as MPI's generalized requests. The functions that wait
+ * and test for them pass through here, for two reasons.
  *
  * Progress: where the MPI has no hook (progress.c), each test moves all transfers
  * on, and a wait is a loop of tests while any is under way.
