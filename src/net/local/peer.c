@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Peers, and which way an operation takes.
+ * Tracks peers, and routes each operation through shared memory or the driver
+ * below.
  *
  * The happy path: the first operation for a peer looks for its table, later
  * ones check it every 10 ms or so. While a table is attached, messages go by

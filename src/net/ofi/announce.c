@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Addresses of endpoints, told over TCP. Providers cxi, efa and others have
- * addresses of their own, which no host name leads to and which change with
- * each start. Their endpoints listen at the configured host and service all the
- * same, and tell callers where they are on the fabric.
+ * Announces the fabric addresses of endpoints over TCP. Providers cxi, efa and
+ * others have addresses of their own, which no host name resolves to and which
+ * change with each start. Their endpoints still listen at the configured host
+ * and service, and tell callers their address on the fabric.
  *
  * The happy path: a thread accepts a connection, sends the endpoint's card, and
  * closes. The peer connects, reads the card, and inserts the address that is on

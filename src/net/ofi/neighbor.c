@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * ARP before a verbs connection. The provider resolves the peer's address inside
- * the first send, and blocks for 2 s if its host is dead: a target that calls a
- * lost copy would hardly serve anything else. So we start ARP ourselves, by an
- * empty datagram, and let operations wait in line until it has an answer.
+ * Resolves a peer by ARP before a verbs connection. The provider would do that
+ * inside the first send, and block for 2 s if the host is dead: a target that
+ * calls a lost copy would hardly serve anything else. So we start ARP
+ * ourselves, by an empty datagram, and let operations wait in line until it has
+ * an answer.
  *
  * Possible failure modes are: IPv6, a peer behind a router, an interface that is
  * not found. The provider is asked then, and may block.

@@ -3,7 +3,7 @@
  * Names of endpoints: the socket address at which one listens.
  *
  * The happy path: an endpoint listens at the configured node, or at the address
- * by which others reach this machine (net/source.h). IPv4 goes first where a
+ * by which others reach this machine (net/source.c). IPv4 goes first where a
  * host name has both. An endpoint listens at all addresses if its node is this
  * host's own name and leads to loopback here, as by Debian's /etc/hosts.
  *
