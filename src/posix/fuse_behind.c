@@ -48,7 +48,7 @@ struct buffer {
 struct behind_file {
     uint64_t ino; /* key */
     UT_hash_handle hh;
-    unsigned users;  /* by the table's lock: openings, and who drains */
+    unsigned users;  /* by the table's lock: openings and drains */
     uint64_t due_ns; /* likewise: when the timer looks at it; 0: never */
     pthread_mutex_t lock; /* guards the rest; taken before the table's */
     pthread_cond_t sent;

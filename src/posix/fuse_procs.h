@@ -7,8 +7,7 @@
  * No file of the mount is looked at, for its daemon may not answer.
  *
  * Threads  one.
- * Failure  processes that we may not inspect, such as all of other users, are
- *          not seen.
+ * Failure  misses processes that we may not inspect, such as other users'.
  */
 #ifndef CAPSTAN_POSIX_FUSE_PROCS_H
 #define CAPSTAN_POSIX_FUSE_PROCS_H
@@ -23,7 +22,8 @@
 
 /**
  * Find the daemons that were started for a mount point.
- * @param fds  PROCS_DAEMONS_MAX: each becomes readable when its daemon exits.
+ * @param fds  room for PROCS_DAEMONS_MAX descriptors; each becomes readable
+ *             when its daemon exits.
  * @return how many.
  */
 unsigned procs_serving(const char *point, struct pollfd *fds);

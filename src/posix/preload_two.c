@@ -101,7 +101,7 @@ static long act_on(struct end *from, struct end *to, unsigned flags,
             return act_here(from, to, flags, act);
         is_mixed = from->way.is_ours != to->way.is_ours;
         rc = is_mixed
-                 ? -ENOENT /* does the other lead here? */
+                 ? -ENOENT /* the other may lead here */
                  : px_code(kernel(from->way.dirfd, from->way.path,
                                   to->way.dirfd, to->way.path, (int)flags));
     } while (px_leads_on(&from->way, &rc) || px_leads_on(&to->way, &rc));
