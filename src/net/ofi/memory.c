@@ -2,12 +2,12 @@
 /*
  * Registered memory on libfabric.
  *
- * Providers differ in who chooses a registration's key (FI_MR_PROV_KEY: they)
- * and in what a peer must say as address (FI_MR_VIRT_ADDR: the virtual address,
- * else an offset from the start); net_remote hides both. Our keys are random
- * (net/keys.c). A provider with short ones gets keys that count up from a
- * random start, so that a key from before a restart names nothing. Memory that
- * no peer may touch need not have a key.
+ * Providers differ in whether they choose a registration's key (FI_MR_PROV_KEY)
+ * and in the address that a peer must give (FI_MR_VIRT_ADDR: the virtual
+ * address, else an offset from the start); net_remote hides both. Our keys are
+ * random (net/keys.c). A provider with short ones gets keys that count up from
+ * a random start, so that a key from before a restart names nothing. Memory
+ * that no peer may touch need not have a key.
  *
  * The verbs provider caches registrations: a closed key would stay valid, and a
  * new one might lead to pages that were unmapped. Only the environment turns

@@ -5,7 +5,7 @@
  *
  * The happy path: net_poll() reads the completion queue. An entry's context is
  * a slot: an operation's slot is freed and its callback runs; a receive's slot
- * hands its buffer to the owner, who releases it later. Providers fill the
+ * hands its buffer to the owner, which releases it later. Providers fill the
  * buffer that they have had for longest, so they get few at a time, those used
  * last first: these are still in the cache, and the others may never be
  * touched.
