@@ -564,6 +564,8 @@ static void test_a_member_is_on_the_host_that_it_names(void)
     CU_ASSERT_STRING_EQUAL(host, "node1");
     safety_member_host("[fd00::1]:2379", host, sizeof(host));
     CU_ASSERT_STRING_EQUAL(host, "fd00::1");
+    safety_member_host("https://[fd00::2]:2379", host, sizeof(host));
+    CU_ASSERT_STRING_EQUAL(host, "fd00::2");
 }
 
 int main(void)

@@ -8,9 +8,12 @@
 
 void safety_member_host(const char *place, char *host, size_t size)
 {
-    const bool is_ipv6 = *place == '[';
+    bool is_ipv6;
     char *end;
 
+    if (strncmp(place, "https://", 8) == 0)
+        place += 8;
+    is_ipv6 = *place == '[';
     snprintf(host, size, "%s", place + is_ipv6);
     end = strrchr(host, is_ipv6 ? ']' : ':');
     if (end != NULL)
