@@ -481,6 +481,7 @@ static void test_types_as_people_write_them(void)
 {
     struct type type;
 
+    CU_ASSERT_EQUAL(type_parse("uint12", &type), -EINVAL);
     CU_ASSERT_EQUAL(type_parse("u2", &type), 0);
     CU_ASSERT_STRING_EQUAL(type.name, "<u2");
     CU_ASSERT_EQUAL(type_parse("uint8,28,28", &type), 0);

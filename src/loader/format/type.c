@@ -54,9 +54,10 @@ static int parse_name(const char **at, struct type *type)
         kind = *(*at)++;
     if (**at < '0' || **at > '9')
         return -EINVAL;
-    type->bytes = strtoull(*at, &end, 10) * bits / 8;
+    bits *= strtoull(*at, &end, 10);
+    type->bytes = bits / 8;
     *at = end;
-    if (type->bytes > INT32_MAX || !has_size(kind, type->bytes))
+    if (bits % 8 != 0 || type->bytes > INT32_MAX || !has_size(kind, type->bytes))
         return -EINVAL;
     if (type->bytes == 1 || kind == 'S' || kind == 'V')
         order = '|';
