@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Who joins a cluster, and how a server knows.
+ * Authentication of the callers that join a cluster.
  *
- * A caller proves one of two things. That it can read the cluster's secret, a
- * file of the servers' user: an HMAC of both sides' random numbers, so that the
- * secret never travels. Or who it is: a credential that an outside service
- * (munged) signs for the calling process. Both are bound to one connection:
- * they cover the target, the session and the caller's endpoint, and prove
- * nothing anywhere else.
+ * A caller proves one of two things. Either that it can read the cluster's
+ * secret, a file of the servers' user: it sends an HMAC of both sides' random
+ * numbers, so that the secret never travels. Or its identity: it sends a
+ * credential that an outside service (munged) signs for the calling process.
+ * Both are bound to one connection: they cover the target, the session and the
+ * caller's endpoint, and prove nothing anywhere else.
  *
- * Credentials have a real form (auth_munge) and a simulated one (auth_sim)
- * behind one table.
+ * Credentials have a real driver (auth_munge) and a simulated one (auth_sim).
  *
  * Threads  a checker belongs to one thread, and never blocks it; the rest is
- * pure or says so. Failure  texts have room for AUTH_TEXT_MAX bytes and name
- * object and cause.
+ *          pure or says so.
+ * Failure  error texts need AUTH_TEXT_MAX bytes, and name object and cause.
  */
 #ifndef CAPSTAN_AUTH_H
 #define CAPSTAN_AUTH_H
@@ -31,18 +30,18 @@
 #define AUTH_CREDENTIAL_MAX 2048u
 
 enum auth_kind {
-    AUTH_NONE,   /* callers are who they say */
-    AUTH_SECRET, /* all who join prove the secret */
-    AUTH_MUNGE,  /* or who they are */
+    AUTH_NONE,   /* callers are believed without proof */
+    AUTH_SECRET, /* every caller proves the secret */
+    AUTH_MUNGE,  /* callers prove the secret or their identity */
 };
 
-/** Its word in cluster files. */
+/** Return the name that cluster files use for this kind. */
 const char *auth_kind_name(enum auth_kind kind);
 
-/** @return false if there is no such word. */
+/** Look up a kind by its name. @return false if the name is unknown. */
 bool auth_kind_find(const char *name, enum auth_kind *kind_out);
 
-/* What a proof is good for. */
+/* The connection to which a proof or a credential is bound. */
 struct auth_bond {
     uint64_t cluster;
     uint64_t client;  /* random, the caller's */
@@ -67,24 +66,29 @@ struct auth_secret {
 int auth_secret_read(const char *path, struct auth_secret *secret_out,
                      char *text);
 
-/** Make a file with a new random secret, mode 0600. What is there stays.
- *  @return 0, -EEXIST, or another errno. */
+/**
+ * Create a file with a new random secret, mode 0600. An existing file is kept.
+ * @return 0, -EEXIST, or another errno.
+ */
 int auth_secret_make(const char *path);
 
-/* Each side proves with words of its own, so that neither can be sent back. */
+/*
+ * The side that gives a proof. Proofs differ by side, so that neither can be
+ * reflected back to its sender.
+ */
 enum auth_side { AUTH_CALLER, AUTH_SERVER };
 
 void auth_prove(const struct auth_secret *secret, const struct auth_bond *bond,
                 enum auth_side side, uint8_t proof_out[AUTH_PROOF_SIZE]);
 
-/** In a time that does not depend on the proof. */
+/** True if the proof is correct. Compares in constant time. */
 bool auth_is_proven(const struct auth_secret *secret,
                     const struct auth_bond *bond, enum auth_side side,
                     const uint8_t proof[AUTH_PROOF_SIZE]);
 
 #define AUTH_PASSWORD_SIZE 65u
 
-/** The password of the cluster's user in etcd: 64 hexadecimal digits. */
+/** Derive the password of the cluster's etcd user: 64 hexadecimal digits. */
 void auth_etcd_password(const struct auth_secret *secret,
                         char password_out[AUTH_PASSWORD_SIZE]);
 
@@ -92,48 +96,62 @@ void auth_etcd_password(const struct auth_secret *secret,
 
 struct auth_checker;
 
-/** The end of a check. rc is 0 with the caller's identity, its groups as this
- *  machine knows them; or -EACCES (not a credential of this bond, expired, used
- *  before) or -ERR_BUSY (the service is silent: ask again later, with a new
- *  credential, for this one may be used up), with a text. */
+/**
+ * Callback with the result of a credential check. rc is one of:
+ * - 0, with the caller's identity, and its groups as this machine knows them;
+ * - -EACCES, with a text: the credential is not for this bond, has expired, or
+ *   was used before;
+ * - -ERR_BUSY, with a text: the service does not answer. Retry later with a new
+ *   credential, because this one may be used up.
+ */
 typedef void auth_done_fn(void *ctx, uint64_t id, int rc,
                           const struct cred *identity, const char *text);
 
 struct auth_driver {
-    /** A credential of the calling process. May block for some ms, or seconds
-     * if the service is away. @return 0, -EACCES, -ENOTSUP (not built in), with
-     * a text.
-     * @param room  AUTH_CREDENTIAL_MAX suffices. */
+    /**
+     * Create a credential for the calling process. May block for some ms, or
+     * for seconds if the service is down.
+     * @param room  AUTH_CREDENTIAL_MAX suffices.
+     * @return 0; -EACCES or -ENOTSUP (not built in), with a text.
+     */
     int (*encode)(const struct auth_bond *bond, uint8_t *credential,
                   size_t room, size_t *len_out, char *text);
 
-    /** @param wake  called from any thread, check()'s own included, when poll()
-     *               has work; must not call the checker. Not called any more
-     *               once destroy() has returned.
-     *  @return 0, -ENOMEM, -ENOTSUP, -EAGAIN (no thread). */
+    /**
+     * Create a checker.
+     * @param wake  called from any thread, check()'s own included, when poll()
+     *              has work; must not call the checker. Not called any more
+     *              once destroy() has returned.
+     * @return 0, -ENOMEM, -ENOTSUP, -EAGAIN (no thread).
+     */
     int (*create)(void (*wake)(void *ctx), void *ctx,
                   struct auth_checker **checker_out);
     void (*destroy)(struct auth_checker *checker);
 
-    /** Begin a check; all is copied. @return 0, or -ERR_BUSY: too many wait. */
+    /**
+     * Start a check. The arguments are copied.
+     * @return 0, or -ERR_BUSY if the queue is full.
+     */
     int (*check)(struct auth_checker *checker, uint64_t id,
                  const struct auth_bond *bond, const uint8_t *credential,
                  size_t len);
 
-    /** Tell of checks that have ended. @return how many. */
+    /** Call done() for each finished check. @return how many. */
     int (*poll)(struct auth_checker *checker, auth_done_fn *done, void *ctx);
 };
 
 extern const struct auth_driver auth_munge;
 
-/* Believes what a caller says: whom auth_sim_be() has named. */
+/* Simulated driver: accepts the identity that auth_sim_be() has set. */
 extern const struct auth_driver auth_sim;
 
-/** Whom auth_sim's encode() speaks for, until it is changed; a copy is kept.
- *  NULL: nobody, encode() fails with -EACCES. */
+/**
+ * Set the identity that auth_sim's encode() uses from now on; it is copied.
+ * With NULL, encode() fails with -EACCES.
+ */
 void auth_sim_be(const struct cred *identity);
 
-/* Forms embed this first. */
+/* Base of every driver's checker, which embeds it first. */
 struct auth_checker {
     const struct auth_driver *driver;
 };

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A bond as bytes: what proofs and credentials cover. A head of fixed size,
- * little-endian, then the endpoint's name to its end, so that no two bonds have
- * the same bytes. A word at the front says what the bytes are for.
+ * The encoding of a bond, which proofs and credentials cover: a little-endian
+ * header of fixed size, then the endpoint's name, so that no two bonds have the
+ * same bytes. A word at the front says what the bytes are used for.
  *
  * Threads  pure; any.
  * Failure  none.
@@ -42,7 +42,7 @@ static inline struct bond_head bond_head(const struct auth_bond *bond,
     return head;
 }
 
-/** What a credential carries in place of the bond. */
+/** Compute the hash that a credential carries in place of the bond. */
 void bond_hash(const struct auth_bond *bond, uint8_t hash_out[BOND_HASH_SIZE]);
 
 #endif

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Checks stand in a ring, and three counts say how far they are: given by the
- * owner, judged by the thread, told to the owner. Each slot belongs to whoever
- * moves the next count past it, so only counts are shared.
+ * Checks are kept in a ring buffer with three counters: `given` (submitted by
+ * the owner), `judged` (verified by the thread) and `told` (reported to the
+ * owner). A slot belongs to the thread that moves the next counter past it, so
+ * only the counters are shared.
  *
  * The lock: `mutex` guards given, is_ended and calls of wake(); it is never
- * held while a judge works. `told` is the owner's alone.
+ * held during judge(). Only the owner uses `told`.
  */
 #include "auth/checker.h"
 
@@ -74,7 +75,10 @@ static void decide(const struct checker *self, struct check *check)
                                   &check->identity, check->text);
 }
 
-/* Each of those that wait would wait for the silent service as long again. */
+/*
+ * Fail all queued checks with the result of `busy`, since each would wait as
+ * long again for the silent service. @return the new value of `judged`.
+ */
 static uint64_t answer_waiting(struct checker *self, const struct check *busy,
                                uint64_t from)
 {
@@ -87,7 +91,7 @@ static uint64_t answer_waiting(struct checker *self, const struct check *busy,
     return from;
 }
 
-/* With the mutex held. */
+/* Verify the next credential. Called with the mutex; drops it meanwhile. */
 static void judge_next(struct checker *self)
 {
     uint64_t next = self->judged;

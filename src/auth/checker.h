@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the checkers of all drivers have in common: a bounded queue of checks,
- * judged in their order by a thread, or at once. A driver brings the judge.
+ * The checker that all drivers share: a bounded queue of credentials, verified
+ * in order by a thread, or inline. A driver supplies the function that verifies
+ * one, the judge.
  *
  * Threads  as auth.h says; the judge runs on the checker's thread, if it has
  *          one, with all signals blocked.
@@ -12,11 +13,12 @@
 
 #include "auth/bond.h"
 
-/* Who made this credential?
+/*
+ * Verify a credential, and return the identity of its creator.
  *
- * @param credential  1 to AUTH_CREDENTIAL_MAX bytes, and a zero behind them.
- * @return 0 with the identity; -EACCES or -ERR_BUSY with a text. While a
- *         service is silent, all that wait get the same answer, unjudged.
+ * @param credential  1 to AUTH_CREDENTIAL_MAX bytes, followed by a NUL.
+ * @return 0 with the identity; -EACCES or -ERR_BUSY with a text. After
+ *         -ERR_BUSY, all queued checks get the same result without a call.
  */
 typedef int checker_judge_fn(const uint8_t bond[BOND_HASH_SIZE],
                              const uint8_t *credential, size_t len,
@@ -28,12 +30,15 @@ struct checker_kind {
     bool has_thread; /* the judge may block */
 };
 
-/** As create() of struct auth_driver. */
+/** Create a checker, as create() of struct auth_driver. */
 int checker_create(const struct checker_kind *kind, void (*wake)(void *ctx),
                    void *ctx, struct auth_checker **checker_out);
 
-/* These fill a driver's table as they are. destroy() does not wait for a judge
- * that blocks: its thread ends by itself, and wakes nobody any more. */
+/*
+ * Implement destroy(), check() and poll() of struct auth_driver. destroy() does
+ * not wait for a blocked judge(): its thread exits by itself, and no longer
+ * calls wake().
+ */
 void checker_destroy(struct auth_checker *checker);
 int checker_check(struct auth_checker *checker, uint64_t id,
                   const struct auth_bond *bond, const uint8_t *credential,

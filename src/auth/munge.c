@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Credentials of munged, whose payload is the bond's hash.
+ * The munge driver: credentials of munged, whose payload is the bond's hash.
  *
- * How long libmunge 0.5 waits: not at all if there is no socket, 2 s if none
- * listens on it, 10 s (five times 2 s) for a munged that takes a request and
+ * libmunge 0.5 fails at once if there is no socket, after 2 s if nothing
+ * listens on it, and after 10 s (five times 2 s) if munged takes a request and
  * does not answer. It writes to the socket without MSG_NOSIGNAL.
  *
- * Possible failure modes are munged's codes: those that judge a credential are
- * final, those of the way to munged are -ERR_BUSY. Groups come from the user
- * database of this machine; a user that it does not have is in none.
+ * Possible failure modes are munged's codes: a rejected credential is final,
+ * and a failure to reach munged is -ERR_BUSY. Groups come from the user
+ * database of this machine; an unknown user has none.
  */
 #include "auth/checker.h"
 
@@ -27,7 +27,7 @@
 
 #define USER_BYTES_MAX 16384u /* of one entry of the user database */
 
-/* @return NULL if there is no memory. */
+/* Create a context for the configured socket. @return NULL without memory. */
 static munge_ctx_t context_create(void)
 {
     const char *socket = env_text(ENV_MUNGE_SOCKET);
@@ -40,7 +40,7 @@ static munge_ctx_t context_create(void)
     return NULL;
 }
 
-/* In munge's own words. */
+/* Copy munge's message for the error into `text`. */
 static void say(munge_ctx_t context, munge_err_t error, char *text)
 {
     const char *words = context != NULL ? munge_ctx_strerror(context) : NULL;
@@ -49,7 +49,7 @@ static void say(munge_ctx_t context, munge_err_t error, char *text)
              words != NULL ? words : munge_strerror(error));
 }
 
-/* Block SIGPIPE. @return was one pending? */
+/* Block SIGPIPE. @return true if one was pending already. */
 static bool pipe_signal_hold(sigset_t *before_out)
 {
     sigset_t pipe_signal, pending;
@@ -60,7 +60,7 @@ static bool pipe_signal_hold(sigset_t *before_out)
     return sigpending(&pending) == 0 && sigismember(&pending, SIGPIPE) == 1;
 }
 
-/* Take the one that came since, and let others through again. */
+/* Discard a SIGPIPE that was raised meanwhile, and restore the signal mask. */
 static void pipe_signal_release(const sigset_t *before, bool was_pending)
 {
     static const struct timespec at_once;
@@ -115,7 +115,7 @@ static int encode(const struct auth_bond *bond, uint8_t *credential,
     return error == EMUNGE_SUCCESS ? 0 : -EACCES;
 }
 
-/* Is it the way to munged that failed, not the credential? */
+/* True if munged could not be asked, so that the credential may be valid. */
 static bool is_silence(munge_err_t error)
 {
     return error == EMUNGE_SOCKET || error == EMUNGE_TIMEOUT ||
@@ -147,8 +147,10 @@ static int decode(const uint8_t bond[BOND_HASH_SIZE], const char *credential,
     return rc;
 }
 
-/* The user's name. @return false if there is none; *rc_out tells of a database
- * that does not answer. */
+/*
+ * Look up a user by uid. @return false if none is found; *rc_out is then
+ * -ERR_BUSY if the database failed.
+ */
 static bool find_user(uid_t uid, struct passwd *user, char *bytes, int *rc_out)
 {
     struct passwd *found = NULL;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* auth_munge of a build without libmunge: nothing can be made or checked. */
+/* auth_munge for a build without libmunge: operations fail with -ENOTSUP. */
 #include "auth/auth.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A pass on the wire: 24 bytes of facts, little-endian, and 16 of SipHash-2-4
- * over them.
+ * A pass on the wire: 24 bytes of fields, little-endian, and 16 bytes of
+ * SipHash-2-4 over them.
  */
 #include "auth/pass.h"
 

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The cluster's secret: a file, the key made of it, and proofs of the key.
+ * The cluster's secret: a file, the key derived from it, and proofs of the key.
  *
  * The key is the BLAKE2b hash of all of the file's bytes, a newline at the end
- * included. A proof is HMAC-SHA-256 (RFC 2104) of the bond's bytes.
+ * included. A proof is HMAC-SHA-256 (RFC 2104) of the bond's bytes. The
+ * password for etcd is the keyed BLAKE2b hash of a fixed string.
  *
- * The password for etcd is the BLAKE2b hash, with this key, of a word of its
- * own.
- *
- * A new file is written under another name and then linked to its own, so that
- * nobody reads half of it and of two makers one wins.
+ * A new file is written under a temporary name and then linked into place, so
+ * that readers never see a partial file, and only one of two creators succeeds.
  */
 #include "auth/bond.h"
 
@@ -33,7 +31,7 @@
 static_assert(AUTH_SECRET_SIZE == crypto_auth_hmacsha256_KEYBYTES, "a key");
 static_assert(AUTH_PROOF_SIZE == crypto_auth_hmacsha256_BYTES, "a proof");
 
-/* @return code, always. */
+/* Format an error text about the secret's file. @return code. */
 static int __attribute__((format(printf, 4, 5)))
 refuse(const char *path, int code, char *text, const char *format, ...)
 {
@@ -62,7 +60,7 @@ static int check_mode(const char *path, int fd, char *text)
     return 0;
 }
 
-/* Read what fits. @return bytes, or a negative code. */
+/* Read to the end of the file, or `room` bytes. @return bytes, or -errno. */
 static ssize_t read_whole(int fd, uint8_t *data, size_t room)
 {
     size_t len = 0;
@@ -111,7 +109,10 @@ int auth_secret_read(const char *path, struct auth_secret *secret_out,
     return rc;
 }
 
-/* Random digits and a newline, for people copy them between machines. */
+/*
+ * Write and sync a random secret. It is a line of hexadecimal digits, because
+ * people copy it between machines.
+ */
 static int write_random(int fd)
 {
     uint8_t random[AUTH_SECRET_SIZE];

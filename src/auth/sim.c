@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Credentials without a service: whom the caller names, beside the bond's hash.
- * Checks end at once, on the calling thread.
+ * Simulated credentials: the identity that the caller claims, and the bond's
+ * hash. Checks finish at once, on the calling thread.
  */
 #include "auth/checker.h"
 
