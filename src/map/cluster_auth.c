@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Who may join a cluster, and act for others: the fields `auth`, `secret`,
- * `admins` and `root_squash` of a cluster file.
+ * Parses the fields `auth`, `secret`, `admins` and `root_squash` of a cluster
+ * file, which say which users may join and act for others.
  *
  * A secret without `auth` is refused, for it would protect nothing.
  */
@@ -28,7 +28,7 @@ static int check_kind(const struct cluster_source *source, const char *text,
                           "'%.64s' is neither none, secret nor munge", text);
 }
 
-/* A relative path starts in the cluster file's directory. */
+/* Resolve the secret's path, relative to the cluster file's directory. */
 static int check_secret(const struct cluster_source *source, const char *path,
                         char **secret_out)
 {
@@ -47,8 +47,11 @@ static int check_secret(const struct cluster_source *source, const char *path,
     return 0;
 }
 
-/* Clients read the file too, on hosts that need not know an administrator:
- * there he is nobody. The server says so. */
+/*
+ * Look up an administrator's uid. An unknown name gives CLUSTER_NOBODY, because
+ * clients read the file too, on hosts that need not know that user. The server
+ * reports such names.
+ */
 static int find_user(const struct cluster_source *source, const char *path,
                      const char *name, uint32_t *uid_out)
 {

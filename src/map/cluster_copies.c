@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Copies in a cluster file: each is of a target that there is, no two of one
- * target lie on the same server unless one replaces the other, and each has a
- * number of its own. Those without one get the lowest that are free, the
- * target's own entry first. And the directories in which copies come and go.
+ * Checks the copies in a cluster file, and the directories for new and
+ * discarded ones. Each copy belongs to an existing target and has a unique
+ * number. Two copies of a target share a server only if one replaces the other.
+ * Copies without a number get the lowest free ones, the target's own entry
+ * first.
  */
 #include "map/cluster_raw.h"
 
@@ -15,7 +16,7 @@
 
 #include "base/mem.h"
 
-/* The entry in the list of targets, which others see as constant. */
+/* Return a target's entry for modification; cluster_target() gives it const. */
 static struct cluster_target *entry_of(const struct cluster *cluster,
                                        uint16_t id)
 {
@@ -151,8 +152,10 @@ int cluster_list_add(char ***list, unsigned *count, const char *text)
     return 0;
 }
 
-/* Without `directory` new copies lie beside the first entry, unless that is a
- * device's. */
+/*
+ * Add a server's first disk for new copies: its `directory`, or else the parent
+ * of its first entry's directory, unless that entry has a device.
+ */
 static int take_first_disk(const struct raw_server *raw,
                            struct cluster_server *server)
 {

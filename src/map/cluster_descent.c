@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which of two maps may follow the other. Commands drop a copy only when another
- * has its data. A file that somebody has edited proves nothing of the kind, so it
+ * Decides which of two maps may follow the other. Commands drop a copy only
+ * when another has its data. A hand-edited file gives no such guarantee, so it
  * must keep every copy where it is.
  */
 #include "map/cluster.h"
@@ -9,8 +9,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Versions of a restored cluster begin at its time in nanoseconds, rounded down
- * to seconds. No person raises one so far. */
+/*
+ * Versions of a restored cluster begin at the time of the restore in
+ * nanoseconds, rounded down to seconds. Versions raised by hand stay far below.
+ */
 #define INCARNATION_STEP 1000000000u
 #define INCARNATION_FIRST 1000000000u /* in 2001 */
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Put a copy of a target elsewhere, or change the servers, in the text of the
- * cluster map.
+ * Edits the text of the cluster map: moves copies, and changes the servers.
  *
- * The text is read as any cluster file, its strings are changed, and it is
- * written anew: what it does not say stays unsaid, comments at its head stay,
- * others go. The result is read once more, so that no edit breaks a rule.
+ * The text is parsed as any cluster file, its strings are changed, and it is
+ * written again. Omitted fields stay omitted; comments at its head are kept,
+ * others are lost. The result is parsed once more, so that no edit breaks a
+ * rule.
  *
  * Each target must have one entry in some server's list `targets`. If that one
  * is removed, the entry of another copy moves there from `copies`.
@@ -26,7 +26,7 @@
 #define PORT_MIN 1024u
 #define ENTRY_TEXT_MAX 4200 /* of a directory */
 
-/* Where an entry stands. */
+/* The position of an entry in a server's lists. */
 struct spot {
     struct raw_server *server;
     bool is_copy; /* in its list `copies` */
@@ -55,7 +55,7 @@ static int set_text(char **at, const char *text)
     return 0;
 }
 
-/* NULL takes the field away. */
+/* Set a field, or remove it if `text` is NULL. */
 static int set_optional(char **at, const char *text)
 {
     if (text != NULL)
@@ -79,7 +79,7 @@ static struct raw_target *entry_at(const struct spot *spot)
                          : &spot->server->targets[spot->index];
 }
 
-/* All copies of a target, its own entry first. @return how many. */
+/* Find all copies of a target, its own entry first. @return how many. */
 static unsigned find_all(const struct cluster_editor *editor, uint16_t target,
                          struct spot spots[COPIES_MAX + 1])
 {
@@ -99,7 +99,10 @@ static unsigned find_all(const struct cluster_editor *editor, uint16_t target,
     return n;
 }
 
-/* The numbers that follow from the order must outlive a change of it. */
+/*
+ * Write out the copy numbers that follow from the order of the entries, so that
+ * they survive a change of that order.
+ */
 static int write_numbers(const struct cluster_editor *editor,
                          const struct cluster *cluster)
 {
@@ -134,7 +137,7 @@ static int append(struct raw_target **list, unsigned *count,
     return 0;
 }
 
-/* The strings are the caller's from now on. */
+/* Remove an entry from its list. The caller owns its strings. */
 static struct raw_target cut(const struct spot *spot)
 {
     struct raw_target *list =
@@ -174,8 +177,10 @@ static const struct raw_target *first_entry(const struct raw_server *server)
                                       : NULL;
 }
 
-/* Where the server's copies lie. @return NULL: that is not known, or it is a
- * device's directory; or no memory. The caller frees it. */
+/*
+ * Return the parent directory of the server's copies; the caller frees it.
+ * @return NULL if it is unknown or a device's directory, or without memory.
+ */
 static char *find_parent(const struct raw_server *server)
 {
     const struct raw_target *beside = first_entry(server);
@@ -192,7 +197,7 @@ static char *find_parent(const struct raw_server *server)
     return parent;
 }
 
-/* Its number may be given to another copy. */
+/* Clear the references to a removed copy, since its number may be reused. */
 static void forget_replaced(const struct cluster_editor *editor,
                             const struct cluster_edit *edit)
 {
@@ -255,7 +260,10 @@ static int remove_copy(struct cluster_editor *editor, const struct cluster_edit 
     return rc;
 }
 
-/* After the highest one: a number is used again as late as can be. */
+/*
+ * Choose a new copy's number: the next free one after the highest, so that
+ * numbers are reused as late as possible.
+ */
 static unsigned choose_number(const struct cluster_editor *editor,
                               const struct spot *spots, unsigned n)
 {
@@ -275,7 +283,7 @@ static unsigned choose_number(const struct cluster_editor *editor,
     return number % COPIES_MAX;
 }
 
-/* With a name that is never used again. */
+/* Choose a new copy's directory, with a name that is never reused. */
 static int choose_directory(struct cluster_editor *editor,
                             const struct raw_server *server,
                             const struct cluster_edit *edit,
@@ -294,7 +302,7 @@ static int choose_directory(struct cluster_editor *editor,
     return 0;
 }
 
-/* Does another entry of this node, etcd or metrics have the port? */
+/* True if etcd, or an entry or the metrics of this node, use the port. */
 static bool is_taken(const struct raw_cluster *raw, const char *node,
                      unsigned port)
 {
@@ -361,7 +369,7 @@ static void choose_service(const struct cluster_editor *editor,
     snprintf(service, 64, "%u", port);
 }
 
-/* @return NULL: refused. */
+/* Find a server by name. @return NULL, with the error text set, if unknown. */
 static struct raw_server *find_server(struct cluster_editor *editor, const char *name)
 {
     for (unsigned i = 0; i < editor->raw->servers_count; i++)
@@ -536,7 +544,10 @@ static int add_range(struct raw_cluster *raw, struct members_range range)
     return cluster_list_add(&raw->generations, &raw->generations_count, text);
 }
 
-/* A file names its first generation only when there is a second one. */
+/*
+ * Add a generation. The second one also adds the first, which a file with only
+ * one leaves out.
+ */
 static int add_generation(struct cluster_editor *editor, const struct cluster_edit *edit)
 {
     int rc = editor->raw->generations_count == 0
@@ -546,9 +557,7 @@ static int add_generation(struct cluster_editor *editor, const struct cluster_ed
     return rc != 0 ? rc : add_range(editor->raw, edit->range);
 }
 
-/*
- * The whole.
- */
+/* Whole maps. */
 
 static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
 {
@@ -710,7 +719,7 @@ int cluster_edit(const struct cluster *cluster,
     return rc;
 }
 
-/* What comes after the comments. */
+/* Return the text behind the leading comment lines. */
 static const char *skip_comments(const char *text)
 {
     while (*text == '#') {
@@ -720,7 +729,10 @@ static const char *skip_comments(const char *text)
     return text;
 }
 
-/* Without an edit, what differs in form alone is written alike. */
+/*
+ * True if two maps differ at most in form. Rewriting both without an edit
+ * normalizes them.
+ */
 static bool is_same(const struct cluster *a, const struct cluster *b)
 {
     char ignored[CLUSTER_TEXT_MAX], *as = NULL, *bs = NULL;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which targets take a directory's names and a new file's stripes.
+ * Generations decide which targets get a directory's names and a new file's
+ * stripes.
  *
  * Names never move. So each time that targets are added a generation begins,
  * with a range of targets of its own. A directory keeps the range of the
@@ -13,7 +14,7 @@
 
 #include <stdio.h>
 
-/* @return the place of a target that there is, in the list of all. */
+/* Return the index of an existing target in the list of all. */
 static unsigned index_of(const struct cluster *cluster, uint16_t id)
 {
     unsigned at = 0;
@@ -91,7 +92,10 @@ static const struct cluster_generation *newest(const struct cluster *cluster)
     return &cluster->generations[members_generation(&cluster->members)];
 }
 
-/* A counter may have run beyond the newest generation: then none follows. */
+/*
+ * Return a directory's generation. An inode counter may have overrun the newest
+ * generation; it then counts as that one, and no further one can be added.
+ */
 static const struct cluster_generation *of_dir(const struct cluster *cluster,
                                                uint64_t dir)
 {

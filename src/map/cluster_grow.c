@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * More targets: each goes to the disk that has the fewest so far, and gets as
- * many copies as all old targets have, on other hosts.
+ * Adds targets to a cluster. Each goes to the disk that has the fewest so far,
+ * and gets as many copies as all old targets have, on other hosts.
  */
 #include "map/cluster.h"
 
@@ -79,7 +79,10 @@ static bool is_better(const struct disk *a, const struct disk *b, bool is_first)
     return is_first && a->nprimaries < b->nprimaries;
 }
 
-/* @return false: each disk is on a host that has a copy of the target. */
+/*
+ * Put one copy of a new target on the least used disk.
+ * @return false if every disk is on a host that has a copy of the target.
+ */
 static bool place(struct grower *grower, uint16_t target, bool is_first)
 {
     const struct cluster_server *servers = grower->cluster->servers;

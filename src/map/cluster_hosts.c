@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A host is a machine, however its servers spell its address.
+ * Finds which servers share a machine, however they spell its address.
  */
 #include "map/cluster.h"
 
@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* @return NULL: it has no address. */
+/* Resolve a node's name. @return NULL if it has no address. */
 static struct addrinfo *look_up(const char *node)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -56,7 +56,10 @@ static bool has_own_address(const struct addrinfo *list)
     return has;
 }
 
-/* On Debian a machine's own name leads to 127.0.1.1. */
+/*
+ * True if two lists of addresses name the same machine. Loopback matches this
+ * machine's other addresses, because Debian resolves its own name to 127.0.1.1.
+ */
 static bool overlap(const struct addrinfo *a, const struct addrinfo *list)
 {
     if (a != NULL && list != NULL &&
@@ -96,7 +99,10 @@ bool cluster_is_own_node(const char *node)
     return is_own;
 }
 
-/* Without memory, and for a name without an address, the spelling decides. */
+/*
+ * Group the servers by host. Compares the names as text if memory is short or a
+ * name does not resolve.
+ */
 void cluster_hosts(const struct cluster *cluster, unsigned *hosts_out)
 {
     const struct cluster_server *servers = cluster->servers;

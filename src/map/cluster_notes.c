@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The part of a map that stands in comments at the head of its text. Release 0.3
- * refuses fields that it does not know, and its `capstan up` reads these very
- * lines, so their form is frozen.
+ * Reads and writes the part of a map that is kept in comments at the head of
+ * its text. Release 0.3 refuses unknown fields, and its `capstan up` reads
+ * these very lines, so their form is frozen.
  */
 #include "map/cluster_raw.h"
 
@@ -26,13 +26,13 @@ static const char *next_line(const char *line)
     return line + (*line == '\n');
 }
 
-/* What follows these words in the line, or NULL. */
+/* Return the rest of a line that begins with `words`, or else NULL. */
 static const char *behind(const char *line, const char *words)
 {
     return strncmp(line, words, strlen(words)) == 0 ? line + strlen(words) : NULL;
 }
 
-/* sscanf() would read on into the next line. */
+/* Copy one line, since sscanf() would read on into the next. */
 static void copy_line(char note[NOTE_MAX], const char *line)
 {
     size_t len = strcspn(line, "\r\n");

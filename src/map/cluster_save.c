@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Replace a cluster file: written beside its name, synced, renamed.
+ * Replaces a cluster file atomically: write a temporary file, sync, rename.
  */
 #include "map/cluster.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A cluster file from its strings, each in single quotes; a map of version 0 has
- * some without, as people write it. `capstan up` of release 0.3 reads the file by
- * lines, so their form stays.
+ * Writes a cluster file from its strings, each in single quotes; a map of
+ * version 0 has some without, as people write it. `capstan up` of release 0.3
+ * reads the file by lines, so their form must stay.
  */
 #include "map/cluster_raw.h"
 
@@ -29,7 +29,7 @@ static void put_text(struct writer *writer, const char *text)
     putc('\'', writer->out);
 }
 
-/* One that was not given is left out. */
+/* Write a field, unless `text` is NULL. */
 static void put_field(struct writer *writer, const char *head, const char *text)
 {
     if (text == NULL)
@@ -39,7 +39,10 @@ static void put_field(struct writer *writer, const char *head, const char *text)
     putc('\n', writer->out);
 }
 
-/* In a first map, letters and digits stand between these marks. */
+/*
+ * Write a field. In a map of version 0, a value of lower-case letters and
+ * digits is enclosed in `mark` instead of single quotes.
+ */
 static void put_word(struct writer *writer, const char *head, const char *text,
                      const char *mark)
 {

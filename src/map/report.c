@@ -7,7 +7,9 @@
 
 #include "base/hash.h"
 
-/* Names may be longer than keys. */
+/*
+ * Build a server's key from a hash of its name, which itself may be too long.
+ */
 void report_key(const char *server, char key[REPORT_KEY_MAX])
 {
     snprintf(key, REPORT_KEY_MAX, "servers/%016" PRIx64,

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a server tells of its disks. A server without copies has no port, so this
- * goes through the registry: a command changes the key REPORT_CALL, and each
- * server that runs answers in a key of its own.
+ * Disk reports of servers. A server without copies has no port, so reports go
+ * through the registry: a command changes the key REPORT_CALL, and each running
+ * server answers in a key of its own.
  *
  *     call 17 version 5 tidy 1
  *     TARGET COPY DEVICE TOTAL FREE BYTES      a line for each place
@@ -28,7 +28,10 @@ struct report {
     bool is_tidy;     /* the discards of that map are deleted */
 };
 
-/* The directory of a copy, or one for new copies. Missing ones are left out. */
+/*
+ * One directory in a report: that of a copy, or one for new copies. Missing
+ * directories are left out.
+ */
 struct report_place {
     unsigned target; /* 0: it is the server's disks[copy] */
     unsigned copy;
@@ -43,10 +46,13 @@ void report_print(FILE *out, const struct report *report);
 void report_print_place(FILE *out, const struct report_place *place);
 void report_print_host(FILE *out, uint64_t host);
 
-/** The machine that a whole report names, or 0. */
+/** Return the host number in the text of a report, or 0 if it has none. */
 uint64_t report_host(const char *text);
 
-/** Read the head, or the next place. @return the rest; NULL: there is none. */
+/**
+ * Parse the first line of a report, or its next directory.
+ * @return the remaining text, or NULL if there is no such line.
+ */
 const char *report_parse(const char *text, struct report *report_out);
 const char *report_parse_place(const char *text, struct report_place *place_out);
 

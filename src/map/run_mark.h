@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Marks that tell of which time a copy's directory is. They are empty
- * directories, among the objects so that every release deletes them with these:
+ * Run marks show from which run of its server a copy's directory dates. They
+ * are empty directories, among the objects so that every release deletes them
+ * with these:
  *
  *     DIRECTORY/objects/run-ID          renamed at each start of the server
- *     DIRECTORY/objects/restored-TIME   from `capstan restore` to the next
- * start
+ *     DIRECTORY/objects/restored-TIME   from `capstan restore` until the next
+ *                                       start
  *
  * All directories of a server have the same run, and a backup that is unpacked
  * over later files leaves two. Servers before 0.5 ignore the marks.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A setting is compared by a sum of its value, which is the same on all hosts.
- * The path of the secret is none: each host may keep it elsewhere.
+ * Settings are compared by a hash of their value, which is the same on all
+ * hosts. The path of the secret is not compared: each host may keep it
+ * elsewhere.
  */
 #include "map/settings.h"
 
@@ -17,7 +18,7 @@
 #define NOTE_TAIL ", %s had the sum %016" PRIx64 "\n"
 #define NAME_MAX_BYTES 128
 
-/* Called for a setting whose sum is another in the older text. */
+/* Callback for a setting whose hash differs between the two maps. */
 typedef void differ_fn(void *ctx, const char *name, uint64_t old_sum);
 
 struct comparison {
@@ -30,7 +31,7 @@ static uint64_t sum_text(const char *text)
     return text != NULL ? hash_name(1, text, strlen(text)) : 0;
 }
 
-/* The order does not count. */
+/* Hash a list, regardless of its order. */
 static uint64_t sum_list(char *const *list, unsigned count)
 {
     uint64_t sum = 0;
@@ -40,7 +41,7 @@ static uint64_t sum_list(char *const *list, unsigned count)
     return sum;
 }
 
-/* By their names, since hosts may know different users. */
+/* Hash the admins by name, since hosts may know different users. */
 static uint64_t sum_admins(const struct cluster *cluster)
 {
     char ignored[CLUSTER_TEXT_MAX];
@@ -62,7 +63,10 @@ static void compare(const struct comparison *how, const char *name,
         how->differ(how->ctx, name, old_sum);
 }
 
-/* A file may leave out what only servers need, or what came later. */
+/*
+ * Compare a setting only if the older text has it: a file may leave out what
+ * only servers need, or what came later.
+ */
 static void compare_given(const struct comparison *how, const char *name,
                           uint64_t old_sum, uint64_t new_sum)
 {

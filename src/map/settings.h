@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The settings of a map: what it says besides where copies lie.
+ * Compares the settings of maps: their fields other than the places of copies.
  *
  * A cluster file may lag behind the map, but one that somebody has edited in
  * vain is a fault. To tell the two apart, the map keeps a comment for each
@@ -16,18 +16,26 @@
 
 #include "map/cluster.h"
 
-/** Does a file give this setting a value that the map neither has nor had?
- *  @param name  "auth", "admins", "root_squash", ... */
+/**
+ * True if the file gives this setting a value that the map neither has nor had.
+ * @param name  "auth", "admins", "root_squash", ...
+ */
 bool settings_ignore(const struct cluster *map, const struct cluster *file,
                      const char *name);
 
-/** The same for any setting, and for the places of copies if the file claims to
- *  be as new as the map. @param names  CLUSTER_TEXT_MAX bytes: which. */
+/**
+ * True if settings_ignore() holds for any setting, or if the places of copies
+ * differ though the file claims to be as new as the map.
+ * @param names  CLUSTER_TEXT_MAX bytes: set to the list of what differs.
+ */
 bool settings_find_ignored(const struct cluster *map,
                            const struct cluster *file, char *names);
 
-/** Add the comments to the text of the map that follows `before`.
- *  @param next_inout  allocated, and replaced. @return 0, -EINVAL or -ENOMEM.
+/**
+ * Append a comment for each changed setting to the text of the map that follows
+ * `before`.
+ * @param next_inout  allocated; freed and replaced on success.
+ * @return 0, -EINVAL or -ENOMEM.
  */
 int settings_note_changes(const struct cluster *before, char **next_inout);
 

@@ -56,11 +56,12 @@ static void path_on(const struct cluster *cluster,
              server->name, cluster->id);
 }
 
-/*
- * Whose a directory is.
- */
+/* The owner of a directory. */
 
-/* The server checks the file when it opens it: server/device/identity.h. */
+/*
+ * Read a directory's identity file. The server validates it later, when it
+ * opens the directory: server/device/identity.h.
+ */
 static void read_identity(const char *directory, struct stored_owner *owner)
 {
     char path[PATH_MAX];
@@ -142,7 +143,10 @@ struct search {
     struct cluster *newest;
 };
 
-/* Maps that have led here stay until the search ends. */
+/*
+ * Take the map stored at `path` if it is the newest so far. Older ones stay
+ * allocated until the search ends, since it may still walk them.
+ */
 static void look_at(struct search *search, const char *path)
 {
     struct cluster *found = NULL, *newest = search->newest;
@@ -164,8 +168,11 @@ static void look_at(struct search *search, const char *path)
     }
 }
 
-/* A disk's file is no part of a copy, and may outlive a restore of the copies. So
- * it counts only where the directories do not fit the map. */
+/*
+ * Look for stored maps in the directories that `map` names. A disk's own file
+ * counts only where those do not fit the map, because it is no part of a copy
+ * and may outlive a restore of the copies.
+ */
 static void look_by(struct search *search, const struct cluster *map)
 {
     const struct cluster_server *server = cluster_server(map, search->server);
@@ -237,7 +244,10 @@ static int put(const char *path, const struct cluster *cluster, unsigned copy,
     return rc;
 }
 
-/* @param named  the map that has `self`. */
+/*
+ * Store the map in a copy's directory, unless that belongs to another copy.
+ * @param named  the map that has `self`.
+ */
 static int put_in(const struct cluster *cluster, const struct cluster *named,
                   const struct cluster_target *self, char *text)
 {

@@ -25,7 +25,7 @@
 #define STORED_NAME "map"
 #define STORED_SERVER_MAX 256
 
-/* What a directory says of itself. */
+/* The owner of a directory, by its identity file and its stored map. */
 struct stored_owner {
     bool is_used;     /* it has the identity of a target */
     uint64_t cluster; /* by that identity */
@@ -36,30 +36,38 @@ struct stored_owner {
 
 void stored_owner(const char *directory, struct stored_owner *owner_out);
 
-/** Does a directory hold this copy's target, but as another copy of the map? */
+/**
+ * True if the directory holds this copy's target, but as a copy that the map
+ * gives to another server.
+ */
 bool stored_is_swapped(const struct cluster *cluster,
                        const struct cluster_target *self,
                        const struct stored_owner *owner);
 
-/** How many of a server's copies have their directories here.
- *  @param missing_out  set to one that has not, or NULL. */
+/**
+ * Count the copies of a server whose directories are present on this host.
+ * @param missing_out  set to a copy whose directory is missing, or NULL.
+ */
 unsigned stored_count(const struct cluster *cluster, const char *server,
                       const struct cluster_target **missing_out);
 
 /**
- * The newest map that a server has stored, by way of the directories that a file
- * names, and those that the maps there name.
+ * Find the newest map that a server has stored. Searches the directories that
+ * the cluster file names, then those that the maps found there name.
  *
- * @param name  of the file: a secret may lie beside it.
- * @return NULL: none. The caller owns it.
+ * @param name  path of the cluster file: a secret may lie beside it.
+ * @return the map, which the caller owns, or NULL if there is none.
  */
 struct cluster *stored_find(const struct cluster *file, const char *name,
                             const char *server);
 
-/** Store a map with a server's copies: those that it names, and those that the
- *  maps `before` it did. No later version is replaced.
- *  @param text  CLUSTER_TEXT_MAX bytes: the first failure.
- *  @return 0 or -errno; the other directories have it all the same. */
+/**
+ * Store a map in the directories of a server's copies, both those that it names
+ * and those that the maps in its `before` list named. Never replaces a later
+ * version.
+ * @param text  CLUSTER_TEXT_MAX bytes: describes a failure.
+ * @return 0 or -errno; the other directories get the map all the same.
+ */
 int stored_put(const struct cluster *cluster, const char *server, char *text);
 
 #endif
