@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The targets of the cluster that a store belongs to.
+ * Stores and checks the list of targets of the cluster that a store belongs to.
  *
  * The happy path: a new store has an empty list, made with its format; the
  * first start fills it in, and each later one finds the same, or a later
@@ -88,7 +88,10 @@ struct search {
     uint64_t stranger; /* a target that is named and not listed; 0: none */
 };
 
-/* The root's number has no target in it. */
+/*
+ * True if the target is listed, or is 0 as in the root's inode number.
+ * Otherwise records it in search->stranger.
+ */
 static bool is_listed(struct search *search, uint64_t target)
 {
     if (target == 0 || members_has(search->members, target))
@@ -105,7 +108,10 @@ static bool check_layout(struct search *search, const struct layout *layout)
     return true;
 }
 
-/* Damaged records are for fsck: they name nobody. */
+/*
+ * Check that a record names only listed targets. Damaged records pass: they are
+ * left to fsck.
+ */
 static bool look(void *ctx, const void *key, size_t key_len, const void *value,
                  size_t value_len)
 {
@@ -190,7 +196,11 @@ static int take(struct names *names, const struct members *members, bool is_olde
                    : names_begin_generation(names, members_generation(members));
 }
 
-/* Directories whose numbers tell a later generation would lose their names. */
+/*
+ * Store a later generation of the list. Refuses if inode numbers have overrun
+ * the stored generation, because directories with such numbers would lose their
+ * names.
+ */
 static int grow(struct names *names, const struct members *kept,
                 const struct members *members, bool is_older)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Origins of sealed files. One goes with its inode (names_inode_forget()).
+ * Stores the origins of sealed files. names_inode_forget() removes an origin
+ * with its inode.
  */
 #include "meta/names_private.h"
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The last batch that a store of names got from a primary with copies.
+ * The position of a name store: the last batch that it got from a primary with
+ * copies.
  *
  * Such a primary numbers its batches. It writes the number into its store in
  * the batch's own transaction, and so does every copy: two whole stores with
@@ -21,16 +22,16 @@ struct names_position {
     bool is_partial; /* a copy that does not have everything yet */
 };
 
-/** Read it; all 0 if the store has none. @return 0 or -EIO. */
+/** Read the position; all 0 if the store has none. @return 0 or -EIO. */
 int names_position_get(struct kv *kv, struct names_position *position_out);
 
-/** Write it, in the open transaction. */
+/** Write the position, in the open transaction. */
 int names_position_put(struct kv *kv, const struct names_position *position);
 
-/** Remove it, in the open transaction. */
+/** Remove the position, in the open transaction. */
 int names_position_forget(struct kv *kv);
 
-/** Is it the key of the position? */
+/** True if this is the key of the position. */
 bool names_position_is_key(const void *key, size_t len);
 
 static inline bool names_position_is_same(const struct names_position *a,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a target keeps for quotas and upkeep: the list of users over quota, and
- * numbered records. The store does not look into either.
+ * Stores a target's state for quotas and upkeep: the list of users over quota,
+ * and numbered records. The store does not interpret either.
  *
  * Units, threads and failure as names.h.
  */
@@ -12,7 +12,7 @@
 
 #define NAMES_SEED_SIZE 64
 
-/* A record that a target wants from its start. Zeros: there is none. */
+/* A record that a target loads at its start; all zeros if it is missing. */
 struct names_wanted {
     uint64_t number;
     uint64_t values[NAMES_SEED_SIZE / 8];
@@ -28,22 +28,27 @@ struct names_upkeep {
     unsigned nwanted;
 };
 
-/* A record that a store has from its first moment. */
+/* A record that a store gets when it is created. */
 struct names_seed {
     uint64_t number;
     uint8_t value[NAMES_SEED_SIZE];
     bool replaces; /* a store in use takes it too */
 };
 
-/** Give the record to a new store, before names_members_check(); of another, set
- *  `value` to the one that it has, or to zeros. In a transaction of its own. */
+/**
+ * Write the record into a new store, before names_members_check(). For a store
+ * in use, set `value` to the stored record, or to zeros. Uses a transaction of
+ * its own.
+ */
 int names_seed(struct names *names, struct names_seed *seed);
 
-/** Store a record of a span of time, durably, in a transaction of its own. If it
- *  is there already, its first value stays. */
+/**
+ * Store a record of a time span durably, in a transaction of its own. An
+ * existing record keeps its first value, the start of the span.
+ */
 int names_upkeep_extend(struct names *names, const struct names_wanted *record);
 
-/* The last restore that a store has lived through. */
+/* The last restore that was applied to a store. */
 struct names_restore {
     uint64_t number;      /* of the record that keeps it */
     uint64_t incarnation; /* 0: none */
@@ -55,7 +60,10 @@ struct names_restore {
  *  `incarnation` to the stored one if that is later. */
 int names_follow_restore(struct names *names, struct names_restore *restore);
 
-/** Set all but `room`, and the wanted values, in a transaction of its own. */
+/**
+ * Load all fields but `room`, and the values of the wanted records, in a
+ * transaction of its own.
+ */
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
 
 /** Replace the list of users over quota, or a record; len 0 removes it. */
@@ -63,10 +71,13 @@ int names_over_quota_put(struct names *names, const void *users, size_t len);
 int names_upkeep_put(struct names *names, uint64_t number, const void *value,
                      size_t len);
 
-/** Set or clear the mark that has_leases tells of. */
+/** Set or clear the stored mark that is loaded as has_leases. */
 int names_leases_put(struct names *names, bool has_leases);
 
-/** Visit the records from a number on; names_key_number_at(key, 1) tells it. */
+/**
+ * Visit the records from number `first` on. names_key_number_at(key, 1) gives a
+ * record's number.
+ */
 int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
                       void *ctx);
 
