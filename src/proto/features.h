@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a program knows beyond release 0.3. The messages of protocol 15 never
- * change, so each addition has a bit here, and both sides tell theirs in JOIN.
+ * Protocol features beyond release 0.3. The messages of protocol 15 never
+ * change, so each addition has a bit here, and both sides send their bits in
+ * JOIN.
  *
  * A feature that changes what is stored or what copies exchange also waits for
  * the cluster's level (base/level.h).
@@ -37,11 +38,13 @@ enum proto_feature {
 #define PROTO_FEATURE_BIT(number, name) | 1ull << (number)
 #define PROTO_FEATURES_ALL (0 PROTO_FEATURES(PROTO_FEATURE_BIT))
 
-/* Bit 0 is no feature: the caller is a mount, which tells of open files. */
+/* Bit 0 is no feature: it marks a mount, which reports its open files. */
 #define PROTO_IS_MOUNT 1ull
 
-/* Among the flags of a message: only servers with this feature know it. A call
- * to another server ends with -ENOTSUP. */
+/*
+ * Message flag that names the feature which a server must have. A call to a
+ * server without it fails with -ENOTSUP.
+ */
 #define PROTO_NEEDS_SHIFT 8
 #define PROTO_NEEDS(name) (PROTO_FEATURE_##name << PROTO_NEEDS_SHIFT)
 

@@ -13,7 +13,7 @@
 #include "base/file_lock.h"
 #include "proto/wire.h"
 
-/* A server keeps locks and open files so long after it was last told of them. */
+/* How long a server keeps locks and open files after their last renewal. */
 #define PROTO_MOUNT_LEASE_NS (20 * NS_PER_SEC)
 
 enum proto_locks_how {

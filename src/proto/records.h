@@ -21,7 +21,9 @@
 #define PROTO_RECORD_DAMAGE ((uint64_t)0x646d6167u << 32) /* check/damage.h */
 #define PROTO_RECORD_LOSS ((uint64_t)0x6c6f7373u << 32)   /* check/loss.h */
 #define PROTO_RECORD_REPAIR_RATE 10u /* of `capstan upkeep`: bytes a second */
-/* Of `capstan upkeep`, for metrics: their first values are times. */
+/*
+ * Records of `capstan upkeep` that metrics show; their first value is a time.
+ */
 #define PROTO_RECORD_PAUSED 2u
 #define PROTO_RECORD_SCRUB_ENDED 8u
 
