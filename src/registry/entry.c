@@ -11,7 +11,7 @@
 #define LIST_KEY "clusters" /* " ID ID ", hexadecimal */
 #define ENTRY_KEY "entry"
 
-/* One operation on a key of a cluster. */
+/* Run one operation on a key of a cluster, and wait for it. */
 static int ask(const struct registry_driver *driver, struct registry_config config,
                uint64_t cluster, struct registry_op *op, char **value_out)
 {
@@ -27,7 +27,7 @@ static int ask(const struct registry_driver *driver, struct registry_config conf
     return rc;
 }
 
-/* The next operation replaces what the last one has found. */
+/* Turn a finished GET into a PUT that replaces the version which it found. */
 static void make_put(struct registry_op *op, const char *value)
 {
     *op = (struct registry_op){.verb = REGISTRY_PUT,

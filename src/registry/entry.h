@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The way in for a host that has no cluster file. Servers list their cluster in
- * the key `clusters` of cluster 0, which no cluster has for its id. Until there is
- * a key `map`, they offer their cluster file as `entry`. From then on that key
- * only shows `capstan restore` that servers have used this etcd.
+ * Cluster discovery for a host that has no cluster file. Servers list their
+ * cluster in the key `clusters` of cluster 0, an id that no cluster has. Until
+ * there is a key `map`, they publish their cluster file as `entry`. From then
+ * on that key only shows `capstan restore` that servers have used this etcd.
  *
  * Threads  any; calls block for some seconds at most.
  * Failure  said at each call.
@@ -19,7 +19,7 @@ void entry_offer(const struct registry_driver *driver,
                  const struct registry_config *config, const char *file);
 
 /**
- * The map of a cluster, or else its file.
+ * Fetch the map of a cluster, or else its published cluster file.
  *
  * @param config    with cluster 0: of the only one that is listed.
  * @param text_out  set on success; the caller frees it.

@@ -2,25 +2,26 @@
 /*
  * A registry in etcd, by its JSON interface.
  *
- * The happy path: the owner hands an operation to the registry's thread, which
- * carries them out in order, one request each, and puts them where the owner's
- * next registry_poll() finds them. GET is a linearizable range; PUT is a
- * transaction that compares the key's mod_revision, which is our version.
+ * The happy path: the owner hands operations to the registry's thread, which
+ * runs them in order, one request each, and queues them for the owner's next
+ * registry_poll(). GET is a linearizable range; PUT is a transaction that
+ * compares the key's mod_revision, which is our version.
  *
- * Members are asked in turn, first the one that answered last. What a member
- * cannot have read is told to the next one, and so is every GET. A PUT that may
- * have been read is not repeated: the second answer would not tell whether the
- * first one had taken effect. It ends with -ETIMEDOUT.
+ * Members are tried in turn, first the one that answered last. A request that a
+ * member cannot have read goes to the next one, and so does a failed GET. A PUT
+ * that may have been read is not repeated: the second answer would not tell
+ * whether the first one had taken effect. It ends with -ETIMEDOUT.
  *
  * With a password each request carries a token, which etcd forgets after five
- * minutes without use or when it is started anew. It refuses the request then,
- * and the thread logs in again. So it does after silence: a token names a place
- * in etcd's log, for which an etcd that has lost its data would wait.
+ * minutes without use or when it restarts. It then refuses the request, and the
+ * thread logs in again. The thread also does so after a timeout: a token names
+ * a position in etcd's log, for which an etcd that has lost its data would
+ * wait.
  *
- * A login costs etcd a bcrypt hash, which it finishes even if the caller has given
- * up. Many late logins would keep each other late for ever. So a server has one
- * login at a time under way to a member, whose token all waiting threads take, and
- * after a late one the next gets more time, beyond its operation's.
+ * A login costs etcd a bcrypt hash, which it finishes even if the caller has
+ * given up. Many timed-out logins would delay each other for ever. So a server
+ * runs one login at a time for each member, and all waiting threads share its
+ * token. After a timeout the next login gets more time, beyond its operation's.
  */
 #include "registry/etcd_json.h"
 #include "registry/http.h"
@@ -70,7 +71,7 @@ struct etcd {
  * One request.
  */
 
-/* An operation that asks one member. */
+/* One try of an operation, at one member. */
 struct attempt {
     struct etcd *self;
     struct registry_op *op;
@@ -117,9 +118,11 @@ static int take_refusal(struct attempt *attempt,
     }
 }
 
-/* Takes the body. @return 0 with an answer that refuses nothing; -EHOSTUNREACH:
- * nothing was done; -ETIMEDOUT: nobody knows; -EACCES, -EIO, -ENOMEM or
- * -ECANCELED. */
+/*
+ * Send a request to the member, and parse its answer. Frees `body`.
+ * @return 0 if etcd accepted it; -EHOSTUNREACH: nothing was done; -ETIMEDOUT:
+ *         the outcome is unknown; -EACCES, -EIO, -ENOMEM or -ECANCELED.
+ */
 static int ask(struct attempt *attempt, const char *path, char *body,
                struct etcd_answer *answer)
 {
@@ -170,7 +173,7 @@ static int authenticate(struct attempt *attempt)
     return rc;
 }
 
-/* Of the process, by member. */
+/* The logins that the threads of this process share, by member. */
 static struct login {
     bool is_running;
     uint64_t nended;
@@ -180,7 +183,10 @@ static struct login {
 static pthread_mutex_t logins_mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t login_has_ended = PTHREAD_COND_INITIALIZER;
 
-/* With the mutex. @return 0 (we have its token), 1 (none runs now) or -ETIMEDOUT. */
+/*
+ * Wait for another thread's login. Called with logins_mutex held.
+ * @return 0 (we have its token), 1 (no login runs now) or -ETIMEDOUT.
+ */
 static int await_login(struct attempt *attempt, const struct login *login)
 {
     struct etcd *self = attempt->self;
@@ -203,7 +209,10 @@ static int await_login(struct attempt *attempt, const struct login *login)
     return 0;
 }
 
-/* With the mutex, which it gives up meanwhile. */
+/*
+ * Log in for all waiting threads. Called with logins_mutex, which it drops
+ * meanwhile.
+ */
 static int run_login(struct attempt attempt, struct login *login)
 {
     const uint64_t now_ns = clock_now(attempt.self->config.clock);
@@ -315,14 +324,17 @@ static int ask_member(struct attempt *attempt)
     return attempt->op->verb != REGISTRY_PUT || answer.is_done ? 0 : -ESTALE;
 }
 
-/* To the next member? */
+/* True if an operation that failed with rc may be tried at the next member. */
 static bool may_go_on(const struct registry_op *op, int rc)
 {
     return rc == -EHOSTUNREACH ||
            (op->verb != REGISTRY_PUT && (rc == -ETIMEDOUT || rc == -EIO));
 }
 
-/* All but the last member leave half of the time to the others. */
+/*
+ * Try an operation at the members in turn. Each but the last gets half of the
+ * remaining time.
+ */
 static void carry_out(struct etcd *self, struct registry_op *op)
 {
     const struct registry_config *config = &self->config;

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One command at one member. */
+/* The state of one command at one member. */
 struct visit {
     struct http *http;
     const char *place;
@@ -34,7 +34,7 @@ static int visit_init(struct visit *visit, const char *place, uint64_t limit_ms,
     return -ENOMEM;
 }
 
-/* @return 0: there is an answer, which may be a refusal. */
+/* Send a request. @return 0 if there is a reply, which may be a refusal. */
 static int ask_text(const struct visit *visit, const char *path,
                     const char *body, struct http_reply *reply)
 {
@@ -79,7 +79,7 @@ static int refuse(const struct visit *visit, int rc,
     return rc;
 }
 
-/* One whose refusal is a failure. */
+/* Send a request, and treat a refusal as a failure. */
 static int tell(const struct visit *visit, const char *path, const char *body)
 {
     struct etcd_answer answer;
@@ -113,7 +113,7 @@ int etcd_look(const char *place, uint64_t limit_ms, bool *is_open_out,
  * Users.
  */
 
-/* @return 0; 1: nobody needs to; -EACCES, or as ask(). */
+/* Log in. @return 0; 1 if authentication is off; -EACCES, or as ask(). */
 static int log_in(struct visit *visit, const char *user, const char *password)
 {
     char *body = etcd_json_login(user, password);
@@ -131,8 +131,10 @@ static int log_in(struct visit *visit, const char *user, const char *password)
                   &answer);
 }
 
-/* A user who is there, from a time when everybody was let in, gets the new
- * password. */
+/*
+ * Create a user. One that exists already, while authentication is off, gets the
+ * new password.
+ */
 static int make_user(const struct visit *visit, const char *user,
                      const char *password)
 {

@@ -11,7 +11,7 @@
 
 #define BASE64 sodium_base64_VARIANT_ORIGINAL
 
-/* @return a new reference, or NULL without memory. */
+/* Encode bytes as base64. @return a new reference, or NULL without memory. */
 static json_t *pack_bytes(const void *bytes, size_t len)
 {
     size_t room = sodium_base64_encoded_len(len, BASE64);
@@ -31,7 +31,7 @@ static json_t *pack_number(uint64_t number)
     return json_sprintf("%llu", (unsigned long long)number);
 }
 
-/* Takes the reference. */
+/* Serialize a message, and release the reference to it. */
 static char *print(json_t *message)
 {
     char *text = message != NULL ? json_dumps(message, JSON_COMPACT) : NULL;
@@ -95,7 +95,7 @@ char *etcd_json_login(const char *user, const char *password)
     return print(json_pack("{s:s, s:s}", "name", user, "password", password));
 }
 
-/* Of an object's field; 0 if there is none. */
+/* Return the number in an object's field, or 0 if there is none. */
 static uint64_t read_number(const json_t *object, const char *field)
 {
     const json_t *number = json_object_get(object, field);
@@ -113,7 +113,7 @@ static void read_text(const json_t *object, const char *field, char *text_out,
     snprintf(text_out, room, "%s", text != NULL ? text : "");
 }
 
-/* The first of "kvs". */
+/* Read the version and value of the first element of "kvs". */
 static int read_pair(const json_t *range, struct etcd_answer *answer)
 {
     const json_t *pair = json_array_get(json_object_get(range, "kvs"), 0);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What etcd 3.4 is told and answers in JSON: the mapping of its gRPC messages,
- * where numbers are strings, bytes are base64, and what is 0 is left out.
+ * Builds requests and parses replies of etcd 3.4 in JSON. In this mapping of
+ * its gRPC messages numbers are strings, bytes are base64, and zeros are left
+ * out.
  *
  * Units    bytes.
  * Threads  pure; any.
- * Failure  texts to send are NULL without memory; who gets them frees them.
+ * Failure  a request is NULL without memory; otherwise the caller frees it.
  */
 #ifndef CAPSTAN_REGISTRY_ETCD_JSON_H
 #define CAPSTAN_REGISTRY_ETCD_JSON_H
@@ -38,7 +39,10 @@ struct etcd_answer {
     char token[ETCD_TOKEN_MAX];
 };
 
-/** Of /v3/kv/range. @param wants_value  else the version alone comes. */
+/**
+ * Build a request for /v3/kv/range.
+ * @param wants_value  false: ask for the version only.
+ */
 char *etcd_json_get(const char *key, bool wants_value);
 
 /* A key that must have this version; 0: it must not be there. */
@@ -48,22 +52,27 @@ struct etcd_condition {
     const char *value; /* NULL: any */
 };
 
-/** Of /v3/kv/txn: put the value at the first key if all are as they must be,
- *  else get it. */
+/**
+ * Build a request for /v3/kv/txn: put the value at the first key if all
+ * conditions hold, else get that key.
+ */
 char *etcd_json_put(const struct etcd_condition *conditions, size_t count,
                     const void *value, size_t len);
 
-/** Of /v3/auth/authenticate. */
+/** Build a request for /v3/auth/authenticate. */
 char *etcd_json_login(const char *user, const char *password);
 
-/** Read the answer to any of them.
- *  @return 0, -EIO (etcd does not answer so) or -ENOMEM. */
+/**
+ * Parse the reply to any of these requests.
+ * @return 0, -EIO (not a reply of etcd) or -ENOMEM.
+ */
 int etcd_json_read(const char *body, size_t len,
                    struct etcd_answer *answer_out);
 
-/** Find a member by its URL for others, in what /v3/cluster/member/list
- * answers.
- *  @return its id, or 0. */
+/**
+ * Find a member by its peer URL in the reply to /v3/cluster/member/list.
+ * @return its id, or 0.
+ */
 uint64_t etcd_json_find_member(const char *body, size_t len, const char *peer);
 
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * libcurl's multi interface with one transfer, since its wait takes another
- * descriptor: whoever closes a registry does not wait for a silent host.
+ * Uses libcurl's multi interface for a single transfer, because its wait
+ * accepts a further descriptor. So closing a registry does not wait for a
+ * silent host.
  */
 #include "registry/http.h"
 
@@ -73,8 +74,10 @@ static bool add_header(struct transfer *transfer, const char *line)
     return list != NULL;
 }
 
-/* Without "Expect", which would cost long bodies a round trip. A member that is
- * cut off from the others says so at once if it is asked to have a leader. */
+/*
+ * Add the request's headers. "Expect" is suppressed, since it costs long bodies
+ * a round trip. "hasleader" makes a member without a leader fail at once.
+ */
 static bool add_headers(struct transfer *transfer, const char *token)
 {
     char line[512];

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Small HTTP requests, one after the other, by libcurl. It is loaded when the
- * first is made: some thirty libraries come along, which take 10 ms.
+ * Sends small HTTP requests, one at a time, with libcurl. The first request
+ * loads libcurl, which with some thirty other libraries takes 10 ms.
  *
  * Each request has a connection of its own, so that it is known whether the
- * other side can have read it: nothing is repeated behind the caller's back.
+ * server can have read it: nothing is retried implicitly.
  *
  * Units    milliseconds, bytes.
  * Threads  one at a time.
- * Failure  a code and a text without the place.
+ * Failure  a code, and a text that does not name the address.
  */
 #ifndef CAPSTAN_REGISTRY_HTTP_H
 #define CAPSTAN_REGISTRY_HTTP_H
@@ -19,7 +19,10 @@
 #define HTTP_TEXT_MAX 160
 #define HTTP_REPLY_MAX (4u << 20)
 
-/* Has ca.pem, cert.pem and key.pem for https, unless CAPSTAN_ETCD_TLS names another. */
+/*
+ * Default directory of ca.pem, cert.pem and key.pem for https; CAPSTAN_ETCD_TLS
+ * overrides it.
+ */
 #define HTTP_TLS_DIRECTORY "/etc/capstan/etcd"
 
 struct http;
@@ -39,14 +42,19 @@ struct http_reply {
     char text[HTTP_TEXT_MAX];
 };
 
-/** @param stop_fd  borrowed; requests end as soon as it can be read; -1: none.
- *  @return NULL without memory. */
+/**
+ * Create a client.
+ * @param stop_fd  borrowed; requests are cancelled once it is readable; or -1.
+ * @return NULL without memory.
+ */
 struct http *http_create(int stop_fd);
 void http_destroy(struct http *http);
 
-/** Send a POST, and wait for the reply, whatever its status.
- *  @return 0; -EHOSTUNREACH: nobody can have read it; -ETIMEDOUT: there was no
- *          whole reply; -ECANCELED: stopped; -EIO: no libcurl; -ENOMEM. */
+/**
+ * Send a POST, and wait for the reply, whatever its status.
+ * @return 0; -EHOSTUNREACH: the request was not sent; -ETIMEDOUT: there was no
+ *         complete reply; -ECANCELED: stopped; -EIO: no libcurl; -ENOMEM.
+ */
 int http_post(struct http *http, const struct http_request *request,
               struct http_reply *reply_out);
 

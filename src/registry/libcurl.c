@@ -22,7 +22,7 @@ static bool find(void *handle, const char *name, void *function_out)
     return found != NULL;
 }
 
-/* It stays loaded. Since 7.57 it sets up TLS whatever the flags say. */
+/* Load libcurl for good. Since 7.57 it sets up TLS whatever the flags say. */
 static void load(void)
 {
     void *handle = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL);

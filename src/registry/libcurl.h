@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * libcurl, loaded when it is first needed: some thirty libraries come along,
- * which take 10 ms.
+ * Loads libcurl on first use, because with some thirty other libraries it takes
+ * 10 ms.
  *
  * Units    -
  * Threads  any.
@@ -14,7 +14,7 @@
 
 #define LIBCURL_MISSING "libcurl.so.4 is not there: install libcurl4"
 
-/* What we call of it: field, name. */
+/* The functions of libcurl that we call: X(field, name). */
 #define LIBCURL_FUNCTIONS(X)                                                   \
     X(global_init, curl_global_init)                                           \
     X(easy_init, curl_easy_init)                                               \
@@ -40,7 +40,7 @@ struct libcurl {
 #undef X
 };
 
-/** @return NULL if it cannot be loaded. */
+/** Return libcurl's functions, or NULL if it cannot be loaded. */
 const struct libcurl *libcurl_get(void);
 
 #endif

@@ -44,7 +44,10 @@ enum registry_verb {
     REGISTRY_LOOK, /* GET of the version: the value need not come */
 };
 
-/* Belongs to the caller, with all that it points to, until done() runs. */
+/*
+ * An operation. The caller keeps it, and all that it points to, valid until
+ * done() runs.
+ */
 struct registry_op {
     enum registry_verb verb;
     const char *key;   /* within the cluster: "targets/7" */
@@ -90,7 +93,7 @@ struct registry_config {
     unsigned member; /* simulated: this caller's number in that world */
 };
 
-/* Every slot is filled. */
+/* The operations of a driver; none is NULL. */
 struct registry_driver {
     int (*open)(const struct registry_config *config,
                 struct registry **registry_out);
@@ -108,8 +111,11 @@ struct registry {
 extern const struct registry_driver registry_etcd;
 extern const struct registry_driver registry_sim;
 
-/** Sends no request yet. @return 0, -EINVAL (no places), -ENOMEM, or
- *  an errno of a descriptor or thread. */
+/**
+ * Open a registry, without sending a request yet.
+ * @return 0, -EINVAL (no places), -ENOMEM, or the errno of a failure to create
+ *         a descriptor or thread.
+ */
 static inline int registry_open(const struct registry_driver *driver,
                                 const struct registry_config *config,
                                 struct registry **registry_out)
@@ -117,7 +123,7 @@ static inline int registry_open(const struct registry_driver *driver,
     return driver->open(config, registry_out);
 }
 
-/** Operations under way end without done(). */
+/** Close the registry. Pending operations are dropped without done(). */
 static inline void registry_close(struct registry *registry)
 {
     registry->driver->close(registry);
@@ -135,18 +141,18 @@ static inline int registry_poll(struct registry *registry)
     return registry->driver->poll(registry);
 }
 
-/** When registry_poll() must run again; UINT64_MAX: wake() tells. */
+/** Return when registry_poll() must run again; UINT64_MAX: after wake(). */
 static inline uint64_t registry_next_timer(const struct registry *registry)
 {
     return registry->driver->next_timer(registry);
 }
 
 /**
- * Carry out one operation, and wait for its end: for threads that have nothing
- * else to do. Its `done` is not called.
+ * Run one operation synchronously, for threads that may block. Its `done` is
+ * not called.
  *
- * @param value_out  what found.value was, which the caller frees; NULL: there
- * is no such key, or no memory. May be NULL.
+ * @param value_out  set to a copy of found.value, which the caller frees, or to
+ *                   NULL if there is no such key or no memory. May be NULL.
  * @return op->rc.
  */
 int registry_do(struct registry *registry, struct registry_op *op,

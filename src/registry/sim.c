@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * An operation sends a letter, which holds a copy of all that the operation
- * says. The letter arrives after a while, takes effect, and comes back as the
- * answer. It goes on when the operation has given up, or its sender is dead, so
- * it may take effect late.
+ * An operation sends a message (struct letter) with a copy of its arguments.
+ * The message arrives after a delay, takes effect, and returns as the answer.
+ * It travels on after the operation has timed out or its sender has died, so it
+ * may take effect late.
  *
- * Letters are moved by whoever is polled.
+ * The poll of any member advances all messages.
  */
 #include "registry/sim.h"
 
@@ -263,7 +263,10 @@ static bool is_reached(const struct registry_world *world,
            !(letter->is_answer && world->is_deaf[letter->member]);
 }
 
-/* An answer is left for its sender's own poll. */
+/*
+ * Apply or drop the messages that are due. Answers are left for their senders'
+ * own polls.
+ */
 static void move_letters(struct registry_world *world)
 {
     uint64_t now = clock_now(world->clock);

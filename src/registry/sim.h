@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A simulated registry: requests and answers take their time, and some are
- * lost, late or cut off. What is in it outlives those who use it.
+ * A simulated registry: requests and answers are delayed, and some are lost,
+ * late or cut off. Its contents outlive its clients.
  *
  * Units    nanoseconds of the virtual clock.
  * Threads  one.
@@ -21,40 +21,42 @@ struct registry_world;
 struct registry_odds {
     uint64_t seed;
     uint64_t delay_max_ns; /* of a request, and of an answer */
-    unsigned late_percent; /* of each: so late that nobody may wait any more */
+    unsigned late_percent; /* share of them that may outlast the timeout */
 };
 
 struct registry_world *registry_world_create(const struct clock *clock,
                                              const struct registry_odds *odds);
 void registry_world_destroy(struct registry_world **world_p);
 
-/** Nobody is answered until then: it is down, or starts again. */
+/** Simulate an outage or a restart: answer no request before until_ns. */
 void registry_world_stop(struct registry_world *world, uint64_t until_ns);
 
-/** It starts again without its data: versions begin anew, and requests under
- * way are lost. */
+/**
+ * Simulate a restart without data: versions begin anew, and requests under way
+ * are lost.
+ */
 void registry_world_empty(struct registry_world *world);
 
-/** A member cannot reach it. */
+/** Disconnect a member from the registry, or reconnect it. */
 void registry_world_cut(struct registry_world *world, unsigned member,
                         bool is_cut);
 
-/** Its requests arrive, but no answer does. */
+/** Drop all answers to a member, or stop that. Its requests still arrive. */
 void registry_world_deafen(struct registry_world *world, unsigned member,
                            bool is_deaf);
 
-/** Is no change on its way that nobody may wait for any more? */
+/** True if no PUT is still on its way, including those that have timed out. */
 bool registry_world_is_quiet(const struct registry_world *world);
 
-/** Put something there at once. @return its version. */
+/** Set a key at once. @return its new version. */
 uint64_t registry_world_put(struct registry_world *world, const char *key,
                             const char *value);
 
-/** The version of a key now; 0: there is none. */
+/** Return the current version of a key, or 0 if it does not exist. */
 uint64_t registry_world_version(const struct registry_world *world,
                                 const char *key);
 
-/** What a key has now, without asking; NULL: there is none. */
+/** Return the current value of a key at once, or NULL if it does not exist. */
 const char *registry_world_look(const struct registry_world *world,
                                 const char *key);
 

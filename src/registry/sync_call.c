@@ -10,7 +10,7 @@
 #define NAP_NS NS_PER_MS
 #define NAP_MAX_NS (20 * NS_PER_MS)
 
-/* A copy of the caller's. */
+/* A copy of the caller's operation, with its result. */
 struct asked {
     struct registry_op op; /* first */
     bool is_over;
