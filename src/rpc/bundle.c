@@ -18,7 +18,7 @@
 
 #include <utlist.h>
 
-/* libfabric's ofi_rxm sends so much at once; more needs the receiver's help. */
+/* The most that libfabric's ofi_rxm sends without the receiver's help. */
 #define RDMA_BYTES 16384u
 
 static struct rpc_message *take(struct rpc_message *bundle)

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which links of a caller have a connection.
+ * Limits how many links of a caller have a connection.
  *
- * Connections are processes times targets, and each takes a descriptor. All
- * endpoints of a process share a number of them (rpc_config.descriptors), but
- * none can close another's. So each takes at most twice as many as are left,
- * which leaves some for those that come later, and a few in any case.
+ * There are processes times targets connections, and each takes a descriptor.
+ * All endpoints of a process share one budget (rpc_config.descriptors), but
+ * none can close another's connections. So each takes at most twice as many as
+ * are left, which leaves some for later endpoints, and may always take a few.
  *
  * The happy path: a link with calls is in rpc->busy; one without, as long as it
  * has a connection, in rpc->idle. A link that needs room closes the least
- * recently used of those, which says GOODBYE.
+ * recently used idle one, which sends GOODBYE.
  *
  * Possible failure modes are: all connections are in use (the link is queued;
- * one that tries in vain to connect goes to the end of that queue).
+ * one that fails to connect goes to the end of that queue).
  */
 #include "rpc/internal.h"
 
@@ -46,7 +46,7 @@ void links_retire(struct rpc *rpc)
     }
 }
 
-/* No call will be repeated. */
+/* Send GOODBYE, which tells the server that no call will be repeated. */
 static void say_goodbye(struct rpc_link *link)
 {
     struct proto_header header = {.opcode = PROTO_OP_goodbye,
@@ -100,7 +100,10 @@ void rpc_leave(struct rpc *rpc)
     say_goodbye(link);
 }
 
-/* A server leaves half to its clients. */
+/*
+ * True if this endpoint may open another connection. A server leaves half of
+ * the descriptors to its clients.
+ */
 static bool has_room(const struct rpc *rpc)
 {
     bool is_server = rpc->config.serve != NULL;
@@ -113,7 +116,10 @@ static bool has_room(const struct rpc *rpc)
            (used < most && own < 2 * (most - used));
 }
 
-/* RDMA takes no descriptors, and copies of one target must never wait. */
+/*
+ * True if the limit does not apply to this link: RDMA takes no descriptors, and
+ * copies of one target must never wait.
+ */
 static bool is_exempt(const struct rpc_link *link)
 {
     const struct rpc_config *config = &link->rpc->config;

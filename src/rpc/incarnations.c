@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * An open hash table without a lock, so that a child of fork() can use it. A
- * word has a tag of cluster and target above its incarnation, and never
- * changes.
+ * A lock-free hash table with open addressing, so that a child of fork() can
+ * use it. A word has a tag of cluster and target above its incarnation, and
+ * never changes.
  */
 #include "rpc/incarnations.h"
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The incarnations (map/cluster.h) that this process has met first. A client
- * tells them when it joins, and a server that was restored since refuses it.
- * They are the process's, since all its sessions share its open files.
+ * The first incarnations (map/cluster.h) that this process has seen. A client
+ * sends them when it joins, and a server that was restored since refuses it.
+ * They are kept for the whole process, since all its sessions share its open
+ * files.
  *
  * Units    seconds since 1970, plus 1; 0: not known.
  * Threads  any.
@@ -14,9 +15,9 @@
 #include <stdint.h>
 
 /**
- * The first incarnation that was told of a target, or with target 0 of the map.
+ * Return the first incarnation seen for a target, or with target 0 for the map.
  *
- * @param told  remembered if there is none yet; 0 only asks.
+ * @param told  recorded if none is known yet; 0 only looks it up.
  */
 uint64_t incarnation_first(uint64_t cluster, uint16_t target, uint64_t told);
 

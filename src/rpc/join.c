@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * JOIN: both sides have the same targets, and the server learns who is calling.
+ * JOIN checks that both sides list the same targets, and authenticates the
+ * caller.
  *
  * The happy path: the caller proves that it knows the cluster's secret, and the
  * server proves the same; or it sends a credential of its user, which is
- * checked while the reactor goes on. The session then speaks for that user
- * alone, unless the user may act for others.
+ * checked while the reactor goes on. The session then acts for that user alone,
+ * unless the user may act for others.
  *
- * Possible failure modes are: another list of targets, a wrong secret, a
- * credential that is no good, none at all (all refused with a text); a
- * credential service that is silent ("busy, later"); another user in the place
- * of one that this client has been (refused: replies are kept for it).
+ * Possible failure modes are: another list of targets, a wrong secret, an
+ * invalid or missing credential (all refused with a text); a silent credential
+ * service ("busy"); a client that returns as another user (refused, because
+ * replies are kept for it).
  */
 #include "rpc/internal.h"
 
@@ -55,7 +56,10 @@ static void more_put(struct wire_out *out, enum more_kind kind,
     wire_put_bytes(out, bytes, len);
 }
 
-/* @return false if there is none of this kind, or of this length (0: any). */
+/*
+ * Find a record by kind. @return false if there is none, or if its length is
+ * not wanted_len (0: any).
+ */
 static bool more_find(const struct proto_bytes *more, enum more_kind wanted,
                       size_t wanted_len, struct proto_bytes *record_out)
 {
@@ -72,7 +76,7 @@ static bool more_find(const struct proto_bytes *more, enum more_kind wanted,
     return false;
 }
 
-/* 0 is not told. */
+/* Append a record with a number, unless that is 0. */
 static void number_put(struct wire_out *out, enum more_kind kind,
                        uint64_t number)
 {
@@ -112,7 +116,10 @@ static void program_put(const struct rpc *rpc, struct wire_out *out)
     more_put(out, MORE_PROGRAM, bytes, (size_t)(at.at - bytes));
 }
 
-/* The host's name is shown to people, so it keeps only visible characters. */
+/*
+ * Copy the caller's features, release and host into its session. The host's
+ * name is shown to people, so invisible characters are replaced.
+ */
 static void program_take(const struct proto_bytes *more,
                          struct rpc_session *session)
 {
@@ -157,7 +164,10 @@ static struct auth_bond caller_bond(const struct rpc_link *link)
                               .target = link->target->id};
 }
 
-/* A service that is away takes its seconds to say so: once for all links. */
+/*
+ * Get a credential. A failure is cached for all links for RPC_MUTE_NS, because
+ * a service that is down takes seconds to fail.
+ */
 static int get_credential(struct rpc *rpc, const struct auth_bond *bond,
                           uint8_t bytes[AUTH_CREDENTIAL_MAX], size_t *len_out,
                           char *text)
@@ -173,7 +183,10 @@ static int get_credential(struct rpc *rpc, const struct auth_bond *bond,
     return rpc->mute_rc;
 }
 
-/* Without etcd the map tells of no restore, and each target tells its own. */
+/*
+ * Append the first incarnations seen of the map and of the target. Without etcd
+ * the map shows no restore, so each target reports its own.
+ */
 static void incarnations_put(const struct rpc_link *link, struct wire_out *out)
 {
     uint64_t cluster = link->rpc->config.cluster->id;
@@ -337,7 +350,7 @@ static bool acts_for_others(const struct cluster_auth *auth, uint32_t uid)
     return false;
 }
 
-/* From now on the session is this user's, unless it was another's. */
+/* Bind the session to this user and accept it, unless it was another user's. */
 static void become(struct rpc *rpc, const struct proto_header *to,
                    struct rpc_session *session, const struct cred *user,
                    bool is_trusted)
@@ -367,7 +380,10 @@ static void become(struct rpc *rpc, const struct proto_header *to,
     welcome(rpc, to, session);
 }
 
-/* Who proves the secret, or need not, is as good as the servers. */
+/*
+ * Accept a caller with the servers' own rights: it has proved the secret, or
+ * the cluster has no authentication.
+ */
 static void trust(struct rpc *rpc, const struct proto_header *to,
                   struct rpc_session *session)
 {
@@ -448,7 +464,10 @@ static void send_elsewhere(struct rpc *rpc, const struct proto_header *to,
                  "has the remedy");
 }
 
-/* Its open files and cached names may be of a time that was abandoned. */
+/*
+ * True if the caller dates from before the last restore, so that its open files
+ * and cached names may be invalid.
+ */
 static bool is_from_before_restore(const struct rpc *rpc,
                                    const struct proto_bytes *more)
 {
@@ -460,8 +479,11 @@ static bool is_from_before_restore(const struct rpc *rpc,
            (of_target != 0 && of_target <= rpc->config.incarnation);
 }
 
-/* Names are placed by the list of targets: a client with another list would
- * miss names, and make some that no other client finds. */
+/*
+ * Serve JOIN. A caller with another list of targets is refused: that list
+ * places the names, so it would miss some, and create some that no other client
+ * finds.
+ */
 void join_serve(struct rpc *rpc, const struct proto_header *to,
                 struct rpc_session *session, const uint8_t *body)
 {

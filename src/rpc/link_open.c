@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Opening a link.
+ * Opens a link to a target.
  *
  * The happy path: HELLO names our endpoint and is answered with a session; JOIN
  * says which targets our cluster file lists, and the server has the same: the
@@ -41,7 +41,7 @@ void link_drop_peer(struct rpc_link *link)
     link->connection++;
 }
 
-/* Doubles from RPC_HELLO_NS to RPC_HELLO_MAX_NS. */
+/* Double the retry interval, from RPC_HELLO_NS up to RPC_HELLO_MAX_NS. */
 static void step_retry(struct rpc_link *link)
 {
     link->retry_step_ns *= 2;
@@ -51,7 +51,7 @@ static void step_retry(struct rpc_link *link)
         link->retry_step_ns = RPC_HELLO_MAX_NS;
 }
 
-/* Both of the messages that open a session have a number of HELLO's own. */
+/* Send HELLO or JOIN. Both are numbered by hello_number, apart from calls. */
 static void send_opening(struct rpc_link *link, struct rpc_message *message,
                          uint16_t opcode, uint64_t session,
                          const union proto_req *req)
@@ -92,7 +92,7 @@ bool link_hello(struct rpc_link *link)
     return true;
 }
 
-/* Should a call end at its deadline, this is why. */
+/* Set the error text that the link's calls report if they time out. */
 static void note_cause(struct rpc_link *link, const char *text, size_t len)
 {
     struct rpc_call *call;
@@ -101,7 +101,7 @@ static void note_cause(struct rpc_link *link, const char *text, size_t len)
     snprintf(call->text, sizeof(call->text), "%.*s", (int)len, text);
 }
 
-/* When did this process first join a server? 0: it has not. */
+/* The time at which this process first joined a server; 0 if it has not. */
 static uint64_t worked_since_ns;
 
 void link_say_unreached(const struct rpc_link *link, char *text, size_t size)
@@ -133,8 +133,10 @@ void link_say_unreached(const struct rpc_link *link, char *text, size_t size)
     }
 }
 
-/* The server's time to answer begins now: the connection may have taken long,
- * or we have waited for a processor. */
+/*
+ * Restart the retry timer once a message has left, because connecting or
+ * waiting for a CPU may have taken long.
+ */
 void link_sent(struct rpc_link *link, uint64_t connection)
 {
     link->unreached = 0;
@@ -154,8 +156,11 @@ void link_unreached(struct rpc_link *link, int rc)
     rpc_later(link->rpc, 0);
 }
 
-/* A server that restarts is waited for by those who can have met it: by others,
- * and by programs that have worked for a while. */
+/*
+ * Fail the calls to an unreachable server after a short wait. Only programs
+ * that have just started give up: servers, and programs that have worked for a
+ * while, wait for a possible restart. @return true if the calls have failed.
+ */
 bool link_give_up(struct rpc_link *link, uint64_t now)
 {
     uint64_t since = __atomic_load_n(&worked_since_ns, __ATOMIC_RELAXED);
@@ -181,7 +186,10 @@ bool link_give_up(struct rpc_link *link, uint64_t now)
     return true;
 }
 
-/* We cannot prove who we are. That may pass if it could be done before. */
+/*
+ * Handle a failure of authentication. A link that has joined before keeps
+ * trying, since the failure may be transient; otherwise its calls fail.
+ */
 static void cannot_join(struct rpc_link *link, int rc, const char *text)
 {
     if (link->has_joined) {
@@ -192,7 +200,10 @@ static void cannot_join(struct rpc_link *link, int rc, const char *text)
     link_fail(link, rc, text);
 }
 
-/* Without a message HELLO is said again at retry_ns, and this after it. */
+/*
+ * Send JOIN. If no message buffer is free, HELLO and then JOIN are repeated at
+ * retry_ns.
+ */
 static void join(struct rpc_link *link)
 {
     const struct members *members = &link->rpc->config.cluster->members;
@@ -219,7 +230,9 @@ static void join(struct rpc_link *link)
         send_opening(link, message, PROTO_OP_join, link->session, &req);
 }
 
-/* Of a target with copies, another may serve by now. */
+/*
+ * Select the target's next copy, if it has copies: that one may serve by now.
+ */
 static void turn_to_next(struct rpc_link *link)
 {
     if (link->first == NULL)
@@ -229,7 +242,10 @@ static void turn_to_next(struct rpc_link *link)
         link->target->next != NULL ? link->target->next : link->first;
 }
 
-/* Each is asked at once; then they are given time. */
+/*
+ * Move the link to the next copy. Copies are tried in quick succession, with a
+ * longer pause after each round.
+ */
 void link_move(struct rpc_link *link)
 {
     turn_to_next(link);
@@ -261,7 +277,10 @@ void link_turn(struct rpc_link *link, const struct cluster_target *copy)
         link->retry_ns = rpc_later(link->rpc, 0);
 }
 
-/* Tries that lie far apart are no lasting failure. */
+/*
+ * Record an attempt to connect. One long after the last starts a new period of
+ * failure.
+ */
 static void note_try(struct rpc_link *link)
 {
     uint64_t now = clock_now(link->rpc->config.clock);
@@ -313,8 +332,11 @@ bool link_dequeue(struct rpc_link *link)
     return true;
 }
 
-/* A peer that failed is resolved anew. One that is only slow keeps its
- * connection, lest each HELLO undo the one before. */
+/*
+ * Start or retry the connection. A peer that failed is resolved again. One that
+ * is only slow keeps its connection, so that a HELLO does not undo the last
+ * one.
+ */
 void link_connect(struct rpc_link *link)
 {
     struct rpc *rpc = link->rpc;
@@ -340,7 +362,7 @@ void link_connect(struct rpc_link *link)
     link_enlist(link, &rpc->busy);
 }
 
-/* The server refuses the session: every call of the link fails. */
+/* Fail every call of the link, because the server has refused the session. */
 static void refused(struct rpc_link *link, int rc,
                     const struct proto_header *header, const uint8_t *said)
 {
@@ -372,8 +394,11 @@ static void refused(struct rpc_link *link, int rc,
     link_fail(link, rc, text);
 }
 
-/* A program that has worked with the server waits for room until its deadline.
- * Older servers say "busy" without a text. */
+/*
+ * True if a new client should give up on a server that stays full. A client
+ * that has joined it before waits until its deadline. Older servers answer
+ * "busy" without a text.
+ */
 static bool is_turned_away(struct rpc_link *link,
                            const struct proto_header *header)
 {
@@ -382,8 +407,10 @@ static bool is_turned_away(struct rpc_link *link,
            ++link->nfull >= RPC_FULL_TRIES;
 }
 
-/* The port may have gone to another copy of this cluster since our map was made.
- * The refusal stands if no other map comes. */
+/*
+ * True if a refusal may mean that the port has gone to another copy of this
+ * cluster since our map was made. The refusal stands if no other map comes.
+ */
 static bool may_have_moved(const struct rpc_link *link,
                            const struct proto_header *header, const uint8_t *said)
 {
@@ -398,8 +425,10 @@ static bool may_have_moved(const struct rpc_link *link,
            memmem(said, header->body, ours, (size_t)len) != NULL;
 }
 
-/* Take the answer to an opening message. @return 0, or its failure, which was
- * dealt with; "busy" waits until HELLO is said again. */
+/*
+ * Decode the answer to HELLO or JOIN. @return 0, or its error, which is handled
+ * here; after "busy" the link waits for its next HELLO.
+ */
 static int take_answer(struct rpc_link *link, const struct proto_header *header,
                        int rc, const uint8_t *body, union proto_rep *rep)
 {

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A newer cluster map, from any server that has one.
+ * Fetches a newer cluster map from any server that has one.
  *
- * The happy path: the answer to JOIN tells the version that the server has; if
- * ours is older, that server is asked for the text, page by page. The links go
- * to the places that it names, and the caller gets it.
+ * The happy path: the answer to JOIN has the server's version; if ours is
+ * older, that server is asked for the text, page by page. The links move to the
+ * addresses in it, and the caller gets it.
  *
- * A target whose copies have all moved since our map was made answers nothing.
- * Then the servers of others are asked, and the copies that do not serve. Where a
- * cluster has grown most places may be gone, so scouts ask several at once. If all
- * are silent, the caller's seek function looks elsewhere. What such a search finds
- * replaces the map of a file, whichever has the higher version.
+ * A target whose copies have all moved since our map was made does not answer.
+ * Then the servers of other targets are asked, and the secondaries. In a
+ * cluster that has grown most addresses may be gone, so parallel calls (scouts)
+ * ask several at once. If all are silent, the caller's seek function looks
+ * elsewhere. A map that such a search finds replaces that of a file, regardless
+ * of their versions.
  *
- * Possible failure modes are: the map changes meanwhile (the text is asked for
- * from its start); a text that is not a map, or one of other targets (said in
- * the log; ours stays); nobody who answers (another one is asked, as long as
- * targets are not found).
+ * Possible failure modes are: the map changes meanwhile (the text is fetched
+ * from its start); a text that is not a map, or one of other targets (logged;
+ * ours stays); no answer (another server is asked, as long as targets are not
+ * found).
  */
 #include "rpc/internal.h"
 
@@ -27,8 +28,8 @@
 #include <string.h>
 
 #define ASK_NS (2 * NS_PER_SEC)
-#define TRY_NS (400 * NS_PER_MS) /* one who may be gone, in the first round */
-#define DOUBT_NS (500 * NS_PER_MS) /* after one who knew nothing new */
+#define TRY_NS (400 * NS_PER_MS) /* for a server that may be gone, in round 1 */
+#define DOUBT_NS (500 * NS_PER_MS) /* after an answer without news */
 #define SILENT_NS NS_PER_SEC       /* of all, before seek() is called */
 #define SEEK_NS (20 * NS_PER_MS)
 #define TEXT_MAX (32u << 20)
@@ -145,7 +146,10 @@ void map_fini(struct rpc *rpc)
     forget_text(&rpc->map);
 }
 
-/* A cluster that is about to get an etcd lags behind its file. */
+/*
+ * True if `next` may replace our map. An older one may only if it names an
+ * etcd, because a cluster that is about to get an etcd lags behind its file.
+ */
 static bool is_of_use(const struct rpc *rpc, const struct cluster *next)
 {
     uint64_t ours = rpc->config.cluster->version;
@@ -154,7 +158,7 @@ static bool is_of_use(const struct rpc *rpc, const struct cluster *next)
            (next->version < ours && may_go_back(rpc) && next->etcd_count > 0);
 }
 
-/* @param next  taken. */
+/* Switch to the map `next` if it is usable, or else free it. */
 static void offer(struct rpc *rpc, struct cluster *next)
 {
     char text[CLUSTER_TEXT_MAX];
@@ -171,7 +175,7 @@ static void offer(struct rpc *rpc, struct cluster *next)
     }
 }
 
-/* All of it is here. */
+/* Parse the map's text, which is complete, and offer it. */
 static void take(struct rpc *rpc)
 {
     struct rpc_map *map = &rpc->map;
@@ -188,7 +192,7 @@ static void take(struct rpc *rpc)
     map->has_followed = true;
 }
 
-/* @return false: it is no page of a text. */
+/* Append a page to the text. @return false if it is invalid, or no memory. */
 static bool add_page(struct rpc_map *map, const struct proto_rep_map *page)
 {
     size_t end = page->offset + page->text.len;
@@ -207,7 +211,7 @@ static bool add_page(struct rpc_map *map, const struct proto_rep_map *page)
     return true;
 }
 
-/* A round asks each target as often as one has copies. */
+/* Count the calls of one round: targets times the largest number of copies. */
 static unsigned count_places(const struct rpc *rpc)
 {
     unsigned most = 1;
@@ -278,7 +282,10 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     }
 }
 
-/* Those who are connected come first; then each copy of each target in turn. */
+/*
+ * Choose the server to ask: a connected one first, else each copy of each
+ * target in turn.
+ */
 static void choose(struct rpc *rpc, struct rpc_call *call)
 {
     struct rpc_map *map = &rpc->map;

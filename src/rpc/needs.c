@@ -28,7 +28,10 @@ static void add_source(struct list *list, uint64_t dir, uint64_t removed)
     need->removed = removed;
 }
 
-/* A name goes: a sticky directory wants to know whose the inode is. */
+/*
+ * Add the needs of a removal. A sticky directory also needs the inode's pass,
+ * which shows its owner.
+ */
 static void add_removal(struct list *list, uint64_t dir, uint64_t removed)
 {
     add_source(list, dir, removed);
@@ -36,8 +39,11 @@ static void add_removal(struct list *list, uint64_t dir, uint64_t removed)
         add(list, removed, 0);
 }
 
-/* The moved inode's pass stands for the old name. A directory that gets another
- * parent has its ".." written; of an exchange both may be one. */
+/*
+ * Add the needs of a rename. The moved inode's pass stands for the old name. A
+ * directory that gets another parent must be writable, for its ".."; in an
+ * exchange both inodes may be directories.
+ */
 static enum needs_kind add_rename(struct list *list,
                                   const struct proto_req_rename *req)
 {
@@ -58,7 +64,10 @@ static enum needs_kind add_rename(struct list *list,
     return NEEDS_PASSES;
 }
 
-/* One at a time: passes for more do not fit a request. */
+/*
+ * Add the needs of HOLD. Untrusted callers hold one inode at a time, because
+ * passes for more do not fit a request.
+ */
 static enum needs_kind add_hold(struct list *list,
                                 const struct proto_req_hold *req)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a request needs from whoever sends it: the one table of who may ask
- * what. Callers find here which passes to show, servers which to ask for.
+ * The table of the rights that each request needs. Clients use it to choose the
+ * passes that they send, and servers to check them.
  *
  * Threads  pure; any.
  * Failure  an opcode that is not in the table needs trust.
@@ -17,7 +17,7 @@
 enum needs_kind {
     NEEDS_NOTHING, /* any caller that has joined may ask */
     NEEDS_PASSES,  /* rights to the inodes that the request names */
-    NEEDS_TRUST,   /* servers, and who may act for others */
+    NEEDS_TRUST,   /* only servers, and users that may act for others */
 };
 
 struct need {
@@ -30,7 +30,10 @@ struct need {
     unsigned all_of_dir; /* as `all`, if it is a directory */
 };
 
-/** @param needs  NEEDS_MAX of them, filled for NEEDS_PASSES. */
+/**
+ * Return the kind of authorization that a request needs.
+ * @param needs  room for NEEDS_MAX; filled for NEEDS_PASSES.
+ */
 enum needs_kind needs_of(unsigned opcode, const union proto_req *req,
                          struct need *needs, unsigned *count_out);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * RELEASE: which release a server runs, its target's level, and which releases
- * its clients run on which hosts.
+ * RELEASE reports which release a server runs, its target's level, and which
+ * releases its clients run on which hosts.
  *
  * The happy path: the sessions of clients are sorted by release and host, and
  * each such pair is told once, with its number of sessions. Only callers that
@@ -29,7 +29,10 @@ struct client {
     char host[PROTO_HOST_MAX + 1];
 };
 
-/* The names of most endpoints begin with an Internet address. */
+/*
+ * Extract host and port from an endpoint's name, which mostly begins with an
+ * Internet address. @return false if it does not.
+ */
 static bool split_name(const struct rpc_session *session, char *host,
                        char service[NI_MAXSERV])
 {
@@ -59,8 +62,11 @@ static bool is_service(const struct cluster *cluster, const char *service)
     return false;
 }
 
-/* Release 0.3 tells neither its host nor that it is a server: the address and
- * the port of its endpoint do. @return false if it is no client. */
+/*
+ * Get the release and host of a session's client. Release 0.3 sends neither its
+ * host nor whether it is a server, so its endpoint's address and port decide.
+ * @return false if it is no client.
+ */
 static bool describe(const struct rpc *rpc, const struct rpc_session *session,
                      struct client *client_out)
 {
@@ -88,7 +94,7 @@ static int compare(const void *left, const void *right)
     return strcmp(a->host, b->host);
 }
 
-/* @return false if there is no room for it. */
+/* Append one pair of release and host. @return false if it does not fit. */
 static bool put_client(struct wire_out *out, const struct client *client,
                        size_t nsessions)
 {

@@ -57,7 +57,7 @@ static void drop(struct rpc *rpc, struct rpc_replies *replies)
     free(replies);
 }
 
-/* @return false: none is as old as that. */
+/* Drop the oldest saved replies. @return false if none is age_ns old. */
 static bool forget_oldest(struct rpc *rpc, uint64_t now, uint64_t age_ns)
 {
     if (rpc->replies == NULL || now - rpc->replies->saved_ns < age_ns)
