@@ -309,7 +309,7 @@ static int ask_member(struct attempt *attempt)
                       : fail(attempt, -EHOSTUNREACH, "no time was left to ask it");
     if (rc == 0)
         rc = ask_op(attempt, &answer);
-    if (rc == -EACCES && is_known) { /* by a token that is forgotten? */
+    if (rc == -EACCES && is_known) { /* etcd may have forgotten the token */
         is_known = false;
         rc = log_in(attempt);
         if (rc == 0)
