@@ -33,7 +33,7 @@
 enum more_kind {
     MORE_PROOF = 1,      /* of the secret */
     MORE_CREDENTIAL = 2, /* of a user */
-    MORE_TRUST = 3,      /* an answer: u8, may the caller act for others? */
+    MORE_TRUST = 3,      /* answer: u8, 1 if the caller may act for others */
     MORE_TERM = 4, /* u64: the latest that the caller knows; an answer: ours */
     MORE_MAP = 5,  /* an answer: u64, the version of the cluster map */
     MORE_FEATURES = 6, /* u64: proto/features.h, both ways */
