@@ -11,7 +11,7 @@
 static_assert(CENSUS_INOS_MAX <= PROTO_COPY_INOS_MAX,
               "a copy's page reaches as far as ours");
 
-/* Keep the lowest of ours and those of an ascending list. */
+/* Merge an ascending list into the census, keeping the lowest numbers. */
 static void merge(struct census *census, const struct proto_bytes *list)
 {
     struct wire_in in = {list->data, list->data + list->len};
@@ -46,7 +46,7 @@ static void listed(struct rpc_call *call, int rc, const union proto_rep *rep)
         census->done(census);
 }
 
-/* @return false: all were asked. */
+/* Ask the next peer for its list. @return false if all were asked. */
 static bool ask_next(struct census *census)
 {
     struct copies *copies = census->target->copies;

@@ -14,7 +14,7 @@
 
 struct srv_target;
 
-/* Belongs to the caller until done() runs, or the target closes. */
+/* One listing. The caller keeps it until done() runs, or the target closes. */
 struct census {
     struct srv_target *target;
     void (*done)(struct census *census);
@@ -25,8 +25,10 @@ struct census {
     struct proto_req_copy_list req;
 };
 
-/** List the objects above `after`.
- *  @return 0: they are listed; 1: done() will tell; or as obj_list(). */
+/**
+ * List the shard's objects with numbers above `after`.
+ * @return 0: the list is complete; 1: done() is called later; or as obj_list().
+ */
 int census_start(struct census *census, unsigned shard, uint64_t after);
 
 #endif

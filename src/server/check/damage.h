@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Damage that a target knows of. It is a record in its names, so it outlasts
- * restarts and takeovers, and it ends when a scrub has read the whole target
- * without finding any.
+ * Tracks the damage that was found on a target. The counts are a record in its
+ * name store, so they survive restarts and takeovers. They are cleared when a
+ * scrub has read the whole target without finding any.
  *
  * Threads  the target's reactor.
  * Failure  a record that cannot be written holds until the process ends.
@@ -14,16 +14,19 @@
 
 struct srv_target;
 
-/** Take the values of the record. */
+/** Initialize the counts from the values of the stored record. */
 void damage_load(struct damage *damage, const uint64_t *values);
 
 /** Add what the store has found, and write the record if it has changed. */
 void damage_look(struct srv_target *target);
 
-/** A scrub begins at the first object. */
+/** Note that a scrub starts at the first object. */
 void damage_scrub_begins(struct srv_target *target);
 
-/** A client has removed the record: its scrub has found no damaged block. */
+/**
+ * Clear the damage that a scrub has not found again. Called when a client
+ * removes the record, because its scrub has found no damaged block.
+ */
 void damage_clear(struct srv_target *target);
 
 #endif

@@ -9,7 +9,7 @@
 
 enum damage_kind { DAMAGE_BLOCKS, DAMAGE_SUMS, DAMAGE_KINDS };
 
-/* A zeroed one knows of none. */
+/* The counts of known damage. Zeroed, it has none. */
 struct damage {
     struct names_op op; /* first */
     uint64_t known[DAMAGE_KINDS];

@@ -67,16 +67,17 @@ struct loss {
     struct home homes[]; /* ascending */
 };
 
-/*
- * At a home.
- */
+/* LIST_COLUMNS, at a home. */
 
 struct listing {
     struct names_task *task;
     unsigned ninodes;
 };
 
-/* A file's atime and ctime begin as the time of its creation. */
+/*
+ * True for an unsealed file in the requested time span. A file's atime and
+ * ctime begin as the time of its creation.
+ */
 static bool is_wanted(const struct inode *inode,
                       const struct proto_req_list_columns *req)
 {
@@ -148,7 +149,10 @@ static void run_forget(struct names_op *op, struct names *names)
     op->rc = names_upkeep_put(names, PROTO_RECORD_LOSS, NULL, 0);
 }
 
-/* If the record stays, the next start marks once more. */
+/*
+ * Log the losses, after the record's removal. If that has failed, the next
+ * start marks once more.
+ */
 static void forgotten(struct names_op *op)
 {
     const struct loss *loss = (struct loss *)op;
@@ -269,7 +273,9 @@ static void ask(struct loss *loss, struct page *page, struct home *home)
     rpc_call_start(target->rpc, &page->call);
 }
 
-/* The home that has waited longest, so that silent ones hold up no others. */
+/*
+ * Choose the home that has waited longest, so that silent ones delay no others.
+ */
 static struct home *next_home(struct loss *loss)
 {
     struct home *next = NULL;
@@ -282,7 +288,10 @@ static struct home *next_home(struct loss *loss)
     return next;
 }
 
-/* Nothing may be written once a stop or a handover has flushed the sums. */
+/*
+ * True during a stop or a handover, which flush the checksums: nothing may be
+ * written afterwards.
+ */
 static bool is_ending(const struct srv_target *target)
 {
     return target->copies != NULL &&
@@ -320,8 +329,10 @@ uint64_t loss_next_timer(const struct loss *loss)
  * Requests that wait.
  */
 
-/* @return 0: it neither reads nor changes an object. GATHER needs no guard: it
- * refuses what is not there in full. */
+/*
+ * Return the object that a request reads or changes, or 0. GATHER needs no
+ * guard: it refuses extents that are incomplete.
+ */
 static uint64_t object_of(const struct rpc_request *request)
 {
     switch (request->opcode) {
@@ -371,7 +382,9 @@ bool loss_refuse(const struct loss *loss, struct rpc_request *request)
  * Beginning and end.
  */
 
-/* Files that were made since the order have lost nothing. */
+/*
+ * The time span ends at the promotion: files created since have lost nothing.
+ */
 struct names_wanted loss_record(const struct srv_target *target)
 {
     uint64_t now = clock_wall(target->clock);
@@ -383,7 +396,10 @@ struct names_wanted loss_record(const struct srv_target *target)
     return record;
 }
 
-/* The objects of this target's own files are as old as their inodes. */
+/*
+ * Only other targets are asked: the objects of this target's own files are as
+ * old as their inodes.
+ */
 int loss_create(struct srv_target *target, const struct names_wanted *record,
                 struct loss **loss_out)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * After `promote --force` a target lacks objects, and a missing object would
- * read as a hole. So it asks the other targets which of their files have a
- * column here, and marks each such object that is empty as lost (OBJ_LOSE).
- * Requests for an object wait until that is decided.
+ * Marks the objects that a target lacks after `promote --force`, since a
+ * missing object would read as a hole. The target asks the others which of
+ * their files have a column here, and marks each such object that is empty as
+ * lost (OBJ_LOSE). Requests for an object wait until that is decided.
  *
  * A stale copy asks only for files whose records have changed since it last
  * heard of another copy. The order is a record of the names until all homes
@@ -23,20 +23,23 @@ struct loss;
 struct rpc_request;
 struct srv_target;
 
-/** The record for a copy that begins to serve by force. */
+/** Return the record that orders the marking, for a copy promoted by force. */
 struct names_wanted loss_record(const struct srv_target *target);
 
-/** Start, if the record as loaded asks for it. @return 0 or -ENOMEM. */
+/** Start marking, if the loaded record orders it. @return 0 or -ENOMEM. */
 int loss_create(struct srv_target *target, const struct names_wanted *record,
                 struct loss **loss_out);
 
 /** Free it, after the objects and rpc are closed. */
 void loss_destroy(struct loss **loss_p);
 
-/** Answer "busy" to a request that must wait. @return false: it need not. */
+/**
+ * Answer "busy" if the request's object is not decided yet.
+ * @return false if the request may be served.
+ */
 bool loss_refuse(const struct loss *loss, struct rpc_request *request);
 
-/** @return things done. */
+/** Ask the homes that are due for their next page. @return things done. */
 int loss_poll(struct loss *loss, uint64_t now);
 uint64_t loss_next_timer(const struct loss *loss);
 

@@ -4,7 +4,7 @@
 #include "server/server.h"
 #include "store/sums/format.h"
 
-/* A block of sums stands for so much data. */
+/* The bytes of data that one block of checksums covers. */
 #define KEPT_DATA (SUMS_BLOCK / sizeof(uint32_t) * SUMS_BLOCK)
 
 static struct mender *of_compare(struct compare *compare)
@@ -90,8 +90,8 @@ void mend_extent(struct mender *mender, uint64_t ino, uint64_t offset,
 }
 
 /*
- * Sums: the header, those of the first unit behind it, then the others. What
- * lies between is never read.
+ * Stored checksums are compared in this order: the header, the first unit
+ * behind it, then the others. The gaps between them are never read.
  */
 
 static void sums_repaired(struct obj_io *io);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * For SCRUB: what is good here is compared with the other copies in sync, and
- * written anew wherever one differs.
+ * For SCRUB: compares verified data with the other copies in sync, and rewrites
+ * it wherever one differs.
  *
  * Threads  the target's reactor.
  * Failure  blocks that cannot be written anew stay; the store counts them.
@@ -11,7 +11,7 @@
 
 #include "server/copies/data/compare.h"
 
-/* Belongs to the caller until done() runs. */
+/* One repair. The caller keeps it until done() runs. */
 struct mender {
     struct srv_target *target;
     char *buffer; /* COMPARE_BLOCKS of them */
@@ -21,12 +21,17 @@ struct mender {
     uint64_t end; /* of what is kept of sums */
 };
 
-/** An extent of an object, of which compare.sums has the blocks' sums. */
+/**
+ * Compare and repair an extent of an object. The caller has put the checksums
+ * of its blocks into compare.sums.
+ */
 void mend_extent(struct mender *mender, uint64_t ino, uint64_t offset,
                  size_t length);
 
-/** What is kept of the sums of an object that is `size` bytes long, and was
- * read to its end. */
+/**
+ * Compare and repair the stored checksums of an object that is `size` bytes
+ * long, and was read to its end.
+ */
 void mend_sums(struct mender *mender, uint64_t ino, uint64_t size);
 
 #endif

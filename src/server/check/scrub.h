@@ -47,7 +47,7 @@ int scrub_init(struct scrub *scrub, struct srv_target *target,
                void (*done)(struct scrub *scrub, int rc));
 void scrub_fini(struct scrub *scrub);
 
-/** Read about `budget` bytes from a place on. */
+/** Start a step that scrubs about `budget` bytes, beginning at `from`. */
 void scrub_start(struct scrub *scrub, struct scrub_place from, uint64_t budget);
 
 #endif

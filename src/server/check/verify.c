@@ -4,9 +4,9 @@
  * step by step. The copy that leaves is listed and asked for sizes, but its
  * bytes are read only to mend a block.
  *
- * A scrub passes over a copy that fails. So a step counts only if none did, and
- * the answer names the copies that were in sync from the first step to the
- * last. When another one gets in sync, the check begins anew.
+ * A scrub skips a copy that fails. So a step counts only if none did, and the
+ * answer names the copies that were in sync from the first step to the last.
+ * When another one gets in sync, the check restarts.
  */
 #include "server/check/verify.h"
 
@@ -64,7 +64,7 @@ static bool has_ended(const struct verify *verify)
     return verify->finished == OBJ_SHARDS || verify->rc != 0;
 }
 
-/* Keep one block of each object. */
+/* Record a damaged block, at most one for each object. */
 static void note_bad(struct verify *verify, const uint64_t block[2])
 {
     for (unsigned i = 0; i < verify->nbad; i++)
@@ -102,7 +102,7 @@ static void step_ended(struct scrub *scrub, int rc)
     damage_look(target);
 }
 
-/* @return false: it has nothing to do. */
+/* Start a worker's next step. @return false if it is busy or has no work. */
 static bool start_step(struct verify *verify, struct worker *worker)
 {
     if (worker->is_busy || (!worker->has_shard && verify->taken == OBJ_SHARDS))
@@ -118,7 +118,7 @@ static bool start_step(struct verify *verify, struct worker *worker)
     return true;
 }
 
-/* A copy that is being restored is waited for. */
+/* No step starts while a copy is being restored. */
 int verify_poll(struct verify *verify, uint64_t now)
 {
     const struct copies *copies;
@@ -184,7 +184,10 @@ void verify_destroy(struct verify **verify_p)
     *verify_p = NULL;
 }
 
-/* Two moves of one target share a check that skips no copy. */
+/*
+ * Start or restart the check if this request needs that. Two moves of one
+ * target share a check that skips no copy.
+ */
 static void begin_if_due(struct verify *verify,
                          const struct proto_req_verify *req)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * VERIFY: before a copy is given up, the primary scrubs the whole target. So
- * the copies that stay get every block and object that only that copy has
- * whole. The check runs in the background, and each request tells how far it
- * is. A takeover forgets it.
+ * VERIFY: before a copy is removed, the primary scrubs the whole target. So the
+ * remaining copies get every block and object that is intact only on that copy.
+ * The check runs in the background, and each request returns its progress. A
+ * takeover discards it.
  *
  * Threads  the target's reactor. All calls allow NULL.
  * Failure  a step in which a copy failed to answer is repeated.
@@ -19,7 +19,7 @@ struct verify;
 /** Start the steps that are due. @return how many. */
 int verify_poll(struct verify *verify, uint64_t now);
 
-/** Is no step under way? */
+/** True if no step is running. */
 bool verify_is_idle(const struct verify *verify);
 
 /** Free it, after the objects and rpc are closed. */
