@@ -108,7 +108,7 @@ bool copies_are_coming(const struct copies *copies)
     return false;
 }
 
-/* Does every copy of the map have everything? */
+/* True if every copy in the map is in sync and lacks no object. */
 static bool are_complete(const struct copies *copies)
 {
     for (unsigned i = 0; i < COPIES_MAX; i++)
@@ -148,7 +148,10 @@ struct view copies_in_sync(const struct copies *copies)
  * A turn.
  */
 
-/* A store that its witnesses doubt must not replace what another copy has. */
+/*
+ * True if this peer is to be polled. An unlisted one waits until the witnesses
+ * accept our store, since a doubtful store must not overwrite another copy.
+ */
 static bool is_asked(const struct copies *copies, unsigned copy)
 {
     const struct peer *peer = &copies->peers[copy];

@@ -76,14 +76,14 @@ struct copies {
     const struct cluster *map; /* a new one that the peers have yet to follow */
 };
 
-/** Is there another copy with this number? */
+/** True if the target has another copy with this number. */
 static inline bool is_peer(const struct copies *copies, unsigned number)
 {
     return number < COPIES_MAX && number != copies->self &&
            copies->peers[number].self != NULL;
 }
 
-/** Number `nth` of the other copies; NULL: there are no more. */
+/** Return the `nth` of the other copies, or NULL if there are fewer. */
 static inline struct peer *copies_nth_peer(struct copies *copies, unsigned nth)
 {
     for (unsigned i = 0; i < COPIES_MAX; i++)
@@ -92,13 +92,17 @@ static inline struct peer *copies_nth_peer(struct copies *copies, unsigned nth)
     return NULL;
 }
 
-/** @param record borrowed. @return 0 or -ENOMEM. */
+/**
+ * Create the primary's state. @param record  borrowed. @return 0 or -ENOMEM.
+ */
 int copies_create(struct srv_target *target, struct record *record,
                   struct copies **copies_out);
 void copies_destroy(struct copies **copies_p);
 
-/** Follow a map with other copies, while the target is served. @param next
- * outlives the copies. */
+/**
+ * Switch to a map with other copies, while the target is served.
+ * @param next  must outlive `copies`.
+ */
 void copies_follow(struct copies *copies, const struct cluster *next);
 /** Add and remove peers for that map. @return things done. */
 int copies_poll_map(struct copies *copies);
@@ -106,63 +110,76 @@ int copies_poll_map(struct copies *copies);
 /** Cancel all calls and operations, before the store and rpc are closed. */
 void copies_stop(struct copies *copies);
 
-/** One turn for the view and for each peer. @return things done. */
+/** Poll the view and each peer once. @return things done. */
 int copies_poll(struct copies *copies, uint64_t now);
 uint64_t copies_next_timer(const struct copies *copies);
 
-/** The device here failed an operation. If it is broken, and another copy is in
- * sync, that one takes over, and nobody is told. */
+/**
+ * Record a failed operation of the local device. After -EIO or -EROFS a copy in
+ * sync, if there is one, takes over, and clients do not see the error.
+ */
 void copies_note_failure(struct copies *copies, int rc);
 
-/** Has the device here failed? */
+/** True if the local device has failed. */
 bool copies_lack_device(const struct copies *copies);
 
-/** An object is lost here: a copy that has it is to take over.
- *  @param holders  a bit for each of them, by number. */
+/**
+ * Record that an object is lost here, so that a copy which has it takes over.
+ * @param holders  the copies that have it, a bit for each number.
+ */
 void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders);
 
-/** Must a peer in sync take over, because of a failed device or a lost object?
- */
+/** True if a peer in sync must take over: failed device or lost object. */
 bool copies_must_yield(const struct copies *copies);
 
 /** Step down if a peer should take over, and can (election/step_down.c). */
 void copies_poll_yield(struct copies *copies, uint64_t now);
 
-/** Is a peer about to join, just after the primary has started?
- */
+/** True if a peer is about to join, just after the primary has started. */
 bool copies_are_coming(const struct copies *copies);
 
-/** Is a copy likely to be in sync in a moment, and not yet? One that has lost an
- *  object is awaited for as long as it answers: it may have lost more. */
+/**
+ * True if a copy is not in sync yet, but probably will be in a moment. One that
+ * has lost an object is awaited for as long as it answers: it may have lost
+ * more.
+ */
 bool copies_are_settling(const struct copies *copies);
 
-/** May replies leave now? */
+/** True if the primary may send replies now. */
 bool copies_may_answer(const struct copies *copies);
 
-/** Is it sure that no other copy serves? Also true while this one must yield. */
+/**
+ * True if no other copy can be serving. Also true while this one must yield.
+ */
 bool copies_hold_leases(const struct copies *copies);
 
-/** Does every listed copy get all changes? Else what ends may be here alone,
- * should another one begin to serve. */
+/**
+ * True if every listed copy gets all changes. Otherwise a finished change may
+ * exist only here, should another copy begin to serve.
+ */
 bool copies_are_together(const struct copies *copies);
 
-/** The view as it should be: with the peers that are in sync now. */
+/** Return the view as it should be, with the peers that are in sync now. */
 struct view copies_in_sync(const struct copies *copies);
 
-/** Is a listed peer still expected to join, after the primary has started? */
+/**
+ * True if a listed peer is still expected to join after the primary's start.
+ */
 bool copies_are_expected(const struct copies *copies);
 
-/** Stop serving: another copy does. */
+/** Stop serving the target, in favour of another copy; logs `why`. */
 void copies_depose(struct copies *copies, const char *why);
 
-/** How each copy is, by number: enum proto_copy_standing. */
+/** Report each copy's state by number, as enum proto_copy_standing. */
 void copies_standings(const struct copies *copies, uint8_t at[COPIES_MAX]);
 
 /** True if the registry has the view, as read after its last known outage. */
 bool copies_view_is_confirmed(const struct copies *copies);
 
-/** Why no other copy could take over: the registry keeps failing, answers wait
- *  for it, or it may lack the view; else "". */
+/**
+ * Return why no other copy could take over, or "": the registry keeps failing,
+ * replies wait for it, or it may lack the view.
+ */
 const char *copies_lack(const struct copies *copies);
 
 /** Set the counters of copies and fills. */
@@ -172,12 +189,17 @@ void copies_count(const struct copies *copies, struct counters *counters);
  *  @return things done. */
 int copies_poll_view(struct copies *copies, uint64_t now);
 
-/** The server is to stop: the view gets the last marks, and then stays. */
+/**
+ * Prepare for the server's stop: write the last marks to the view, and change
+ * it no more.
+ */
 void copies_end(struct copies *copies);
 bool copies_have_ended(const struct copies *copies);
 
-/** Does the view list a copy that the map does not have? It may begin to serve,
- *  and is sent no beacons. */
+/**
+ * True if the view lists a copy that the map does not have. Such a copy may
+ * begin to serve, and gets no beacons.
+ */
 bool copies_list_stranger(const struct copies *copies);
 
 #endif

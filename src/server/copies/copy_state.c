@@ -9,7 +9,10 @@
 
 #define FAILED_LOOKS 3 /* in a row; fewer happen when etcd elects a leader */
 
-/* Before the registry lists it, it could not take over. */
+/*
+ * Return a copy's state. It counts as in sync only once the registry lists it,
+ * because it could not take over before.
+ */
 static enum proto_copy_standing state_of_copy(const struct copies *copies,
                                               unsigned copy)
 {

@@ -12,7 +12,7 @@ void copies_follow(struct copies *copies, const struct cluster *next)
     copies->map = next;
 }
 
-/* @return false: the view lists it still, or it is in use here. */
+/* Retire and forget a peer. @return false if it is still listed, or in use. */
 static bool let_go(struct peer *peer)
 {
     struct copies *copies = peer->copies;

@@ -77,8 +77,10 @@ void peer_confirm(struct peer *peer, uint64_t mark)
     mark_raise(&peer->copies->record->marks->confirmed[peer->self->copy], mark);
 }
 
-/* A copy whose server stops stays in the view for a moment, unless somebody
- * waits. If the whole cluster stops, any copy can then go on alone. */
+/*
+ * A copy whose server stops stays in the view for a moment, unless a request
+ * waits. If the whole cluster stops, any copy can then go on alone.
+ */
 bool peer_take(struct peer *peer, int rc, const char *text)
 {
     bool was_calm;
@@ -104,9 +106,11 @@ bool peer_take(struct peer *peer, int rc, const char *text)
  * Objects.
  */
 
-/* A floor lets the peer forget changes in flight. It must keep them until it
- * has joined, when they enter its dirty map; and a listed peer until it is in
- * sync, since it may begin to serve. */
+/*
+ * A floor lets the peer forget changes in flight. It must keep them until it
+ * has joined, when they enter its dirty map; a listed peer must keep them until
+ * it is in sync, since it may begin to serve.
+ */
 uint64_t peer_floor(const struct peer *peer)
 {
     if (!peer_has_joined(peer) ||
@@ -199,7 +203,7 @@ void peer_retire(struct peer *peer)
     peer->copies->look_ns = 0;
 }
 
-/* Take it off the view at the next look, without waiting for it to come. */
+/* Drop the peer from the view at the next update, without waiting for it. */
 static void unlist(struct peer *peer)
 {
     if (peer->expect_ns != 0)
@@ -274,7 +278,7 @@ static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
     }
 }
 
-/* It has accepted the term, and gets changes from now on. */
+/* Handle the answer to COPY_TELL: a peer that accepts the term gets changes. */
 static void joined(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct peer *peer = call->ctx;
@@ -299,7 +303,10 @@ static void joined(struct rpc_call *call, int rc, const union proto_rep *rep)
              peer->self->server->name);
 }
 
-/* It knows that it is whole. Once the view lists it, it may begin to serve. */
+/*
+ * Mark the peer in sync, now that it knows that it is whole. Once the view
+ * lists it, it may begin to serve.
+ */
 static void told(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct peer *peer = call->ctx;
@@ -316,9 +323,11 @@ static void told(struct rpc_call *call, int rc, const union proto_rep *rep)
              peer->self->server->name);
 }
 
-/* A listed copy that lacks a change must not get later ones: it might begin to
- * serve with checksums of bytes that it does not have. It joins when the view
- * lists it no more. */
+/*
+ * Let a peer that has answered a beacon join. A listed one that lacks a change
+ * must first leave the view: with later changes it might begin to serve with
+ * checksums of bytes that it does not have.
+ */
 static void greet(struct peer *peer, const struct proto_rep_copy_ask *rep)
 {
     if (rep->id == 0 || !rep->has_memory)
@@ -341,7 +350,9 @@ static void greet(struct peer *peer, const struct proto_rep_copy_ask *rep)
  * Beacons.
  */
 
-/* Does it remember a mark of this copy that this one does not have? */
+/*
+ * True if the peer remembers a mark of this copy that this one does not have.
+ */
 static bool proves_stale(struct peer *peer,
                          const struct proto_rep_copy_ask *rep)
 {
@@ -354,8 +365,10 @@ static bool proves_stale(struct peer *peer,
     return false;
 }
 
-/* A copy of another term, or one that has lost power, answers a beacon without
- * taking its mark. */
+/*
+ * Confirm a beacon's mark if the peer has taken it. A copy of another term, or
+ * one that has lost power, answers without doing so.
+ */
 static void confirm_beacon(struct peer *peer,
                            const struct proto_rep_copy_ask *rep)
 {
@@ -366,7 +379,9 @@ static void confirm_beacon(struct peer *peer,
         peer_confirm(peer, req->mark);
 }
 
-/* An older release would store the names, but fail to open them at a takeover.
+/*
+ * True if the peer's release is too old for the target's level. It would store
+ * the names, but fail to open them at a takeover.
  */
 static bool is_too_old(const struct peer *peer)
 {
@@ -440,7 +455,10 @@ static int no_work(struct peer *peer)
     return 0;
 }
 
-/* Its reads of sizes would keep a handover or a stop waiting. */
+/*
+ * Update the fill's estimate, except during a handover or a stop, which would
+ * wait for its STATs.
+ */
 static int poll_progress(struct peer *peer)
 {
     const struct copies *copies = peer->copies;

@@ -2,8 +2,7 @@
 /*
  * A peer: another copy of the target, as the primary sees it (copies.h).
  *
- *     AWAY --answers--> JOINING --accepts--> FILLING --> FILLED --told-->
- * SYNCED
+ *     AWAY -answers-> JOINING -accepts-> FILLING -> FILLED -told-> SYNCED
  *
  * A peer that fails or is silent goes back to AWAY from any of these. One that
  * the map no longer has goes from there to GONE. peer.c has the table of the
@@ -80,7 +79,7 @@ struct peer_losses {
                           again */
 };
 
-/* From its last beacon: is the peer better connected (server/unreached.h)? */
+/* The peer's connectivity, from its last beacon (server/unreached.h). */
 struct peer_links {
     bool is_wanted; /* another target reaches it, but not the primary */
     uint16_t
@@ -116,37 +115,41 @@ struct peer {
     struct dirty_map nearly;
 };
 
-/** Begin with a copy that the map has. It gets beacons until it joins. */
+/** Add a peer for a copy in the map. It gets beacons until it joins. */
 void peer_init(struct copies *copies, const struct cluster_target *self);
 
 /** Cancel its calls and its fill, before the target closes. */
 void peer_stop(struct peer *peer);
 
-/** Do what its state asks for. @return things done. */
+/** Do the work of the peer's current state. @return things done. */
 int peer_poll(struct peer *peer, uint64_t now);
 
-/** Does it get changes? */
+/** True if changes are forwarded to the peer. */
 bool peer_has_joined(const struct peer *peer);
 
-/** Does it get changes, but is not in sync yet? */
+/** True if the peer gets changes, but is not in sync yet. */
 static inline bool peer_is_catching_up(const struct peer *peer)
 {
     return peer->state == PEER_FILLING || peer->state == PEER_FILLED;
 }
 
-/** It failed or was silent: go on without it. Nothing happens unless it has
- *  joined. */
+/**
+ * Stop forwarding to a peer that failed or was silent. Does nothing unless it
+ * has joined.
+ */
 void peer_leave(struct peer *peer, const char *why);
 
-/** The map no longer has it: it leaves, and does not join again. */
+/** Remove a peer that the map no longer has; it does not join again. */
 void peer_retire(struct peer *peer);
 
 /*
  * Calls.
  */
 
-/** Start a call to it; req, done and ctx are the caller's to set. The caller
- * also cancels the call when the peer leaves. */
+/**
+ * Start a call to the peer. The caller sets req, done and ctx, and cancels the
+ * call when the peer leaves.
+ */
 void peer_call(struct peer *peer, struct rpc_call *call, uint16_t opcode);
 
 /** Take the result of such a call. After a failure the peer has left, and the
@@ -156,30 +159,33 @@ bool peer_take(struct peer *peer, int rc, const char *text);
 /** Set the marks of a message to it (PROTO_MARKS). */
 void peer_stamp(struct peer *peer, uint64_t *mark_out, uint64_t *confirmed_out);
 
-/** It has answered a message with this mark. */
+/** Record that the peer has answered a message with this mark. */
 void peer_confirm(struct peer *peer, uint64_t mark);
 
 /*
  * Objects.
  */
 
-/** The floor of changes that it may be told (record/in_flight.h); 0: none. */
+/** Return the floor (record/in_flight.h) to send to the peer; 0: none. */
 uint64_t peer_floor(const struct peer *peer);
 
-/** It misses a change in this lane. */
+/** Mark a lane dirty, because the peer misses a change in it. */
 void peer_miss(struct peer *peer, unsigned lane);
 
-/** It has lost this object: fill it again. */
+/** Schedule a fill of an object that the peer has lost. */
 void peer_restore(struct peer *peer, uint64_t ino);
 
-/** Is any lane of its dirty map set? */
+/** True if any lane of the peer's dirty map is set. */
 bool peer_lacks_objects(const struct peer *peer);
 
 /*
  * Names (peer_names.c).
  */
 
-/** From now on the log keeps every batch for it, and what it has refused. */
+/**
+ * Add the peer to the names log, which keeps every batch for it from now on.
+ * After a refusal it resumes from the position that the peer reported.
+ */
 void peer_names_start(struct peer *peer);
 
 /** Cancel the part under way; the log no longer waits for the peer. */
@@ -188,7 +194,7 @@ void peer_names_stop(struct peer *peer);
 /** Send the next part. The peer may leave. @return things done. */
 int peer_names_poll(struct peer *peer);
 
-/** Is it so far behind that its names must be filled from the store? */
+/** True if the peer is so far behind that its names need a full fill. */
 bool peer_lacks_names(const struct peer *peer);
 
 #endif

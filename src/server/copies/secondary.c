@@ -165,11 +165,9 @@ static void op_names(struct secondary *secondary, struct rpc_request *request)
     names_apply_submit(secondary->names, &secondary->names_op);
 }
 
-/*
- * Who serves.
- */
+/* Beacons and terms. */
 
-/* @return false: this copy is about to serve. */
+/* Process a beacon. @return false if this copy is about to serve. */
 static bool take_beacon(struct secondary *secondary,
                         const struct proto_req_copy_ask *req)
 {
@@ -190,7 +188,10 @@ static bool take_beacon(struct secondary *secondary,
     return true;
 }
 
-/* By the wall clock, for it must outlast restarts. 0: unknown. */
+/*
+ * Return the time since the last beacon, or 0 if unknown. Uses the wall clock,
+ * because it must survive restarts.
+ */
 static uint64_t since_contact(const struct secondary *secondary)
 {
     uint64_t then = secondary->record->marks->contact_wall_ns;
@@ -243,7 +244,10 @@ static void take_view(const struct proto_req_copy_tell *req, struct view *view)
         ;
 }
 
-/* The lanes of changes that this copy may have, and the sender not. */
+/*
+ * Put the lanes in flight into the reply: this copy may have changes there that
+ * the primary lacks.
+ */
 static void put_in_flight(const struct secondary *secondary,
                           struct proto_rep_copy_tell *rep,
                           uint8_t at[4 * PROTO_COPY_LANES_MAX])
@@ -351,7 +355,10 @@ bool secondary_has_left(const struct secondary *secondary)
     return now_of(secondary) >= secondary->left_ns;
 }
 
-/* The next beacon is refused, if nothing else comes before it. */
+/*
+ * Refuse a request because the server stops. The primary learns of the stop
+ * from this, at its next beacon at the latest.
+ */
 static void refuse_to_stay(struct secondary *secondary,
                            struct rpc_request *request)
 {

@@ -9,7 +9,7 @@
  *
  * Threads  the target's reactor.
  * Failure  a change that fails here is answered with its code, and the primary
- * goes on without this copy.
+ *          goes on without this copy.
  */
 #ifndef CAPSTAN_SERVER_COPIES_SECONDARY_H
 #define CAPSTAN_SERVER_COPIES_SECONDARY_H
@@ -27,23 +27,27 @@ struct srv_target;
 int secondary_create(struct srv_target *target, struct record *record,
                      struct secondary **secondary_out);
 
-/** Its server is to stop: refuse all requests, so that the primary goes on
- * without this copy at once. */
+/**
+ * Refuse all requests from now on, because the server stops. The primary then
+ * goes on without this copy at once.
+ */
 void secondary_leave(struct secondary *secondary);
 
-/** Has the primary been refused, or is there none? */
+/** True once the primary has been refused, or if there is none to refuse. */
 bool secondary_has_left(const struct secondary *secondary);
 
 /** Close the stores, while rpc and net still live. */
 void secondary_stop(struct secondary *secondary);
 
-/** Free it, when the net is closed. NULLs; allows NULL. */
+/**
+ * Free *secondary_p and set it to NULL, after the net is closed. Allows NULL.
+ */
 void secondary_destroy(struct secondary **secondary_p);
 
-/** The target's map has changed. */
+/** Switch to the target's new map. */
 void secondary_follow(struct secondary *secondary);
 
-/** Descriptors that become readable when something has ended. */
+/** Get the descriptors that signal completed operations. @return how many. */
 int secondary_wait_fds(const struct secondary *secondary, int fds[2]);
 
 /** Take a request: rpc's serve callback; ctx is the target. */
@@ -52,22 +56,24 @@ void secondary_dispatch(void *ctx, struct rpc_request *request);
 int secondary_poll(struct secondary *secondary, uint64_t now);
 uint64_t secondary_next_timer(const struct secondary *secondary);
 
-/** Are its names complete, as of some moment? False while they are filled. */
+/** True if the names are a complete snapshot; false while they are filled. */
 bool secondary_has_names(const struct secondary *secondary);
 
-/** Operations that have not ended. */
+/** Return the number of unfinished operations. */
 unsigned secondary_pending(const struct secondary *secondary);
 
-/** Is its device broken? Then it is closed, and opened again later. */
+/**
+ * True if the device has failed. The copy is then closed, and reopened later.
+ */
 bool secondary_has_failed(const struct secondary *secondary);
 
 /** Take a store's result: after -EIO or -EROFS the device counts as failed. */
 void secondary_note_failure(struct secondary *secondary, int rc);
 
-/** Is this copy to serve the target? */
+/** True if this copy has won the election, and must be reopened as primary. */
 bool secondary_is_over(const struct secondary *secondary);
 
-/** Has it claimed the next term, and not been refused? */
+/** True if this copy has claimed the next term, and was not refused. */
 bool secondary_is_taking_over(const struct secondary *secondary);
 
 #endif

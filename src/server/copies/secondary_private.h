@@ -46,11 +46,11 @@ struct secondary {
     uint64_t left_ns;   /* when it has left for a stop; 0: no stop */
 };
 
-/** Is the request from the current primary? If not, it has been refused. */
+/** True if the request is from the current primary. Otherwise refuses it. */
 bool secondary_admits(struct secondary *secondary, struct rpc_request *request,
                       uint64_t term);
 
-/** Take the marks of a change. @return false: the request was answered. */
+/** Verify and record a change's marks. @return false if it was refused. */
 bool secondary_take_marks(struct secondary *secondary,
                           struct rpc_request *request, uint64_t mark,
                           uint64_t confirmed);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Do the other copies in sync hold the same as this one? Block by block of
- * 4 KiB, by checksums that each copy computes of what it reads.
+ * Compares an object with the other copies in sync, in blocks of 4 KiB, by
+ * checksums that each copy computes of what it reads.
  *
- * Changes under way may look like differences in the bytes, but not in what is
- * kept of their sums: that is compared while the object's lane is held.
+ * Changes in flight may look like differences in the data, but not in the
+ * stored checksums: those are compared while the object's lane is held.
  *
  * Threads  the target's reactor.
- * Failure  a copy that does not answer is passed over; one whose device cannot
- *          read differs in all blocks.
+ * Failure  a copy that does not answer is skipped; one whose device cannot read
+ *          differs in all blocks.
  */
 #ifndef CAPSTAN_SERVER_COPIES_DATA_COMPARE_H
 #define CAPSTAN_SERVER_COPIES_DATA_COMPARE_H
@@ -17,14 +17,16 @@
 
 #define COMPARE_BLOCKS 64u /* at once */
 
-/* Belongs to the caller until done() runs. */
+/* One comparison. The caller keeps it until done() runs. */
 struct compare {
     struct srv_target *target;
     uint64_t ino;
     uint64_t offset; /* of a block */
     size_t length;
-    /* Of the blocks here, CRC32C. With `memory`, the object's second part is
-     * compared, which is read into it. */
+    /*
+     * CRC32C of the local blocks. If `memory` is set, the object's second part
+     * is read into it and compared instead.
+     */
     uint32_t sums[COMPARE_BLOCKS];
     char *memory;
     unsigned skips; /* copies whose bytes are left out, a bit for each number */
@@ -36,7 +38,7 @@ struct compare {
     uint32_t there[COMPARE_BLOCKS];
 };
 
-/** Start; a target without copies is allowed. */
+/** Start the comparison. A target without copies is allowed. */
 void compare_start(struct compare *compare);
 
 #endif

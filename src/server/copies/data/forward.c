@@ -56,7 +56,7 @@ struct relay {
     struct size_check check;
 };
 
-/* The users of some lanes. */
+/* The holders and waiters of the lanes that share one queue. */
 struct queue {
     struct lane_hold *head, **end; /* that wait */
     unsigned running;
@@ -180,7 +180,10 @@ static void answer(struct relay *change)
     obj_line_add(&change->store->ended, user);
 }
 
-/* All changes before the first that is under way have ended, on all copies. */
+/*
+ * Raise the floor to the oldest running change: all before it have ended on all
+ * copies.
+ */
 static void move_floor(struct forwarder *self)
 {
     if (self->copies != NULL && !self->is_abandoned &&
@@ -249,7 +252,9 @@ static enum proto_copy_verb verb_of(enum obj_verb verb)
     }
 }
 
-/* Is it in the memory that copies can read? */
+/*
+ * True if the memory is in the registered pool, which copies can read by RMA.
+ */
 static bool is_in_pool(const struct srv_target *target, const void *memory)
 {
     const struct pool *pool = &target->data->pool;
@@ -325,8 +330,11 @@ static void forward_to_all(struct relay *change)
             forward(change, &copies->peers[i]);
 }
 
-/* Does it go to the copies while it is made here? Not a write that makes the
- * file: should that fail here, a copy's bytes would show the object as lost. */
+/*
+ * True if the change is forwarded in parallel with the local one. A write that
+ * creates the file is not: if it failed here, a copy's bytes would make the
+ * object look lost.
+ */
 static bool goes_at_once(const struct obj_io *io)
 {
     return io->verb == OBJ_SYNC || (io->verb == OBJ_WRITE && io->has_file);
@@ -338,7 +346,10 @@ static bool changes_nothing(const struct obj_io *failed)
            (failed->verb == OBJ_TRUNCATE && failed->result == -EFBIG);
 }
 
-/* The others differ by it: those that are away, or all if it failed here. */
+/*
+ * Mark the object dirty for disconnected secondaries, or for all if the local
+ * change failed.
+ */
 static void note_missing(struct relay *change, bool is_failed)
 {
     struct copies *copies = change->store->copies;
@@ -357,7 +368,7 @@ static uint64_t *empty_slot(struct forwarder *self, uint64_t ino)
     return &self->empties[hash_ino(ino) % EMPTIES];
 }
 
-/* Might this STAT be that of an object that is lost here? */
+/* True if this STAT may be of an object that is lost here. */
 static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
 {
     return io->verb == OBJ_STAT && io->part == 0 && self->copies != NULL &&
@@ -445,8 +456,10 @@ static void begin_repair(struct relay *change)
     obj_submit(change->store->below, &change->io);
 }
 
-/* Sums may change in memory while they are written. All copies are to have the
- * same. */
+/*
+ * Snapshot the checksums of a write. They may change in memory while they are
+ * written, and all copies must get the same.
+ */
 static void keep_sums(struct relay *change)
 {
     struct obj_io *io = &change->io;
@@ -494,7 +507,10 @@ static struct relay *take_change(struct forwarder *self)
     return change;
 }
 
-/* A size that nobody changes just now is asked for without a lane. */
+/*
+ * True if the operation needs no lane: reads, and a STAT of an idle object that
+ * cannot be lost.
+ */
 static bool goes_through(struct forwarder *self, const struct obj_io *io)
 {
     const struct queue *queue = &self->queues[lane_of(io->ino) % QUEUES];
@@ -550,9 +566,7 @@ void forward_check_size(struct obj_store *store, struct obj_io *io,
     relay(store_of(store), io, sizes);
 }
 
-/*
- * Copies that are waited for no more.
- */
+/* Dropping copies. */
 
 static void cancel(struct forwarder *self, struct relay *change, unsigned copy)
 {
@@ -565,8 +579,10 @@ static void cancel(struct forwarder *self, struct relay *change, unsigned copy)
     part_ended(change);
 }
 
-/* What begins in a lane that gets free is sent to who is still there, and
- * stands at the end of the list. */
+/*
+ * Cancel all changes to the peer. A change that begins in a lane freed by this
+ * goes only to the remaining peers, and is at the end of the list.
+ */
 void forward_drop(struct obj_store *store, struct peer *peer)
 {
     struct forwarder *self = store_of(store);
@@ -664,7 +680,7 @@ static int forward_wait_fd(struct obj_store *base)
     return obj_wait_fd(store_of(base)->below);
 }
 
-/* As much as the fullest copy has. */
+/* Report the free space of the fullest copy in sync. */
 static int forward_space(struct obj_store *base, uint64_t *total_out,
                          uint64_t *free_out)
 {

@@ -26,15 +26,15 @@
 #include "store/obj.h"
 #include "store/sums/sums.h"
 
-/* With which other holders a lane is shared. */
+/* How a holder shares its lane with others. */
 enum lane_use {
     LANE_CHANGE, /* with other changes */
-    LANE_LOOK,   /* with others that only look */
+    LANE_LOOK,   /* with other readers */
     LANE_ALONE,
     LANE_REPAIR, /* alone; copies lack nothing if it does not end */
 };
 
-/* A place in a lane. Belongs to the caller until lane_leave(). */
+/* A request to hold a lane. The caller keeps it until lane_leave(). */
 struct lane_hold {
     unsigned lane;
     enum lane_use use;
@@ -42,23 +42,26 @@ struct lane_hold {
     struct lane_hold *next;
 };
 
-/** Put it over the engine. @param below  taken on success. @return 0, -ENOMEM.
+/**
+ * Create a forwarding store over the engine.
+ * @param below  owned by the store on success.
+ * @return 0 or -ENOMEM.
  */
 int forward_create(struct obj_store *below, struct srv_target *target,
                    struct obj_store **store_out);
 
-/** For the checksums: what the other copies hold. */
+/** Return the callbacks by which the checksum layer reads the other copies. */
 struct sums_others forward_others(struct obj_store *store);
 
-/** From now on changes are sent; before, and with NULL, to nobody. */
+/** Start forwarding changes to these copies. With NULL, stop. */
 void forward_attach(struct obj_store *store, struct copies *copies);
 
 void lane_enter(struct obj_store *store, struct lane_hold *hold);
 void lane_leave(struct obj_store *store, struct lane_hold *hold);
-/** Wait no longer for a lane that has not begun. */
+/** Withdraw a hold that still waits for its lane. */
 void lane_cancel(struct obj_store *store, struct lane_hold *hold);
 
-/* What a STAT does about the sizes on the other copies. */
+/* How a STAT checks the object's size on the other copies. */
 enum size_use {
     SIZES_IF_EMPTY, /* as obj_submit() */
     SIZES_RESTORE,  /* whatever the size is; -ERR_CORRUPT: a copy has more, and
@@ -69,21 +72,28 @@ enum size_use {
 void forward_check_size(struct obj_store *store, struct obj_io *io,
                         enum size_use sizes);
 
-/** A copy has joined, which may have objects that count as empty so far. */
+/**
+ * Forget which objects are empty on all copies: a copy that has just joined may
+ * have them.
+ */
 void forward_doubt_empty(struct obj_store *store);
 
-/** A copy has got in sync: changes that ended without it are under way no more.
+/**
+ * Advance the floor of changes in flight. Called when a copy has got in sync,
+ * since changes that ended without it no longer count as in flight.
  */
 void forward_move_floor(struct obj_store *store);
 
-/** Wait for this copy no more. */
+/** Cancel the changes that are on their way to this peer. */
 void forward_drop(struct obj_store *store, struct peer *peer);
 
-/** The target is about to close: wait for no copy, and note what was
- * under way as if the process had been killed. */
+/**
+ * Stop waiting for any copy, because the target closes. Unfinished changes stay
+ * recorded as in flight, as if the process had been killed.
+ */
 void forward_abandon(struct obj_store *store);
 
-/** The engine below, for reads of a fill. */
+/** Return the engine below, from which a fill reads. */
 struct obj_store *forward_below(struct obj_store *store);
 
 #endif

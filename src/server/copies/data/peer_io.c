@@ -69,7 +69,7 @@ static void end_read(struct peer_read *read, int64_t result)
     free(read);
 }
 
-/* Behind the object's end there are none. */
+/* Decode a copy's checksums. Blocks beyond the object's end count as zeros. */
 static int64_t take_sums(struct obj_io *io, const struct proto_bytes *data)
 {
     struct wire_in in = {data->data, data->data + data->len};
@@ -164,7 +164,10 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io)
     rpc_call_start(peer_io->target->rpc, &read->call);
 }
 
-/* An object stays unless its home confirms that the file has no name. */
+/*
+ * Complete peer_io_ask_home(). A damaged inode counts as linked: an object
+ * stays unless its home confirms that the file has no name.
+ */
 static void end_question(struct peer_read *read, int rc)
 {
     if (rc == -EIO)

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the other copies of a target hold, for the checksums of the one that
- * serves it: the functions of a struct sums_others.
+ * Lets the primary's checksum layer read from the other copies: the functions
+ * of a struct sums_others.
  *
- * Any copy that answers is asked, also one that may lack something: the caller
- * compares the bytes with a checksum. One that is away and was silent is not
- * waited for again for a while.
+ * Any copy that answers is asked, even one that is out of date, since the
+ * caller verifies the bytes with a checksum. A disconnected copy that has timed
+ * out is skipped for a while.
  *
  * Threads  the target's reactor. Reads end in peer_io_poll() only.
  * Failure  a read ends with the copy's code, with -ETIMEDOUT after
@@ -38,15 +38,17 @@ struct peer_io {
 
 void peer_io_init(struct peer_io *peer_io, struct srv_target *target);
 
-/** End all reads, and those to come, with -ENOENT: at the next poll, which must
- *  come after the names are closed. */
+/**
+ * Fail all current and future reads with -ENOENT. They end at the next poll,
+ * which must come after the names are closed.
+ */
 void peer_io_stop(struct peer_io *peer_io);
 
-/** Call back what has ended. @return how many. */
+/** Run the callbacks of finished operations. @return how many. */
 int peer_io_poll(struct peer_io *peer_io);
 bool peer_io_is_idle(const struct peer_io *peer_io);
 
-/** Read from number `nth` of the other copies. @param ctx  a struct others. */
+/** Read from the `nth` of the other copies. @param ctx  a struct peer_io. */
 void peer_io_read(void *ctx, unsigned nth, struct obj_io *io);
 
 /**
@@ -57,14 +59,16 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io);
  */
 void peer_io_ask_home(struct peer_io *peer_io, struct obj_io *io);
 
-/** The device here failed, and the others had nothing to mend it with. */
+/** Report a failure of the local device that no other copy could mend. */
 void peer_io_note_failure(void *ctx, int rc);
 
-/** End the operation when no copy that had everything is still to come: after a
- *  start they need a moment. */
+/**
+ * Complete `io` once no up-to-date copy is still expected to join. After a
+ * start they need a moment.
+ */
 void peer_io_await(void *ctx, struct obj_io *io);
 
-/** Does it have every change of this object that has ended? */
+/** True if the `nth` other copy has every finished change of this object. */
 bool peer_io_is_current(void *ctx, unsigned nth, uint64_t ino);
 
 #endif

@@ -25,7 +25,7 @@ static size_t blocks_of(size_t length)
     return (length + SUMS_BLOCK - 1) / SUMS_BLOCK;
 }
 
-/* What is asked for of each block. */
+/* Append the checksum of each block that was read. */
 static void put_sums(const struct obj_io *io, size_t nblocks,
                      struct wire_out *out)
 {
@@ -47,7 +47,9 @@ static void put_digests(const struct obj_io *io, size_t nblocks,
     }
 }
 
-/* Nothing has such a digest, so what cannot be read is written anew. */
+/*
+ * Append digests that match no data, so that unreadable blocks are rewritten.
+ */
 static void put_no_digests(size_t nblocks, struct wire_out *out)
 {
     for (size_t i = 0; i < 2 * nblocks; i++)

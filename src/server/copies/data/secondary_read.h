@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * COPY_READ at a copy that does not serve the target: the one that does
- * compares what lies here with its checksums.
+ * Serves COPY_READ at a secondary. The primary compares the result with its own
+ * checksums.
  *
  * Threads  the target's reactor.
  * Failure  the request is answered with the device's code, or "busy" without

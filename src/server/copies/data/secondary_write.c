@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The changes of objects that a secondary gets, and the lists of them that a
- * fill asks for. secondary.c tells the happy path and the failure modes.
+ * Serves a secondary's changes of objects, and the listings that a fill asks
+ * for. secondary.c describes the happy path and the failure modes.
  */
 #include "server/copies/secondary_private.h"
 
@@ -57,7 +57,10 @@ static void read_ended(struct net_op *op, int rc)
         apply(job);
 }
 
-/* @return false: there is no buffer, or the net is full. */
+/*
+ * Start the RMA read of a write's data from the primary.
+ * @return false if no buffer is free, or the net is full: retry later.
+ */
 static bool read_bytes(struct job *job)
 {
     struct secondary *secondary = job->secondary;
@@ -124,8 +127,10 @@ static bool is_sound(const struct proto_req_copy_object *req)
                     : req->length > 0 && req->length <= COPY_BYTES_MAX;
 }
 
-/* A fill leaves something to the names, which could not be opened again on a
- * device without any space. */
+/*
+ * True if a fill must stop for lack of space. It leaves a reserve for the name
+ * store, which cannot be opened on a full device.
+ */
 static bool is_full(const struct secondary *secondary)
 {
     uint64_t total, left;

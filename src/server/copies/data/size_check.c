@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Each copy is asked for the last byte of the object here and the one behind
- * it. How many of the two come tells which is longer.
+ * Each copy is asked for two bytes: the last one of the local object, and the
+ * next. The number of bytes returned shows which object is longer.
  */
 #include "server/copies/data/size_check.h"
 
@@ -22,7 +22,7 @@ static bool is_current(const struct size_check *check, const struct peer *peer)
         lane_of(check->ino));
 }
 
-/* Does the object's size on this peer prove anything? */
+/* True if the object's size on this peer is evidence of a loss. */
 static bool is_witness(const struct size_check *check, const struct peer *peer)
 {
     return peer_has_joined(peer) && (check->is_gone || is_current(check, peer));

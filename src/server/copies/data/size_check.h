@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Compare the size of an object with that on the other copies. A file that a
+ * Compares the size of an object with that on the other copies. A file that a
  * file system has lost looks like one that was never written: only another copy
  * can tell. The shorter one is the damaged one.
  *
- * A copy that may have missed changes tells nothing, unless the object has no
- * file here, or its header shows the loss. Then the names tell a loss from a removal: objects are removed only
- * after the last name of their file.
+ * A copy that may have missed changes is ignored, unless the object has no file
+ * here, or its header shows the loss. Then the names tell a loss from a
+ * removal: objects are removed only after the last name of their file.
  *
- * Another copy's object is filled anew. If it is the one here, this copy stops
- * serving as soon as the other can take over, and is filled by that one.
+ * A damaged object on another copy is filled again. If the local one is
+ * damaged, this copy stops serving as soon as the other can take over, and is
+ * filled by that one.
  *
  * Threads  the target's reactor.
- * Failure  a copy that does not answer is passed over.
+ * Failure  a copy that does not answer is skipped.
  */
 #ifndef CAPSTAN_SERVER_COPIES_DATA_SIZE_CHECK_H
 #define CAPSTAN_SERVER_COPIES_DATA_SIZE_CHECK_H
@@ -20,8 +21,10 @@
 #include "server/copies/copies.h"
 #include "store/obj.h"
 
-/* Belongs to the caller, who holds the object's lane, until done() runs. Zero
- * it, then set the fields up to `done`. */
+/*
+ * One check. The caller keeps it, and holds the object's lane, until done()
+ * runs. Zero it, then set the fields up to `done`.
+ */
 struct size_check {
     struct copies *copies;
     uint64_t ino;
@@ -39,7 +42,7 @@ struct size_check {
     char bytes[2];
 };
 
-/** Start; done() runs in a later poll of the objects. */
+/** Start the check; done() runs in a later poll of the objects. */
 void size_check_start(struct size_check *check);
 
 #endif

@@ -65,7 +65,7 @@ void election_close(struct election *election)
  * Votes.
  */
 
-/* The copy whose vote makes the answer no, or NULL. */
+/* Returns true if this vote forbids a claim. opponent() finds such a vote. */
 typedef bool opposes_fn(const struct election *election,
                         const struct vote *vote);
 
@@ -78,7 +78,7 @@ static const struct vote *opponent(const struct election *election,
     return NULL;
 }
 
-/* Nobody may have served the target. */
+/* True if the vote forbids a first term: some copy may have served already. */
 static bool opposes_founding(const struct election *election,
                              const struct vote *vote)
 {
@@ -89,15 +89,21 @@ static bool opposes_founding(const struct election *election,
            (state->id == 0 && vote->said.id != 0);
 }
 
-/* After loss of power a copy that has been told of changes since may have
- * checksums of bytes that it lacks. The leader has been told nothing. */
+/*
+ * True if a copy may serve after a loss of power: it is whole, or the leader. A
+ * copy that has got changes since may have checksums of bytes that it lacks;
+ * the leader has got none.
+ */
 static bool may_go_on(const struct election *election, unsigned copy,
                       bool is_whole)
 {
     return is_whole || election->store.now.leader == copy;
 }
 
-/* Of equals the leader comes first, then the lower number. */
+/*
+ * True if the voter is more up to date than this copy. In a tie the leader
+ * wins, then the lower number.
+ */
 static bool is_further(const struct election *election, const struct vote *vote)
 {
     uint64_t own = marks_progress(election->record->marks);
@@ -109,7 +115,10 @@ static bool is_further(const struct election *election, const struct vote *vote)
            (self_of(election) != leader && copy < self_of(election));
 }
 
-/* All copies in sync must have lost power, and none may be further. */
+/*
+ * True if the vote forbids serving after a loss of power. All copies in sync
+ * must have lost power, and none may be more up to date.
+ */
 static bool opposes_loss(const struct election *election,
                          const struct vote *vote)
 {
@@ -125,7 +134,7 @@ static bool opposes_loss(const struct election *election,
             is_further(election, vote));
 }
 
-/* The registry has lost a view that this copy knows. */
+/* True if the voter knows a view that the registry has lost. */
 static bool knows_newer_view(const struct election *election,
                              const struct vote *vote)
 {
@@ -133,7 +142,10 @@ static bool knows_newer_view(const struct election *election,
            vote->said.view_age > view_age(&election->store);
 }
 
-/* Without the registry's word, any silent copy may have served last. */
+/*
+ * True if the vote forbids restoring a lost view. Without the registry, any
+ * silent copy may have served last.
+ */
 static bool opposes_recall(const struct election *election,
                            const struct vote *vote)
 {
@@ -142,7 +154,10 @@ static bool opposes_recall(const struct election *election,
             vote->said.view_age > record_view_age(election->record));
 }
 
-/* The leader that this copy knows goes first, unless it was put back. */
+/*
+ * True if the vote forbids replacing the last known leader. That one has
+ * priority, unless it was restored to an earlier state.
+ */
 static bool opposes_standing_in(const struct election *election,
                                 const struct vote *vote)
 {
@@ -188,20 +203,20 @@ bool election_is_listed(const struct election *election)
     return id != 0 && election->store.now.synced[self_of(election)] == id;
 }
 
-/* Was the registry emptied, or put back from a backup? */
+/* True if the registry was emptied, or restored from a backup. */
 static bool is_forgotten(const struct election *election)
 {
     return view_age(&election->store) < record_view_age(election->record);
 }
 
-/* Has it everything, by the view and by its record? */
+/* True if this copy has everything, by both the view and its own record. */
 static bool is_ready(const struct election *election)
 {
     return election_is_listed(election) && !is_forgotten(election) &&
            record_is_sound(election->record);
 }
 
-/* Has this copy served last, by its record and by this view? */
+/* True if this copy served last, by both its record and this view. */
 static bool served_last(const struct election *election,
                         const struct view *view)
 {
@@ -221,9 +236,11 @@ static void end_order(struct election *election, int rc, const char *text)
     election->order = NULL;
 }
 
-/* Changes that were under way may be on some copies only. What the others may
- * lack beside is known to the one that served last; another one goes by the
- * view, in which they had everything. */
+/*
+ * Set up the new primary's dirty maps. Changes in flight may be on some copies
+ * only. A former primary knows what else the others lack; any other copy relies
+ * on the view, by which they had everything.
+ */
 static void take_over_lanes(struct election *election)
 {
     struct copy_lanes *lanes = election->record->lanes;
@@ -242,9 +259,10 @@ static void take_over_lanes(struct election *election)
     }
 }
 
-/* Copies that were silent may yet prove this one stale. One that may lack
- * something goes on by the rules for that, or by force: it has nothing to
- * prove.
+/*
+ * Set up the new primary's marks. It keeps its old mark for copies that were
+ * silent, which may yet prove it stale. A copy that may lack data keeps none:
+ * it serves by the rules for that case, or by force.
  */
 static void take_over_marks(struct election *election)
 {
@@ -305,8 +323,11 @@ static uint64_t next_term(const struct election *election)
     return term + 1;
 }
 
-/* @param epoch   0: unsynced data may be lost.
- * @param synced  ids of the others that are in sync, by number; NULL: none. */
+/*
+ * Claim the next term in the registry.
+ * @param epoch   0: begin a new one, since unsynced data may be lost.
+ * @param synced  ids of the others that are in sync, by number; NULL: none.
+ */
 static void claim(struct election *election, uint64_t epoch,
                   const uint64_t *synced)
 {
@@ -341,8 +362,11 @@ static void claim(struct election *election, uint64_t epoch,
  * Decisions.
  */
 
-/* Its data, if there are any, are those of a target without copies. It gets its
- * id first: a claim may take effect that is never answered. */
+/*
+ * Create the record of a copy whose data, if any, are those of a target without
+ * copies. The id is stored first, since a claim may take effect without an
+ * answer.
+ */
 static int begin_record(struct record *record, uint64_t boot)
 {
     struct copy_state *state = &record->state;
@@ -353,8 +377,10 @@ static int begin_record(struct record *record, uint64_t boot)
     return record_keep(record);
 }
 
-/* Nobody else can have served: this copy has done so alone until now, or has
- * begun its record then, and no term since. */
+/*
+ * True if no other copy can have served: this one has served alone until now,
+ * or created its record then and has begun no term since.
+ */
 static bool is_founder(const struct election *election)
 {
     const struct copy_state *state = &election->record->state;
@@ -370,7 +396,7 @@ static void wait_for(struct election *election, enum proto_copy_wait wait,
     election->awaited = copy;
 }
 
-/* @return does a copy oppose? Then this one waits for it. */
+/* True if a copy opposes the claim. Records that this one waits for it. */
 static bool is_opposed(struct election *election, opposes_fn *opposes)
 {
     const struct vote *other = opponent(election, opposes);
@@ -408,8 +434,10 @@ static void found(struct election *election)
           NULL);
 }
 
-/* The others stay in sync, but for the one that is silent, and unless changes
- * were under way. */
+/*
+ * Claim the next term as a copy in sync. The others stay in sync, except a
+ * silent leader, unless changes were in flight.
+ */
 static void succeed(struct election *election, bool is_released)
 {
     struct in_flight *in_flight = &election->record->lanes->in_flight;
@@ -465,8 +493,10 @@ static void obey(struct election *election)
         claim(election, has_all ? election->store.now.epoch : 0, NULL);
 }
 
-/* Another copy has just begun a term. It opens the target, and will send
- * beacons then. @return is it new to this one? */
+/*
+ * True if the view shows another copy's term that is new to this one. That
+ * counts as a beacon, since the new primary must first open the target.
+ */
 static bool has_begun(struct election *election, uint64_t now)
 {
     const struct view *view = &election->store.now;
@@ -495,8 +525,10 @@ static void verify_by_view(struct election *election)
                            : mark_of_term(mark >> MARK_TERM_SHIFT));
 }
 
-/* Ask the others, and compare this copy with the marks that they remember.
- * @return is the round over? */
+/*
+ * Ask the others, and compare this copy with the marks that they remember.
+ * @return true if the round is over.
+ */
 static bool verify_by_votes(struct election *election)
 {
     bool was_leader =
@@ -523,7 +555,7 @@ static void recalled(struct view_store *store, int rc)
     election->next_ns = 0;
 }
 
-/* Put the view of the record back into the registry; the usual rules follow. */
+/* Restore the record's view to the registry; a normal election follows. */
 static void put_back(struct election *election)
 {
     const struct record *record = election->record;
@@ -545,10 +577,12 @@ static bool has_voted(const struct election *election, unsigned copy,
     return false;
 }
 
-/* A copy that did not serve last needs the word of those that may have: the
- * leader that it knows or, if it has stepped down itself, the copies that were
- * in sync. If one of them is gone, this directory may be one that a move has
- * left behind. */
+/*
+ * True if this directory may be one that a move has left behind. A copy that
+ * did not serve last needs answers from those that may have: the leader that it
+ * knows or, if it stepped down itself, the copies that were in sync. It is
+ * suspect if one of them is gone.
+ */
 static bool may_be_abandoned(const struct election *election)
 {
     const struct view *view = &election->record->state.view;
@@ -564,8 +598,10 @@ static bool may_be_abandoned(const struct election *election)
     return false;
 }
 
-/* The registry has lost the view. If the leader was put back with it, as on one
- * host, another copy has the newest data that there are. */
+/*
+ * Recover after the registry has lost the view. If the leader was rolled back
+ * with it, as on one host, another copy has the newest data.
+ */
 static void recall(struct election *election)
 {
     const struct record *record = election->record;
@@ -599,7 +635,9 @@ static void stand_back(struct election *election)
         wait_for(election, PROTO_COPY_STALE, self_of(election));
 }
 
-/* The view lists this copy, and nobody is heard to serve. */
+/*
+ * Try to become primary, when the view lists this copy and no primary is heard.
+ */
 static void stand(struct election *election)
 {
     const struct record *record = election->record;
@@ -656,7 +694,9 @@ enum proto_copy_wait election_wait(const struct election *election,
     return election->store.error[0] != '\0' ? PROTO_COPY_ETCD : election->wait;
 }
 
-/* Such a copy cannot tell a primary that is gone from one that it does not hear.
+/*
+ * True if this copy is new or incomplete. Such a copy cannot tell a dead
+ * primary from one that it does not hear.
  */
 static bool is_being_filled(const struct election *election)
 {
@@ -712,8 +752,10 @@ void election_take_order(struct election *election, struct rpc_request *request)
     election->next_ns = 0;
 }
 
-/* Silence is what this copy has witnessed. A clock that jumps, as after a
- * sleep, says nothing about the others: a jump counts for a step. */
+/*
+ * Limit a jump of the clock, as after a suspend, to STEP_NS of silence. Only
+ * time in which this copy was listening says anything about the primary.
+ */
 static void note_time(struct election *election, uint64_t now)
 {
     if (election->heard_ns != 0 && now > election->seen_ns + STEP_NS)

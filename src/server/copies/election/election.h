@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * When a copy is to serve the target. It looks at the view in the registry, and
- * claims the next term there, which only one copy can get:
+ * Decides when a secondary becomes the primary. It reads the view in the
+ * registry, and claims the next term there, which only one copy can get:
  *
  * - The copy that served last does so again after its restart.
  *
@@ -62,15 +62,15 @@ struct election {
     bool is_won;      /* a claim has taken effect: this copy is to serve */
 };
 
-/** @return as view_store_open(). */
+/** Start the election of a secondary. @return as view_store_open(). */
 int election_open(struct election *election, struct srv_target *target,
                   struct record *record);
-/** The target's map has changed: ask the copies that it has now. */
+/** Update the list of copies to ask, after the target's map has changed. */
 void election_follow(struct election *election);
-/** A zeroed one is allowed. */
+/** Close the election. A zeroed one is allowed. */
 void election_close(struct election *election);
 
-/** Was a primary heard so recently that it may still hold its lease? */
+/** True if a primary was heard so recently that it may still hold its lease. */
 static inline bool election_is_heard(const struct election *election,
                                      uint64_t now)
 {
@@ -78,18 +78,20 @@ static inline bool election_is_heard(const struct election *election,
            now < election->heard_ns + ELECTION_SILENCE_NS;
 }
 
-/** Does the view that was read last list this copy? */
+/** True if the view that was read last lists this copy. */
 bool election_is_listed(const struct election *election);
 
-/** Why does neither this copy serve the target nor another one that it hears?
- *  @param awaited_out  set with PROTO_COPY_NEWER and PROTO_COPY_SILENT. */
+/**
+ * Return why this copy neither serves the target nor hears a primary.
+ * @param awaited_out  set with PROTO_COPY_NEWER and PROTO_COPY_SILENT.
+ */
 enum proto_copy_wait election_wait(const struct election *election,
                                    unsigned *awaited_out);
 
 int election_poll(struct election *election, uint64_t now);
 uint64_t election_next_timer(const struct election *election);
 
-/** A beacon of the one that serves. @return may it be answered? */
+/** Record a beacon of the primary. @return true if it may be answered. */
 bool election_hear(struct election *election, uint64_t now);
 
 /** Take a COPY_LEAD: it is answered when this copy serves, or cannot. */

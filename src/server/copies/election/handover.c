@@ -21,9 +21,11 @@ static void enter(struct copies *copies, enum handover_stage stage)
         (stage == HANDOVER_ANSWER ? ANSWER_NS : LIMIT_NS);
 }
 
-/* Once the checksums were written as at an end, they hold for nothing that
- * comes after: this copy begins anew, and serves again unless the other one
- * does. */
+/*
+ * Abort the handover. After the drain the checksums were flushed as for a stop,
+ * and cover no later write. So this copy then reopens, and serves again unless
+ * the other one does.
+ */
 static void give_up(struct copies *copies, int rc, const char *text)
 {
     struct handover *handover = &copies->handover;
@@ -61,7 +63,7 @@ void copies_hand_over(struct copies *copies, struct rpc_request *request)
     enter(copies, HANDOVER_DRAIN);
 }
 
-/* But for the request that asked for this. */
+/* True if no work is left but the request that asked for the handover. */
 static bool is_drained(const struct srv_target *target)
 {
     return rpc_active(target->rpc) == 1 && target->exec->pending == 0 &&

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Hand the target over to another copy, for an upgrade say: requests are
- * refused for a moment ("busy"), those under way end, everything is written and
- * on all copies; then the other copy is told to serve, and this one stops.
- * Clients turn to the new one and repeat what was refused.
+ * Hands the target over to another copy, as for an upgrade. New requests are
+ * refused for a moment ("busy"), running ones finish, and everything is written
+ * on all copies. Then the other copy is told to serve, and this one stops.
+ * Clients turn to the new primary and repeat what was refused.
  *
  * Threads  the target's reactor.
- * Failure  the request says why, and the target is served from here, perhaps
- *          after a moment.
+ * Failure  the reply says why, and this copy serves on, perhaps after a moment.
  */
 #ifndef CAPSTAN_SERVER_COPIES_ELECTION_HANDOVER_H
 #define CAPSTAN_SERVER_COPIES_ELECTION_HANDOVER_H
@@ -19,7 +18,7 @@ struct peer;
 
 enum handover_stage {
     HANDOVER_NONE,
-    HANDOVER_DRAIN,  /* requests end */
+    HANDOVER_DRAIN,  /* running requests finish */
     HANDOVER_WRITE,  /* checksums and names are written, and on all copies */
     HANDOVER_TELL,   /* the other copy is told */
     HANDOVER_ANSWER, /* the answer goes out */
@@ -35,10 +34,10 @@ struct handover {
     bool has_failed;
 };
 
-/** Take a COPY_LEAD for another copy. */
+/** Start a handover, for a COPY_LEAD that names another copy. */
 void copies_hand_over(struct copies *copies, struct rpc_request *request);
 
-/** @return things done. */
+/** Advance the handover to its next stage if it can. @return things done. */
 int handover_poll(struct copies *copies, uint64_t now);
 
 void handover_stop(struct copies *copies);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * When the primary stops serving of its own accord, so that a copy in sync
- * takes over as after a crash:
+ * The primary steps down in these cases, so that a copy in sync takes over as
+ * after a crash:
  *
  * - Its device fails.
  *
@@ -37,8 +37,10 @@ bool copies_lack_device(const struct copies *copies)
     return copies->has_failed || names_log_has_failed(copies->log);
 }
 
-/* The next primary fills the object's lane, as that of a change under way. So
- * does this one if a holder leaves and comes back, and finds the loss again. */
+/*
+ * The object counts as in flight, so the next primary fills its lane. So does
+ * this one if a holder leaves and comes back, and then finds the loss again.
+ */
 void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders)
 {
     struct record *record = copies->record;
@@ -76,15 +78,21 @@ bool copies_must_yield(const struct copies *copies)
     return false;
 }
 
-/* Can it take over? One that has just got everything is not in the view yet. */
+/*
+ * True if the peer can take over. One that has just got in sync is not in the
+ * view yet.
+ */
 static bool is_heir(const struct peer *peer)
 {
     return peer->state == PEER_SYNCED &&
            peer->copies->record->state.view.synced[peer->self->copy] != 0;
 }
 
-/* A third copy that may lack a lost object must neither win the election nor
- * stay in sync under the heir. @return is one still listed? */
+/*
+ * Drop third copies that may lack a lost object: they must neither win the
+ * election nor stay in sync under the heir. @return true if one is still
+ * listed.
+ */
 static bool unlist_rivals(struct copies *copies, const struct peer *heir)
 {
     bool is_listed = false;
@@ -112,7 +120,7 @@ static void yield_for_object(struct copies *copies, const struct peer *heir)
     copies_depose(copies, "it has lost an object");
 }
 
-/* Why is the heir in a better place? NULL: it is not. */
+/* Return why the heir is better connected than this copy, or NULL. */
 static const char *better_link(const struct peer *heir, uint64_t now)
 {
     if (heir->links.is_wanted)

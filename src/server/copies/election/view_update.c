@@ -57,7 +57,9 @@ bool copies_view_is_confirmed(const struct copies *copies)
  * Answers of the registry.
  */
 
-/* One in sync is about to be listed. */
+/*
+ * Record whether the view lists a peer. One in sync counts as listed already.
+ */
 static void note_listed(struct peer *peer, bool is_listed)
 {
     peer->is_listed = is_listed || peer->state == PEER_SYNCED;
@@ -129,7 +131,10 @@ static void looked(struct view_store *store, int rc)
  * Changes.
  */
 
-/* Is it to be listed? One that was, and has only been quiet, may come yet. */
+/*
+ * True if the view should list the peer. A listed one that has only been quiet
+ * stays for a while, since it may still join.
+ */
 static bool is_to_be_listed(const struct peer *peer, uint64_t now)
 {
     if (peer->state == PEER_SYNCED)
@@ -151,7 +156,7 @@ static struct view wanted_view(const struct copies *copies, uint64_t now)
     return wanted;
 }
 
-/* Does the view lack a mark of this term, of a copy that is in sync? */
+/* True if the view lacks a mark of this term for a copy in sync. */
 static bool lacks_marks(const struct copies *copies)
 {
     uint64_t start = mark_of_term(copies->record->state.view.term);
@@ -178,7 +183,7 @@ static void change(struct copies *copies, const struct view *wanted)
     view_store_change(&copies->store, wanted, marks, looked);
 }
 
-/* Is a listed copy about to leave the view? */
+/* True if the wanted view drops a listed copy. */
 static bool drops_a_copy(const struct copies *copies, const struct view *wanted)
 {
     for (unsigned i = 0; i < COPIES_MAX; i++)
@@ -187,8 +192,10 @@ static bool drops_a_copy(const struct copies *copies, const struct view *wanted)
     return copies_list_stranger(copies);
 }
 
-/* The registry has lost the view. A primary that must yield puts it back too:
- * its heir takes over only when the view lists it. */
+/*
+ * Restore the view that the registry has lost. A primary that must yield does
+ * so too: its heir takes over only when the view lists it.
+ */
 static void put_back(struct copies *copies, const struct view *wanted,
                      uint64_t now)
 {

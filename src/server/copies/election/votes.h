@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A round of votes: a copy that may have to serve its target asks all other
- * copies how they are (COPY_ASK), and waits VOTE_NS at most.
+ * copies for their state (COPY_ASK), and waits VOTE_NS at most.
  *
  * Threads  the target's reactor.
  * Failure  a copy that does not answer is one of the results.
@@ -15,7 +15,7 @@
 
 struct srv_target;
 
-/* What another copy has said. */
+/* The answer of one other copy. */
 struct vote {
     struct votes *votes;
     const struct cluster_target *self;
@@ -38,23 +38,26 @@ struct votes {
 
 /** List the other copies that the target's map has. */
 void votes_open(struct votes *votes, struct srv_target *target);
-/** Zeroed votes are allowed. */
+/** Cancel the pending calls. Zeroed votes are allowed. */
 void votes_close(struct votes *votes);
 
 /** Begin a round, unless one has begun lately. */
 void votes_begin(struct votes *votes);
 
-/** The round that has begun is out of date. */
+/** Discard the current round as out of date. */
 void votes_forget(struct votes *votes);
 
-/** The same as votes_begin(). @return is the round over? All have answered or
- *  stayed silent, and the next call begins another one. */
+/**
+ * Begin a round as votes_begin() does, and check whether it is over.
+ * @return true if all have answered or timed out; the next call begins a new
+ *         round.
+ */
 bool votes_count(struct votes *votes);
 
-/** Has a round come to its end since this was asked last? */
+/** True if a round has ended since the last call. */
 bool votes_take_news(struct votes *votes);
 
-/** The latest term that a copy has told. */
+/** Return the highest term that any copy has reported. */
 uint64_t votes_latest_term(const struct votes *votes);
 
 #endif

@@ -55,7 +55,10 @@ static void list_there(struct fill *fill)
     peer_call(fill->peer, &fill->list, PROTO_OP_copy_list);
 }
 
-/* @return false: the copy left, and the fill is no more. */
+/*
+ * List the next page of local objects.
+ * @return false if that failed: the copy has left, and the fill is stopped.
+ */
 static bool list_here(struct fill *fill)
 {
     int rc =
@@ -87,7 +90,8 @@ static void next_shard(struct fill *fill)
     begin_list(fill, fill->shard < fill->empty_until && !fill->has_missed);
 }
 
-/* Get the next page when this one is over. @return false: the fill is no more.
+/*
+ * Get the next page if this one is used up. @return false if the fill stopped.
  */
 static bool walk(struct fill *fill)
 {
@@ -121,7 +125,7 @@ static bool is_under_way(const struct fill *fill, unsigned shard)
     return false;
 }
 
-/* Mark what the copy has by now. @return shards. */
+/* Clear the dirty lanes of finished shards. @return how many shards. */
 static int settle(struct fill *fill)
 {
     unsigned before = fill->settled;
@@ -164,14 +168,17 @@ static struct fill_item *next_item(struct fill *fill, struct fill_item *idle)
     return NULL;
 }
 
-/* The first piece goes alone: it tells whether the copy's file is empty. */
+/*
+ * True if the item's next piece may start. The first piece runs alone: it shows
+ * whether the copy's file is empty.
+ */
 static bool has_more_bytes(const struct fill_item *item)
 {
     return item->stage == FILL_BYTES && item->offset < item->size &&
            (item->nsteps == 0 || item->npieces > 1);
 }
 
-/* @return an item that can do with another step, or NULL. */
+/* Find an item that is ready for another step, or NULL. */
 static struct fill_item *find_work(struct fill *fill)
 {
     struct fill_item *idle = NULL;

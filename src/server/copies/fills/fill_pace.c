@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The pace of a fill.
+ * Limits the rate of a fill.
  *
  * A repair, which brings a target back to its number of copies, goes as fast as
  * it can, or at the rate that `capstan upkeep` has stored at the first target.
  *
- * A move lets users go first. While they ask this target for anything, one step
- * is under way at a time, and then the fill rests for twice as long. So it
- * takes the same part of a device, a network and a processor, however fast they
- * are. The map's fill_mib_s limits both kinds.
+ * A move yields to clients. While they use this target, one step runs at a
+ * time, and then the fill pauses for twice as long. So it takes the same share
+ * of a device, a network and a CPU, however fast they are. The map's fill_mib_s
+ * limits both kinds.
  *
  * Beacons share a connection with the fill's bytes. So a window limits the
- * bytes under way to what arrives in a fraction of a lease.
+ * bytes in flight to what arrives in a fraction of a lease.
  */
 #include "server/copies/fills/fill_private.h"
 
@@ -75,7 +75,7 @@ static void rate_told(struct rpc_call *call, int rc, const union proto_rep *rep)
     fill->target->repair_rate = rate;
 }
 
-/* The first target knows its own records. */
+/* Ask the first target for the repair rate, unless this is that target. */
 static void ask_for_rate(struct fill *fill, uint64_t now)
 {
     struct srv_target *target = fill->target;
@@ -132,7 +132,7 @@ size_t fill_pace_piece(const struct fill *fill)
     return piece < COPY_BYTES_MAX ? piece : COPY_BYTES_MAX;
 }
 
-/* Of two limits, of which 0 is none. */
+/* Return the lower of two limits, where 0 means no limit. */
 static uint64_t lower(uint64_t a, uint64_t b)
 {
     return a != 0 && (b == 0 || a < b) ? a : b;

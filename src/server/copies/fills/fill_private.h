@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the parts of a fill share: fill.c walks over the objects, fill_pace.c says
- * when something may be done, fill_step.c does it.
+ * The private state of a fill: fill.c walks over the objects, fill_pace.c
+ * limits the rate, and fill_step.c copies.
  *
  * An object has two files, its bytes and its sums. Each is an item of its own,
  * which goes through the stages below. A step is one operation of a stage, with
@@ -62,7 +62,7 @@ struct fill_step {
     bool has_lane;
     bool is_reading;
     bool is_sending;
-    /* What a piece holds or has the sums of is read through the checksums. */
+    /* Before a piece is sent, its data is read through the checksum layer. */
     struct obj_io piece;
     uint64_t check_end;
     bool is_checking;
@@ -115,23 +115,23 @@ struct fill {
 /** Begin the next step of an item. */
 void fill_step_start(struct fill_step *step, struct fill_item *item);
 
-/** Let go of the lane and the call, if it waits for one. */
+/** Cancel the step's call and its wait for the lane, and release the lane. */
 void fill_step_cancel(struct fill_step *step);
 
 void fill_pace_start(struct fill *fill);
 void fill_pace_stop(struct fill *fill);
 
-/** May another step begin? */
+/** True if another step may begin now. */
 bool fill_pace_allows(struct fill *fill, uint64_t now);
 
-/** The most bytes that the next step may bring. */
+/** Return the most bytes that the next step may send. */
 size_t fill_pace_piece(const struct fill *fill);
 
-/** A step begins with so many bytes, or has ended. */
+/** Account for the start of a step of so many bytes, or for its end. */
 void fill_pace_begin(struct fill *fill, struct fill_step *step, uint64_t bytes);
 void fill_pace_end(struct fill *fill, const struct fill_step *step);
 
-/** It was stopped, and nothing is read any more. */
+/** Free a stopped fill, once none of its reads is running. */
 void fill_free(struct fill *fill);
 
 #endif

@@ -70,7 +70,9 @@ static void next_page(struct fill_progress *progress)
         progress->is_last_page = progress->ninos < PROTO_COPY_INOS_MAX;
 }
 
-/* Half of it is what was, so that one slow object does not count for all. */
+/*
+ * Sample the rate, and average it with the old one to smooth out slow objects.
+ */
 static void mark(struct fill_progress *progress, uint64_t filled, uint64_t now)
 {
     uint64_t ms = (now - progress->mark_ns) / NS_PER_MS;

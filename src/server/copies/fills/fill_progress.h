@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The progress of a fill: how many bytes are left, and how fast they go.
+ * Estimates the progress of a fill: the bytes that are left, and the rate.
  *
  * The sizes of the objects here are added up, shard by shard, while the fill is
  * at work. Until all are known the rest is taken to be like them.
@@ -34,20 +34,25 @@ struct fill_progress {
     uint64_t rate; /* bytes a second; 0: not known */
 };
 
-/** Begin anew. */
+/** Start a new estimate, for a fill of these lanes. */
 void fill_progress_start(struct fill_progress *progress,
                          struct obj_store *objects,
                          const struct dirty_map *lanes, uint64_t now);
 
-/** Stop. A STAT that is under way ends by itself, so the struct must stay. */
+/**
+ * Stop the estimate. A running STAT still completes, so the struct must stay.
+ */
 void fill_progress_stop(struct fill_progress *progress);
 
-/** @param filled  so many bytes the copy has got, or has had all along.
- *  @return things done. */
+/**
+ * Count the next object, and update the rate.
+ * @param filled  bytes that the copy has got, or had already.
+ * @return things done.
+ */
 int fill_progress_poll(struct fill_progress *progress, uint64_t filled,
                        uint64_t now);
 
-/** @return bytes that the copy is still to get. */
+/** Estimate the bytes that the copy has yet to get. */
 uint64_t fill_progress_left(const struct fill_progress *progress,
                             uint64_t filled);
 

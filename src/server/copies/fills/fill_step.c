@@ -41,7 +41,9 @@ typedef void take_fn(struct fill_step *step);
 
 static take_fn take_presence, take_beginning, take_bytes, send_end, send_reserved;
 
-/* What a stage looks at here, and with whom it shares the lane meanwhile. */
+/*
+ * For each stage: how it shares the lane, its local operation, and its handler.
+ */
 static const struct stage {
     enum lane_use use;
     enum obj_verb verb;
@@ -83,7 +85,9 @@ static void end_step(struct fill_step *step)
     fill_pace_end(fill, step);
 }
 
-/* The item needs nothing more, or goes on with the next stage. */
+/*
+ * End the step, and with it the item; end_stage() moves on to the next stage.
+ */
 static void end_item(struct fill_step *step)
 {
     step->item->ino = 0;
@@ -96,7 +100,7 @@ static void end_stage(struct fill_step *step)
     end_step(step);
 }
 
-/* The copy's file has its size. */
+/* End the step that set the copy's size; reserved ranges or the sync follow. */
 static void end_bytes(struct fill_step *step)
 {
     step->item->offset = 0;
@@ -104,9 +108,7 @@ static void end_bytes(struct fill_step *step)
     end_step(step);
 }
 
-/*
- * Tell the copy.
- */
+/* Requests to the copy. */
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
@@ -138,7 +140,7 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
         end_step(step);
 }
 
-/* The rest of the request is set. */
+/* Send step->req to the copy. The caller has set the verb's own fields. */
 static void send(struct fill_step *step, enum proto_copy_verb verb)
 {
     struct fill *fill = step->fill;
@@ -160,7 +162,7 @@ static bool is_gone(const struct obj_io *io)
     return io->size_out == 0 && io->mtime_ns_out == 0;
 }
 
-/* Its size and time, or that it is gone. */
+/* Send the file's size and time, or its removal. */
 static void send_end(struct fill_step *step)
 {
     if (is_gone(&step->io) && step->item->stage == FILL_END &&
@@ -200,8 +202,11 @@ static void send_reserved(struct fill_step *step)
     send(step, PROTO_COPY_ALLOCATE);
 }
 
-/* What was cut here while the copy was away may grow again while it is filled,
- * with a gap that nobody writes: so what it has is cut first. */
+/*
+ * Begin an item, or cut the copy's file to the local size. The cut comes first,
+ * because a file that was truncated while the copy was away may grow again
+ * during the fill, with a hole that no write covers.
+ */
 static void take_beginning(struct fill_step *step)
 {
     struct fill_item *item = step->item;
@@ -219,7 +224,7 @@ static bool is_zero(const char *at, size_t len)
     return at[0] == 0 && memcmp(at, at + 1, len - 1) == 0;
 }
 
-/* Bytes [from, to) of the piece. */
+/* Send bytes [from, to) of the piece. */
 static void send_bytes(struct fill_step *step, size_t from, size_t to)
 {
     struct fill *fill = step->fill;
@@ -247,12 +252,15 @@ static void send_bytes(struct fill_step *step, size_t from, size_t to)
     send(step, PROTO_COPY_WRITE);
 }
 
-/* What differs in a piece, in bytes; to 0: nothing. */
+/* The range of a piece that differs, in bytes; empty if `to` is 0. */
 struct difference {
     size_t from, to;
 };
 
-/* Where the copy's object ends before, zeros are there. */
+/*
+ * Find the range in which a piece differs from the copy's digests. Blocks
+ * beyond the end of the copy's object count as zeros.
+ */
 static struct difference compare(const struct fill_step *step,
                                  const struct proto_bytes *digests)
 {
@@ -342,9 +350,7 @@ static void take_bytes(struct fill_step *step)
     }
 }
 
-/*
- * Look here.
- */
+/* Local reads. */
 
 static bool is_reading(const struct fill *fill)
 {
@@ -354,7 +360,9 @@ static bool is_reading(const struct fill *fill)
     return false;
 }
 
-/* @return false: the fill was stopped meanwhile, and may be freed now. */
+/*
+ * End a local read. @return false if the fill was stopped; it may be freed now.
+ */
 static bool end_reading(struct fill_step *step)
 {
     struct fill *fill = step->fill;
@@ -368,7 +376,9 @@ static bool end_reading(struct fill_step *step)
     return false;
 }
 
-/* The object is not lost. The step goes on in the lane, with its own part. */
+/*
+ * Continue with the item's own part, still in the lane: the object is not lost.
+ */
 static void begin_part(struct fill_step *step)
 {
     step->item->stage = FILL_BEGIN;
@@ -446,7 +456,10 @@ static void take_presence(struct fill_step *step)
     obj_submit(engine(step->fill), &step->piece);
 }
 
-/* Damage that nothing mends is copied as it is: its checksum tells of it. */
+/*
+ * Read the next range through the checksum layer, which mends it. Damage that
+ * cannot be mended is copied as it is: its checksum still shows it.
+ */
 static void check_next(struct fill_step *step)
 {
     struct obj_io *io = &step->io;
@@ -466,7 +479,9 @@ static void check_next(struct fill_step *step)
     obj_submit(step->fill->target->objects, io);
 }
 
-/* The bytes that a place in the file of sums stands for. */
+/*
+ * Map an offset in the file of checksums to the offset of the data it covers.
+ */
 static uint64_t data_of(uint64_t offset)
 {
     return offset < SUMS_FIRST

@@ -58,7 +58,9 @@ static int del(struct names_apply *apply, const void *key, size_t key_len)
     return count_write(apply, kv_del(apply->exec->kv, key, key_len));
 }
 
-/* A pair of a range is there more often than not. */
+/*
+ * Write a pair of a range unless the store has it already, as it mostly does.
+ */
 static int put_if_new(struct names_apply *apply,
                       const struct part_record *record)
 {
@@ -85,8 +87,10 @@ struct walk {
     unsigned ndrop;
 };
 
-/* Take pairs up to the first whose key is not below this one. @return its order
- * to the key; below 0: there is none. */
+/*
+ * Skip the part's pairs whose keys are below this one. @return the order of the
+ * next pair to the key; below 0 if there is none.
+ */
 static int catch_up(struct walk *walk, const void *key, size_t key_len)
 {
     int order = -1;
@@ -124,7 +128,10 @@ static bool look(void *ctx, const void *key, size_t key_len, const void *value,
     return ++walk->ndrop < DROP_AT_ONCE;
 }
 
-/* Remove what the primary does not have. The range's pairs come next. */
+/*
+ * Remove the keys in a range that the primary does not have. The range's pairs
+ * follow in the part.
+ */
 static int clear_range(struct names_apply *apply, const struct part *part,
                        const struct part_record *range)
 {

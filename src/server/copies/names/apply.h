@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A copy of a target's names: the bare store, which takes what the primary's
- * log (log.h) sends. Nothing here looks at names, and no inode counter
- * runs.
+ * Applies the primary's names log (log.h) to a secondary's bare key-value
+ * store. Nothing here interprets names, and no inode counter runs.
  *
- * The happy path: submit each part as it came, and acknowledge it when done()
- * is called with rc 0. A part that comes again is recognised and acknowledged
+ * The happy path: submit each part as it arrives, and acknowledge it when
+ * done() is called with rc 0. A repeated part is recognised and acknowledged
  * again.
  *
- * To promote the copy: close it, and open the same store as a primary does. One
- * that was being filled is refused there.
+ * To promote the copy: close it, and open the same store as a primary does.
+ * That refuses a store that was being filled.
  *
  * Threads  the reactor, which owns it; the store has a thread of its own unless
  *          is_inline.
- * Failure  a part takes effect as a whole or not at all, except in a copy that
- * is being filled, where it is to be repeated. After an error other than
- *          -ERR_CORRUPT (repeat it) the copy must leave the primary's log.
+ * Failure  a part takes effect atomically, except in a copy that is being
+ *          filled, where it must be repeated. After an error other than
+ *          -ERR_CORRUPT (repeat the part) the copy must leave the primary's
+ *          log.
  */
 #ifndef CAPSTAN_SERVER_COPIES_NAMES_APPLY_H
 #define CAPSTAN_SERVER_COPIES_NAMES_APPLY_H
@@ -44,38 +44,40 @@ struct names_apply_op {
         at; /* where the store is now, if rc is 0 or -ESTALE */
 };
 
-/** Open the store, or make it. @return as kv_open(), or -EAGAIN (no thread). */
+/** Open or create the store. @return as kv_open(), or -EAGAIN (no thread). */
 int names_apply_open(const struct kv_driver *driver,
                      const struct kv_config *config, bool is_inline,
                      struct names_apply **apply_out);
 
 /**
- * Let a copy that was whole, and then was being filled anew, be opened as a
- * primary's with what it has: some pairs are of an earlier time than others.
- * A last resort for administrators; run fsck afterwards. The store must
- * be closed. One that never was whole is refused when it is opened.
+ * Allow a half-refilled store to be opened as a primary's, although some pairs
+ * are older than others. A last resort for administrators; run fsck afterwards.
+ * The store must be closed. One that never was complete is still refused when
+ * it is opened.
  *
  * @return as kv_open() and kv_commit().
  */
 int names_apply_accept(const struct kv_driver *driver,
                        const struct kv_config *config);
 
-/** End what is under way, without its done(). A NULL *apply_p is allowed. */
+/** Close the store; pending parts get no done(). A NULL *apply_p is allowed. */
 void names_apply_close(struct names_apply **apply_p);
 
-/** Take a part. Cannot fail. */
+/** Queue a part to be applied. Cannot fail. */
 void names_apply_submit(struct names_apply *apply, struct names_apply_op *op);
 
-/** Begin what came, complete what has ended. @return how many of both. */
+/** Start queued parts, and complete finished ones. @return how many of both. */
 int names_apply_poll(struct names_apply *apply);
 
-/** How many have not ended. */
+/** Return the number of parts that are not complete yet. */
 unsigned names_apply_pending(const struct names_apply *apply);
 
-/** As names_exec_wait_fd(). */
+/** Return the descriptor to wait on, as names_exec_wait_fd(). */
 int names_apply_wait_fd(struct names_apply *apply);
 
-/** Does it hold everything up to its last part? False while it is filled. */
+/**
+ * True if the store has everything up to its last part; false during a fill.
+ */
 bool names_apply_is_whole(const struct names_apply *apply);
 
 #endif

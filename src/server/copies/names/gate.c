@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Operations of earlier batches come first, and so go first: two queues, of
- * which only the heads are looked at.
+ * Held operations arrive in the order of their batches, so only the heads of
+ * the two queues need checking.
  *
  * A fill goes on when the executor has nothing else to do, and at the latest
  * after every STEP_AFTER operations.

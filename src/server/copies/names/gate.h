@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The end of every operation of the names executor: done() is called at once,
- * or, with a log, when the copies have what the operation saw.
+ * Completes the operations of the names executor: done() is called at once, or,
+ * with a log, when the copies have every batch that the operation saw.
  *
  * Threads  the reactor.
  * Failure  none.
@@ -19,11 +19,11 @@ struct names_gate {
     unsigned nsince; /* operations ended since the last step of a fill */
 };
 
-/** @param wake_fd  an eventfd that wakes the reactor, or -1. */
+/** Initialize a gate. @param wake_fd  eventfd that wakes the reactor, or -1. */
 void names_gate_init(struct names_gate *gate, struct names_log *log,
                      int wake_fd);
 
-/** An operation was submitted that wants a sync. */
+/** Let the copies start their sync early, for an operation just submitted. */
 void names_gate_expect(struct names_gate *gate);
 
 /** Take the operations of batches that have ended, in order, and empty the
@@ -31,8 +31,10 @@ void names_gate_expect(struct names_gate *gate);
 int names_gate_take(struct names_gate *gate, struct names_exec *exec,
                     struct names_queue *queue);
 
-/** Complete what copies have acknowledged; go on with filling one.
- *  @return how many were completed. */
+/**
+ * Complete the operations that copies have acknowledged, and continue a fill.
+ * @return how many were completed.
+ */
 int names_gate_poll(struct names_gate *gate, struct names_exec *exec);
 
 #endif

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The happy path: names_log_gather() takes the committed batches from the feed;
- * names_log_next() copies those that a copy lacks into a part; what
- * names_log_acked() notes lets results go at the next names_exec_poll().
+ * names_log_next() copies those that a copy lacks into a part;
+ * names_log_acked() releases results at the next names_exec_poll().
  *
- * No result waits for a copy that is being filled or catches up, while that is
- * less than LAG_MAX behind. They do (`counts`) once it has caught up: whatever
- * went without it is of a batch committed by then, so it is whole when it has
- * acknowledged that batch too.
+ * Results do not wait for a copy that is being filled or catches up, while it
+ * is less than LAG_MAX behind. They do (`counts`) once it has caught up. All
+ * results sent without it are of batches committed by then, so it is whole when
+ * it has acknowledged the last of those too.
  *
  * The last KEEP_MAX bytes of batches stay for copies that come back soon.
  */
@@ -92,8 +92,10 @@ static uint64_t number_of(const struct names_log *log,
     return position->run == log->feed.run ? position->number : 0;
 }
 
-/* A copy that needs an entry needs all later ones, so the oldest are freed
- * first. */
+/*
+ * Free unneeded entries beyond keep_max, oldest first: a copy that needs an
+ * entry needs all later ones.
+ */
 static void forget(struct names_log *log)
 {
     struct names_entry *entry;
@@ -132,7 +134,10 @@ static void take(struct names_log *log, struct names_entry *entry)
     log->kept += size_of(entry);
 }
 
-/* Those that joined before the store was open are where it was. */
+/*
+ * Start the log at the store's position. Copies that joined before the store
+ * was open start there too.
+ */
 static void open_log(struct names_log *log)
 {
     log->is_open = true;
@@ -228,7 +233,7 @@ void names_log_leave(struct names_log *log, unsigned copy)
     *self = (struct names_copy){0};
 }
 
-/* The last batch that it acknowledged. */
+/* Return the last batch that the copy has acknowledged. */
 static uint64_t acked(const struct names_log *log,
                       const struct names_copy *copy)
 {
@@ -314,7 +319,7 @@ static bool is_due(const struct names_log *log, const struct names_copy *copy)
             lacks_sync(log, copy, acked(log, copy)));
 }
 
-/* How long the next part gets. */
+/* Return the length of the copy's next part. */
 static size_t plan(const struct names_copy *copy)
 {
     const struct names_entry *entry = copy->next;
@@ -358,8 +363,10 @@ static void fill_part(struct names_copy *copy, uint8_t *at, const uint8_t *end,
     assert(at == end);
 }
 
-/* Do results begin to wait for the copy after this part? Then it must be
- * durable. */
+/*
+ * True if results begin to wait for the copy after this part, which must then
+ * be durable.
+ */
 static bool completes(const struct names_log *log,
                       const struct names_copy *copy,
                       const struct names_position *to)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The names of a primary, on their way to its copies.
+ * The names log: replicates a primary's name store to its copies.
  *
  * The happy path: the executor (names/exec.h) opens its store through the log,
  * which numbers each committed batch and keeps its bytes until every copy has
@@ -51,38 +51,47 @@ struct names_log;
  * @return 0 or -ENOMEM.
  */
 int names_log_create(uint64_t run, struct names_log **log_out);
-/** A NULL *log_p is allowed. */
+/** Free *log_p and set it to NULL. A NULL *log_p is allowed. */
 void names_log_destroy(struct names_log **log_p);
 
-/** A copy joins: from now on it gets every batch that is committed, and before
- *  them, if it is not whole, what the store holds. */
+/**
+ * Add a copy. From now on it gets every committed batch; unless is_whole, it is
+ * also filled with the store's contents.
+ */
 void names_log_join(struct names_log *log, unsigned copy, bool is_whole);
 
 /**
- * It refused its part with -ESTALE, and said where it is (names_apply_op.at):
- * it gets the batches since then if they are still in memory, else everything.
- * In either case it is not whole before names_log_is_whole() says so.
+ * Let a copy rejoin that has refused a part with -ESTALE and reported its
+ * position (names_apply_op.at). It gets the batches since then if they are
+ * still in memory, else everything. In either case it is not whole before
+ * names_log_is_whole() says so.
  */
 void names_log_refused(struct names_log *log, unsigned copy,
                        const struct names_position *at);
 
-/** Can a copy that is there get all that it lacks batch by batch? Else its
- * names are filled, and it is no good meanwhile. */
+/**
+ * True if a copy at this position can catch up from the batches in memory.
+ * Otherwise its names must be filled, and it is unusable meanwhile.
+ */
 bool names_log_reaches(const struct names_log *log,
                        const struct names_position *at);
 
-/** It failed: no result waits for it any more. No error if it had not joined.
+/**
+ * Remove a failed copy, so that no result waits for it. Harmless if it had not
+ * joined.
  */
 void names_log_leave(struct names_log *log, unsigned copy);
 
-/** Does it hold, durably, all that a result may have told of? */
+/** True if the copy durably holds every change that a client may have seen. */
 bool names_log_is_whole(const struct names_log *log, unsigned copy);
 
-/** Why a copy will not be whole before it leaves and joins anew: the store
- * could not be read, or took no batch. 0: nothing is wrong. */
+/**
+ * Return the error that stopped a copy's fill, or 0: the store could not be
+ * read, or a commit failed. The copy must then leave and join again.
+ */
 int names_log_failure(const struct names_log *log, unsigned copy);
 
-/* What a copy is to get next. */
+/* The next part for a copy. */
 struct names_part {
     const uint8_t *bytes; /* until it is acknowledged or the copy leaves */
     size_t len;
@@ -90,19 +99,21 @@ struct names_part {
     bool wants_sync; /* the copy knows that from the bytes */
 };
 
-/** What to send. Gives the same part again until it is acknowledged.
- *  @return false: nothing for now; ask again after each names_exec_poll(). */
+/**
+ * Get the next part to send; the same one until it is acknowledged.
+ * @return false if there is none now; ask again after each names_exec_poll().
+ */
 bool names_log_next(struct names_log *log, unsigned copy,
                     struct names_part *part_out);
 
-/** The copy has applied it. That of an older part changes nothing. */
+/** Record that the copy has applied a part. An older part is ignored. */
 void names_log_acked(struct names_log *log, unsigned copy,
                      const struct names_part *part);
 
-/** Has the device failed that has the names of the primary? */
+/** True if the device of the primary's name store has failed. */
 bool names_log_has_failed(const struct names_log *log);
 
-/** How many bytes it has not acknowledged. */
+/** Return the bytes that the copy has not acknowledged. */
 uint64_t names_log_behind(const struct names_log *log, unsigned copy);
 
 #endif

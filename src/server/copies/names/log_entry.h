@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Between the two sides of a names log: the store that the executor commits to
- * (log_kv.c, on the names thread or the reactor), and the copies
- * (log.c, on the reactor).
+ * The interface between the two sides of a names log: the store that the
+ * executor commits to (log_kv.c, on the names thread or the reactor), and the
+ * copies (log.c, on the reactor).
  *
  * The lock: `mutex` guards `fresh`, held for a few pointer moves.
  */
@@ -35,7 +35,7 @@ struct names_entries {
     struct names_entry **end;
 };
 
-/* What the executor's store hands over. */
+/* The queue of committed batches, from the executor's store to the reactor. */
 struct names_feed {
     uint64_t run;
     pthread_mutex_t mutex;
@@ -74,11 +74,13 @@ int names_kv_open(struct names_feed *feed, const struct kv_driver *driver,
 /** The number of the last committed batch; 0: none in this run. */
 uint64_t names_kv_number(struct kv *kv);
 
-/** The open transaction is to be durable at the copies. They see to it while
- * the store below is synced. */
+/**
+ * Request that the open transaction become durable at the copies. They sync
+ * while the store below does.
+ */
 void names_kv_want_sync(struct kv *kv);
 
-/** The entry of the open transaction, for a fill. NULL: no memory. */
+/** Return the open transaction's entry, for a fill; NULL without memory. */
 struct names_entry *names_kv_entry(struct kv *kv);
 
 #endif

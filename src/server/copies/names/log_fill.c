@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A copy that is not whole gets what the store holds, in the order of the keys.
+ * Fills an incomplete copy with the store's contents, in the order of the keys.
  *
  * The happy path: each step reads up to STEP_PAIRS pairs in a transaction of
  * the executor, and so at one place in the stream. The next one is submitted
@@ -53,7 +53,7 @@ static bool collect(void *ctx, const void *key, size_t key_len,
     return true;
 }
 
-/* The range's name, its pairs, and its end if there is nothing behind them. */
+/* Encode the next range: its start key, its pairs, and END if none follow. */
 static int read_range(struct names_step *step, struct kv *kv,
                       struct part_bytes *bytes, bool *is_end_out)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A kv store over a kv store: it notes what a transaction writes, and hands it
- * over once it is committed.
+ * A wrapper around a kv store that records the writes of each transaction, and
+ * passes them to the feed once they are committed.
  *
  * The happy path: each put and del goes to the store below and into the
  * transaction's entry. The commit adds the store's new position, and appends
@@ -92,7 +92,10 @@ static bool note_any(void *ctx, const void *key, size_t key_len,
     return false;
 }
 
-/* A store with names but no position equals no copy. */
+/*
+ * Read the store's position. One with names but no position gets a position
+ * that matches no copy.
+ */
 static int find_start(struct feeding_kv *self)
 {
     bool has_any = false;
@@ -186,7 +189,10 @@ static void hand_over(struct feeding_kv *self, struct names_entry *entry)
     }
 }
 
-/* The first batch of this run may yet be to come. */
+/*
+ * True if the stored position is that of the last committed batch. Before the
+ * first batch of this run, it may have none.
+ */
 static bool is_as_it_was(const struct feeding_kv *self,
                          const struct names_position *position)
 {
@@ -195,7 +201,10 @@ static bool is_as_it_was(const struct feeding_kv *self,
     return position->run == self->at.run && position->number == self->at.number;
 }
 
-/* The store below was closed, and is open again: what does it hold? */
+/*
+ * Check the position of the store below after it may have reopened: publish or
+ * drop the doubtful batch, or detect a loss.
+ */
 static int look(struct feeding_kv *self)
 {
     struct names_entry *doubtful = self->doubtful;
@@ -264,7 +273,9 @@ struct names_entry *names_kv_entry(struct kv *kv)
     return self->entry;
 }
 
-/* The last write of a transaction. */
+/*
+ * Number the entry, and write the new position as the transaction's last write.
+ */
 static int close_entry(struct feeding_kv *self)
 {
     struct names_entry *entry = names_kv_entry(&self->kv);
@@ -277,7 +288,10 @@ static int close_entry(struct feeding_kv *self)
     return names_position_put(self->below, &to);
 }
 
-/* It did not say that it was committed. A fill begins that step again. */
+/*
+ * Keep the entry of a failed commit, which may have taken effect. A fill
+ * repeats its step.
+ */
 static void doubt(struct feeding_kv *self)
 {
     names_entry_destroy(self->doubtful);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What the files of the names log share, and what the executor's gate asks.
+ * The private state of the names log, and the calls that gate.c makes.
  *
  * Threads  the reactor, except what log_entry.h says.
  */
@@ -60,16 +60,19 @@ struct names_log {
     struct names_step step;
 };
 
-/** Take what the executor committed. */
+/** Move newly committed batches from the feed into the log. */
 void names_log_gather(struct names_log *log);
 
-/** Results of batches up to this one may go; or those that want a sync. */
+/**
+ * Return the last batch whose results may be sent. With is_synced, for results
+ * that need the batch to be durable at the copies.
+ */
 uint64_t names_log_passed(struct names_log *log, bool is_synced);
 
-/** See that this batch becomes durable at the copies. */
+/** Request that batches up to this one become durable at the copies. */
 void names_log_want_sync(struct names_log *log, uint64_t number);
 
-/** An operation is to be begun that wants a sync: let copies begin theirs. */
+/** Let the copies start a sync now, because an operation will want one. */
 void names_log_expect_sync(struct names_log *log);
 
 /** Submit the next step of a fill, if a copy can take it. */

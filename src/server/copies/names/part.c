@@ -21,7 +21,7 @@ enum head_flags {
     ALL_FLAGS = 15,
 };
 
-/* As sent: little-endian. */
+/* The head of a part on the wire: little-endian. */
 struct head {
     uint32_t magic;
     uint32_t check; /* CRC32C of all that follows */
@@ -35,7 +35,7 @@ struct head {
 static_assert(sizeof(struct head) == PART_HEAD_LEN, "no padding");
 #define CHECKED_FROM offsetof(struct head, flags)
 
-/* Key and value follow. */
+/* The head of a record on the wire. Key and value follow. */
 struct record {
     uint8_t kind;
     uint8_t zero;
@@ -147,7 +147,7 @@ bool part_next(struct part *part, struct part_record *record_out)
     return true;
 }
 
-/* May it come behind `before`, whose kind is 0 at the start? */
+/* True if the record is valid after `before`, whose kind is 0 at the start. */
 static bool fits(const struct part_record *record,
                  const struct part_record *before)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a primary sends to a copy of its names: a part takes the copy's store
- * from one position to a later one.
+ * Encodes and decodes parts, the messages of the names log. A part takes a
+ * copy's store from one position to a later one.
  *
  * A part is a head and records, in the order in which they take effect:
  *
@@ -49,7 +49,7 @@ struct part {
     const uint8_t *end;
 };
 
-/* Records that are being gathered. Zeroed: none. */
+/* A growing buffer of encoded records. Zeroed, it is empty. */
 struct part_bytes {
     uint8_t *at;
     size_t len;
@@ -60,16 +60,20 @@ struct part_bytes {
 int part_add(struct part_bytes *bytes, const struct part_record *record);
 void part_bytes_fini(struct part_bytes *bytes);
 
-/** Put another value into the record at `at`. @return false, with nothing done:
- *  it is of another kind, key or length. */
+/**
+ * Overwrite the value of the record at offset `at`.
+ * @return false, with nothing changed, if kind, key or length differ.
+ */
 bool part_replace(struct part_bytes *bytes, size_t at,
                   const struct part_record *record);
 
-/** Write the head, whose room is the first PART_HEAD_LEN bytes of a part. */
+/** Write the head and its checksum into a part's first PART_HEAD_LEN bytes. */
 void part_seal(uint8_t *bytes, size_t len, const struct part_head *head);
 
-/** Check all of a part. @return 0, -ERR_CORRUPT (its sum is wrong) or
- *  -ERR_PROTOCOL (it is none). */
+/**
+ * Validate a whole part, and prepare to read its records.
+ * @return 0, -ERR_CORRUPT (wrong checksum) or -ERR_PROTOCOL (malformed).
+ */
 int part_open(const uint8_t *bytes, size_t len, struct part *part_out);
 
 /** Take the next record. @return false: there is none. */

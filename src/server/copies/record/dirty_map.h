@@ -58,17 +58,19 @@ void dirty_map_fill(struct dirty_map *set);
 void dirty_map_clear(struct dirty_map *set);
 void dirty_map_merge(struct dirty_map *set, const struct dirty_map *more);
 
-/** @return the first lane of the set that is not below `from`, or LANES. */
+/** Return the first set lane that is not below `from`, or LANES. */
 unsigned dirty_map_next(const struct dirty_map *set, unsigned from);
 
-/** Add those of one shard. @return were there any? */
+/** Add the lanes that `more` has in one shard. @return true if it has any. */
 bool dirty_map_merge_shard(struct dirty_map *set, const struct dirty_map *more,
                            unsigned shard);
-/** Take away those of one shard that are in `less`. */
+/** Remove the lanes that `less` has in one shard. */
 void dirty_map_remove_shard(struct dirty_map *set, const struct dirty_map *less,
                             unsigned shard);
 
-/** Count anew: a process may have been killed between bit and count. */
+/**
+ * Recompute the count: a process may have been killed between bit and count.
+ */
 void dirty_map_recount(struct dirty_map *set);
 
 #endif

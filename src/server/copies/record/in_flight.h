@@ -27,7 +27,7 @@ struct in_flight {
     struct dirty_map crowd; /* the lanes of the changes that had none */
 };
 
-/** Below all numbers of a term. */
+/** Return a number below those of all changes of a term. */
 static inline uint64_t in_flight_start(uint64_t term)
 {
     return term << 44;
@@ -35,16 +35,22 @@ static inline uint64_t in_flight_start(uint64_t term)
 
 void in_flight_add(struct in_flight *in_flight, uint64_t number, uint64_t ino);
 
-/** All changes below have ended everywhere. A lower floor changes nothing. */
+/**
+ * Raise the floor: all changes below it have ended on all copies. A lower floor
+ * is ignored.
+ */
 void in_flight_end(struct in_flight *in_flight, uint64_t floor);
 
-/** Any object may differ, until a floor comes: a primary has taken note then. */
+/**
+ * Count every lane as in flight until the next floor, by which time a primary
+ * has recorded them.
+ */
 void in_flight_doubt_all(struct in_flight *in_flight);
 
-/** This object differs, until a floor of a later term comes. */
+/** Count an object as in flight until the floor of a later term arrives. */
 void in_flight_doubt(struct in_flight *in_flight, uint64_t ino, uint64_t term);
 
-/** The lanes of all that have not ended. */
+/** Add the lanes of all changes in flight to `lanes`. */
 void in_flight_lanes(const struct in_flight *in_flight,
                      struct dirty_map *lanes);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Marks: how far a copy of a target is.
+ * Marks: sequence numbers that show how up to date a copy of a target is.
  *
  * A backup or a snapshot keeps a copy's id, so an id proves nothing. The
  * primary therefore numbers every message to a copy that has joined, beacons
@@ -43,7 +43,7 @@ struct copy_marks {
     uint64_t unproven[COPIES_MAX];
 };
 
-/** Below all marks of a term. */
+/** Return a value below all marks of a term. */
 static inline uint64_t mark_of_term(uint64_t term)
 {
     return term << MARK_TERM_SHIFT;
@@ -55,23 +55,23 @@ static inline void mark_raise(uint64_t *mark, uint64_t to)
         *mark = to;
 }
 
-/** The mark up to which the copy has everything. */
+/** Return the mark up to which the copy has everything. */
 static inline uint64_t marks_progress(const struct copy_marks *marks)
 {
     return marks->has_gaps ? marks->complete : marks->own;
 }
 
-/** From now on the copy may lack something above this mark. */
+/** Record that the copy may lack changes above this mark. */
 void marks_set_gaps(struct copy_marks *marks, uint64_t complete);
 
-/** The copy has everything. */
+/** Record that the copy has everything, and is not stale. */
 void marks_set_whole(struct copy_marks *marks);
 
-/** The marks of all copies, for a message. @return bytes at `at`. */
+/** Encode the marks of all copies for a message. @return the bytes at `at`. */
 struct proto_bytes marks_encode(const struct copy_marks *marks, unsigned self,
                                 uint8_t at[PROTO_COPIES_MAX]);
 
-/** One copy's mark in such bytes; 0: it is not there. */
+/** Decode one copy's mark from such bytes; 0 if it is missing. */
 uint64_t marks_decode(const struct proto_bytes *bytes, unsigned copy);
 
 #endif

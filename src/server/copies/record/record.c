@@ -42,7 +42,7 @@ static bool is_valid(const struct record_slot *slot)
     return slot->magic == MAGIC && slot->check == check_of(slot);
 }
 
-/* The slot that counts, or NULL. */
+/* Return the valid slot with the higher version, or NULL. */
 static struct record_slot *current(struct record_file *file)
 {
     struct record_slot *a = &file->slots[0], *b = &file->slots[1];
@@ -164,7 +164,10 @@ int record_keep(struct record *record)
     return rc;
 }
 
-/* @param had  its mark when it was put back. */
+/*
+ * Mark the copy stale if `had`, its own mark, is below `confirmed`.
+ * @return false if it is.
+ */
 static bool verify(struct record *record, uint64_t had, uint64_t confirmed)
 {
     if (had >= confirmed)

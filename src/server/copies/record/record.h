@@ -86,33 +86,38 @@ struct record {
 int record_open(struct record *record, const char *directory,
                 struct record_file *memory, uint64_t machine);
 
-/** Is there a record? Then the target has had another copy. */
+/**
+ * True if the directory has a record, so that the target has had other copies.
+ */
 bool record_is_there(const char *directory);
 
 /**
- * The cluster file lists one copy of a target, which this one is, and no etcd
- * to tell who served it last: note that it goes on alone, so that others count
- * for nothing should they be listed again.
+ * Prepare a copy to serve alone, when the cluster file lists no other copy and
+ * no etcd that knows the last primary. Forgets what the others had, so that
+ * they are filled in full should they be listed again.
  *
  * @return 0, also if there is no record; -EINVAL: another copy served the
- * target last, or may serve it (logged); or as record_open() and record_keep().
+ *         target last, or may serve it (logged); or as record_open() and
+ *         record_keep().
  */
 int record_go_alone(const char *directory, uint64_t machine);
 
-/** A zeroed record is allowed. */
+/** Close the record. A zeroed one is allowed. */
 void record_close(struct record *record);
 
 /** Make state and marks durable. @return 0 or -errno (logged). */
 int record_keep(struct record *record);
 
-/** The device failed. What it said it had may be lost, so this copy counts as
- *  one that has lost power. */
+/**
+ * Treat this copy as if it had lost power, because its device has failed and
+ * may have lost acknowledged writes.
+ */
 void record_distrust(struct record *record);
 
 /**
- * Compare this copy with a mark that it has confirmed. If it is behind, it is
- * stale from now on (logged), and counts as one that has lost power. A copy
- * that has lost power may be behind, and passes.
+ * Check this copy against a mark that it has confirmed. If it is behind, it
+ * becomes stale (logged), and counts as having lost power. A copy that has lost
+ * power is allowed to be behind.
  *
  * @param witness  number of the copy that remembers the mark, if this one has
  *                 served since; else COPIES_MAX.
@@ -120,43 +125,53 @@ void record_distrust(struct record *record);
  */
 bool record_verify(struct record *record, uint64_t confirmed, unsigned witness);
 
-/** The same for a mark that was durable here, and so outlasts loss of power. */
+/**
+ * As record_verify(), for a mark that was durable here, and so must have
+ * survived a loss of power.
+ */
 bool record_verify_kept(struct record *record, uint64_t confirmed);
 
-/** A message with this mark has come from the leader of the state's view. */
+/** Record the mark of a message from the leader of the state's view. */
 void record_receive(struct record *record, uint64_t mark);
 
 /** The age (view_age()) of the newest view that this copy knows. */
 uint64_t record_view_age(const struct record *record);
 
-/** Set what a copy says of its record in the answer to COPY_ASK. */
+/** Fill in the fields of a COPY_ASK reply that come from the record. */
 void record_describe(const struct record *record, unsigned self,
                      struct proto_rep_copy_ask *rep,
                      uint8_t marks[PROTO_COPIES_MAX]);
 
 /**
- * The process ends in order: write all that the copy has to the device, so that
- * it has lost nothing should the machine be restarted.
+ * Flush the copy's file system and record a clean shutdown, so that a reboot
+ * does not count as a loss of power.
  *
  * @param fd  of a file in its directory.
  */
 void record_end(struct record *record, int fd);
 
-/** Has the machine run without a break since this copy last lost anything? */
+/**
+ * True if the copy has lost no unsynced data, by a reboot or a device failure,
+ * since it last joined or began to serve.
+ */
 static inline bool record_has_memory(const struct record *record)
 {
     return record->machine != 0 && record->state.machine == record->machine;
 }
 
-/** Is it whole, not stale, and without a loss of power? Then it has every
- *  acknowledged change, provided that the view lists it. */
+/**
+ * True if the copy is whole, not stale, and has not lost power. It then has
+ * every acknowledged change, provided that the view lists it.
+ */
 static inline bool record_is_sound(const struct record *record)
 {
     return record->state.is_whole != 0 && record_has_memory(record) &&
            !record->marks->is_stale;
 }
 
-/** The copies in sync, by number, as messages list them. @return bytes at `at`.
+/**
+ * Encode the ids of the copies in sync for a message. @return the bytes at
+ * `at`.
  */
 struct proto_bytes record_synced(const struct view *view,
                                  uint8_t at[PROTO_COPIES_MAX]);

@@ -80,7 +80,10 @@ static void finish(struct view_store *store, int rc)
     store->done(store, rc);
 }
 
-/* What was sent from an older version cannot take effect any more. */
+/*
+ * Adopt this version of the view. A change sent from an older one can no longer
+ * take effect.
+ */
 static void settle_on(struct view_store *store, uint64_t version,
                       const char *text)
 {
@@ -91,7 +94,7 @@ static void settle_on(struct view_store *store, uint64_t version,
     store->version = version;
 }
 
-/* @return 0, or -ERR_CORRUPT: what there is, is no view. */
+/* Parse the value that the registry has returned. @return 0 or -ERR_CORRUPT. */
 static int take(struct view_store *store)
 {
     const char *value = store->op.found.value;
@@ -137,7 +140,10 @@ void view_store_read(struct view_store *store, view_done_fn *done)
     registry_submit(store->registry, &store->op);
 }
 
-/* Another version may be our own change, which nobody had told us of. */
+/*
+ * Complete a change. A conflict counts as success if the registry has the
+ * wanted view: it may be our own change, whose answer was lost.
+ */
 static void was_changed(struct registry_op *op)
 {
     struct view_store *store = op->ctx;

@@ -37,7 +37,9 @@ struct view {
 
 struct view_store;
 
-/** A read or a change has ended: with 0 or -ESTALE store->now is what there is.
+/**
+ * Callback at the end of a read or a change. With 0 or -ESTALE, store->now is
+ * the current view.
  */
 typedef void view_done_fn(struct view_store *store, int rc);
 
@@ -64,42 +66,55 @@ struct view_store {
     void *ctx;
 };
 
-/** @param ctx  for done(), as store->ctx. @return as registry_open(). */
+/**
+ * Open the store of a target's view.
+ * @param ctx  for done(), as store->ctx.
+ * @return as registry_open().
+ */
 int view_store_open(struct view_store *store,
                     const struct registry_driver *driver,
                     const struct registry_config *config, uint16_t target,
                     void *ctx);
 
-/** No done() runs any more; a change may take effect yet. Zeroed: allowed. */
+/**
+ * Close the store. No done() runs any more, but a pending change may still take
+ * effect. A zeroed store is allowed.
+ */
 void view_store_close(struct view_store *store);
 
-/** One at a time. */
+/** Start reading the view. Only one read or change may run at a time. */
 void view_store_read(struct view_store *store, view_done_fn *done);
 
-/** The same as a change, if the cluster map in the registry has this version:
- *  one that a copy is gone from must not be served by it. */
+/**
+ * As view_store_change(), but only if the cluster map in the registry has the
+ * version `map`, so that a copy which was removed cannot begin to serve.
+ */
 void view_store_claim(struct view_store *store, const struct view *wanted,
                       const uint64_t marks[COPIES_MAX], uint64_t map,
                       view_done_fn *done);
 
-/** From store->now, which must be known. */
+/** Start replacing store->now, which must be known, by compare-and-swap. */
 void view_store_change(struct view_store *store, const struct view *wanted,
                        const uint64_t marks[COPIES_MAX], view_done_fn *done);
 
-/** How new store->now is. A registry whose view is older than one that a copy
- *  knows was emptied, or put back from a backup. */
+/**
+ * Return a number that orders views: higher is newer. A registry whose view is
+ * older than one that a copy knows was emptied, or restored from a backup.
+ */
 uint64_t view_age(const struct view_store *store);
 
-/** @return how many ended. */
+/** Run done() of a finished read or change. @return how many ended. */
 int view_store_poll(struct view_store *store);
 uint64_t view_store_next_timer(const struct view_store *store);
 
 bool view_is_same(const struct view *a, const struct view *b);
 
-/** @return false: it is no view. */
+/** Parse the text of a view. @return false if it is malformed. */
 bool view_parse(const char *text, struct view *view_out);
 
-/** Zeros if the text has none, as that of release 0.2. */
+/**
+ * Parse the marks in a view's text; zeros if it has none, as in release 0.2.
+ */
 void view_parse_marks(const char *text, uint64_t marks[COPIES_MAX]);
 
 #endif
