@@ -24,7 +24,10 @@ static_assert(PASS_SIZE == 40, "as in the table of messages");
 static slot_step_fn *const steps[] = {slot_start_extents, slot_take_sums,
                                       slot_start_moves, NULL};
 
-/* May the caller read the file? Takes the next pass if it is for that file. */
+/*
+ * Check that the caller may read a file. Consumes the next pass if it is for
+ * that file.
+ */
 static int admit_file(struct access *access, const struct rpc_request *request,
                       uint64_t ino, struct proto_bytes *passes, char *text)
 {
@@ -45,7 +48,7 @@ static int admit_file(struct access *access, const struct rpc_request *request,
     return access_admit(access, &read, text);
 }
 
-/* All extents are checked before the first is read. */
+/* Check all extents, before the first is read. */
 static int admit(const struct srv_target *target,
                  const struct rpc_request *request, char *text)
 {

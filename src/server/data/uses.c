@@ -14,7 +14,9 @@ void uses_fini(struct uses *uses)
     free(uses->table);
 }
 
-/* The object's place, or the one that it would take. */
+/*
+ * Return the object's slot, or the oldest of its set, which it would replace.
+ */
 static struct use *place_of(const struct uses *uses, uint64_t ino)
 {
     struct use *set = &uses->table[rng_mix(ino) % SETS * WAYS], *oldest = set;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Reads of sealed objects, for the policy that releases them. Kept in memory,
- * for some tens of thousands of objects: those read longest ago are forgotten.
+ * Tracks reads of sealed objects, for the policy that releases them. Kept in
+ * memory, for some tens of thousands of objects: those read longest ago are
+ * forgotten.
  *
  * Units    bytes, nanoseconds of the monotonic clock.
  * Threads  the target's reactor.
@@ -18,7 +19,7 @@ struct use {
     uint64_t at_ns; /* of the last read */
 };
 
-/* Zero it. */
+/* The table of reads. Zero it to initialize it. */
 struct uses {
     struct use *table; /* made at the first read */
 };
@@ -26,7 +27,7 @@ struct uses {
 void uses_fini(struct uses *uses);
 void uses_note(struct uses *uses, uint64_t ino, uint64_t bytes, uint64_t now);
 
-/** @return NULL: no read is known. */
+/** Find the reads of an object. @return NULL if none is known. */
 struct use *uses_find(const struct uses *uses, uint64_t ino);
 
 #endif

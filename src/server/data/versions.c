@@ -23,7 +23,9 @@ void versions_fini(struct versions *versions)
     free(versions->table);
 }
 
-/* The object's place, or the one that it would take. */
+/*
+ * Return the object's slot, or the oldest of its set, which it would replace.
+ */
 static struct version *place_of(const struct versions *versions, uint64_t ino)
 {
     struct version *set = &versions->table[rng_mix(ino) % SETS * WAYS];

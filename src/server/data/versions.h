@@ -19,7 +19,7 @@
 
 #include <stdint.h>
 
-/* Zero it. */
+/* The table of versions. Zero it to initialize it. */
 struct versions {
     struct version *table; /* made at the first question */
     uint64_t count;        /* of versions given */
@@ -28,11 +28,14 @@ struct versions {
 
 void versions_fini(struct versions *versions);
 
-/** @param seed  differs between all runs of all copies of the target; counts in
- *               the first call only. */
+/**
+ * Return an object's version, and issue a new one if it has none.
+ * @param seed  differs between all runs of all copies of the target; only the
+ *              first call uses it.
+ */
 uint64_t versions_get(struct versions *versions, uint64_t ino, uint64_t seed);
 
-/** A change of the object has ended, well or not. */
+/** Invalidate an object's version after a change, successful or not. */
 void versions_drop(struct versions *versions, uint64_t ino);
 
 #endif
