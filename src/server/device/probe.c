@@ -34,7 +34,9 @@ static void let_go(struct probe_job *job)
         free(job);
 }
 
-/* @return 0 or an errno. */
+/*
+ * Read the file past the page cache, and set its atime. @return 0 or an errno.
+ */
 static int read_and_touch(const char *path)
 {
     const struct timespec times[] = {{.tv_nsec = UTIME_NOW},

@@ -16,7 +16,7 @@
 #define PROBE_EVERY_NS (10 * NS_PER_SEC)
 #define PROBE_HUNG_NS (60 * NS_PER_SEC)
 
-/* Zeros: none has begun. */
+/* The state of a disk's probes. Zero it to initialize it. */
 struct probe {
     struct probe_job *job; /* under way, or NULL */
     uint64_t begun_ns;
@@ -31,7 +31,7 @@ struct probe {
 void probe_turn(struct probe *probe, const char *directory, uint64_t now,
                 int *rc_inout);
 
-/** Give up a probe that is under way. */
+/** Abandon a running probe. */
 void probe_fini(struct probe *probe);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * After a failed write the page cache has bytes that the device lacks, and
- * nothing says so any more: Linux calls their pages clean.
+ * Drops files from the page cache. After a failed write the cache has bytes
+ * that the device lacks, and Linux marks their pages clean.
  *
  * Threads  any.
  * Failure  none: files that cannot be opened are passed over.
@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_SERVER_UNCACHE_H
 #define CAPSTAN_SERVER_UNCACHE_H
 
-/** Have the files below a directory read from their device again. */
+/** Drop the cached pages of all files below a directory. */
 void uncache(const char *directory);
 
 #endif
