@@ -43,7 +43,7 @@ static void look(struct metrics *metrics)
             metrics->sources[i].target, &until, &metrics->looks[i].counters);
 }
 
-/* @return NULL: out of memory. */
+/* Collect the counters, and build the response. @return NULL without memory. */
 static struct MHD_Response *print(struct metrics *metrics, bool is_openmetrics)
 {
     struct MHD_Response *response = NULL;
@@ -104,7 +104,7 @@ static enum MHD_Result answer(void *ctx, struct MHD_Connection *connection,
     return result;
 }
 
-/* @return a socket, or -1 with errno set. */
+/* Listen on an address. @return the socket, or -1 with errno set. */
 static int listen_at(const struct addrinfo *at)
 {
     int on = 1, saved;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The server's metrics at http://ADDRESS/metrics, for whoever reaches the
- * address: nothing can be changed there, and names of files and users are not
- * among them.
+ * Serves the server's metrics at http://ADDRESS/metrics, without
+ * authentication. They are read-only, and contain no names of files or users.
  *
  * Threads  start and stop on one; one of our own answers.
  * Failure  logged; a server serves without metrics too.
@@ -21,16 +20,16 @@ struct metrics_source {
 };
 
 /**
- * Listen, if the cluster file says where.
+ * Start serving metrics, if the cluster file gives an address.
  *
  * @param sources  borrowed until metrics_stop().
- * @return NULL: there are none.
+ * @return NULL if metrics are off, or cannot be served.
  */
 struct metrics *metrics_start(const struct cluster_server *server,
                               const struct metrics_source *sources,
                               unsigned count);
 
-/** Stop. NULLs; allows NULL. */
+/** Stop serving, and set *metrics_p to NULL. A NULL *metrics_p is allowed. */
 void metrics_stop(struct metrics **metrics_p);
 
 #endif

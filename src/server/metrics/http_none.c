@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Built without libmicrohttpd.
+ * Stubs of the metrics server, for a build without libmicrohttpd.
  */
 #include "server/metrics/http.h"
 

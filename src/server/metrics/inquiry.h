@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A target's counters for another thread. They belong to the reactor, which
- * answers between two turns.
+ * Lets another thread read a target's counters. They belong to the reactor,
+ * which copies them between two turns.
  *
  * Units    CLOCK_MONOTONIC.
  * Threads  inquiry_answer() on the reactor; the others on one other thread. The
  *          lock guards the counters and the end of is_open; it is held for a
  *          copy only.
- * Failure  none but that a reactor which stands still does not answer.
+ * Failure  a stalled reactor does not answer.
  */
 #ifndef CAPSTAN_SERVER_INQUIRY_H
 #define CAPSTAN_SERVER_INQUIRY_H
@@ -29,10 +29,10 @@ struct inquiry {
 void inquiry_init(struct inquiry *inquiry);
 void inquiry_fini(struct inquiry *inquiry);
 
-/** Ask. The caller wakes the reactor. */
+/** Request the counters. The caller then wakes the reactor. */
 void inquiry_open(struct inquiry *inquiry);
 
-/** Is an answer wanted? */
+/** True if a request waits for its answer. */
 static inline bool inquiry_is_open(const struct inquiry *inquiry)
 {
     return atomic_load_explicit(&inquiry->is_open, memory_order_relaxed);

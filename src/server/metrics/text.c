@@ -14,8 +14,10 @@ struct page {
     bool is_openmetrics;
 };
 
-/* Has it counters? Those of a copy that does not serve the target would be
- * taken for the target's. */
+/*
+ * True if the sample's counters are to be printed. A secondary's are not: they
+ * would be mistaken for the target's.
+ */
 static bool has_counters(const struct metrics_look *look)
 {
     return look->is_up && look->counters.value[COUNTER_serves] != 0;
@@ -24,8 +26,10 @@ static bool has_counters(const struct metrics_look *look)
 static const uint64_t latency_ns[] = COUNTERS_LATENCY_NS;
 #define BUCKETS (sizeof(latency_ns) / sizeof(latency_ns[0]) + 1)
 
-/* What stands above a family's samples. Before OpenMetrics a counter's family
- * was called as its samples are. */
+/*
+ * Print a family's TYPE, UNIT and HELP lines. In the older format a counter's
+ * family has the suffix "_total", like its samples.
+ */
 static void print_head(const struct page *page, const char *name,
                        const char *type, const char *unit, const char *help)
 {
@@ -38,7 +42,7 @@ static void print_head(const struct page *page, const char *name,
     fprintf(page->out, "# HELP capstan_%s%s %s\n", name, end, help);
 }
 
-/* "bytes_sent" becomes "sent_bytes". */
+/* Move the unit to the end of a name: "bytes_sent" becomes "sent_bytes". */
 static void print_bytes_name(char *name, const char *counter)
 {
     const char *at = strstr(counter, "bytes");
@@ -63,7 +67,7 @@ static void print_uptime(const struct page *page)
                         1e9);
 }
 
-/* Nodes are kept with 1 more, since there may be none. */
+/* Print a counter that holds a node's number plus 1, or 0 for none. */
 static void print_nodes(const struct page *page, enum counter_index which)
 {
     const struct counter_info *info = &counter_info[which];
@@ -99,8 +103,10 @@ static void print_counter(const struct page *page, enum counter_index which)
                     page->looks[i].counters.value[which]);
 }
 
-/* The counters from `first` on are a histogram's buckets; each has those
- * requests alone that are in none before. */
+/*
+ * Print the counters from `first` on as a histogram. They count disjoint
+ * ranges, and are summed up into cumulative buckets.
+ */
 static void print_histogram(const struct page *page, const char *name,
                             const char *help, enum counter_index first)
 {

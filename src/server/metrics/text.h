@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Counters as metrics: OpenMetrics 1.0, or the text format that Prometheus had
- * before, for readers that do not ask for OpenMetrics.
+ * Prints counters as metrics: OpenMetrics 1.0, or Prometheus's older text
+ * format for readers that do not ask for OpenMetrics.
  *
  * Names begin with capstan_ and have their unit: bytes or seconds. All samples
  * have the label `target`. How long reads and writes took are histograms.
@@ -21,7 +21,7 @@
     "application/openmetrics-text; version=1.0.0; charset=utf-8"
 #define METRICS_PLAIN "text/plain; version=0.0.4; charset=utf-8"
 
-/* What a target has answered. */
+/* One target's counters, as sampled. */
 struct metrics_look {
     uint16_t target;
     bool is_up; /* else there are no counters */
