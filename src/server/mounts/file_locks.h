@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The locks of flock(2) and fcntl(2) that mounts hold on this target's files.
- * Logic only: time is told, and nothing is sent.
+ * The table of flock(2) and fcntl(2) locks that mounts hold on this target's
+ * files. Logic only: the caller passes the time, and nothing is sent.
  *
  * A mount settles owners, splitting and merging itself. Here it has one set of
  * locks for each file, which it replaces as a whole, so every request may be
@@ -34,19 +34,23 @@ struct lock_set_key {
 
 void file_locks_fini(struct file_locks *table);
 
-/** Does the client hold any lock on the file? */
+/** True if the client holds any lock on the file. */
 bool file_locks_has(const struct file_locks *table,
                     const struct lock_set_key *key);
 
-/** A lock of another client that conflicts with one of these, or NULL. One that
- *  is not closing comes first. */
+/**
+ * Find another client's lock that conflicts with one of these, or NULL. Prefers
+ * one that is not closing.
+ */
 const struct file_lock *file_locks_find(const struct file_locks *table,
                                         const struct lock_set_key *key,
                                         const struct file_lock *locks,
                                         size_t count);
 
-/** Replace the client's set, without a look at others; none removes it.
- *  @return 0, -ENOSPC (FILE_LOCKS_MAX), -ENOMEM. */
+/**
+ * Replace the client's set, without checking for conflicts; count 0 removes it.
+ * @return 0, -ENOSPC (FILE_LOCKS_MAX), -ENOMEM.
+ */
 int file_locks_put(struct file_locks *table, const struct lock_set_key *key,
                    const struct file_lock *locks, size_t count, uint64_t now);
 

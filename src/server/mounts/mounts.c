@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * FILE_LOCKS and KEEP_OPEN, and the mark of leases.
+ * Serves FILE_LOCKS and KEEP_OPEN, and maintains the mark of leases.
  *
- * The happy path: the first lock makes the mark durable, and is told to come
- * later. From then on a set of locks is granted if it meets no other mount's.
- * Nobody waits here: mounts ask again.
+ * The happy path: the first lock request makes the mark durable, and is told to
+ * retry. From then on a set of locks is granted unless it conflicts with
+ * another mount's. No request waits here: mounts ask again.
  *
  * Possible failure modes are: a holder whose lease has ended, or that comes
  * after the time to reclaim (-ESTALE: another may have held the lock); a mark
@@ -56,7 +56,10 @@ static void run_mark(struct names_op *op, struct names *names)
     op->rc = names_leases_put(names, ((struct mounts *)op)->mark == MARK_SETTING);
 }
 
-/* After a failure the mark may be there or not, so it is written again. */
+/*
+ * Complete a change of the mark. After a failure its state is unknown, so it
+ * counts as clear, and the next lease writes it again.
+ */
 static void marked(struct names_op *op)
 {
     struct mounts *mounts = (struct mounts *)op;
@@ -73,7 +76,9 @@ static void change_mark(struct mounts *mounts, enum lease_mark mark)
     names_exec_submit(mounts->target->exec, &mounts->op);
 }
 
-/* @return true if a lease may be given now. */
+/*
+ * Extend the leases, and set the mark. @return true once the mark is durable.
+ */
 static bool begin_lease(struct mounts *mounts, uint64_t now)
 {
     mounts->leased_ns = now + PROTO_MOUNT_LEASE_NS;
@@ -117,8 +122,11 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
     rpc_reply(request, in.at == in.end ? 0 : -EINVAL, &rep, NULL);
 }
 
-/* A set that is held already cannot conflict, so only a reclaim is compared.
- * @return enum proto_locks_outcome, or a negative code. */
+/*
+ * Decide a FILE_LOCKS request. A set that is held already cannot conflict, so
+ * of PROTO_LOCKS_KEEP only a reclaim is compared.
+ * @return enum proto_locks_outcome, or a negative code.
+ */
 static int judge(struct mounts *mounts, const struct rpc_request *request,
                  const struct file_lock *locks, size_t count,
                  const struct file_lock **conflict_out)

@@ -1,29 +1,30 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a target keeps for mounts, under leases and in memory: their locks, and
+ * A target's state for mounts, kept in memory under leases: their locks, and
  * the removed files that they have open. Both need level 1.
  *
- * A mark in the names says that leases may be out. A server that finds it at its
- * start grants no new lock for the time of a lease, in which holders reclaim
- * theirs. So a target that has given no leases lately serves locks at once.
+ * A mark in the name store says that leases may be outstanding. A server that
+ * finds it at its start grants no new lock for one lease period, in which
+ * holders reclaim theirs. So a target that has given no leases lately serves
+ * locks at once.
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.
- * Failure  none but those of the messages.
+ * Failure  only the errors of the messages.
  */
 #ifndef CAPSTAN_SERVER_MOUNTS_MOUNTS_H
 #define CAPSTAN_SERVER_MOUNTS_MOUNTS_H
 
 #include "server/mounts/mounts_state.h"
 
-/** @param has_mark  the names had it when they were opened. */
+/** Initialize the state. @param has_mark  the name store had it when opened. */
 void mounts_init(struct srv_target *target, bool has_mark);
 void mounts_fini(struct mounts *mounts);
 
-/** A mount has sent a request, perhaps to open a file. */
+/** Record a request from a mount, which may be opening a file. */
 void mounts_see(struct mounts *mounts);
 
-/** Must a file that loses its last name now stay for a grace period? */
+/** True if mounts are active, so that a removed file needs a grace period. */
 bool mounts_are_present(const struct mounts *mounts);
 
 /** Clear the mark when all leases have ended. @return things done. */
