@@ -78,7 +78,7 @@ static void holders_add(struct holders *holders, uint64_t holder,
     holders->latest_ns = later(holders->latest_ns, until_ns);
 }
 
-/* When the leases of all but one holder end. */
+/* Return when the leases of all holders other than `but` end. */
 static uint64_t holders_end(const struct holders *holders, uint64_t but)
 {
     return but != 0 && but == holders->latest

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The columns that a file uses. Sizes, syncs and removals ask no others, so a
- * change is durable before it is answered: afterwards bytes land there.
+ * Maintains the count of columns that a file uses. Sizes, syncs and removals
+ * ask only those, so a change is durable before it is answered: afterwards the
+ * client writes there.
  *
  * The happy path: a client that is about to write beyond the used columns sends
  * USE_COLUMNS. The count only grows.
@@ -37,7 +38,7 @@ static int use(struct names *names, struct inode *inode, unsigned count)
     return names_inode_put(names, inode);
 }
 
-/* USE_COLUMNS begins as SET_STRIPED does, and has the same reply. */
+/* Run USE_COLUMNS or SET_STRIPED, which share their first fields and reply. */
 static void run_use(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -63,7 +64,9 @@ void op_use_columns(struct srv_target *target, struct rpc_request *request)
                            &plan);
 }
 
-/* @return NULL: no file is opened from this reply. */
+/*
+ * Return the inode in a reply from which a client may open the file, or NULL.
+ */
 static struct inode *opened_inode(struct names_task *task)
 {
     switch (task->request->opcode) {

@@ -48,8 +48,11 @@ void op_raise_level(struct srv_target *target, struct rpc_request *request)
         names_task_submit(target, request, &plan);
 }
 
-/* DIR_STATE is answered, so that a listing of the parent with attributes works;
- * its time and counts are those of the first FANOUT_MAX targets. */
+/*
+ * True if the request needs to know where a wide directory's names lie. A plain
+ * DIR_STATE does not count, so that a listing of the parent with attributes
+ * works; its time and counts are those of the first FANOUT_MAX targets.
+ */
 static bool needs_wide_names(const struct rpc_request *request)
 {
     const union proto_req *req = &request->body;

@@ -2,10 +2,11 @@
 /*
  * Files that a rename has replaced, during their grace period.
  *
- * Servers do not know who has a file open, and rename is the usual way to save
- * one. So the old inode and its data stay for REPLACED_GRACE_NS, in which a
- * reader on another client gets from its lookup to its close. Where mounts are
- * at work, so does every removed file: in that time they say that it is open.
+ * Servers do not know which clients have a file open, and rename is the usual
+ * way to save one. So the old inode and its data stay for REPLACED_GRACE_NS, in
+ * which a reader on another client gets from its lookup to its close. While
+ * mounts are active, every removed file stays that long, so that they can
+ * report it as open.
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.
@@ -28,10 +29,10 @@ struct replaced {
 
 void replaced_fini(struct replaced *replaced);
 
-/** Keep a file, unless it is kept. @param until_ns  no earlier than others'. */
+/** Add a file unless it is listed. @param until_ns  no earlier than others'. */
 void replaced_add(struct replaced *replaced, uint64_t ino, uint64_t until_ns);
 
-/** @return false if it was not there. */
+/** Remove a file from the table. @return false if it was not there. */
 bool replaced_remove(struct replaced *replaced, uint64_t ino);
 
 bool replaced_has(const struct replaced *replaced, uint64_t ino);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Names become durable within SYNC_EVERY_NS, asked for or not.
+ * Syncs the name store within SYNC_EVERY_NS of a change, even unasked.
  */
 #include "server/server.h"
 
