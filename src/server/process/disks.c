@@ -22,7 +22,7 @@
 #define SAMPLE_FILES 8192 /* of a copy are measured */
 #define DEPTH_MAX 4
 
-/* @return NULL: it is no directory, or a symlink. */
+/* Open a subdirectory. @return NULL if it is no directory, or a symlink. */
 static DIR *open_below(int parent_fd, const char *name)
 {
     int fd = openat(parent_fd, name,
@@ -48,7 +48,7 @@ static const char *next_name(DIR *dir)
  * Discards.
  */
 
-/* @return false: time is up. */
+/* Delete a file or a tree. @return false if the time is up. */
 static bool delete_tree(int parent_fd, const char *name, unsigned depth,
                         uint64_t until_ns)
 {
@@ -67,8 +67,10 @@ static bool delete_tree(int parent_fd, const char *name, unsigned depth,
     return has_time && clock_now(clock_real()) < until_ns;
 }
 
-/* The identity goes last: with it, what is left cannot pass for anything else.
- * @return as delete_tree(). */
+/*
+ * Delete a copy's files. The identity goes last, so that a partly deleted copy
+ * cannot be mistaken for anything else. @return as delete_tree().
+ */
 static bool delete_copy(const char *directory, uint64_t until_ns)
 {
     static const char *const parts[] = {
@@ -86,8 +88,10 @@ static bool delete_copy(const char *directory, uint64_t until_ns)
     return true;
 }
 
-/* The target that this server had there, by an earlier map or by the name that
- * edits give; 0: it is not known. */
+/*
+ * Return the target that this server had in a directory, by an earlier map or
+ * by the directory's name; 0 if unknown.
+ */
 static unsigned former_target(const struct host *host, const char *directory)
 {
     const char *name = strrchr(directory, '/');
@@ -103,7 +107,7 @@ static unsigned former_target(const struct host *host, const char *directory)
     return name != NULL && sscanf(name, "/copy-%u.", &id) == 1 ? id : 0;
 }
 
-/* Does the map have that copy on this server, in another directory? */
+/* True if the map has that copy on this server, in another directory. */
 static bool is_in_use(const struct host *host, const struct stored_owner *owner)
 {
     const struct cluster_target *copy =
@@ -112,8 +116,11 @@ static bool is_in_use(const struct host *host, const struct stored_owner *owner)
     return copy != NULL && strcmp(copy->server->name, host->name) == 0;
 }
 
-/* A path proves nothing: the disk may be another host's, or another one of this
- * host. */
+/*
+ * True if the directory really holds the copy that was moved away. The path
+ * alone proves nothing: the disk may be another host's, or another of this
+ * host.
+ */
 static bool is_discarded_copy(const struct host *host, const char *directory)
 {
     struct stored_owner owner;
@@ -136,7 +143,10 @@ static bool is_discarded_copy(const struct host *host, const char *directory)
     return false;
 }
 
-/* @return are all gone? */
+/*
+ * Delete the server's discards, within DELETE_NS.
+ * @return true if all are done.
+ */
 static bool delete_discards(const struct host *host,
                             const struct cluster_server *server)
 {
@@ -156,8 +166,11 @@ static bool delete_discards(const struct host *host,
  * The report.
  */
 
-/* Objects are spread over their directories by a hash. So when the budget is
- * spent, entries are only counted, and taken to be as those before. */
+/*
+ * Estimate the bytes in a tree. When the budget is spent, entries are only
+ * counted, and assumed to be like the earlier ones: a hash spreads the objects
+ * evenly.
+ */
 static uint64_t measure(int parent_fd, const char *name, unsigned depth,
                         long *budget)
 {
@@ -214,8 +227,11 @@ static void print_place(FILE *out, const char *directory, unsigned target,
                                       : 0});
 }
 
-/* Where targets are mounted disks, the directory above them is on the root file
- * system, also when they have all moved away. */
+/*
+ * True if the directory holds mount points, and no copy on its own file system.
+ * Where targets are mounted disks, it is on the root file system, also when
+ * they have all moved away.
+ */
 static bool is_above_disks(const char *directory)
 {
     DIR *dir = opendir(directory);
@@ -251,7 +267,10 @@ static void print_places(FILE *out, const struct cluster_server *server)
             print_place(out, server->disks[i], 0, i);
 }
 
-/* Servers that share a kernel and a network fail together. 0: not known. */
+/*
+ * Return an id of this host, or 0 if unknown. It stands for a kernel and a
+ * network namespace, since servers that share both fail together.
+ */
 static uint64_t own_host(void)
 {
     uint64_t machine = machine_number(MACHINE_BOOT_ID);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a server does for `capstan balance`: it reports its disks when the roll
- * is called (map/report.h), and deletes the copies that the map lists as its
- * `discards`, if the directory says that it is this server's (map/stored.h). Only
- * what a target makes is deleted, and then the directory if it is empty.
+ * A server's part in `capstan balance`: it reports its disks on request (the
+ * roll call, map/report.h), and deletes the copies that the map lists as its
+ * `discards`, if the directory says that it is this server's (map/stored.h).
+ * Only a target's own files are deleted, and then the directory if it is empty.
  *
  * Threads  the one that follows the map; deleting takes 200 ms a call at most.
  * Failure  logged. A directory that cannot be deleted stays.
@@ -18,10 +18,13 @@ struct disks {
     const struct cluster *tidy; /* the map whose discards are deleted */
 };
 
-/** Look for a roll call. @return is one to be answered? */
+/** Check the registry for a roll call. @return true if one is unanswered. */
 bool disks_are_called(struct disks *disks, struct registry *registry);
 
-/** Go on deleting, and answer. @param registry  NULL: none answers. */
+/**
+ * Continue deleting discards, and answer a pending roll call.
+ * @param registry  NULL if it is unreachable.
+ */
 void disks_tend(struct disks *disks, const struct host *host,
                 struct registry *registry);
 

@@ -55,8 +55,10 @@ int follower_start(struct follower *follower, struct host *host,
     return 0;
 }
 
-/* The roll call is heard first: its answer is of a map that is no older.
- * @return is there news? */
+/*
+ * Check for a roll call, then for a new map, so that the answer is based on a
+ * map that is no older than the call. @return true if there is either.
+ */
 static bool look(struct follower *follower)
 {
     struct map *map = &follower->map;

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A server from its start to its end, without signals and sleeps: it chooses a
- * map (map.h), opens its targets (target_threads.h), and then follows the map
- * and reports its disks (disks.h). The program and the simulation both run
- * this.
+ * The life cycle of a server, without signals and sleeps: it chooses a map
+ * (map.h), opens its targets (target_threads.h), and then follows the map and
+ * reports its disks (disks.h). The program and the simulation both run this.
  *
  * Threads  one at a time; a call blocks for some seconds at most.
  * Failure  logged where it is decided.
@@ -34,8 +33,11 @@ struct follower {
 int follower_start(struct follower *follower, struct host *host,
                    const char *file);
 
-/** @return false: the server must stop, because it was removed from the
- * cluster, or the cluster was restored without it. */
+/**
+ * Run one turn: follow the map, start and end targets, and tend the disks.
+ * @return false if the server must stop, because it was removed from the
+ *         cluster, or the cluster was restored without it.
+ */
 bool follower_turn(struct follower *follower);
 
 /** Drain and close the targets. */

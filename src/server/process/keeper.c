@@ -16,7 +16,7 @@
 #define FIRST_S (15 * 60)
 #define DOUBLINGS_MAX 10 /* of the wait after a failure */
 
-/* The `capstan` of our build tree or installation; else that in PATH. */
+/* Find `capstan` in our build tree or installation, or else in PATH. */
 static void find_program(char *path)
 {
     static const char *const places[] = {"../tools", "../bin", "."};
@@ -35,7 +35,7 @@ static void find_program(char *path)
     snprintf(path, PATH_MAX, "capstan");
 }
 
-/* No fork(2): the server's memory may be registered with a card. */
+/* Start the keeper. Avoids fork(2), since memory may be registered for RDMA. */
 static int spawn(struct keeper *keeper)
 {
     char path[PATH_MAX], pid[16], upkeep[] = "upkeep", run[] = "run";

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The keeper, `capstan upkeep run`: a child of the server that serves the
- * cluster's first target (tools/upkeep/upkeep.h). It is an ordinary client, and
- * writes to the server's log.
+ * Supervises the keeper, `capstan upkeep run`: a child of the server that
+ * serves the cluster's first target (tools/upkeep/upkeep.h). It is an ordinary
+ * client, and writes to the server's log.
  *
  * A cluster that never had a keeper, a limit or a setting gets its first one
- * after a quarter of an hour: those of short jobs never do.
+ * after a quarter of an hour, so clusters of short jobs never do.
  *
  * Threads  the process's first; the child ends with that thread.
  * Failure  logged; a keeper that cannot start, or ends, is started again later.
@@ -16,7 +16,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Zero it, and set the first two. */
+/* The supervisor's state. Zero it, then set `file` and `server`. */
 struct keeper {
     const char *file; /* of the cluster */
     const char *server;
@@ -26,8 +26,10 @@ struct keeper {
     uint64_t failures;
 };
 
-/** Start or end it; to be called once a second, and with 0 at the end.
- *  @param sign  the sum of the targets' UPKEEP_*. */
+/**
+ * Start or stop the keeper as needed. Call once a second, and with 0 at exit.
+ * @param sign  the sum of the targets' UPKEEP_*.
+ */
 void keeper_tend(struct keeper *keeper, unsigned sign);
 
 #endif

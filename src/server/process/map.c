@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * The happy path of a start: choose between the file and the stored map, then
- * look. Of a look: ask for the key's version; if it is another one than before,
- * for its value; read it as a cluster file and compare.
+ * call map_look(). That reads the key's version; if it has changed, it reads
+ * the value, parses it as a cluster file and compares.
  */
 #include "server/process/map.h"
 
@@ -78,7 +78,10 @@ static void accept_proposal(struct map *map)
         map_store(map);
 }
 
-/* Ours is newer than what is there. Of several servers one is the first. */
+/*
+ * Publish our map, which is newer than the registry's. Of several servers only
+ * the first succeeds.
+ */
 static int put(struct map *map)
 {
     const struct cluster *cluster = map->host->cluster;
@@ -97,9 +100,12 @@ static int put(struct map *map)
     return rc == -ESTALE ? 0 : rc; /* the next look tells */
 }
 
-/* A map that the cluster has had fills an empty etcd unless a target objects,
- * for most targets may be waiting for it, or for their disks. Any other map
- * counts here alone while too few targets answer; the next look asks again. */
+/*
+ * Publish our map once running targets confirm it. A map that the cluster has
+ * had fills an empty etcd unless a target objects, because most targets may be
+ * waiting for it, or for their disks. Any other map stays local while too few
+ * targets answer; the next look asks again.
+ */
 static int put_if_confirmed(struct map *map)
 {
     const struct host *host = map->host;
@@ -128,7 +134,9 @@ static int put_if_confirmed(struct map *map)
     return -EINVAL;
 }
 
-/* One of the two is wrong, and the stores know which. */
+/*
+ * Resolve differing lists of targets in etcd and here, by asking the targets.
+ */
 static int dispute(struct map *map, const struct cluster *in_etcd)
 {
     char text[MEMBERS_DIFFER_MAX];
@@ -141,8 +149,10 @@ static int dispute(struct map *map, const struct cluster *in_etcd)
     return put_if_confirmed(map);
 }
 
-/* A full etcd answers reads. It refuses a change before it compares versions, so
- * one that can never take effect tells. */
+/*
+ * Check whether etcd is full. A full etcd answers reads, and refuses a PUT
+ * before it compares versions, so the probe is a PUT that can never succeed.
+ */
 static void look_for_space(struct map *map)
 {
     struct registry_op op = {.verb = REGISTRY_PUT,
@@ -190,7 +200,10 @@ static void say_refused(const struct map *map, const struct cluster *file,
               (unsigned long long)known->version, why);
 }
 
-/* Its copies have what was written in a future that was abandoned. */
+/*
+ * True, and logged, if the cluster was restored but this server was not. Its
+ * copies then have writes that the restore has discarded.
+ */
 static bool is_superseded(struct map *map, const struct cluster *stored,
                           const struct cluster *next)
 {
@@ -221,7 +234,10 @@ static bool is_superseded_by(struct map *map, const struct cluster *next)
     return is;
 }
 
-/* A server that starts can take the targets that `capstan target add` brought. */
+/*
+ * True if `next` has targets from `capstan target add`, and the server is still
+ * starting, so that it can take them.
+ */
 static bool has_grown(const struct map *map, const struct cluster *next)
 {
     const struct cluster *ours = map->host->cluster;
@@ -230,7 +246,10 @@ static bool has_grown(const struct map *map, const struct cluster *next)
            members_have_grown(&ours->members, &next->members);
 }
 
-/* @return 1: go on with `next`; else as map_look(). */
+/*
+ * Compare etcd's map with ours. @return 1: switch to `next`; else as
+ * map_look().
+ */
 static int compare(struct map *map, const struct cluster *next, char *text)
 {
     const struct cluster *ours = map->host->cluster;
@@ -301,7 +320,7 @@ static bool answers(struct map *map, const struct cluster *cluster)
     return map->registry != NULL;
 }
 
-/* When the cluster file was changed; 0: it is no regular file. */
+/* Return the cluster file's mtime, or 0 if it is no regular file. */
 static uint64_t file_time(const struct map *map)
 {
     struct stat file;
@@ -400,7 +419,10 @@ static void go_by(struct host *host, struct cluster *next)
     host->cluster = next;
 }
 
-/* Devices are mounted for the look, and again by their targets. */
+/*
+ * Find the stored map. Mounts the first device just for that; its target mounts
+ * it again later.
+ */
 static struct cluster *find_stored(const struct map *map)
 {
     const struct host *host = map->host;
@@ -420,7 +442,10 @@ static struct cluster *find_stored(const struct map *map)
     return stored;
 }
 
-/* @return NULL: that etcd is silent, or has no map as new as the stored one. */
+/*
+ * Fetch the map from the etcd that `by` names.
+ * @return NULL if that etcd is silent, or has no map as new as the stored one.
+ */
 static struct cluster *fetch(struct map *map, const struct cluster *by,
                              const struct cluster *stored)
 {
@@ -441,8 +466,11 @@ static struct cluster *fetch(struct map *map, const struct cluster *by,
     return found;
 }
 
-/* The file may be an old one with a raised version, or the map of commands that
- * this server has missed. Only etcd can tell. @return as fetch(). */
+/*
+ * Ask etcd to settle a conflict between the file and the stored map. The file
+ * may be an old one with a raised version, or the result of commands that this
+ * server has missed. @return as fetch().
+ */
 static struct cluster *ask_about_conflict(struct map *map,
                                           const struct cluster *stored)
 {
@@ -457,7 +485,10 @@ static struct cluster *ask_about_conflict(struct map *map,
     return found;
 }
 
-/* @param known_p  the stored map, or NULL; the caller destroys what is left. */
+/*
+ * Choose between the cluster file and the stored map.
+ * @param known_p  the stored map, or NULL; the caller destroys what is left.
+ */
 static int choose(struct map *map, struct cluster **known_p)
 {
     const struct cluster *file = map->host->cluster;
@@ -501,7 +532,10 @@ static int choose(struct map *map, struct cluster **known_p)
     return 0;
 }
 
-/* Somebody believes that the cluster is protected. */
+/*
+ * Refuse to start if the file sets `auth` or `root_squash` and the map does
+ * not: the administrator believes that the cluster is protected.
+ */
 static int check_protection(const struct map *map, const struct cluster *file)
 {
     const struct cluster *ours = map->host->cluster;

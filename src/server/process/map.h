@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Which map a server goes by. There are three: its cluster file, the one that
- * it has stored (map/stored.h), and the key `map` of the registry, which is
- * there once a command or a raised `version` has changed the map.
+ * Chooses the map that a server uses. There are three: its cluster file, the
+ * one that it has stored (map/stored.h), and the key `map` of the registry,
+ * which exists once a command or a raised `version` has changed the map.
  *
  * - Of the stored one and the registry's, the higher version counts; of one
  *   version, the registry's. An emptied registry gets the stored one.
@@ -53,22 +53,27 @@ struct map {
     uint64_t entry_ns;  /* when to look at the entry for new hosts again */
 };
 
-/** Replace the host's map, which is its file's, by the one that counts, and read
- *  the secret. @return 0, or it was logged why the server cannot start. */
+/**
+ * Choose the map at the start: replace the host's, which is its file's, by the
+ * valid one, and read the secret.
+ * @return 0, or an error (logged) if the server cannot start.
+ */
 int map_open(struct map *map, struct host *host, const char *file);
 void map_close(struct map *map);
 
 /**
- * Look for another map than the host's.
+ * Check for a map that replaces the host's.
  *
- * @param next_out  the one to go on with, which the caller owns; or NULL.
- * @return 0; -EINVAL: there is one that does not fit this cluster, or is none
- * at all, or running targets refuse ours (logged once); or why the registry did
- * not answer (logged once).
+ * @param next_out  set to that map, which the caller owns, or to NULL.
+ * @return 0; -EINVAL: that map does not fit this cluster or is malformed, or
+ *         running targets refuse ours (logged once); or the registry's error
+ *         (logged once).
  */
 int map_look(struct map *map, struct cluster **next_out);
 
-/** Note in the host whether the cluster file has settings that do not count. */
+/**
+ * Record in the host whether the cluster file has settings that are ignored.
+ */
 void map_check_file(struct map *map);
 
 /** Let `capstan join` find the cluster (registry/entry.h), unless that was done

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Asks the cluster's running targets whether they have a map's list of targets.
+ * Asks the cluster's running targets whether their list of targets is a map's.
  *
  * A target serves only with the list that its names store, and refuses callers
  * that have another one. A new server has no such store: this is its only way to
@@ -22,8 +22,11 @@ enum members_verdict {
     MEMBERS_REFUSED,   /* by one at least */
 };
 
-/** @param secret  the cluster's; NULL if it has no authentication.
- *  @param text    set to the refusal. */
+/**
+ * Compare the map's list of targets with that of running targets.
+ * @param secret  the cluster's; NULL if it has no authentication.
+ * @param text    set to the reason of a refusal.
+ */
 enum members_verdict members_probe(const struct cluster *cluster,
                                    const struct auth_secret *secret,
                                    char text[PROTO_TEXT_MAX]);

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path of a newer map: copies that it still has go on with it
- * (srv_target_follow()); those that it has not any more end LEAVE_NS later,
- * when the copy that serves has heard of the map too and does not wait for
- * them; new ones are opened.
+ * The happy path of a newer map: copies that it still has switch to it
+ * (srv_target_follow()); removed ones end LEAVE_NS later, when the primary has
+ * heard of the map too and does not wait for them; new ones are opened.
  */
 #include "server/process/target_threads.h"
 
@@ -113,8 +112,10 @@ struct registry_config host_registry(const struct host *host,
  * One thread.
  */
 
-/* `capstan target add` has named it. If it was there before, the target's
- * witnesses keep it from being served. */
+/*
+ * True if `capstan target add` named this directory, so that it may be created.
+ * If it existed before, the target's witnesses keep it from being served.
+ */
 static bool is_added(const struct cluster_target *self,
                      const struct cluster *cluster)
 {
@@ -122,8 +123,11 @@ static bool is_added(const struct cluster_target *self,
            strstr(self->directory, "/copy-") != NULL;
 }
 
-/* That of a copy may be made, if another can fill it. Its parent must be there,
- * lest it lie where a disk is to be mounted. */
+/*
+ * Create the directory of an added target, or of a copy that another can fill.
+ * Its parent must exist, so that it is not created where a disk is to be
+ * mounted.
+ */
 static int make_directory(const struct cluster_target *self,
                           const struct cluster *cluster)
 {
@@ -141,7 +145,10 @@ static int make_directory(const struct cluster_target *self,
     return rc == -EEXIST ? 0 : rc;
 }
 
-/* Hosts have the same paths, and may have one target at the same one. */
+/*
+ * Refuse a directory that is another server's copy. Disks can be swapped
+ * unnoticed, since hosts may have one target at the same path.
+ */
 static int check_owner(const struct cluster_target *self,
                        const struct cluster *cluster)
 {
@@ -178,8 +185,10 @@ static void mark_run(const struct target_thread *thread,
                  thread->self->directory, err_text(rc));
 }
 
-/* What a device held that has failed counts as lost, as if the machine had been
- * restarted. */
+/*
+ * Return the machine's boot id, changed for each failure of the device, so that
+ * unsynced data counts as lost as after a reboot.
+ */
 static uint64_t machine_of(const struct target_thread *thread)
 {
     uint64_t machine = machine_number(SERVER_BOOT_ID);
@@ -285,7 +294,7 @@ static void tell_to_end(struct target_thread *thread)
         srv_target_wake(thread->target);
 }
 
-/* Its thread ends, or has ended. */
+/* Join a thread that is ending, and close its target. */
 static void finish(struct target_thread *thread)
 {
     if (atomic_load(&thread->state) != THREAD_WAITS)
@@ -326,7 +335,7 @@ static struct target_thread *find(const struct host *host,
     return NULL;
 }
 
-/* Those that there are not yet. */
+/* Add a thread for each entry of the list that has none. */
 static int add_missing(struct host *host, const struct cluster_target *list,
                        unsigned count)
 {
@@ -351,7 +360,10 @@ static int add_all(struct host *host)
     return rc;
 }
 
-/* Of two copies of one target, as in a move between disks, the older one. */
+/*
+ * True if the metrics have this target already. Of two copies of one target, as
+ * in a move between disks, they show the older one.
+ */
 static bool has_source(const struct host *host, unsigned count, uint16_t id)
 {
     for (unsigned i = 0; i < count; i++)
@@ -360,7 +372,7 @@ static bool has_source(const struct host *host, unsigned count, uint16_t id)
     return false;
 }
 
-/* Targets and copies that work. */
+/* Restart the metrics with the targets and copies that work now. */
 static void tell_metrics(struct host *host)
 {
     const struct cluster_server *server =
@@ -384,7 +396,7 @@ static void tell_metrics(struct host *host)
     host->metrics = metrics_start(server, host->sources, n);
 }
 
-/* Other copies serve the target meanwhile. */
+/* True if the server may start without this copy, since others can serve. */
 static bool can_wait(const struct host *host,
                      const struct target_thread *thread)
 {
@@ -396,7 +408,7 @@ static bool can_wait(const struct host *host,
            cluster_copies(cluster_target(cluster, thread->self->id)) > 1;
 }
 
-/* All have been tried. @return as target_threads_start(). */
+/* Return the result of target_threads_start(), once all threads have tried. */
 static int find_worst(const struct host *host)
 {
     const struct target_thread *thread;
@@ -460,7 +472,9 @@ void target_threads_follow(struct host *host, struct cluster *next)
         log_error("no memory for what the cluster map has brought");
 }
 
-/* The metrics must not ask it any more. */
+/*
+ * End and free a thread. Stops the metrics first, which would ask its target.
+ */
 static void end(struct host *host, struct target_thread *thread)
 {
     log_info("target %u: %s is not served any more", thread->self->id,
@@ -493,7 +507,7 @@ static void try_again_later(struct host *host, struct target_thread *thread,
              (unsigned long long)(thread->wait_ns / NS_PER_SEC));
 }
 
-/* @return is it as it is to be? */
+/* Bring one thread in line with the map. @return true if it was already. */
 static bool tend(struct host *host, struct target_thread *thread, uint64_t now)
 {
     int state = atomic_load(&thread->state);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The targets and copies of a server process, a thread each, and what becomes
- * of them when the cluster map changes.
+ * Runs each target or copy of a server in a thread, and starts and ends them
+ * when the cluster map changes.
  *
  * A target without other copies must open at the start: a server that serves
- * half of its targets would look like data loss. One that has others, which
- * serve it meanwhile, is tried again and again: at the start, if anything else
- * can be served, when a newer map has brought it, and when its device fails.
+ * half of its targets would look like data loss. One with other copies, which
+ * serve it meanwhile, is retried for ever: at the start if anything else can be
+ * served, when a newer map has added it, and when its device fails.
  *
  * Threads  the calls come from one at a time.
  * Failure  logged where it is decided.
@@ -45,28 +45,35 @@ struct host {
     struct metrics_source *sources; /* of the metrics */
 };
 
-/** Read the secret that a map names, if any. @return 0, or it was logged. */
+/**
+ * Read the secret that a map names, if any. @return 0, or an error (logged).
+ */
 int host_read_secret(struct host *host, const struct cluster *cluster);
 
-/** How to ask the cluster's etcd. */
+/** Return the configuration for reaching the cluster's etcd. */
 struct registry_config host_registry(const struct host *host,
                                      const struct cluster *cluster);
 
-/** Open all that the map gives to this server. @return 0, or the code of one
- *  without which it cannot start; an address in use goes before others. */
+/**
+ * Open all targets and copies that the map gives to this server.
+ * @return 0, or the error of one that the server cannot start without;
+ *         -EADDRINUSE has priority.
+ */
 int target_threads_start(struct host *host);
 
-/** Take up another map, which is the host's from now on. */
+/** Switch to another map, which the host owns from now on. */
 void target_threads_follow(struct host *host, struct cluster *next);
 
-/** Begin and end what is due; to be called a few times a second.
- *  @return has one begun to work since the last call? */
+/**
+ * Start, retry and end threads as due. Call a few times a second.
+ * @return true if one has begun to work since the last call.
+ */
 bool target_threads_tend(struct host *host);
 
-/** Does one lie in this directory, though it may be gone from the map? */
+/** True if a thread uses this directory, even one that has left the map. */
 bool target_threads_use(const struct host *host, const char *directory);
 
-/** Let them end what is under way, and close them. */
+/** Let all targets finish their running work, and close them. */
 void target_threads_stop(struct host *host);
 
 #endif
