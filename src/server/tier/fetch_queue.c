@@ -167,7 +167,7 @@ static void end_hold(struct fetch_queue *queue, struct mover *mover,
     queue->nheld--;
 }
 
-/* If the list is full, the one that was seen longest ago makes room. */
+/* Find or add a mover. In a full list it replaces the one seen longest ago. */
 static struct mover *see_mover(struct fetch_queue *queue,
                                const struct mover_filter *filter)
 {
@@ -363,8 +363,10 @@ uint64_t fetch_queue_room_asked(const struct fetch_queue *queue)
                : 0;
 }
 
-/* After the deadline, only a smaller request starts a new one. Movers hear of
- * the smallest, so that one which can never fit hides no other. */
+/*
+ * After the deadline, only a smaller request starts a new one. Movers are told
+ * the smallest size, so that a request which can never fit hides no other.
+ */
 int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes)
 {
     uint64_t now = clock_now(queue->clock),

@@ -51,11 +51,14 @@ struct mover_filter {
     uint64_t ahead_bytes; /* size of the largest prefetch that it accepts */
 };
 
-/** @param holds_max  requests that fetch_queue_hold() keeps.
- *  @return 0 or -ENOMEM. */
+/**
+ * Create an empty queue.
+ * @param holds_max  requests that fetch_queue_hold() keeps.
+ * @return 0 or -ENOMEM.
+ */
 int fetch_queue_create(const struct clock *clock, unsigned holds_max,
                        struct fetch_queue **queue_out);
-/** Held requests get no answer. NULLs; allows NULL. */
+/** Free *queue_p, if not NULL, and clear it. Held requests get no answer. */
 void fetch_queue_destroy(struct fetch_queue **queue_p);
 
 /** End leases and holds that are over. @return things done. */
@@ -74,8 +77,10 @@ struct fetch *fetch_queue_add(struct fetch_queue *queue,
 bool fetch_queue_has_mover(const struct fetch_queue *queue,
                            const struct fetch *fetch);
 
-/** False for one lease after a start or a takeover, because readers may find
- * the target before movers do. */
+/**
+ * True once movers have had time to register: one lease after a start or a
+ * takeover. Readers may find the target before movers do.
+ */
 bool fetch_queue_knows_movers(const struct fetch_queue *queue);
 
 bool fetch_is_awaited(const struct fetch_queue *queue,
@@ -91,7 +96,7 @@ void fetch_queue_hold(struct fetch_queue *queue,
 struct fetch *fetch_queue_claim(struct fetch_queue *queue,
                                 const struct mover_filter *filter, uint64_t id);
 
-/* The ends of a claim; each allows NULL. */
+/* Renew, requeue, fail or remove a claimed file. Each allows a NULL fetch. */
 void fetch_queue_renew(struct fetch_queue *queue, struct fetch *fetch,
                        uint32_t turn);
 void fetch_queue_put_back(struct fetch_queue *queue, struct fetch *fetch);
@@ -100,19 +105,24 @@ void fetch_queue_fail(struct fetch_queue *queue, struct fetch *fetch,
 void fetch_queue_remove(struct fetch_queue *queue, struct fetch *fetch,
                         bool is_fetched);
 
-/** There is no space for a request. Movers learn of it from the counters, and
+/**
+ * Record a request that lacks space. Movers learn of it from the counters, and
  * may release files; meanwhile its client repeats it.
- *  @return -ERR_BUSY; -ENOSPC without a mover, or after seconds in vain. */
+ * @return -ERR_BUSY; -ENOSPC without a mover, or after seconds without a
+ *         release.
+ */
 int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes);
 
 /** The size of the smallest request that waits for space; 0 if none does. */
 uint64_t fetch_queue_room_asked(const struct fetch_queue *queue);
 
-/** A file was released: restart the deadline of the requests that wait for
- * space. */
+/** Restart the deadline of requests that wait for space, after a release. */
 void fetch_queue_room_made(struct fetch_queue *queue);
 
-/** Only a file's owner and user 0 get its texts, which point into the queue. */
+/**
+ * Summarize the queue for TIER_SUMMARY. Only a file's owner and user 0 get its
+ * texts, which point into the queue.
+ */
 void fetch_queue_summary(const struct fetch_queue *queue, uint32_t user,
                          struct proto_rep_tier_summary *rep_out);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Fetches, at the file's home: WANT, FETCH_WAIT, FETCH_CLAIM, FETCH_STEP and
- * TIER_SUMMARY.
+ * Serves fetches at the file's home: WANT, FETCH_WAIT, FETCH_CLAIM, FETCH_STEP
+ * and TIER_SUMMARY.
  *
  * The happy path:
  *
@@ -41,7 +41,7 @@ static struct file *file_of(struct names_task *task)
     return (struct file *)(void *)task->data;
 }
 
-/* Reads the origin only if the file is absent. */
+/* Read a file's inode, and its origin if the file is absent. */
 static int get_file(struct names_task *task, struct names *names, uint64_t ino)
 {
     struct file *file = file_of(task);
@@ -92,7 +92,10 @@ static int enqueue(struct names_task *task, const struct file *file)
     return 0;
 }
 
-/* WANT of a present file is a use of it, though no byte is read yet. */
+/*
+ * Queue an absent file. For a present one WANT counts as a use, though no byte
+ * is read yet.
+ */
 static void want_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
@@ -132,7 +135,10 @@ void op_fetch_wait(struct srv_target *target, struct rpc_request *request)
                                                       : PROTO_HOLD_MAX_NS);
 }
 
-/* -ESTALE: it is not this mover's to fetch. */
+/*
+ * Issue the turn of a claim. Fails with -ESTALE if the file is no longer
+ * absent, or not this mover's user's.
+ */
 static void run_claim(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -215,7 +221,9 @@ static int make_present(struct names_task *task, struct names *names)
     return rc != 0 ? rc : names_inode_put(names, &file->inode);
 }
 
-/* A file that is present in this turn is what a repeat of the last step finds.
+/*
+ * Check a mover's step, and make the file present at the last one. A repeat of
+ * that step finds it present in the same turn, and succeeds.
  */
 static void run_step(struct names_op *op, struct names *names)
 {
@@ -260,7 +268,10 @@ static void take_step(struct names_task *task, struct fetch *fetch)
     }
 }
 
-/* A claim whose turn is not issued yet comes after this step. */
+/*
+ * Apply the step to the queue, unless another claim has the file. One whose
+ * turn is not issued yet is later than this step.
+ */
 static void step_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;

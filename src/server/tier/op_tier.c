@@ -108,7 +108,7 @@ static int seal(struct names *names, const struct proto_req_tier_set *req,
     return names_inode_put(names, inode);
 }
 
-/* A pin, and what is known of its use, stay with the file. */
+/* Replace a sealed file's origin, but keep its pin and its record of use. */
 static int set_origin(struct names_task *task, struct names *names,
                       const struct inode *inode)
 {
@@ -130,7 +130,10 @@ static int set_origin(struct names_task *task, struct names *names,
     return names_origin_put(names, inode->ino, &origin);
 }
 
-/* An absent file gets a new turn too: a failed fetch may have left bytes. */
+/*
+ * Mark a file absent, in a new turn. An absent file gets a new turn too: a
+ * failed fetch may have left bytes.
+ */
 static int release(struct names_task *task, struct names *names,
                    struct inode *inode, const struct origin *origin)
 {
