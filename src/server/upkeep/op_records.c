@@ -85,7 +85,7 @@ void op_record_get(struct srv_target *target, struct rpc_request *request)
         names_task_submit(target, request, &plan);
 }
 
-/* is_fresh: record 0 was put. */
+/* Store the records. Sets task->is_fresh if record 0 was put. */
 static void run_put(struct names_op *op, struct names *names)
 {
     static const uint8_t zeros[VALUES_SIZE];

@@ -62,7 +62,10 @@ static void run_usage(struct names_op *op, struct names *names)
 
 static void look_at(struct names_task *task, unsigned index);
 
-/* The index of its pair is in `offset`, which a STAT does not use. */
+/*
+ * Store one object's size, and go on to the next. The index of its pair is in
+ * `offset`, which a STAT does not use.
+ */
 static void looked(struct obj_io *io)
 {
     struct names_task *task =

@@ -24,7 +24,10 @@ bool quota_is_over(const struct quota *quota, uint32_t uid, unsigned what)
     return user != NULL && (user[sizeof(uid)] & what) != 0;
 }
 
-/* A fetch, whose writes have a turn, is somebody's read of an absent file. */
+/*
+ * True if the request counts against the quota of bytes. Writes with a turn do
+ * not: they belong to a fetch, and so to a user's read of an absent file.
+ */
 static bool takes_space(const struct rpc_request *request)
 {
     if (request->opcode == PROTO_OP_obj_truncate)
