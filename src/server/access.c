@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: needs_of() says which inodes a request names and what it
- * wants there; for each the caller shows a pass, signed by one of the cluster's
- * servers and made out to its user, that has these rights. The answer to a
- * lookup brings the pass for what was found.
+ * The happy path: needs_of() says which inodes a request names and which rights
+ * it needs; for each the caller presents a pass with these rights, signed by
+ * one of the cluster's servers for its user. The answer to a lookup brings the
+ * pass for the inode found.
  *
  * Possible failure modes are: a user other than the caller's own (-EPERM: the
  * program has set another identity); an inode that the caller has not come to
@@ -53,12 +53,12 @@ static uint32_t now_s(const struct access *access)
     return (uint32_t)(clock_wall(access->target->clock) / NS_PER_SEC);
 }
 
-/*
- * What callers show.
- */
+/* Checking the passes of a request. */
 
-/* No request needs more than NEEDS_MAX: the rest is not looked at.
- * @return false if the caller shows none for this inode. */
+/*
+ * Find the caller's valid pass for an inode. Looks only at the first NEEDS_MAX,
+ * since no request needs more. @return false if there is none.
+ */
 static bool find_pass(const struct access *access,
                       const struct rpc_request *request, uint64_t ino,
                       struct pass *pass_out)
@@ -71,7 +71,10 @@ static bool find_pass(const struct access *access,
     return false;
 }
 
-/* The caller shows a pass for the inode that we would not have signed. */
+/*
+ * True if the request has a pass for the inode, whatever its signature. After
+ * find_pass() has failed, that means that another secret signed it.
+ */
 static bool is_foreign(const struct rpc_request *request, uint64_t ino)
 {
     struct pass pass;
@@ -107,7 +110,10 @@ static int too_old(const struct access *access, const struct pass *pass,
     return -EACCES;
 }
 
-/* In a sticky directory names go with their owner alone. */
+/*
+ * Check a removal from a sticky directory: the caller must own the directory or
+ * the inode.
+ */
 static int check_removal(const struct access *access,
                          const struct rpc_request *request,
                          const struct need *need, const struct pass *dir,
@@ -152,12 +158,12 @@ static int check_need(const struct access *access,
     return check_removal(access, request, need, &pass, text);
 }
 
-/*
- * Who they are, in the body.
- */
+/* Writing the caller's identity into the request. */
 
-/* A file belongs to its maker, and to the group of a directory that hands it
- * on, or one of the maker's. */
+/*
+ * Set the owner of a new inode to the caller. The group is that of a
+ * set-group-id directory, or else one of the caller's.
+ */
 static void set_owner(const struct access *access,
                       const struct rpc_request *request, uint64_t dir,
                       uint32_t *uid, uint32_t *gid)
@@ -172,7 +178,10 @@ static void set_owner(const struct access *access,
         *gid = cred->gid;
 }
 
-/* As Linux: only a member of a group makes a set-group-id program of it. */
+/*
+ * Clear a program's set-group-id bit unless the caller is in its group, as
+ * Linux does.
+ */
 static void drop_foreign_set_gid(const struct rpc_request *request,
                                  uint32_t gid, uint32_t *mode)
 {
@@ -180,8 +189,10 @@ static void drop_foreign_set_gid(const struct rpc_request *request,
         *mode &= ~(uint32_t)S_ISGID;
 }
 
-/* Open files keep their rights, also in another process: a caller that says
- * that the rights were checked, and shows a pass with them, is believed. */
+/*
+ * True if a GETATTR says that its rights were checked, and has a pass with
+ * them. Open files thus keep their rights, also in another process.
+ */
 static bool has_checked(const struct access *access,
                         const struct rpc_request *request)
 {
@@ -278,9 +289,7 @@ int access_admit(struct access *access, struct rpc_request *request, char *text)
     return rc;
 }
 
-/*
- * What they get.
- */
+/* Issuing passes. */
 
 static void add(struct access *access, const struct pass *pass)
 {
@@ -288,7 +297,10 @@ static void add(struct access *access, const struct pass *pass)
     pass_write(&access->key, pass, access->room + access->count++ * PASS_SIZE);
 }
 
-/* Its user has come to the inode; its home says what the user may do there. */
+/*
+ * Issue a pass without rights, which proves that the user has reached the inode
+ * by name. The inode's home grants the rights.
+ */
 static void add_reached(struct access *access,
                         const struct rpc_request *request, uint64_t ino,
                         uint8_t type)
@@ -302,8 +314,10 @@ static void add_reached(struct access *access,
     add(access, &pass);
 }
 
-/* Rights to data that the caller shows stay: it has the file, or the list of
- * names, open. */
+/*
+ * Return the read and write rights in the caller's current pass. A new pass
+ * keeps them, since the caller has the file or directory open.
+ */
 static uint16_t shown(const struct access *access,
                       const struct rpc_request *request, uint64_t ino)
 {
@@ -340,7 +354,9 @@ bool access_may_search(const struct access *access,
             (pass.rights & PASS_EXEC));
 }
 
-/* Only who may search the directory gets at what it lists. */
+/*
+ * Issue a pass for each listed entry, if the caller may search the directory.
+ */
 static void add_page(struct access *access, const struct rpc_request *request,
                      const struct proto_rep_readdir *page)
 {
@@ -353,7 +369,7 @@ static void add_page(struct access *access, const struct rpc_request *request,
         add_reached(access, request, entry.inode.ino, entry.inode.type);
 }
 
-/* A file that is in use for days needs no new opening. */
+/* Renew an old pass, so that a file can stay open for days. */
 static void renew(struct access *access, const struct rpc_request *request,
                   uint64_t ino)
 {

@@ -65,7 +65,7 @@ uint64_t adopt_next_timer(const struct adopt *adopt)
     return adopt->next_ns;
 }
 
-/* Not yet, and why. Logged when the reason is a new one. */
+/* Retry later, and keep the reason for refusals. Logs a reason that is new. */
 static void put_off(struct adopt *adopt, int rc, const char *why)
 {
     uint16_t id = adopt->target->cluster->target_ids[adopt->next];

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Each table gets a fixed part of the target's memory, within bounds. Sessions
- * and caches take their part only as they fill. capstan-server(8) has the same
- * table for people.
+ * and caches take their part only as they fill. capstan-server(8) documents the
+ * same table.
  */
 #include "server/limits.h"
 
@@ -67,7 +67,7 @@ void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
         limits->names_cache = within(memory / 4, 16 * MIB, 64 * GIB);
 }
 
-/* The least of `bytes` and the number in a file, which may say "max". */
+/* Return the lower of `bytes` and a cgroup file's limit, which may be "max". */
 static uint64_t bound_by(const char *group, const char *name, uint64_t bytes)
 {
     char path[PATH_MAX + 64];
@@ -84,8 +84,10 @@ static uint64_t bound_by(const char *group, const char *name, uint64_t bytes)
     return bytes;
 }
 
-/* A limit may be set on any group above ours. Of cgroup v1 only a container's
- * own limit is found. */
+/*
+ * Cap `bytes` by the memory limits of our cgroup and all its ancestors. Of
+ * cgroup v1 only a container's own limit is found.
+ */
 static uint64_t bound_by_groups(uint64_t bytes)
 {
     FILE *file = fopen(OWN_CGROUP, "re");

@@ -32,7 +32,7 @@ struct srv_limits {
 };
 
 /**
- * Set the limits that are 0.
+ * Derive the limits that are 0 from the target's memory.
  *
  * @param memory  the target's share; each limit has a least value, which holds
  *                for 0 too.

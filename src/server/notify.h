@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The word to systemd that the server is ready: sd_notify(3), whose protocol is a
+ * Tells systemd that the server is ready: sd_notify(3), whose protocol is a
  * datagram to the socket that NOTIFY_SOCKET names.
  *
  * Threads  any.
@@ -9,7 +9,7 @@
 #ifndef CAPSTAN_SERVER_NOTIFY_H
 #define CAPSTAN_SERVER_NOTIFY_H
 
-/** Nothing happens where nobody waits for it. */
+/** Send READY=1. Does nothing if NOTIFY_SOCKET is not set. */
 void notify_ready(void);
 
 #endif

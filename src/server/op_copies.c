@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Messages between copies, at the one that serves the target.
+ * Handlers of the messages between copies, at the primary.
  */
 #include "base/err.h"
 #include "server/copies/copies.h"
@@ -52,7 +52,7 @@ void op_copy_lead(struct srv_target *target, struct rpc_request *request)
         copies_hand_over(target->copies, request);
 }
 
-/* Another copy believes that it serves the target. */
+/* Refuse a message from a copy that wrongly believes that it is the primary. */
 void op_copy_other(struct srv_target *target, struct rpc_request *request)
 {
     (void)target;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Can other machines reach a server?
+ * Checks whether other machines can reach a server.
  *
  * Threads  any; may wait for the resolver.
  * Failure  a name that cannot be looked up is not reached.
@@ -10,7 +10,7 @@
 
 #include "map/cluster.h"
 
-/** Does it listen elsewhere than on loopback? */
+/** True if the server listens on an address other than loopback. */
 bool srv_is_reachable(const struct cluster *cluster,
                       const struct cluster_server *server);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What a target is made of, and its limits.
+ * The configuration of a target: its drivers, identity and limits.
  *
  * Units    bytes.
  */
@@ -19,10 +19,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* What the copy that serves the first target adds to a sum of its process. */
+/* Added to the process's `upkeep` sum by the primary of the first target. */
 enum { UPKEEP_HERE = 1, UPKEEP_BEGUN = 1 << 8 };
 
-/* How the process has last found the registry. */
+/* The registry's health, as the process last saw it. */
 enum { ETCD_IS_WELL, ETCD_IS_SILENT, ETCD_IS_FULL };
 
 struct srv_target_config {

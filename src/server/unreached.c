@@ -16,7 +16,10 @@ static void ended(struct rpc_call *call, int rc, const union proto_rep *rep)
     self->ncalls--;
 }
 
-/* A ping, or to a copy a plea. All calls of a round start before one ends. */
+/*
+ * Start a ping (place 0), or ask a copy to serve. All calls of a round start
+ * before one ends.
+ */
 static void start(struct srv_target *target, uint16_t id, unsigned place)
 {
     struct unreached *self = &target->unreached;
@@ -33,7 +36,7 @@ static void start(struct srv_target *target, uint16_t id, unsigned place)
     rpc_call_start(target->rpc, call);
 }
 
-/* A link that is not tried forgets that it fails. */
+/* Ping the unreached targets, since an idle link forgets that it fails. */
 static void ping_all(struct srv_target *target)
 {
     struct unreached *self = &target->unreached;

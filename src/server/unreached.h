@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Other targets that this one needs and does not reach, as when the link
+ * Works around targets that this one needs and cannot reach, as when the link
  * between two servers is cut while clients reach both.
  *
  * Such a target is pinged until it answers, and the counters name it for
- * `capstan status`. Its copies are asked to serve it (COPY_LEAD as a plea): one
- * that is reached tells its primary, which gives way. If none is, this target
- * moves instead: its beacons name the other one, its copies ping that, and one
- * that gets an answer takes over (copies/election/step_down.c).
+ * `capstan status`. Its copies are asked to serve it (COPY_LEAD with is_plea):
+ * one that is reached tells its primary, which steps down. If none is, this
+ * target moves instead: its beacons name the other one, its copies ping that,
+ * and one that gets an answer takes over (copies/election/step_down.c).
  *
  * Units    nanoseconds.
  * Threads  the target's reactor.
- * Failure  none: what is not answered is sent again.
+ * Failure  none: unanswered calls are sent again.
  */
 #ifndef CAPSTAN_SERVER_UNREACHED_H
 #define CAPSTAN_SERVER_UNREACHED_H
@@ -33,14 +33,17 @@ struct unreached {
     struct proto_req_ping ping;
 };
 
-/** @return things done. */
+/**
+ * Once a second, ping unreached targets and ask one's copies to serve it.
+ * @return things done.
+ */
 int unreached_poll(struct srv_target *target, uint64_t now);
 
 /** For a secondary: ping the target that a beacon names, if that is not 0.
  *  @return the target that has answered the last ping, or 0. */
 uint16_t unreached_try(struct srv_target *target, uint16_t id);
 
-/** "server s1 does not reach target 2 on server s2 or s3". */
+/** Format "server s1 does not reach target 2 on server s2 or s3". */
 void unreached_say(const struct srv_target *target, uint16_t id,
                    char text[PROTO_TEXT_MAX]);
 

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: each witness is asked for its record; one that lacks ours gets
- * it. A new store writes to none before all have answered, for a record of an
- * empty directory would speak against the disk that comes back. Then it notes
- * that it is in use.
+ * The happy path: each witness is asked for its record; one that lacks ours
+ * gets it. A new store writes to none before all have answered, because the
+ * record of an empty directory would make them reject the right disk when it
+ * returns. Then the store records that it is in use.
  *
- * A start is counted only after all witnesses have answered, or else restarts
- * would catch up with one that objects. They get the count once it is durable.
+ * A start is counted only after all witnesses have answered; otherwise restarts
+ * would catch up with the count of one that objects. They get the count once it
+ * is durable.
  *
- * Possible failure modes are: a witness does not answer (asked again, for ever);
- * one knows another lineage, or a later start (the target is refused).
+ * Possible failure modes are: a witness does not answer (asked again, for
+ * ever); one knows another lineage, or a later start (the target is refused).
  */
 #include "server/witness.h"
 
@@ -35,7 +36,10 @@
 
 static_assert(NAMES_SEED_SIZE + 8 == PROTO_RECORD_SIZE, "it is a record");
 
-/* A store of 0.3 has no record: it is of generation 1, and of any id. */
+/*
+ * The identity of a name store. One of 0.3 has no record: it counts as
+ * generation 1, and matches any id.
+ */
 struct lineage {
     uint64_t generation; /* 0: none is known */
     uint64_t id;
@@ -73,7 +77,9 @@ struct witness {
     uint64_t overrule_ns; /* it is opened again then; 0: not */
 };
 
-/* In its own store a target's record has index 0, in others its id. */
+/*
+ * Return a record's number. A target's own has index 0; at witnesses, its id.
+ */
 static uint64_t number_of(uint16_t index)
 {
     return (uint64_t)PROTO_TABLE_WITNESS << 32 | index;
@@ -102,7 +108,9 @@ static struct lineage decode(const uint8_t at[NAMES_SEED_SIZE])
     return lineage;
 }
 
-/* Later generations are times: no witness need answer for one to be chosen. */
+/*
+ * A later generation is numbered by the clock, so it needs no witness's answer.
+ */
 void witness_seed(const struct srv_target *target, bool is_forced,
                   struct names_seed *seed_out)
 {
@@ -119,9 +127,7 @@ void witness_seed(const struct srv_target *target, bool is_forced,
     encode(&lineage, seed_out->value);
 }
 
-/*
- * Which targets.
- */
+/* Choosing the witnesses. */
 
 static void add(uint16_t *ids, unsigned *count, uint16_t id)
 {
@@ -131,8 +137,11 @@ static void add(uint16_t *ids, unsigned *count, uint16_t id)
     ids[(*count)++] = id;
 }
 
-/* The next targets on other servers. Servers change, so there are also some that
- * the list of targets alone decides; these cover a server of several disks. */
+/*
+ * Choose the witnesses: the next targets on other servers. Since servers
+ * change, some more depend on the list of targets alone; these also cover a
+ * server of several disks.
+ */
 static unsigned choose(const struct cluster *cluster, uint16_t self,
                        uint16_t ids[WITNESSES_MAX])
 {
@@ -268,7 +277,7 @@ static void say_wait(const struct witness *witness, char text[PROTO_TEXT_MAX])
                      ->server->name);
 }
 
-/* The target whose lineage a request brings, or 0. */
+/* Return the target whose lineage a request brings, or 0. */
 static uint16_t told_by(const struct rpc_request *request)
 {
     const struct proto_bytes *put = &request->body.record_put.records;
@@ -279,7 +288,10 @@ static uint16_t told_by(const struct rpc_request *request)
     return number >> 32 == PROTO_TABLE_WITNESS ? (uint16_t)number : 0;
 }
 
-/* A witness with a new lineage has lost its record of ours. */
+/*
+ * Ask a witness again that has sent its own lineage: a new store has lost its
+ * record of ours.
+ */
 static void renew(struct witness *witness, uint16_t id)
 {
     for (unsigned i = 0; i < witness->count && !witness->own.is_new; i++)
@@ -289,7 +301,7 @@ static void renew(struct witness *witness, uint16_t id)
         }
 }
 
-/* What servers ask of each other. */
+/* True for the requests between servers that are served even while refusing. */
 static bool is_harmless(const struct rpc_request *request)
 {
     if (request->opcode == PROTO_OP_record_get)
@@ -364,7 +376,7 @@ static bool knows_later_start(const struct witness *witness,
            known->starts > witness->own.starts;
 }
 
-/* What follows for a witness that has this count. */
+/* Return the next step for a witness that has this count of starts. */
 static enum step step_after(const struct witness *witness, uint64_t starts)
 {
     return witness->is_counted && starts != witness->own.starts ? STEP_TELL
@@ -463,7 +475,10 @@ static void run_keep(struct names_op *op, struct names *names)
     op->rc = names_upkeep_put(names, number_of(0), value, sizeof(value));
 }
 
-/* If the note is lost, the witnesses confirm the same lineage once more. */
+/*
+ * Finish storing that the store is in use, and its count of starts. If that
+ * write is lost, the witnesses confirm the same lineage once more.
+ */
 static void kept(struct names_op *op)
 {
     struct witness *witness = (struct witness *)op;

@@ -36,30 +36,36 @@ struct rpc_request;
 struct srv_target;
 struct witness;
 
-/** The record that a new store gets, or one that begins a later generation.
- *  @param is_forced  an administrator has told this copy to serve. */
+/**
+ * Build the lineage record for a new store, or for a later generation.
+ * @param is_forced  an administrator has told this copy to serve.
+ */
 void witness_seed(const struct srv_target *target, bool is_forced,
                   struct names_seed *seed_out);
 
-/** @param seed  as the names have left it. @param is_forced  as above.
- *  @return 0 or -ENOMEM. */
+/**
+ * Start checking the target's lineage with its witnesses.
+ * @param seed       as names_seed() has left it.
+ * @param is_forced  as above.
+ * @return 0 or -ENOMEM.
+ */
 int witness_create(struct srv_target *target, const struct names_seed *seed,
                    bool is_forced, struct witness **witness_out);
 void witness_destroy(struct witness **witness_p);
 
-/** May the target serve, and fill copies? A NULL one says yes. */
+/** True if the target may serve, and fill copies. True for NULL. */
 bool witness_admits(const struct witness *witness);
 
-/** Answer a request that it does not admit. @return false: it is to be served. */
+/** Answer a request that may not be served yet. @return false if it may be. */
 bool witness_refuse(struct witness *witness, struct rpc_request *request);
 
-/** The map has changed, and perhaps the witnesses with it. */
+/** Choose the witnesses again, for a new map. */
 void witness_follow(struct witness *witness, const struct cluster *next);
 
-/** Is the target to be opened again, with a later generation? */
+/** True if the target must be reopened with a later generation, by force. */
 bool witness_is_overruled(const struct witness *witness);
 
-/** Ask, and ask again. @return things done. */
+/** Make the calls to witnesses that are due. @return things done. */
 int witness_poll(struct witness *witness, uint64_t now);
 uint64_t witness_next_timer(const struct witness *witness);
 
