@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The numbers that obj_list() gives, gathered in any order.
+ * Builds the sorted result of obj_list() from numbers in any order.
  *
  * Threads  none of its own.
  */
@@ -9,7 +9,10 @@
 
 #include <stdint.h>
 
-/** Keep the least `room` of all that are added, ascending, each once. */
+/**
+ * Insert a number into the sorted list, which keeps the `room` lowest, each
+ * once.
+ */
 static inline void obj_list_add(uint64_t ino, uint64_t *inos, unsigned room,
                                 unsigned *count)
 {

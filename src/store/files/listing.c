@@ -24,7 +24,7 @@
  * Numbers.
  */
 
-/* How many are not above it? */
+/* Count the numbers that are at most `ino`, by binary search. */
 static size_t count_to(const struct listing_part *part, uint64_t ino)
 {
     size_t low = 0, high = part->count, middle;
@@ -95,7 +95,9 @@ static struct listing_shard *least_used(struct listing *listing)
     return kept;
 }
 
-/* The file that a name stands for. @return false: it is not an object's. */
+/*
+ * Parse a file's name into object and part. @return false if it is no object's.
+ */
 static bool parse_name(const char *name, uint64_t *ino_out, unsigned *part_out)
 {
     static const char digits[] = "0123456789abcdef";
@@ -151,7 +153,7 @@ static int read_shard(struct listing_shard *kept, int dir_fd)
  * Pages.
  */
 
-/* From both parts, each number once. */
+/* Fill a page by merging both parts, each number once. */
 static unsigned merge(const struct listing_shard *kept,
                       const struct listing_page *page)
 {
@@ -201,8 +203,10 @@ int listing_get(struct listing *listing, int dir_fd,
  * Changes.
  */
 
-/* The part of a shard that is kept, and where the number is or belongs.
- * @return NULL: it is not kept. */
+/*
+ * Find the cached list for a file, and the position of its number there.
+ * @return NULL if the shard is not cached.
+ */
 static struct listing_part *place(struct listing *listing, uint64_t ino,
                                   uint8_t which, size_t *at_out)
 {

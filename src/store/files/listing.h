@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Lists of a shard's objects, page by page. A walk from 0 on reads the
- * directory once; the next pages come from memory, where what is made and
- * removed meanwhile is entered.
+ * Lists a shard's objects, page by page. A walk from 0 reads the directory
+ * once; later pages come from a cache, which is updated as files are created
+ * and removed.
  *
  * Units    inode numbers.
  * Threads  one owner thread.
@@ -28,7 +28,7 @@ struct listing_shard {
     struct listing_part parts[FILE_PARTS];
 };
 
-/* All zeros: nothing is kept. */
+/* The cache of listings. Zeroed, it is empty. */
 struct listing {
     uint64_t pages; /* given so far */
     struct listing_shard kept[LISTING_SHARDS];
@@ -42,18 +42,20 @@ struct listing_page {
     unsigned room;
 };
 
-/** A page as obj_list() gives it. @return 0, -errno (of the directory, below
- *  dir_fd) or -ENOMEM. */
+/**
+ * Get a page as obj_list() returns it.
+ * @return 0, -errno (of the directory, below dir_fd) or -ENOMEM.
+ */
 int listing_get(struct listing *listing, int dir_fd,
                 const struct listing_page *page, unsigned *count_out);
 
-/** A file was made. */
+/** Add a newly created file to the cache. */
 void listing_add(struct listing *listing, uint64_t ino, uint8_t part);
 
-/** It was removed. */
+/** Remove a deleted file from the cache. */
 void listing_remove(struct listing *listing, uint64_t ino, uint8_t part);
 
-/** Forget all. */
+/** Free the cache. */
 void listing_fini(struct listing *listing);
 
 #endif

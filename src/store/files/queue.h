@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The queue of a device: system calls on files that this thread does not wait
- * for. Two drivers: queue_uring, and for machines that refuse io_uring
- * queue_threads, a few threads that make the calls.
+ * A device's queue of asynchronous system calls on files. Two drivers:
+ * queue_uring, and for machines that refuse io_uring queue_threads, a few
+ * threads that make the calls.
  *
  * add() prepares one task, send() starts all that are prepared, reap() calls
  * back for those that have ended.
@@ -31,7 +31,9 @@ enum task_kind {
     TASK_TRUNCATE, /* to `offset` bytes */
 };
 
-/* Copied by add(), but for what `memory` and `path` point to. */
+/*
+ * One system call. add() copies it, but not what `memory` and `path` point to.
+ */
 struct task {
     enum task_kind kind;
     int fd; /* READ, WRITE: or QUEUE_FILE(place) if it was registered */
@@ -49,10 +51,10 @@ struct task {
     uint64_t tag;
 };
 
-/** What stands for a descriptor that was registered at a place. */
+/** The value of task.fd for a descriptor that is registered at this place. */
 #define QUEUE_FILE(place) (-2 - (int)(place))
 
-/** The end of a task: result is what the system call returned, or -errno. */
+/** Callback for a finished task: result is the system call's, or -errno. */
 typedef void queue_end_fn(void *ctx, uint64_t tag, int result);
 
 struct queue {
@@ -70,37 +72,40 @@ struct queue_driver {
     int (*create)(unsigned depth, void *memory, size_t memory_size,
                   struct queue **queue_out);
 
-    /** Nothing may be under way. */
+    /** Destroy the queue. No task may be running. */
     void (*destroy)(struct queue *queue);
 
-    /** Offer places for registered files. @return how many there are: what was
-     *  asked for, or 0. */
+    /**
+     * Create the table of registered files. @return its size: nplaces, or 0.
+     */
     unsigned (*places)(struct queue *queue, unsigned nplaces);
 
-    /** Register a descriptor at a place, or free the place (-1). Until that is
-     *  done the file stays open. @return false: the place is as it was. */
+    /**
+     * Register a descriptor at a place in that table, or free the place (-1).
+     * The file stays open until then. @return false if the place is unchanged.
+     */
     bool (*place)(struct queue *queue, unsigned place, int fd);
 
     void (*add)(struct queue *queue, const struct task *task);
 
-    /** Tasks prepared and not yet sent. */
+    /** Return the number of tasks that are prepared and not yet sent. */
     unsigned (*unsent)(const struct queue *queue);
 
-    /** Send what is prepared. @return how many went, or -EAGAIN: try later. */
+    /** Submit the prepared tasks. @return how many, or -EAGAIN: try later. */
     int (*send)(struct queue *queue);
 
     /** Call back for tasks that have ended; fn may add new ones. What is left
      *  for the next call keeps wait_fd() readable. */
     void (*reap)(struct queue *queue, queue_end_fn *fn, void *ctx);
 
-    /** Readable when a task has ended. */
+    /** Return a descriptor that is readable when a task has ended. */
     int (*wait_fd)(const struct queue *queue);
 };
 
 extern const struct queue_driver queue_uring;
 extern const struct queue_driver queue_threads;
 
-/** Make the system call of a task here and now. @return as queue_end_fn's. */
+/** Run a task's system call synchronously. @return as queue_end_fn's result. */
 int task_run(const struct task *task);
 
 #endif

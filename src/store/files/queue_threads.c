@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: send() gives what was added to the threads, which make one
- * system call each at a time and put what has ended into a line; an eventfd
- * tells the owner that there is something in it. Reads of what the page cache
- * holds are made by send() itself, since they need not wait.
+ * The happy path: send() hands the added tasks to the threads, which make one
+ * system call each at a time and queue the results; an eventfd tells the owner
+ * of them. send() itself does the reads that the page cache can serve, since
+ * they do not block.
  *
- * One thread is idle, up to THREADS_MAX in all: the last idle one that takes a
- * job starts another, so that no job waits behind a slow one.
+ * One thread is kept idle, up to THREADS_MAX in all: the last idle one that
+ * takes a job starts another, so that no job waits behind a slow one.
  *
  * Possible failure modes are: no first thread can be started, no descriptor is
  * left, no memory. All of them concern create(). Later, fewer threads will do.
@@ -132,7 +132,7 @@ static void run_job(struct job *job)
         second->result = job->result < 0 ? -ECANCELED : task_run(&second->task);
 }
 
-/* Under the lock. */
+/* Queue a finished job for the owner. Called with the lock held. */
 static void end_job(struct threads *self, struct job *job)
 {
     line_add(&self->ended, job);
@@ -142,7 +142,7 @@ static void end_job(struct threads *self, struct job *job)
 
 static void *thread_main(void *arg);
 
-/* Under the lock, as the next. */
+/* Start a thread. Called with the lock held, as is take_job(). */
 static int start_thread(struct threads *self)
 {
     int rc =
@@ -215,8 +215,11 @@ static unsigned threads_unsent(const struct queue *queue)
     return threads_of(queue)->nadded;
 }
 
-/* Read what the page cache has. 0 may be the end of the file; some kernels say
- * it of bytes that are not there yet too. */
+/*
+ * Try a read from the page cache without blocking. A result of 0 counts as a
+ * miss: some kernels return it for uncached bytes, not only at the end of the
+ * file.
+ */
 static bool is_read_at_once(struct job *job)
 {
     struct iovec piece = {job->task.memory, job->task.length};
@@ -285,7 +288,7 @@ static int threads_wait_fd(const struct queue *queue)
     return threads_of(queue)->event_fd;
 }
 
-/* Files and memory need no registering: a system call looks them up. */
+/* Register nothing: plain system calls need no registered files or memory. */
 static unsigned threads_places(struct queue *queue, unsigned nplaces)
 {
     return 0;

@@ -3,8 +3,8 @@
  * The happy path: create() sets up a submission queue of `depth` entries (so a
  * slot is always free for a task within the depth) and registers the caller's
  * memory in pieces of at most 1 GiB, the kernel's limit. Kernels before 6.9
- * cannot truncate: queue_threads does that. A poll on its descriptor, which
- * takes the entry of a cut, tells of their ends.
+ * cannot truncate, so queue_threads does that. A poll on its descriptor, which
+ * uses the ring entry of such a task, reports their completion.
  *
  * Possible failure modes are:
  *
@@ -42,8 +42,10 @@
     io_uring_opcode_supported(probe, operation)
 #endif
 
-/* What has ended waits until this thread calls the kernel anyway, and does not
- * interrupt it; the ring says so by a flag. */
+/*
+ * Completions wait until this thread enters the kernel anyway, instead of
+ * interrupting it; a flag in the ring announces them.
+ */
 #define SETUP_FLAGS (IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG)
 
 struct ring {
@@ -88,7 +90,10 @@ static void register_memory(struct ring *ring, char *memory, size_t size)
     ring->memory_size = size;
 }
 
-/* @return 0 or -EOPNOTSUPP: the kernel lacks what nothing here replaces. */
+/*
+ * Check the kernel's operations. @return 0, or -EOPNOTSUPP if one is missing
+ * that has no fallback.
+ */
 static int probe(struct ring *ring)
 {
     static const int needed[] = {IORING_OP_READ,   IORING_OP_WRITE,
@@ -163,9 +168,7 @@ static bool ring_place(struct queue *queue, unsigned place, int fd)
                                           1) == 1;
 }
 
-/*
- * What the kernel's ring does not know.
- */
+/* Tasks that io_uring cannot run. */
 
 static void poll_threads(struct ring *ring)
 {
@@ -215,7 +218,7 @@ static void reap_threads(struct ring *ring, queue_end_fn *fn, void *ctx)
  * Tasks.
  */
 
-/* The piece that holds all of an extent, or -1. */
+/* Return the registered piece of memory that holds a whole extent, or -1. */
 static int piece_of(const struct ring *ring, const char *memory, size_t length)
 {
     size_t at = (size_t)(memory - ring->memory);

@@ -13,7 +13,10 @@
 
 #define EXTENTS 64u /* of one call */
 
-/* XFS also reserves by itself behind a file that grows, and takes that back. */
+/*
+ * False if the file's unwritten extents cannot be from fallocate(2). XFS also
+ * preallocates by itself behind a growing file, and takes that back.
+ */
 static bool may_have_reserved(int fd)
 {
     struct fsxattr flags;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Where a file has storage that fallocate(2) has reserved.
+ * Finds the ranges of a file that fallocate(2) has reserved.
  *
  * Units    bytes.
  * Threads  any.
@@ -11,8 +11,10 @@
 
 #include "store/obj.h"
 
-/** The first such range from `offset` on, also beyond the file's end. It includes
- *  written blocks that follow it without a hole. */
+/**
+ * Return the first reserved range from `offset` on, also beyond the file's end.
+ * It includes written blocks that follow it without a hole.
+ */
 struct obj_range reserved_find(int fd, uint64_t offset);
 
 #endif

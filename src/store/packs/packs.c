@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: an operation on a second part stands in the line of its pack,
- * which runs one at a time. The object's slot is read. If it is in use, or is to
- * be, the operation is made on it, and the sector is written back. Else the
- * operation goes to the engine as it is. So do, without the line, those of objects
- * that are known to have no slot.
+ * The happy path: an operation on a second part waits in its pack's queue
+ * (struct line), which runs one at a time. The object's slot is read. If it is
+ * in use, or is to be, the operation is applied to it, and the sector is
+ * written back. Otherwise the operation goes to the engine unchanged. Those of
+ * objects that are known to have no slot bypass the queue.
  *
- * A slot in use counts, whatever file there is. So a part that moves out is made
- * durable in its file first, and then its slot is freed durably. The last slot that
- * is freed takes its pack along.
+ * A slot in use takes precedence over a file. So a part that moves out is made
+ * durable in its file first, and then its slot is freed durably. Freeing the
+ * last slot removes the pack.
  *
- * Possible failure modes are the engine's: the operation ends with the code, and the
- * part is as it was or as it was to be. The kernel tells of a failed write-back only
- * once, and it may have been that of other slots. From then on each SYNC writes its
- * slot again first.
+ * Possible failure modes are the engine's: the operation ends with the code,
+ * and the part has its old or its new contents. The kernel reports a failed
+ * write-back only once, and it may have been that of other slots. From then on
+ * each SYNC writes its slot again first.
  */
 #include "store/packs/packs.h"
 
@@ -109,7 +109,7 @@ static void end(struct line *line, int64_t result)
     obj_line_add(&line->packs->ended, take_user(line));
 }
 
-/* The part has no slot: the engine goes on. */
+/* Pass the operation to the engine, because the part has no slot. */
 static void pass_on(struct line *line)
 {
     obj_submit(line->packs->over.below, take_user(line));
@@ -132,7 +132,7 @@ static void transferred(struct obj_io *io)
     advance(line);
 }
 
-/* An operation on the part's own file, or with PACK_PART on its pack. */
+/* Start an operation on the part's own file, or with PACK_PART on its pack. */
 static void transfer(struct line *line, struct obj_io io, step_fn *then)
 {
     uint64_t ino = user_of(line)->ino;
@@ -204,7 +204,10 @@ static void write_file(struct line *line)
              sync_file);
 }
 
-/* A loss of power may have brought back a file that was removed. */
+/*
+ * Move a part from its slot to a file. First removes an old file, which a loss
+ * of power may have brought back.
+ */
 static void move_out(struct line *line)
 {
     transfer(line, (struct obj_io){.verb = OBJ_DESTROY, .part = 1}, write_file);
@@ -247,7 +250,7 @@ static void pack_synced(struct line *line)
         end(line, 0);
 }
 
-/* Of many SYNCs in a row, only the first goes to the device. */
+/* Sync the pack, unless it is unchanged since its last sync. */
 static void sync_pack(struct line *line)
 {
     if (line->synced == pack_of(line->ino))
@@ -288,7 +291,10 @@ static bool has_seen_file(const struct line *line)
     return line->io.size_out > 0 || line->io.mtime_ns_out > 0;
 }
 
-/* Damage in a free slot must not hide the part's file. */
+/*
+ * Use a damaged slot only if the part has no file, so that damage in a free
+ * slot hides no file.
+ */
 static void use_damaged_slot(struct line *line)
 {
     if (has_seen_file(line))
@@ -297,7 +303,11 @@ static void use_damaged_slot(struct line *line)
         use_slot(line);
 }
 
-/* A SYNC of no part at all keeps a removed one from coming back. */
+/*
+ * Continue a WRITE or SYNC whose slot is free, after the STAT of the part's
+ * file. Without a file, a SYNC syncs the pack, so that a removed part cannot
+ * come back.
+ */
 static void file_seen(struct line *line)
 {
     const struct obj_io *io = user_of(line);
@@ -370,7 +380,7 @@ static bool is_in_line(const struct line *line, uint64_t ino)
     return io != NULL;
 }
 
-/* Is it sure to concern no slot? */
+/* True if this I/O can bypass the pack layer. */
 static bool goes_through(struct packs *packs, const struct obj_io *io)
 {
     const struct known *known = known_of(packs, io->ino);

@@ -12,7 +12,7 @@ struct slot_head {
     uint32_t length;
 };
 
-/* Bytes of the part, and where a slot has them. */
+/* The ranges of the part that a slot stores, and their offsets in it. */
 static const struct piece {
     uint16_t from, length, at;
 } pieces[] = {
@@ -93,7 +93,7 @@ size_t slot_read(const char slot[SLOT_SIZE], uint64_t offset, void *memory,
     return length;
 }
 
-/* Are all bytes zeros that lie in no piece? */
+/* True if a slot can store these bytes: all outside its pieces are zeros. */
 static bool fits(size_t offset, const char *bytes, size_t length)
 {
     size_t seen = 0;

@@ -19,39 +19,47 @@
 #define SLOT_DATA_MAX ((uint64_t)SLOT_BLOCKS * SUMS_BLOCK)
 #define PACK_SLOTS 64u
 #define PACK_SIZE (PACK_SLOTS * SLOT_SIZE)
-#define PACK_PART 2 /* of the first inode number that the pack is for */
+#define PACK_PART 2 /* the pack is this part of its first inode number */
 
 static inline uint64_t pack_of(uint64_t ino)
 {
     return ino - ino % PACK_SLOTS;
 }
 
-/** Where in its pack an object's slot lies. */
+/** Return the offset of an object's slot in its pack. */
 static inline uint64_t slot_offset(uint64_t ino)
 {
     return ino % PACK_SLOTS * SLOT_SIZE;
 }
 
-/** Are all slots in these bytes of a pack free? */
+/** True if all slots in these bytes of a pack are free. */
 bool slots_are_free(const char *at, size_t len);
 
-/** Has it the mark of one in use? If it is not free either, it is damaged. */
+/**
+ * True if the slot has the magic number of one in use. A slot that is neither
+ * marked nor free is damaged.
+ */
 bool slot_is_marked(const char slot[SLOT_SIZE]);
 
-/** The length of the part. */
+/** Return the length of the part that the slot holds. */
 size_t slot_length(const char slot[SLOT_SIZE]);
 
-/** As pread(2) of the part's file. */
+/** Read from the part in the slot, as pread(2) would from its file. */
 size_t slot_read(const char slot[SLOT_SIZE], uint64_t offset, void *memory,
                  size_t length);
 
-/** As pwrite(2) and ftruncate(2); a free slot is in use afterwards.
- *  @return false: a slot does not keep that, and this one is as it was. */
+/**
+ * Change the part, as pwrite(2) and ftruncate(2); a free slot is in use
+ * afterwards.
+ * @return false, with the slot unchanged, if the result does not fit a slot.
+ */
 bool slot_write(char slot[SLOT_SIZE], uint64_t offset, const void *memory,
                 size_t length);
 bool slot_truncate(char slot[SLOT_SIZE], uint64_t length);
 
-/** Where a slot keeps a byte of the part, or -1. */
+/**
+ * Map an offset in the part to one in the slot; -1 if a slot omits that byte.
+ */
 int slot_place(uint64_t offset);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Blocks that do not fit their sums, or that the device cannot read, put right
- * from another place that keeps the same (struct sums_others).
+ * Repairs blocks that fail their checksums, or that the device cannot read,
+ * from another copy (a "place": struct sums_others).
  *
  * The happy path: the block is read once more, alone; then from one place after
  * the other, until it fits; then written here, and with it everywhere. A repair
@@ -51,7 +51,7 @@ static struct obj_io *block_transfer(struct sum_op *op, char *memory)
     return io;
 }
 
-/* What does not come, because the object ends, is zeros. */
+/* Checksum the block just read, padded with zeros beyond the object's end. */
 static uint32_t sum_of_transfer(struct sum_op *op)
 {
     struct obj_io *io = &op->transfers[0].io;
@@ -140,8 +140,10 @@ static void read_here(struct sum_op *op)
     store_submit(op->store, block_transfer(op, op->mend.memory));
 }
 
-/* Its region need not become dirty: after a crash the old sum is as wrong as
- * before. */
+/*
+ * Replace a damaged checksum, and check the block again. Its region need not
+ * become dirty: after a crash the old sum is as wrong as before.
+ */
 static void renew_sum(struct sum_op *op, uint32_t sum)
 {
     op->mend.has_new_sum = true;
@@ -199,7 +201,7 @@ static void settle(struct sum_op *op)
 
 static void look_there(struct sum_op *op);
 
-/* What is good already is not written over. */
+/* Read the block from the next copy; into a spare buffer if ours is good. */
 static void ask_next(struct sum_op *op)
 {
     char *spare = op->bounce + (BOUNCE_BLOCKS - 1) * SUMS_BLOCK;
@@ -210,7 +212,10 @@ static void ask_next(struct sum_op *op)
               op->mend.nth);
 }
 
-/* The place does not have the block that is looked for. */
+/*
+ * Evaluate a copy's block that was not used for a repair: it may need one
+ * itself, or show that our checksum is wrong.
+ */
 static void compare(struct sum_op *op, int rc, uint32_t there)
 {
     const struct sums_others *others = &op->store->config.others;
@@ -284,14 +289,14 @@ void block_mend(struct sum_op *op, uint64_t block, char *memory,
 }
 
 /*
- * Repairs that a caller asks for: as writes, so that no other write is at these
- * blocks, and the sums reach the device anew. Their region stays clean: after a
- * crash a damaged block must not get a new sum.
+ * Repairs that a caller asks for. They run as writes, so that no other write
+ * touches these blocks, and the sums are written again. Their region stays
+ * clean: after a crash a damaged block must not get a new sum.
  */
 
 static void repair_block(struct sum_op *op);
 
-/* Sums behind the object's end are zeros. */
+/* Zero the unit's checksums beyond the object's end. */
 static void clear_rest(struct sum_op *op)
 {
     uint64_t blocks = (op->object->size + SUMS_BLOCK - 1) / SUMS_BLOCK;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The objects that the checked store has in memory: by hash, and in order of use.
+ * The checksum layer's cache of objects: a hash table with an LRU list.
  */
 #include "store/sums/priv.h"
 
@@ -92,7 +92,10 @@ void object_drop(struct sums_store *store, struct sum_object *object)
     DL_APPEND(store->objects_free, object);
 }
 
-/* Lost objects are kept in mind, but not so many that others find no place. */
+/*
+ * Record whether a sync of the object has failed. Such objects stay cached; if
+ * they would crowd out the others, all syncs of the store fail instead.
+ */
 void object_set_lost(struct sums_store *store, struct sum_object *object,
                      bool is_lost)
 {

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The order of an object's operations: when each may begin, and its end.
+ * Orders the operations on an object: decides when each may begin, and ends it.
  *
- * STAT and SYNC go to the store below as they are: what SYNC promises of the
- * bytes needs no sums, since a dirty region is summed again after a crash.
+ * STAT and SYNC go to the store below unchanged: SYNC need not flush the sums,
+ * since a dirty region is summed again after a crash.
  *
- * A SYNC that failed is not to be repeated: the kernel tells an error of
- * writing back once, and then takes the pages for written. So the object is
- * lost: every later SYNC of it fails too, until it is cut to nothing or
- * destroyed. Whether the bytes are there is for their sums to say.
+ * A failed SYNC must not be retried: the kernel reports a write-back error
+ * once, and then treats the pages as written. So the object is lost: every
+ * later SYNC of it fails too, until it is truncated to 0 or destroyed. The
+ * checksums show whether its bytes are intact.
  */
 #include "store/sums/priv.h"
 
@@ -27,14 +27,14 @@ static bool shares_block(const struct obj_io *a, const struct obj_io *b)
            b_first <= (a->offset + a->length - 1) / SUMS_BLOCK;
 }
 
-/* Neither reads bytes nor changes them. */
+/* True if the verb neither reads nor changes data. */
 static bool is_passive(enum obj_verb verb)
 {
     return verb == OBJ_STAT || verb == OBJ_SYNC || verb == OBJ_ALLOCATE ||
            verb == OBJ_ADVISE || verb == OBJ_INSPECT;
 }
 
-/* Must `later` wait until `earlier` has ended? */
+/* True if `later` must wait until `earlier` has ended. */
 static bool is_in_the_way(const struct obj_io *earlier,
                           const struct obj_io *later)
 {
@@ -52,8 +52,10 @@ static bool changes(const struct sum_op *op)
     return obj_changes(op->user->verb);
 }
 
-/* What stands before op->blocker was found not to be in the way, so that an
- * operation compares itself with each earlier one once. */
+/*
+ * True if an earlier operation blocks this one. The search resumes at
+ * op->blocker, so that each earlier one is compared once.
+ */
 static bool must_wait(struct sum_op *op)
 {
     /* Reads by the hundred do not look at each other. */
@@ -65,7 +67,9 @@ static bool must_wait(struct sum_op *op)
     return op->blocker != op;
 }
 
-/* An operation leaves the list: those that look at it look at the next. */
+/*
+ * Move every blocker that points to a departing operation on to the next one.
+ */
 static void pass_over(struct sum_op *op)
 {
     struct sum_op *later;
@@ -109,7 +113,10 @@ static void empty_judged(struct sum_op *op)
         op_end(op, 0);
 }
 
-/* Nobody reads an empty object, so only its size can tell that it is lost. */
+/*
+ * Complete an operation that was passed down. A STAT of an empty object also
+ * checks the header for a loss, since no read would ever find it.
+ */
 static void pass_done(struct sum_op *op)
 {
     struct obj_io *io = &op->transfers[0].io;
@@ -142,7 +149,10 @@ static bool is_zero(const char *at, size_t len)
     return len == 0 || (at[0] == 0 && memcmp(at, at + 1, len - 1) == 0);
 }
 
-/* No header is none that is wrong: the object is new, or was never clean. */
+/*
+ * Check the header for INSPECT. A missing one is no damage: the object is new,
+ * or was never clean.
+ */
 static void inspect_done(struct sum_op *op)
 {
     size_t got = op->rc == 0 ? (size_t)op->transfers[0].io.result : 0;
@@ -190,8 +200,10 @@ static void stat_start(struct sum_op *op)
     op_end(op, 0);
 }
 
-/* Of a SYNC that is not noted: a write that stands behind it may have begun
- * before it and end after it. */
+/*
+ * The write count of a SYNC that is not remembered, because a write queued
+ * behind it may have begun before it and end after it.
+ */
 #define NO_WRITES UINT64_MAX
 
 static void sync_done(struct sum_op *op)
@@ -232,7 +244,10 @@ bool has_active(const struct sum_object *object)
     return false;
 }
 
-/* Is the object ready for it? If not, and nobody is at it, begin. */
+/*
+ * True if the object is ready for the operation. Otherwise starts the loading,
+ * summing or write intent that it needs, unless a task runs already.
+ */
 static bool make_ready(struct sum_op *op)
 {
     struct sum_object *object = op->object;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Summing again: a stale region is read, and its sums computed from what it
- * holds. One at a time, for there is one buffer.
+ * Recomputes the checksums of a stale region from its data. One region at a
+ * time, because there is one buffer.
  *
  * What has changed since the sums were kept was written, or is damaged. Where
  * another place has every change, it is asked for the sums of its blocks. If a
@@ -19,7 +19,10 @@
 
 #define REGION_UNITS ((1ull << SUMS_REGION_SHIFT) / SUMS_UNIT_DATA)
 
-/* op->index is the unit, op->at the region, op->end its end. */
+/*
+ * End the recomputation. Throughout, op->index is the unit, op->at the region,
+ * and op->end its end.
+ */
 
 static void resum_end(struct sum_op *op)
 {
@@ -51,7 +54,7 @@ static void take_sums(struct sum_op *op)
     resum_next(op);
 }
 
-/* What was read of a block; less than all of it at the object's end. */
+/* Checksum a block in the buffer, which may be short at the object's end. */
 static uint32_t sum_of(const struct sum_op *op, unsigned block)
 {
     const struct resum *resum = &op->store->resum;
@@ -160,7 +163,7 @@ static void resum_unit(struct sum_op *op)
     store_submit(op->store, io);
 }
 
-/* The first unit that has neither bytes nor sums, nor has any behind it. */
+/* Return the index of the first unit beyond both the data and the checksums. */
 static uint64_t units_end(const struct sum_object *object)
 {
     uint64_t end = (object->size + SUMS_UNIT_DATA - 1) / SUMS_UNIT_DATA;

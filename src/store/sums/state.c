@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Sealed and absent objects. Writes bypass a file's home, so each object must
- * refuse by itself; its state and turn are in the header of its sums.
+ * Changes and enforces the states of objects: sealed and absent. Writes bypass
+ * a file's home, so each object must refuse them by itself; its state and turn
+ * are in the header of its sums.
  *
  * The happy path of a mark, which runs alone and as the object's task: to become
  * sealed, the bytes are made durable first. Then the header is written and made
@@ -43,8 +44,11 @@ static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
            (seal->state == OBJ_SEALED && io->turn == seal->turn);
 }
 
-/* Would it read, keep or seal what a short object has lost? Reads of the rest fail
- * too: the caller may have been told the short size. */
+/*
+ * True if the operation would read, keep or seal bytes that a short object has
+ * lost. Reads of the rest fail too: the caller may have been told the short
+ * size.
+ */
 static bool needs_lost_bytes(const struct sum_object *object,
                              const struct obj_io *io)
 {
@@ -111,7 +115,7 @@ static void header_synced(struct sum_op *op)
     truncate_start(op);
 }
 
-/* A durable write would leave out the name of a new file. */
+/* Sync the header. A durable write would not sync the name of a new file. */
 static void header_written(struct sum_op *op)
 {
     op->step = header_synced;
@@ -133,7 +137,10 @@ static void write_seal(struct sum_op *op, const struct sums_seal *seal)
     store_submit(op->store, header_transfer(op, object));
 }
 
-/* The header is also the intent of the cut, and of a fetch's first write. */
+/*
+ * Write the header of an absent object. It also serves as the write intent of
+ * the truncation, and of a fetch's first write.
+ */
 static void make_absent(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -161,7 +168,10 @@ static void bytes_synced(struct sum_op *op)
                &(struct sums_seal){OBJ_SEALED, op->user->turn, object->size});
 }
 
-/* A second seal must not bless an object that has lost its end since. */
+/*
+ * True if the object has the expected size, so that a repeated seal does not
+ * accept one that has lost its end since.
+ */
 static bool has_its_size(const struct sum_op *op)
 {
     const struct sum_object *object = op->object;
@@ -182,7 +192,10 @@ static void sync_bytes(struct sum_op *op)
         store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
 }
 
-/* The time of an empty object that is sealed may be that of the first try. */
+/*
+ * Continue a seal after its STAT. An empty object that is sealed already
+ * reports no time, since that may stem from the first try.
+ */
 static void time_known(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -204,7 +217,10 @@ static void time_known(struct sum_op *op)
     store_submit(op->store, op_transfer(op, OBJ_TRUNCATE, 0));
 }
 
-/* Its first region is clean, or the header would show no loss. */
+/*
+ * Write the header that marks the object as lost. Its regions must be clean, or
+ * the header would show no loss.
+ */
 static void empty_file_synced(struct sum_op *op)
 {
     struct sum_object *object = op->object;
