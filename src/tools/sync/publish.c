@@ -410,10 +410,10 @@ static int stage_job(struct worker *worker, void *job)
 static int copy_job(struct worker *worker, void *job)
 {
     struct step *step = job;
-    struct transfer own;
-    struct transfer *transfer = step->transfer != NULL ? step->transfer : &own;
+    struct transfer own, *transfer;
 
     transfer_init(&own, step->item);
+    transfer = step->transfer != NULL ? step->transfer : &own;
     if (step->transfer != NULL ? worker != NULL
                                : stage(worker, step, transfer)) {
         if (!may_go(step, true))
