@@ -67,6 +67,7 @@ END
 [ "$(sees 999.5)" = False ] || fail "--cache 999.5 does not cache"
 
 set +e
+[ "$(sees 1k)" = False ] || fail "--cache 1k does not cache"
 gives 2 "not a number" mount --cache -1 "$mnt"
 gives 2 "not a number" mount --cache 1.2.3 "$mnt"
 gives 2 "'allow_root' is not known" mount -o ro,allow_root "$mnt"

@@ -70,14 +70,21 @@ static int true_cluster_file(const struct tool_place *place, char *path)
     return TOOL_FAILED;
 }
 
-static bool check_seconds(const char *text)
+/* Parse --cache. Like every number of a command, it may end in k or K. */
+static bool read_seconds(const char *text, double *seconds_out)
 {
     char *end;
     double seconds = strtod(text, &end);
+    bool is_plain = end != text && end == text + strspn(text, "0123456789.");
 
-    if (end != text && *end == '\0' && strspn(text, "0123456789.") == strlen(text) &&
-        seconds <= CACHE_SEC_MAX)
+    if (*end == 'k' || *end == 'K') {
+        seconds *= 1024;
+        end++;
+    }
+    if (is_plain && *end == '\0' && seconds <= CACHE_SEC_MAX) {
+        *seconds_out = seconds;
         return true;
+    }
     tool_error("--cache", "'%s' is not a number from 0 to %d", text, CACHE_SEC_MAX);
     return false;
 }
@@ -142,14 +149,15 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &wish.log, 0, 0},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
-    char cluster[PATH_MAX], timeout[24];
+    char cluster[PATH_MAX], timeout[24], cache[24];
     struct args args = {.count = 1};
+    double seconds = 0;
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    if ((wish.cache_sec != NULL && !check_seconds(wish.cache_sec)) ||
+    if ((wish.cache_sec != NULL && !read_seconds(wish.cache_sec, &seconds)) ||
         (wish.mount_options != NULL && !check_mount_options(wish.mount_options)))
         return TOOL_USAGE;
     rc = true_cluster_file(&wish.place, cluster);
@@ -159,8 +167,9 @@ int cmd_mount(const struct tool_command *command, int argc, char **argv)
              (unsigned long long)wish.place.timeout_sec);
     add(&args, "--cluster", cluster);
     add(&args, "--timeout", timeout);
+    snprintf(cache, sizeof(cache), "%.6f", seconds);
     if (wish.cache_sec != NULL)
-        add(&args, "--cache", wish.cache_sec);
+        add(&args, "--cache", cache);
     if (wish.mount_options != NULL)
         add(&args, "--options", wish.mount_options);
     if (wish.log != NULL)
