@@ -113,6 +113,7 @@ struct srv_target {
     struct reaper *reaper;
     struct scrub_task *scrub;
     struct verify *verify; /* NULL until the first VERIFY */
+    unsigned verify_steps; /* that are running */
     struct loss *loss;     /* NULL unless it was promoted by force */
     struct damage damage;
     struct locks *locks;

@@ -779,7 +779,7 @@ bool srv_target_is_idle(const struct srv_target *target)
         return false;
     return rpc_active(target->rpc) == 0 && names_exec_is_idle(target->exec) &&
            target->data->njobs == 0 && obj_pending(target->objects) == 0 &&
-           verify_is_idle(target->verify);
+           target->verify_steps == 0;
 }
 
 struct net *srv_target_net(struct srv_target *target)

@@ -83,6 +83,7 @@ static void step_ended(struct scrub *scrub, int rc)
     struct srv_target *target = verify->target;
 
     worker->is_busy = false;
+    target->verify_steps--;
     if (target->is_closing || worker->run != verify->run)
         return;
     verify->ended_ns = clock_now(target->clock);
@@ -110,6 +111,7 @@ static bool start_step(struct verify *verify, struct worker *worker)
     if (!worker->has_shard)
         worker->place = (struct scrub_place){.shard = verify->taken++};
     worker->has_shard = worker->is_busy = true;
+    verify->target->verify_steps++;
     worker->run = verify->run;
     worker->nfaults = verify->target->copies->nfaults;
     worker->scrub.end_shard = worker->place.shard + 1;
@@ -136,14 +138,6 @@ int verify_poll(struct verify *verify, uint64_t now)
     for (unsigned i = 0; i < WORKERS; i++)
         n += start_step(verify, &verify->workers[i]);
     return n;
-}
-
-bool verify_is_idle(const struct verify *verify)
-{
-    for (unsigned i = 0; verify != NULL && i < WORKERS; i++)
-        if (verify->workers[i].is_busy)
-            return false;
-    return true;
 }
 
 static void begin(struct verify *verify, unsigned skips)
@@ -180,6 +174,8 @@ void verify_destroy(struct verify **verify_p)
 {
     for (unsigned i = 0; *verify_p != NULL && i < WORKERS; i++)
         scrub_fini(&(*verify_p)->workers[i].scrub);
+    if (*verify_p != NULL && (*verify_p)->target != NULL)
+        (*verify_p)->target->verify_steps = 0;
     free(*verify_p);
     *verify_p = NULL;
 }

@@ -11,16 +11,12 @@
 #ifndef CAPSTAN_SERVER_CHECK_VERIFY_H
 #define CAPSTAN_SERVER_CHECK_VERIFY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct verify;
 
 /** Start the steps that are due. @return how many. */
 int verify_poll(struct verify *verify, uint64_t now);
-
-/** True if no step is running. */
-bool verify_is_idle(const struct verify *verify);
 
 /** Free it, after the objects and rpc are closed. */
 void verify_destroy(struct verify **verify_p);

@@ -3,7 +3,6 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "server/check/verify.h"
 #include "server/copies/copies.h"
 #include "server/data/data.h"
 #include "server/server.h"
@@ -68,7 +67,7 @@ static bool is_drained(const struct srv_target *target)
 {
     return rpc_active(target->rpc) == 1 && target->exec->pending == 0 &&
            target->data->njobs == 0 && obj_pending(target->objects) == 0 &&
-           verify_is_idle(target->verify);
+           target->verify_steps == 0;
 }
 
 static bool is_written(const struct copies *copies)
