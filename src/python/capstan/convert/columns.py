@@ -231,7 +231,9 @@ def _items(array: Any) -> tuple[Any, numpy.ndarray]:
     if _is_list_view(array.type):
         sizes, nulls = _view(array.sizes, str(array.sizes.type)), _nulls(array)
         sizes = sizes if nulls is None else sizes * (nulls ^ 1)
-        return array.flatten(), numpy.concatenate([[0], numpy.cumsum(sizes, dtype=numpy.int64)])
+        # flatten() cannot make an empty array of an extension type.
+        items = array.flatten() if sizes.any() else array.values.slice(0, 0)
+        return items, numpy.concatenate([[0], numpy.cumsum(sizes, dtype=numpy.int64)])
     offsets = _offsets(array)
     return array.values.slice(offsets[0], offsets[-1] - offsets[0]), offsets - offsets[0]
 
