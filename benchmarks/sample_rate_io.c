@@ -138,10 +138,10 @@ static void ask(int server, struct request *request, long samples)
          "cannot ask the floor's server");
 }
 
+static volatile uint32_t sums; /* so that they are computed */
+
 static void take(int server, const struct request *request, char *into)
 {
-    static volatile uint32_t sums;
-
     need(receive(server, into, (size_t)request->count * request->size),
          "the floor's server has gone");
     for (uint32_t i = 0; i < request->count; i++)

@@ -301,13 +301,13 @@ static void test_members_of_etcd_are_places(void)
                 "file: line 2: etcd[1]: is named twice");
     expect_text(with("provider: shm", "etcd: ['http://n1:2379']"),
                 "file: line 2: etcd[0]: 'http://n1:2379' is not HOST:PORT or "
-                "[IPv6]:PORT");
+                "[IPv6]:PORT, alone or behind https://");
     expect_text(with("provider: shm", "etcd: ['::1:2379']"),
                 "file: line 2: etcd[0]: '::1:2379' is not HOST:PORT or "
-                "[IPv6]:PORT");
+                "[IPv6]:PORT, alone or behind https://");
     expect_text(with("provider: shm", "etcd: ['n1:65536']"),
                 "file: line 2: etcd[0]: 'n1:65536' is not HOST:PORT or "
-                "[IPv6]:PORT");
+                "[IPv6]:PORT, alone or behind https://");
 }
 
 static void test_text_that_is_not_yaml_names_the_line(void)
