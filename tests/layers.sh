@@ -80,7 +80,7 @@ benchmarks     base proto net rpc store adio benchmarks loader loader/format loa
 
 # Header or directory of headers, then the files that may include it.
 vendors='
-rdma/          src/net/ofi/ benchmarks/fabric_raw[.]c tests/net/ofi/undead_keys[.]c
+rdma/          src/net/ofi/ benchmarks/src/fabric_raw[.]c tests/net/ofi/undead_keys[.]c
 liburing.h     src/store/files/queue_uring[.]c
 rocksdb/       src/meta/kv_rocksdb[.]c
 numa.h         src/base/numa
@@ -93,7 +93,7 @@ microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c
 yaml.h         src/map/cluster_where[.]c
 hdf5.h         src/loader/hdf5/ tests/
-fuse           src/posix/fuse_ benchmarks/fuse_alone[.]c
+fuse           src/posix/fuse_ benchmarks/src/fuse_alone[.]c
 ompi/          src/mpiio/component/
 opal/          src/mpiio/component/
 orte/          src/mpiio/component/

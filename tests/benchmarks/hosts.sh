@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# benchmarks/hosts.py, benchmarks/peers --hosts, benchmarks/copies and
+# benchmarks/lib/hosts.py, benchmarks/peers --hosts, benchmarks/copies and
 # benchmarks/failover: ranks on two hosts have nothing in common but the network, speed
 # and processor time are told, and hosts go with the process that made them, however it
 # ends. Without root, in a user namespace.
@@ -36,8 +36,8 @@ rc=0
 as_root env PYTHONPATH="$top/benchmarks" timeout 60 python3 - "$dir" \
     >"$dir/out" 2>"$dir/err" <<'PY' || rc=$?
 import os, pathlib, signal, sys
-from hosts import Hosts
-from ranks import launch
+from lib.hosts import Hosts
+from lib.ranks import launch
 work = pathlib.Path(sys.argv[1])
 hosts = Hosts(2, work)
 say = """hostname; cat /proc/sys/kernel/random/boot_id

@@ -3,7 +3,7 @@
  * The plan of an epoch: every sample once, alike on all ranks, another order
  * each epoch, shared out without gap or overlap.
  */
-#include "benchmarks/plan.c"
+#include "benchmarks/src/plan.c"
 
 #include <CUnit/Basic.h>
 #include <string.h>
