@@ -33,7 +33,7 @@ import json, sys
 rows = [{"way": way, "servers": n, "shape": shape, "operations": 1000,
          "requests": requests, "client_ns": client, "server_ns": server,
          "seconds": (client + server) / 2e9}
-        for way in ("TCP", "one copy")
+        for way in ("TCP", "memcpy")
         for n, lists in ((1, 8000), (2, 8960), (4, 9840))
         for shape, requests, client, server in (
             ("random", 1000, 8_200_000, 15_600_000),
@@ -48,7 +48,7 @@ timeout 240 python3 "$top_srcdir/benchmarks/scale" --quick --costs "$dir/costs" 
     --servers 16 --ranks 2000 --build "$top_builddir" --json "$dir/json" \
     --chart "$dir/svg" >"$dir/out"
 tail -n 1 "$dir/out"
-tail -n 1 "$dir/out" | grep -Eq '^scale: 8 servers give [0-9,]+ \(TCP\), [0-9,]+ \(one copy\) random 4 KiB reads/s, reference 2,500,000; a core here does what the model says within [0-9]+ %$'
+tail -n 1 "$dir/out" | grep -Eq '^scale: 8 servers give [0-9,]+ \(TCP\), [0-9,]+ \(memcpy\) random 4 KiB reads/s, reference 2,500,000; a core here does what the model says within [0-9]+ %$'
 grep -q '</svg>' "$dir/svg"
 
 python3 - "$dir" <<'END'
