@@ -65,6 +65,8 @@ include src/client/module.am
 include src/loader/module.am
 include src/python/module.am
 include src/posix/module.am
+include src/mount/module.am
+include src/preload/module.am
 include src/tools/module.am
 include adio/module.am
 include src/mpiio/module.am

@@ -56,6 +56,8 @@ src/tools/tier     base fs tools tools/status tools/deploy tools/copy tools/tree
 src/tools/sync     base fs tools tools/deploy tools/copy tools/trees tools/datasets tools/tier tools/sync capstan
 src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/backup tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
+src/mount      base posix mount capstan
+src/preload    base posix preload capstan
 src/loader     loader
 src/loader/format  base loader loader/format
 src/loader/plan    base loader loader/format loader/plan
@@ -93,7 +95,7 @@ microhttpd.h   src/server/metrics/http[.]c
 cyaml/         src/map/cluster_yaml[.]c
 yaml.h         src/map/cluster_where[.]c
 hdf5.h         src/loader/hdf5/ tests/
-fuse           src/posix/fuse_ benchmarks/src/fuse_alone[.]c
+fuse           src/mount/ benchmarks/src/fuse_alone[.]c
 ompi/          src/mpiio/component/
 opal/          src/mpiio/component/
 orte/          src/mpiio/component/

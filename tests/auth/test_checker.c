@@ -4,7 +4,7 @@
 #include "auth/checker.c"
 #include "auth/sim.c"
 
-#include "tests/auth/kit.h"
+#include "tests/auth/fixture.h"
 
 static atomic_uint nwoken;
 static struct kit_told told;

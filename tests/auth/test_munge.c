@@ -5,7 +5,7 @@
  */
 #include "auth/munge.c"
 
-#include "tests/auth/kit.h"
+#include "tests/auth/fixture.h"
 
 #include <fcntl.h>
 #include <sys/prctl.h>

@@ -3,7 +3,7 @@
 #include "auth/bond.c"
 #include "auth/munge.c"
 
-#include "tests/auth/kit.h"
+#include "tests/auth/fixture.h"
 
 #include <stdarg.h>
 

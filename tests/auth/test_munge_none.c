@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "auth/munge_none.c"
 
-#include "tests/auth/kit.h"
+#include "tests/auth/fixture.h"
 
 static void test_a_build_without_munge_says_so(void)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "auth/pass.c"
 
-#include "tests/auth/kit.h"
+#include "tests/auth/fixture.h"
 
 static const struct pass_key key = {{1, 2, 3}};
 

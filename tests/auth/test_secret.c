@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "auth/secret.c"
 
-#include "tests/auth/kit.h"
+#include "tests/auth/fixture.h"
 
 static char directory[256], path[300], text[AUTH_TEXT_MAX];
 

@@ -3,7 +3,7 @@
  * The crew on a pipe instead of a mount, with sessions that count. A byte is a
  * request, and its opcode.
  */
-#include "posix/fuse_crew.c"
+#include "mount/threads.c"
 
 #include "tests/base/unit.h"
 

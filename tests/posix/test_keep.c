@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "posix/fuse_keep.c"
+#include "mount/keep.c"
 
 #include "tests/base/unit.h"
 

@@ -3,7 +3,7 @@
  * Which open files are held when a name goes: the library and the crew are a
  * few lines here. A capstan_file is a pointer to its inode number.
  */
-#include "posix/fuse_open.c"
+#include "mount/open.c"
 
 #include "tests/base/unit.h"
 

@@ -3,7 +3,7 @@
  * What a lookup leaves for the question after it. A capstan_opened is a number
  * that counts down when it is freed.
  */
-#include "posix/fuse_recent.c"
+#include "mount/recent.c"
 
 #include "tests/base/unit.h"
 

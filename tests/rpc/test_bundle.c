@@ -4,7 +4,7 @@
  * still takes effect once, whatever the fabric does to those messages.
  */
 #include "rpc/internal.h"
-#include "tests/rpc/world_kit.h"
+#include "tests/rpc/world_fixture.h"
 
 #define TOGETHER 32 /* as many as the server takes at once */
 #define BUNDLES (1ull << PROTO_FEATURE_bundles)

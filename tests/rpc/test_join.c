@@ -3,7 +3,7 @@
  * How a client joins a server, and what is refused: other clusters and versions,
  * requests before the join, and garbage.
  */
-#include "tests/rpc/world_kit.h"
+#include "tests/rpc/world_fixture.h"
 
 static void test_another_cluster_is_refused(void)
 {

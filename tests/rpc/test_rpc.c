@@ -3,7 +3,7 @@
  * Calls over the simulated fabric: each takes effect once and ends once,
  * whatever the fabric drops, repeats or delays, and whatever dies.
  */
-#include "tests/rpc/world_kit.h"
+#include "tests/rpc/world_fixture.h"
 
 static void test_a_call_is_answered(void)
 {

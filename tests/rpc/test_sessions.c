@@ -5,7 +5,7 @@
  *
  *   test_sessions [SEED]
  */
-#include "tests/rpc/world_kit.h"
+#include "tests/rpc/world_fixture.h"
 
 #define LONG_NS (100000 * NS_PER_SEC)
 #define CLIENTS 24

@@ -3,7 +3,7 @@
  * Who may do what: every function of include/capstan that names a file, by its
  * owner, by another user, by that user under a false name, and by number.
  */
-#include "tests/sim/access_kit.h"
+#include "tests/sim/access_fixture.h"
 
 /*
  * What is tried, each on something that is there for its owner.

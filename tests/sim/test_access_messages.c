@@ -2,7 +2,7 @@
 /*
  * Access rights of a caller that makes its messages without the library.
  */
-#include "tests/sim/access_kit.h"
+#include "tests/sim/access_fixture.h"
 
 /* A caller without the library. */
 static struct hand {

@@ -3,7 +3,7 @@
  * Single rules of access: open files, sticky directories, new files and
  * administrators.
  */
-#include "tests/sim/access_kit.h"
+#include "tests/sim/access_fixture.h"
 
 static int chmod_it(struct capstan_session *s, const char *path, uint32_t mode)
 {

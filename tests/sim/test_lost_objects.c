@@ -4,7 +4,7 @@
  * what was removed or truncated does not. Planted faults (planted.h) show that
  * the tests can fail.
  */
-#include "sim/copies_kit.h"
+#include "sim/copies_fixture.h"
 
 #include "capstan/check.h"
 #include "capstan/file.h"

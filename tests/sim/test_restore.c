@@ -4,7 +4,7 @@
  * an etcd that comes back empty or older, and links that stay cut. Planted
  * faults (planted.h) show that the tests can fail.
  */
-#include "sim/copies_kit.h"
+#include "sim/copies_fixture.h"
 
 #include "capstan/copies.h"
 #include "capstan/namespace.h"

@@ -2,7 +2,7 @@
 /*
  * obj_files: the contract, and where files are, their storage, lists and cuts.
  */
-#include "tests/store/obj_files_kit.h"
+#include "tests/store/obj_files_fixture.h"
 
 static void test_object_is_a_file_at_its_documented_place(void)
 {

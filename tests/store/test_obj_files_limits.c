@@ -3,7 +3,7 @@
  * obj_files and its kernel: descriptors, syncs, registered memory, removals,
  * and devices that fail or are full.
  */
-#include "tests/store/obj_files_kit.h"
+#include "tests/store/obj_files_fixture.h"
 
 #include <sys/resource.h>
 

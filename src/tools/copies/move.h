@@ -18,7 +18,7 @@
 
 #include "tools/copies/map.h"
 #include "tools/copies/plan.h"
-#include "tools/copies/scene.h"
+#include "tools/copies/copy_status.h"
 
 #define MOVE_AVOIDS_MAX 8u
 

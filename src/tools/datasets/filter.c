@@ -12,7 +12,7 @@
 #include "base/hash.h"
 #include "loader/format/span.h"
 #include "loader/format/tar.h"
-#include "tools/datasets/judge.h"
+#include "tools/datasets/filter_command.h"
 
 #define JOBS_MAX 1024u
 #define QUEUE_BYTES (64u << 20) /* under way, beyond a single sample */

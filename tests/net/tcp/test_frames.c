@@ -2,7 +2,7 @@
 /*
  * Provider "capstan-tcp" and the frames that may come over its sockets.
  */
-#include "tests/net/tcp/peer_kit.h"
+#include "tests/net/tcp/peer_fixture.h"
 
 /* Has the endpoint closed this connection? */
 static bool is_closed(int fd)

@@ -2,7 +2,7 @@
 /*
  * Provider "capstan-tcp" and its peers: their names, keys and sockets.
  */
-#include "tests/net/tcp/peer_kit.h"
+#include "tests/net/tcp/peer_fixture.h"
 
 /* Say another name than `own`. */
 static int greet_as(const struct sockaddr_in *name)

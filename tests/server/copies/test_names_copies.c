@@ -4,7 +4,7 @@
  * planted into it, which must be found); a copy that was filled under changes
  * holds the same pairs.
  */
-#include "tests/server/copies/names_copies_kit.h"
+#include "tests/server/copies/names_copies_fixture.h"
 
 static void test_copies_equal_their_primary(void)
 {

@@ -2,7 +2,7 @@
 /*
  * Copies of names after restarts, promotions, failed commits and damaged parts.
  */
-#include "tests/server/copies/names_copies_kit.h"
+#include "tests/server/copies/names_copies_fixture.h"
 
 /* Past the wire. */
 static int apply_bytes(struct copy *copy, const uint8_t *bytes, size_t len)

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Keeps an append atomic when the kernel splits it into several requests.
+ *
+ * No request says whether another one of the same write(2) follows. So after a
+ * request of nearly the largest size the mount keeps the file's append lock. It
+ * gives the lock up after a shorter request, at close or fsync, after a second
+ * without a request, or after 64 MiB.
+ *
+ * Units    bytes.
+ * Threads  any of the crew's. The thread that took the lock keeps it, and
+ *          serves no request meanwhile.
+ * Failure  as capstan_file_append().
+ */
+#ifndef CAPSTAN_MOUNT_APPEND_H
+#define CAPSTAN_MOUNT_APPEND_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <capstan/file.h>
+
+#define APPEND_HOLDS_MAX 8u /* half of the crew; further appends may be split  \
+                             */
+
+struct appends {
+    size_t request_max;   /* the kernel's largest write request */
+    pthread_mutex_t lock; /* guards the holds */
+    pthread_cond_t changed;
+    struct append_hold {
+        uint64_t ino; /* 0: the slot is free */
+        struct capstan_lock *lock;
+        uint64_t bytes;    /* appended under the lock */
+        uint64_t until_ns; /* the lock goes then; 0: at once */
+        bool is_busy;      /* a request is being written */
+    } holds[APPEND_HOLDS_MAX];
+};
+
+void appends_init(struct appends *appends);
+
+/**
+ * Append the bytes of one request.
+ *
+ * @param hold_out  NULL, or a lock that this thread has kept: it calls
+ *                  append_hold() after it has answered, also on failure.
+ */
+int append_write(struct appends *appends, struct capstan_file *file,
+                 const void *data, size_t size, struct append_hold **hold_out);
+
+/** Keep the lock until the write is over. A NULL hold is allowed. */
+void append_hold(struct appends *appends, struct append_hold *hold);
+
+/** Release the append lock at close or fsync: no part of a write follows. */
+void append_end(struct appends *appends, uint64_t ino);
+
+#endif

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Attributes on a mount: stat, chmod, chown, utimens, truncate, access, statfs.
+ */
+#include "mount/open.h"
+
+#include "base/clock.h"
+#include "posix/attr.h"
+#include "mount/set_id.h"
+
+#include <errno.h>
+
+/* The kernel asks before each read from its page cache, unless it may keep the
+ * answer. Only that question names an open file, and fstat(2) does not. */
+static bool is_for_sealed_read(const struct fuse_file_info *info)
+{
+    return info != NULL &&
+           ((struct open_file *)(uintptr_t)info->fh)->pages.is_sealed;
+}
+
+/* From the opening or lookup just before. */
+static bool take_stat(fuse_req_t req, fuse_ino_t ino,
+                      const struct fuse_file_info *info,
+                      struct capstan_stat *stat_out)
+{
+    struct fuse_fs *fs = fs_of(req);
+
+    if ((fs->is_close_to_open && fs->cache_sec > 0) || is_for_sealed_read(info))
+        return pages_take_stat(fs, ino, stat_out);
+    return info == NULL &&
+           recent_take(&fs->recent, fuse_req_ctx(req)->pid,
+                       atomic_load(&fs->changes), ino, stat_out, NULL);
+}
+
+static int ask_stat(fuse_req_t req, fuse_ino_t ino, struct capstan_stat *stat_out)
+{
+    struct fuse_fs *fs = fs_of(req);
+    uint64_t changes = atomic_load(&fs->changes);
+    int rc;
+
+    if (dir_attrs_get(&fs->dir_attrs, changes, ino, stat_out))
+        return 0;
+    rc = capstan_inode_stat(fs_enter(req), ino, stat_out);
+    if (rc == 0)
+        dir_attrs_put(&fs->dir_attrs, changes, stat_out);
+    return rc;
+}
+
+static void op_getattr(fuse_req_t req, fuse_ino_t ino,
+                       struct fuse_file_info *info)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct capstan_stat stat;
+    struct stat attr;
+    int rc = 0;
+
+    behind_drain(fs->behind, ino);
+    if (!take_stat(req, ino, info, &stat))
+        rc = ask_stat(req, ino, &stat);
+    if (rc == -ESTALE && keep_removed(&fs->keep, ino, &stat))
+        rc = 0;
+    if (rc != 0 || fs->cache_sec > 0 || !is_for_sealed_read(info)) {
+        fs_reply_attr(req, rc, &stat);
+        return;
+    }
+    attr_set(&attr, &stat);
+    fuse_reply_attr(req, &attr, PAGES_ATTR_SEC);
+}
+
+static void change_of(const struct stat *attr, int to_set,
+                      struct capstan_change *change_out)
+{
+    static const struct {
+        int theirs;
+        unsigned ours;
+    } map[] = {
+        {FUSE_SET_ATTR_MODE, CAPSTAN_SET_MODE},
+        {FUSE_SET_ATTR_UID, CAPSTAN_SET_UID},
+        {FUSE_SET_ATTR_GID, CAPSTAN_SET_GID},
+        {FUSE_SET_ATTR_SIZE, CAPSTAN_SET_SIZE},
+        {FUSE_SET_ATTR_ATIME, CAPSTAN_SET_ATIME},
+        {FUSE_SET_ATTR_MTIME, CAPSTAN_SET_MTIME},
+        {FUSE_SET_ATTR_ATIME_NOW, CAPSTAN_SET_ATIME_NOW},
+        {FUSE_SET_ATTR_MTIME_NOW, CAPSTAN_SET_MTIME_NOW},
+    };
+
+    *change_out = (struct capstan_change){
+        .mode = attr->st_mode & 07777,
+        .uid = attr->st_uid,
+        .gid = attr->st_gid,
+        .size = (uint64_t)attr->st_size,
+        .atime_ns = clock_stamp(&attr->st_atim),
+        .mtime_ns = clock_stamp(&attr->st_mtim),
+    };
+    for (size_t i = 0; i < sizeof(map) / sizeof(map[0]); i++)
+        if (to_set & map[i].theirs)
+            change_out->valid |= map[i].ours;
+    /* "now" comes with a time too; the server's counts */
+    if (change_out->valid & CAPSTAN_SET_ATIME_NOW)
+        change_out->valid &= ~(unsigned)CAPSTAN_SET_ATIME;
+    if (change_out->valid & CAPSTAN_SET_MTIME_NOW)
+        change_out->valid &= ~(unsigned)CAPSTAN_SET_MTIME;
+}
+
+static int apply(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info,
+                 const struct capstan_change *change,
+                 struct capstan_stat *stat_out)
+{
+    if (info != NULL && change->valid == CAPSTAN_SET_SIZE)
+        return fs_file_resize(req, info, change->size, stat_out);
+    return capstan_inode_setattr(fs_enter(req), ino, change, stat_out);
+}
+
+/* Before a write, or with a truncation, the kernel clears the setuid and setgid
+ * bits in the name of the writer. A truncation clears them by itself. */
+static int apply_for_writer(fuse_req_t req, fuse_ino_t ino,
+                            struct fuse_file_info *info,
+                            struct capstan_change *change,
+                            struct capstan_stat *stat_out)
+{
+    unsigned rest = change->valid ^ CAPSTAN_SET_MODE;
+
+    if ((rest != 0 && rest != CAPSTAN_SET_SIZE) ||
+        !set_id_is_dropped_by(req, ino, change->mode, info != NULL))
+        return -EPERM;
+    if (rest == 0)
+        return capstan_inode_setattr(fs_enter_checked(req), ino, change, stat_out);
+    change->valid = rest;
+    return apply(req, ino, info, change, stat_out);
+}
+
+static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
+                       int to_set, struct fuse_file_info *info)
+{
+    struct capstan_change change;
+    struct capstan_stat stat;
+    int rc;
+
+    behind_drain(fs_of(req)->behind, ino);
+    fs_changed(fs_of(req));
+    change_of(attr, to_set, &change);
+    rc = apply(req, ino, info, &change, &stat);
+    if (rc == -EPERM)
+        rc = apply_for_writer(req, ino, info, &change, &stat);
+    fs_changed(fs_of(req));
+    if (rc == 0 && (stat.mode & (S_ISUID | S_ISGID)))
+        opens_mark_set_id(fs_of(req)->opens, ino);
+    if (rc == 0 && stat.type == CAPSTAN_DIRECTORY) {
+        fs_directory_changed(req);
+        if (keep_see(&fs_of(req)->keep, &stat))
+            keep_wait(&fs_of(req)->keep);
+    }
+    fs_reply_attr(req, rc, &stat);
+}
+
+static void op_access(fuse_req_t req, fuse_ino_t ino, int mask)
+{
+    fs_reply(req,
+             capstan_inode_access(fs_enter(req), ino, (unsigned)mask & 07));
+}
+
+static void op_statfs(fuse_req_t req, fuse_ino_t ino)
+{
+    struct capstan_statfs space;
+    struct statvfs out;
+    int rc = capstan_statfs(fs_enter(req), &space);
+
+    if (rc != 0) {
+        fs_reply(req, rc);
+        return;
+    }
+    attr_statvfs_set(&out, &space);
+    fuse_reply_statfs(req, &out);
+}
+
+void fs_attr_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->getattr = op_getattr;
+    ops->setattr = op_setattr;
+    ops->access = op_access;
+    ops->statfs = op_statfs;
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+#include "mount/channel.h"
+
+#include "mount/direct_mmap.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+/* Read-ahead of absent files counts while it waits, though it takes no thread.
+ * At this limit the kernel holds back that of all other files. */
+#define MAX_BACKGROUND 512u
+#define READ_AHEAD_KB 4096 /* four reads at once, on as many targets */
+#define MINOR_MAX_PAGES 28u /* Linux 4.20: requests may be larger than this: */
+#define OLD_REQUEST_PAGES 32u
+
+int channel_mount(struct fuse_session *fuse, const char *point)
+{
+    if (fuse_session_mount(fuse, point) != 0)
+        return -1;
+    return direct_mmap_negotiate(fuse);
+}
+
+void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn)
+{
+    unsigned want = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS |
+                    FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_ASYNC_DIO |
+                    FUSE_CAP_HANDLE_KILLPRIV;
+    unsigned refuse = FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
+                      FUSE_CAP_SPLICE_MOVE | FUSE_CAP_WRITEBACK_CACHE |
+                      FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO;
+
+    /* Openings judge the pages, not times. */
+    if (fs->is_close_to_open) {
+        refuse |= FUSE_CAP_AUTO_INVAL_DATA;
+        want &= ~(unsigned)FUSE_CAP_AUTO_INVAL_DATA;
+        want |= FUSE_CAP_CACHE_SYMLINKS;
+    }
+    conn->want &= ~refuse;
+    conn->want |= want & conn->capable;
+    conn->max_write = CREW_IO_MAX;
+    conn->max_read = CREW_IO_MAX;
+    conn->max_background = MAX_BACKGROUND;
+    conn->time_gran = 1;
+    if (conn->proto_minor < MINOR_MAX_PAGES)
+        fs->appends.request_max = OLD_REQUEST_PAGES * (size_t)getpagesize();
+    if (!fs->is_mmap_direct)
+        fs->has_pages = true;
+}
+
+/* INIT can only lower the kernel's 128 KiB, and undoes what was set before. */
+void channel_read_ahead(const struct fuse_fs *fs)
+{
+    static atomic_bool is_set;
+    char path[64];
+    int fd;
+
+    if (atomic_exchange(&is_set, true))
+        return;
+    snprintf(path, sizeof(path), "/sys/class/bdi/%s/read_ahead_kb", fs->device);
+    fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    dprintf(fd, "%d", READ_AHEAD_KB);
+    close(fd);
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The way to the kernel: a mounted session of libfuse, and its capabilities.
+ *
+ * Threads  channel_mount() in the main one, before the crew starts.
+ * Failure  libfuse says it on stderr.
+ */
+#ifndef CAPSTAN_MOUNT_CHANNEL_H
+#define CAPSTAN_MOUNT_CHANNEL_H
+
+#include "mount/fs.h"
+
+/** Mount. @return 0 or -1. */
+int channel_mount(struct fuse_session *fuse, const char *point);
+
+/** What the mount wants of the kernel: for the operation `init`. */
+void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn);
+
+/** Before an opening for the page cache is answered: the kernel is to read
+ *  further ahead. Only root may tell it so. */
+void channel_read_ahead(const struct fuse_fs *fs);
+
+#endif

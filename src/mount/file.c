@@ -1,0 +1,502 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Open files on a mount: data.
+ *
+ * A write of the kernel (up to 1 MiB) is one call of the library, from where the
+ * request lies; reads are in read.h. close(2)
+ * of a written file brings it to the device, as the library's close does. With
+ * --close-to-open most writes are buffered instead (write_behind.h).
+ *
+ * Possible failure modes are the library's; a read beyond the end is short.
+ */
+#include "mount/channel.h"
+#include "mount/lock.h"
+#include "mount/open.h"
+#include "mount/read.h"
+#include "mount/set_id.h"
+#include "posix/read_queue.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <capstan/cache.h>
+#include <capstan/tier.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "base/own_xattrs.h"
+
+#define OPEN_EXEC 040 /* Linux's __FMODE_EXEC: the open is for execve(2) */
+
+static struct open_file *opened(const struct fuse_file_info *info)
+{
+    return (struct open_file *)(uintptr_t)info->fh;
+}
+
+static int usable_file(struct open_file *open_file, struct capstan_file **file_out)
+{
+    int rc = fs_locks_check(open_file);
+
+    return rc != 0 ? rc : opens_file(open_file, file_out);
+}
+
+static unsigned access_of(int flags)
+{
+    switch (flags & O_ACCMODE) {
+    case O_WRONLY:
+        return CAPSTAN_OPEN_WRITE;
+    case O_RDWR:
+        return CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE;
+    default:
+        return CAPSTAN_OPEN_READ;
+    }
+}
+
+/* @param was_open  the kernel has taken the answer to its opening. */
+static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
+{
+    read_queue_close(file->queued);
+    behind_close(fs->behind, file);
+    pages_close(fs, file, was_open);
+    opens_end(fs->opens, file);
+}
+
+/* Remember an opened file. @return as pages_open(); the file is then closed. */
+static int keep(fuse_req_t req, struct capstan_file *file,
+                const struct capstan_stat *stat, enum pages_source source,
+                struct fuse_file_info *info)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct open_file *open_file;
+    int rc = opens_add(fs->opens, file, stat->ino, access_of(info->flags),
+                       &open_file);
+
+    if (rc != 0)
+        return rc;
+    open_file->is_set_id = (stat->mode & (S_ISUID | S_ISGID)) != 0;
+    open_file->may_have_caps = fs->is_shared && !capstan_file_lacks_xattrs(file);
+    open_file->is_sync = (info->flags & O_DSYNC) != 0;
+    info->fh = (uintptr_t)open_file;
+    rc = pages_open(req, open_file, stat, source, info);
+    if (rc != 0) {
+        end_open(fs, open_file, false);
+        return rc;
+    }
+    if (open_file->flags & CAPSTAN_OPEN_WRITE)
+        behind_open(fs->behind, open_file);
+    if (fs->is_close_to_open || open_file->pages.is_sealed)
+        channel_read_ahead(fs);
+#if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11) /* saves a request */
+    /* closing then has no locks to end, and nothing to bring to the device */
+    info->noflush = fs->has_no_locks && ((fs->is_lazy && fs->behind == NULL) ||
+                                         !(open_file->flags & CAPSTAN_OPEN_WRITE));
+#endif
+    return 0;
+}
+
+/* As it was looked up for this very open(2). @return -ENOENT: it was not. */
+static int open_recent(fuse_req_t req, struct capstan_session *session,
+                       unsigned flags, struct capstan_file **file,
+                       struct capstan_stat *stat)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct capstan_opened *opened = NULL;
+    int rc = -ENOENT;
+
+    if (recent_take(&fs->recent, fuse_req_ctx(req)->pid,
+                    atomic_load(&fs->changes), stat->ino, stat, &opened) &&
+        opened != NULL)
+        rc = capstan_opened_may(session, opened, flags);
+    if (rc == 0)
+        rc = capstan_opened_open(session, opened, flags, file);
+    capstan_opened_free(&opened);
+    return rc;
+}
+
+/* Opens a program for execve(2). The kernel checks only that somebody has an x
+ * bit. Root's mount runs a program that the caller may not read. */
+static int open_program(fuse_req_t req, fuse_ino_t ino, unsigned flags,
+                        struct capstan_file **file, struct capstan_stat *stat)
+{
+    struct capstan_session *session = fs_enter(req);
+    int rc = capstan_inode_access(session, ino, X_OK);
+
+    if (rc != 0)
+        return rc;
+    if (fs_of(req)->is_shared)
+        fs_enter_checked(req);
+    return capstan_inode_open(session, ino, flags, file, stat);
+}
+
+static int open_ino(fuse_req_t req, fuse_ino_t ino, unsigned flags,
+                    struct fuse_file_info *info)
+{
+    struct capstan_session *session = crew_self()->session;
+    enum pages_source source = info->flags & O_TRUNC ? PAGES_FRESH : PAGES_ASKED;
+    struct capstan_stat stat = {.ino = ino};
+    struct capstan_file *file;
+    int rc = -ENOENT;
+
+    if (!(info->flags & (O_TRUNC | OPEN_EXEC)))
+        rc = open_recent(req, session, flags, &file, &stat);
+    if (rc != -ENOENT) {
+        source = PAGES_LOOKED_UP;
+    } else if (info->flags & OPEN_EXEC) {
+        rc = open_program(req, ino, flags, &file, &stat);
+    } else {
+        crew_busy();
+        rc = capstan_inode_open(session, ino, flags, &file, &stat);
+    }
+    return rc != 0 ? rc : keep(req, file, &stat, source, info);
+}
+
+/* @return false: the program was interrupted. Movers hear of an opening whose
+ * reads they will not see, but the program does not wait for that. */
+static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
+{
+    struct open_file *file = opened(info);
+    struct fuse_fs *fs = fs_of(req);
+    bool is_use = file->pages.is_use;
+    uint64_t ino = file->ino;
+
+    if (fuse_reply_open(req, info) != 0) {
+        end_open(fs, file, false);
+        return false;
+    }
+    if (is_use) {
+        crew_busy();
+        capstan_inode_used(crew_self()->session, ino);
+    }
+    return true;
+}
+
+static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
+{
+    static const struct capstan_change to_nothing = {.valid = CAPSTAN_SET_SIZE};
+    unsigned flags = access_of(info->flags) | CAPSTAN_OPEN_NOSYNC;
+    bool is_cut = (info->flags & O_TRUNC) != 0, is_announced = false;
+    struct capstan_session *session;
+    int rc = 0;
+
+    behind_drain(fs_of(req)->behind, ino);
+    session = is_cut ? fs_enter_change(req) : fs_enter_short(req);
+    if (is_cut && (flags & CAPSTAN_OPEN_WRITE)) {
+        flags |= CAPSTAN_OPEN_TRUNCATE;
+        /* Not CAPSTAN_OPEN_ANNOUNCE: this thread may close its file late. */
+        rc = capstan_xattr_set(session, ino, OWN_XATTR_WRITING, "", 0, 0);
+        is_announced = rc == 0;
+        rc = rc == -ETIMEDOUT ? rc : 0;
+    } else if (is_cut) { /* Linux allows a writer O_RDONLY | O_TRUNC */
+        rc = capstan_inode_setattr(session, ino, &to_nothing, NULL);
+    }
+    if (rc == 0)
+        rc = open_ino(req, ino, flags, info);
+    if (rc == -EPERM)
+        log_warn("inode %#llx is sealed; `capstan unseal` makes it writable",
+                 (unsigned long long)ino);
+    if (rc == 0)
+        opened(info)->is_announced = is_announced;
+    if (rc != 0)
+        fs_reply(req, rc);
+    else if (reply_open(req, info))
+        return;
+    if (is_announced && rc != -ETIMEDOUT)
+        capstan_xattr_remove(session, ino, OWN_XATTR_WRITING);
+}
+
+static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
+                      mode_t mode, struct fuse_file_info *info)
+{
+    unsigned flags =
+        access_of(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
+    struct capstan_layout layout = {.mode = fs_mode(mode)};
+    struct fuse_fs *fs = fs_of(req);
+    uint64_t mark = behind_mark(fs->behind);
+    struct fuse_entry_param entry;
+    struct capstan_file *file;
+    struct capstan_stat stat;
+    int rc;
+
+    if (info->flags & O_EXCL)
+        flags |= CAPSTAN_OPEN_EXCL;
+    if ((info->flags & O_TRUNC) && (flags & CAPSTAN_OPEN_WRITE))
+        flags |= CAPSTAN_OPEN_TRUNCATE;
+    rc = capstan_create_at(fs_enter_change(req), dir, name, flags, &layout,
+                           &file, &stat);
+    if (rc == 0 && (rc = fs_settle(req, mark, &stat)) != 0)
+        capstan_file_close(&file);
+    if (rc == 0)
+        rc = keep(req, file, &stat, PAGES_FRESH, info);
+    fs_changed(fs);
+    if (rc != 0) {
+        fs_reply(req, fs_make_result(req, dir, rc));
+        return;
+    }
+    opens_named(fs_of(req)->opens, stat.ino, dir, name);
+    if (capstan_file_lacks_xattrs(file))
+        pages_set_lack(fs, stat.ino, PAGES_LACKS_XATTRS);
+    fs_entry_set(fs, &entry, &stat);
+    if (fuse_reply_create(req, &entry, info) != 0)
+        end_open(fs, opened(info), false);
+}
+
+static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                    struct fuse_file_info *info)
+{
+    int rc = fs_locks_check(opened(info));
+
+    if (rc != 0) {
+        fs_reply(req, rc);
+        return;
+    }
+    behind_drain(fs_of(req)->behind, ino);
+    pages_read(req, opened(info), info);
+    fs_read(req, opened(info), (uint64_t)offset, size);
+}
+
+static int sync_file(fuse_req_t req, struct open_file *open_file)
+{
+    struct capstan_file *file;
+    int rc = usable_file(open_file, &file);
+
+    crew_busy();
+    /* what is written from here on is not in it */
+    open_file->is_dirty = false;
+    behind_drain(fs_of(req)->behind, open_file->ino);
+    if (rc == 0)
+        rc = capstan_file_sync(file);
+    if (rc != 0 && rc != -ESTALE)
+        open_file->is_dirty = true;
+    if (behind_error(open_file) != 0)
+        return behind_error(open_file);
+    return rc == -ESTALE ? 0 : rc; /* removed: there is nothing to keep */
+}
+
+/* No close follows the write of a mapped page, to tell of its error. */
+static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
+                     const struct fuse_file_info *info)
+{
+    return file->behind.file != NULL && !info->writepage &&
+           !(info->flags & (O_APPEND | O_DSYNC | O_DIRECT)) &&
+           !pages_are_bypassed(fs, file);
+}
+
+/* Prepares a change of the file's bytes that is not buffered. */
+static void begin_write(fuse_req_t req, struct open_file *file)
+{
+    behind_drain(fs_of(req)->behind, file->ino);
+    set_id_drop(req, file);
+    fs_enter_writer(req);
+    file->is_dirty = true;
+}
+
+struct write_answer {
+    fuse_req_t req;
+    size_t size;
+};
+
+static void answer_write(void *ctx)
+{
+    struct write_answer *answer = ctx;
+
+    fuse_reply_write(answer->req, answer->size);
+    free(answer);
+}
+
+/* Not every kernel drops the pages that a write past them has made stale. */
+static void reply_write(fuse_req_t req, const struct open_file *file,
+                        const struct fuse_file_info *info, off_t offset, size_t size)
+{
+    struct write_answer *answer = NULL;
+
+    if (!info->writepage && pages_are_bypassed(fs_of(req), file))
+        answer = mem_calloc(1, sizeof(*answer));
+    if (answer == NULL) {
+        fuse_reply_write(req, size);
+        return;
+    }
+    *answer = (struct write_answer){req, size};
+    pages_drop_then(fs_of(req), file->ino, (uint64_t)offset, answer_write, answer);
+}
+
+/* The kernel syncs only after writes through the page cache. O_SYNC includes the
+ * bit of O_DSYNC, and RWF_DSYNC sets it. */
+static bool must_sync(const struct open_file *file,
+                      const struct fuse_file_info *info)
+{
+    return (info->flags & O_DSYNC) &&
+           (!file->pages.is_cached || (info->flags & O_DIRECT));
+}
+
+static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
+                     size_t size, off_t offset, struct fuse_file_info *info)
+{
+    struct open_file *open_file = opened(info);
+    struct fuse_fs *fs = fs_of(req);
+    struct append_hold *hold = NULL;
+    struct capstan_file *file;
+    size_t done = size;
+    int rc = usable_file(open_file, &file);
+
+    fs_changed(fs);
+    if (rc == 0)
+        rc = behind_error(open_file);
+    if (rc == 0 && may_wait(fs, open_file, info)) {
+        set_id_drop(req, open_file);
+        open_file->is_dirty = true;
+        if (behind_write(req, open_file, data, size, (uint64_t)offset))
+            return;
+    }
+    if (rc == 0) {
+        begin_write(req, open_file);
+        if ((info->flags & O_APPEND) && !info->writepage)
+            rc = append_write(&fs->appends, file, data, size, &hold);
+        else
+            rc = capstan_file_write(file, (uint64_t)offset, data, size, &done);
+    }
+    if (rc == 0 && must_sync(open_file, info))
+        rc = sync_file(req, open_file);
+    if (rc != 0) {
+        pages_spoil(fs, ino);
+        fs_reply(req, rc);
+    } else {
+        reply_write(req, open_file, info, offset, done);
+    }
+    append_hold(&fs->appends, hold);
+}
+
+/* Copies through the thread's buffer, up to the source's end or a signal. */
+static int copy_range(fuse_req_t req, struct capstan_file *from, uint64_t from_at,
+                      struct capstan_file *to, uint64_t to_at, size_t length,
+                      size_t *done)
+{
+    void *buffer = crew_self()->buffer;
+    size_t part, got = 0, put = 0;
+    int rc;
+
+    capstan_session_set_nowait(crew_self()->session, true);
+    do {
+        part = length - *done < CREW_IO_MAX ? length - *done : CREW_IO_MAX;
+        rc = capstan_file_read(from, from_at + *done, buffer, part, &got);
+        if (rc == 0 && got > 0)
+            rc = capstan_file_write(to, to_at + *done, buffer, got, &put);
+        if (rc == 0)
+            *done += got;
+    } while (rc == 0 && got == part && *done < length &&
+             !fuse_req_interrupted(req));
+    return rc;
+}
+
+/* After EOPNOTSUPP the kernel copies by itself, from the page cache. That is right
+ * for a source that is read through it, and for an absent one, which is sealed. */
+static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino, off_t from_at,
+                               struct fuse_file_info *from_info, fuse_ino_t to_ino,
+                               off_t to_at, struct fuse_file_info *to_info,
+                               size_t length, int flags)
+{
+    struct open_file *source = opened(from_info), *target = opened(to_info);
+    struct capstan_file *from = NULL, *to = NULL;
+    size_t done = 0;
+    int rc = source->pages.is_cached || target->behind.file != NULL
+                 ? -EOPNOTSUPP
+                 : usable_file(source, &from);
+
+    fs_changed(fs_of(req));
+    if (rc == 0)
+        rc = usable_file(target, &to);
+    if (rc == 0) {
+        begin_write(req, target);
+        rc = copy_range(req, from, (uint64_t)from_at, to, (uint64_t)to_at, length,
+                        &done);
+    }
+    if (done > 0)
+        rc = target->is_sync ? sync_file(req, target) : 0;
+    if (rc != 0)
+        fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
+    else
+        fuse_reply_write(req, done);
+}
+
+/* The kernel has looked at offset and length, and whether it may be written. */
+static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
+                         off_t length, struct fuse_file_info *info)
+{
+    unsigned flags = mode != 0 ? CAPSTAN_ALLOCATE_KEEP_SIZE : 0;
+    struct open_file *open_file = opened(info);
+    struct capstan_file *file;
+    int rc = (mode & ~FALLOC_FL_KEEP_SIZE) != 0 ? -EOPNOTSUPP
+                                                : usable_file(open_file, &file);
+
+    atomic_fetch_add(&fs_of(req)->changes, 1);
+    if (rc == 0) {
+        begin_write(req, open_file);
+        rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,
+                                   flags);
+    }
+    fs_reply(req, rc);
+}
+
+/* What counts is how the file was opened. */
+int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
+                   struct capstan_stat *stat_out)
+{
+    struct capstan_session *session = fs_enter_checked(req);
+    struct capstan_file *file;
+    int rc = usable_file(opened(info), &file);
+
+    if (rc == 0)
+        rc = capstan_file_truncate(file, size);
+    if (rc == 0)
+        rc = capstan_inode_stat(session, capstan_file_ino(file), stat_out);
+    return rc;
+}
+
+static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
+                     struct fuse_file_info *info)
+{
+    append_end(&fs_of(req)->appends, ino);
+    fs_reply(req, sync_file(req, opened(info)));
+}
+
+static void op_flush(fuse_req_t req, fuse_ino_t ino,
+                     struct fuse_file_info *info)
+{
+    struct open_file *open_file = opened(info);
+
+    bool is_due = open_file->is_dirty && !fs_of(req)->is_lazy;
+
+    if (open_file->flags & CAPSTAN_OPEN_WRITE)
+        append_end(&fs_of(req)->appends, ino);
+    if (!is_due && open_file->behind.file != NULL)
+        behind_drain(fs_of(req)->behind, ino);
+    fs_locks_close(req, info,
+                   is_due ? sync_file(req, open_file) : behind_error(open_file));
+}
+
+static void op_release(fuse_req_t req, fuse_ino_t ino,
+                       struct fuse_file_info *info)
+{
+    fs_locks_release(fs_of(req), opened(info));
+    if (opened(info)->is_announced) {
+        crew_busy();
+        fs_enter_writer(req);
+        capstan_xattr_remove(crew_self()->session, ino, OWN_XATTR_WRITING);
+    }
+    end_open(fs_of(req), opened(info), true);
+    fs_reply(req, 0);
+}
+
+void fs_file_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->open = op_open;
+    ops->create = op_create;
+    ops->read = op_read;
+    ops->write = op_write;
+    ops->fallocate = op_fallocate;
+    ops->copy_file_range = op_copy_file_range;
+    ops->fsync = op_fsync;
+    ops->flush = op_flush;
+    ops->release = op_release;
+}

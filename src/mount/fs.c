@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the operations share: identity, answers, attributes.
+ *
+ * A caller's supplementary groups cost a look at /proc, which is done for all
+ * but user 0, whose groups give him nothing that he has not.
+ */
+#include "mount/fs.h"
+
+#include "base/clock.h"
+#include "posix/attr.h"
+#include "mount/write_behind.h"
+#include "mount/pages.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+/* The kernel counts an entry's time in ticks, and from when its caller runs. */
+#define LEASE_MARGIN_SEC 0.04
+
+static void set_cred(fuse_req_t req, struct capstan_session *session,
+                     bool is_checked)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    gid_t groups[CAPSTAN_GROUPS_MAX + 1];
+    struct capstan_cred cred = {
+        .uid = ctx->uid, .gid = ctx->gid, .is_checked = is_checked};
+    int count = 0;
+
+    if (ctx->uid != 0 && !is_checked)
+        count = fuse_req_getgroups(req, CAPSTAN_GROUPS_MAX + 1, groups);
+    if (count > (int)CAPSTAN_GROUPS_MAX) /* one more: the library warns */
+        count = CAPSTAN_GROUPS_MAX + 1;
+    if (count > 0) {
+        cred.groups = groups;
+        cred.ngroups = (size_t)count;
+    }
+    capstan_session_set_cred(session, &cred);
+}
+
+/* The thread's session, without what it should no longer remember. */
+static struct capstan_session *fresh_session(fuse_req_t req)
+{
+    uint64_t epoch = atomic_load(&fs_of(req)->epoch);
+    struct crew_member *self = crew_self();
+
+    if (self->epoch != epoch)
+        capstan_session_forget(self->session);
+    self->epoch = epoch;
+    return self->session;
+}
+
+struct capstan_session *fs_enter_short(fuse_req_t req)
+{
+    struct capstan_session *session = fresh_session(req);
+
+    set_cred(req, session, false);
+    return session;
+}
+
+struct capstan_session *fs_enter(fuse_req_t req)
+{
+    crew_busy();
+    return fs_enter_short(req);
+}
+
+struct capstan_session *fs_enter_checked(fuse_req_t req)
+{
+    struct capstan_session *session = fresh_session(req);
+
+    crew_busy();
+    set_cred(req, session, true);
+    return session;
+}
+
+/* The kernel writes mapped pages as user 0, for whom a user's mount may not
+ * act. */
+struct capstan_cred fs_writer(fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+
+    return (struct capstan_cred){.uid = ctx->uid != 0 ? ctx->uid : geteuid(),
+                                 .gid = ctx->uid != 0 ? ctx->gid : getegid(),
+                                 .is_checked = true};
+}
+
+void fs_enter_writer(fuse_req_t req)
+{
+    const struct capstan_cred cred = fs_writer(req);
+
+    capstan_session_set_cred(crew_self()->session, &cred);
+}
+
+void fs_directory_changed(fuse_req_t req)
+{
+    atomic_fetch_add(&fs_of(req)->epoch, 1);
+    fs_changed(fs_of(req));
+}
+
+struct capstan_session *fs_enter_change(fuse_req_t req)
+{
+    atomic_fetch_add(&fs_of(req)->changes, 1);
+    return fs_enter(req);
+}
+
+int fs_make_result(fuse_req_t req, uint64_t dir, int rc)
+{
+    return rc == -ENOENT &&
+                   capstan_inode_access(fs_enter_checked(req), dir, 0) == -ESTALE
+               ? -ESTALE
+               : rc;
+}
+
+void fs_reply(fuse_req_t req, int rc)
+{
+    fuse_reply_err(req, rc == 0 ? 0 : capstan_errno(rc));
+}
+
+void fs_know_dir(fuse_req_t req, uint64_t dir)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct capstan_stat stat;
+
+    if (!keep_knows(&fs->keep, dir) &&
+        capstan_inode_stat(fs_enter(req), dir, &stat) == 0)
+        keep_see(&fs->keep, &stat);
+}
+
+/* The kernel lets every user through a name that it has kept. */
+static double name_time(struct fuse_fs *fs, uint64_t dir)
+{
+    return fs->is_shared && !keep_is_open(&fs->keep, dir) ? 0 : fs->cache_sec;
+}
+
+/* How long the kernel may keep attributes. It runs a program by those that it
+ * has, and those of directories are in dir_attrs.h. */
+static double attr_time(const struct fuse_fs *fs, const struct capstan_stat *stat)
+{
+    return stat->is_partial || stat->type == CAPSTAN_DIRECTORY ||
+                   (stat->mode & (S_ISUID | S_ISGID))
+               ? 0
+               : fs->cache_sec;
+}
+
+int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat)
+{
+    struct behind *behind = fs_of(req)->behind;
+
+    if (stat->type != CAPSTAN_FILE || !behind_is_newer(behind, stat->ino, mark))
+        return 0;
+    behind_drain(behind, stat->ino);
+    return capstan_inode_stat(fs_enter(req), stat->ino, stat);
+}
+
+/* True if the kernel may keep an entry of this type only under a lease. */
+static bool needs_lease(const struct capstan_stat *stat)
+{
+    return stat->type == CAPSTAN_DIRECTORY || stat->type == CAPSTAN_SYMLINK;
+}
+
+unsigned fs_lease_ms(const struct fuse_fs *fs)
+{
+    double sec = fs->cache_sec > KEEP_SEC ? fs->cache_sec : KEEP_SEC;
+
+    return (unsigned)(((sec < 1 ? sec : 1) + LEASE_MARGIN_SEC) * 1000);
+}
+
+void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
+                  const struct capstan_stat *stat)
+{
+    *entry_out = (struct fuse_entry_param){
+        .ino = stat->ino,
+        .attr_timeout = attr_time(fs, stat),
+    };
+    attr_set(&entry_out->attr, stat);
+}
+
+/* How long the kernel may keep the entry of a directory or a symbolic link. */
+static double leased_time(struct fuse_fs *fs, uint64_t dir,
+                          const struct capstan_stat *stat, uint64_t lease_ns)
+{
+    double left_sec = (double)lease_ns / (double)NS_PER_SEC - LEASE_MARGIN_SEC;
+    double sec = keep_time(&fs->keep, dir, stat);
+
+    if (sec < name_time(fs, dir))
+        sec = name_time(fs, dir);
+    if (left_sec <= 0)
+        return 0;
+    return sec < left_sec ? sec : left_sec;
+}
+
+void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
+                     const struct capstan_stat *stat, uint64_t lease_ns)
+{
+    struct fuse_fs *fs = fs_of(req);
+    struct fuse_entry_param entry;
+
+    if (rc != 0) {
+        fs_reply(req, rc);
+        return;
+    }
+    fs_entry_set(fs, &entry, stat);
+    keep_see(&fs->keep, stat);
+    if (needs_lease(stat))
+        entry.entry_timeout = leased_time(fs, dir, stat, lease_ns);
+    fuse_reply_entry(req, &entry);
+}
+
+void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
+                    const struct capstan_stat *stat)
+{
+    fs_reply_leased(req, rc, dir, stat, 0);
+}
+
+void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)
+{
+    struct stat attr;
+
+    if (rc != 0) {
+        fs_reply(req, rc);
+        return;
+    }
+    attr_set(&attr, stat);
+    fuse_reply_attr(req, &attr, attr_time(fs_of(req), stat));
+}
+
+void fs_ops(struct fuse_lowlevel_ops *ops_out)
+{
+    *ops_out = (struct fuse_lowlevel_ops){.init = NULL};
+    fs_names_ops(ops_out);
+    fs_attr_ops(ops_out);
+    fs_xattr_ops(ops_out);
+    fs_file_ops(ops_out);
+    fs_dir_ops(ops_out);
+    fs_lock_ops(ops_out);
+    fs_pages_ops(ops_out);
+}

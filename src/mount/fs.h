@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What the operations of a mount share. A node of the kernel is an inode number
+ * of the cluster: it is never given to another file, and it alone finds the
+ * inode, so nothing need be remembered of what the kernel has looked up.
+ *
+ * An operation is one function of a table: it sets the session's identity to
+ * the caller's (fs_enter), makes its call and answers. Files are read past the
+ * page cache, and the kernel keeps no attributes unless the mount has cache_sec:
+ * what another client has done is seen at once. In no mode does the kernel keep
+ * the name of a file, or that a name is missing (doc/decisions.md).
+ * Sealed files and --close-to-open differ: pages.h, write_behind.h.
+ *
+ * Threads  the crew's: everything here is either the caller's own or locked.
+ * Failure  an error is answered to the program as an errno.
+ */
+#ifndef CAPSTAN_MOUNT_FS_H
+#define CAPSTAN_MOUNT_FS_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/stat.h>
+
+#define FUSE_USE_VERSION 312
+#include <fuse3/fuse_lowlevel.h>
+
+#include <capstan/inode.h>
+#include <capstan/namespace.h>
+
+#include "mount/append.h"
+#include "mount/threads.h"
+#include "mount/dir_attrs.h"
+#include "mount/keep.h"
+#include "mount/recent.h"
+
+#define FS_LOCK_SLOTS 1024u
+
+struct behind;
+struct leases;
+struct opens;
+struct pages;
+struct reads;
+
+struct fuse_fs {
+    double cache_sec;    /* how long attributes may be cached */
+    bool is_lazy;        /* close(2) does not wait for the device */
+    bool has_no_locks;   /* those of flock(2) and fcntl(2) are refused */
+    bool has_pages;      /* reads and writes go through the page cache */
+    bool is_mmap_direct; /* the kernel can map files that are read past it */
+    bool is_started;     /* INIT was answered */
+    struct fuse_session *fuse;
+    struct leases *leases;
+    /* Open files that have asked for locks, by a hash of their inode. */
+    atomic_uint lock_users[FS_LOCK_SLOTS];
+    struct opens *opens;
+    struct reads *reads;
+    bool is_close_to_open;
+    bool is_shared;     /* other users may use the mount */
+    const char *device; /* its number, as "0:52" */
+    struct pages *pages;
+    struct behind *behind; /* NULL unless is_close_to_open */
+    struct recent recent;
+    struct keep keep;
+    struct dir_attrs dir_attrs;
+    struct appends appends;
+    atomic_uint_fast64_t changes; /* operations that changed or locked */
+    atomic_uint_fast64_t epoch;   /* and those that other sessions, which
+                                     remember directories, must hear of */
+};
+
+static inline struct fuse_fs *fs_of(fuse_req_t req)
+{
+    return fuse_req_userdata(req);
+}
+
+/** Act for the caller of a request. @return the thread's session. */
+struct capstan_session *fs_enter(fuse_req_t req);
+
+/** As fs_enter(), for what asks no server; crew_busy() is due before it does.
+ */
+struct capstan_session *fs_enter_short(fuse_req_t req);
+
+/** As fs_enter(), for what the kernel or this mount itself wants: the rights
+ *  were checked before. */
+struct capstan_session *fs_enter_checked(fuse_req_t req);
+
+/** Name the caller of a write or allocation to the servers, for quotas. */
+void fs_enter_writer(fuse_req_t req);
+struct capstan_cred fs_writer(fuse_req_t req);
+
+/** As fs_enter(), for an operation that changes something. */
+struct capstan_session *fs_enter_change(fuse_req_t req);
+
+/** A change has ended, or a lock was granted: before the answer. Attributes that
+ *  were asked for earlier are not used any more. */
+static inline void fs_changed(struct fuse_fs *fs)
+{
+    atomic_fetch_add(&fs->changes, 1);
+}
+
+/** A directory, or who may search it, was changed: before the answer. */
+void fs_directory_changed(fuse_req_t req);
+
+/** The mode of something new: the kernel has applied the program's umask. */
+static inline uint32_t fs_mode(mode_t mode)
+{
+    return (mode & 07777) | CAPSTAN_MODE_EXACT;
+}
+
+/** The result of making a name in `dir`: ESTALE instead of ENOENT if that was
+ *  removed, so that the kernel walks the path anew. */
+int fs_make_result(fuse_req_t req, uint64_t dir, int rc);
+
+/** Answer with 0 or an error of the library. */
+void fs_reply(fuse_req_t req, int rc);
+
+/** Answer with a node, found or made in `dir`. */
+void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
+                    const struct capstan_stat *stat);
+/** The same after a lookup, whose lease has `lease_ns` left. The kernel keeps
+ *  the entry of a directory or a symbolic link no longer than that. */
+void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
+                     const struct capstan_stat *stat, uint64_t lease_ns);
+void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);
+
+/** An inode in the kernel's words, as an entry that it does not keep. */
+void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
+                  const struct capstan_stat *stat);
+
+/** The length of the leases that the mount's lookups ask for. */
+unsigned fs_lease_ms(const struct fuse_fs *fs);
+
+/** Find out who may search a directory, unless that is known: once a second. */
+void fs_know_dir(fuse_req_t req, uint64_t dir);
+
+/** Ask again if attributes may lack a write of this mount.
+ *  @param mark  behind_mark(), of before they were asked for. */
+int fs_settle(fuse_req_t req, uint64_t mark, struct capstan_stat *stat);
+
+/** ftruncate(2): through the open file, whose sync has to know of it. */
+int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
+                   struct capstan_stat *stat_out);
+
+/* The parts of the table, each in a file of its own. */
+void fs_names_ops(struct fuse_lowlevel_ops *ops);
+void fs_attr_ops(struct fuse_lowlevel_ops *ops);
+void fs_xattr_ops(struct fuse_lowlevel_ops *ops);
+void fs_file_ops(struct fuse_lowlevel_ops *ops);
+void fs_dir_ops(struct fuse_lowlevel_ops *ops);
+void fs_lock_ops(struct fuse_lowlevel_ops *ops);
+
+/** The whole table. */
+void fs_ops(struct fuse_lowlevel_ops *ops_out);
+
+#endif

@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Servers keep a removed file for 10 s. Every OPEN_NS this thread names the files
+ * that have been open for as long, and those stay for another lease. So a short
+ * opening costs no message. The session is opened when it is first needed.
+ *
+ * The thread must never wait for one server, or leases at the others would end.
+ */
+#include "mount/leases.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "mount/open.h"
+
+#include <capstan/mount.h>
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <utlist.h>
+
+#define OPEN_NS (2 * NS_PER_SEC)
+#define UNSUPPORTED_NS (60 * NS_PER_SEC) /* until the cluster is asked again */
+#define END_NS NS_PER_SEC                /* for the last releases */
+#define TURN_US 1000
+
+struct leases {
+    const struct capstan_options *options;
+    pthread_t thread;
+    /* The thread's. */
+    struct locked_files locked; /* with its session */
+    struct capstan_lease_call *open_call;
+    uint64_t open_ns; /* when to name the open files again */
+    bool has_failed;  /* to open a session, which was logged */
+
+    pthread_mutex_t lock; /* over all below */
+    pthread_cond_t changed;
+    struct lock_request *arrived;
+    uint64_t end_ns; /* 0: the mount goes on */
+};
+
+static struct capstan_session *need_session(struct leases *leases)
+{
+    struct capstan_session **session = &leases->locked.session;
+
+    if (*session != NULL)
+        return *session;
+    if (capstan_session_open(leases->options, session) == 0)
+        capstan_session_set_mount(*session);
+    else if (!leases->has_failed)
+        log_error("a session for locks and open files: %s", capstan_open_error());
+    leases->has_failed = *session == NULL;
+    return *session;
+}
+
+/*
+ * Tell the homes which files have been open for OPEN_NS. A home that has not
+ * answered by the next round is simply told again.
+ */
+static void name_open_files(struct leases *leases, uint64_t now)
+{
+    uint64_t *inos;
+    size_t count;
+
+    if (leases->open_call != NULL &&
+        capstan_lease_call_test(&leases->open_call, NULL) == -ENOTSUP)
+        leases->open_ns = now + UNSUPPORTED_NS;
+    if (now < leases->open_ns)
+        return;
+    leases->open_ns = now + OPEN_NS;
+    capstan_lease_call_cancel(&leases->open_call);
+    inos = opens_list(leases->locked.fs->opens, now - OPEN_NS, &count);
+    if (count > 0 && need_session(leases) != NULL)
+        capstan_keep_open_start(leases->locked.session, inos, count,
+                                &leases->open_call);
+    free(inos);
+}
+
+/*
+ * Wait for a change until `until_ns`, with the lock held. The time is
+ * converted, since our clock also counts while the machine is suspended, and a
+ * condition variable cannot wait by it.
+ */
+static void sleep_until(struct leases *leases, uint64_t until_ns)
+{
+    uint64_t now = clock_now(clock_real()), ns;
+    struct timespec until;
+
+    if (until_ns <= now)
+        return;
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    ns = (uint64_t)until.tv_nsec + (until_ns - now);
+    until.tv_sec += (time_t)(ns / NS_PER_SEC);
+    until.tv_nsec = (long)(ns % NS_PER_SEC);
+    pthread_cond_clockwait(&leases->changed, &leases->lock, CLOCK_MONOTONIC, &until);
+}
+
+/*
+ * Sleep until `until_ns` or a request, and queue the requests that arrived.
+ * @return false if the mount has ended.
+ */
+static bool take_arrived(struct leases *leases, uint64_t until_ns)
+{
+    struct lock_request *arrived, *request, *next;
+    uint64_t end_ns;
+
+    pthread_mutex_lock(&leases->lock);
+    if (until_ns != 0 && leases->arrived == NULL && leases->end_ns == 0)
+        sleep_until(leases, until_ns);
+    arrived = leases->arrived;
+    leases->arrived = NULL;
+    end_ns = leases->end_ns;
+    pthread_mutex_unlock(&leases->lock);
+    if (arrived != NULL)
+        need_session(leases);
+    DL_FOREACH_SAFE(arrived, request, next)
+    locked_add(&leases->locked, request);
+    return end_ns == 0 ||
+           (leases->locked.files != NULL && clock_now(clock_real()) < end_ns);
+}
+
+static void *serve(void *ctx)
+{
+    struct leases *leases = ctx;
+    uint64_t until_ns = 0;
+
+    while (take_arrived(leases, until_ns)) {
+        bool has_calls = false;
+
+        until_ns = locked_step(&leases->locked, &has_calls);
+        name_open_files(leases, clock_now(clock_real()));
+        if (leases->open_ns < until_ns)
+            until_ns = leases->open_ns;
+        if (has_calls || leases->open_call != NULL) {
+            capstan_session_wait(leases->locked.session, TURN_US);
+            until_ns = 0;
+        }
+    }
+    locked_fini(&leases->locked);
+    capstan_lease_call_cancel(&leases->open_call);
+    capstan_session_close(&leases->locked.session);
+    return NULL;
+}
+
+void leases_submit(struct leases *leases, struct lock_request *request)
+{
+    pthread_mutex_lock(&leases->lock);
+    DL_APPEND(leases->arrived, request);
+    pthread_cond_signal(&leases->changed);
+    pthread_mutex_unlock(&leases->lock);
+}
+
+static void answer_grant(void *ctx)
+{
+    struct lock_request *request = ctx;
+
+    fs_reply(request->req, 0);
+    free(request);
+}
+
+void leases_grant(struct lock_request *request)
+{
+    struct fuse_fs *fs = fs_of(request->req);
+
+    fs_changed(fs);
+    pages_drop_then(fs, request->ino, 0, answer_grant, request);
+}
+
+int leases_start(struct fuse_fs *fs, const struct capstan_options *options)
+{
+    struct leases *leases = mem_calloc(1, sizeof(*leases));
+    int rc;
+
+    if (leases == NULL)
+        return -ENOMEM;
+    *leases = (struct leases){.options = options,
+                              .locked.fs = fs,
+                              .lock = PTHREAD_MUTEX_INITIALIZER,
+                              .changed = PTHREAD_COND_INITIALIZER};
+    rc = -pthread_create(&leases->thread, NULL, serve, leases);
+    if (rc == 0)
+        fs->leases = leases;
+    else
+        free(leases);
+    return rc;
+}
+
+void leases_stop(struct fuse_fs *fs)
+{
+    struct leases *leases = fs->leases;
+
+    if (leases == NULL)
+        return;
+    pthread_mutex_lock(&leases->lock);
+    leases->end_ns = clock_now(clock_real()) + END_NS;
+    pthread_cond_signal(&leases->changed);
+    pthread_mutex_unlock(&leases->lock);
+    pthread_join(leases->thread, NULL);
+    pages_await_drops(fs->pages);
+    free(leases);
+    fs->leases = NULL;
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The thread that keeps what a mount holds at the servers, over a session of its
+ * own: locks, and files that have been open for a while. It answers requests for
+ * locks itself, so a program that waits for one occupies no thread of the crew.
+ *
+ * Threads  leases_submit() any of the crew's; leases_grant() the thread of leases;
+ *          the rest the main thread.
+ * Failure  an errno for the program, and the cause in the log.
+ */
+#ifndef CAPSTAN_MOUNT_LEASES_H
+#define CAPSTAN_MOUNT_LEASES_H
+
+#include "mount/locked.h"
+
+/** Start the thread, and set fs->leases. @param options  borrowed.
+ *  @return 0, -ENOMEM or -EAGAIN. */
+int leases_start(struct fuse_fs *fs, const struct capstan_options *options);
+
+/** Stop the thread, if it was started. Call it after the crew has ended. */
+void leases_stop(struct fuse_fs *fs);
+
+/** Queue a lock request for the thread. Takes it; it is from malloc(3). */
+void leases_submit(struct leases *leases, struct lock_request *request);
+
+/** Tell a program that it has its lock, once the kernel has dropped what it has
+ *  cached of the file. Takes the request, and does not wait. */
+void leases_grant(struct lock_request *request);
+
+#endif

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The lock handling that operations on open files need.
+ *
+ * Threads  any of the crew's.
+ * Failure  as each call says.
+ */
+#ifndef CAPSTAN_MOUNT_LOCK_H
+#define CAPSTAN_MOUNT_LOCK_H
+
+#include "mount/open.h"
+
+/**
+ * Check that an open file still has its locks.
+ * @return 0, or -EIO: they are lost, so another program may be changing the
+ *         data that they guarded.
+ */
+int fs_locks_check(const struct open_file *file);
+
+/** Release the process's locks when it closes a descriptor; answer with rc. */
+void fs_locks_close(fuse_req_t req, const struct fuse_file_info *info, int rc);
+
+/** Release the locks of an open file that ends. */
+void fs_locks_release(struct fuse_fs *fs, struct open_file *file);
+
+#endif

@@ -1,0 +1,556 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: a request that meets no lock of this mount goes to the file's
+ * home; once granted it enters the table, and the program is answered. The table
+ * is told again every RENEW_NS, which also reclaims it after a takeover.
+ *
+ * A request that must wait asks again, after an eighth of its wait so far. The
+ * kernel ends the locks of flock(2) only some time after close(2) has returned,
+ * so even a request that may not block waits briefly for one that is closing.
+ *
+ * An unlock or close is answered when the home knows of it, so that another mount
+ * can take the lock next. A home that is silent for SILENT_NS is told later.
+ *
+ * Possible failure modes are: a lease that could not be renewed, or that the
+ * home no longer knows (all locks of the file are lost, and the open files that
+ * held them fail with EIO); a home that does not answer a new lock (ENOLCK); a
+ * cluster whose upgrade is not finished (locks hold within this mount only).
+ */
+#include "mount/locked.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "mount/leases.h"
+
+#include <capstan/mount.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+#include <utlist.h>
+
+#define RENEW_NS (2 * NS_PER_SEC)
+#define CLOSING_NS NS_PER_SEC
+#define SILENT_NS (5 * NS_PER_SEC)
+#define RETRY_MIN_NS (200 * NS_PER_US)
+#define RETRY_MAX_NS (50 * NS_PER_MS)
+#define TABLE_MAX (CAPSTAN_LOCKS_MAX - 1) /* one more is asked for */
+#define DEADLOCK_STEPS 10                 /* as Linux */
+
+struct locked_file {
+    uint64_t ino;
+    UT_hash_handle hh;
+    struct lock_table table;
+    struct lock_request *queue;
+    struct capstan_lease_call *call; /* or NULL */
+    enum capstan_locks_how how;      /* of that call */
+    struct lock_request *current;    /* waits for it; or NULL */
+    uint64_t sent_ns;
+    uint64_t until_ns;   /* of the lease; 0: none is needed */
+    uint64_t renew_ns;   /* when to tell the table; 0: no need */
+    uint64_t closing_ns; /* when the marks of closing locks end */
+    bool is_local;       /* the home keeps no locks */
+};
+
+static uint64_t now(void)
+{
+    return clock_now(clock_real());
+}
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static void finish(struct lock_request *request, int rc)
+{
+    if (request->verb == LOCK_SET && rc == 0) {
+        leases_grant(request);
+        return;
+    }
+    if (request->req != NULL)
+        fs_reply(request->req,
+                 request->verb == LOCK_CLOSE ? request->close_rc : rc);
+    free(request);
+}
+
+/*
+ * Answer a LOCK_TEST, and free it. @param pid  0: a program of another mount.
+ */
+static void finish_test(struct lock_request *request,
+                        const struct file_lock *conflict, pid_t pid)
+{
+    struct flock lock = {.l_type = F_UNLCK};
+
+    if (conflict != NULL)
+        lock = (struct flock){
+            .l_type = conflict->flags & FILE_LOCK_SHARED ? F_RDLCK : F_WRLCK,
+            .l_start = (off_t)conflict->first,
+            .l_len = conflict->last >= INT64_MAX
+                         ? 0
+                         : (off_t)(conflict->last - conflict->first + 1),
+            .l_pid = pid};
+    fuse_reply_lock(request->req, &lock);
+    free(request);
+}
+
+/*
+ * The table and its lease.
+ */
+
+static void tell_users(const struct locked_file *file, uint64_t until_ns)
+{
+    for (size_t i = 0; i < file->table.count; i++)
+        atomic_store(&file->table.locks[i].user->until_ns, until_ns);
+}
+
+/*
+ * Update the users' leases after a change; 0 for those that now hold nothing.
+ * @param before  the users of the table before the change.
+ */
+static void retell_users(const struct locked_file *file,
+                         struct lock_user *const *before, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t at = 0;
+
+        while (at < file->table.count && file->table.locks[at].user != before[i])
+            at++;
+        if (at == file->table.count)
+            atomic_store(&before[i]->until_ns, 0);
+    }
+    tell_users(file, file->until_ns);
+}
+
+static bool is_lost(const struct lock_request *request)
+{
+    return atomic_load(&request->lock.user->until_ns) == LOCK_USER_LOST;
+}
+
+static void wake_waiters(struct locked_file *file)
+{
+    struct lock_request *request;
+
+    DL_FOREACH(file->queue, request)
+    request->retry_ns = 0;
+}
+
+/* Apply a request to the table.
+ * @return 1 if the home must hear of it, 0, or -ENOLCK. */
+static int change_table(struct locked_file *file,
+                        const struct lock_request *request)
+{
+    const struct held_lock *lock = &request->lock;
+    struct lock_user *before[CAPSTAN_LOCKS_MAX];
+    bool is_unlock = request->verb == LOCK_UNSET, shrinks;
+    size_t count = file->table.count;
+    int rc = 0;
+
+    for (size_t i = 0; i < count; i++)
+        before[i] = file->table.locks[i].user;
+    if (request->verb == LOCK_CLOSE) {
+        shrinks = lock_table_close(&file->table, lock->owner, lock->user);
+        file->closing_ns = now() + CLOSING_NS;
+    } else if (request->verb == LOCK_RELEASE) {
+        shrinks = lock_table_release(&file->table, lock->user);
+    } else {
+        shrinks = lock_table_would_shrink(&file->table, lock, is_unlock);
+        rc = lock_table_set(&file->table, lock, is_unlock, TABLE_MAX);
+    }
+    retell_users(file, before, count);
+    if (shrinks)
+        wake_waiters(file);
+    return rc != 0 ? rc : shrinks && !file->is_local;
+}
+
+static void lose(struct locked_file *file, const char *why)
+{
+    log_error("the locks on inode %#llx are lost: %s; the files that held them "
+              "fail until they are opened again",
+              (unsigned long long)file->ino, why);
+    tell_users(file, LOCK_USER_LOST);
+    file->table.count = 0;
+    file->until_ns = 0;
+    file->renew_ns = now(); /* the home may have them yet */
+    wake_waiters(file);
+}
+
+/*
+ * Calls.
+ */
+
+static struct capstan_range_lock public_lock(const struct file_lock *lock)
+{
+    return (struct capstan_range_lock){lock->first, lock->last, lock->flags};
+}
+
+/*
+ * Start a call to the file's home.
+ * @param request  waits for the call; NULL: none. It is answered on failure.
+ */
+static void start_call(struct locked_files *all, struct locked_file *file,
+                       enum capstan_locks_how how, struct lock_request *request)
+{
+    struct capstan_range_lock locks[CAPSTAN_LOCKS_MAX];
+    struct capstan_locks set = {file->ino, how, locks, 0};
+
+    for (size_t i = 0; how != CAPSTAN_LOCKS_TEST && i < file->table.count; i++)
+        locks[set.count++] = public_lock(&file->table.locks[i].range);
+    if (how != CAPSTAN_LOCKS_KEEP)
+        locks[set.count++] = public_lock(&request->lock.range);
+    file->sent_ns = now();
+    file->how = how;
+    if (how == CAPSTAN_LOCKS_KEEP)
+        file->renew_ns = file->table.count > 0 ? file->sent_ns + RENEW_NS : 0;
+    if (all->session != NULL &&
+        capstan_locks_start(all->session, &set, &file->call) == 0)
+        file->current = request;
+    else if (request != NULL)
+        finish(request, how == CAPSTAN_LOCKS_KEEP ? 0 : -ENOLCK);
+}
+
+/* Apply a request to the table, and answer it once the home knows. */
+static void apply(struct locked_files *all, struct locked_file *file,
+                  struct lock_request *request)
+{
+    int rc = change_table(file, request);
+
+    if (rc > 0)
+        start_call(all, file, CAPSTAN_LOCKS_KEEP, request);
+    else
+        finish(request, rc);
+}
+
+static void ask_later(struct locked_file *file, struct lock_request *request)
+{
+    uint64_t at = now(), wait_ns = (at - request->begun_ns) / 8 + RETRY_MIN_NS;
+
+    request->retry_ns = at + least(wait_ns, RETRY_MAX_NS);
+    DL_APPEND(file->queue, request);
+}
+
+/* Drop the old lock of a flock(2) that cannot convert it, as Linux does. */
+static bool drop_flock(struct locked_file *file,
+                       const struct lock_request *request)
+{
+    struct lock_request unlock = {.verb = LOCK_UNSET, .lock = request->lock};
+
+    if (!(request->lock.range.flags & FILE_LOCK_FLOCK) ||
+        !lock_table_would_shrink(&file->table, &request->lock, true))
+        return false;
+    if (change_table(file, &unlock) > 0)
+        file->renew_ns = now();
+    return true;
+}
+
+static void refuse(struct locked_file *file, struct lock_request *request,
+                   const struct file_lock *conflict, pid_t pid)
+{
+    if (((conflict->flags & FILE_LOCK_CLOSING) &&
+         now() < request->begun_ns + CLOSING_NS) ||
+        (request->verb == LOCK_SET &&
+         (drop_flock(file, request) || request->is_blocking)))
+        ask_later(file, request);
+    else if (request->verb == LOCK_TEST)
+        finish_test(request, conflict, pid);
+    else
+        finish(request, -EAGAIN);
+}
+
+static void renewed(struct locked_file *file)
+{
+    file->until_ns = file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS;
+    tell_users(file, file->until_ns);
+}
+
+static void go_local(struct locked_files *all, struct locked_file *file)
+{
+    if (!all->has_warned)
+        log_warn("locks hold within this mount only, until the cluster's "
+                 "upgrade is finished (`capstan upgrade finish`)");
+    all->has_warned = file->is_local = true;
+    file->until_ns = file->renew_ns = 0;
+}
+
+/* Handle the answer to a call that asked for a lock, or tested for one. */
+static void take_verdict(struct locked_files *all, struct locked_file *file,
+                         struct lock_request *request, int rc,
+                         const struct capstan_range_lock *theirs)
+{
+    struct file_lock conflict = {theirs->first, theirs->last, theirs->flags};
+
+    if (rc == -ENOTSUP && file->table.count == 0) {
+        go_local(all, file);
+        rc = 0;
+    } else if (rc == 0 && request->verb == LOCK_SET) {
+        renewed(file);
+        file->renew_ns = file->sent_ns + RENEW_NS;
+    }
+    if (rc == 0 && request->verb == LOCK_TEST) {
+        finish_test(request, NULL, 0);
+    } else if (rc == 0 && is_lost(request)) {
+        finish(request, -EIO);
+    } else if (rc == 0) {
+        apply(all, file, request);
+    } else if (rc == -EAGAIN) {
+        refuse(file, request, &conflict, 0);
+    } else if (rc == -EBUSY) {
+        ask_later(file, request);
+    } else {
+        log_error("%s", capstan_session_error(all->session));
+        file->renew_ns = now(); /* the home may have granted it */
+        finish(request, -ENOLCK);
+    }
+}
+
+static void take_answer(struct locked_files *all, struct locked_file *file)
+{
+    struct lock_request *request = file->current;
+    struct capstan_range_lock conflict = {0};
+    int rc = capstan_lease_call_test(&file->call, &conflict);
+
+    if (rc == -EINPROGRESS)
+        return;
+    file->current = NULL;
+    if (file->how != CAPSTAN_LOCKS_KEEP && request == NULL) {
+        file->renew_ns = now(); /* its program has left; it may be granted */
+        return;
+    }
+    if (file->how != CAPSTAN_LOCKS_KEEP) {
+        /* A grant that took longer than its lease may be another's by now. */
+        if (rc == 0 && now() >= file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS / 2)
+            rc = -EBUSY;
+        take_verdict(all, file, request, rc, &conflict);
+        return;
+    }
+    if (rc == 0)
+        renewed(file);
+    else if (rc == -ESTALE && file->table.count > 0)
+        lose(file, "the server no longer knows them");
+    if (request != NULL)
+        finish(request, 0);
+}
+
+/*
+ * Requests.
+ */
+
+static const struct lock_request *waiter_of(const struct locked_files *all,
+                                            uint64_t owner)
+{
+    const struct lock_request *request;
+
+    for (const struct locked_file *file = all->files; file != NULL;
+         file = file->hh.next)
+        DL_FOREACH(file->queue, request)
+        if (request->waits_for_owner && request->lock.owner == owner &&
+            request->retry_ns != 0)
+            return request;
+    return NULL;
+}
+
+/* True if waiting would deadlock among the programs of this mount. */
+static bool would_deadlock(const struct locked_files *all,
+                           const struct lock_request *request)
+{
+    const struct lock_request *waiter = request;
+
+    for (unsigned i = 0; waiter != NULL && i < DEADLOCK_STEPS; i++) {
+        if (waiter->blocker == request->lock.owner)
+            return true;
+        waiter = waiter_of(all, waiter->blocker);
+    }
+    return false;
+}
+
+static void ask(struct locked_files *all, struct locked_file *file,
+                struct lock_request *request)
+{
+    const struct held_lock *held = lock_table_find(&file->table, &request->lock);
+    bool is_test = request->verb == LOCK_TEST;
+
+    request->waits_for_owner = held != NULL && request->is_blocking &&
+                               !(held->range.flags & FILE_LOCK_FLOCK);
+    request->blocker = held != NULL ? held->owner : 0;
+    if (request->waits_for_owner && would_deadlock(all, request))
+        finish(request, -EDEADLK);
+    else if (held != NULL)
+        refuse(file, request, &held->range, held->pid);
+    else if (is_test && file->is_local)
+        finish_test(request, NULL, 0);
+    else if (is_test)
+        start_call(all, file, CAPSTAN_LOCKS_TEST, request);
+    else if (file->is_local || lock_table_covers(&file->table, &request->lock))
+        apply(all, file, request);
+    else
+        start_call(all, file, CAPSTAN_LOCKS_TAKE, request);
+}
+
+static bool is_release(const struct lock_request *request)
+{
+    return request->verb != LOCK_SET && request->verb != LOCK_TEST;
+}
+
+static void serve(struct locked_files *all, struct locked_file *file,
+                  struct lock_request *request)
+{
+    if (is_release(request))
+        apply(all, file, request);
+    else if (request->verb == LOCK_SET && is_lost(request))
+        finish(request, -EIO);
+    else if (fuse_req_interrupted(request->req))
+        finish(request, -EINTR);
+    else
+        ask(all, file, request);
+}
+
+/* Answer the requests that need not wait for the call that is under way. */
+static void serve_without_home(struct locked_file *file)
+{
+    struct lock_request *request = file->current, *next;
+
+    if (request != NULL &&
+        (file->how == CAPSTAN_LOCKS_KEEP || fuse_req_interrupted(request->req))) {
+        file->current = NULL;
+        finish(request, file->how == CAPSTAN_LOCKS_KEEP ? 0 : -EINTR);
+    }
+    DL_FOREACH_SAFE(file->queue, request, next)
+    {
+        int rc = -EINTR;
+
+        if (is_release(request))
+            rc = change_table(file, request);
+        else if (!fuse_req_interrupted(request->req))
+            continue;
+        if (rc > 0)
+            file->renew_ns = now();
+        DL_DELETE(file->queue, request);
+        finish(request, rc > 0 ? 0 : rc);
+    }
+}
+
+static void end_closing(struct locked_file *file)
+{
+    file->closing_ns = 0;
+    for (size_t i = 0; i < file->table.count; i++) {
+        struct file_lock *range = &file->table.locks[i].range;
+
+        if ((range->flags & FILE_LOCK_CLOSING) && !file->is_local)
+            file->renew_ns = now();
+        range->flags &= ~(uint32_t)FILE_LOCK_CLOSING;
+    }
+}
+
+/*
+ * Serve a file's due requests until one needs a call to the home.
+ * @return when the next request is due.
+ */
+static uint64_t serve_queue(struct locked_files *all, struct locked_file *file)
+{
+    struct lock_request *request;
+    uint64_t at = now(), next_ns;
+
+    while (file->call == NULL) {
+        if (file->renew_ns != 0 && file->renew_ns <= now()) {
+            start_call(all, file, CAPSTAN_LOCKS_KEEP, NULL);
+            continue;
+        }
+        next_ns = UINT64_MAX;
+        for (request = file->queue; request != NULL && request->retry_ns > at;
+             request = request->next)
+            next_ns = least(next_ns, request->retry_ns);
+        if (request == NULL)
+            return next_ns;
+        DL_DELETE(file->queue, request);
+        serve(all, file, request);
+    }
+    return UINT64_MAX;
+}
+
+static uint64_t step_file(struct locked_files *all, struct locked_file *file,
+                          uint64_t at)
+{
+    uint64_t next_ns = UINT64_MAX;
+
+    if (file->table.count > 0 && file->until_ns != 0 && at >= file->until_ns)
+        lose(file, "their lease could not be renewed");
+    if (file->closing_ns != 0 && at >= file->closing_ns)
+        end_closing(file);
+    if (file->call != NULL)
+        take_answer(all, file);
+    if (file->call != NULL && at >= file->sent_ns + SILENT_NS)
+        serve_without_home(file);
+    if (file->queue != NULL || (file->renew_ns != 0 && file->renew_ns <= at))
+        next_ns = serve_queue(all, file);
+    if (file->renew_ns != 0)
+        next_ns = least(next_ns, file->renew_ns);
+    return file->closing_ns != 0 ? least(next_ns, file->closing_ns) : next_ns;
+}
+
+static void file_free(struct locked_files *all, struct locked_file *file)
+{
+    HASH_DELETE(hh, all->files, file);
+    free(file->table.locks);
+    free(file);
+}
+
+uint64_t locked_step(struct locked_files *all, bool *has_calls_out)
+{
+    struct locked_file *file, *next;
+    uint64_t at = now(), next_ns = UINT64_MAX;
+
+    HASH_ITER(hh, all->files, file, next)
+    {
+        next_ns = least(next_ns, step_file(all, file, at));
+        if (file->call != NULL)
+            *has_calls_out = true;
+        else if (file->table.count == 0 && file->queue == NULL &&
+                 file->renew_ns == 0)
+            file_free(all, file);
+    }
+    return next_ns;
+}
+
+void locked_add(struct locked_files *all, struct lock_request *request)
+{
+    struct locked_file *file;
+
+    HASH_FIND(hh, all->files, &request->ino, sizeof(request->ino), file);
+    if (file == NULL && (request->verb == LOCK_SET || request->verb == LOCK_TEST)) {
+        file = mem_calloc(1, sizeof(*file));
+        if (file != NULL) {
+            file->ino = request->ino;
+            HASH_ADD(hh, all->files, ino, sizeof(file->ino), file);
+        }
+        if (file == NULL || file->hh.tbl == NULL) {
+            free(file);
+            finish(request, -ENOLCK);
+            return;
+        }
+    }
+    request->begun_ns = now();
+    if (file != NULL)
+        DL_APPEND(file->queue, request);
+    else
+        finish(request, 0);
+}
+
+void locked_fini(struct locked_files *all)
+{
+    struct lock_request *request, *next_request;
+    struct locked_file *file, *next;
+
+    HASH_ITER(hh, all->files, file, next)
+    {
+        capstan_lease_call_cancel(&file->call);
+        if (file->current != NULL)
+            finish(file->current, -EIO);
+        DL_FOREACH_SAFE(file->queue, request, next_request)
+        finish(request, -EIO);
+        file_free(all, file);
+    }
+}

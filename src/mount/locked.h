@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The files on which a mount's programs hold or want locks.
+ *
+ * The mount settles conflicts among its own programs (lock_table.h), and the
+ * file's home those between mounts. The home always has at least the locks of
+ * the table: a lock is asked for before it is entered, and removed before the
+ * home is told. One call for each file is under way at a time.
+ *
+ * Units    nanoseconds of clock_real().
+ * Threads  the thread of leases (leases.h), but for what a field says.
+ * Failure  each request is answered, with an errno if need be.
+ */
+#ifndef CAPSTAN_MOUNT_LOCKED_H
+#define CAPSTAN_MOUNT_LOCKED_H
+
+#include "mount/fs.h"
+#include "mount/lock_table.h"
+
+#define LOCK_USER_LOST 1u
+
+enum lock_verb {
+    LOCK_SET,
+    LOCK_UNSET,
+    LOCK_TEST,
+    LOCK_CLOSE,   /* of a descriptor */
+    LOCK_RELEASE, /* of the open file */
+};
+
+struct lock_request {
+    struct lock_request *prev, *next;
+    fuse_req_t req; /* NULL for LOCK_RELEASE */
+    enum lock_verb verb;
+    uint64_t ino;
+    struct held_lock lock;
+    bool is_blocking;
+    int close_rc; /* LOCK_CLOSE: what the program is told */
+    /* The thread's own. */
+    uint64_t begun_ns;
+    uint64_t retry_ns;
+    bool waits_for_owner; /* in this mount, that of blocker */
+    uint64_t blocker;
+};
+
+/* An open file through which locks were asked for. */
+struct lock_user {
+    struct lock_request release; /* first: freeing it frees the user */
+    /* Any thread reads it: the end of its locks' lease; 0: it holds none;
+     * LOCK_USER_LOST for ever once they were lost. */
+    atomic_uint_fast64_t until_ns;
+};
+
+/* All files with locks or lock requests. Empty if zeroed except for `fs`. */
+struct locked_files {
+    struct fuse_fs *fs;
+    struct capstan_session *session; /* borrowed; NULL: there is none */
+    struct locked_file *files;
+    bool has_warned; /* of a cluster that keeps no locks */
+};
+
+/** Queue a request, and take it: it is answered and freed later. */
+void locked_add(struct locked_files *all, struct lock_request *request);
+
+/**
+ * Handle replies, and serve the requests and lease renewals that are due.
+ *
+ * @param has_calls_out  set to true if calls are under way.
+ * @return the latest time for the next call.
+ */
+uint64_t locked_step(struct locked_files *all, bool *has_calls_out);
+
+/** Cancel all calls, and fail all requests. */
+void locked_fini(struct locked_files *all);
+
+#endif

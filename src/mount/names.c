@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Names on a mount: each operation is one call of the library by the numbers
+ * and names that the kernel gave.
+ *
+ * A name that goes while programs here have its file open: see open.h.
+ */
+#include "posix/attr.h"
+#include "mount/fs.h"
+#include "mount/open.h"
+
+#include <capstan/mount.h>
+
+#include <errno.h>
+#include <string.h>
+
+#define REMADE_DEPTH_MAX 32u /* of directories that were removed together */
+
+#ifndef RENAME_NOREPLACE
+#define RENAME_NOREPLACE 1
+#define RENAME_EXCHANGE 2
+#endif
+
+/* What a name stood for has just gone: there is no such name. */
+static int gone(int rc)
+{
+    return rc == -ESTALE ? -ENOENT : rc;
+}
+
+/* A file's size must be right whenever the kernel hears it, for it maps pages
+ * by it; a directory's attributes are asked for when somebody wants them. */
+static int look_up(fuse_req_t req, fuse_ino_t dir, const char *name,
+                   struct capstan_stat *stat_out,
+                   struct capstan_opened **opened_out)
+{
+    struct capstan_session *session = fs_enter(req);
+    int rc = capstan_lookup_opened(session, dir, name, CAPSTAN_LOOKUP_QUICK,
+                                   stat_out, opened_out);
+
+    if (rc == 0 && stat_out->is_partial && stat_out->type == CAPSTAN_FILE)
+        rc = gone(capstan_inode_stat(session, stat_out->ino, stat_out));
+    if (rc == -EIO && *opened_out != NULL)
+        rc = 0; /* its size is lost, but it can be removed */
+    if (rc != 0)
+        capstan_opened_free(opened_out);
+    return rc;
+}
+
+/* Looks a name up in `dir`, or if that was removed, in the directory that has its
+ * path now. @return -ESTALE if that path is not known. */
+static int look_up_remade(fuse_req_t req, uint64_t dir, const char *name,
+                          unsigned depth, struct capstan_stat *stat_out)
+{
+    struct capstan_session *session = fs_enter_checked(req);
+    char dir_name[KEEP_NAME_ROOM];
+    uint64_t parent;
+    int rc = capstan_lookup_at(session, dir, name, CAPSTAN_LOOKUP_QUICK, stat_out);
+
+    if (rc != -ESTALE || depth == REMADE_DEPTH_MAX ||
+        !keep_name_of(&fs_of(req)->keep, dir, &parent, dir_name))
+        return rc;
+    rc = look_up_remade(req, parent, dir_name, depth + 1, stat_out);
+    if (rc != 0)
+        return rc;
+    return stat_out->type != CAPSTAN_DIRECTORY
+               ? -ESTALE
+               : capstan_lookup_at(session, stat_out->ino, name,
+                                   CAPSTAN_LOOKUP_QUICK, stat_out);
+}
+
+/* The answer to a lookup in a removed directory. After ESTALE the kernel walks
+ * the path anew, but not for mkdir(2), mknod(2), link(2) and symlink(2). They
+ * need ENOENT here, and get their ESTALE from the request that follows. */
+static int removed_dir_error(fuse_req_t req, uint64_t dir, const char *name)
+{
+    struct capstan_stat stat;
+
+    if (look_up_remade(req, dir, name, 0, &stat) == -ENOENT)
+        return -ENOENT;
+    return keep_is_stale(&fs_of(req)->keep, fuse_req_ctx(req)->pid, dir) ? -ESTALE
+                                                                         : -ENOENT;
+}
+
+static void op_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
+{
+    struct fuse_fs *fs = fs_of(req);
+    uint64_t changes = atomic_load(&fs->changes);
+    uint64_t mark = behind_mark(fs->behind);
+    struct capstan_opened *opened = NULL;
+    struct capstan_stat stat;
+    int rc = look_up(req, dir, name, &stat, &opened);
+
+    if (rc == 0 && (rc = gone(fs_settle(req, mark, &stat))) != 0)
+        capstan_opened_free(&opened);
+    if (rc == -ESTALE)
+        rc = removed_dir_error(req, dir, name);
+    if (rc == 0 && fs->cache_sec > 0 && fs->is_shared && stat.type != CAPSTAN_FILE)
+        fs_know_dir(req, dir);
+    if (rc == 0 && dir == CAPSTAN_ROOT && stat.type == CAPSTAN_DIRECTORY)
+        fs_know_dir(req, dir); /* nobody looks the root up */
+    if (rc == 0) {
+        recent_keep(&fs->recent, fuse_req_ctx(req)->pid, changes, &stat, opened);
+        if (stat.type == CAPSTAN_DIRECTORY)
+            keep_named(&fs->keep, &stat, dir, name);
+        else
+            opens_named(fs->opens, stat.ino, dir, name);
+    }
+    fs_reply_leased(req, rc, dir, &stat,
+                    capstan_entry_lease_ns(crew_self()->session));
+}
+
+static void reply_made(fuse_req_t req, int rc, uint64_t dir,
+                       const struct capstan_stat *stat)
+{
+    fs_changed(fs_of(req));
+    fs_reply_entry(req, fs_make_result(req, dir, rc), dir, stat);
+}
+
+static void op_mkdir(fuse_req_t req, fuse_ino_t dir, const char *name,
+                     mode_t mode)
+{
+    struct capstan_stat stat;
+    int rc =
+        capstan_mkdir_at(fs_enter_change(req), dir, name, fs_mode(mode), &stat);
+
+    if (rc == 0)
+        keep_named(&fs_of(req)->keep, &stat, dir, name);
+    reply_made(req, rc, dir, &stat);
+}
+
+static void op_mknod(fuse_req_t req, fuse_ino_t dir, const char *name,
+                     mode_t mode, dev_t rdev)
+{
+    struct capstan_stat stat;
+    int rc = capstan_mknod_at(fs_enter_change(req), dir, name,
+                              attr_type_of(mode), fs_mode(mode), rdev, &stat);
+
+    reply_made(req, rc, dir, &stat);
+}
+
+static void op_symlink(fuse_req_t req, const char *text, fuse_ino_t dir,
+                       const char *name)
+{
+    struct capstan_stat stat;
+    int rc = capstan_symlink_at(fs_enter_change(req), text, dir, name, &stat);
+
+    reply_made(req, rc, dir, &stat);
+}
+
+static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t dir,
+                    const char *name)
+{
+    struct capstan_stat stat;
+    int rc;
+
+    behind_drain(fs_of(req)->behind, ino);
+    rc = capstan_link_at(fs_enter_change(req), ino, dir, name, &stat);
+    reply_made(req, rc, dir, &stat);
+}
+
+static void op_readlink(fuse_req_t req, fuse_ino_t ino)
+{
+    char text[4097];
+    size_t len = 0;
+    int rc = capstan_inode_readlink(fs_enter(req), ino, text, sizeof(text) - 1,
+                                    &len);
+
+    if (rc != 0) {
+        fs_reply(req, rc);
+        return;
+    }
+    text[len] = '\0';
+    fuse_reply_readlink(req, text);
+}
+
+static void op_unlink(fuse_req_t req, fuse_ino_t dir, const char *name)
+{
+    int rc;
+
+    opens_hold(fs_of(req)->opens, fs_enter_checked(req), dir, name);
+    rc = capstan_unlink_at(fs_enter_change(req), dir, name);
+    fs_changed(fs_of(req));
+    fs_reply(req, rc);
+}
+
+static void op_rmdir(fuse_req_t req, fuse_ino_t dir, const char *name)
+{
+    int rc = capstan_rmdir_at(fs_enter_change(req), dir, name);
+
+    if (rc == 0)
+        keep_remove(&fs_of(req)->keep, dir, name);
+    fs_directory_changed(req);
+    fs_reply(req, rc);
+}
+
+/* A rename publishes, so buffered writes go first. The kernel has just looked the
+ * name up, which drained a file. A directory may hold any of the files. */
+static void drain_if_directory(fuse_req_t req, uint64_t dir, const char *name)
+{
+    struct behind *behind = fs_of(req)->behind;
+    struct capstan_stat stat;
+
+    if (!behind_is_empty(behind) &&
+        capstan_lookup_at(fs_enter_checked(req), dir, name, CAPSTAN_LOOKUP_QUICK,
+                          &stat) == 0 &&
+        stat.type == CAPSTAN_DIRECTORY)
+        behind_drain_all(behind);
+}
+
+static void op_rename(fuse_req_t req, fuse_ino_t from_dir, const char *from,
+                      fuse_ino_t to_dir, const char *to, unsigned int flags)
+{
+    unsigned ours = 0;
+    int rc;
+
+    if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) != 0) {
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
+    if (flags & RENAME_NOREPLACE)
+        ours |= CAPSTAN_RENAME_NOREPLACE;
+    if (flags & RENAME_EXCHANGE)
+        ours |= CAPSTAN_RENAME_EXCHANGE;
+    drain_if_directory(req, from_dir, from);
+    if (flags == 0)
+        opens_hold(fs_of(req)->opens, fs_enter_checked(req), to_dir, to);
+    rc = capstan_rename_at(fs_enter_change(req), from_dir, from, to_dir, to,
+                           ours);
+    if (rc == 0 && flags == 0)
+        keep_remove(&fs_of(req)->keep, to_dir, to);
+    keep_unname(&fs_of(req)->keep, from_dir, from);
+    if (flags & RENAME_EXCHANGE)
+        keep_unname(&fs_of(req)->keep, to_dir, to);
+    fs_directory_changed(req);
+    fs_reply(req, fs_make_result(req, to_dir, rc));
+}
+
+void fs_names_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->lookup = op_lookup;
+    ops->mkdir = op_mkdir;
+    ops->mknod = op_mknod;
+    ops->symlink = op_symlink;
+    ops->link = op_link;
+    ops->readlink = op_readlink;
+    ops->unlink = op_unlink;
+    ops->rmdir = op_rmdir;
+    ops->rename = op_rename;
+}

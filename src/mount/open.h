@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Files that programs have open through this mount.
+ *
+ * An open file is read and written by whichever thread of the crew has the
+ * request, so it is opened once more, by number, in each session that meets it.
+ *
+ * The library keeps a removed file alive for the session that removes it, if
+ * that session has it open. So a name that goes is looked for among those under
+ * which open files were last seen; if it is one, the thread that is about to
+ * remove it asks which inode it stands for, and opens that first.
+ *
+ * Threads  any of the crew's.
+ * Failure  as each call says.
+ */
+#ifndef CAPSTAN_MOUNT_OPEN_H
+#define CAPSTAN_MOUNT_OPEN_H
+
+#include <stdatomic.h>
+
+#include "mount/write_behind.h"
+#include "mount/pages.h"
+
+#include <capstan/unsynced.h>
+
+struct opens;
+
+struct open_file {
+    struct open_file *prev, *next; /* of the same inode */
+    uint64_t ino;
+    unsigned flags; /* READ, WRITE of enum capstan_open_flags */
+    unsigned users; /* by opens' lock: 1 for the program, and who works on it */
+    bool is_announced; /* its opening has set OWN_XATTR_WRITING */
+    _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
+    struct pages_open pages;
+    struct behind_open behind;
+    atomic_bool is_dirty;  /* written, and not brought to the device since */
+    atomic_bool is_set_id; /* set-user-id or set-group-id, when last seen */
+    atomic_bool may_have_caps; /* it had extended attributes when opened */
+    bool is_sync;              /* opened with O_SYNC or O_DSYNC */
+    struct capstan_file *files[CREW_MAX]; /* [i] is member i's business alone */
+    _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
+    struct capstan_opened *opened;        /* for those that have none yet */
+    struct capstan_unsynced unsynced; /* by all of files: any may be synced */
+};
+
+/** @return 0 or -ENOMEM. */
+int opens_create(struct opens **opens_out);
+void opens_destroy(struct opens **opens_p);
+
+/**
+ * A program has opened a file.
+ *
+ * @param file      of the calling thread's session; taken, also on failure.
+ * @param file_out  ended with opens_end().
+ * @return 0 or -ENOMEM.
+ */
+int opens_add(struct opens *opens, struct capstan_file *file, uint64_t ino,
+              unsigned flags, struct open_file **file_out);
+
+/** The program has closed it. */
+void opens_end(struct opens *opens, struct open_file *file);
+
+/** The file in the calling thread's session. @return 0 or -ENOMEM. */
+int opens_file(struct open_file *file, struct capstan_file **file_out);
+
+/** The inodes that have been open since before a time of clock_real().
+ *  @return their numbers, to be freed; none without memory. */
+uint64_t *opens_list(struct opens *opens, uint64_t before_ns, size_t *count_out);
+
+/** The inode has got a setuid or setgid bit, which its writers must clear. */
+void opens_mark_set_id(struct opens *opens, uint64_t ino);
+
+/** An inode was seen under this name. */
+void opens_named(struct opens *opens, uint64_t ino, uint64_t dir,
+                 const char *name);
+
+/**
+ * This name is about to go: if an open file has it, the calling thread's
+ * session opens that file too.
+ *
+ * @param session  the calling thread's, which may look the name up.
+ */
+void opens_hold(struct opens *opens, struct capstan_session *session,
+                uint64_t dir, const char *name);
+
+#endif

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Decides whether the kernel may keep a file's cached pages from one opening to
+ * the next.
+ *
+ * Sealed files are read through the page cache, and with --close-to-open all
+ * files are; mapped ones always. The mount remembers the version of a file
+ * (capstan/cache.h) from before its pages were read. An opening asks for the
+ * version again, and the pages stay if it is the same. Sealed files and files
+ * without pages need no such query.
+ *
+ * Units    seconds, nanoseconds.
+ * Threads  any of the crew's; pages_spoil() and pages_drop_then() any; create and
+ *          destroy the main thread.
+ * Failure  without a version, as from servers of release 0.3, the pages go.
+ */
+#ifndef CAPSTAN_MOUNT_PAGES_H
+#define CAPSTAN_MOUNT_PAGES_H
+
+#include "mount/fs.h"
+
+#define PAGES_ATTR_SEC 1.0 /* for the kernel's own look at a sealed file */
+
+struct open_file;
+
+/* Part of an open file. */
+struct pages_open {
+    struct pages_node *node;
+    uint64_t version;   /* at this opening */
+    uint64_t spoils;    /* of the node, before that */
+    atomic_bool is_due; /* the node has not got this version yet */
+    bool is_sealed;
+    bool is_cached; /* read(2) and write(2) go through the page cache */
+    bool is_use; /* movers are to be told of this opening */
+};
+
+/** Create the table of cached files. @return NULL without memory. */
+struct pages *pages_create(void);
+void pages_destroy(struct pages **pages_p);
+
+/* The source of the attributes that an opening has. */
+enum pages_source {
+    PAGES_ASKED,     /* by its number; the kernel's may be old */
+    PAGES_LOOKED_UP, /* from the lookup that the kernel made for it */
+    PAGES_FRESH,     /* it has made or emptied the file, or answers with them */
+};
+
+/**
+ * Set direct_io and keep_cache for the answer to an opening. The file's writes
+ * have been drained.
+ *
+ * @return 0, -ENOMEM, or as capstan_file_version().
+ */
+int pages_open(fuse_req_t req, struct open_file *file,
+               const struct capstan_stat *stat, enum pages_source source,
+               struct fuse_file_info *info);
+
+/** Record the file's version for its pages, before a read is served. */
+void pages_read(fuse_req_t req, struct open_file *file,
+                const struct fuse_file_info *info);
+
+/**
+ * End what pages_open() began.
+ * @param was_open  the kernel has taken the answer to the opening.
+ */
+void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open);
+
+/**
+ * Take the attributes that an opening has just fetched; they serve only once.
+ * @return false: there are none, so ask the servers.
+ */
+bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
+                     struct capstan_stat *stat_out);
+
+/** Mark the pages as possibly wrong, so that the next opening drops them. */
+void pages_spoil(struct fuse_fs *fs, uint64_t ino);
+
+/**
+ * Drop the attributes of an open file, and its pages from an offset on, unless it
+ * is sealed; then call `then`. The kernel first writes changed pages and waits for
+ * reads, which the crew must be free to serve. So this takes a thread of its own,
+ * if there is anything to drop.
+ */
+void pages_drop_then(struct fuse_fs *fs, uint64_t ino, uint64_t offset,
+                     void (*then)(void *ctx), void *ctx);
+
+/** Wait for the end of those threads. */
+void pages_await_drops(struct pages *pages);
+
+/** True if the file has pages, and is open in a way that lets mappings write. */
+bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino);
+
+/** True if another opening reads this file through the page cache, and this one
+ *  writes past it. */
+bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file);
+
+/**
+ * The extended attributes that a file is known to lack. The kernel asks for
+ * capabilities before writes and chown(2). With --close-to-open, their absence
+ * is cached as long as attributes are.
+ */
+enum pages_lack { PAGES_LACKS_NOTHING, PAGES_LACKS_CAPS, PAGES_LACKS_XATTRS };
+
+enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino);
+void pages_set_lack(struct fuse_fs *fs, uint64_t ino, enum pages_lack lack);
+
+void fs_pages_ops(struct fuse_lowlevel_ops *ops);
+
+#endif

@@ -1,0 +1,294 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: /proc is walked once for a question; names come from the
+ * links of each process, as text.
+ *
+ * A daemon is found by its command line, whose last word is the mount point.
+ */
+#include "mount/procs.h"
+
+#include "base/mountinfo.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define PROGRAM "capstan-fuse"
+#define CONNECTIONS "/sys/fs/fuse/connections"
+
+/* A process in question. */
+struct process {
+    int dir; /* of /proc */
+    pid_t pid;
+    char space[64]; /* its mount namespace */
+};
+
+/** Visits one process. @return true to stop the walk. */
+typedef bool visit_fn(const struct process *process, void *ctx);
+
+static ssize_t read_link(int dir, const char *name, char *text, size_t room)
+{
+    ssize_t len = readlinkat(dir, name, text, room - 1);
+
+    text[len > 0 ? len : 0] = '\0';
+    return len;
+}
+
+static ssize_t read_text(int dir, const char *name, char *text, size_t room)
+{
+    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
+    ssize_t len = fd < 0 ? -1 : read(fd, text, room - 1);
+
+    if (fd >= 0)
+        close(fd);
+    text[len > 0 ? len : 0] = '\0';
+    return len;
+}
+
+static bool visit_one(int proc, const char *name, visit_fn *visit, void *ctx)
+{
+    struct process process = {.pid = (pid_t)strtol(name, NULL, 10)};
+    bool is_enough = false;
+
+    if (process.pid <= 0 || process.pid == getpid())
+        return false;
+    process.dir = openat(proc, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (process.dir < 0)
+        return false;
+    if (read_link(process.dir, "ns/mnt", process.space, sizeof(process.space)) >
+        0)
+        is_enough = visit(&process, ctx);
+    close(process.dir);
+    return is_enough;
+}
+
+static void visit_all(visit_fn *visit, void *ctx)
+{
+    DIR *proc = opendir("/proc");
+    struct dirent *entry;
+
+    while (proc != NULL && (entry = readdir(proc)) != NULL &&
+           !visit_one(dirfd(proc), entry->d_name, visit, ctx))
+        ;
+    if (proc != NULL)
+        closedir(proc);
+}
+
+static bool is_beside_us(const struct process *process)
+{
+    char own[sizeof(process->space)];
+
+    return read_link(AT_FDCWD, "/proc/self/ns/mnt", own, sizeof(own)) > 0 &&
+           strcmp(own, process->space) == 0;
+}
+
+/* Add "name (pid)" to a list, or dots when it is full. */
+static void add_name(const struct process *process, char *text)
+{
+    size_t len = strlen(text);
+    char name[64], item[96];
+
+    if (read_text(process->dir, "comm", name, sizeof(name)) <= 0)
+        return;
+    name[strcspn(name, "\n")] = '\0';
+    snprintf(item, sizeof(item), "%s%s (%d)", len > 0 ? ", " : "", name,
+             (int)process->pid);
+    if (len + strlen(item) + sizeof(", ...") <= PROCS_TEXT_MAX)
+        memcpy(text + len, item, strlen(item) + 1);
+    else if (len < 4 || strcmp(text + len - 3, "...") != 0)
+        memcpy(text + len, ", ...", sizeof(", ..."));
+}
+
+/*
+ * Daemons.
+ */
+
+struct serving {
+    const char *point;
+    struct pollfd *fds;
+    unsigned count;
+};
+
+static bool see_serving(const struct process *process, void *ctx)
+{
+    struct serving *serving = ctx;
+    char text[2 * PATH_MAX];
+    const char *last;
+    ssize_t len;
+    int fd;
+
+    if (read_text(process->dir, "comm", text, sizeof(text)) <= 0 ||
+        strcmp(text, PROGRAM "\n") != 0 || !is_beside_us(process))
+        return false;
+    len = read_text(process->dir, "cmdline", text, sizeof(text));
+    last = len > 0 ? memrchr(text, '\0', (size_t)len - 1) : NULL;
+    if (last == NULL || strcmp(last + 1, serving->point) != 0)
+        return false;
+    fd = (int)syscall(SYS_pidfd_open, process->pid, 0);
+    if (fd >= 0)
+        serving->fds[serving->count++] =
+            (struct pollfd){.fd = fd, .events = POLLIN};
+    return serving->count == PROCS_DAEMONS_MAX;
+}
+
+unsigned procs_serving(const char *point, struct pollfd *fds)
+{
+    struct serving serving = {.point = point, .fds = fds};
+
+    visit_all(see_serving, &serving);
+    return serving.count;
+}
+
+/*
+ * Users.
+ */
+
+struct using
+{
+    const char *point;
+    char *text;
+};
+
+static bool is_link_below(int dir, const char *name, const char *point)
+{
+    char text[PATH_MAX];
+
+    return read_link(dir, name, text, sizeof(text)) > 0 &&
+           mountinfo_is_below(text, point);
+}
+
+static bool has_open(const struct process *process, const char *point)
+{
+    int fd = openat(process->dir, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    struct dirent *entry;
+    bool is_one = false;
+
+    if (dir == NULL)
+        return false;
+    while (!is_one && (entry = readdir(dir)) != NULL)
+        is_one = is_link_below(dirfd(dir), entry->d_name, point);
+    closedir(dir);
+    return is_one;
+}
+
+/* True if a process maps a file of the mount; that outlives its descriptor. */
+static bool has_mapped(const struct process *process, const char *point)
+{
+    int fd = openat(process->dir, "maps", O_RDONLY | O_CLOEXEC);
+    FILE *maps = fd >= 0 ? fdopen(fd, "r") : NULL;
+    bool is_one = false;
+    char *line = NULL;
+    size_t room = 0;
+
+    while (maps != NULL && !is_one && getline(&line, &room, maps) > 0) {
+        const char *name = strchr(line, '/');
+
+        line[strcspn(line, "\n")] = '\0';
+        is_one = name != NULL && mountinfo_is_below(name, point);
+    }
+    free(line);
+    if (maps != NULL)
+        fclose(maps);
+    return is_one;
+}
+
+static bool see_using(const struct process *process, void *ctx)
+{
+    struct using *using = ctx;
+
+    if (is_beside_us(process) &&
+        (is_link_below(process->dir, "cwd", using->point) ||
+         is_link_below(process->dir, "root", using->point) ||
+         has_open(process, using->point) || has_mapped(process, using->point)))
+        add_name(process, using->text);
+    return false;
+}
+
+void procs_using(const char *point, char *text)
+{
+    struct using using = {point, text};
+
+    text[0] = '\0';
+    visit_all(see_using, &using);
+}
+
+/*
+ * Copies.
+ */
+
+struct mounting {
+    const char *device;
+    char *text;
+    char space[64]; /* seen last, for most processes share one */
+};
+
+/*
+ * Find where a device is mounted for a process.
+ * @param dir    the process's directory in /proc.
+ * @param point  PATH_MAX bytes.
+ */
+static bool find_point(int dir, const char *device, char *point)
+{
+    struct mountinfo *mount = malloc(sizeof(*mount));
+    int fd = openat(dir, "mountinfo", O_RDONLY | O_CLOEXEC);
+    FILE *table = fd >= 0 ? fdopen(fd, "r") : NULL;
+    bool is_one = false;
+    char *line = NULL;
+    size_t room = 0;
+
+    while (mount != NULL && table != NULL && !is_one &&
+           getline(&line, &room, table) > 0)
+        is_one =
+            mountinfo_parse(line, mount) && strcmp(mount->device, device) == 0;
+    if (is_one)
+        memcpy(point, mount->point, PATH_MAX);
+    free(line);
+    if (table != NULL)
+        fclose(table);
+    free(mount);
+    return is_one;
+}
+
+static bool see_mounting(const struct process *process, void *ctx)
+{
+    struct mounting *mounting = ctx;
+    char point[PATH_MAX];
+
+    if (strcmp(mounting->space, process->space) == 0)
+        return false;
+    memcpy(mounting->space, process->space, sizeof(mounting->space));
+    if (!find_point(process->dir, mounting->device, point))
+        return false;
+    add_name(process, mounting->text);
+    return true;
+}
+
+bool procs_mounting(const char *device, char *text)
+{
+    struct mounting mounting = {.device = device, .text = text};
+    const char *minor = strchr(device, ':');
+    int self = open("/proc/self", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    char point[PATH_MAX], path[64];
+
+    text[0] = '\0';
+    if (self >= 0 && find_point(self, device, point))
+        snprintf(text, PROCS_TEXT_MAX, "%.200s", point);
+    else
+        visit_all(see_mounting, &mounting);
+    if (self >= 0)
+        close(self);
+    if (*text != '\0')
+        return true;
+    snprintf(path, sizeof(path), CONNECTIONS "/%.16s",
+             minor != NULL ? minor + 1 : "");
+    if (minor == NULL || access(path, F_OK) != 0)
+        return false;
+    snprintf(text, PROCS_TEXT_MAX, "another user's process");
+    return true;
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Finds the processes around a mount in /proc: those that serve it, those that
+ * use it, and those that have a copy of it in their own mount namespace, as
+ * containers do.
+ *
+ * No file of the mount is looked at, for its daemon may not answer.
+ *
+ * Threads  one.
+ * Failure  misses processes that we may not inspect, such as other users'.
+ */
+#ifndef CAPSTAN_MOUNT_PROCS_H
+#define CAPSTAN_MOUNT_PROCS_H
+
+#include <poll.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#define PROCS_DAEMONS_MAX                                                      \
+    8 /* of one mount point: there is one, but for copies */
+#define PROCS_TEXT_MAX 256
+
+/**
+ * Find the daemons that were started for a mount point.
+ * @param fds  room for PROCS_DAEMONS_MAX descriptors; each becomes readable
+ *             when its daemon exits.
+ * @return how many.
+ */
+unsigned procs_serving(const char *point, struct pollfd *fds);
+
+/** List the processes with open files, a working directory or a program on a mount.
+ *  @param text  PROCS_TEXT_MAX bytes: "vim (1234), bash (1250)", "" for nobody.
+ */
+void procs_using(const char *point, char *text);
+
+/**
+ * True if a file system is mounted, here or for another process.
+ * @param device  as in /proc/self/mountinfo: "0:50".
+ * @param text    PROCS_TEXT_MAX bytes: where, or for which process.
+ */
+bool procs_mounting(const char *device, char *text);
+
+#endif

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Reads on a mount.
+ *
+ * A thread of the crew serves a lone read, or a large one, over its own
+ * session. Small reads that come while another is under way go to the read
+ * queue (read_queue.h), and so do reads of absent files, which may wait for
+ * minutes.
+ *
+ * Units    bytes.
+ * Threads  fs_read() any of the crew's; the rest the main thread.
+ * Failure  an errno for the program.
+ */
+#ifndef CAPSTAN_MOUNT_READ_H
+#define CAPSTAN_MOUNT_READ_H
+
+#include "mount/fs.h"
+
+struct open_file;
+
+/**
+ * Create the state for reads; the queue starts on first use.
+ * @param options  borrowed.
+ * @return NULL without memory.
+ */
+struct reads *reads_create(const struct capstan_options *options);
+
+/** Stop the queue and free, after the crew has ended. NULL is allowed. */
+void reads_destroy(struct reads **reads_p);
+
+/** Read, and answer the request, now or later. */
+void fs_read(fuse_req_t req, struct open_file *file, uint64_t offset,
+             size_t size);
+
+#endif

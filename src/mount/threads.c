@@ -1,0 +1,464 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The crew. Its *readers* wait for a request, or serve one that asks no server.
+ * Mostly there is one, so a lone program meets the same thread and session each
+ * time, and wakes no other. Programs ask again sooner than a thread wakes up: the
+ * reader looks for the next request a while before it sleeps, if that has paid of
+ * late (base/spin.h).
+ *
+ * Other threads rest on an epoll descriptor. The device is part of that only while
+ * there is no reader: a request that comes then wakes one of them.
+ *
+ * A session renews what it holds (client/files/orphans.h), and closes what was left for
+ * it, when it is used, and one of a mount at rest is not: so the main thread
+ * wakes the threads that wait: soon those with files to close, now and then all.
+ *
+ * The end: the mount goes, the kernel answers ENODEV to every read of the
+ * device, an event wakes those that rest, each thread leaves its loop and
+ * closes its session.
+ */
+#define FUSE_USE_VERSION 312
+#include "mount/threads.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/spin.h"
+
+#include <errno.h>
+#include <fuse3/fuse_lowlevel.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <capstan/file.h>
+#include <capstan/mount.h>
+
+#define READERS_MAX 2u /* a second one only while requests queue */
+#define SPIN_NS 50000u /* for a request, before one of them sleeps */
+#define WAKE_SEC 2
+#define WAKE_ALL_EVERY 150u /* times: well within a lease */
+#define WAKE_SIGNAL SIGALRM
+
+struct member {
+    struct crew_member face; /* first: crew_self() points to it */
+    pthread_t thread;
+    struct spin spin;
+    bool is_reader;
+    atomic_bool is_waiting; /* for a request, or at rest */
+    struct fuse_buf buf;
+    pthread_mutex_t lock; /* guards the two below */
+    struct capstan_file **left;
+    size_t nleft;
+};
+
+struct crew {
+    struct fuse_session *fuse;
+    const struct capstan_options *options;
+    uint64_t holder; /* of all sessions' leases on entries */
+    unsigned lease_ms;
+    int epoll;
+    int ended;              /* an eventfd in it, readable at the end */
+    atomic_bool is_failing; /* a session could not be opened */
+    pthread_mutex_t lock;   /* guards the rest, and the start of a thread */
+    bool is_armed;          /* the device is in epoll */
+    bool is_ended;
+    unsigned readers;
+    unsigned resting; /* or still starting */
+    unsigned count;
+    struct member members[CREW_MAX];
+};
+
+static __thread struct crew_member *self;
+
+struct crew_member *crew_self(void)
+{
+    return self;
+}
+
+void crew_close_later(struct crew *crew, unsigned index,
+                      struct capstan_file *file)
+{
+    struct member *member = &crew->members[index];
+    struct capstan_file **left;
+
+    pthread_mutex_lock(&member->lock);
+    left = mem_grow(member->left, member->nleft + 1, sizeof(*left));
+    if (left != NULL) {
+        member->left = left;
+        left[member->nleft++] = file;
+    } /* else it stays open until the session ends */
+    pthread_mutex_unlock(&member->lock);
+}
+
+static void close_left(struct member *member)
+{
+    struct capstan_file **left;
+    size_t nleft;
+
+    pthread_mutex_lock(&member->lock);
+    left = member->left;
+    nleft = member->nleft;
+    member->left = NULL;
+    member->nleft = 0;
+    pthread_mutex_unlock(&member->lock);
+    for (size_t i = 0; i < nleft; i++)
+        capstan_file_close(&left[i]);
+    free(left);
+}
+
+static void be_woken(struct member *member)
+{
+    close_left(member);
+    capstan_session_progress(member->face.session);
+}
+
+static bool has_request(const struct crew *crew)
+{
+    struct pollfd fd = {.fd = fuse_session_fd(crew->fuse), .events = POLLIN};
+
+    return poll(&fd, 1, 0) != 0;
+}
+
+/* Locked. The device wakes an epoll descriptor whatever events that asks for, so
+ * it has to be taken out. If it cannot be put in, requests wait for a thread that
+ * is at work. */
+static void arm(struct crew *crew, bool is_armed)
+{
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT};
+
+    if (crew->is_armed != is_armed &&
+        epoll_ctl(crew->epoll, is_armed ? EPOLL_CTL_ADD : EPOLL_CTL_DEL,
+                  fuse_session_fd(crew->fuse), &event) == 0)
+        crew->is_armed = is_armed;
+}
+
+/* Locked, but not while it waits. */
+static void rest(struct member *member)
+{
+    struct crew *crew = member->face.crew;
+    struct epoll_event event;
+    int rc;
+
+    crew->resting++;
+    pthread_mutex_unlock(&crew->lock);
+    member->is_waiting = true;
+    rc = epoll_wait(crew->epoll, &event, 1, -1);
+    member->is_waiting = false;
+    if (rc < 0)
+        be_woken(member);
+    pthread_mutex_lock(&crew->lock);
+    crew->resting--;
+}
+
+static void become_reader(struct member *member)
+{
+    struct crew *crew = member->face.crew;
+
+    pthread_mutex_lock(&crew->lock);
+    crew->readers -= member->is_reader;
+    while (crew->readers > 0 && !crew->is_ended &&
+           (crew->readers >= READERS_MAX || !has_request(crew)))
+        rest(member);
+    crew->readers++;
+    member->is_reader = true;
+    arm(crew, false);
+    pthread_mutex_unlock(&crew->lock);
+}
+
+/* @return true: there is a request. */
+static bool spin_for_request(const struct crew *crew)
+{
+    uint64_t until_ns = clock_now(clock_real()) + SPIN_NS;
+
+    do {
+        if (has_request(crew))
+            return true;
+        sched_yield();
+    } while (clock_now(clock_real()) < until_ns);
+    return false;
+}
+
+static void start_next(struct crew *crew);
+
+/* Those that mostly ask no server, and say crew_busy() before they do. (A
+ * RELEASE may wait a second for one that is dead: client/files/orphans.h.) */
+static bool is_short(const struct fuse_buf *buf)
+{
+    struct fuse_in_header header;
+
+    if (buf->size < sizeof(header))
+        return false;
+    memcpy(&header, buf->mem, sizeof(header));
+    return header.opcode == FUSE_OPEN || header.opcode == FUSE_FLUSH ||
+           header.opcode == FUSE_RELEASE || header.opcode == FUSE_GETATTR ||
+           header.opcode == FUSE_FORGET || header.opcode == FUSE_BATCH_FORGET ||
+           header.opcode == FUSE_IOCTL || header.opcode == FUSE_RELEASEDIR ||
+           header.opcode == FUSE_GETXATTR || header.opcode == FUSE_READ;
+}
+
+void crew_busy(void)
+{
+    struct member *member = (struct member *)self;
+    struct crew *crew = self->crew;
+    bool needs_thread;
+
+    if (!member->is_reader)
+        return;
+    member->is_reader = false;
+    pthread_mutex_lock(&crew->lock);
+    arm(crew, --crew->readers == 0);
+    needs_thread = crew->readers == 0 && crew->resting == 0;
+    pthread_mutex_unlock(&crew->lock);
+    if (needs_thread)
+        start_next(crew);
+}
+
+static void serve(struct member *member)
+{
+    struct crew *crew = member->face.crew;
+    int rc;
+
+    while (!fuse_session_exited(crew->fuse)) {
+        become_reader(member);
+        if (spin_begin(&member->spin))
+            spin_end(&member->spin, spin_for_request(crew));
+        member->is_waiting = true;
+        rc = fuse_session_receive_buf(crew->fuse, &member->buf);
+        member->is_waiting = false;
+        if (rc == -EINTR)
+            be_woken(member);
+        if (rc == -EINTR || rc == -EAGAIN)
+            continue;
+        if (rc <= 0)
+            break;
+        if (!is_short(&member->buf))
+            crew_busy();
+        close_left(member);
+        fuse_session_process_buf(crew->fuse, &member->buf);
+    }
+    pthread_mutex_lock(&crew->lock);
+    crew->is_ended = true;
+    pthread_mutex_unlock(&crew->lock);
+    eventfd_write(crew->ended, 1);
+}
+
+/* The first member's session is opened before its thread starts, so that the
+ * mount can be refused. */
+static int open_session(struct member *member)
+{
+    struct crew_member *face = &member->face;
+    int rc;
+
+    if (face->session != NULL)
+        return 0;
+    face->buffer = mem_pages(CREW_IO_MAX);
+    if (face->buffer == NULL)
+        return -ENOMEM;
+    rc = capstan_session_open(face->crew->options, &face->session);
+    if (rc != 0) {
+        free(face->buffer);
+        face->buffer = NULL;
+    } else {
+        capstan_session_lease_entries(face->session, face->crew->holder,
+                                      face->crew->lease_ms);
+    }
+    return rc;
+}
+
+static void *run(void *ctx)
+{
+    struct member *member = ctx;
+    struct crew *crew = member->face.crew;
+    int rc;
+
+    self = &member->face;
+    rc = open_session(member);
+    pthread_mutex_lock(&crew->lock);
+    crew->resting--;
+    pthread_mutex_unlock(&crew->lock);
+    if (rc == 0) {
+        serve(member);
+        close_left(member);
+        capstan_session_close(&member->face.session);
+    } else if (!atomic_exchange(&crew->is_failing, true)) {
+        log_error("one more session: %s", capstan_open_error());
+    }
+    free(member->face.buffer);
+    free(member->buf.mem);
+    return NULL;
+}
+
+/* Start the next member, if there is one. It may itself start the one after it
+ * before pthread_create() has returned here. */
+static int start_member(struct crew *crew)
+{
+    struct member *member;
+    int rc = 0;
+
+    pthread_mutex_lock(&crew->lock);
+    if (crew->count < CREW_MAX) {
+        member = &crew->members[crew->count];
+        rc = -pthread_create(&member->thread, NULL, run, member);
+        crew->count += rc == 0;
+        crew->resting += rc == 0;
+    }
+    pthread_mutex_unlock(&crew->lock);
+    return rc;
+}
+
+static void member_init(struct crew *crew, unsigned index)
+{
+    struct member *member = &crew->members[index];
+
+    member->face.crew = crew;
+    member->face.index = index;
+    pthread_mutex_init(&member->lock, NULL);
+}
+
+static void start_next(struct crew *crew)
+{
+    int rc;
+
+    if (atomic_load(&crew->is_failing))
+        return;
+    rc = start_member(crew);
+    if (rc != 0 && !atomic_exchange(&crew->is_failing, true))
+        log_error("one more thread: %s", strerror(-rc));
+}
+
+static void on_wake(int number)
+{
+}
+
+/* The signal only ends the wait. One that comes too late for that is lost, and
+ * there will be another. */
+static int catch_wake(void)
+{
+    struct sigaction action = {.sa_handler = on_wake};
+
+    sigemptyset(&action.sa_mask);
+    return sigaction(WAKE_SIGNAL, &action, NULL) == 0 ? 0 : -errno;
+}
+
+static bool has_left(struct member *member)
+{
+    bool has;
+
+    pthread_mutex_lock(&member->lock);
+    has = member->nleft > 0;
+    pthread_mutex_unlock(&member->lock);
+    return has;
+}
+
+/* @param first  those before it have ended. */
+static void wake(struct crew *crew, unsigned first, bool is_all)
+{
+    pthread_mutex_lock(&crew->lock);
+    for (unsigned i = first; i < crew->count; i++)
+        if (crew->members[i].is_waiting && (is_all || has_left(&crew->members[i])))
+            pthread_kill(crew->members[i].thread, WAKE_SIGNAL);
+    pthread_mutex_unlock(&crew->lock);
+}
+
+static void join(struct crew *crew, unsigned index)
+{
+    struct timespec until;
+    unsigned times = 0;
+
+    do {
+        wake(crew, index, times++ % WAKE_ALL_EVERY == 0);
+        clock_gettime(CLOCK_REALTIME, &until);
+        until.tv_sec += WAKE_SEC;
+    } while (pthread_timedjoin_np(crew->members[index].thread, NULL, &until) ==
+             ETIMEDOUT);
+}
+
+static int open_epoll(struct crew *crew)
+{
+    struct epoll_event event = {.events = EPOLLIN};
+
+    crew->epoll = epoll_create1(EPOLL_CLOEXEC);
+    crew->ended = eventfd(0, EFD_CLOEXEC);
+    return crew->epoll >= 0 && crew->ended >= 0 &&
+                   epoll_ctl(crew->epoll, EPOLL_CTL_ADD, crew->ended, &event) == 0
+               ? 0
+               : -errno;
+}
+
+static void crew_free(struct crew *crew)
+{
+    if (crew->epoll >= 0)
+        close(crew->epoll);
+    if (crew->ended >= 0)
+        close(crew->ended);
+    free(crew);
+}
+
+int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
+               unsigned lease_ms, struct crew **crew_out)
+{
+    struct crew *crew = mem_calloc(1, sizeof(*crew));
+    int rc = -ENOMEM;
+
+    if (crew == NULL)
+        return rc;
+    crew->fuse = fuse;
+    crew->options = options;
+    crew->lease_ms = lease_ms;
+    pthread_mutex_init(&crew->lock, NULL);
+    for (unsigned i = 0; i < CREW_MAX; i++)
+        member_init(crew, i);
+    rc = getentropy(&crew->holder, sizeof(crew->holder)) == 0 ? open_epoll(crew)
+                                                              : -errno;
+    if (rc == 0)
+        rc = catch_wake();
+    if (rc != 0)
+        goto err_session;
+    rc = open_session(&crew->members[0]);
+    if (rc != 0)
+        goto err_session;
+    rc = start_member(crew);
+    if (rc != 0)
+        goto err_thread;
+    *crew_out = crew;
+    return 0;
+
+err_thread:
+    capstan_session_close(&crew->members[0].face.session);
+    free(crew->members[0].face.buffer);
+err_session:
+    crew_free(crew);
+    return rc;
+}
+
+void crew_wait(struct crew **crew_p)
+{
+    struct crew *crew = *crew_p;
+
+    *crew_p = NULL;
+    /* count can still grow while we wait for the ones before */
+    for (unsigned i = 0; i < CREW_MAX; i++) {
+        bool is_there;
+
+        pthread_mutex_lock(&crew->lock);
+        is_there = i < crew->count;
+        pthread_mutex_unlock(&crew->lock);
+        if (is_there)
+            join(crew, i);
+    }
+    for (unsigned i = 0; i < CREW_MAX; i++) {
+        pthread_mutex_destroy(&crew->members[i].lock);
+        free(crew->members[i].left);
+    }
+    pthread_mutex_destroy(&crew->lock);
+    crew_free(crew);
+}

@@ -1,0 +1,644 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A file has at most one buffer that fills, and a queue of those that are being
+ * sent, oldest first. The thread that moves a buffer to the queue owns it from
+ * then on, and waits only for older ones: so threads never wait in a circle.
+ *
+ * Buffers end at multiples of their size, where stripes end too.
+ *
+ * Possible failure modes are: a write fails (see the header); all buffers are in
+ * use (writes then wait for their servers); the timer's thread gets no session
+ * (it tries again, and close and fsync do not depend on it).
+ */
+#include "mount/write_behind.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/rng.h"
+#include "mount/open.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <string.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+#include <utlist.h>
+
+#define BUFFER_SIZE CREW_IO_MAX
+#define BUFFERS_MAX 128u
+#define SPARES_MAX 8u     /* buffers that are kept for the next writes */
+#define SENDERS_MAX 6u    /* threads that send after they have answered */
+#define PER_WRITE 2u      /* buffers that one write can touch */
+#define DELAY_NS (NS_PER_SEC / 10)
+#define RETRY_NS (5 * NS_PER_SEC) /* for the timer's session */
+#define SLOTS 1024u
+
+struct buffer {
+    struct buffer *next;
+    struct open_file *writer; /* which is drained before it is closed */
+    struct capstan_cred cred; /* for quotas */
+    uint64_t number;          /* its place in the queue */
+    uint64_t offset;
+    size_t length;
+    char *data;
+};
+
+struct behind_file {
+    uint64_t ino; /* key */
+    UT_hash_handle hh;
+    unsigned users;  /* by the table's lock: openings and drains */
+    uint64_t due_ns; /* likewise: when the timer looks at it; 0: never */
+    pthread_mutex_t lock; /* guards the rest; taken before the table's */
+    pthread_cond_t sent;
+    struct buffer *filling;
+    struct buffer *queue;
+    uint64_t queued; /* buffers so far */
+    uint64_t failures;
+    int error; /* of the last one */
+};
+
+struct behind {
+    struct fuse_fs *fs;
+    const struct capstan_options *options;
+    pthread_t timer;
+    struct capstan_session *session; /* the timer's */
+    atomic_uint senders;
+    atomic_uint_fast64_t ended; /* buffers so far */
+    struct slot {               /* files by a hash: looked at without a lock */
+        atomic_uint buffers;
+        atomic_uint_fast64_t ended; /* the count above, after its last one */
+    } slots[SLOTS];
+    pthread_mutex_t lock; /* guards the rest */
+    pthread_cond_t due;
+    struct behind_file *files;
+    struct buffer *spares;
+    unsigned nspares, nbuffers;
+    bool is_idle; /* the timer waits for no time */
+    bool is_ending;
+};
+
+static uint64_t now(void)
+{
+    return clock_now(clock_real());
+}
+
+static struct slot *slot_of(struct behind *behind, uint64_t ino)
+{
+    return &behind->slots[rng_mix(ino) % SLOTS];
+}
+
+/*
+ * Buffers and files.
+ */
+
+static void buffer_free(struct buffer *buffer)
+{
+    if (buffer != NULL)
+        free(buffer->data);
+    free(buffer);
+}
+
+static struct buffer *buffer_get(struct behind *behind)
+{
+    struct buffer *buffer;
+
+    pthread_mutex_lock(&behind->lock);
+    buffer = behind->spares;
+    if (buffer != NULL) {
+        behind->spares = buffer->next;
+        behind->nspares--;
+    } else if (behind->nbuffers < BUFFERS_MAX &&
+               (buffer = mem_calloc(1, sizeof(*buffer))) != NULL) {
+        buffer->data = mem_calloc(1, BUFFER_SIZE);
+        if (buffer->data != NULL) {
+            behind->nbuffers++;
+        } else {
+            free(buffer);
+            buffer = NULL;
+        }
+    }
+    pthread_mutex_unlock(&behind->lock);
+    return buffer;
+}
+
+static void buffer_put(struct behind *behind, struct buffer *buffer)
+{
+    if (buffer == NULL)
+        return;
+    pthread_mutex_lock(&behind->lock);
+    if (behind->nspares < SPARES_MAX) {
+        LL_PREPEND(behind->spares, buffer);
+        behind->nspares++;
+        buffer = NULL;
+    } else {
+        behind->nbuffers--;
+    }
+    pthread_mutex_unlock(&behind->lock);
+    buffer_free(buffer);
+}
+
+static struct behind_file *file_add(struct behind *behind, uint64_t ino)
+{
+    struct behind_file *file = mem_calloc(1, sizeof(*file));
+
+    if (file == NULL)
+        return NULL;
+    *file = (struct behind_file){.ino = ino,
+                                 .lock = PTHREAD_MUTEX_INITIALIZER,
+                                 .sent = PTHREAD_COND_INITIALIZER};
+    HASH_ADD(hh, behind->files, ino, sizeof(file->ino), file);
+    if (file->hh.tbl != NULL)
+        return file;
+    free(file);
+    return NULL;
+}
+
+static struct behind_file *file_get(struct behind *behind, uint64_t ino,
+                                    bool may_add)
+{
+    struct behind_file *file;
+
+    pthread_mutex_lock(&behind->lock);
+    HASH_FIND(hh, behind->files, &ino, sizeof(ino), file);
+    if (file == NULL && may_add)
+        file = file_add(behind, ino);
+    if (file != NULL)
+        file->users++;
+    pthread_mutex_unlock(&behind->lock);
+    return file;
+}
+
+static void file_put(struct behind *behind, struct behind_file *file)
+{
+    pthread_mutex_lock(&behind->lock);
+    if (--file->users == 0) {
+        HASH_DEL(behind->files, file);
+        free(file);
+    }
+    pthread_mutex_unlock(&behind->lock);
+}
+
+/*
+ * Sending.
+ */
+
+/*
+ * Move the filling buffer to the queue, with the file's lock held.
+ * @return the buffer, which the caller must send, or NULL.
+ */
+static struct buffer *take(struct behind_file *file)
+{
+    struct buffer *buffer = file->filling;
+
+    if (buffer == NULL)
+        return NULL;
+    file->filling = NULL;
+    buffer->number = ++file->queued;
+    LL_APPEND(file->queue, buffer);
+    return buffer;
+}
+
+static bool overlaps_older(const struct behind_file *file,
+                           const struct buffer *buffer)
+{
+    for (const struct buffer *old = file->queue; old != buffer; old = old->next)
+        if (old->offset < buffer->offset + buffer->length &&
+            buffer->offset < old->offset + old->length)
+            return true;
+    return false;
+}
+
+/*
+ * Write a buffer to the servers. The timer's thread opens the file for this
+ * write alone.
+ */
+static int write_out(struct capstan_session *session,
+                     const struct buffer *buffer)
+{
+    struct open_file *writer = buffer->writer;
+    bool is_crew = crew_self() != NULL;
+    struct capstan_file *file = NULL;
+    size_t done;
+    int rc;
+
+    capstan_session_set_cred(session, &buffer->cred);
+    rc = is_crew ? opens_file(writer, &file)
+                 : capstan_opened_open(session, writer->opened,
+                                       writer->flags | CAPSTAN_OPEN_NOSYNC,
+                                       &file);
+    if (rc == 0 && !is_crew)
+        capstan_file_share(file, &writer->unsynced);
+    if (rc == 0)
+        rc = capstan_file_write(file, buffer->offset, buffer->data,
+                                buffer->length, &done);
+    if (rc != 0)
+        log_error("inode %#llx: %zu bytes at %llu were not written: %s",
+                  (unsigned long long)writer->ino, buffer->length,
+                  (unsigned long long)buffer->offset,
+                  capstan_session_error(session));
+    if (!is_crew)
+        capstan_file_close(&file);
+    return rc;
+}
+
+/*
+ * Send a queued buffer after older overlapping ones, and release it. The caller
+ * holds a reference to the file.
+ */
+static void send_buffer(struct behind *behind, struct capstan_session *session,
+                        struct behind_file *file, struct buffer *buffer)
+{
+    struct slot *slot = slot_of(behind, file->ino);
+    int rc;
+
+    pthread_mutex_lock(&file->lock);
+    while (overlaps_older(file, buffer))
+        pthread_cond_wait(&file->sent, &file->lock);
+    pthread_mutex_unlock(&file->lock);
+    rc = write_out(session, buffer);
+    if (rc != 0)
+        pages_spoil(behind->fs, file->ino);
+    pthread_mutex_lock(&file->lock);
+    if (rc != 0) {
+        file->error = rc;
+        file->failures++;
+    }
+    LL_DELETE(file->queue, buffer);
+    pthread_mutex_lock(&behind->lock);
+    slot->ended = ++behind->ended;
+    pthread_mutex_unlock(&behind->lock);
+    slot->buffers--;
+    pthread_cond_broadcast(&file->sent);
+    pthread_mutex_unlock(&file->lock);
+    buffer_put(behind, buffer);
+}
+
+/*
+ * Send the filling buffer, if any. @return the newest queued buffer's number.
+ */
+static uint64_t send_filling(struct behind *behind,
+                             struct capstan_session *session,
+                             struct behind_file *file)
+{
+    struct buffer *buffer;
+    uint64_t newest;
+
+    pthread_mutex_lock(&file->lock);
+    buffer = take(file);
+    newest = file->queued;
+    pthread_mutex_unlock(&file->lock);
+    if (buffer != NULL)
+        send_buffer(behind, session, file, buffer);
+    return newest;
+}
+
+void behind_drain(struct behind *behind, uint64_t ino)
+{
+    struct behind_file *file;
+    uint64_t newest;
+
+    if (behind == NULL || slot_of(behind, ino)->buffers == 0)
+        return;
+    file = file_get(behind, ino, false);
+    if (file == NULL)
+        return;
+    crew_busy();
+    newest = send_filling(behind, crew_self()->session, file);
+    pthread_mutex_lock(&file->lock);
+    while (file->queue != NULL && file->queue->number <= newest)
+        pthread_cond_wait(&file->sent, &file->lock);
+    pthread_mutex_unlock(&file->lock);
+    file_put(behind, file);
+}
+
+/*
+ * Return the file after `file`, or the first, with a reference for the caller.
+ */
+static struct behind_file *file_next(struct behind *behind,
+                                     const struct behind_file *file)
+{
+    struct behind_file *next;
+
+    pthread_mutex_lock(&behind->lock);
+    next = file != NULL ? file->hh.next : behind->files;
+    if (next != NULL)
+        next->users++;
+    pthread_mutex_unlock(&behind->lock);
+    return next;
+}
+
+void behind_drain_all(struct behind *behind)
+{
+    struct behind_file *file = behind != NULL ? file_next(behind, NULL) : NULL;
+
+    while (file != NULL) {
+        struct behind_file *next = file_next(behind, file);
+
+        behind_drain(behind, file->ino);
+        file_put(behind, file);
+        file = next;
+    }
+}
+
+bool behind_is_empty(struct behind *behind)
+{
+    bool is_empty;
+
+    if (behind == NULL)
+        return true;
+    pthread_mutex_lock(&behind->lock);
+    is_empty = behind->nbuffers == behind->nspares;
+    pthread_mutex_unlock(&behind->lock);
+    return is_empty;
+}
+
+uint64_t behind_mark(struct behind *behind)
+{
+    return behind != NULL ? behind->ended : 0;
+}
+
+bool behind_is_newer(struct behind *behind, uint64_t ino, uint64_t mark)
+{
+    return behind != NULL && (slot_of(behind, ino)->buffers > 0 ||
+                              slot_of(behind, ino)->ended > mark);
+}
+
+/*
+ * Filling.
+ */
+
+struct write {
+    struct open_file *writer;
+    struct capstan_cred cred;
+    const char *data;
+    size_t size;
+    uint64_t offset;
+    struct buffer *spares[PER_WRITE];
+    struct buffer *full[PER_WRITE + 1]; /* to be sent, in this order */
+    unsigned nfull;
+};
+
+static bool continues(const struct buffer *buffer, const struct write *write)
+{
+    return buffer->writer == write->writer &&
+           buffer->cred.uid == write->cred.uid &&
+           buffer->offset + buffer->length == write->offset;
+}
+
+static void start_buffer(struct behind *behind, struct behind_file *file,
+                         struct write *write)
+{
+    struct buffer **spare = &write->spares[write->spares[0] == NULL];
+
+    **spare = (struct buffer){.writer = write->writer,
+                              .cred = write->cred,
+                              .offset = write->offset,
+                              .data = (*spare)->data};
+    file->filling = *spare;
+    *spare = NULL;
+    slot_of(behind, file->ino)->buffers++;
+    pthread_mutex_lock(&behind->lock);
+    file->due_ns = now() + DELAY_NS;
+    if (behind->is_idle)
+        pthread_cond_signal(&behind->due);
+    pthread_mutex_unlock(&behind->lock);
+}
+
+/* Copy a write into buffers, and collect the full ones. The file is locked. */
+static void copy_in(struct behind *behind, struct behind_file *file,
+                    struct write *write)
+{
+    if (file->filling != NULL && !continues(file->filling, write))
+        write->full[write->nfull++] = take(file);
+    while (write->size > 0) {
+        size_t room = BUFFER_SIZE - write->offset % BUFFER_SIZE;
+        size_t part = write->size < room ? write->size : room;
+
+        if (file->filling == NULL)
+            start_buffer(behind, file, write);
+        memcpy(file->filling->data + file->filling->length, write->data, part);
+        file->filling->length += part;
+        write->data += part;
+        write->offset += part;
+        write->size -= part;
+        if (part == room)
+            write->full[write->nfull++] = take(file);
+    }
+}
+
+/*
+ * Answer a write, and send its full buffers. With too many senders the answer
+ * comes last, so that the writer waits and leaves threads to others.
+ */
+static void answer_and_send(fuse_req_t req, struct behind_file *file,
+                            const struct write *write, size_t size)
+{
+    struct behind *behind = fs_of(req)->behind;
+    bool is_early = behind->senders++ < SENDERS_MAX;
+
+    file_get(behind, file->ino, false); /* the writer may close it */
+    if (is_early)
+        fuse_reply_write(req, size);
+    for (unsigned i = 0; i < write->nfull; i++)
+        send_buffer(behind, crew_self()->session, file, write->full[i]);
+    behind->senders--;
+    file_put(behind, file);
+    if (!is_early)
+        fuse_reply_write(req, size);
+}
+
+bool behind_write(fuse_req_t req, struct open_file *writer, const char *data,
+                  size_t size, uint64_t offset)
+{
+    struct behind_file *file = writer->behind.file;
+    struct behind *behind = fs_of(req)->behind;
+    struct write write = {.writer = writer,
+                          .cred = fs_writer(req),
+                          .data = data,
+                          .size = size,
+                          .offset = offset};
+    bool has_room = file != NULL && size <= BUFFER_SIZE;
+
+    for (unsigned i = 0; has_room && i < PER_WRITE; i++)
+        has_room = (write.spares[i] = buffer_get(behind)) != NULL;
+    if (has_room) {
+        pthread_mutex_lock(&file->lock);
+        copy_in(behind, file, &write);
+        pthread_mutex_unlock(&file->lock);
+    }
+    for (unsigned i = 0; i < PER_WRITE; i++)
+        buffer_put(behind, write.spares[i]);
+    if (write.nfull > 0)
+        answer_and_send(req, file, &write, size);
+    else if (has_room)
+        fuse_reply_write(req, size);
+    return has_room;
+}
+
+void behind_open(struct behind *behind, struct open_file *writer)
+{
+    struct behind_file *file =
+        behind != NULL ? file_get(behind, writer->ino, true) : NULL;
+
+    if (file == NULL)
+        return;
+    pthread_mutex_lock(&file->lock);
+    writer->behind = (struct behind_open){file, file->failures};
+    pthread_mutex_unlock(&file->lock);
+}
+
+void behind_close(struct behind *behind, struct open_file *writer)
+{
+    if (writer->behind.file == NULL)
+        return;
+    behind_drain(behind, writer->ino);
+    file_put(behind, writer->behind.file);
+    writer->behind.file = NULL;
+}
+
+int behind_error(const struct open_file *writer)
+{
+    struct behind_file *file = writer->behind.file;
+    int rc;
+
+    if (file == NULL)
+        return 0;
+    pthread_mutex_lock(&file->lock);
+    rc = file->failures != writer->behind.failures ? file->error : 0;
+    pthread_mutex_unlock(&file->lock);
+    return rc;
+}
+
+/*
+ * The timer.
+ */
+
+/* Find the file due first. Here and in sleep_for() the table's lock is held. */
+static struct behind_file *first_due(struct behind *behind)
+{
+    struct behind_file *file, *first = NULL;
+
+    for (file = behind->files; file != NULL; file = file->hh.next)
+        if (file->due_ns != 0 && (first == NULL || file->due_ns < first->due_ns))
+            first = file;
+    return first;
+}
+
+static void sleep_for(struct behind *behind, uint64_t ns)
+{
+    struct timespec until;
+
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    ns += (uint64_t)until.tv_nsec;
+    until.tv_sec += (time_t)(ns / NS_PER_SEC);
+    until.tv_nsec = (long)(ns % NS_PER_SEC);
+    pthread_cond_timedwait(&behind->due, &behind->lock, &until);
+}
+
+/*
+ * Wait until a file is due.
+ * @return it, with a reference for the caller; NULL: the mount has ended, and
+ *         nothing is left.
+ */
+static struct behind_file *await_due(struct behind *behind)
+{
+    struct behind_file *file;
+
+    pthread_mutex_lock(&behind->lock);
+    for (;;) {
+        uint64_t now_ns = now();
+
+        file = first_due(behind);
+        if (behind->is_ending || (file != NULL && file->due_ns <= now_ns))
+            break;
+        behind->is_idle = file == NULL;
+        if (file != NULL)
+            sleep_for(behind, file->due_ns - now_ns);
+        else
+            pthread_cond_wait(&behind->due, &behind->lock);
+    }
+    behind->is_idle = false;
+    if (file != NULL) {
+        file->due_ns = 0;
+        file->users++;
+    }
+    pthread_mutex_unlock(&behind->lock);
+    return file;
+}
+
+static bool need_session(struct behind *behind, struct behind_file *file)
+{
+    if (behind->session != NULL ||
+        capstan_session_open(behind->options, &behind->session) == 0)
+        return true;
+    log_error("a session for delayed writes: %s", capstan_open_error());
+    pthread_mutex_lock(&behind->lock);
+    if (!behind->is_ending) {
+        file->due_ns = now();
+        sleep_for(behind, RETRY_NS);
+    }
+    pthread_mutex_unlock(&behind->lock);
+    return false;
+}
+
+static void *run_timer(void *ctx)
+{
+    struct behind *behind = ctx;
+    struct behind_file *file;
+
+    while ((file = await_due(behind)) != NULL) {
+        if (slot_of(behind, file->ino)->buffers > 0 && need_session(behind, file))
+            send_filling(behind, behind->session, file);
+        file_put(behind, file);
+    }
+    capstan_session_close(&behind->session);
+    return NULL;
+}
+
+struct behind *behind_create(struct fuse_fs *fs,
+                             const struct capstan_options *options)
+{
+    struct behind *behind = mem_calloc(1, sizeof(*behind));
+    pthread_condattr_t monotonic;
+
+    if (behind == NULL)
+        return NULL;
+    behind->fs = fs;
+    behind->options = options;
+    pthread_mutex_init(&behind->lock, NULL);
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    pthread_cond_init(&behind->due, &monotonic);
+    pthread_condattr_destroy(&monotonic);
+    if (pthread_create(&behind->timer, NULL, run_timer, behind) == 0)
+        return behind;
+    free(behind);
+    return NULL;
+}
+
+void behind_destroy(struct behind **behind_p)
+{
+    struct behind *behind = *behind_p;
+    struct behind_file *file, *next_file;
+    struct buffer *buffer, *next;
+
+    if (behind == NULL)
+        return;
+    *behind_p = NULL;
+    pthread_mutex_lock(&behind->lock);
+    behind->is_ending = true;
+    pthread_cond_signal(&behind->due);
+    pthread_mutex_unlock(&behind->lock);
+    pthread_join(behind->timer, NULL);
+    HASH_ITER(hh, behind->files, file, next_file)
+    {
+        HASH_DEL(behind->files, file);
+        buffer_free(file->filling);
+        free(file);
+    }
+    LL_FOREACH_SAFE(behind->spares, buffer, next)
+    buffer_free(buffer);
+    free(behind);
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Write-behind, for --close-to-open.
+ *
+ * A write is copied to its file's buffer and answered. The thread that fills a
+ * buffer, or writes elsewhere in the file, then sends it over its own session
+ * while other threads take the next writes. A further thread sends buffers that
+ * have waited for 100 ms. Writes to the same bytes reach the servers in order.
+ *
+ * Every operation that reads a file's bytes or size, or changes them in another
+ * way, drains the file first. So programs of this mount see all its writes.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  any of the crew's; create and destroy the main thread. `behind` may be
+ *          NULL in all calls: nothing is buffered then.
+ * Failure  a write that fails after its answer is logged. Its error stays with
+ *          all openings for writing that the file has at that time: each later
+ *          write, fsync and close of theirs returns it.
+ */
+#ifndef CAPSTAN_MOUNT_BEHIND_H
+#define CAPSTAN_MOUNT_BEHIND_H
+
+#include "mount/fs.h"
+
+struct open_file;
+
+/* Part of an open file. Zero: its writes are not buffered. */
+struct behind_open {
+    struct behind_file *file;
+    uint64_t failures; /* of the file, before this opening */
+};
+
+/**
+ * Create the write-behind state, and start its timer thread.
+ * @param options  borrowed.
+ * @return NULL without memory or a thread.
+ */
+struct behind *behind_create(struct fuse_fs *fs,
+                             const struct capstan_options *options);
+
+/** Send the remaining buffers, and free. Call it after the crew has ended. */
+void behind_destroy(struct behind **behind_p);
+
+/** Buffer the writes of a file just opened for writing, if memory allows. */
+void behind_open(struct behind *behind, struct open_file *file);
+
+/** Drain the file, and end what behind_open() began. */
+void behind_close(struct behind *behind, struct open_file *file);
+
+/** Buffer a write of at most CREW_IO_MAX, and answer the request.
+ *  @return false: there is no buffer; the caller drains, writes and answers. */
+bool behind_write(fuse_req_t req, struct open_file *file, const char *data,
+                  size_t size, uint64_t offset);
+
+/**
+ * Send the inode's buffered writes, and wait until all answered writes have
+ * ended. This changes the identity of the thread's session: call it before
+ * fs_enter().
+ */
+void behind_drain(struct behind *behind, uint64_t ino);
+
+/** As behind_drain(), for all files. */
+void behind_drain_all(struct behind *behind);
+
+/** True if no write is buffered or being sent. */
+bool behind_is_empty(struct behind *behind);
+
+/** Return the error of a write that failed since this opening began, or 0. */
+int behind_error(const struct open_file *file);
+
+/**
+ * Take a mark for behind_is_newer(). Callers that learn the inode from the
+ * servers take it before they ask.
+ */
+uint64_t behind_mark(struct behind *behind);
+
+/** True if attributes requested after the mark may lack an answered write. */
+bool behind_is_newer(struct behind *behind, uint64_t ino, uint64_t mark);
+
+#endif

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Extended attributes on a mount.
+ */
+#include "mount/fs.h"
+
+#include "base/mem.h"
+#include "base/own_xattrs.h"
+#include "mount/pages.h"
+#include "mount/set_id.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/xattr.h>
+
+#define SECURITY "security." /* which everyone may read */
+#define LABEL SECURITY "selinux"
+
+static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+                        const char *value, size_t len, int flags)
+{
+    unsigned ours = 0;
+    int rc;
+
+    if (flags & XATTR_CREATE)
+        ours |= CAPSTAN_XATTR_CREATE;
+    if (flags & XATTR_REPLACE)
+        ours |= CAPSTAN_XATTR_REPLACE;
+    rc = capstan_xattr_set(fs_enter_change(req), ino, name, value, len, ours);
+    pages_set_lack(fs_of(req), ino, PAGES_LACKS_NOTHING);
+    fs_reply(req, rc);
+}
+
+/* `ls -l` looks each file up again for its label, until it hears that the file
+ * system has none. */
+static void reply_missing(fuse_req_t req, const char *name)
+{
+    fs_reply(req, strcmp(name, LABEL) == 0 ? -EOPNOTSUPP : -ENODATA);
+}
+
+/* name NULL: the list of names. Room 0: its length alone is wanted. */
+static void answer(fuse_req_t req, fuse_ino_t ino, const char *name,
+                   size_t room)
+{
+    struct capstan_session *session = fs_enter(req);
+    char *value = room > 0 ? mem_calloc(1, room) : NULL;
+    size_t len = 0;
+    int rc;
+
+    if (room > 0 && value == NULL)
+        rc = -ENOMEM;
+    else if (name != NULL)
+        rc = capstan_xattr_get(session, ino, name, value, room, &len);
+    else
+        rc = capstan_xattr_list(session, ino, value, room, &len);
+    if (rc == -ENODATA && name != NULL && strcmp(name, XATTR_CAPS) == 0)
+        pages_set_lack(fs_of(req), ino, PAGES_LACKS_CAPS);
+    if (rc == 0 && name == NULL && room > 0)
+        len = own_xattrs_hide(value, len);
+    if (rc == -ENODATA && name != NULL)
+        reply_missing(req, name);
+    else if (rc != 0)
+        fs_reply(req, rc);
+    else if (room == 0)
+        fuse_reply_xattr(req, len);
+    else
+        fuse_reply_buf(req, value, len);
+    free(value);
+}
+
+static void reply_refreshed(void *req)
+{
+    fs_reply(req, -ENODATA);
+}
+
+static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+                        size_t room)
+{
+    enum pages_lack lack = pages_lack(fs_of(req), ino);
+
+    if (strcmp(name, OWN_XATTR_REFRESH) == 0)
+        pages_drop_then(fs_of(req), ino, 0, reply_refreshed, req);
+    else if ((lack == PAGES_LACKS_CAPS && strcmp(name, XATTR_CAPS) == 0) ||
+             (lack == PAGES_LACKS_XATTRS &&
+              strncmp(name, SECURITY, strlen(SECURITY)) == 0))
+        reply_missing(req, name);
+    else
+        answer(req, ino, name, room);
+}
+
+static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t room)
+{
+    answer(req, ino, NULL, room);
+}
+
+/* The kernel removes capabilities for a writer, and has checked anybody else. */
+static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
+{
+    struct capstan_session *session = fs_enter_change(req);
+
+    if (strcmp(name, XATTR_CAPS) == 0)
+        fs_enter_checked(req);
+    fs_reply(req, capstan_xattr_remove(session, ino, name));
+}
+
+void fs_xattr_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->setxattr = op_setxattr;
+    ops->getxattr = op_getxattr;
+    ops->listxattr = op_listxattr;
+    ops->removexattr = op_removexattr;
+}

@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Linux's AIO, which libaio calls through syscall(2).
+ *
+ * The happy path: io_submit(2) hands a read of our file to the read queue, and
+ * does any other request at once. For each one that ends, an empty write to
+ * /dev/null is submitted to the program's context. So the kernel does the
+ * waiting, signals the eventfd, and merges our events with those of local
+ * files. io_getevents(2) then puts the true event in the place of that write's.
+ *
+ * Programs may read a context's ring themselves, but only if they find its
+ * magic number. That is cleared in a context that has requests of ours.
+ *
+ * Possible failure modes are: the ring is full, for our requests take no room
+ * in it until they end (their events follow when the program has taken some).
+ */
+#include "preload/preload.h"
+
+#include "base/mem.h"
+#include "preload/real.h"
+#include "posix/read_queue.h"
+
+#include <fcntl.h>
+#include <linux/aio_abi.h>
+#include <pthread.h>
+#include <sys/syscall.h>
+#include <utlist.h>
+
+#define POST_MAX 64   /* events of one system call */
+#define RING_MAGIC 4u /* its index among the ring's first words (fs/aio.c) */
+#define COOKIE 0x9e3779b97f4a7c15ull /* an event's data is its obj xor this */
+
+struct aio_request {
+    struct queued_read queued; /* first */
+    struct aio_request *prev, *next;
+    aio_context_t context;
+    struct px_open *open;
+    struct io_event event; /* for the program */
+    struct iocb stand_in;  /* the empty write */
+};
+
+/* A request is in one of the lists. */
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t has_ended;
+    struct aio_request *running;
+    struct aio_request *ended;
+    struct aio_request *posted; /* to the kernel */
+    int null_fd;
+} aio = {.lock = PTHREAD_MUTEX_INITIALIZER,
+         .has_ended = PTHREAD_COND_INITIALIZER,
+         .null_fd = -1};
+
+void px_aio_forget(void)
+{
+    pthread_mutex_init(&aio.lock, NULL);
+    pthread_cond_init(&aio.has_ended, NULL);
+    aio.running = aio.ended = aio.posted = NULL;
+}
+
+static long kernel_submit(aio_context_t context, long count,
+                          struct iocb **iocbs)
+{
+    return px_code(px_real()->syscall(SYS_io_submit, context, count, iocbs));
+}
+
+/*
+ * Events.
+ */
+
+/*
+ * Post the ended requests of one context from `first` on, as many as one system
+ * call takes. The lock is held.
+ * @return the ended request to go on with.
+ */
+static struct aio_request *post_run(struct aio_request *first)
+{
+    struct aio_request *request = first, *behind;
+    struct iocb *iocbs[POST_MAX];
+    long count = 0, posted;
+
+    for (behind = first; behind != NULL && behind->context == first->context &&
+                         count < POST_MAX;
+         behind = behind->next)
+        iocbs[count++] = &behind->stand_in;
+    posted = kernel_submit(first->context, count, iocbs);
+    if (posted < 0 && posted != -EAGAIN && first->stand_in.aio_flags != 0) {
+        first->stand_in.aio_flags = 0; /* the program has closed its eventfd */
+        return first;
+    }
+    for (long i = 0; i < posted; i++) {
+        struct aio_request *next = request->next;
+
+        DL_DELETE(aio.ended, request);
+        DL_APPEND(aio.posted, request);
+        request = next;
+    }
+    return posted > 0 ? request : behind;
+}
+
+void px_aio_post(void)
+{
+    pthread_mutex_lock(&aio.lock);
+    for (struct aio_request *request = aio.ended; request != NULL;)
+        request = post_run(request);
+    pthread_mutex_unlock(&aio.lock);
+}
+
+static void on_done(struct queued_read *queued, long result)
+{
+    struct aio_request *request = (struct aio_request *)queued;
+
+    request->event.res = result < 0 ? -capstan_errno((int)result) : result;
+    pthread_mutex_lock(&aio.lock);
+    DL_DELETE(aio.running, request);
+    DL_APPEND(aio.ended, request);
+    pthread_cond_broadcast(&aio.has_ended);
+    pthread_mutex_unlock(&aio.lock);
+}
+
+static void request_free(struct aio_request *request)
+{
+    px_put(request->open);
+    free(request);
+}
+
+void px_aio_take(struct io_event *events, long count)
+{
+    for (long i = 0; i < count; i++) {
+        struct aio_request *request;
+
+        if (events[i].data != (events[i].obj ^ COOKIE))
+            continue;
+        request = (struct aio_request *)(uintptr_t)(events[i].obj -
+                                                    offsetof(struct aio_request,
+                                                             stand_in));
+        pthread_mutex_lock(&aio.lock);
+        DL_DELETE(aio.posted, request);
+        pthread_mutex_unlock(&aio.lock);
+        events[i] = request->event;
+        request_free(request);
+    }
+    px_aio_post();
+}
+
+/*
+ * Submitting.
+ */
+
+static long run_now(const struct iocb *iocb, struct px_open *open)
+{
+    void *data = (void *)(uintptr_t)iocb->aio_buf;
+    int count = iocb->aio_nbytes <= IOV_MAX ? (int)iocb->aio_nbytes : -1;
+
+    switch (iocb->aio_lio_opcode) {
+    case IOCB_CMD_PREAD:
+        return px_pread(open, data, iocb->aio_nbytes, iocb->aio_offset);
+    case IOCB_CMD_PREADV:
+        return px_preadv(open, data, count, iocb->aio_offset);
+    case IOCB_CMD_PWRITE:
+        return px_pwrite(open, data, iocb->aio_nbytes, iocb->aio_offset);
+    case IOCB_CMD_PWRITEV:
+        return px_pwritev(open, data, count, iocb->aio_offset);
+    default:
+        return px_fsync(open);
+    }
+}
+
+/*
+ * Validate a request. @return 0, or the code with which io_submit(2) refuses
+ * it.
+ */
+static int check(const struct iocb *iocb, const struct px_open *open)
+{
+    unsigned opcode = iocb->aio_lio_opcode;
+    bool is_read = opcode == IOCB_CMD_PREAD || opcode == IOCB_CMD_PREADV;
+    bool is_write = opcode == IOCB_CMD_PWRITE || opcode == IOCB_CMD_PWRITEV;
+
+    if (!is_read && !is_write && opcode != IOCB_CMD_FSYNC &&
+        opcode != IOCB_CMD_FDSYNC)
+        return -EINVAL;
+    if ((open->flags & O_PATH) ||
+        ((is_read || is_write) &&
+         (open->flags & O_ACCMODE) == (is_read ? O_WRONLY : O_RDONLY)))
+        return -EBADF;
+    if ((iocb->aio_flags & IOCB_FLAG_RESFD) &&
+        px_real()->fcntl((int)iocb->aio_resfd, F_GETFD) < 0)
+        return -EBADF;
+    if (iocb->aio_rw_flags != 0)
+        return -EOPNOTSUPP;
+    return iocb->aio_offset < 0 ? -EINVAL : 0;
+}
+
+/* Check that a context is valid, and make its events pass through us. */
+static int prepare(aio_context_t context)
+{
+    long rc = kernel_submit(context, 0, NULL);
+
+    if (rc != 0)
+        return (int)rc;
+    ((volatile unsigned *)context)[RING_MAGIC] = 0;
+    pthread_mutex_lock(&aio.lock);
+    if (aio.null_fd < 0)
+        aio.null_fd = px_real()->open("/dev/null", O_WRONLY | O_CLOEXEC);
+    rc = px_code(aio.null_fd);
+    pthread_mutex_unlock(&aio.lock);
+    return rc < 0 ? (int)rc : 0;
+}
+
+/* Submit a request on a file of ours. @param open  taken on success. */
+static int submit_ours(aio_context_t context, const struct iocb *iocb,
+                       struct px_open *open)
+{
+    struct aio_request *request;
+    int rc = check(iocb, open);
+
+    if (rc == 0)
+        rc = prepare(context);
+    if (rc != 0)
+        return rc;
+    request = mem_calloc(1, sizeof(*request));
+    if (request == NULL)
+        return -EAGAIN;
+    *request = (struct aio_request){
+        .queued = {.offset = (uint64_t)iocb->aio_offset,
+                   .size = iocb->aio_nbytes < PX_IO_MAX ? iocb->aio_nbytes
+                                                        : PX_IO_MAX,
+                   .buffer = (void *)(uintptr_t)iocb->aio_buf,
+                   .done = on_done},
+        .context = context,
+        .open = open,
+        .event = {.data = iocb->aio_data, .obj = (uintptr_t)iocb},
+        .stand_in = {.aio_data = (uintptr_t)&request->stand_in ^ COOKIE,
+                     .aio_lio_opcode = IOCB_CMD_PWRITE,
+                     .aio_fildes = (uint32_t)aio.null_fd,
+                     .aio_flags = iocb->aio_flags & IOCB_FLAG_RESFD,
+                     .aio_resfd = iocb->aio_resfd}};
+    if (iocb->aio_lio_opcode == IOCB_CMD_PREAD)
+        request->queued.file = px_queued_file(open);
+    pthread_mutex_lock(&aio.lock);
+    DL_APPEND(aio.running, request);
+    pthread_mutex_unlock(&aio.lock);
+    if (request->queued.file != NULL) {
+        read_queue_submit(&request->queued);
+    } else {
+        on_done(&request->queued, run_now(iocb, open));
+        px_aio_post();
+    }
+    return 0;
+}
+
+static bool is_ours(const struct iocb *iocb)
+{
+    return iocb != NULL && px_has((int)iocb->aio_fildes);
+}
+
+/* Submits the first request if it is ours, else all up to one that is. */
+static long submit_some(aio_context_t context, long count, struct iocb **iocbs)
+{
+    struct px_open *open =
+        is_ours(*iocbs) ? px_get((int)iocbs[0]->aio_fildes) : NULL;
+    long local = 1;
+    int rc;
+
+    if (open == NULL) {
+        while (local < count && !is_ours(iocbs[local]))
+            local++;
+        return kernel_submit(context, local, iocbs);
+    }
+    rc = submit_ours(context, *iocbs, open);
+    if (rc != 0)
+        px_put(open);
+    return rc != 0 ? rc : 1;
+}
+
+long px_aio_submit(aio_context_t context, long count, struct iocb **iocbs)
+{
+    long done = 0, rc = 0;
+
+    if (count <= 0 || iocbs == NULL)
+        return kernel_submit(context, count, iocbs);
+    while (done < count &&
+           (rc = submit_some(context, count - done, iocbs + done)) > 0)
+        done += rc;
+    return done > 0 ? done : rc;
+}
+
+/*
+ * The end of a context.
+ */
+
+/* Move a context's requests from one list to another. The lock is held. */
+static void move_requests(aio_context_t context, struct aio_request **from,
+                          struct aio_request **to)
+{
+    struct aio_request *request, *next;
+
+    DL_FOREACH_SAFE(*from, request, next)
+    {
+        if (request->context != context)
+            continue;
+        DL_DELETE(*from, request);
+        DL_APPEND(*to, request);
+    }
+}
+
+long px_aio_destroy(aio_context_t context)
+{
+    struct aio_request *left = NULL, *request, *next;
+    long rc;
+
+    pthread_mutex_lock(&aio.lock);
+    for (;;) {
+        DL_SEARCH_SCALAR(aio.running, request, context, context);
+        if (request == NULL)
+            break;
+        pthread_cond_wait(&aio.has_ended, &aio.lock);
+    }
+    move_requests(context, &aio.ended, &left);
+    move_requests(context, &aio.posted, &left);
+    pthread_mutex_unlock(&aio.lock);
+    rc = px_code(px_real()->syscall(SYS_io_destroy, context));
+    DL_FOREACH_SAFE(left, request, next)
+    request_free(request);
+    return rc;
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Programs that are executed: they are told the working directory, if it is
+ * ours, by CAPSTAN_CWD. Descriptors they find by themselves (fds.c).
+ *
+ * Possible failure modes are: a program that lies below the prefix cannot be
+ * executed, for the kernel knows no such file (ENOENT); use a mount for that.
+ */
+#include "preload/preload.h"
+
+#include "preload/real.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ENV_MAX 4096
+#define ARGS_MAX 4096
+
+struct env {
+    char *const *given; /* `list`, or the caller's own */
+    char *list[ENV_MAX + 2];
+    char cwd[PX_PATH_MAX + CAPSTAN_PASS_MAX + 64];
+};
+
+/* The environment to hand on. In the caller's memory, for a child of vfork must
+ * not allocate any. @return false: it has too many variables. */
+static bool add_cwd(char *const env[], struct env *ours)
+{
+    size_t count = 0, len;
+
+    ours->given = env;
+    if (!px_cwd_tell(ours->cwd, sizeof(ours->cwd)))
+        return true;
+    len = strcspn(ours->cwd, "=") + 1;
+    for (; env != NULL && *env != NULL && count < ENV_MAX; env++)
+        if (strncmp(*env, ours->cwd, len) != 0)
+            ours->list[count++] = *env;
+    ours->list[count++] = ours->cwd;
+    ours->list[count] = NULL;
+    ours->given = ours->list;
+    return env == NULL || *env == NULL;
+}
+
+/* The program to name to the kernel, which does not know our working directory.
+ * Without a slash it is looked for in PATH. */
+static const char *program(const char *path, struct px_way *way)
+{
+    char name[256];
+    uint64_t dir;
+
+    if (path == NULL || strchr(path, '/') == NULL)
+        return path;
+    px_begin(way, AT_FDCWD, path, PX_FOLLOW);
+    px_settle(way, &dir, name);
+    if (way->is_ours)
+        px_guess_name(way, way->text); /* for the kernel to refuse */
+    return way->is_ours ? way->text : way->path;
+}
+
+PX_EXPORT int execve(const char *path, char *const argv[], char *const env[])
+{
+    struct px_way way;
+    struct env ours;
+
+    if (!add_cwd(env, &ours))
+        return (int)px_result(-E2BIG, 0);
+    return px_real()->execve(program(path, &way), argv, ours.given);
+}
+
+PX_EXPORT int execv(const char *path, char *const argv[])
+{
+    return execve(path, argv, environ);
+}
+
+PX_EXPORT int execvpe(const char *file, char *const argv[], char *const env[])
+{
+    struct px_way way;
+    struct env ours;
+
+    if (!add_cwd(env, &ours))
+        return (int)px_result(-E2BIG, 0);
+    return px_real()->execvpe(program(file, &way), argv, ours.given);
+}
+
+PX_EXPORT int execvp(const char *file, char *const argv[])
+{
+    return execvpe(file, argv, environ);
+}
+
+/* Take a list of arguments up to its NULL. @return how many, or -E2BIG. */
+static long gather(const char *first, va_list args, char *argv[ARGS_MAX])
+{
+    long count = 0;
+
+    for (const char *arg = first; arg != NULL; arg = va_arg(args, char *)) {
+        if (count == ARGS_MAX - 1)
+            return -E2BIG;
+        argv[count++] = (char *)(uintptr_t)arg;
+    }
+    argv[count] = NULL;
+    return count;
+}
+
+PX_EXPORT int execl(const char *path, const char *arg, ...)
+{
+    char *argv[ARGS_MAX];
+    va_list args;
+    long rc;
+
+    va_start(args, arg);
+    rc = gather(arg, args, argv);
+    va_end(args);
+    return rc < 0 ? (int)px_result(rc, 0) : execv(path, argv);
+}
+
+PX_EXPORT int execlp(const char *file, const char *arg, ...)
+{
+    char *argv[ARGS_MAX];
+    va_list args;
+    long rc;
+
+    va_start(args, arg);
+    rc = gather(arg, args, argv);
+    va_end(args);
+    return rc < 0 ? (int)px_result(rc, 0) : execvp(file, argv);
+}
+
+PX_EXPORT int execle(const char *path, const char *arg, ...)
+{
+    char *argv[ARGS_MAX];
+    char *const *env = NULL;
+    va_list args;
+    long rc;
+
+    va_start(args, arg);
+    rc = gather(arg, args, argv);
+    if (rc >= 0)
+        env = va_arg(args, char *const *);
+    va_end(args);
+    return rc < 0 ? (int)px_result(rc, 0) : execve(path, argv, env);
+}
+
+PX_EXPORT int posix_spawn(pid_t *pid, const char *path,
+                          const posix_spawn_file_actions_t *actions,
+                          const posix_spawnattr_t *attr, char *const argv[],
+                          char *const env[])
+{
+    struct px_way way;
+    struct env ours;
+
+    if (!add_cwd(env, &ours))
+        return E2BIG;
+    return px_real()->posix_spawn(pid, program(path, &way), actions, attr, argv,
+                                  ours.given);
+}
+
+PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
+                           const posix_spawn_file_actions_t *actions,
+                           const posix_spawnattr_t *attr, char *const argv[],
+                           char *const env[])
+{
+    struct px_way way;
+    struct env ours;
+
+    if (!add_cwd(env, &ours))
+        return E2BIG;
+    return px_real()->posix_spawnp(pid, program(file, &way), actions, attr,
+                                   argv, ours.given);
+}

@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Descriptors that are ours: a table from number to open file.
+ *
+ * The memory file behind a descriptor is named
+ * "capstan.<inode>.<flags>.<what>.<pass>", all in hexadecimal, by which a
+ * program finds after exec what it was given.
+ *
+ * A look into the table is one load, since every read(2) of the program makes
+ * one; everything else happens under the table's lock.
+ *
+ * Possible failure modes are: more descriptors than the table holds (EMFILE); a
+ * descriptor closed by a system call of the program's own, which we do not see:
+ * its number then stays ours until it is used again by open, dup or close.
+ */
+#include "preload/preload.h"
+
+#include "base/mem.h"
+#include "preload/real.h"
+#include "posix/read_queue.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define NAME_FORMAT "capstan.%llx.%x.%x."
+#define SEALS (F_SEAL_WRITE | F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL)
+
+static struct {
+    pthread_mutex_t lock;
+    pid_t pid;
+    int top; /* highest number that was ever ours */
+    _Atomic(struct px_open *) fds[PX_FDS_MAX];
+} table = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static bool is_number(int fd)
+{
+    return fd >= 0 && fd < PX_FDS_MAX;
+}
+
+bool px_has(int fd)
+{
+    return is_number(fd) &&
+           atomic_load_explicit(&table.fds[fd], memory_order_relaxed) != NULL &&
+           !px_is_inside();
+}
+
+/* After "/proc/": is it this process? */
+static const char *skip_self(const char *text)
+{
+    char own[32];
+    const char *const names[] = {"self/", "thread-self/", own};
+
+    snprintf(own, sizeof(own), "%d/", (int)getpid());
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        if (strncmp(text, names[i], strlen(names[i])) == 0)
+            return text + strlen(names[i]);
+    return NULL;
+}
+
+int px_fd_named(const char *path, const char **rest_out)
+{
+    static const char *const names[] = {"/dev/stdin", "/dev/stdout",
+                                        "/dev/stderr"};
+    const char *number = NULL;
+    char *end;
+    long fd;
+
+    if (strncmp(path, "/dev/", 5) == 0)
+        number = path + 5;
+    else if (strncmp(path, "/proc/", 6) == 0)
+        number = skip_self(path + 6);
+    if (number == NULL)
+        return -1;
+    for (int i = 0; i < 3; i++)
+        if (strcmp(path, names[i]) == 0) {
+            *rest_out = "";
+            return px_has(i) ? i : -1;
+        }
+    if (strncmp(number, "fd/", 3) != 0 || number[3] < '0' || number[3] > '9')
+        return -1;
+    fd = strtol(number + 3, &end, 10);
+    if ((*end != '\0' && *end != '/') || fd >= PX_FDS_MAX || !px_has((int)fd))
+        return -1;
+    *rest_out = end;
+    return (int)fd;
+}
+
+struct px_open *px_get(int fd)
+{
+    struct px_open *open;
+
+    if (!px_has(fd))
+        return NULL;
+    pthread_mutex_lock(&table.lock);
+    open = atomic_load(&table.fds[fd]);
+    if (open != NULL)
+        open->users++;
+    pthread_mutex_unlock(&table.lock);
+    return open;
+}
+
+/* The last user is gone: so is the file. */
+static int end(struct px_open *open)
+{
+    struct capstan_session *session;
+    struct capstan_opened *opened = open->opened;
+    int rc = 0;
+
+    capstan_opened_free(&opened);
+    read_queue_close(open->queued);
+    if (open->file != NULL && px_enter(&session) == 0) {
+        rc = capstan_file_close(&open->file);
+        px_leave();
+    }
+    free(open);
+    return rc;
+}
+
+static int drop(struct px_open *open)
+{
+    bool is_last;
+
+    pthread_mutex_lock(&table.lock);
+    is_last = --open->users == 0;
+    pthread_mutex_unlock(&table.lock);
+    return is_last ? end(open) : 0;
+}
+
+void px_put(struct px_open *open)
+{
+    drop(open);
+}
+
+bool px_is_borrowed(void)
+{
+    return table.pid != getpid();
+}
+
+/* Put a file, whose user the number becomes, into the table. */
+static int set(int fd, struct px_open *open)
+{
+    struct px_open *before;
+
+    pthread_mutex_lock(&table.lock);
+    before = atomic_exchange(&table.fds[fd], open);
+    if (open != NULL && fd > table.top)
+        table.top = fd;
+    pthread_mutex_unlock(&table.lock);
+    return before != NULL ? drop(before) : 0;
+}
+
+/* Opens the memory file anew, under the same number, with Linux's access mode 3.
+ * That allows neither reading nor writing, but keeps an offset.
+ * @return 0, also without /proc, or a code. */
+static int deny_access(int fd, int flags)
+{
+    char path[32];
+    int denied, rc;
+
+    snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    denied = px_real()->open(path, O_ACCMODE | O_CLOEXEC);
+    if (denied < 0)
+        return errno == ENOENT ? 0 : -errno;
+    rc = px_real()->dup3(denied, fd, flags & O_CLOEXEC) < 0 ? -errno : 0;
+    px_real()->close(denied);
+    return rc;
+}
+
+static int make_fd(const struct px_open *open, int flags)
+{
+    char name[64 + CAPSTAN_PASS_MAX];
+    int fd, rc = -EMFILE;
+
+    snprintf(name, sizeof(name), NAME_FORMAT "%s",
+             (unsigned long long)open->ino, (unsigned)open->flags,
+             (unsigned)open->is_directory, open->pass);
+    fd = memfd_create(name, MFD_ALLOW_SEALING |
+                                (flags & O_CLOEXEC ? MFD_CLOEXEC : 0));
+    if (fd < 0)
+        return -errno;
+    if (is_number(fd) && px_real()->fcntl(fd, F_ADD_SEALS, SEALS) == 0)
+        rc = deny_access(fd, flags);
+    if (rc == 0)
+        return fd;
+    px_real()->close(fd);
+    return rc;
+}
+
+int px_fd_new(struct px_open *open, int flags)
+{
+    int fd = make_fd(open, flags);
+
+    if (fd < 0)
+        end(open);
+    else
+        set(fd, open);
+    return fd;
+}
+
+void px_fd_copied(int fd, int new_fd)
+{
+    struct px_open *open = px_get(fd);
+
+    if (open == NULL && !px_has(new_fd))
+        return;
+    if (open != NULL && !is_number(new_fd)) {
+        px_put(open);
+        return;
+    }
+    set(new_fd, open);
+    if (open != NULL)
+        px_stdio_follow(new_fd);
+}
+
+void px_fd_closed(int fd)
+{
+    if (px_has(fd))
+        set(fd, NULL);
+}
+
+void px_fds_closed(unsigned first, unsigned last)
+{
+    for (unsigned fd = first; fd <= last && (int)fd <= table.top; fd++)
+        px_fd_closed((int)fd);
+}
+
+/* A close that tells whether all was made durable. */
+long px_close(int fd, struct px_open *open)
+{
+    struct capstan_session *session;
+    bool is_last;
+    int rc = 0;
+
+    pthread_mutex_lock(&table.lock);
+    is_last = open->users == 2; /* the number, and this call */
+    pthread_mutex_unlock(&table.lock);
+    if (is_last && open->file != NULL) {
+        rc = px_enter(&session);
+        if (rc == 0) {
+            rc = capstan_file_close(&open->file);
+            px_leave();
+        }
+    }
+    set(fd, NULL);
+    px_real()->close(fd);
+    return rc;
+}
+
+void px_forget_files(void)
+{
+    pthread_mutex_init(&table.lock, NULL);
+    table.pid = getpid();
+    for (int fd = 0; fd <= table.top; fd++) {
+        struct px_open *open = atomic_load(&table.fds[fd]);
+
+        if (open == NULL)
+            continue;
+        open->file = NULL;
+        open->queued = NULL;
+        pthread_mutex_init(&open->offset_lock, NULL);
+    }
+}
+
+void px_show_passes(struct capstan_session *session)
+{
+    for (int fd = 0; fd <= table.top; fd++) {
+        struct px_open *open = atomic_load(&table.fds[fd]);
+
+        if (open != NULL)
+            capstan_pass_take(session, open->pass);
+    }
+}
+
+void px_close_files(void)
+{
+    if (px_is_borrowed())
+        return;
+    for (int fd = 0; fd <= table.top; fd++) {
+        struct px_open *open = px_get(fd);
+        struct capstan_session *session;
+
+        if (open == NULL)
+            continue;
+        if (open->file != NULL && px_enter(&session) == 0) {
+            capstan_file_close(&open->file);
+            px_leave();
+        }
+        px_put(open);
+    }
+}
+
+/* Put a descriptor into the table if its memory file is one of ours. */
+static bool adopt(int fd)
+{
+    char link[64], name[256];
+    unsigned long long ino;
+    unsigned flags, is_directory;
+    struct px_open *open;
+    int pass = 0; /* where it begins */
+    ssize_t len;
+
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    len = px_real()->readlink(link, name, sizeof(name) - 1);
+    if (len <= 0)
+        return false;
+    name[len] = '\0';
+    if (sscanf(name, "/memfd:" NAME_FORMAT "%n", &ino, &flags, &is_directory,
+               &pass) != 3)
+        return false;
+    open = mem_calloc(1, sizeof(*open) + 1);
+    if (open == NULL)
+        return false;
+    open->users = 1;
+    pthread_mutex_init(&open->offset_lock, NULL);
+    open->ino = ino;
+    open->flags = (int)flags & ~(O_CREAT | O_EXCL | O_TRUNC);
+    open->is_directory = is_directory != 0;
+    if (pass > 0)
+        sscanf(name + pass, "%95[0-9a-f]", open->pass);
+    set(fd, open);
+    return true;
+}
+
+bool px_fd_adopt(int fd, char name_out[32])
+{
+    struct stat attr;
+
+    if (!is_number(fd) || px_is_inside() || px_real()->fstat(fd, &attr) != 0 ||
+        !S_ISREG(attr.st_mode) || attr.st_nlink != 0 || attr.st_size != 0)
+        return false;
+    snprintf(name_out, 32, "/dev/fd/%d", fd);
+    return !px_is_borrowed() && adopt(fd);
+}
+
+/* Descriptors that are copies of one another share an offset, in the kernel,
+ * but not a px_open; nothing is lost by that. */
+void px_fds_init(void)
+{
+    DIR *dir = px_real()->opendir("/proc/self/fd");
+    struct dirent *entry;
+
+    table.pid = getpid();
+    while (dir != NULL && (entry = px_real()->readdir(dir)) != NULL) {
+        int fd = atoi(entry->d_name);
+
+        if (entry->d_name[0] != '.' && is_number(fd))
+            adopt(fd);
+    }
+    if (dir != NULL)
+        px_real()->closedir(dir);
+}

@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * libcapstan_posix.so from inside: what its files share.
+ *
+ * A program that runs with LD_PRELOAD=libcapstan_posix.so finds the cluster
+ * below a prefix, /capstan by default. calls.inc is the table of wrapped
+ * calls: a path below the prefix, or a descriptor of ours, goes to a px_
+ * function; all else to the C library.
+ *
+ * A descriptor of ours is a sealed, empty memory file, so its number is the
+ * kernel's to give, dup and fork copy it, and poll says it is ready. Three more
+ * things follow from it: its offset is the file's offset, shared by all who
+ * share the description; its name (struct px_name) tells a program after exec
+ * what it has inherited; and a call that is not wrapped gets EBADF, for the
+ * memory file is open for neither reading nor writing.
+ *
+ * Threads  any. The session is one, used under one lock; concurrent reads go
+ *          past it (queue.c). A signal handler that
+ *          comes while its own thread is in here is refused (-EDEADLK).
+ * Failure  px_ functions return a count or 0, or a negative code; errno is set
+ *          in one place, px_result().
+ */
+#ifndef CAPSTAN_PRELOAD_H
+#define CAPSTAN_PRELOAD_H
+
+#include <errno.h>
+#include <limits.h>
+#include <linux/aio_abi.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include <capstan/file.h>
+#include <capstan/inode.h>
+#include <capstan/namespace.h>
+#include <capstan/session.h>
+#include <capstan/unsynced.h>
+
+#define PX_EXPORT __attribute__((visibility("default")))
+#define PX_FDS_MAX 65536    /* descriptors that can be ours */
+#define PX_IO_MAX (1 << 30) /* bytes of one read or write; more is short */
+
+struct px_open {
+    unsigned users; /* descriptors, and calls at work; by the table's lock */
+    uint64_t ino;
+    int flags; /* of open(2) */
+    bool is_directory;
+    struct capstan_file *file; /* by the session's lock; NULL: open it first */
+    struct capstan_unsynced unsynced; /* file's; a fork copies it */
+    _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
+    _Atomic(struct queued_file *) queued; /* in the read queue; or NULL */
+    pthread_mutex_t offset_lock; /* held by a call that moves the offset */
+    char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
+    char name[]; /* of a directory, when it was opened; "" after exec */
+};
+
+/* --- state.c ------------------------------------------------------ */
+
+/** Is the calling thread in the library already? Then the call is not ours. */
+bool px_is_inside(void);
+
+void px_set_inside(bool value);
+
+/** True if the process is the user who opened its session. */
+bool px_is_first_user(void);
+
+/** Take the session, opened when first needed. @return 0, or a code: nothing is
+ *  taken. */
+int px_enter(struct capstan_session **session_out);
+void px_leave(void);
+
+/** As px_enter(), to use way->path: a relative one then begins where it should,
+ *  and px_leave() notes whether it led out of the cluster. */
+struct px_way;
+int px_enter_at(struct px_way *way, struct capstan_session **session_out);
+
+/** The session of before a fork is gone, and the files in it with it. */
+void px_forget_files(void);
+
+/** Set errno for a negative code. @return -1 then, else rc; errno is untouched.
+ */
+long px_result(long rc, int saved_errno);
+
+/** Tell a new session what we have been given. The session's lock is held. */
+void px_show_passes(struct capstan_session *session);
+
+/** Everything that the process wrote is made durable, as close(2) would. */
+void px_close_files(void);
+
+/** The program has called umask(2). */
+void px_set_umask(mode_t mask);
+
+/** The mode of something new, less that mask, as the library wants it. */
+uint32_t px_mode(mode_t mode);
+
+/* --- path.c ------------------------------------------------------- */
+
+#define PX_PATH_MAX (PATH_MAX + 16)
+
+/*
+ * Where a path leads. The kernel knows nothing of the prefix, and the library
+ * nothing of what lies around it, but a path may pass from one to the other: by
+ * "..", by a symbolic link, or from a descriptor of "/". So a call is made
+ * where the path begins; when that says that the path leads on, it is made
+ * again there:
+ *
+ *     px_begin(&way, dirfd, path, PX_FOLLOW);
+ *     do
+ *         rc = way.is_ours ? px_stat(&way, ...) : px_code(stat(way.path, ...));
+ *     while (px_leads_on(&way, &rc));
+ *
+ * A plain path costs nothing more by that.
+ */
+enum px_how {
+    PX_FOLLOW = 1, /* the call follows a last symbolic link */
+    PX_EMPTY = 2,  /* an empty path is the descriptor itself (AT_EMPTY_PATH) */
+    PX_SURE = 4    /* `is_ours` must be right before the call is made */
+};
+
+struct px_way {
+    bool is_ours;
+    const char *path; /* ours: for the library; else for the kernel */
+    uint64_t dir; /* ours: where a path without a slash at its start begins */
+    int dirfd;    /* the same as a descriptor, or AT_FDCWD */
+    unsigned how;
+    unsigned hops; /* from one to the other */
+    bool is_known; /* not ours, and no link changes that */
+    bool has_left; /* the library said that it goes on outside, at `text` */
+    bool is_fd;    /* ours: the path names the file of `dirfd` */
+    int error;     /* ours: what px_enter_at() will say */
+    char text[PX_PATH_MAX]; /* when it is not the program's own */
+};
+
+void px_path_init(void);
+
+/** "/capstan", or what CAPSTAN_PREFIX says. */
+const char *px_prefix(void);
+
+/** @param how  enum px_how. */
+void px_begin(struct px_way *way, int dirfd, const char *path, unsigned how);
+
+/** Is the call to be made again, with `way` as it is now? @param rc  what it
+ *  returned, or a code; -ELOOP if there is no end. */
+bool px_leads_on(struct px_way *way, long *rc);
+
+/** Walk to the last name of a path without a call. If way->is_ours is true
+ * then, it is that of a directory of the cluster, "" for the directory itself.
+ */
+long px_settle(struct px_way *way, uint64_t *dir_out, char name_out[256]);
+
+/** What a call of the C library returned, with errno as a negative code. */
+static inline long px_code(long rc)
+{
+    return rc < 0 ? -errno : rc;
+}
+
+/** The name under which a program knows a place. @return -ERANGE. */
+long px_full_name(const char *place, char *name, size_t room);
+
+/** Take "//", "." and ".." out of an absolute path by its text alone. */
+void px_tidy(char *path);
+
+/* --- cwd.c -------------------------------------------------------- */
+
+/** The working directory, if it is ours: its number, else 0. */
+uint64_t px_cwd(void);
+
+/** Programs that are executed learn of it by CAPSTAN_CWD. */
+void px_cwd_init(void);
+/** As px_show_passes(). */
+void px_cwd_show_pass(struct capstan_session *session);
+
+/** That variable with its value. @return false: the directory is the kernel's.
+ */
+bool px_cwd_tell(char *text, size_t room);
+
+/** A directory was renamed: it may be that or lie below it. */
+void px_cwd_renamed(void);
+
+/** Its true name, with the prefix. @return 0 or -ENOENT: it was removed. */
+long px_cwd_ask(const char **name_out);
+
+/** What a way's path is called, by the text alone: links may make it wrong.
+ *  @param name  PX_PATH_MAX bytes: absolute, as programs see it; "": unknown.
+ */
+void px_guess_name(const struct px_way *way, char *name);
+
+/* --- resolve.c ------------------------------------------------------- */
+
+/** What a directory is called now. No rights are needed for that.
+ *  @param name  PX_PATH_MAX bytes, with the prefix: what it was called; "": not
+ *               known. Set on success. */
+long px_true_name(uint64_t ino, char *name);
+
+/* --- fds.c -------------------------------------------------------- */
+
+/** Find out which descriptors were inherited over exec. */
+void px_fds_init(void);
+
+/** The open file of a descriptor, with the caller as a user until px_put().
+ *  NULL: not ours. */
+struct px_open *px_get(int fd);
+void px_put(struct px_open *open);
+
+/** Is it ours? Cheap. */
+bool px_has(int fd);
+
+/** The descriptor of ours that a path names, as /dev/stdin and /dev/fd/N do; or
+ *  -1. @param rest_out  what follows it in the path. */
+int px_fd_named(const char *path, const char **rest_out);
+
+/** By other names, such as a link to /dev/stdin, the kernel opens the empty
+ *  memory file behind a descriptor of ours. @return was it one? Then `fd` is ours
+ *  too, with the old flags, to be opened anew as `name_out`, and closed. */
+bool px_fd_adopt(int fd, char name_out[32]);
+
+/**
+ * Give a file a descriptor.
+ *
+ * @param open  taken, also on failure.
+ * @return the descriptor, or a code.
+ */
+int px_fd_new(struct px_open *open, int flags);
+
+/** The kernel has made new_fd a copy of fd, or closed it. */
+void px_fd_copied(int fd, int new_fd);
+void px_fd_closed(int fd);
+void px_fds_closed(unsigned first, unsigned last);
+
+/** Is this a child that shares the memory of its parent (vfork)? Its table is
+ *  the parent's, and is left alone. */
+bool px_is_borrowed(void);
+
+/* --- stdio.c ------------------------------------------------------ */
+
+void px_stdio_init(void);
+
+/** Descriptor 0, 1 or 2 is ours now: streams on it must go through us. */
+void px_stdio_follow(int fd);
+
+/* --- io.c --------------------------------------------------------- */
+
+int px_open(struct px_way *way, int flags, mode_t mode);
+
+/** The file in the session that the caller has entered. */
+int px_file(struct capstan_session *session, struct px_open *open,
+            struct capstan_file **file_out);
+
+/** In a child of fork: the threads that were reading are gone. */
+void px_forget_readers(void);
+
+struct iovec;
+long px_readv(int fd, struct px_open *open, const struct iovec *iov, int count);
+long px_writev(int fd, struct px_open *open, const struct iovec *iov,
+               int count);
+long px_preadv(struct px_open *open, const struct iovec *iov, int count,
+               off_t offset);
+long px_pwritev(struct px_open *open, const struct iovec *iov, int count,
+                off_t offset);
+long px_read(int fd, struct px_open *open, void *data, size_t len);
+long px_write(int fd, struct px_open *open, const void *data, size_t len);
+long px_pread(struct px_open *open, void *data, size_t len, off_t offset);
+long px_pwrite(struct px_open *open, const void *data, size_t len,
+               off_t offset);
+long px_lseek(int fd, struct px_open *open, off_t offset, int whence);
+long px_fsync(struct px_open *open);
+long px_ftruncate(struct px_open *open, off_t size);
+long px_fallocate(struct px_open *open, int mode, off_t at, off_t len);
+long px_close(int fd, struct px_open *open);
+long px_copy(int in, off_t *in_offset, int out, off_t *out_offset, size_t len);
+void *px_mmap(struct px_open *open, void *address, size_t len, int protection,
+              int flags, off_t offset);
+
+/* --- queue.c ------------------------------------------------------ */
+
+/** The file in the read queue. @return NULL: read it through the session. */
+struct queued_file *px_queued_file(struct px_open *open);
+
+/** Read through the queue, and wait. */
+long px_queued_read(struct queued_file *file, void *data, size_t len,
+                    uint64_t offset);
+
+/** In a child of fork: the queue is the parent's. */
+void px_queue_forget(void);
+
+/* --- aio.c -------------------------------------------------------- */
+
+/** io_submit(2) and io_destroy(2), for any context. */
+long px_aio_submit(aio_context_t context, long count, struct iocb **iocbs);
+long px_aio_destroy(aio_context_t context);
+
+/** Put the events of our requests in the place of the kernel's stand-ins. */
+void px_aio_take(struct io_event *events, long count);
+
+/** Tell the kernel of the requests that have ended. */
+void px_aio_post(void);
+
+/** In a child of fork, which inherits no context. */
+void px_aio_forget(void);
+
+/* --- names.c ------------------------------------------------------ */
+
+struct stat;
+struct statx;
+struct statvfs;
+struct statfs;
+struct timespec;
+long px_stat(struct px_way *way, struct stat *attr_out);
+long px_fstat(struct px_open *open, struct stat *attr_out);
+long px_statx(struct px_way *way, struct statx *out);
+long px_resolve(struct px_way *way, uint64_t *ino_out);
+long px_statvfs(struct px_way *way, struct statvfs *out);
+long px_statfs(struct px_way *way, struct statfs *out);
+long px_pathconf(struct px_way *way, int name);
+long px_limit(int name);
+long px_watch(struct px_way *way);
+long px_access(struct px_way *way, int mask, bool is_real);
+long px_mkdir(struct px_way *way, mode_t mode);
+long px_mknod(struct px_way *way, mode_t mode, dev_t rdev);
+long px_rmdir(struct px_way *way);
+long px_unlink(struct px_way *way);
+long px_unlinkat(struct px_way *way, int flags);
+long px_symlink(const char *text, struct px_way *way);
+long px_readlink(struct px_way *way, char *text, size_t room);
+long px_change(struct px_way *way, struct px_open *open,
+               const struct capstan_change *change);
+long px_chmod(struct px_way *way, struct px_open *open, mode_t mode);
+long px_chown(struct px_way *way, struct px_open *open, uid_t uid, gid_t gid);
+long px_times(struct px_way *way, struct px_open *open,
+              const struct timespec times[2]);
+long px_truncate(struct px_way *way, off_t size);
+long px_xattr_get(struct px_way *way, struct px_open *open, const char *name,
+                  void *value, size_t room);
+long px_xattr_set(struct px_way *way, struct px_open *open, const char *name,
+                  const void *value, size_t len, int how);
+long px_xattr_list(struct px_way *way, struct px_open *open, char *names,
+                   size_t room);
+long px_xattr_remove(struct px_way *way, struct px_open *open,
+                     const char *name);
+
+#endif

@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The process's session, and who is in it.
+ *
+ * The session is opened by the first call that needs it. A child after fork
+ * gets one of its own: the parent's is forgotten, with the open files in it,
+ * which are opened again by number when next used.
+ *
+ * Possible failure modes are: no cluster file (every call below the prefix says
+ * so, by errno; the reason is logged once); servers of another cluster or
+ * version (the same); a call from a signal handler while the thread it
+ * interrupted was in here.
+ */
+#include "preload/preload.h"
+
+#include "base/err.h"
+#include "base/log.h"
+#include "preload/real.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static struct {
+    pthread_mutex_t lock;
+    struct capstan_session *session;
+    pid_t pid; /* of the process that opened it */
+    uid_t first_uid;
+    uid_t uid; /* whose rights it has */
+    gid_t gid;
+    bool has_failed;    /* and said why */
+    bool has_told_sealed;
+    struct px_way *way; /* what the session is used for; or NULL */
+    mode_t mask;
+} state = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+static __thread bool is_inside __attribute__((tls_model("initial-exec")));
+
+bool px_is_inside(void)
+{
+    return is_inside;
+}
+
+void px_set_inside(bool value)
+{
+    is_inside = value;
+}
+
+bool px_is_first_user(void)
+{
+    return geteuid() == state.first_uid;
+}
+
+static int open_session(void)
+{
+    const struct capstan_options options = CAPSTAN_OPTIONS_INIT;
+    int rc = capstan_session_open(&options, &state.session);
+
+    if (rc == 0) {
+        state.pid = getpid();
+        state.first_uid = state.uid = geteuid();
+        state.gid = getegid();
+        px_show_passes(state.session);
+        px_cwd_show_pass(state.session);
+        return capstan_session_set_prefix(state.session, px_prefix());
+    }
+    if (!state.has_failed)
+        log_error("%s", capstan_open_error());
+    state.has_failed = true;
+    return rc;
+}
+
+/* A program that has become somebody else acts as that. */
+static void follow_cred(void)
+{
+    uid_t uid = geteuid();
+    gid_t gid = getegid();
+
+    if (uid == state.uid && gid == state.gid)
+        return;
+    state.uid = uid;
+    state.gid = gid;
+    capstan_session_set_cred(state.session, NULL);
+}
+
+int px_enter(struct capstan_session **session_out)
+{
+    int rc = 0;
+
+    if (is_inside)
+        return -EDEADLK;
+    if (px_is_borrowed())
+        return -EPERM; /* what it changed would be its parent's */
+    is_inside = true;
+    pthread_mutex_lock(&state.lock);
+    if (state.session == NULL)
+        rc = open_session();
+    else
+        follow_cred();
+    if (rc == 0) {
+        *session_out = state.session;
+        return 0;
+    }
+    px_leave();
+    return rc;
+}
+
+int px_enter_at(struct px_way *way, struct capstan_session **session_out)
+{
+    int rc = way->error != 0 ? way->error : px_enter(session_out);
+
+    if (rc != 0)
+        return rc;
+    way->has_left = false;
+    state.way = way;
+    capstan_session_set_directory(state.session, way->dir);
+    return 0;
+}
+
+/* The way on is noted while nobody else can use the session. */
+static void note_way_out(void)
+{
+    const char *text = capstan_session_way_out(state.session);
+
+    if (*text != '\0' && strlen(text) < sizeof(state.way->text)) {
+        memcpy(state.way->text, text, strlen(text) + 1);
+        state.way->has_left = true;
+    }
+    state.way = NULL;
+}
+
+void px_leave(void)
+{
+    if (state.way != NULL)
+        note_way_out();
+    pthread_mutex_unlock(&state.lock);
+    is_inside = false;
+}
+
+/* Before a session is let in nothing is sent, so no mode has been looked at. */
+static bool is_refusal(long rc)
+{
+    struct capstan_session_stats stats;
+
+    if (rc != -EACCES)
+        return rc == -ERR_CLUSTER || rc == -ERR_VERSION;
+    capstan_session_stats(state.session, &stats);
+    return stats.requests == 0;
+}
+
+/* No errno says that the servers will not have us. */
+static void tell_refusal(long rc)
+{
+    if (pthread_mutex_trylock(&state.lock) != 0)
+        return; /* the next call tells */
+    if (!state.has_failed && state.session != NULL && is_refusal(rc)) {
+        log_error("%s", capstan_session_error(state.session));
+        state.has_failed = true;
+    }
+    pthread_mutex_unlock(&state.lock);
+}
+
+/* Nor does EPERM say that a file is sealed, and what to do. Said once. */
+static void tell_sealed(void)
+{
+    if (pthread_mutex_trylock(&state.lock) != 0)
+        return;
+    if (!state.has_told_sealed && state.session != NULL &&
+        strstr(capstan_session_error(state.session), "capstan unseal")) {
+        log_error("%s", capstan_session_error(state.session));
+        state.has_told_sealed = true;
+    }
+    pthread_mutex_unlock(&state.lock);
+}
+
+long px_result(long rc, int saved_errno)
+{
+    if (rc == -EPERM)
+        tell_sealed();
+    if (rc == -ERR_CLUSTER || rc == -ERR_VERSION || rc == -EACCES)
+        tell_refusal(rc);
+    errno = rc < 0 ? capstan_errno((int)rc) : saved_errno;
+    return rc < 0 ? -1 : rc;
+}
+
+uint32_t px_mode(mode_t mode)
+{
+    return (mode & 07777 & ~state.mask) | CAPSTAN_MODE_EXACT;
+}
+
+void px_set_umask(mode_t mask)
+{
+    state.mask = mask & 0777;
+}
+
+static void before_fork(void)
+{
+    pthread_mutex_lock(&state.lock);
+}
+
+static void in_parent(void)
+{
+    pthread_mutex_unlock(&state.lock);
+}
+
+static void in_child(void)
+{
+    pthread_mutex_init(&state.lock, NULL);
+    is_inside = true;
+    px_forget_files();
+    px_forget_readers();
+    px_queue_forget();
+    px_aio_forget();
+    capstan_session_close(
+        &state.session); /* frees; the fabric is the parent's */
+    is_inside = false;
+}
+
+static void __attribute__((constructor)) start(void)
+{
+    mode_t mask;
+
+    px_real_init();
+    mask = px_real()->umask(0);
+    px_real()->umask(mask);
+    px_set_umask(mask);
+    px_path_init();
+    px_cwd_init();
+    px_fds_init();
+    px_stdio_init();
+    pthread_atfork(before_fork, in_parent, in_child);
+}
+
+/* exit(3) closes files, and a close makes what was written durable. */
+static void __attribute__((destructor)) end(void)
+{
+    if (state.session == NULL || state.pid != getpid() || is_inside)
+        return;
+    px_close_files();
+}
