@@ -132,7 +132,7 @@ static void print(const struct world *world)
                          (1 - 1.0 / world->nnodes) * 8 / world->set.card_gbit;
     double took_ns = (double)world->now_ns;
     uint64_t wishes = world->nranks *
-                      (sizeof(struct coll_wish) + sizeof(struct coll_wire_run));
+                      (sizeof(struct coll_peer_request) + sizeof(struct coll_wire_run));
 
     if (took_ns < at_least_ns)
         took_ns = at_least_ns;

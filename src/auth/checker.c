@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Checks are kept in a ring buffer with three counters: `given` (submitted by
- * the owner), `judged` (verified by the thread) and `told` (reported to the
+ * the owner), `verified` (verified by the thread) and `told` (reported to the
  * owner). A slot belongs to the thread that moves the next counter past it, so
  * only the counters are shared.
  *
  * The lock: `mutex` guards given, is_ended and calls of wake(); it is never
- * held during judge(). Only the owner uses `told`.
+ * held during verify(). Only the owner uses `told`.
  */
 #include "auth/checker.h"
 
@@ -20,7 +20,7 @@
 #include "base/err.h"
 #include "base/mem.h"
 
-#define CHECKS_MAX 512u /* 3.3 MB; a thread judges some thousands a second */
+#define CHECKS_MAX 512u /* 3.3 MB; a thread verifies some thousands a second */
 
 struct check {
     uint64_t id;
@@ -42,7 +42,7 @@ struct checker {
     atomic_uint nholders; /* owner and thread: the last one frees */
     bool is_ended;
     uint64_t given;
-    _Atomic uint64_t judged;
+    _Atomic uint64_t verified;
     uint64_t told;
     struct check checks[CHECKS_MAX];
 };
@@ -71,13 +71,13 @@ static void decide(const struct checker *self, struct check *check)
         check->rc = -EACCES;
         return;
     }
-    check->rc = self->kind->judge(check->bond, check->credential, check->len,
+    check->rc = self->kind->verify(check->bond, check->credential, check->len,
                                   &check->identity, check->text);
 }
 
 /*
  * Fail all queued checks with the result of `busy`, since each would wait as
- * long again for the silent service. @return the new value of `judged`.
+ * long again for the silent service. @return the new value of `verified`.
  */
 static uint64_t answer_waiting(struct checker *self, const struct check *busy,
                                uint64_t from)
@@ -92,9 +92,9 @@ static uint64_t answer_waiting(struct checker *self, const struct check *busy,
 }
 
 /* Verify the next credential. Called with the mutex; drops it meanwhile. */
-static void judge_next(struct checker *self)
+static void verify_next(struct checker *self)
 {
-    uint64_t next = self->judged;
+    uint64_t next = self->verified;
     struct check *check = slot(self, next);
 
     pthread_mutex_unlock(&self->mutex);
@@ -103,7 +103,7 @@ static void judge_next(struct checker *self)
     next++;
     if (check->rc == -ERR_BUSY)
         next = answer_waiting(self, check, next);
-    self->judged = next;
+    self->verified = next;
     if (!self->is_ended)
         self->wake(self->ctx);
 }
@@ -114,8 +114,8 @@ static void *thread_main(void *arg)
 
     pthread_mutex_lock(&self->mutex);
     while (!self->is_ended)
-        if (self->judged != self->given)
-            judge_next(self);
+        if (self->verified != self->given)
+            verify_next(self);
         else
             pthread_cond_wait(&self->is_given, &self->mutex);
     pthread_mutex_unlock(&self->mutex);
@@ -198,7 +198,7 @@ int checker_check(struct auth_checker *checker, uint64_t id,
     if (self->kind->has_thread)
         pthread_cond_signal(&self->is_given);
     else
-        judge_next(self);
+        verify_next(self);
     pthread_mutex_unlock(&self->mutex);
     return 0;
 }
@@ -206,11 +206,11 @@ int checker_check(struct auth_checker *checker, uint64_t id,
 int checker_poll(struct auth_checker *checker, auth_done_fn *done, void *ctx)
 {
     struct checker *self = (struct checker *)checker;
-    uint64_t judged = self->judged;
+    uint64_t verified = self->verified;
     int n = 0;
 
     /* A slot is free once it has been told: done() may give new checks. */
-    for (; self->told != judged; self->told++, n++) {
+    for (; self->told != verified; self->told++, n++) {
         const struct check *check = slot(self, self->told);
 
         done(ctx, check->id, check->rc, &check->identity, check->text);

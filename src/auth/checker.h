@@ -2,9 +2,9 @@
 /*
  * The checker that all drivers share: a bounded queue of credentials, verified
  * in order by a thread, or inline. A driver supplies the function that verifies
- * one, the judge.
+ * one, the verifier.
  *
- * Threads  as auth.h says; the judge runs on the checker's thread, if it has
+ * Threads  as auth.h says; the verifier runs on the checker's thread, if it has
  *          one, with all signals blocked.
  * Failure  as auth.h says.
  */
@@ -20,14 +20,14 @@
  * @return 0 with the identity; -EACCES or -ERR_BUSY with a text. After
  *         -ERR_BUSY, all queued checks get the same result without a call.
  */
-typedef int checker_judge_fn(const uint8_t bond[BOND_HASH_SIZE],
+typedef int checker_verify_fn(const uint8_t bond[BOND_HASH_SIZE],
                              const uint8_t *credential, size_t len,
                              struct cred *identity_out, char *text);
 
 struct checker_kind {
     const struct auth_driver *driver;
-    checker_judge_fn *judge;
-    bool has_thread; /* the judge may block */
+    checker_verify_fn *verify;
+    bool has_thread; /* the verifier may block */
 };
 
 /** Create a checker, as create() of struct auth_driver. */
@@ -36,7 +36,7 @@ int checker_create(const struct checker_kind *kind, void (*wake)(void *ctx),
 
 /*
  * Implement destroy(), check() and poll() of struct auth_driver. destroy() does
- * not wait for a blocked judge(): its thread exits by itself, and no longer
+ * not wait for a blocked verify(): its thread exits by itself, and no longer
  * calls wake().
  */
 void checker_destroy(struct auth_checker *checker);

@@ -188,7 +188,7 @@ static int find_groups(struct cred *identity, char *text)
     return 0;
 }
 
-static int judge(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
+static int verify(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
                  size_t len, struct cred *identity_out, char *text)
 {
     uid_t uid;
@@ -209,7 +209,7 @@ static int judge(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
 static int create(void (*wake)(void *ctx), void *ctx,
                   struct auth_checker **checker_out)
 {
-    static const struct checker_kind kind = {&auth_munge, judge, true};
+    static const struct checker_kind kind = {&auth_munge, verify, true};
 
     return checker_create(&kind, wake, ctx, checker_out);
 }

@@ -52,7 +52,7 @@ static int encode(const struct auth_bond *bond, uint8_t *credential,
     return 0;
 }
 
-static int judge(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
+static int verify(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
                  size_t len, struct cred *identity_out, char *text)
 {
     struct sim_credential bytes;
@@ -73,7 +73,7 @@ static int judge(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
 static int create(void (*wake)(void *ctx), void *ctx,
                   struct auth_checker **checker_out)
 {
-    static const struct checker_kind kind = {&auth_sim, judge, false};
+    static const struct checker_kind kind = {&auth_sim, verify, false};
 
     return checker_create(&kind, wake, ctx, checker_out);
 }

@@ -39,7 +39,7 @@ static bool parse_range(const struct cluster *cluster, const char *text,
 }
 
 /* @return what is wrong with range `nth` of `count`, or NULL. */
-static const char *judge_range(const struct cluster *cluster,
+static const char *check_range(const struct cluster *cluster,
                                const struct members_range *ranges, unsigned nth,
                                unsigned count)
 {
@@ -68,7 +68,7 @@ int cluster_check_generations(const struct cluster_source *source,
                               GENERATIONS_MAX);
     for (unsigned i = 0; i < count; i++) {
         const char *why = parse_range(cluster, raw->generations[i], &ranges[i])
-                              ? judge_range(cluster, ranges, i, count)
+                              ? check_range(cluster, ranges, i, count)
                               : "is not FIRST-LAST of targets that there are";
 
         snprintf(path, sizeof(path), "generations[%u]", i);

@@ -28,7 +28,7 @@
 #define MARK_FORMAT 1u
 
 /* As in the file: little-endian. */
-struct record {
+struct mark_record {
     uint32_t magic;
     uint32_t format;
     uint32_t check; /* CRC32C of the record with zeros here */
@@ -40,15 +40,15 @@ struct record {
     uint64_t manifest_bytes;
 };
 
-static_assert(sizeof(struct record) == 56, "no padding");
+static_assert(sizeof(struct mark_record) == 56, "no padding");
 
-static uint32_t check_of(struct record record)
+static uint32_t check_of(struct mark_record record)
 {
     record.check = 0;
     return htole32(crc32c(0, &record, sizeof(record)));
 }
 
-static bool is_sound(const struct record *record)
+static bool is_sound(const struct mark_record *record)
 {
     return le32toh(record->magic) == MARK_MAGIC &&
            record->check == check_of(*record);
@@ -62,7 +62,7 @@ static int path_of(const char *directory, char path[PATH_MAX])
 }
 
 /* @return its length, or -errno. */
-static ssize_t read_record(const char *path, struct record *record_out)
+static ssize_t read_record(const char *path, struct mark_record *record_out)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n;
@@ -98,7 +98,7 @@ static bool find_manifest(const char *directory, uint64_t *number_out,
 }
 
 /* A manifest that was cut short names tables of an earlier time. */
-static int check_manifest(const struct record *record, const char *directory)
+static int check_manifest(const struct mark_record *record, const char *directory)
 {
     uint64_t least = le64toh(record->manifest), number = 0;
     char path[PATH_MAX];
@@ -124,7 +124,7 @@ static int check_manifest(const struct record *record, const char *directory)
 int kv_mark_look(struct kv_mark *mark, const char *directory, uint64_t machine,
                  uint64_t *least_out)
 {
-    struct record record;
+    struct mark_record record;
     char path[PATH_MAX];
     int rc = path_of(directory, path);
     ssize_t n;
@@ -153,9 +153,9 @@ int kv_mark_look(struct kv_mark *mark, const char *directory, uint64_t machine,
     return check_manifest(&record, directory);
 }
 
-static struct record record_of(const struct kv_mark *mark)
+static struct mark_record record_of(const struct kv_mark *mark)
 {
-    struct record record = {.magic = htole32(MARK_MAGIC),
+    struct mark_record record = {.magic = htole32(MARK_MAGIC),
                             .format = htole32(MARK_FORMAT),
                             .machine = htole64(mark->machine),
                             .synced = htole64(mark->synced),
@@ -191,7 +191,7 @@ static int sync_above(const char *path)
 /* @return a descriptor, or -1 with errno. */
 static int make(const struct kv_mark *mark, const char *path)
 {
-    struct record record = record_of(mark);
+    struct mark_record record = record_of(mark);
     char fresh[PATH_MAX + 8];
     int fd;
 
@@ -269,7 +269,7 @@ int kv_mark_open(struct kv_mark *mark, const char *directory, uint64_t change)
 
 static void put(struct kv_mark *mark)
 {
-    struct record record = record_of(mark);
+    struct mark_record record = record_of(mark);
 
     if (pwrite(mark->fd, &record, sizeof(record), 0) == sizeof(record) ||
         mark->has_failed)

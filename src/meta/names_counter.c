@@ -24,7 +24,7 @@
 #define KEY_LEN (1 + 8 + 8)
 
 /* The value on the device: little-endian. */
-struct record {
+struct counter_value {
     uint64_t generation;
     uint64_t value;
     uint64_t used_ns;
@@ -42,7 +42,7 @@ static bool look(void *ctx, const void *key, size_t key_len, const void *value,
                  size_t value_len)
 {
     struct sweep *sweep = ctx;
-    struct record record;
+    struct counter_value record;
 
     memcpy(sweep->from.bytes, key, key_len);
     sweep->from.bytes[key_len] = 0; /* behind this one */
@@ -100,7 +100,7 @@ static int find(struct names *names, const struct names_counter_step *step,
                 const struct names_key *key, int64_t *value_out,
                 bool *is_new_out)
 {
-    struct record record;
+    struct counter_value record;
     size_t len;
     int rc = names_get(names, key, &record, sizeof(record), &len);
 
@@ -125,7 +125,7 @@ int names_counter_step(struct names *names,
 {
     struct names_key key =
         names_key_numbers(NAMES_SHARED, step->ino, step->handle);
-    struct record record = {.generation = htole64(step->generation),
+    struct counter_value record = {.generation = htole64(step->generation),
                             .used_ns = htole64(step->now_ns)};
     int64_t before, after = step->value;
     bool is_new;

@@ -160,7 +160,7 @@ static int find_stranger(struct names *names, const struct members *members,
     return rc;
 }
 
-static int judge_older(struct names *names, const struct members *members,
+static int check_older(struct names *names, const struct members *members,
                        bool keeps_root)
 {
     char text[MEMBERS_TEXT_MAX];
@@ -233,7 +233,7 @@ static int check(struct names *names, const struct members *members,
 
     if (rc == -ENOENT) {
         standing->is_older = standing->lacks_members = true;
-        return judge_older(names, members, role->keeps_root);
+        return check_older(names, members, role->keeps_root);
     }
     *is_new_out = rc == 0 && kept.len == 0;
     if (*is_new_out) {

@@ -249,7 +249,7 @@ static void keep_stat(struct pages_node *node, const struct opening *opening)
 }
 
 /* Decide whether the cached pages stay, with the lock held. True if they do. */
-static bool judge(struct pages_node *node, const struct opening *opening)
+static bool may_keep_pages(struct pages_node *node, const struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
     bool is_known = ours->version != CAPSTAN_VERSION_UNKNOWN;
@@ -296,7 +296,7 @@ int pages_open(fuse_req_t req, struct open_file *file,
     if (rc != 0)
         return rc;
     pthread_mutex_lock(&fs->pages->lock);
-    info->keep_cache = judge(node, &opening);
+    info->keep_cache = may_keep_pages(node, &opening);
     pthread_mutex_unlock(&fs->pages->lock);
     info->direct_io = !file->pages.is_cached;
     /* The size that the kernel has kept may be of before the last close. */

@@ -165,7 +165,7 @@ static int transfer_init(struct transfer *transfer,
     return 0;
 }
 
-static int judge(const struct transfer *transfer, CURLcode code)
+static int transfer_result(const struct transfer *transfer, CURLcode code)
 {
     const struct libcurl *curl = libcurl_get();
     struct http_reply *reply = transfer->reply;
@@ -205,7 +205,7 @@ static int perform(struct http *http, const struct transfer *transfer)
     }
     for (CURLMsg *msg; (msg = curl->multi_info_read(http->multi, &n)) != NULL;)
         if (msg->msg == CURLMSG_DONE)
-            return judge(transfer, msg->data.result);
+            return transfer_result(transfer, msg->data.result);
     snprintf(transfer->reply->text, HTTP_TEXT_MAX, "libcurl has failed");
     return -ETIMEDOUT;
 }

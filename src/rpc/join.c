@@ -409,7 +409,7 @@ static void check_credential(struct rpc *rpc, const struct proto_header *to,
         refuse(rpc, to, session, rc, "many callers wait to be recognised");
 }
 
-static void judge(struct rpc *rpc, const struct proto_header *to,
+static void begin_verification(struct rpc *rpc, const struct proto_header *to,
                   struct rpc_session *session, const struct proto_bytes *more)
 {
     enum auth_kind kind = rpc->config.cluster->auth.kind;
@@ -509,7 +509,7 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
         else if (is_elsewhere(rpc, session, &req.join.more))
             send_elsewhere(rpc, to, session);
         else
-            judge(rpc, to, session, &req.join.more);
+            begin_verification(rpc, to, session, &req.join.more);
         return;
     }
     members_differ("the server", ours, "the caller", &theirs, text);

@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
-static const struct auth_bond kit_bond = {.cluster = 0x1122334455667788,
+static const struct auth_bond fixture_bond = {.cluster = 0x1122334455667788,
                                           .client = 2,
                                           .session = 3,
                                           .name = "tcp:a",
@@ -19,10 +19,10 @@ static const struct auth_bond kit_bond = {.cluster = 0x1122334455667788,
                                           .target = 4};
 
 /* Every bond that differs from it in one field. */
-#define KIT_OTHERS 7
-static inline struct auth_bond kit_other(unsigned n)
+#define FIXTURE_OTHERS 7
+static inline struct auth_bond fixture_other(unsigned n)
 {
-    struct auth_bond bond = kit_bond;
+    struct auth_bond bond = fixture_bond;
 
     bond.cluster += n == 0;
     bond.client += n == 1;
@@ -35,7 +35,7 @@ static inline struct auth_bond kit_other(unsigned n)
 }
 
 /* Change, cut or lengthen by a few bytes. *len_inout stays below room. */
-static inline void kit_damage(struct rng *rng, uint8_t *bytes,
+static inline void fixture_damage(struct rng *rng, uint8_t *bytes,
                               size_t *len_inout, size_t room)
 {
     size_t len = *len_inout;
@@ -49,7 +49,7 @@ static inline void kit_damage(struct rng *rng, uint8_t *bytes,
     *len_inout = len;
 }
 
-struct kit_told {
+struct fixture_told {
     unsigned count;
     uint64_t id;
     int rc;
@@ -57,10 +57,10 @@ struct kit_told {
     char text[AUTH_TEXT_MAX];
 };
 
-static inline void kit_done(void *ctx, uint64_t id, int rc,
+static inline void fixture_done(void *ctx, uint64_t id, int rc,
                             const struct cred *identity, const char *text)
 {
-    struct kit_told *told = ctx;
+    struct fixture_told *told = ctx;
 
     told->count++;
     told->id = id;
@@ -69,7 +69,7 @@ static inline void kit_done(void *ctx, uint64_t id, int rc,
     snprintf(told->text, sizeof(told->text), "%s", text);
 }
 
-static inline void kit_wake(void *ctx)
+static inline void fixture_wake(void *ctx)
 {
     atomic_fetch_add((atomic_uint *)ctx, 1);
 }

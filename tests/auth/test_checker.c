@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The queue of checks, with judges of the test's own, and auth_sim on top. */
+/* The queue of checks, with verifiers of the test's own, and auth_sim on top. */
 #include "auth/bond.c"
 #include "auth/checker.c"
 #include "auth/sim.c"
@@ -7,14 +7,14 @@
 #include "tests/auth/fixture.h"
 
 static atomic_uint nwoken;
-static struct kit_told told;
+static struct fixture_told told;
 
-/* The judge that has a thread stops at a gate. */
+/* The verifier that has a thread stops at a gate. */
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 static atomic_uint nentered, nleft;
 static atomic_int verdict;
 
-static int judge_at_gate(const uint8_t bond[BOND_HASH_SIZE],
+static int verify_at_gate(const uint8_t bond[BOND_HASH_SIZE],
                          const uint8_t *credential, size_t len,
                          struct cred *identity_out, char *why)
 {
@@ -27,13 +27,13 @@ static int judge_at_gate(const uint8_t bond[BOND_HASH_SIZE],
     return verdict;
 }
 
-static const struct checker_kind threaded = {NULL, judge_at_gate, true};
+static const struct checker_kind threaded = {NULL, verify_at_gate, true};
 
 static void reset(void)
 {
     nwoken = nentered = nleft = 0;
     verdict = 0;
-    told = (struct kit_told){0};
+    told = (struct fixture_told){0};
 }
 
 static void wait_for(atomic_uint *count, unsigned wanted)
@@ -47,7 +47,7 @@ static struct auth_checker *create_sim(void)
     struct auth_checker *checker = NULL;
 
     reset();
-    CU_ASSERT_EQUAL_FATAL(auth_sim.create(kit_wake, &nwoken, &checker), 0);
+    CU_ASSERT_EQUAL_FATAL(auth_sim.create(fixture_wake, &nwoken, &checker), 0);
     CU_ASSERT_PTR_EQUAL(checker->driver, &auth_sim);
     return checker;
 }
@@ -63,18 +63,18 @@ static void test_sim_tells_who_the_caller_is(void)
 
     auth_sim_be(NULL);
     CU_ASSERT_EQUAL(
-        auth_sim.encode(&kit_bond, bytes, sizeof(bytes), &len, text), -EACCES);
+        auth_sim.encode(&fixture_bond, bytes, sizeof(bytes), &len, text), -EACCES);
     CU_ASSERT_STRING_EQUAL(text, "simulated credential: the caller is nobody");
     auth_sim_be(&somebody);
-    CU_ASSERT_EQUAL(auth_sim.encode(&kit_bond, bytes, 10, &len, text), -EACCES);
+    CU_ASSERT_EQUAL(auth_sim.encode(&fixture_bond, bytes, 10, &len, text), -EACCES);
     CU_ASSERT_EQUAL(len, 0);
     CU_ASSERT_EQUAL(
-        auth_sim.encode(&kit_bond, bytes, sizeof(bytes), &len, text), 0);
-    CU_ASSERT_EQUAL(auth_sim.check(checker, 77, &kit_bond, bytes, len), 0);
+        auth_sim.encode(&fixture_bond, bytes, sizeof(bytes), &len, text), 0);
+    CU_ASSERT_EQUAL(auth_sim.check(checker, 77, &fixture_bond, bytes, len), 0);
     CU_ASSERT_EQUAL(nwoken, 1);
     CU_ASSERT_EQUAL(told.count, 0);
-    CU_ASSERT_EQUAL(auth_sim.poll(checker, kit_done, &told), 1);
-    CU_ASSERT_EQUAL(auth_sim.poll(checker, kit_done, &told), 0);
+    CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
+    CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 0);
     CU_ASSERT_EQUAL(told.id, 77);
     CU_ASSERT_EQUAL(told.rc, 0);
     CU_ASSERT_EQUAL(told.identity.uid, 5);
@@ -95,12 +95,12 @@ static void test_credentials_hold_for_their_bond_only(void)
 
     auth_sim_be(&root);
     CU_ASSERT_EQUAL(
-        auth_sim.encode(&kit_bond, bytes, sizeof(bytes), &len, text), 0);
-    for (unsigned i = 0; i < KIT_OTHERS; i++) {
-        struct auth_bond other = kit_other(i);
+        auth_sim.encode(&fixture_bond, bytes, sizeof(bytes), &len, text), 0);
+    for (unsigned i = 0; i < FIXTURE_OTHERS; i++) {
+        struct auth_bond other = fixture_other(i);
 
         CU_ASSERT_EQUAL(auth_sim.check(checker, i, &other, bytes, len), 0);
-        CU_ASSERT_EQUAL(auth_sim.poll(checker, kit_done, &told), 1);
+        CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
         CU_ASSERT_EQUAL(told.rc, -EACCES);
         CU_ASSERT_STRING_EQUAL(
             told.text, "simulated credential: made for another connection");
@@ -118,17 +118,17 @@ static void test_damaged_credentials_are_refused_or_harmless(void)
     size_t len = 0;
 
     auth_sim_be(&somebody);
-    CU_ASSERT_EQUAL(auth_sim.encode(&kit_bond, good, sizeof(good), &len, text),
+    CU_ASSERT_EQUAL(auth_sim.encode(&fixture_bond, good, sizeof(good), &len, text),
                     0);
     rng_init(&rng, unit_seed());
     for (int i = 0; i < 20000; i++) {
         size_t damaged_len = len;
 
         memcpy(bytes, good, len);
-        kit_damage(&rng, bytes, &damaged_len, sizeof(bytes));
+        fixture_damage(&rng, bytes, &damaged_len, sizeof(bytes));
         CU_ASSERT_EQUAL(
-            auth_sim.check(checker, 0, &kit_bond, bytes, damaged_len), 0);
-        CU_ASSERT_EQUAL(auth_sim.poll(checker, kit_done, &told), 1);
+            auth_sim.check(checker, 0, &fixture_bond, bytes, damaged_len), 0);
+        CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
         CU_ASSERT(told.rc == -EACCES ? told.text[0] != '\0' : told.rc == 0);
         CU_ASSERT(told.rc == -EACCES || damaged_len == len);
         CU_ASSERT(told.rc == -EACCES ||
@@ -142,12 +142,12 @@ static void test_lengths_out_of_range_are_refused(void)
     static const uint8_t bytes[AUTH_CREDENTIAL_MAX + 1];
     struct auth_checker *checker = create_sim();
 
-    CU_ASSERT_EQUAL(auth_sim.check(checker, 0, &kit_bond, bytes, 0), 0);
-    CU_ASSERT_EQUAL(auth_sim.poll(checker, kit_done, &told), 1);
+    CU_ASSERT_EQUAL(auth_sim.check(checker, 0, &fixture_bond, bytes, 0), 0);
+    CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
     CU_ASSERT_EQUAL(told.rc, -EACCES);
-    CU_ASSERT_EQUAL(auth_sim.check(checker, 0, &kit_bond, bytes, sizeof(bytes)),
+    CU_ASSERT_EQUAL(auth_sim.check(checker, 0, &fixture_bond, bytes, sizeof(bytes)),
                     0);
-    CU_ASSERT_EQUAL(auth_sim.poll(checker, kit_done, &told), 1);
+    CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
     CU_ASSERT_EQUAL(told.rc, -EACCES);
     CU_ASSERT_STRING_EQUAL(told.text,
                            "a credential has 1 to 2048 bytes, not 2049");
@@ -159,7 +159,7 @@ static void test_no_memory_makes_no_checker(void)
     struct auth_checker *checker = NULL;
 
     mem_fault_set(0);
-    CU_ASSERT_EQUAL(auth_sim.create(kit_wake, &nwoken, &checker), -ENOMEM);
+    CU_ASSERT_EQUAL(auth_sim.create(fixture_wake, &nwoken, &checker), -ENOMEM);
     mem_fault_set(-1);
     CU_ASSERT_PTR_NULL(checker);
     auth_sim.destroy(NULL);
@@ -182,17 +182,17 @@ static void expect_order(void *ctx, uint64_t id, int rc,
 }
 
 /* Several times round the ring, answers taken now and then. */
-static void test_a_thread_judges_in_order_and_the_queue_is_bounded(void)
+static void test_a_thread_verifies_in_order_and_the_queue_is_bounded(void)
 {
     struct order order = {0};
     uint64_t given = 0;
 
     reset();
     CU_ASSERT_EQUAL_FATAL(
-        checker_create(&threaded, kit_wake, &nwoken, &order.checker), 0);
+        checker_create(&threaded, fixture_wake, &nwoken, &order.checker), 0);
     while (given < 5 * CHECKS_MAX) {
         uint8_t byte = (uint8_t)given;
-        int rc = checker_check(order.checker, given, &kit_bond, &byte, 1);
+        int rc = checker_check(order.checker, given, &fixture_bond, &byte, 1);
 
         CU_ASSERT_EQUAL(rc, given - order.next < CHECKS_MAX ? 0 : -ERR_BUSY);
         given += rc == 0;
@@ -216,37 +216,37 @@ static void test_silence_is_the_answer_to_all_that_wait(void)
     verdict = -ERR_BUSY;
     pthread_mutex_lock(&gate);
     CU_ASSERT_EQUAL_FATAL(
-        checker_create(&threaded, kit_wake, &nwoken, &checker), 0);
+        checker_create(&threaded, fixture_wake, &nwoken, &checker), 0);
     for (uint64_t id = 0; id < 5; id++)
         CU_ASSERT_EQUAL(
-            checker_check(checker, id, &kit_bond, (const uint8_t *)"x", 1), 0);
+            checker_check(checker, id, &fixture_bond, (const uint8_t *)"x", 1), 0);
     wait_for(&nentered, 1);
-    CU_ASSERT_EQUAL(checker_poll(checker, kit_done, &told), 0);
+    CU_ASSERT_EQUAL(checker_poll(checker, fixture_done, &told), 0);
     pthread_mutex_unlock(&gate);
     wait_for(&nwoken, 1);
-    CU_ASSERT_EQUAL(checker_poll(checker, kit_done, &told), 5);
+    CU_ASSERT_EQUAL(checker_poll(checker, fixture_done, &told), 5);
     CU_ASSERT_EQUAL(told.id, 4);
     CU_ASSERT_EQUAL(told.rc, -ERR_BUSY);
     CU_ASSERT_STRING_EQUAL(told.text, "as told");
     CU_ASSERT_EQUAL(nentered, 1);
     verdict = 0;
-    checker_check(checker, 5, &kit_bond, (const uint8_t *)"x", 1);
+    checker_check(checker, 5, &fixture_bond, (const uint8_t *)"x", 1);
     wait_for(&nwoken, 2);
-    CU_ASSERT_EQUAL(checker_poll(checker, kit_done, &told), 1);
+    CU_ASSERT_EQUAL(checker_poll(checker, fixture_done, &told), 1);
     CU_ASSERT_EQUAL(told.rc, 0);
     checker_destroy(checker);
 }
 
-static void test_destroy_waits_for_no_judge_and_ends_the_wakes(void)
+static void test_destroy_waits_for_no_verifier_and_ends_the_wakes(void)
 {
     struct auth_checker *checker;
 
     reset();
     pthread_mutex_lock(&gate);
     CU_ASSERT_EQUAL_FATAL(
-        checker_create(&threaded, kit_wake, &nwoken, &checker), 0);
-    checker_check(checker, 1, &kit_bond, (const uint8_t *)"x", 1);
-    checker_check(checker, 2, &kit_bond, (const uint8_t *)"x", 1);
+        checker_create(&threaded, fixture_wake, &nwoken, &checker), 0);
+    checker_check(checker, 1, &fixture_bond, (const uint8_t *)"x", 1);
+    checker_check(checker, 2, &fixture_bond, (const uint8_t *)"x", 1);
     wait_for(&nentered, 1);
     checker_destroy(checker);
     pthread_mutex_unlock(&gate);
@@ -263,9 +263,9 @@ int main(void)
         UNIT_TEST(test_damaged_credentials_are_refused_or_harmless),
         UNIT_TEST(test_lengths_out_of_range_are_refused),
         UNIT_TEST(test_no_memory_makes_no_checker),
-        UNIT_TEST(test_a_thread_judges_in_order_and_the_queue_is_bounded),
+        UNIT_TEST(test_a_thread_verifies_in_order_and_the_queue_is_bounded),
         UNIT_TEST(test_silence_is_the_answer_to_all_that_wait),
-        UNIT_TEST(test_destroy_waits_for_no_judge_and_ends_the_wakes),
+        UNIT_TEST(test_destroy_waits_for_no_verifier_and_ends_the_wakes),
     };
 
     return UNIT_MAIN("checker", tests);

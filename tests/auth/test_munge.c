@@ -15,7 +15,7 @@
 
 static char directory[256], socket_path[300];
 static atomic_uint nwoken;
-static struct kit_told told;
+static struct fixture_told told;
 static struct auth_checker *checker;
 static pid_t munged;
 
@@ -108,7 +108,7 @@ static void expect(const struct auth_bond *bond, const void *bytes, size_t len,
     CU_ASSERT_EQUAL(auth_munge.check(checker, 1, bond, bytes, len), 0);
     while (atomic_load(&nwoken) == before)
         usleep(100);
-    CU_ASSERT_EQUAL(auth_munge.poll(checker, kit_done, &told), 1);
+    CU_ASSERT_EQUAL(auth_munge.poll(checker, fixture_done, &told), 1);
     CU_ASSERT_EQUAL(told.rc, rc);
     if (text != NULL)
         CU_ASSERT_STRING_EQUAL(told.text, text);
@@ -120,7 +120,7 @@ static size_t encode_one(uint8_t bytes[AUTH_CREDENTIAL_MAX])
     size_t len = 0;
 
     CU_ASSERT_EQUAL(
-        auth_munge.encode(&kit_bond, bytes, AUTH_CREDENTIAL_MAX, &len, text),
+        auth_munge.encode(&fixture_bond, bytes, AUTH_CREDENTIAL_MAX, &len, text),
         0);
     CU_ASSERT_STRING_EQUAL(text, "");
     return len;
@@ -131,18 +131,18 @@ static void test_a_credential_says_who_made_it_once(void)
     uint8_t bytes[AUTH_CREDENTIAL_MAX];
     size_t len = encode_one(bytes);
 
-    expect(&kit_bond, bytes, len, 0, "");
+    expect(&fixture_bond, bytes, len, 0, "");
     CU_ASSERT_EQUAL(told.identity.uid, geteuid());
     CU_ASSERT_EQUAL(told.identity.gid, getegid());
-    expect(&kit_bond, bytes, len, -EACCES, "munge: Replayed credential");
+    expect(&fixture_bond, bytes, len, -EACCES, "munge: Replayed credential");
 }
 
 static void test_it_proves_nothing_on_another_connection(void)
 {
     uint8_t bytes[AUTH_CREDENTIAL_MAX];
 
-    for (unsigned i = 0; i < KIT_OTHERS; i++) {
-        struct auth_bond other = kit_other(i);
+    for (unsigned i = 0; i < FIXTURE_OTHERS; i++) {
+        struct auth_bond other = fixture_other(i);
         size_t len = encode_one(bytes);
 
         expect(&other, bytes, len, -EACCES,
@@ -157,13 +157,13 @@ static void test_it_expires(void)
     time_t made = time(NULL);
     char *credential;
 
-    bond_hash(&kit_bond, hash);
+    bond_hash(&fixture_bond, hash);
     CU_ASSERT_EQUAL(munge_ctx_set(context, MUNGE_OPT_TTL, 1), EMUNGE_SUCCESS);
     CU_ASSERT_EQUAL_FATAL(
         munge_encode(&credential, context, hash, sizeof(hash)), EMUNGE_SUCCESS);
     while (time(NULL) <= made + 2)
         usleep(10000);
-    expect(&kit_bond, credential, strlen(credential), -EACCES,
+    expect(&fixture_bond, credential, strlen(credential), -EACCES,
            "munge: Expired credential");
     free(credential);
     munge_ctx_destroy(context);
@@ -182,16 +182,16 @@ static void test_damaged_credentials_are_refused(void)
         size_t len = good_len;
 
         memcpy(bytes, good, good_len);
-        kit_damage(&rng, bytes, &len, sizeof(bytes));
-        CU_ASSERT_EQUAL(auth_munge.check(checker, 0, &kit_bond, bytes, len), 0);
-        while (auth_munge.poll(checker, kit_done, &told) == 0)
+        fixture_damage(&rng, bytes, &len, sizeof(bytes));
+        CU_ASSERT_EQUAL(auth_munge.check(checker, 0, &fixture_bond, bytes, len), 0);
+        while (auth_munge.poll(checker, fixture_done, &told) == 0)
             usleep(20);
         CU_ASSERT(told.rc == -EACCES ? told.text[0] != '\0'
                                      : told.identity.uid == geteuid());
         if (told.rc == 0)
             good_len = encode_one(good);
     }
-    expect(&kit_bond, good, good_len, 0, "");
+    expect(&fixture_bond, good, good_len, 0, "");
 }
 
 static void test_a_stopped_munged_is_silent_and_comes_back(void)
@@ -201,15 +201,15 @@ static void test_a_stopped_munged_is_silent_and_comes_back(void)
     char text[AUTH_TEXT_MAX];
 
     CU_ASSERT(stop_munged(munged));
-    expect(&kit_bond, bytes, len, -ERR_BUSY, NULL);
+    expect(&fixture_bond, bytes, len, -ERR_BUSY, NULL);
     CU_ASSERT_PTR_NOT_NULL(strstr(told.text, "Did you start munged?"));
     CU_ASSERT_EQUAL(
-        auth_munge.encode(&kit_bond, unused, sizeof(unused), &none, text),
+        auth_munge.encode(&fixture_bond, unused, sizeof(unused), &none, text),
         -EACCES);
     CU_ASSERT_PTR_NOT_NULL(strstr(text, "Did you start munged?"));
     munged = start_munged("key");
     CU_ASSERT_FATAL(munged > 0);
-    expect(&kit_bond, bytes, len, 0, "");
+    expect(&fixture_bond, bytes, len, 0, "");
 }
 
 static void test_a_munged_with_another_key_refuses(void)
@@ -220,7 +220,7 @@ static void test_a_munged_with_another_key_refuses(void)
     CU_ASSERT(stop_munged(munged));
     munged = start_munged("other-key");
     CU_ASSERT_FATAL(munged > 0);
-    expect(&kit_bond, bytes, len, -EACCES, "munge: Invalid credential");
+    expect(&fixture_bond, bytes, len, -EACCES, "munge: Invalid credential");
 }
 
 int main(void)
@@ -248,7 +248,7 @@ int main(void)
         printf("munged does not start\n");
         rc = EXIT_FAILURE;
     } else {
-        auth_munge.create(kit_wake, &nwoken, &checker);
+        auth_munge.create(fixture_wake, &nwoken, &checker);
         rc = UNIT_MAIN("munge", tests);
         auth_munge.destroy(checker);
         if (!stop_munged(munged))

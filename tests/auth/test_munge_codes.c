@@ -65,13 +65,13 @@ munge_err_t munge_decode(const char *credential, munge_ctx_t ctx, void **buf,
     return error;
 }
 
-static int judge_one(struct cred *identity_out, char *text)
+static int verify_one(struct cred *identity_out, char *text)
 {
     uint8_t hash[BOND_HASH_SIZE];
 
-    bond_hash(&kit_bond, hash);
+    bond_hash(&fixture_bond, hash);
     *text = '\0';
-    return judge(hash, (const uint8_t *)"MUNGE:abc:", 10, identity_out, text);
+    return verify(hash, (const uint8_t *)"MUNGE:abc:", 10, identity_out, text);
 }
 
 static void test_each_code_is_final_or_silence(void)
@@ -79,7 +79,7 @@ static void test_each_code_is_final_or_silence(void)
     char text[AUTH_TEXT_MAX];
     struct cred identity;
 
-    bond_hash(&kit_bond, payload_bytes);
+    bond_hash(&fixture_bond, payload_bytes);
     payload_len = BOND_HASH_SIZE;
     words = "in detail";
     for (int code = EMUNGE_SNAFU; code <= EMUNGE_CRED_UNAUTHORIZED; code++) {
@@ -87,15 +87,15 @@ static void test_each_code_is_final_or_silence(void)
                          code == EMUNGE_NO_MEMORY;
 
         error = (munge_err_t)code;
-        CU_ASSERT_EQUAL(judge_one(&identity, text),
+        CU_ASSERT_EQUAL(verify_one(&identity, text),
                         is_silent ? -ERR_BUSY : -EACCES);
         CU_ASSERT_STRING_EQUAL(text, "munge: in detail");
     }
     words = NULL;
-    CU_ASSERT_EQUAL(judge_one(&identity, text), -EACCES);
+    CU_ASSERT_EQUAL(verify_one(&identity, text), -EACCES);
     CU_ASSERT_STRING_EQUAL(text, "munge: in general");
     error = EMUNGE_SUCCESS;
-    CU_ASSERT_EQUAL(judge_one(&identity, text), 0);
+    CU_ASSERT_EQUAL(verify_one(&identity, text), 0);
 }
 
 static void test_an_unknown_user_is_in_no_groups(void)
@@ -103,7 +103,7 @@ static void test_an_unknown_user_is_in_no_groups(void)
     char text[AUTH_TEXT_MAX];
     struct cred identity = {.uid = 1, .ngroups = 5, .is_checked = true};
 
-    CU_ASSERT_EQUAL(judge_one(&identity, text), 0);
+    CU_ASSERT_EQUAL(verify_one(&identity, text), 0);
     CU_ASSERT_EQUAL(identity.uid, 4000000000);
     CU_ASSERT_EQUAL(identity.gid, 12);
     CU_ASSERT_EQUAL(identity.ngroups, 0);
@@ -116,13 +116,13 @@ static void test_other_payloads_are_refused(void)
     char text[AUTH_TEXT_MAX];
 
     for (payload_len = 0; payload_len < (int)BOND_HASH_SIZE; payload_len++)
-        CU_ASSERT_EQUAL(judge_one(&identity, text), -EACCES);
+        CU_ASSERT_EQUAL(verify_one(&identity, text), -EACCES);
     payload_bytes[31] ^= 1;
-    CU_ASSERT_EQUAL(judge_one(&identity, text), -EACCES);
+    CU_ASSERT_EQUAL(verify_one(&identity, text), -EACCES);
     CU_ASSERT_STRING_EQUAL(text,
                            "munge: credential made for another connection");
     payload_bytes[31] ^= 1;
-    CU_ASSERT_EQUAL(judge_one(&identity, text), 0);
+    CU_ASSERT_EQUAL(verify_one(&identity, text), 0);
 }
 
 static int encode_one(size_t room, size_t *len_out, char *text)
@@ -130,7 +130,7 @@ static int encode_one(size_t room, size_t *len_out, char *text)
     uint8_t bytes[AUTH_CREDENTIAL_MAX];
 
     *text = '\0';
-    return encode(&kit_bond, bytes, room, len_out, text);
+    return encode(&fixture_bond, bytes, room, len_out, text);
 }
 
 static void test_encoding_fails_with_munges_words(void)

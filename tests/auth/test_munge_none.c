@@ -11,14 +11,14 @@ static void test_a_build_without_munge_says_so(void)
     size_t len = 0;
 
     CU_ASSERT_EQUAL(
-        auth_munge.encode(&kit_bond, bytes, sizeof(bytes), &len, text),
+        auth_munge.encode(&fixture_bond, bytes, sizeof(bytes), &len, text),
         -ENOTSUP);
     CU_ASSERT_STRING_EQUAL(text, "munge: built without munge");
     CU_ASSERT_EQUAL(len, 0);
-    CU_ASSERT_EQUAL(auth_munge.create(kit_wake, NULL, &checker), -ENOTSUP);
+    CU_ASSERT_EQUAL(auth_munge.create(fixture_wake, NULL, &checker), -ENOTSUP);
     CU_ASSERT_PTR_NULL(checker);
-    CU_ASSERT_EQUAL(auth_munge.check(NULL, 0, &kit_bond, bytes, 1), -ENOTSUP);
-    CU_ASSERT_EQUAL(auth_munge.poll(NULL, kit_done, NULL), 0);
+    CU_ASSERT_EQUAL(auth_munge.check(NULL, 0, &fixture_bond, bytes, 1), -ENOTSUP);
+    CU_ASSERT_EQUAL(auth_munge.poll(NULL, fixture_done, NULL), 0);
     auth_munge.destroy(NULL);
 }
 

@@ -63,7 +63,7 @@ static void test_passes_are_read_back_and_damaged_ones_refused(void)
         CU_ASSERT(is_equal(&pass, &read));
         read = untouched;
         memcpy(damaged, bytes, sizeof(bytes));
-        kit_damage(&rng, damaged, &len, PASS_SIZE + 1);
+        fixture_damage(&rng, damaged, &len, PASS_SIZE + 1);
         if (memcmp(damaged, bytes, sizeof(bytes)) == 0)
             continue;
         CU_ASSERT_EQUAL(pass_read(&key, damaged, &read), -EACCES);

@@ -48,11 +48,11 @@ static void test_key_and_proofs_are_as_specified(void)
     expect_hex(
         secret.key, sizeof(secret.key),
         "010cb4981969d000a0b847659dbfd095035f966ca8b89a309dc6e565e41025b5");
-    auth_prove(&secret, &kit_bond, AUTH_CALLER, proof);
+    auth_prove(&secret, &fixture_bond, AUTH_CALLER, proof);
     expect_hex(
         proof, sizeof(proof),
         "3bc544cd3879e9269ce296d0f7eb3f0b52c7c2e2b5feffbc9f411c497b127f54");
-    auth_prove(&secret, &kit_bond, AUTH_SERVER, proof);
+    auth_prove(&secret, &fixture_bond, AUTH_SERVER, proof);
     expect_hex(
         proof, sizeof(proof),
         "39803027d32cc34ca254fe5b80833c8f0a7f817c6f7703b1bc2281f09fef14e7");
@@ -148,12 +148,12 @@ static void test_a_proof_holds_for_its_bond_side_and_secret(void)
     struct auth_secret secret = {{1}}, other_secret = {{2}};
     uint8_t proof[AUTH_PROOF_SIZE];
 
-    auth_prove(&secret, &kit_bond, AUTH_CALLER, proof);
-    CU_ASSERT(auth_is_proven(&secret, &kit_bond, AUTH_CALLER, proof));
-    CU_ASSERT(!auth_is_proven(&secret, &kit_bond, AUTH_SERVER, proof));
-    CU_ASSERT(!auth_is_proven(&other_secret, &kit_bond, AUTH_CALLER, proof));
-    for (unsigned i = 0; i < KIT_OTHERS; i++) {
-        struct auth_bond other = kit_other(i);
+    auth_prove(&secret, &fixture_bond, AUTH_CALLER, proof);
+    CU_ASSERT(auth_is_proven(&secret, &fixture_bond, AUTH_CALLER, proof));
+    CU_ASSERT(!auth_is_proven(&secret, &fixture_bond, AUTH_SERVER, proof));
+    CU_ASSERT(!auth_is_proven(&other_secret, &fixture_bond, AUTH_CALLER, proof));
+    for (unsigned i = 0; i < FIXTURE_OTHERS; i++) {
+        struct auth_bond other = fixture_other(i);
 
         CU_ASSERT(!auth_is_proven(&secret, &other, AUTH_CALLER, proof));
     }
@@ -166,16 +166,16 @@ static void test_damaged_proofs_are_none(void)
     struct rng rng;
 
     rng_init(&rng, unit_seed());
-    auth_prove(&secret, &kit_bond, AUTH_SERVER, good);
+    auth_prove(&secret, &fixture_bond, AUTH_SERVER, good);
     for (unsigned bit = 0; bit < 8 * sizeof(proof); bit++) {
         memcpy(proof, good, sizeof(proof));
         proof[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        CU_ASSERT(!auth_is_proven(&secret, &kit_bond, AUTH_SERVER, proof));
+        CU_ASSERT(!auth_is_proven(&secret, &fixture_bond, AUTH_SERVER, proof));
     }
     for (int i = 0; i < 10000; i++) {
         for (size_t j = 0; j < sizeof(proof); j++)
             proof[j] = (uint8_t)rng_next(&rng);
-        CU_ASSERT(!auth_is_proven(&secret, &kit_bond, AUTH_SERVER, proof));
+        CU_ASSERT(!auth_is_proven(&secret, &fixture_bond, AUTH_SERVER, proof));
     }
 }
 

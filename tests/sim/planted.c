@@ -49,14 +49,14 @@ bool __wrap_copies_may_answer(const struct copies *copies)
     return copies_fault == COPIES_NO_LEASE || __real_copies_may_answer(copies);
 }
 
-bool __wrap_record_verify(struct record *record, uint64_t confirmed,
+bool __wrap_record_verify(struct copy_record *record, uint64_t confirmed,
                           unsigned witness)
 {
     return copies_fault == COPIES_NO_MARKS ||
            __real_record_verify(record, confirmed, witness);
 }
 
-bool __wrap_record_verify_kept(struct record *record, uint64_t confirmed)
+bool __wrap_record_verify_kept(struct copy_record *record, uint64_t confirmed)
 {
     return copies_fault == COPIES_NO_MARKS ||
            __real_record_verify_kept(record, confirmed);

@@ -304,7 +304,7 @@ static const char *redundancy(size_t count, const char *root)
 {
     static struct redundancy found;
 
-    redundancy_judge(answers, copies, count, root, &found);
+    redundancy_assess(answers, copies, count, root, &found);
     return found.text;
 }
 
@@ -486,7 +486,7 @@ static const char *reason(const char *one, const char *other, size_t nmembers)
     const struct safety_stop stop = {names, other != NULL ? 2 : 1};
     static struct safety safety;
 
-    safety_judge(&stop, copies, 6, etcd, nmembers, &safety);
+    safety_assess(&stop, copies, 6, etcd, nmembers, &safety);
     return safety.count > 0 ? safety.reasons[0] : "";
 }
 

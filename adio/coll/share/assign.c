@@ -30,30 +30,30 @@ static_assert(sizeof(struct flow_spec) == sizeof(struct coll_wire_run),
 
 /* Count the runs that a member gets for its set; 0 if that is all it wants. */
 static size_t runs_told(const struct rank_set *set, uint64_t bytes,
-                        const struct coll_wish *wish)
+                        const struct coll_peer_request *peer_request)
 {
-    return bytes == wish->left ? 0 : set->list.n;
+    return bytes == peer_request->left ? 0 : set->list.n;
 }
 
-static int reserve_answers(struct coll_wishes *wishes,
+static int reserve_answers(struct coll_peer_requests *requests,
                            const struct rank_set *set)
 {
     for (; set != NULL; set = set->hh.next) {
         uint64_t bytes = runs_bytes(set->list.runs, set->list.n);
 
         for (size_t i = 0; i < set->n; i++) {
-            struct coll_wish *wish = &wishes->all[set->members[i].index];
+            struct coll_peer_request *peer_request = &requests->all[set->members[i].index];
 
-            wish->count += 1 + (int)runs_told(set, bytes, wish);
+            peer_request->count += 1 + (int)runs_told(set, bytes, peer_request);
         }
     }
-    for (size_t i = 0; i < wishes->n; i++) {
-        struct coll_wish *wish = &wishes->all[i];
+    for (size_t i = 0; i < requests->n; i++) {
+        struct coll_peer_request *peer_request = &requests->all[i];
 
-        wish->wire = mem_calloc((size_t)wish->count, sizeof(*wish->wire));
-        if (wish->wire == NULL)
+        peer_request->wire = mem_calloc((size_t)peer_request->count, sizeof(*peer_request->wire));
+        if (peer_request->wire == NULL)
             return -ENOMEM;
-        wish->count = 0;
+        peer_request->count = 0;
     }
     return 0;
 }
@@ -73,15 +73,15 @@ static void write_flow(struct coll_op *op, struct rank_set *set, uint32_t owner,
 
     coll_route_members(set->members, set->n, &traffic);
     for (size_t i = 0; i < set->n; i++) {
-        struct coll_wish *wish =
-            &op->exchange->wishes.all[set->members[i].index];
+        struct coll_peer_request *peer_request =
+            &op->exchange->requests.all[set->members[i].index];
         struct flow_spec spec = flow_spec_make(&set->members[i], &traffic, tag);
 
-        spec.nruns = (uint32_t)runs_told(set, bytes, wish);
-        memcpy(&wish->wire[wish->count++], &spec, sizeof(spec));
+        spec.nruns = (uint32_t)runs_told(set, bytes, peer_request);
+        memcpy(&peer_request->wire[peer_request->count++], &spec, sizeof(spec));
         if (spec.nruns > 0)
-            coll_list_encode(&set->list, &wish->wire[wish->count]);
-        wish->count += (int)spec.nruns;
+            coll_list_encode(&set->list, &peer_request->wire[peer_request->count]);
+        peer_request->count += (int)spec.nruns;
     }
 }
 
@@ -94,7 +94,7 @@ static int write_answers(struct coll_op *op, struct rank_set *set)
     uint64_t end, nshared = 0;
     uint32_t owner =
         coll_realm_owner(&op->realm, set->list.runs[0].offset, &end);
-    int rc = reserve_answers(&op->exchange->wishes, set);
+    int rc = reserve_answers(&op->exchange->requests, set);
 
     for (; set != NULL && rc == 0; set = set->hh.next) {
         uint64_t tag = COLL_TAG_PASS + nshared * op->realm.owners + owner;
@@ -110,18 +110,18 @@ static int write_answers(struct coll_op *op, struct rank_set *set)
 
 static int assign(struct coll_op *op)
 {
-    struct coll_wishes *wishes = &op->exchange->wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
     uint64_t most = op->all.buffer_size / BYTES_PER_RUN;
     struct rank_set *sets;
     int rc;
 
-    for (size_t i = 0; i < wishes->n; i++) {
-        if (wishes->all[i].is_lost)
+    for (size_t i = 0; i < requests->n; i++) {
+        if (requests->all[i].is_lost)
             return -ENOMEM;
-        most += RUNS_GROWTH * wishes->all[i].list.n;
-        wishes->all[i].count = 0;
+        most += RUNS_GROWTH * requests->all[i].list.n;
+        requests->all[i].count = 0;
     }
-    rc = sweep_sets(wishes, most, &sets);
+    rc = sweep_sets(requests, most, &sets);
     if (rc == 0 && sets != NULL)
         rc = write_answers(op, sets);
     rank_sets_free(&sets);
@@ -131,7 +131,7 @@ static int assign(struct coll_op *op)
 static void start(struct coll_op *op)
 {
     struct coll_share *share = op->share;
-    struct coll_wishes *wishes = &op->exchange->wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
     bool is_refused;
 
     flows_fini(&share->flows); /* of the pass before */
@@ -139,13 +139,13 @@ static void start(struct coll_op *op)
     op->is_exchanged = true;
     is_refused = assign(op) != 0;
     share->local[SHARE_REFUSED] = is_refused;
-    for (size_t i = 0; i < wishes->n; i++) {
-        struct coll_wish *wish = &wishes->all[i];
+    for (size_t i = 0; i < requests->n; i++) {
+        struct coll_peer_request *peer_request = &requests->all[i];
 
-        PMPI_Isend(wish->wire, is_refused ? 0 : wish->count,
-                   op->context->run_type, wish->rank, COLL_TAG_ANSWER,
-                   op->context->comm, &wish->request);
-        op->explain.messages += wish->rank != op->file->rank;
+        PMPI_Isend(peer_request->wire, is_refused ? 0 : peer_request->count,
+                   op->context->run_type, peer_request->rank, COLL_TAG_ANSWER,
+                   op->context->comm, &peer_request->request);
+        op->explain.messages += peer_request->rank != op->file->rank;
     }
 }
 
@@ -221,18 +221,18 @@ enum coll_state coll_assign_step(struct coll_op *op)
 {
     struct coll_share *share = op->share;
     const struct coll_parts *parts = &op->exchange->parts;
-    struct coll_wishes *wishes = &op->exchange->wishes;
+    struct coll_peer_requests *requests = &op->exchange->requests;
 
     if (!op->is_entered)
         start(op);
     for (; share->nanswered < parts->n; share->nanswered++)
         if (!receive_answer(op, &parts->parts[share->nanswered]))
             return COLL_ASSIGN;
-    if (!coll_wishes_are_idle(wishes))
+    if (!coll_peer_requests_are_idle(requests))
         return COLL_ASSIGN;
-    for (size_t i = 0; i < wishes->n; i++) {
-        free(wishes->all[i].wire);
-        wishes->all[i].wire = NULL;
+    for (size_t i = 0; i < requests->n; i++) {
+        free(requests->all[i].wire);
+        requests->all[i].wire = NULL;
     }
     return COLL_READY;
 }

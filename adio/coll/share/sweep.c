@@ -15,7 +15,7 @@
 #include <errno.h>
 
 struct group {
-    const struct coll_wish *wishes;
+    const struct coll_peer_request *requests;
     size_t n;
     const struct run *run; /* where the line is, or comes next */
     uint64_t block;
@@ -25,7 +25,7 @@ struct group {
 };
 
 struct sweep {
-    struct coll_wishes *wishes;
+    struct coll_peer_requests *requests;
     struct group *groups;
     size_t ngroups;
     struct group **heap; /* by edge */
@@ -39,7 +39,7 @@ struct sweep {
 
 static int by_hash(const void *left, const void *right)
 {
-    const struct coll_wish *a = left, *b = right;
+    const struct coll_peer_request *a = left, *b = right;
 
     return (a->hash > b->hash) - (a->hash < b->hash);
 }
@@ -62,17 +62,17 @@ static void sift_down(struct sweep *sweep, size_t i)
 
 static void find_groups(struct sweep *sweep)
 {
-    struct coll_wish *all = sweep->wishes->all;
+    struct coll_peer_request *all = sweep->requests->all;
     struct group *group = sweep->groups;
 
-    for (size_t i = 0; i < sweep->wishes->n; i++)
+    for (size_t i = 0; i < sweep->requests->n; i++)
         all[i].hash = coll_list_hash(&all[i].list);
-    qsort(all, sweep->wishes->n, sizeof(*all), by_hash);
-    for (size_t i = 0; i < sweep->wishes->n; i++) {
+    qsort(all, sweep->requests->n, sizeof(*all), by_hash);
+    for (size_t i = 0; i < sweep->requests->n; i++) {
         if (i == 0 || all[i].hash != all[i - 1].hash) {
             group = &sweep->groups[sweep->ngroups];
             sweep->heap[sweep->ngroups++] = group;
-            *group = (struct group){.wishes = &all[i],
+            *group = (struct group){.requests = &all[i],
                                     .run = all[i].list.runs,
                                     .edge = all[i].list.runs[0].offset};
         }
@@ -87,18 +87,18 @@ static void enter(struct sweep *sweep, struct group *group)
     group->place = sweep->ninside;
     sweep->inside[sweep->ninside++] = group;
     sweep->nranks += group->n;
-    sweep->key += rng_mix(group->wishes->hash);
+    sweep->key += rng_mix(group->requests->hash);
     group->edge += group->run->length;
 }
 
 static void leave(struct sweep *sweep, struct group *group)
 {
-    const struct coll_list *list = &group->wishes->list;
+    const struct coll_list *list = &group->requests->list;
 
     sweep->inside[group->place] = sweep->inside[--sweep->ninside];
     sweep->inside[group->place]->place = group->place;
     sweep->nranks -= group->n;
-    sweep->key -= rng_mix(group->wishes->hash);
+    sweep->key -= rng_mix(group->requests->hash);
     if (++group->block < group->run->count) {
         group->edge = group->run->offset + group->block * group->run->stride;
         return;
@@ -118,12 +118,12 @@ static struct rank_set *add_set(struct sweep *sweep)
         return NULL;
     for (size_t i = 0; i < sweep->ninside; i++)
         for (size_t k = 0; k < sweep->inside[i]->n; k++) {
-            const struct coll_wish *wish = &sweep->inside[i]->wishes[k];
-            size_t index = (size_t)(wish - sweep->wishes->all);
+            const struct coll_peer_request *request = &sweep->inside[i]->requests[k];
+            size_t index = (size_t)(request - sweep->requests->all);
 
             set->members[set->n++] =
-                (struct coll_member){.rank = wish->rank,
-                                     .node = (uint32_t)wish->node,
+                (struct coll_member){.rank = request->rank,
+                                     .node = (uint32_t)request->node,
                                      .index = index};
         }
     coll_members_sort(set->members, set->n);
@@ -177,19 +177,19 @@ static int move_line(struct sweep *sweep)
     return rc;
 }
 
-int sweep_sets(struct coll_wishes *wishes, uint64_t most,
+int sweep_sets(struct coll_peer_requests *requests, uint64_t most,
                struct rank_set **sets_out)
 {
-    struct sweep sweep = {.wishes = wishes, .left = most};
+    struct sweep sweep = {.requests = requests, .left = most};
     int rc = -ENOMEM;
 
     *sets_out = NULL;
-    if (wishes->n == 0)
+    if (requests->n == 0)
         return 0;
-    sweep.groups = mem_calloc(wishes->n, sizeof(*sweep.groups));
-    sweep.heap = mem_calloc(2 * wishes->n, sizeof(struct group *));
+    sweep.groups = mem_calloc(requests->n, sizeof(*sweep.groups));
+    sweep.heap = mem_calloc(2 * requests->n, sizeof(struct group *));
     if (sweep.groups != NULL && sweep.heap != NULL) {
-        sweep.inside = sweep.heap + wishes->n;
+        sweep.inside = sweep.heap + requests->n;
         find_groups(&sweep);
         rc = move_line(&sweep);
     }

@@ -22,19 +22,19 @@ struct rank_set {
     struct coll_list list;
     UT_hash_handle hh; /* hh.next: the set with the next higher first byte */
     size_t n;
-    struct coll_member members[]; /* by node; index: of the wish */
+    struct coll_member members[]; /* by node; index: of the request */
 };
 
 /**
  * Split the requested bytes into rank sets. This reorders the requests
- * (`wishes`), whose runs must ascend and not overlap.
+ * (`requests`), whose runs must ascend and not overlap.
  *
  * @param most      ranks times runs, over all sets.
  * @param sets_out  the first one, or NULL; ended by rank_sets_free(), also
  * after a failure.
  * @return 0, -E2BIG (more than `most`) or -ENOMEM.
  */
-int sweep_sets(struct coll_wishes *wishes, uint64_t most,
+int sweep_sets(struct coll_peer_requests *requests, uint64_t most,
                struct rank_set **sets_out);
 void rank_sets_free(struct rank_set **sets_p);
 

@@ -432,7 +432,7 @@ bool coll_agg_step(struct coll_op *op)
         return agg->next_round == agg->nrounds;
     if (!agg->is_last_sent)
         send_last(op);
-    return coll_wishes_are_idle(&op->exchange->wishes);
+    return coll_peer_requests_are_idle(&op->exchange->wishes);
 }
 
 static void reset(struct coll_agg *agg)

@@ -46,7 +46,7 @@ struct agg_slot {
 };
 
 struct coll_agg {
-    struct coll_wish *clients; /* in the exchange */
+    struct coll_peer_request *clients; /* in the exchange */
     size_t nclients;
     struct coll_space space;
     struct coll_union set;

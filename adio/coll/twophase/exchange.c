@@ -24,7 +24,7 @@
 static_assert(sizeof(struct coll_wire_run) == 4 * sizeof(uint64_t),
               "context->run_type is four MPI_UINT64_T");
 
-static int reserve_wishes(struct coll_wishes *wishes, size_t n)
+static int reserve_wishes(struct coll_peer_requests *wishes, size_t n)
 {
     return mem_reserve(&wishes->all, &wishes->room, n, sizeof(*wishes->all));
 }
@@ -91,14 +91,14 @@ static void undo_set_up(struct coll_op *op)
 /* The wishes that were kept, as if they had just arrived. */
 static void take_kept(struct coll_op *op)
 {
-    struct coll_wishes *wishes = &op->exchange->wishes;
-    struct coll_wishes own = *wishes;
+    struct coll_peer_requests *wishes = &op->exchange->wishes;
+    struct coll_peer_requests own = *wishes;
 
     *wishes = op->context->asked.exchange->wishes;
     op->context->asked.exchange->wishes = own;
     coll_exchange_forget(op->context);
     for (size_t i = 0; i < wishes->n; i++) {
-        struct coll_wish *wish = &wishes->all[i];
+        struct coll_peer_request *wish = &wishes->all[i];
 
         wish->request = MPI_REQUEST_NULL;
         wish->first = 0;
@@ -138,11 +138,11 @@ void coll_exchange_start(struct coll_op *op)
     }
 }
 
-static struct coll_wish *new_wish(struct coll_wishes *wishes)
+static struct coll_peer_request *new_wish(struct coll_peer_requests *wishes)
 {
     if (reserve_wishes(wishes, wishes->n + 1) != 0)
         return NULL;
-    wishes->all[wishes->n] = (struct coll_wish){.request = MPI_REQUEST_NULL};
+    wishes->all[wishes->n] = (struct coll_peer_request){.request = MPI_REQUEST_NULL};
     return &wishes->all[wishes->n++];
 }
 
@@ -161,7 +161,7 @@ struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *mess
 static void receive(struct coll_op *op, MPI_Message *message,
                     const MPI_Status *status)
 {
-    struct coll_wish *wish = new_wish(&op->exchange->wishes);
+    struct coll_peer_request *wish = new_wish(&op->exchange->wishes);
 
     if (wish == NULL) /* nowhere to remember who must be told */
         PMPI_Abort(op->context->comm, 1);
@@ -188,7 +188,7 @@ static void receive_all(struct coll_op *op)
     }
 }
 
-static void decode(struct coll_wish *wish)
+static void decode(struct coll_peer_request *wish)
 {
     wish->node = wish->is_lost ? 0 : wish->wire[0].offset;
     wish->list.n = 0;
@@ -207,7 +207,7 @@ static void decode(struct coll_wish *wish)
     wish->wire = NULL;
 }
 
-bool coll_wishes_are_idle(struct coll_wishes *wishes)
+bool coll_peer_requests_are_idle(struct coll_peer_requests *wishes)
 {
     int flag = 1;
 
@@ -216,9 +216,9 @@ bool coll_wishes_are_idle(struct coll_wishes *wishes)
     return flag;
 }
 
-static bool is_received(struct coll_wishes *wishes)
+static bool is_received(struct coll_peer_requests *wishes)
 {
-    if (!coll_wishes_are_idle(wishes))
+    if (!coll_peer_requests_are_idle(wishes))
         return false;
     for (size_t i = 0; i < wishes->n; i++)
         decode(&wishes->all[i]);
@@ -247,7 +247,7 @@ bool coll_exchange_step(struct coll_op *op)
 
 void coll_exchange_reset(struct coll_exchange *exchange)
 {
-    struct coll_wishes *wishes = &exchange->wishes;
+    struct coll_peer_requests *wishes = &exchange->wishes;
 
     for (size_t i = 0; i < wishes->n; i++) {
         coll_list_fini(&wishes->all[i].list);

@@ -41,7 +41,7 @@ struct coll_round {
 
 /* What a rank wants of this aggregator; from the end of the exchange on, where
  * the aggregator stands with it. */
-struct coll_wish {
+struct coll_peer_request {
     int rank;
     struct coll_wire_run *wire; /* while it is received, or answered */
     int count;
@@ -54,8 +54,8 @@ struct coll_wish {
     uint64_t left;     /* bytes of rounds not yet begun */
 };
 
-struct coll_wishes {
-    struct coll_wish *all;
+struct coll_peer_requests {
+    struct coll_peer_request *all;
     size_t n;
     size_t room;
 };
@@ -67,7 +67,7 @@ struct coll_exchange {
     size_t nsends;
     bool is_sent;
     MPI_Request barrier;
-    struct coll_wishes wishes;
+    struct coll_peer_requests wishes;
 };
 
 /** Made before CLASSIFY. @return 0 or -ENOMEM. */
@@ -89,7 +89,7 @@ struct coll_wire_run *coll_exchange_accept(struct coll_op *op, MPI_Message *mess
                                            int count, MPI_Request *request_out);
 
 /** Have the requests of all wishes ended? */
-bool coll_wishes_are_idle(struct coll_wishes *wishes);
+bool coll_peer_requests_are_idle(struct coll_peer_requests *wishes);
 
 /** Forget all but the parts, to exchange again. */
 void coll_exchange_reset(struct coll_exchange *exchange);

@@ -27,7 +27,7 @@ static void pass_over(struct coll_agg *agg, const struct agg_slot *slot)
         if (agg->slots[i].state != AGG_FREE && agg->slots[i].round.lo < lo)
             lo = agg->slots[i].round.lo;
     for (size_t i = 0; i < agg->nclients; i++) {
-        struct coll_wish *client = &agg->clients[i];
+        struct coll_peer_request *client = &agg->clients[i];
 
         while (client->first < client->list.n &&
                run_end(&client->list.runs[client->first]) <= lo)
@@ -37,7 +37,7 @@ static void pass_over(struct coll_agg *agg, const struct agg_slot *slot)
 
 /* Into scratch->list: a client's data below `to`, as it lies in the buffer. */
 static int place(struct coll_agg *agg, const struct agg_slot *slot,
-                 struct coll_wish *client, uint64_t to)
+                 struct coll_peer_request *client, uint64_t to)
 {
     size_t first = client->first, at = 0;
     int rc;
@@ -116,7 +116,7 @@ int coll_round_unite(struct coll_agg *agg, struct agg_slot *slot)
 static void announce(struct coll_op *op, struct agg_slot *slot,
                      const struct coll_member *member)
 {
-    struct coll_wish *client = &op->agg->clients[member->index];
+    struct coll_peer_request *client = &op->agg->clients[member->index];
     struct coll_round *round = &slot->wants[member->index].round;
 
     *round = slot->round;
@@ -128,7 +128,7 @@ static void announce(struct coll_op *op, struct agg_slot *slot,
 }
 
 static void send(struct coll_op *op, struct agg_slot *slot,
-                 const struct coll_wish *client, uint64_t bytes)
+                 const struct coll_peer_request *client, uint64_t bytes)
 {
     const struct coll_memory *memory = &slot->memories[slot->nmemories - 1];
 
@@ -150,7 +150,7 @@ static void receive(struct coll_op *op, struct agg_slot *slot, int rank)
 
 /* Describe the memory of one client's data. @return 0 or -ENOMEM. */
 static int describe(struct coll_op *op, struct agg_slot *slot,
-                    struct coll_wish *client, uint64_t *bytes_out)
+                    struct coll_peer_request *client, uint64_t *bytes_out)
 {
     struct coll_agg *agg = op->agg;
     const struct agg_want *want = &slot->wants[client - agg->clients];

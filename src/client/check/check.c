@@ -367,7 +367,7 @@ static void judge_sealed(struct check *check, const struct thing *inode)
 {
     struct cli_verdict verdict;
     int rc = check->rc != 0 ? check->rc
-                            : cli_tier_judge(check->session, inode->a, &verdict);
+                            : cli_tier_check(check->session, inode->a, &verdict);
 
     if (rc == 0 && verdict.is_wrong)
         suspect(check, verdict.kind, inode, verdict.turn);

@@ -149,10 +149,10 @@ static void ask_patiently(struct capstan_session *session, uint16_t target,
 
 /* Interpreting the answers. */
 
-static bool counts(const struct asked *witness, uint64_t id)
+static bool counts(const struct asked *reporter, uint64_t id)
 {
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        if (id != 0 && witness->synced[i] == id)
+        if (id != 0 && reporter->synced[i] == id)
             return true;
     return false;
 }

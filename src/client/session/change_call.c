@@ -24,7 +24,7 @@
 #define PATIENCE_MIN_NS (6 * NS_PER_SEC)
 #define PATIENCE_PART 5 /* of the session's timeout, if that is longer */
 
-struct witness {
+struct probe {
     struct cli_call ping; /* target 0: none was started */
     uint64_t first_ns;    /* of its answers in a row; 0: there is none */
     uint64_t last_ns;
@@ -43,24 +43,24 @@ static uint16_t named_target(const struct capstan_session *session,
 
 /* Take the last ping's answer and start the next.
  * @return for how long the target has answered. */
-static uint64_t ask_witness(struct capstan_session *session,
-                            struct witness *witness, uint16_t id,
+static uint64_t send_probe(struct capstan_session *session,
+                            struct probe *probe, uint16_t id,
                             uint64_t deadline_ns)
 {
     uint64_t now = clock_now(session->clock);
 
-    if (witness->ping.target != id) {
-        cli_call_stop(session, &witness->ping);
-        witness->first_ns = 0;
-    } else if (witness->ping.is_done && witness->ping.rc == 0) {
-        if (witness->first_ns == 0 || now > witness->last_ns + GAP_NS)
-            witness->first_ns = now;
-        witness->last_ns = now;
+    if (probe->ping.target != id) {
+        cli_call_stop(session, &probe->ping);
+        probe->first_ns = 0;
+    } else if (probe->ping.is_done && probe->ping.rc == 0) {
+        if (probe->first_ns == 0 || now > probe->last_ns + GAP_NS)
+            probe->first_ns = now;
+        probe->last_ns = now;
     }
-    witness->ping.target = id;
-    if (id != 0 && witness->ping.is_done)
-        cli_call_start(session, &witness->ping, deadline_ns);
-    return witness->first_ns != 0 ? witness->last_ns - witness->first_ns : 0;
+    probe->ping.target = id;
+    if (id != 0 && probe->ping.is_done)
+        cli_call_start(session, &probe->ping, deadline_ns);
+    return probe->first_ns != 0 ? probe->last_ns - probe->first_ns : 0;
 }
 
 static bool has_third_server(const struct cluster_target *copy, const char *one,
@@ -98,7 +98,7 @@ static void give_up_if_cut(struct capstan_session *session,
 int cli_change_call(struct capstan_session *session, struct cli_call *call,
                     uint64_t deadline_ns)
 {
-    struct witness witness = {
+    struct probe probe = {
         .ping = {.opcode = PROTO_OP_ping, .is_done = true}};
     uint64_t patience_ns = session->timeout_ns / PATIENCE_PART;
     unsigned nbusy = 0;
@@ -114,10 +114,10 @@ int cli_change_call(struct capstan_session *session, struct cli_call *call,
             continue;
         nbusy = call->rpc.nbusy;
         id = named_target(session, call);
-        if (ask_witness(session, &witness, id, deadline_ns) >= patience_ns)
+        if (send_probe(session, &probe, id, deadline_ns) >= patience_ns)
             give_up_if_cut(session, call, id);
     }
-    cli_call_stop(session, &witness.ping);
+    cli_call_stop(session, &probe.ping);
     rc = cli_calls_wait(session, call, 1, deadline_ns, NULL);
     cli_weigh_cred(session);
     return rc;

@@ -442,7 +442,7 @@ int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
  * fsck.
  */
 
-static int judge(struct capstan_session *session, uint64_t ino,
+static int check_sealed(struct capstan_session *session, uint64_t ino,
                  struct look *look, struct cli_verdict *verdict)
 {
     int rc = look_at_home(session, ino, look);
@@ -470,11 +470,11 @@ static int judge(struct capstan_session *session, uint64_t ino,
  * Check a sealed file for fsck. -EIO is no error here: the checks of records
  * and objects report unreadable data.
  */
-int cli_tier_judge(struct capstan_session *session, uint64_t ino,
+int cli_tier_check(struct capstan_session *session, uint64_t ino,
                    struct cli_verdict *verdict_out)
 {
     struct look look;
-    int rc = judge(session, ino, &look, verdict_out);
+    int rc = check_sealed(session, ino, &look, verdict_out);
 
     if (rc == -EIO && look.inode.ino != 0)
         verdict_out->is_wrong = false;
@@ -485,7 +485,7 @@ int cli_tier_repair(struct capstan_session *session, uint64_t ino)
 {
     struct cli_verdict verdict;
     struct look look;
-    int rc = judge(session, ino, &look, &verdict);
+    int rc = check_sealed(session, ino, &look, &verdict);
 
     if (rc != 0 || !verdict.is_wrong)
         return rc;

@@ -34,14 +34,14 @@ int cli_mark(struct capstan_session *session, const struct inode *inode,
 int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
                     struct capstan_origin *public_out);
 
-/* The result of fsck's check of a sealed file, by cli_tier_judge(). */
+/* The result of fsck's check of a sealed file, by cli_tier_check(). */
 struct cli_verdict {
     bool is_wrong;
     enum capstan_problem_kind kind;
     uint32_t turn;
 };
 
-int cli_tier_judge(struct capstan_session *session, uint64_t ino,
+int cli_tier_check(struct capstan_session *session, uint64_t ino,
                    struct cli_verdict *verdict_out);
 /** Repair a problem of the kinds UNSEALED and LEFTOVER. */
 int cli_tier_repair(struct capstan_session *session, uint64_t ino);

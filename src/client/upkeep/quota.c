@@ -197,7 +197,7 @@ static uint8_t reached(const struct capstan_record *limit,
            (most[1] != 0 && used[1] >= most[1] ? PROTO_OVER_FILES : 0);
 }
 
-static int judge(struct capstan_session *session, struct over *over)
+static int find_over_quota(struct capstan_session *session, struct over *over)
 {
     struct wire_out out = {over->users, over->users + sizeof(over->users)};
     struct table limits = {0}, usage = {0};
@@ -248,12 +248,12 @@ static int apply(struct capstan_session *session, uint64_t *nover_out)
     if (told == NULL)
         return cli_fail(session, -ENOMEM, "quota");
     now = told + 1;
-    rc = judge(session, now);
+    rc = find_over_quota(session, now);
     for (unsigned i = 0; rc == 0 && !is_true && i < APPLIES_MAX; i++) {
         *told = *now;
         rc = tell(session, told);
         if (rc == 0)
-            rc = judge(session, now);
+            rc = find_over_quota(session, now);
         is_true = now->len == told->len &&
                   memcmp(now->users, told->users, now->len) == 0;
     }

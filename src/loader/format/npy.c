@@ -289,7 +289,7 @@ static bool take_dict(struct literal *text, struct parsed *parsed)
     return found == 3;
 }
 
-static int judge(const struct parsed *parsed, uint64_t size, struct npy *npy,
+static int check_header(const struct parsed *parsed, uint64_t size, struct npy *npy,
                  const char **why)
 {
     unsigned inner = parsed->ndims > 0;
@@ -336,7 +336,7 @@ static int parse(struct literal text, uint64_t size, struct npy *npy,
     if (text.json == NULL)
         return -ENOMEM;
     if (take_dict(&text, &parsed))
-        rc = judge(&parsed, size, npy, &text.why);
+        rc = check_header(&parsed, size, npy, &text.why);
     if (fclose(text.json) != 0)
         rc = -ENOMEM;
     *why = text.why;

@@ -308,7 +308,7 @@ static void write_first(struct save *save, uint64_t offset, void *bytes,
     note_agree(&save->note, save->comm);
 }
 
-static void write_record(struct save *save, const struct record *record)
+static void write_record(struct save *save, const struct commit_record *record)
 {
     unsigned char bytes[CHECKPOINT_RECORD] = {0};
 
@@ -320,7 +320,7 @@ static void write_record(struct save *save, const struct record *record)
 /* Step 4. */
 static void commit(struct save *save)
 {
-    struct record record = {
+    struct commit_record record = {
         .generation = htole64(save->last.record.generation + 1),
         .at = htole64(save->end),
         .length = htole64(save->index_length),
@@ -329,7 +329,7 @@ static void commit(struct save *save)
     };
 
     memcpy(record.magic, "CAPCKPT1", sizeof(record.magic));
-    record.crc = htole32(crc32_ieee(0, &record, offsetof(struct record, crc)));
+    record.crc = htole32(crc32_ieee(0, &record, offsetof(struct commit_record, crc)));
     write_record(save, &record);
 }
 
@@ -361,7 +361,7 @@ static void run(struct save *save, size_t nparts, const char *meta)
         place(save) != 0)
         return;
     if (save->last.other.generation > 0)
-        write_record(save, &(struct record){.generation = 0});
+        write_record(save, &(struct commit_record){.generation = 0});
     for (size_t i = 0; i < save->count && save->note.code == 0; i += n) {
         n = tensor_length(save, i);
         write_tensor(save, &save->table[i], n);

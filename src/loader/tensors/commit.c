@@ -90,9 +90,9 @@ int tensors_move(MPI_Comm comm, MPI_File file, bool is_write, uint64_t offset,
     return note_agree(note, comm);
 }
 
-static bool record_decode(struct record *record)
+static bool record_decode(struct commit_record *record)
 {
-    uint32_t crc = crc32_ieee(0, record, offsetof(struct record, crc));
+    uint32_t crc = crc32_ieee(0, record, offsetof(struct commit_record, crc));
 
     record->generation = le64toh(record->generation);
     record->at = le64toh(record->at);
@@ -122,7 +122,7 @@ static uint64_t begin_of(const char *index, size_t length)
 static int try_commit(MPI_Comm comm, MPI_File file, const char *path,
                       struct commit *commit, struct note *note)
 {
-    struct record *record = &commit->record;
+    struct commit_record *record = &commit->record;
     char *index = mem_calloc(1, record->length + 1);
 
     if (index == NULL)
@@ -142,7 +142,7 @@ static int try_commit(MPI_Comm comm, MPI_File file, const char *path,
 
 /* Both records; one that is not whole is zeros. Collective. */
 static int read_records(MPI_Comm comm, MPI_File file, const char *path,
-                        struct record *records, struct note *note)
+                        struct commit_record *records, struct note *note)
 {
     unsigned char bytes[CHECKPOINT_RECORD + sizeof(*records)];
 
@@ -151,12 +151,12 @@ static int read_records(MPI_Comm comm, MPI_File file, const char *path,
     for (unsigned i = 0; i < 2; i++) {
         memcpy(&records[i], bytes + i * CHECKPOINT_RECORD, sizeof(records[i]));
         if (!record_decode(&records[i]))
-            records[i] = (struct record){.generation = 0};
+            records[i] = (struct commit_record){.generation = 0};
     }
     return 0;
 }
 
-static bool fits(const struct record *record, uint64_t size)
+static bool fits(const struct commit_record *record, uint64_t size)
 {
     return record->generation > 0 && record->at <= size &&
            record->length <= size - record->at &&
@@ -166,7 +166,7 @@ static bool fits(const struct record *record, uint64_t size)
 int commit_find(MPI_Comm comm, MPI_File file, const char *path,
                 struct commit *commit_out, struct note *note)
 {
-    struct record records[2];
+    struct commit_record records[2];
     MPI_Offset size = 0;
     unsigned newer;
 
@@ -187,7 +187,7 @@ int commit_find(MPI_Comm comm, MPI_File file, const char *path,
     return note->code;
 }
 
-static bool is_same(const struct record *a, const struct record *b)
+static bool is_same(const struct commit_record *a, const struct commit_record *b)
 {
     return memcmp(a, b, sizeof(*a)) == 0;
 }
@@ -195,8 +195,8 @@ static bool is_same(const struct record *a, const struct record *b)
 int commit_check(MPI_Comm comm, MPI_File file, const char *path,
                  const struct commit *commit, struct note *note)
 {
-    struct record now[2];
-    const struct record *other = &now[1 - commit->slot];
+    struct commit_record now[2];
+    const struct commit_record *other = &now[1 - commit->slot];
 
     if (read_records(comm, file, path, now, note) != 0)
         return note->code;

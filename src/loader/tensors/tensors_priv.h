@@ -24,7 +24,7 @@
 #define TENSORS_INDEX_MAX (100u << 20) /* as safetensors' own library has it   \
                                         */
 
-struct record {
+struct commit_record {
     char magic[8];
     uint64_t generation;
     uint64_t at; /* of the index */
@@ -36,8 +36,8 @@ struct record {
 
 /* The last complete checkpoint of a file. */
 struct commit {
-    struct record record;
-    struct record other; /* of the other slot; generation 0: there is none */
+    struct commit_record record;
+    struct commit_record other; /* of the other slot; generation 0: there is none */
     unsigned slot;  /* A or B */
     uint64_t begin; /* of its data */
     char *index;    /* ended with free(3) */

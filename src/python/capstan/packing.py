@@ -40,7 +40,7 @@ def _key(name):
     return directory + slash + base.partition(".")[0]
 
 
-def _judge(files, is_tar, keep, change):
+def _apply(files, is_tar, keep, change):
     """@return a verdict, and the files if they are changed."""
     if is_tar:
         sample = {name[len(_key(name)) + 1:]: data for name, data in files}
@@ -68,7 +68,7 @@ def _serve(connection, is_tar, keep, change):
             name, data = (_receive(connection, length) for length in lengths)
             files.append((os.fsdecode(name), data))
         try:
-            verdict, files = _judge(files, is_tar, keep, change)
+            verdict, files = _apply(files, is_tar, keep, change)
             if verdict == _CHANGED and (not files or
                                         any(len(d) > _SIZE_MAX for _, d in files)):
                 raise ValueError(f"a sample of {len(files)} files, or beyond 2 GiB")

@@ -204,7 +204,7 @@ uint64_t copies_next_timer(const struct copies *copies)
  * Beginning and end.
  */
 
-int copies_create(struct srv_target *target, struct record *record,
+int copies_create(struct srv_target *target, struct copy_record *record,
                   struct copies **copies_out)
 {
     const struct cluster_target *self =

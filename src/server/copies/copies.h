@@ -45,7 +45,7 @@ struct srv_target;
 
 struct copies {
     struct srv_target *target;
-    struct record *record;
+    struct copy_record *record;
     struct names_log *log;
     struct peer peers[COPIES_MAX]; /* by number: see is_peer() */
     unsigned self;                 /* the primary's own number */
@@ -95,7 +95,7 @@ static inline struct peer *copies_nth_peer(struct copies *copies, unsigned nth)
 /**
  * Create the primary's state. @param record  borrowed. @return 0 or -ENOMEM.
  */
-int copies_create(struct srv_target *target, struct record *record,
+int copies_create(struct srv_target *target, struct copy_record *record,
                   struct copies **copies_out);
 void copies_destroy(struct copies **copies_p);
 

@@ -356,7 +356,7 @@ static void greet(struct peer *peer, const struct proto_rep_copy_ask *rep)
 static bool proves_stale(struct peer *peer,
                          const struct proto_rep_copy_ask *rep)
 {
-    struct record *record = peer->copies->record;
+    struct copy_record *record = peer->copies->record;
 
     if (!record_verify(record, marks_decode(&rep->marks, peer->copies->self),
                        peer->self->copy))

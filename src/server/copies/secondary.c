@@ -171,7 +171,7 @@ static void op_names(struct secondary *secondary, struct rpc_request *request)
 static bool take_beacon(struct secondary *secondary,
                         const struct proto_req_copy_ask *req)
 {
-    struct record *record = secondary->record;
+    struct copy_record *record = secondary->record;
 
     record_verify(record, req->confirmed, COPIES_MAX);
     if (req->term != record->state.view.term)
@@ -267,7 +267,7 @@ static void put_in_flight(const struct secondary *secondary,
 static void op_tell(struct secondary *secondary, struct rpc_request *request)
 {
     const struct proto_req_copy_tell *req = &request->body.copy_tell;
-    struct record *record = secondary->record;
+    struct copy_record *record = secondary->record;
     struct copy_state *state = &record->state;
     uint8_t lanes[4 * PROTO_COPY_LANES_MAX];
     union proto_rep rep = {0};
@@ -507,7 +507,7 @@ static int make_jobs(struct secondary *secondary)
     return 0;
 }
 
-int secondary_create(struct srv_target *target, struct record *record,
+int secondary_create(struct srv_target *target, struct copy_record *record,
                      struct secondary **secondary_out)
 {
     const struct cluster_target *self = cluster_copy(

@@ -24,7 +24,7 @@ struct secondary;
 struct srv_target;
 
 /** Open the stores. @param record  borrowed. @return as srv_target_create(). */
-int secondary_create(struct srv_target *target, struct record *record,
+int secondary_create(struct srv_target *target, struct copy_record *record,
                      struct secondary **secondary_out);
 
 /**

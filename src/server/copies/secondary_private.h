@@ -27,7 +27,7 @@ struct job {
 struct secondary {
     struct srv_target *target;
     bool has_failed; /* the device */
-    struct record *record;
+    struct copy_record *record;
     struct election election;
     struct pool pool;
     struct net_mr *mr;

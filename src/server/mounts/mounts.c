@@ -127,7 +127,7 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
  * of PROTO_LOCKS_KEEP only a reclaim is compared.
  * @return enum proto_locks_outcome, or a negative code.
  */
-static int judge(struct mounts *mounts, const struct rpc_request *request,
+static int find_conflict(struct mounts *mounts, const struct rpc_request *request,
                  const struct file_lock *locks, size_t count,
                  const struct file_lock **conflict_out)
 {
@@ -182,7 +182,7 @@ void op_file_locks(struct srv_target *target, struct rpc_request *request)
     }
     if (rc == 0)
         rc = is_home(target, req->ino)
-                 ? judge(&target->mounts, request, locks, count, &conflict)
+                 ? find_conflict(&target->mounts, request, locks, count, &conflict)
                  : -ESTALE;
     if (rc == PROTO_LOCKS_CONFLICT)
         file_lock_put(&out, conflict);

@@ -134,7 +134,7 @@ static void look_here(struct sum_op *op);
 static void read_here(struct sum_op *op)
 {
     op->mend.nth = 0;
-    op->mend.witnesses = 0;
+    op->mend.voters = 0;
     op->mend.has_wrong_sum = op->mend.differs = false;
     op->step = look_here;
     store_submit(op->store, block_transfer(op, op->mend.memory));
@@ -157,7 +157,7 @@ static void renew_sum(struct sum_op *op, uint32_t sum)
 
 static void settle(struct sum_op *op);
 
-static void judge_sum(struct sum_op *op)
+static void compare_sum(struct sum_op *op)
 {
     uint32_t there = op->mend.there[op->mend.nth];
     bool fits_there = op->rc == 0 && le32toh(op->mend.kept_there) == there;
@@ -174,9 +174,9 @@ static void ask_for_sum(struct sum_op *op)
     uint64_t block = op->mend.block / SUMS_BLOCK;
     struct obj_io *io = op_transfer(op, OBJ_READ, 1);
 
-    op->mend.nth = (unsigned)__builtin_ctz(op->mend.witnesses);
-    op->mend.witnesses &= op->mend.witnesses - 1;
-    op->step = judge_sum;
+    op->mend.nth = (unsigned)__builtin_ctz(op->mend.voters);
+    op->mend.voters &= op->mend.voters - 1;
+    op->step = compare_sum;
     op->mend.kept_there = 0; /* as where there is none */
     io->offset = sums_place(op->object->is_near, block / SUMS_UNIT_BLOCKS) +
                  block % SUMS_UNIT_BLOCKS * sizeof(uint32_t);
@@ -193,7 +193,7 @@ static void settle(struct sum_op *op)
         op->mend.then(op);
     else if (op->mend.has_wrong_sum)
         renew_sum(op, op->mend.here);
-    else if (op->mend.witnesses != 0 && !op->mend.has_new_sum)
+    else if (op->mend.voters != 0 && !op->mend.has_new_sum)
         ask_for_sum(op);
     else
         give_up(op);
@@ -229,7 +229,7 @@ static void compare(struct sum_op *op, int rc, uint32_t there)
         mend->differs |= is_current && (rc == -EIO || (rc == 0 && wrong != 0));
     } else if (rc == 0 && (is_twin || there != 0) && mend->nth < PLACES_MAX) {
         mend->has_wrong_sum |= is_twin && (wrong & (wrong - 1)) == 0;
-        mend->witnesses |= (unsigned)is_current << mend->nth;
+        mend->voters |= (unsigned)is_current << mend->nth;
         mend->there[mend->nth] = there;
     }
 }

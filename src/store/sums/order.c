@@ -101,7 +101,7 @@ static void tell_former_size(struct sum_op *op, uint64_t size)
     op_end(op, 0);
 }
 
-static void empty_judged(struct sum_op *op)
+static void empty_after_header(struct sum_op *op)
 {
     uint64_t former;
 
@@ -128,7 +128,7 @@ static void pass_done(struct sum_op *op)
     if (is_stat && op->object->is_short)
         tell_former_size(op, op->object->seal.size);
     else if (is_stat && io->size_out == 0 && !op->object->is_loaded)
-        read_header(op, empty_judged);
+        read_header(op, empty_after_header);
     else
         op_end(op, io->result);
 }

@@ -81,7 +81,7 @@ struct sum_mend {
     uint32_t here;       /* its sum, if it could be read */
     uint32_t kept_there; /* the sum that a place keeps of it */
     unsigned nth;        /* the place that is asked */
-    unsigned witnesses;  /* a bit for each with every change, whose block does
+    unsigned voters;  /* a bit for each with every change, whose block does
                             not fit either */
     uint32_t there[PLACES_MAX]; /* the sums of their blocks */
     bool has_new_sum;           /* it was taken from one of them */

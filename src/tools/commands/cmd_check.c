@@ -77,15 +77,15 @@ static int find_all(const struct check *check, struct hosts *hosts)
     return hosts_parse(check->nodes != NULL ? check->nodes : "", hosts);
 }
 
-static int look_there(const struct up_options *wish, struct check *check)
+static int look_there(const struct up_options *opts, struct check *check)
 {
-    uint64_t wait_sec = wish->place.timeout_sec * 2;
+    uint64_t wait_sec = opts->place.timeout_sec * 2;
     struct hosts hosts = {0};
-    int rc = strcmp(wish->hosts, "all") == 0 ? find_all(check, &hosts)
-                                             : hosts_parse(wish->hosts, &hosts);
+    int rc = strcmp(opts->hosts, "all") == 0 ? find_all(check, &hosts)
+                                             : hosts_parse(opts->hosts, &hosts);
 
-    if (rc == 0 && wish->agent != NULL)
-        snprintf(hosts.agent, sizeof(hosts.agent), "%s", wish->agent);
+    if (rc == 0 && opts->agent != NULL)
+        snprintf(hosts.agent, sizeof(hosts.agent), "%s", opts->agent);
     if (rc == 0)
         rc = hosts_check(&hosts, check->file, wait_sec, take_line, check);
     hosts_destroy(&hosts);
@@ -130,79 +130,79 @@ static void print_json(const struct check *check)
     json_end(&json);
 }
 
-static int run(const struct up_options *wish)
+static int run(const struct up_options *opts)
 {
     struct check check = {.count = 0};
     char own[64] = "", named[PATH_MAX];
     int rc = 0;
 
-    tool_cluster_file(&wish->place, named);
+    tool_cluster_file(&opts->place, named);
     if (realpath(named, check.file) == NULL) /* its link is this host's own */
         tool_path(check.file, "%s", named);
-    if (wish->hosts != NULL && gethostname(own, sizeof(own) - 1) == 0)
+    if (opts->hosts != NULL && gethostname(own, sizeof(own) - 1) == 0)
         check.host = own;
-    check_here(&check, (uint32_t)wish->place.timeout_sec * 1000);
+    check_here(&check, (uint32_t)opts->place.timeout_sec * 1000);
     check_job(&check);
-    if (wish->hosts != NULL)
-        rc = look_there(wish, &check);
+    if (opts->hosts != NULL)
+        rc = look_there(opts, &check);
     if (rc == 0)
-        (wish->is_json ? print_json : print_text)(&check);
+        (opts->is_json ? print_json : print_text)(&check);
     rc = rc == 0 && check.count == 0 ? TOOL_OK : TOOL_FAILED;
     check_fini(&check);
     return rc;
 }
 
-static int run_fabric(const struct up_options *wish)
+static int run_fabric(const struct up_options *opts)
 {
-    struct fabric_options options = {wish->provider, wish->hosts, wish->agent,
-                                     wish->wait_sec, .is_json = wish->is_json};
+    struct fabric_options options = {opts->provider, opts->hosts, opts->agent,
+                                     opts->wait_sec, .is_json = opts->is_json};
 
-    tool_cluster_file(&wish->place, options.file);
+    tool_cluster_file(&opts->place, options.file);
     return fabric_check(&options);
 }
 
 int cmd_check(const struct tool_command *command, int argc, char **argv)
 {
-    struct up_options wish = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT,
+    struct up_options opts = {.place.timeout_sec = TIMEOUT_SEC_DEFAULT,
                               .wait_sec = FABRIC_SECONDS};
     const struct option_row rows[] = {
         {0, "hosts", "NAME,...",
          "look from these hosts too; all: from those of the servers",
-         OPTION_TEXT, &wish.hosts, 0, 0},
+         OPTION_TEXT, &opts.hosts, 0, 0},
         {0, "agent", "COMMAND",
          "runs a shell on a host, as for `capstan up` (srun in a Slurm job, "
          "else ssh)",
-         OPTION_TEXT, &wish.agent, 0, 0},
+         OPTION_TEXT, &opts.agent, 0, 0},
         {0, "fabric", NULL,
          "test and measure the network's provider instead, between those hosts",
-         OPTION_FLAG, &wish.is_fabric, 0, 0},
+         OPTION_FLAG, &opts.is_fabric, 0, 0},
         {0, "provider", "NAME", "for --fabric (the cluster's)", OPTION_TEXT,
-         &wish.provider, 0, 0},
+         &opts.provider, 0, 0},
         {0, "wait", "SECONDS", "how long --fabric may take (50)", OPTION_SIZE,
-         &wish.wait_sec, 20, 3600},
-        {0, "json", NULL, "print JSON", OPTION_FLAG, &wish.is_json, 0, 0},
-        TOOL_PLACE_OPTIONS(&wish.place),
+         &opts.wait_sec, 20, 3600},
+        {0, "json", NULL, "print JSON", OPTION_FLAG, &opts.is_json, 0, 0},
+        TOOL_PLACE_OPTIONS(&opts.place),
         OPTIONS_END};
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    if (wish.place.cluster != NULL && wish.place.root != NULL) {
+    if (opts.place.cluster != NULL && opts.place.root != NULL) {
         tool_error("--cluster", "not together with --root");
         return TOOL_USAGE;
     }
-    if (wish.agent != NULL && wish.hosts == NULL) {
+    if (opts.agent != NULL && opts.hosts == NULL) {
         tool_error("--agent", "is for --hosts");
         return TOOL_USAGE;
     }
-    if (wish.provider != NULL && !wish.is_fabric) {
+    if (opts.provider != NULL && !opts.is_fabric) {
         tool_error("--provider", "is for --fabric");
         return TOOL_USAGE;
     }
-    if (wish.is_fabric)
-        return run_fabric(&wish);
-    if (wish.place.timeout_sec < TIMEOUT_SEC_MIN)
-        wish.place.timeout_sec = TIMEOUT_SEC_MIN;
-    return run(&wish);
+    if (opts.is_fabric)
+        return run_fabric(&opts);
+    if (opts.place.timeout_sec < TIMEOUT_SEC_MIN)
+        opts.place.timeout_sec = TIMEOUT_SEC_MIN;
+    return run(&opts);
 }

@@ -27,7 +27,7 @@
 #define JOBS 8
 
 struct clone {
-    struct tree_wish wish;
+    struct tree_options opts;
     struct capstan_session *session;
     char destination[PATH_MAX];
     char parent[PATH_MAX]; /* with a slash at its end */
@@ -51,8 +51,8 @@ static int open_directory(void *ctx, const struct walk_entry *entry)
 
 static void discard(const struct clone *clone, const char *path)
 {
-    const struct removal_wish wish = {
-        .place = clone->wish.place, .is_recursive = true, .is_forced = true};
+    const struct removal_options opts = {
+        .place = clone->opts.place, .is_recursive = true, .is_forced = true};
     const struct walk walk = {.session = clone->session,
                               .depth_max = UINT_MAX,
                               .may_miss = true,
@@ -63,7 +63,7 @@ static void discard(const struct clone *clone, const char *path)
 
     name_temporary(clone, taken);
     if (capstan_rename(clone->session, path, taken, 0) != 0 ||
-        removal_start(&wish, &removal) != TOOL_OK)
+        removal_start(&opts, &removal) != TOOL_OK)
         return;
     walk_tree(&walk, taken);
     removal_add(removal, taken);
@@ -133,9 +133,9 @@ static int build(struct clone *clone, const char *source, const char *temporary)
     if (check(clone, source, &stat) != 0)
         return -1;
     /* Either way, a symbolic link is followed if it is the operand. */
-    clone->wish.is_recursive = stat.type == CAPSTAN_DIRECTORY;
-    tool_path(from, "%s%s", source, clone->wish.is_recursive ? "/" : "");
-    if (tree_open(&clone->wish, &tree) != TOOL_OK)
+    clone->opts.is_recursive = stat.type == CAPSTAN_DIRECTORY;
+    tool_path(from, "%s%s", source, clone->opts.is_recursive ? "/" : "");
+    if (tree_open(&clone->opts, &tree) != TOOL_OK)
         return -1;
     tree_copy(tree, from, temporary);
     if ((rc = tree_close(&tree)) != 0) {
@@ -159,24 +159,24 @@ static int build(struct clone *clone, const char *source, const char *temporary)
 
 int cmd_clone(const struct tool_command *command, int argc, char **argv)
 {
-    struct clone clone = {.wish = {.is_from_remote = true,
+    struct clone clone = {.opts = {.is_from_remote = true,
                                    .is_to_remote = true,
                                    .is_kept = true,
                                    .is_linked = true,
                                    .jobs = JOBS}};
     const struct option_row rows[] = {
         {0, "read-only", NULL, "take write permission from DEST's directories",
-         OPTION_FLAG, &clone.wish.is_read_only, 0, 0},
+         OPTION_FLAG, &clone.opts.is_read_only, 0, 0},
         {'j', "jobs", "N", "files to seal and link at once (8)", OPTION_SIZE,
-         &clone.wish.jobs, 1, CREW_JOBS_MAX},
-        TOOL_PLACE_OPTIONS(&clone.wish.place),
+         &clone.opts.jobs, 1, POOL_JOBS_MAX},
+        TOOL_PLACE_OPTIONS(&clone.opts.place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
     char temporary[PATH_MAX];
 
     if (rc != OPTIONS_RUN)
         return rc;
-    rc = tool_session_open(&clone.wish.place, &clone.session);
+    rc = tool_session_open(&clone.opts.place, &clone.session);
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();

@@ -59,13 +59,13 @@ static int by_text(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-static const char *source_path(const struct tree_wish *wish, const char *operand)
+static const char *source_path(const struct tree_options *wish, const char *operand)
 {
     return wish->is_from_remote ? tool_remote(operand) : operand;
 }
 
 /* May two sources lead to one name? Only then are all names remembered. */
-static bool may_collide(const struct tree_wish *wish, char **sources, int count)
+static bool may_collide(const struct tree_options *wish, char **sources, int count)
 {
     bool are_apart = true;
     void *names = NULL;
@@ -83,7 +83,7 @@ static bool may_collide(const struct tree_wish *wish, char **sources, int count)
     return !are_apart;
 }
 
-static int copy_all(struct tree *tree, const struct tree_wish *wish,
+static int copy_all(struct tree *tree, const struct tree_options *wish,
                     char **sources, int nsources, const char *given)
 {
     bool is_into;
@@ -108,7 +108,7 @@ static int copy_all(struct tree *tree, const struct tree_wish *wish,
 }
 
 /* What the three have in common, from the options on. */
-static int run(struct tree_wish *wish, char **operands, int count)
+static int run(struct tree_options *wish, char **operands, int count)
 {
     const char *last = operands[count - 1];
     struct tree *tree;
@@ -133,7 +133,7 @@ static int run(struct tree_wish *wish, char **operands, int count)
 #define JOBS_OPTION(wish)                                                      \
     {                                                                          \
         'j', "jobs", "N", "files to copy at once (4 with -r, else 1)",         \
-            OPTION_SIZE, &(wish)->jobs, 1, CREW_JOBS_MAX                       \
+            OPTION_SIZE, &(wish)->jobs, 1, POOL_JOBS_MAX                       \
     }
 #define LAYOUT_OPTIONS(wish)                                                   \
     {0,           "stripe-size",                                               \
@@ -147,7 +147,7 @@ static int run(struct tree_wish *wish, char **operands, int count)
 
 int cmd_put(const struct tool_command *command, int argc, char **argv)
 {
-    struct tree_wish wish = {.is_to_remote = true, .is_followed = true};
+    struct tree_options wish = {.is_to_remote = true, .is_followed = true};
     const struct option_row rows[] = {
         RECURSIVE_OPTION(&wish), JOBS_OPTION(&wish), LAYOUT_OPTIONS(&wish),
         TOOL_PLACE_OPTIONS(&wish.place), OPTIONS_END};
@@ -161,7 +161,7 @@ int cmd_put(const struct tool_command *command, int argc, char **argv)
 
 int cmd_get(const struct tool_command *command, int argc, char **argv)
 {
-    struct tree_wish wish = {.is_from_remote = true, .is_followed = true};
+    struct tree_options wish = {.is_from_remote = true, .is_followed = true};
     const struct option_row rows[] = {
         RECURSIVE_OPTION(&wish), JOBS_OPTION(&wish),
         TOOL_PLACE_OPTIONS(&wish.place), OPTIONS_END};
@@ -174,7 +174,7 @@ int cmd_get(const struct tool_command *command, int argc, char **argv)
 }
 
 /* Which sides are the cluster's. @return OPTIONS_RUN or TOOL_USAGE. */
-static int find_sides(struct tree_wish *wish, char **operands, int count)
+static int find_sides(struct tree_options *wish, char **operands, int count)
 {
     wish->is_from_remote = is_remote(operands[0]);
     wish->is_to_remote = is_remote(operands[count - 1]);
@@ -191,7 +191,7 @@ static int find_sides(struct tree_wish *wish, char **operands, int count)
 
 int cmd_cp(const struct tool_command *command, int argc, char **argv)
 {
-    struct tree_wish wish = {.is_followed = false};
+    struct tree_options wish = {.is_followed = false};
     const struct option_row rows[] = {
         RECURSIVE_OPTION(&wish),
         {'p', "preserve", NULL, "keep mode, times and, if allowed, the owner",

@@ -29,7 +29,7 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
         {0, "manifest", "NAME", "of an archive: the tree of one run, or `last`",
          OPTION_TEXT, &import.manifest, 0, 0},
         {'j', "jobs", "N", "names to make at once (16)", OPTION_SIZE,
-         &options->jobs, 1, CREW_JOBS_MAX},
+         &options->jobs, 1, POOL_JOBS_MAX},
         {0, "json", NULL, "print the summary for programs", OPTION_FLAG,
          &options->is_json, 0, 0},
         {0, "no-mover", NULL, "start no mover", OPTION_FLAG, &has_no_mover, 0,

@@ -30,12 +30,12 @@ struct wish {
     const char *classes;
     uint64_t record;
     uint64_t threads;
-    struct filter_wish filter;
+    struct filter_options filter;
 };
 
 /* A part that was made by other rules is made again. */
 static uint64_t origin_of(const struct scanner *scanner,
-                          const struct filter_wish *filter)
+                          const struct filter_options *filter)
 {
     uint64_t rules[] = {
         scanner->header, scanner->tokens, filter_origin(filter),

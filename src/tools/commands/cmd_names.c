@@ -148,7 +148,7 @@ int cmd_mkdir(const struct tool_command *command, int argc, char **argv)
 
 int cmd_rm(const struct tool_command *command, int argc, char **argv)
 {
-    struct removal_wish wish = {.is_guarded = true};
+    struct removal_options wish = {.is_guarded = true};
     const struct option_row rows[] = {
         {'r', "recursive", NULL, "remove directories with all below them",
          OPTION_FLAG, &wish.is_recursive, 0, 0},
@@ -157,7 +157,7 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv)
         {'v', "verbose", NULL, "say what is removed", OPTION_FLAG,
          &wish.is_verbose, 0, 0},
         {'j', "jobs", "N", "entries to remove at once with -r (4)", OPTION_SIZE,
-         &wish.jobs, 1, CREW_JOBS_MAX},
+         &wish.jobs, 1, POOL_JOBS_MAX},
         TOOL_PLACE_OPTIONS(&wish.place),
         OPTIONS_END};
     struct removal *removal;

@@ -31,7 +31,7 @@ struct wish {
     uint64_t shards;
     uint64_t shard_size;
     uint64_t threads;
-    struct filter_wish filter;
+    struct filter_options filter;
 };
 
 static bool is_same_sample(const struct dataset *dataset,

@@ -240,7 +240,7 @@ static int run(struct question *question, bool is_handover, bool is_json)
         tool_error("safe-to-stop", "%s", capstan_strerror(rc));
         return TOOL_FAILED;
     }
-    safety_judge(&question->stop, question->list, question->count,
+    safety_assess(&question->stop, question->list, question->count,
                  question->members, question->nmembers, safety);
     if (question->is_etcd_full && safety->count < SAFETY_REASONS_MAX)
         snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
@@ -248,7 +248,7 @@ static int run(struct question *question, bool is_handover, bool is_json)
     if (safety->count == 0 && is_handover && hand_over(question) != TOOL_OK)
         return TOOL_FAILED;
     if (question->moved > 0 && settle(question) == 0)
-        safety_judge(&question->stop, question->list, question->count,
+        safety_assess(&question->stop, question->list, question->count,
                      question->members, question->nmembers, safety);
     (is_json ? print_json : print_text)(question);
     return safety->count == 0 ? TOOL_OK : TOOL_FAILED;
@@ -297,7 +297,7 @@ static void drop_lone_targets(struct question *question)
 
 /* Decide whether a server can restart. Only its process ends, so the members of
  * etcd on its host go on. */
-static int judge_restart(struct question *question)
+static int assess_restart(struct question *question)
 {
     int rc = ask_copies(question);
 
@@ -310,7 +310,7 @@ static int judge_restart(struct question *question)
         return rc;
     for (size_t i = 0; i < question->nmembers; i++)
         question->members[i].is_to_stop = false;
-    safety_judge(&question->stop, question->list, question->count,
+    safety_assess(&question->stop, question->list, question->count,
                  question->members, question->nmembers, &question->safety);
     return 0;
 }
@@ -319,7 +319,7 @@ int safe_to_restart(struct capstan_session *session, const char *server,
                     char *why, size_t why_size)
 {
     struct question question = {.session = session, .stop = {&server, 1}};
-    int rc = judge_restart(&question);
+    int rc = assess_restart(&question);
 
     if (rc != 0) {
         tool_error(server, "%s", capstan_strerror(rc));

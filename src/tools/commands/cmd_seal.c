@@ -22,7 +22,7 @@
 
 struct sealing {
     struct capstan_session *session;
-    struct crew *crew;
+    struct pool *pool;
     bool is_recursive;
     bool has_failed;
     uint64_t shown_ns; /* of the last line of progress; 0: no terminal */
@@ -35,7 +35,7 @@ struct job {
     char path[];
 };
 
-static int seal_file(void *ctx, struct capstan_session *session, void *kit,
+static int seal_file(void *ctx, struct capstan_session *session, void *thread_state,
                      void *job_p)
 {
     struct sealing *all = ctx;
@@ -97,7 +97,7 @@ static int on_entry(void *ctx, const struct walk_entry *entry)
         return refuse(all, entry->path, strerror(ENOMEM));
     job->ino = entry->stat->ino;
     memcpy(job->path, entry->path, size);
-    crew_add(all->crew, job);
+    pool_add(all->pool, job);
     show_progress(all);
     return 0;
 }
@@ -127,13 +127,13 @@ int cmd_seal(const struct tool_command *command, int argc, char **argv)
                               isatty(STDERR_FILENO) ? tool_now_ns() : 0};
     struct tool_place place = {0};
     uint64_t jobs = JOBS;
-    const struct crew_trade trade = {
+    const struct pool_ops ops = {
         .place = &place, .ctx = &all, .work = seal_file, .drop = drop_job};
     const struct option_row rows[] = {
         {'r', "recursive", NULL, "seal all files below directories",
          OPTION_FLAG, &all.is_recursive, 0, 0},
         {'j', "jobs", "N", "files to seal at once (8)", OPTION_SIZE, &jobs, 1,
-         CREW_JOBS_MAX},
+         POOL_JOBS_MAX},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
@@ -144,13 +144,13 @@ int cmd_seal(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
-    rc = crew_start(&trade, all.is_recursive ? (unsigned)jobs : 1, all.session,
-                    &all.crew);
+    rc = pool_start(&ops, all.is_recursive ? (unsigned)jobs : 1, all.session,
+                    &all.pool);
     if (rc == 0) {
         for (int i = first; i < argc && !all.is_cut_off && !tool_interrupted();
              i++)
             seal_operand(&all, tool_remote(argv[i]));
-        rc = crew_end(&all.crew);
+        rc = pool_end(&all.pool);
     }
     if (all.shown_ns != 0)
         fputs("\033[K", stderr);

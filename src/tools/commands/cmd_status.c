@@ -122,7 +122,7 @@ static int status_open(struct status *status)
                       capstan_session_etcd(status->session, 0), members,
                       &status->troubles);
     status_check_layout(status->session, &status->troubles);
-    redundancy_judge(status->answers, status->copies, count, root,
+    redundancy_assess(status->answers, status->copies, count, root,
                      &status->redundancy);
     ask_for_fetches(status);
     status->has_upkeep = status->answers[0].rc == 0 &&

@@ -196,7 +196,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
          "go on exporting in the background, until `capstan down`", OPTION_FLAG,
          &options->is_watching, 0, 0},
         {'j', "jobs", "N", "files to copy at once, on each host (8)",
-         OPTION_SIZE, &options->jobs, 1, CREW_JOBS_MAX},
+         OPTION_SIZE, &options->jobs, 1, POOL_JOBS_MAX},
         {0, "hosts", "NAMES", "let these hosts copy the files", OPTION_TEXT,
          &options->hosts, 0, 0},
         {0, "agent", "COMMAND",

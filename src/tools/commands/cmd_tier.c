@@ -103,7 +103,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
         {'n', "dry-run", NULL, "list the files, and change nothing",
          OPTION_FLAG, &task.is_dry, 0, 0},
         {'j', "jobs", "N", "files at once (8)", OPTION_SIZE, &task.jobs, 1,
-         CREW_JOBS_MAX},
+         POOL_JOBS_MAX},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&task.place),
         OPTIONS_END};

@@ -180,7 +180,7 @@ static bool take_roles(struct plan *plan, const struct capstan_copies *list)
 
             planned->may_serve =
                 planned->disk != NULL &&
-                (list[i].count == 1 || scene_is_synced(copy));
+                (list[i].count == 1 || copy_is_synced(copy));
             if (planned->may_serve && (list[i].count == 1 || copy->leads))
                 plan->targets[i].primary = copy->copy;
             is_whole &= planned->may_serve || planned->disk == NULL;

@@ -11,14 +11,14 @@
 
 /* Fill in the state of a target's only copy: if it answers, it is the primary
  * and in sync. */
-static void look_alone(struct capstan_session *session, struct scene *scene,
+static void look_alone(struct capstan_session *session, struct copy_status *status,
                        int rc)
 {
-    struct capstan_copy *copy = &scene->copies[0];
+    struct capstan_copy *copy = &status->copies[0];
 
-    *copy = (struct capstan_copy){.copy = scene->places[0].copy,
-                                  .server = scene->places[0].server,
-                                  .directory = scene->places[0].directory,
+    *copy = (struct capstan_copy){.copy = status->places[0].copy,
+                                  .server = status->places[0].server,
+                                  .directory = status->places[0].directory,
                                   .rc = rc,
                                   .state = rc == 0 ? CAPSTAN_COPY_SERVES
                                                    : CAPSTAN_COPY_AWAY,
@@ -27,74 +27,74 @@ static void look_alone(struct capstan_session *session, struct scene *scene,
     if (rc != 0)
         snprintf(copy->error, sizeof(copy->error), "%s",
                  capstan_session_error(session));
-    scene->count = 1;
+    status->count = 1;
 }
 
 /* Read the target's counters, for `lacking`.
  * @return as capstan_target_counters(). */
-static int look_counters(struct capstan_session *session, struct scene *scene)
+static int look_counters(struct capstan_session *session, struct copy_status *status)
 {
     struct capstan_counter counters[CAPSTAN_COUNTERS_MAX];
     size_t count = 0;
-    int rc = capstan_target_counters(session, scene->target, counters,
+    int rc = capstan_target_counters(session, status->target, counters,
                                      CAPSTAN_COUNTERS_MAX, &count);
 
     for (size_t i = 0; rc == 0 && i < count; i++)
         if (strcmp(counters[i].name, "copies_lacking") == 0)
-            scene->lacking = (unsigned)counters[i].value;
+            status->lacking = (unsigned)counters[i].value;
     return rc;
 }
 
-int scene_look(struct capstan_session *session, uint16_t target,
-               struct scene *scene)
+int copy_status_ask(struct capstan_session *session, uint16_t target,
+               struct copy_status *status)
 {
     size_t n = capstan_copy_count(session, target);
     int rc;
 
-    *scene = (struct scene){.target = target};
+    *status = (struct copy_status){.target = target};
     for (size_t i = 0; i < n; i++)
-        capstan_copy_place(session, target, i, &scene->places[i]);
+        capstan_copy_place(session, target, i, &status->places[i]);
     if (n == 1)
-        look_alone(session, scene, look_counters(session, scene));
+        look_alone(session, status, look_counters(session, status));
     rc = n == 1 ? 0
-                : capstan_target_copies(session, target, scene->copies,
-                                        &scene->count);
+                : capstan_target_copies(session, target, status->copies,
+                                        &status->count);
     if (rc != 0) {
         tool_session_error(session, "target");
         return -1;
     }
-    for (size_t i = 0; i < scene->count; i++) {
-        scene->nsynced += scene_is_synced(&scene->copies[i]);
-        if (scene->copies[i].rc == 0 && scene->copies[i].leads)
-            scene->leader = &scene->copies[i];
+    for (size_t i = 0; i < status->count; i++) {
+        status->nsynced += copy_is_synced(&status->copies[i]);
+        if (status->copies[i].rc == 0 && status->copies[i].leads)
+            status->leader = &status->copies[i];
     }
-    if (n > 1 && scene->nsynced < n && scene->leader != NULL)
-        look_counters(session, scene);
+    if (n > 1 && status->nsynced < n && status->leader != NULL)
+        look_counters(session, status);
     return 0;
 }
 
-const struct capstan_copy *scene_copy(const struct scene *scene, unsigned copy)
+const struct capstan_copy *copy_status_find(const struct copy_status *status, unsigned copy)
 {
-    for (size_t i = 0; i < scene->count; i++)
-        if (scene->copies[i].copy == copy)
-            return &scene->copies[i];
+    for (size_t i = 0; i < status->count; i++)
+        if (status->copies[i].copy == copy)
+            return &status->copies[i];
     return NULL;
 }
 
-const struct capstan_copy *scene_on(const struct scene *scene,
+const struct capstan_copy *copy_status_on(const struct copy_status *status,
                                     const char *server)
 {
-    for (size_t i = 0; i < scene->count; i++)
-        if (strcmp(scene->copies[i].server, server) == 0)
-            return &scene->copies[i];
+    for (size_t i = 0; i < status->count; i++)
+        if (strcmp(status->copies[i].server, server) == 0)
+            return &status->copies[i];
     return NULL;
 }
 
-const struct capstan_copy *scene_replacement(const struct scene *scene,
+const struct capstan_copy *copy_status_replacement(const struct copy_status *status,
                                              unsigned copy)
 {
-    for (size_t i = 0; i < scene->count; i++)
-        if (scene->places[i].replaces == copy)
-            return scene_copy(scene, scene->places[i].copy);
+    for (size_t i = 0; i < status->count; i++)
+        if (status->places[i].replaces == copy)
+            return copy_status_find(status, status->places[i].copy);
     return NULL;
 }

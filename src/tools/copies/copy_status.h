@@ -5,15 +5,15 @@
  * Threads  one.
  * Failure  a copy that does not answer is no error; its state shows it.
  */
-#ifndef CAPSTAN_TOOLS_COPIES_SCENE_H
-#define CAPSTAN_TOOLS_COPIES_SCENE_H
+#ifndef CAPSTAN_TOOLS_COPIES_COPY_STATUS_H
+#define CAPSTAN_TOOLS_COPIES_COPY_STATUS_H
 
 #include <capstan/copies.h>
 #include <capstan/map.h>
 
 #include <stdbool.h>
 
-struct scene {
+struct copy_status {
     uint16_t target;
     size_t count;
     struct capstan_copy copies[CAPSTAN_COPIES_MAX];
@@ -25,21 +25,21 @@ struct scene {
 
 /** Ask a target's copies for their states.
  *  @return 0, or -1 (printed): there is no such target. */
-int scene_look(struct capstan_session *session, uint16_t target,
-               struct scene *scene_out);
+int copy_status_ask(struct capstan_session *session, uint16_t target,
+               struct copy_status *status_out);
 
 /** The copy with this number, or on this server; NULL: there is none. */
-const struct capstan_copy *scene_copy(const struct scene *scene, unsigned copy);
-const struct capstan_copy *scene_on(const struct scene *scene,
+const struct capstan_copy *copy_status_find(const struct copy_status *status, unsigned copy);
+const struct capstan_copy *copy_status_on(const struct copy_status *status,
                                     const char *server);
 
 /** The copy that is to replace this one, or NULL. */
-const struct capstan_copy *scene_replacement(const struct scene *scene,
+const struct capstan_copy *copy_status_replacement(const struct copy_status *status,
                                              unsigned copy);
 
 /** True if the copy is the primary, or the primary reports it as in sync. It
  *  need not be reachable from here. */
-static inline bool scene_is_synced(const struct capstan_copy *copy)
+static inline bool copy_is_synced(const struct capstan_copy *copy)
 {
     return copy->leads || copy->state == CAPSTAN_COPY_SYNCED;
 }

@@ -138,14 +138,14 @@ static const struct plan_disk *choose_disk(struct moves *moves,
 
 /* A server that could take the copy if it answered, or NULL. */
 static const char *find_silent(const struct moves *moves,
-                               const struct scene *scene)
+                               const struct copy_status *status)
 {
     const struct plan *plan = &moves->plan;
 
     for (unsigned i = 0; i < plan->cluster->servers_count; i++)
         if (!plan->servers[i].has_answered && !plan->servers[i].is_leaving &&
             !plan->cluster->servers[i].is_leaving &&
-            scene_on(scene, plan->cluster->servers[i].name) == NULL)
+            copy_status_on(status, plan->cluster->servers[i].name) == NULL)
             return plan->cluster->servers[i].name;
     return NULL;
 }
@@ -153,14 +153,14 @@ static const char *find_silent(const struct moves *moves,
 /* Choose the server and disk of the new copy.
  * @return false: the move waits for a silent server, or has failed. */
 static bool choose_server(struct moves *moves, struct move *move,
-                          const struct scene *scene)
+                          const struct copy_status *status)
 {
     const struct plan_disk *disk = NULL;
     const char *silent;
 
     if (moves->plan.cluster != NULL)
         disk = choose_disk(moves, move);
-    if (disk == NULL || scene_on(scene, disk->server->name) != NULL ||
+    if (disk == NULL || copy_status_on(status, disk->server->name) != NULL ||
         is_leaving(moves, disk->server->name)) {
         if (survey_take(moves->map, NULL, SURVEY_NS, &moves->plan) != 0) {
             plan_fini(&moves->plan);
@@ -174,7 +174,7 @@ static bool choose_server(struct moves *moves, struct move *move,
         move->disk = disk->directory;
         return true;
     }
-    silent = find_silent(moves, scene);
+    silent = find_silent(moves, status);
     if (silent != NULL)
         wait_for(move, true,
                  "server %s, which could take a copy, does not answer", silent);
@@ -189,17 +189,17 @@ static bool choose_server(struct moves *moves, struct move *move,
  */
 
 /* True if the copy is in sync; otherwise the move waits for it. */
-static bool is_filled(struct move *move, const struct scene *scene,
+static bool is_filled(struct move *move, const struct copy_status *status,
                       const struct capstan_copy *copy)
 {
-    move->lacking = scene_is_synced(copy) ? 0 : scene->lacking;
-    if (scene_is_synced(copy))
+    move->lacking = copy_is_synced(copy) ? 0 : status->lacking;
+    if (copy_is_synced(copy))
         return true;
     move->is_checked = false;
     if (copy->rc != 0)
         wait_for(move, true, "the copy on server %s does not answer: %.200s",
                  copy->server, copy->error);
-    else if (scene->leader == NULL)
+    else if (status->leader == NULL)
         wait_for(move, true, "no copy serves it");
     else
         wait_for(move, false, "the copy on server %s is being filled",
@@ -209,12 +209,12 @@ static bool is_filled(struct move *move, const struct scene *scene,
 
 /* Check the copies by a whole scrub, for a server of release 0.4. */
 static int scrub(const struct moves *moves, const struct move *move,
-                 const struct scene *scene, struct capstan_verify *check_out)
+                 const struct copy_status *status, struct capstan_verify *check_out)
 {
     struct capstan_session *session = moves->map->session;
     struct capstan_scrub place = {0};
     struct capstan_scrub_bad bad;
-    struct scene after;
+    struct copy_status after;
     size_t nbad;
     int rc = 0;
 
@@ -229,10 +229,10 @@ static int scrub(const struct moves *moves, const struct move *move,
         }
     }
     capstan_session_set_timeout(session, LOOK_MS);
-    if (rc != 0 || scene_look(session, move->target, &after) != 0)
+    if (rc != 0 || copy_status_ask(session, move->target, &after) != 0)
         return rc;
-    for (size_t i = 0; i < after.count && i < scene->count; i++)
-        if (scene_is_synced(&after.copies[i]) && scene_is_synced(&scene->copies[i]))
+    for (size_t i = 0; i < after.count && i < status->count; i++)
+        if (copy_is_synced(&after.copies[i]) && copy_is_synced(&status->copies[i]))
             check_out->copies |= 1u << after.copies[i].copy;
     check_out->is_done = place.is_done;
     return 0;
@@ -264,7 +264,7 @@ static bool may_leave_damage(const struct moves *moves, struct move *move,
 /* True if the copy can take part in a check, now or soon. */
 static bool may_take_part(const struct capstan_copy *copy)
 {
-    return scene_is_synced(copy) || copy->state == CAPSTAN_COPY_FILLED ||
+    return copy_is_synced(copy) || copy->state == CAPSTAN_COPY_FILLED ||
            (copy->state == CAPSTAN_COPY_BEHIND &&
             strcmp(copy->error, CAPSTAN_COPY_FULL) != 0);
 }
@@ -272,11 +272,11 @@ static bool may_take_part(const struct capstan_copy *copy)
 /* True once a check has shown that the remaining copies have all intact data of
  * `old`. Otherwise the move waits, or has failed. */
 static bool is_checked(const struct moves *moves, struct move *move,
-                       const struct scene *scene, const struct capstan_copy *old,
+                       const struct copy_status *status, const struct capstan_copy *old,
                        struct progress *progress)
 {
     struct capstan_session *session = moves->map->session;
-    const struct capstan_copy *next = scene_replacement(scene, old->copy);
+    const struct capstan_copy *next = copy_status_replacement(status, old->copy);
     struct capstan_verify check;
     int rc;
 
@@ -291,13 +291,13 @@ static bool is_checked(const struct moves *moves, struct move *move,
         session, move->target, old->copy,
         moves->is_left ? CHECK_NS : tool_now_ns() - move->check_ns, &check);
     if (rc == -ENOTSUP)
-        rc = scrub(moves, move, scene, &check);
+        rc = scrub(moves, move, status, &check);
     if (rc != 0) {
         wait_for(move, true, "its copies cannot be checked: %.200s",
                  capstan_session_error(session));
         return false;
     }
-    if (!check.is_done || (next != NULL && scene_is_synced(next) &&
+    if (!check.is_done || (next != NULL && copy_is_synced(next) &&
                            !(check.copies >> next->copy & 1))) {
         wait_for(move, check.steps == move->check_steps,
                  "its copies are being checked: %u %%", check.permille / 10);
@@ -316,21 +316,21 @@ static bool is_checked(const struct moves *moves, struct move *move,
 
 /* Hand the target over to another copy. @return true when that one serves. */
 static bool hand_over(const struct moves *moves, struct move *move,
-                      const struct scene *scene, struct progress *progress)
+                      const struct copy_status *status, struct progress *progress)
 {
     struct capstan_session *session = moves->map->session;
-    const struct capstan_copy *heir = scene_replacement(scene, move->from);
+    const struct capstan_copy *heir = copy_status_replacement(status, move->from);
     int rc;
 
-    for (size_t i = 0; i < scene->count; i++)
-        if ((heir == NULL || !scene_is_synced(heir)) &&
-            scene->copies[i].copy != move->from)
-            heir = &scene->copies[i];
-    if (heir == NULL || !scene_is_synced(heir)) {
+    for (size_t i = 0; i < status->count; i++)
+        if ((heir == NULL || !copy_is_synced(heir)) &&
+            status->copies[i].copy != move->from)
+            heir = &status->copies[i];
+    if (heir == NULL || !copy_is_synced(heir)) {
         fail(move,
              "the copy on server %s serves it, and no other has "
              "everything",
-             scene->leader->server);
+             status->leader->server);
         return false;
     }
     capstan_session_set_timeout(session, HAND_OVER_MS);
@@ -348,9 +348,9 @@ static bool hand_over(const struct moves *moves, struct move *move,
 /* True if the old copy is to be deleted. The command that began a replacement
  * decides that, not the one that ends it. */
 static bool discards(const struct moves *moves, const struct move *move,
-                     const struct scene *scene)
+                     const struct copy_status *status)
 {
-    const struct capstan_copy *next = scene_replacement(scene, move->from);
+    const struct capstan_copy *next = copy_status_replacement(status, move->from);
     const struct cluster_target *entry =
         next != NULL ? cluster_copy(moves->map->cluster, move->target, next->copy)
                      : NULL;
@@ -362,14 +362,14 @@ static bool discards(const struct moves *moves, const struct move *move,
 /* Remove the old copy from the map. If `to` is set, the same edit adds a new
  * copy there. */
 static void let_go(struct moves *moves, struct move *move,
-                   const struct scene *scene, const struct capstan_copy *old,
+                   const struct copy_status *status, const struct capstan_copy *old,
                    const char *to, struct progress *progress)
 {
     const struct cluster_edit edits[] = {
         {.target = move->target,
          .is_removal = true,
          .copy = old->copy,
-         .discards = to == NULL && discards(moves, move, scene)},
+         .discards = to == NULL && discards(moves, move, status)},
         {.target = move->target,
          .server = to,
          .directory = move->directory,
@@ -377,11 +377,11 @@ static void let_go(struct moves *moves, struct move *move,
          .disk = move->disk,
          .replaces = CAPSTAN_COPY_NONE}};
 
-    if ((scene_is_synced(old) || move->check_ns != 0 ||
+    if ((copy_is_synced(old) || move->check_ns != 0 ||
          (to == NULL && !move->is_removal)) &&
-        !is_checked(moves, move, scene, old, progress))
+        !is_checked(moves, move, status, old, progress))
         return;
-    if (old == scene->leader && !hand_over(moves, move, scene, progress))
+    if (old == status->leader && !hand_over(moves, move, status, progress))
         return;
     if (!edit(moves, move, edits, to != NULL ? 2 : 1))
         return;
@@ -420,31 +420,31 @@ static void add(struct moves *moves, struct move *move, const char *to,
 }
 
 static void step_removal(struct moves *moves, struct move *move,
-                         const struct scene *scene,
+                         const struct copy_status *status,
                          const struct capstan_copy *old,
                          struct progress *progress)
 {
-    if (scene->count == 1)
+    if (status->count == 1)
         fail(move, "it has no other copy");
-    else if (scene->leader == NULL)
+    else if (status->leader == NULL)
         wait_for(move, true, "no copy serves it");
-    else if (scene_is_synced(old) && !moves->is_forced)
+    else if (copy_is_synced(old) && !moves->is_forced)
         fail(move,
              "%u copies would be in sync instead of %u; --force removes "
              "the one on server %s all the same",
-             scene->nsynced - 1, scene->nsynced, old->server);
+             status->nsynced - 1, status->nsynced, old->server);
     else
-        let_go(moves, move, scene, old, NULL, progress);
+        let_go(moves, move, status, old, NULL, progress);
 }
 
 /* End the move once this copy is in sync: it is the new one, which this or an
  * earlier run of the command has added. */
 static void end_filled(const struct moves *moves, struct move *move,
-                       const struct scene *scene,
+                       const struct copy_status *status,
                        const struct capstan_copy *copy,
                        struct progress *progress)
 {
-    if (!is_filled(move, scene, copy))
+    if (!is_filled(move, status, copy))
         return;
     move->state = MOVE_ENDED;
     say(moves, progress, move, "the copy on server %s is in sync", copy->server);
@@ -452,19 +452,19 @@ static void end_filled(const struct moves *moves, struct move *move,
 
 /* Begin a replacement that has no new copy yet. */
 static void begin_replacement(struct moves *moves, struct move *move,
-                              const struct scene *scene,
+                              const struct copy_status *status,
                               const struct capstan_copy *old,
                               struct progress *progress)
 {
-    bool is_same, is_full = scene->count == CAPSTAN_COPIES_MAX;
+    bool is_same, is_full = status->count == CAPSTAN_COPIES_MAX;
     const struct capstan_copy *there =
-        move->to != NULL ? scene_on(scene, move->to) : NULL;
+        move->to != NULL ? copy_status_on(status, move->to) : NULL;
     const char *to;
 
     if (move->is_free &&
         (move->to == NULL || (there != NULL && there != old) ||
          is_leaving(moves, move->to)) &&
-        !choose_server(moves, move, scene))
+        !choose_server(moves, move, status))
         return;
     to = move->to;
     is_same = strcmp(to, old->server) == 0;
@@ -475,12 +475,12 @@ static void begin_replacement(struct moves *moves, struct move *move,
              to);
     else if (is_same && move->directory != NULL &&
              strcmp(move->directory, old->directory) == 0)
-        end_filled(moves, move, scene, old, progress);
-    else if (!is_same && scene_on(scene, to) != NULL)
+        end_filled(moves, move, status, old, progress);
+    else if (!is_same && copy_status_on(status, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
-    else if (scene_is_synced(old) ? is_full && moves->is_forced
+    else if (copy_is_synced(old) ? is_full && moves->is_forced
                                   : is_full || (!move->discards && old->rc != 0))
-        let_go(moves, move, scene, old, to, progress);
+        let_go(moves, move, status, old, to, progress);
     else if (is_full)
         fail(move, "it cannot have more copies, so a copy in sync would go "
                    "before the new one is filled; --force does it all the same");
@@ -516,14 +516,14 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
 
 /* True if the new copy may be dropped: it is not the primary, and has nothing
  * that the old one lacks. */
-static bool may_give_up(const struct scene *scene, const struct capstan_copy *old,
+static bool may_give_up(const struct copy_status *status, const struct capstan_copy *old,
                         const struct capstan_copy *next)
 {
-    return next != scene->leader && (scene_is_synced(old) || !scene_is_synced(next));
+    return next != status->leader && (copy_is_synced(old) || !copy_is_synced(next));
 }
 
 static void give_up(struct moves *moves, struct move *move,
-                    const struct scene *scene, const struct capstan_copy *next,
+                    const struct copy_status *status, const struct capstan_copy *next,
                     struct progress *progress)
 {
     const struct cluster_edit undo = {.target = move->target,
@@ -531,8 +531,8 @@ static void give_up(struct moves *moves, struct move *move,
                                       .copy = next->copy,
                                       .discards = true};
 
-    if ((scene_is_synced(next) || move->check_ns != 0) &&
-        !is_checked(moves, move, scene, next, progress))
+    if ((copy_is_synced(next) || move->check_ns != 0) &&
+        !is_checked(moves, move, status, next, progress))
         return;
     if (!edit(moves, move, &undo, 1))
         return;
@@ -553,7 +553,7 @@ static bool change_rate(struct moves *moves, struct move *move,
                                       .copy = next->copy,
                                       .fill_mib_s = moves->fill_mib_s};
 
-    if (move->has_rate || entry == NULL || scene_is_synced(next) ||
+    if (move->has_rate || entry == NULL || copy_is_synced(next) ||
         entry->fill_mib_s == moves->fill_mib_s)
         return false;
     move->has_rate = edit(moves, move, &rate, 1);
@@ -563,38 +563,38 @@ static bool change_rate(struct moves *moves, struct move *move,
 }
 
 static void step_replacement(struct moves *moves, struct move *move,
-                             const struct scene *scene,
+                             const struct copy_status *status,
                              const struct capstan_copy *old,
                              struct progress *progress)
 {
-    const struct capstan_copy *next = scene_replacement(scene, old->copy);
+    const struct capstan_copy *next = copy_status_replacement(status, old->copy);
 
-    if (scene->leader == NULL)
+    if (status->leader == NULL)
         wait_for(move, true, "no copy serves it");
     else if (next == NULL && moves->is_cancel)
         move->state = MOVE_ENDED;
     else if (next != NULL && (moves->is_cancel || is_leaving(moves, next->server)) &&
-             may_give_up(scene, old, next))
-        give_up(moves, move, scene, next, progress);
+             may_give_up(status, old, next))
+        give_up(moves, move, status, next, progress);
     else if (next == NULL)
-        begin_replacement(moves, move, scene, old, progress);
-    else if (next->rc != 0 && !scene_is_synced(next) && move->is_free &&
+        begin_replacement(moves, move, status, old, progress);
+    else if (next->rc != 0 && !copy_is_synced(next) && move->is_free &&
              move->navoids < MOVE_AVOIDS_MAX && move->since_ns != 0 &&
              tool_now_ns() - move->since_ns > AWAY_NS)
         turn_elsewhere(moves, move, next, progress);
-    else if (!change_rate(moves, move, next) && is_filled(move, scene, next))
-        let_go(moves, move, scene, old, NULL, progress);
+    else if (!change_rate(moves, move, next) && is_filled(move, status, next))
+        let_go(moves, move, status, old, NULL, progress);
 }
 
 static void step_addition(struct moves *moves, struct move *move,
-                          const struct scene *scene, struct progress *progress)
+                          const struct copy_status *status, struct progress *progress)
 {
     const struct capstan_copy *copy;
 
     if (move->to == NULL && move->from == CAPSTAN_COPY_NONE &&
-        !choose_server(moves, move, scene))
+        !choose_server(moves, move, status))
         return;
-    copy = move->to != NULL ? scene_on(scene, move->to) : NULL;
+    copy = move->to != NULL ? copy_status_on(status, move->to) : NULL;
     if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->is_free)
         move->state = MOVE_ENDED; /* another command has taken it elsewhere */
     else if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->to != NULL)
@@ -604,29 +604,29 @@ static void step_addition(struct moves *moves, struct move *move,
     else if (copy == NULL)
         move->state = MOVE_ENDED;
     else
-        end_filled(moves, move, scene, copy, progress);
+        end_filled(moves, move, status, copy, progress);
 }
 
 static void step(struct moves *moves, struct move *move,
                  struct progress *progress)
 {
     const struct capstan_copy *old;
-    struct scene scene;
+    struct copy_status status;
 
-    if (scene_look(moves->map->session, move->target, &scene) != 0) {
+    if (copy_status_ask(moves->map->session, move->target, &status) != 0) {
         move->state = MOVE_FAILED;
         return;
     }
-    old = scene_copy(&scene, move->from);
+    old = copy_status_find(&status, move->from);
     if (old != NULL && move->is_removal)
-        step_removal(moves, move, &scene, old, progress);
+        step_removal(moves, move, &status, old, progress);
     else if (old != NULL)
-        step_replacement(moves, move, &scene, old, progress);
+        step_replacement(moves, move, &status, old, progress);
     else if (move->is_removal) {
         move->state = MOVE_ENDED;
         say(moves, progress, move, "that copy is gone");
     } else
-        step_addition(moves, move, &scene, progress);
+        step_addition(moves, move, &status, progress);
 }
 
 /*

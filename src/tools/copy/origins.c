@@ -182,7 +182,7 @@ static void list_files(struct origin_guard *guard)
 
 /* Return the index's error; a lenient guard warns once and gets 0. The caller
  * holds the lock. */
-static int judge_index(const struct origin_guard *guard)
+static int index_error(const struct origin_guard *guard)
 {
     struct origin_index *index = guard->index;
 
@@ -210,7 +210,7 @@ static int learn_size(struct origin_guard *guard, uint64_t size)
         index->files[first].size == size &&
         index->files[first].place == PLACE_UNASKED)
         index->rc = ask_origins(guard, first, lower_bound(index, size + 1, 0));
-    return judge_index(guard);
+    return index_error(guard);
 }
 
 static bool depends_on(const struct dependent *file,
@@ -294,7 +294,7 @@ bool origins_may_exist(struct origin_guard *guard)
         return false;
     pthread_mutex_lock(&guard->index->lock);
     list_files(guard);
-    may_exist = judge_index(guard) != 0 ||
+    may_exist = index_error(guard) != 0 ||
                 (guard->index->rc == 0 && guard->index->count > 0);
     pthread_mutex_unlock(&guard->index->lock);
     return may_exist;

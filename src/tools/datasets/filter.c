@@ -18,7 +18,7 @@
 #define QUEUE_BYTES (64u << 20) /* under way, beyond a single sample */
 
 struct filter {
-    struct filter_wish wish;
+    struct filter_options opts;
     size_t jobs;
     pthread_t threads[JOBS_MAX];
     int sockets[JOBS_MAX]; /* -1: commands */
@@ -90,7 +90,7 @@ static void count(struct filter *filter, const struct filter_sample *sample)
     filter->has_failed |= sample->verdict == FILTER_FAILS;
 }
 
-static enum filter_verdict judge(const struct filter *filter, size_t number,
+static enum filter_verdict filter_one(const struct filter *filter, size_t number,
                                  struct filter_sample *sample)
 {
     enum filter_verdict verdict = read_files(sample);
@@ -98,8 +98,8 @@ static enum filter_verdict judge(const struct filter *filter, size_t number,
     if (verdict != FILTER_KEEPS)
         return verdict;
     return filter->sockets[number] >= 0
-               ? judge_by_process(filter->sockets[number], sample)
-               : judge_by_commands(&filter->wish, sample);
+               ? filter_by_process(filter->sockets[number], sample)
+               : filter_by_commands(&filter->opts, sample);
 }
 
 static void *work(void *argument)
@@ -122,7 +122,7 @@ static void *work(void *argument)
             filter->pending_end = &filter->pending;
         pthread_mutex_unlock(&filter->lock);
         sample->verdict =
-            has_failed ? FILTER_FAILS : judge(filter, number, sample);
+            has_failed ? FILTER_FAILS : filter_one(filter, number, sample);
         pthread_mutex_lock(&filter->lock);
         count(filter, sample);
         sample->is_done = true;
@@ -159,21 +159,21 @@ static int take_sockets(struct filter *filter, const char *text)
     return -1;
 }
 
-int filter_start(const struct filter_wish *wish, struct filter **filter_out)
+int filter_start(const struct filter_options *opts, struct filter **filter_out)
 {
     struct filter *filter;
     size_t count = 0;
 
     *filter_out = NULL;
-    if (filter_origin(wish) == 0)
+    if (filter_origin(opts) == 0)
         return 0;
     filter = calloc(1, sizeof(*filter));
     if (filter == NULL) {
         tool_error("--keep", "%s", strerror(ENOMEM));
         return -1;
     }
-    filter->wish = *wish;
-    filter->jobs = wish->jobs > 0 ? wish->jobs : processors();
+    filter->opts = *opts;
+    filter->jobs = opts->jobs > 0 ? opts->jobs : processors();
     if (filter->jobs > JOBS_MAX)
         filter->jobs = JOBS_MAX;
     memset(filter->sockets, 0xff, sizeof(filter->sockets));
@@ -181,8 +181,8 @@ int filter_start(const struct filter_wish *wish, struct filter **filter_out)
     pthread_mutex_init(&filter->lock, NULL);
     pthread_cond_init(&filter->has_pending, NULL);
     pthread_cond_init(&filter->has_done, NULL);
-    if (wish->sockets != NULL && take_sockets(filter, wish->sockets) != 0) {
-        tool_error(wish->sockets, "no list of descriptors");
+    if (opts->sockets != NULL && take_sockets(filter, opts->sockets) != 0) {
+        tool_error(opts->sockets, "no list of descriptors");
         filter->jobs = 0;
     }
     while (count < filter->jobs &&
@@ -221,12 +221,12 @@ struct filter_counts filter_stop(struct filter **filter_p)
 
 /* Hash the filter's commands. For connected processes hash the time too, since
  * they are new in each run and nothing else is known of them. */
-uint64_t filter_origin(const struct filter_wish *wish)
+uint64_t filter_origin(const struct filter_options *opts)
 {
-    const char *texts[] = {wish->keep, wish->map, wish->field};
-    uint64_t sum = wish->sockets != NULL ? tool_now_ns() | 1 : 0;
+    const char *texts[] = {opts->keep, opts->map, opts->field};
+    uint64_t sum = opts->sockets != NULL ? tool_now_ns() | 1 : 0;
 
-    if (sum == 0 && wish->keep == NULL && wish->map == NULL)
+    if (sum == 0 && opts->keep == NULL && opts->map == NULL)
         return 0;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         const char *text = texts[i] != NULL ? texts[i] : "";

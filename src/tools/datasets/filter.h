@@ -21,7 +21,7 @@
 
 struct filter;
 
-struct filter_wish {
+struct filter_options {
     const char *keep;  /* a command for the shell, or NULL */
     const char *map;   /* the same */
     const char *field; /* which file of a sample they get; NULL: the only one */
@@ -30,26 +30,26 @@ struct filter_wish {
 };
 
 /** Rows for an options table (options.h). */
-#define FILTER_OPTIONS(wish)                                                    \
+#define FILTER_OPTIONS(opts)                                                    \
     {0,                                                                         \
      "keep",                                                                    \
      "COMMAND",                                                                 \
      "store a sample only if COMMAND, with it as input, ends with 0",           \
      OPTION_TEXT,                                                               \
-     &(wish)->keep,                                                             \
+     &(opts)->keep,                                                             \
      0,                                                                         \
      0},                                                                        \
         {0,           "field",                                                  \
          "EXT",       "of samples of several files: the one that commands get", \
-         OPTION_TEXT, &(wish)->field,                                           \
+         OPTION_TEXT, &(opts)->field,                                           \
          0,           0},                                                       \
         {0,           "jobs",                                                   \
          "N",         "commands at a time (as many as processors)",             \
-         OPTION_SIZE, &(wish)->jobs,                                            \
+         OPTION_SIZE, &(opts)->jobs,                                            \
          1,           1024},                                                    \
     {                                                                           \
         0, "filters", "FD,...", "sockets of capstan.pack() of Python",          \
-            OPTION_TEXT, &(wish)->sockets, 0, 0                                 \
+            OPTION_TEXT, &(opts)->sockets, 0, 0                                 \
     }
 
 struct filter_file {
@@ -85,7 +85,7 @@ struct filter_counts {
 /** Start the threads.
  *  @param filter_out  NULL if no filter is asked for.
  *  @return 0 or -1. */
-int filter_start(const struct filter_wish *wish, struct filter **filter_out);
+int filter_start(const struct filter_options *opts, struct filter **filter_out);
 
 /** Stop the threads, and free the filter. *filter_p may be NULL, and becomes
  *  NULL.
@@ -93,7 +93,7 @@ int filter_start(const struct filter_wish *wish, struct filter **filter_out);
 struct filter_counts filter_stop(struct filter **filter_p);
 
 /** A digest of the filter's options, for the origin of parts; 0: no filter. */
-uint64_t filter_origin(const struct filter_wish *wish);
+uint64_t filter_origin(const struct filter_options *opts);
 
 /** Print how many samples and bytes were left out, and why. */
 void filter_say(const struct filter_counts *counts);

@@ -29,12 +29,12 @@ extern char **environ;
 
 /* Find the file of a sample that commands get.
  * @return false (printed): --field is needed to choose. */
-static bool find_file(const struct filter_wish *wish,
+static bool find_file(const struct filter_options *opts,
                       const struct filter_sample *sample,
                       struct filter_file **file_out)
 {
     *file_out = NULL;
-    if (wish->field == NULL && sample->count > 1) {
+    if (opts->field == NULL && sample->count > 1) {
         tool_error(sample->files[0].name,
                    "is in a sample with %s: say by --field which of them "
                    "commands get, for example --field %s",
@@ -49,8 +49,8 @@ static bool find_file(const struct filter_wish *wish,
         const char *name = sample->files[i].name;
         size_t key = tar_key_length(name, strlen(name));
 
-        if (wish->field == NULL ||
-            (name[key] == '.' && strcasecmp(name + key + 1, wish->field) == 0))
+        if (opts->field == NULL ||
+            (name[key] == '.' && strcasecmp(name + key + 1, opts->field) == 0))
             *file_out = &sample->files[i];
     }
     return true;
@@ -150,7 +150,7 @@ static int read_output(int fd, char **data_out, size_t *length_out)
 
 /* Turn a command's wait status into a verdict.
  * @param refusal  the verdict for exit statuses 1 to 125. */
-static enum filter_verdict judge_status(const char *command, const char *name,
+static enum filter_verdict verdict_of_status(const char *command, const char *name,
                                         int status, enum filter_verdict refusal)
 {
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
@@ -213,7 +213,7 @@ static enum filter_verdict run(const char *command, struct filter_file *file,
         tool_error(file->name, "`%s': %s", command, strerror(rc));
         return FILTER_FAILS;
     }
-    verdict = judge_status(command, file->name, status,
+    verdict = verdict_of_status(command, file->name, status,
                            is_map ? FILTER_CANNOT : FILTER_DROPS);
     if (!is_map || verdict != FILTER_KEEPS) {
         free(data);
@@ -225,18 +225,18 @@ static enum filter_verdict run(const char *command, struct filter_file *file,
     return verdict;
 }
 
-enum filter_verdict judge_by_commands(const struct filter_wish *wish,
+enum filter_verdict filter_by_commands(const struct filter_options *opts,
                                       struct filter_sample *sample)
 {
     enum filter_verdict verdict = FILTER_KEEPS;
     struct filter_file *file;
 
-    if (!find_file(wish, sample, &file))
+    if (!find_file(opts, sample, &file))
         return FILTER_FAILS;
-    if (wish->keep != NULL)
-        verdict = file != NULL ? run(wish->keep, file, false) : FILTER_DROPS;
-    if (verdict == FILTER_KEEPS && wish->map != NULL && file != NULL)
-        verdict = run(wish->map, file, true);
+    if (opts->keep != NULL)
+        verdict = file != NULL ? run(opts->keep, file, false) : FILTER_DROPS;
+    if (verdict == FILTER_KEEPS && opts->map != NULL && file != NULL)
+        verdict = run(opts->map, file, true);
     return verdict;
 }
 
@@ -327,7 +327,7 @@ static bool receive_sample(int socket, struct filter_sample *sample)
     return is_right;
 }
 
-enum filter_verdict judge_by_process(int socket, struct filter_sample *sample)
+enum filter_verdict filter_by_process(int socket, struct filter_sample *sample)
 {
     uint64_t verdict = 3;
 

@@ -13,15 +13,15 @@
  * Threads  any; one a connection.
  * Failure  FILTER_FAILS, said on stderr.
  */
-#ifndef CAPSTAN_TOOLS_JUDGE_H
-#define CAPSTAN_TOOLS_JUDGE_H
+#ifndef CAPSTAN_TOOLS_FILTER_COMMAND_H
+#define CAPSTAN_TOOLS_FILTER_COMMAND_H
 
 #include "tools/datasets/filter.h"
 
 /** Run the commands of --keep and --map on a sample. */
-enum filter_verdict judge_by_commands(const struct filter_wish *wish,
+enum filter_verdict filter_by_commands(const struct filter_options *opts,
                                       struct filter_sample *sample);
 
-enum filter_verdict judge_by_process(int socket, struct filter_sample *sample);
+enum filter_verdict filter_by_process(int socket, struct filter_sample *sample);
 
 #endif

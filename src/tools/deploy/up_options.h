@@ -7,8 +7,8 @@
  * Threads  one.
  * Failure  said on stderr.
  */
-#ifndef CAPSTAN_TOOLS_WISH_H
-#define CAPSTAN_TOOLS_WISH_H
+#ifndef CAPSTAN_TOOLS_UP_OPTIONS_H
+#define CAPSTAN_TOOLS_UP_OPTIONS_H
 
 #include "map/cluster.h"
 #include "tools/deploy/hosts.h"

@@ -105,7 +105,7 @@ static unsigned rank_of(const struct capstan_copies *all,
     return ranks[copy->state] + (awaits && is_away(all, copy->awaited) ? 2 : 0);
 }
 
-static const struct capstan_copy *witness(const struct capstan_copies *all)
+static const struct capstan_copy *reporter(const struct capstan_copies *all)
 {
     const struct capstan_copy *best = NULL;
 
@@ -196,7 +196,7 @@ static void say_awaited(const struct capstan_copies *all,
 bool copies_say_lost(const struct capstan_copies *all, const char *root,
                      char text[COPIES_TEXT_MAX], char remedy[COPIES_TEXT_MAX])
 {
-    const struct capstan_copy *copy = witness(all);
+    const struct capstan_copy *copy = reporter(all);
     char start[COPIES_TEXT_MAX - 200], missing[120];
 
     if (copy == NULL)
@@ -465,7 +465,7 @@ static void say_lost(const struct capstan_answer *answers,
              remedy);
 }
 
-void redundancy_judge(const struct capstan_answer *answers,
+void redundancy_assess(const struct capstan_answer *answers,
                       const struct capstan_copies *list, size_t count,
                       const char *root, struct redundancy *out)
 {

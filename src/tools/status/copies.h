@@ -102,7 +102,7 @@ struct redundancy {
                                        copied, 3 min left", "lost: ..." */
 };
 
-void redundancy_judge(const struct capstan_answer *answers,
+void redundancy_assess(const struct capstan_answer *answers,
                       const struct capstan_copies *list, size_t count,
                       const char *root, struct redundancy *out);
 

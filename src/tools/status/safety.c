@@ -106,7 +106,7 @@ static bool is_touched(const struct safety_stop *stop,
 
 /* Add the reason why a target cannot spare these servers, with the states of
  * its remaining copies. */
-static void judge_target(const struct safety_stop *stop,
+static void assess_target(const struct safety_stop *stop,
                          const struct capstan_copies *all, struct safety *out)
 {
     char text[COPIES_TEXT_MAX], states[COPIES_TEXT_MAX] = "";
@@ -141,7 +141,7 @@ static void judge_target(const struct safety_stop *stop,
                    all->target, states);
 }
 
-static void judge_etcd(const struct safety_member *members, size_t count,
+static void assess_etcd(const struct safety_member *members, size_t count,
                        struct safety *out)
 {
     size_t left = 0, down = 0;
@@ -164,7 +164,7 @@ static void judge_etcd(const struct safety_member *members, size_t count,
                    left, count);
 }
 
-void safety_judge(const struct safety_stop *stop,
+void safety_assess(const struct safety_stop *stop,
                   const struct capstan_copies *list, size_t count,
                   const struct safety_member *members, size_t nmembers,
                   struct safety *out)
@@ -186,8 +186,8 @@ void safety_judge(const struct safety_stop *stop,
     for (size_t i = 0; i < count; i++)
         if (is_touched(stop, &list[i]) &&
             safety_heir(stop, list, count, i) == NULL)
-            judge_target(stop, &list[i], out);
-    judge_etcd(members, nmembers, out);
+            assess_target(stop, &list[i], out);
+    assess_etcd(members, nmembers, out);
     for (size_t i = 0; i < count && out->count == 0; i++)
         if (is_touched(stop, &list[i]) &&
             copies_say_unguarded(&list[i], NULL, text, remedy))

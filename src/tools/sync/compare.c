@@ -38,7 +38,7 @@ struct comparison {
     bool is_export, is_verifying;
     struct fs_entry inside, outside;   /* of a missing one, `key` is NULL */
     bool has_times;                    /* S3 was asked for the file's own */
-    struct record record;
+    struct sync_record record;
     struct record_marks marks;
     char path[PASS_PATH_MAX];
 };
@@ -193,7 +193,7 @@ static int has_changed_inside(struct worker *worker,
 {
     char path[PASS_PATH_MAX];
     struct record_marks marks;
-    struct record record;
+    struct sync_record record;
     int rc;
 
     pass_outside_path(worker->pass, inside->key, path);
@@ -306,7 +306,7 @@ static int compare_bytes(struct comparison *c)
  * @param is_racy  as it was before the two were compared. */
 static int record_agreement(struct comparison *c, bool is_racy)
 {
-    const struct record record = {
+    const struct sync_record record = {
         .is_export = c->marks.has_record ? c->record.is_export : c->is_export,
         .is_racy = is_racy,
         .inside = file_version_of(&c->inside),

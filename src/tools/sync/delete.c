@@ -315,7 +315,7 @@ static int is_of_source(struct pass *pass, const struct item *marker)
     struct record_marks marks = {.has_record = false};
     struct sync *sync = pass->sync;
     char path[PASS_PATH_MAX];
-    struct record record;
+    struct sync_record record;
     int rc;
 
     if (sync->import != NULL || sync->options.is_from_cluster ||

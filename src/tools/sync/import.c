@@ -205,7 +205,7 @@ static pthread_mutex_t *lock_of(struct import *import,
 }
 
 /* Decide whether an existing entry is unchanged, replaced or skipped. */
-static enum sync_event judge(struct import *import, struct arrival *file,
+static enum sync_event compare_existing(struct import *import, struct arrival *file,
                              const struct capstan_tier_stat *old)
 {
     const struct fs_entry *entry = &file->item->entry;
@@ -286,7 +286,7 @@ static int compare(struct sync *sync, struct capstan_session *session,
             return fail(sync, &file, rc);
     }
     if (item->there != NULL)
-        event = judge(import, &file, &old);
+        event = compare_existing(import, &file, &old);
     if (event == SYNC_COPIED && check_readable(sync, &file) != 0)
         return -1;
     item->is_pinned = old.is_pinned;

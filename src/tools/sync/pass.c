@@ -62,9 +62,9 @@ static struct worker worker_of(struct pass *pass,
 
 /* Create a thread's worker. An import reads no file, so it gets no source. */
 static int worker_create(void *ctx, struct capstan_session *session,
-                         void **kit_out)
+                         void **state_out)
 {
-    struct worker *worker = *kit_out = mem_calloc(1, sizeof(*worker));
+    struct worker *worker = *state_out = mem_calloc(1, sizeof(*worker));
     struct pass *pass = ctx;
     struct sync *sync = pass->sync;
 
@@ -80,9 +80,9 @@ static int worker_create(void *ctx, struct capstan_session *session,
     return -1;
 }
 
-static void worker_destroy(void *kit)
+static void worker_destroy(void *thread_state)
 {
-    struct worker *worker = kit;
+    struct worker *worker = thread_state;
 
     if (worker == NULL)
         return;
@@ -92,13 +92,13 @@ static void worker_destroy(void *kit)
     free(worker);
 }
 
-static int work(void *ctx, struct capstan_session *session, void *kit,
+static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job)
 {
     struct pass *pass = ctx;
 
     if (!sync_is_stopped(pass->sync))
-        return pass->work(kit, job);
+        return pass->work(thread_state, job);
     pass->work(NULL, job);
     return -1;
 }
@@ -112,16 +112,16 @@ static uint64_t weigh(void *ctx, const void *job)
 {
     const struct pass *pass = ctx;
 
-    return pass->batching != NULL ? pass->batching->weigh(job) : CREW_ALONE;
+    return pass->batching != NULL ? pass->batching->weigh(job) : POOL_ALONE;
 }
 
-static int work_many(void *ctx, struct capstan_session *session, void *kit,
+static int work_many(void *ctx, struct capstan_session *session, void *thread_state,
                      void **jobs, size_t count)
 {
     struct pass *pass = ctx;
 
     if (!sync_is_stopped(pass->sync))
-        return pass->batching->work(kit, jobs, count);
+        return pass->batching->work(thread_state, jobs, count);
     for (size_t i = 0; i < count; i++)
         drop(pass, jobs[i]);
     return -1;
@@ -133,10 +133,10 @@ void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
 
     if (pass->work != job_fn)
         pass->work = job_fn;
-    if (pass->crew != NULL ||
-        crew_start(&pass->trade, (unsigned)sync->options.jobs, sync->session,
-                   &pass->crew) == 0) {
-        crew_add(pass->crew, job);
+    if (pass->pool != NULL ||
+        pool_start(&pass->pool_ops, (unsigned)sync->options.jobs, sync->session,
+                   &pass->pool) == 0) {
+        pool_add(pass->pool, job);
         return;
     }
     pass->is_failed = true;
@@ -145,7 +145,7 @@ void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
 
 void pass_wait(struct pass *pass)
 {
-    if (pass->crew != NULL && crew_wait(pass->crew) != 0)
+    if (pass->pool != NULL && pool_wait(pass->pool) != 0)
         pass->is_failed = true;
 }
 
@@ -473,7 +473,7 @@ int sync_pass(struct sync *sync, struct inventory *source,
                                        sync->unread == 0 &&
                                        sync->options.shares == 0,
                         .origins = ORIGIN_INDEX_INIT,
-                        .trade = {&sync->options.place, &pass, worker_create,
+                        .pool_ops = {&sync->options.place, &pass, worker_create,
                                   worker_destroy, work, drop, weigh, work_many}};
 
     pass.self = worker_of(&pass, sync->session, sync->from, sync->to);
@@ -482,7 +482,7 @@ int sync_pass(struct sync *sync, struct inventory *source,
     if (list_destination(&pass) != 0)
         return -1;
     run(&pass, extent);
-    if (pass.crew != NULL && crew_end(&pass.crew) != 0)
+    if (pass.pool != NULL && pool_end(&pass.pool) != 0)
         pass.is_failed = true;
     sync->is_behind = pass.is_incomplete;
     copier_fini(&pass.self.copier);

@@ -33,7 +33,7 @@ struct worker {
  *  @return 0 or -1. */
 typedef int pass_job_fn(struct worker *worker, void *job);
 
-/* Jobs that may go in batches: as struct crew_trade. */
+/* Jobs that may go in batches: as struct pool_ops. */
 struct pass_batching {
     uint64_t (*weigh)(const void *job);
     int (*work)(struct worker *worker, void **jobs, size_t count);
@@ -48,8 +48,8 @@ struct pass {
     bool is_failed;
     struct origin_index origins;
     struct worker self; /* the caller's */
-    struct crew_trade trade;
-    struct crew *crew; /* started by the first job */
+    struct pool_ops ops;
+    struct pool *pool; /* started by the first job */
     pass_job_fn *work;
     const struct pass_batching *batching; /* of its jobs; changed between waits */
 };
@@ -105,7 +105,7 @@ bool publish_is_table(const char *key);
 struct transfer {
     struct copy copy; /* first */
     struct item *item;
-    struct record record;
+    struct sync_record record;
     struct record_text text; /* in a batch */
 };
 

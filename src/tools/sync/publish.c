@@ -353,7 +353,7 @@ static bool is_no_part(struct worker *worker, const struct step *step)
 
 /* Decide what a failed copy holds back. A file that will fail again must not
  * stop the export for ever. */
-static void judge_failure(struct worker *worker, struct step *step, int code)
+static void handle_failure(struct worker *worker, struct step *step, int code)
 {
     if (code == -ESTALE && is_no_part(worker, step))
         step->item->hold = HOLD_NOTHING;
@@ -374,7 +374,7 @@ static bool stage(struct worker *worker, struct step *step,
     if (worker->pass->sync->options.is_dry)
         return true;
     if ((rc = transfer_stage(worker, transfer)) != 0)
-        judge_failure(worker, step, rc);
+        handle_failure(worker, step, rc);
     return rc == 0;
 }
 
@@ -426,7 +426,7 @@ static int copy_job(struct worker *worker, void *job)
     return finish(worker, step, transfer);
 }
 
-/* A step's size for batching, or CREW_ALONE if it cannot be batched, as with
+/* A step's size for batching, or POOL_ALONE if it cannot be batched, as with
  * --watch, which publishes one file after the other. */
 static uint64_t weigh_step(const void *job)
 {
@@ -439,7 +439,7 @@ static uint64_t weigh_step(const void *job)
         sync->options.is_watching || sync->import != NULL ||
         item->entry.type != FS_FILE || item->is_crowded ||
         (item->there != NULL && item->there->entry.type != FS_FILE))
-        return CREW_ALONE;
+        return POOL_ALONE;
     return item->entry.size;
 }
 

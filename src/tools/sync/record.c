@@ -81,7 +81,7 @@ static bool decode_version(const char **text_p, struct file_version *version)
     return true;
 }
 
-static bool decode(const char *text, struct record *record)
+static bool decode(const char *text, struct sync_record *record)
 {
     char *end;
     unsigned long flags = strtoul(text, &end, 10);
@@ -97,12 +97,12 @@ static bool decode(const char *text, struct record *record)
 
 /* Make a record from the attribute of a file that has replaced an imported one:
  * the import was a copy too. */
-static bool decode_import(char *text, const char *path, struct record *record)
+static bool decode_import(char *text, const char *path, struct sync_record *record)
 {
     char *line = strchr(text, '\n');
     int used = 0;
 
-    *record = (struct record){.is_export = false};
+    *record = (struct sync_record){.is_export = false};
     if (line == NULL || strcmp(line + 1, path) != 0 ||
         sscanf(text, "%" SCNu64 " %" SCNd64 "%n", &record->inside.size,
                &record->inside.mtime_ns, &used) != 2 ||
@@ -123,7 +123,7 @@ static bool is_no_failure(int rc)
 }
 
 int record_read(struct capstan_session *session, uint64_t ino, const char *path,
-                struct record *record, struct record_marks *marks)
+                struct sync_record *record, struct record_marks *marks)
 {
     char names[CAPSTAN_XATTRS_MAX], value[CAPSTAN_XATTR_MAX + 1],
         own[NAME_SIZE];
@@ -170,7 +170,7 @@ static void make_room(struct capstan_session *session, uint64_t ino,
             capstan_xattr_remove(session, ino, name);
 }
 
-void record_encode(const char *path, const struct record *record,
+void record_encode(const char *path, const struct sync_record *record,
                    struct record_text *text)
 {
     const struct file_version *versions[] = {&record->inside, &record->outside,
@@ -187,7 +187,7 @@ void record_encode(const char *path, const struct record *record,
 }
 
 int record_write(struct capstan_session *session, uint64_t ino,
-                 const char *path, const struct record *record, bool is_crowded)
+                 const char *path, const struct sync_record *record, bool is_crowded)
 {
     struct record_text text = {.name = ""};
     int rc;

@@ -23,7 +23,7 @@ struct file_version {
     uint64_t etag; /* a hash; 0: there is none, and the time counts */
 };
 
-struct record {
+struct sync_record {
     bool is_export; /* else it was copied into the cluster */
     /* The source was so recent that it could change without a new mtime. */
     bool is_racy;
@@ -44,7 +44,7 @@ struct record_marks {
  *  @param path  of the file outside, from the root or with s3://.
  *  @param record_out  set if marks_out says that there is one. */
 int record_read(struct capstan_session *session, uint64_t ino, const char *path,
-                struct record *record_out, struct record_marks *marks_out);
+                struct sync_record *record_out, struct record_marks *marks_out);
 
 /* A record as an extended attribute. */
 struct record_text {
@@ -52,13 +52,13 @@ struct record_text {
     char value[208];
 };
 
-void record_encode(const char *path, const struct record *record,
+void record_encode(const char *path, const struct sync_record *record,
                    struct record_text *text_out);
 
 /** Store a file's record for one outside path.
  *  @return 0, also if the file cannot have one. */
 int record_write(struct capstan_session *session, uint64_t ino,
-                 const char *path, const struct record *record,
+                 const char *path, const struct sync_record *record,
                  bool is_crowded);
 
 struct file_version file_version_of(const struct fs_entry *entry);

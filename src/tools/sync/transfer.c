@@ -38,7 +38,7 @@ static int write_record(struct worker *worker, const struct transfer *transfer,
 
 static void fill_record(struct transfer *transfer)
 {
-    struct record *record = &transfer->record;
+    struct sync_record *record = &transfer->record;
 
     record->outside = file_version_of(&transfer->copy.from);
     record->inside = record->outside;
@@ -80,7 +80,7 @@ static void begin(const struct pass *pass, struct transfer *transfer)
     const struct fs_entry *entry = &transfer->item->entry;
 
     await_tick(entry->mtime_ns);
-    transfer->record = (struct record){
+    transfer->record = (struct sync_record){
         .is_export = pass->sync->options.is_from_cluster,
         .is_racy = *entry->text == '\0' && file_time_is_racy(entry->mtime_ns)};
 }
@@ -128,7 +128,7 @@ void transfer_tell_loss(void *sync_p, const struct copy *copy)
 }
 
 /* Print and count a failure of the copier, if `rc` is one. @return 0 or -1. */
-static int judge(struct worker *worker, struct item *item, int rc)
+static int count_failure(struct worker *worker, struct item *item, int rc)
 {
     if (rc == -EEXIST)
         compare_conflict(worker, item, "has changed meanwhile");
@@ -139,7 +139,7 @@ static int judge(struct worker *worker, struct item *item, int rc)
 
 int transfer_check(struct worker *worker, const struct transfer *transfer)
 {
-    return judge(worker, transfer->item,
+    return count_failure(worker, transfer->item,
                  copy_check(&worker->copier, &transfer->copy));
 }
 
@@ -149,7 +149,7 @@ int transfer_withdraw(struct worker *worker, struct item *item)
 
     transfer_init(&old, item);
     if (transfer_check(worker, &old) != 0 ||
-        judge(worker, item, copy_remove(&worker->copier, &old.copy)) != 0)
+        count_failure(worker, item, copy_remove(&worker->copier, &old.copy)) != 0)
         return -1;
     item->there = NULL;
     return 0;
@@ -211,7 +211,7 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
         return transfer_conclude(worker, transfer);
     if (rc != 0 &&
         (rc != -EEXIST || !is_there_already(worker->to, &copy->from)))
-        return judge(worker, item, rc);
+        return count_failure(worker, item, rc);
     sync_count(sync, rc == 0 ? SYNC_COPIED : SYNC_UNCHANGED, &item->entry);
     return 0;
 }

@@ -26,7 +26,7 @@ struct job {
     char path[];
 };
 
-struct kit {
+struct thread_state {
     struct origin_checker checker;
     struct archive archive;
 };
@@ -34,7 +34,7 @@ struct kit {
 struct run {
     struct tier_task *task;
     struct capstan_session *session; /* the walk's */
-    struct crew *crew;
+    struct pool *pool;
     bool is_archiving; /* and not dry */
     struct manifest manifest;
     /* The names of one file take turns, so that it gets one object. */
@@ -45,37 +45,37 @@ struct run {
 
 enum outcome { FAILED = -1, DONE, UNCHANGED, SKIPPED };
 
-static void kit_destroy(void *kit_p)
+static void thread_state_destroy(void *kit_p)
 {
-    struct kit *kit = kit_p;
+    struct thread_state *thread_state = kit_p;
 
-    if (kit == NULL)
+    if (thread_state == NULL)
         return;
-    origin_checker_reset(&kit->checker);
-    fs_close(kit->archive.repo);
-    free(kit);
+    origin_checker_reset(&thread_state->checker);
+    fs_close(thread_state->archive.repo);
+    free(thread_state);
 }
 
-static int kit_create(void *ctx, struct capstan_session *session,
-                      void **kit_out)
+static int thread_state_create(void *ctx, struct capstan_session *session,
+                      void **state_out)
 {
-    struct kit *kit = *kit_out = mem_calloc(1, sizeof(*kit));
+    struct thread_state *thread_state = *state_out = mem_calloc(1, sizeof(*thread_state));
     struct tier_task *task = ((struct run *)ctx)->task;
 
-    if (kit == NULL) {
+    if (thread_state == NULL) {
         tool_error("tier", "%s", strerror(ENOMEM));
         return -1;
     }
-    kit->checker.options = task->how;
-    kit->checker.options.is_stopped = tool_interrupted;
+    thread_state->checker.options = task->how;
+    thread_state->checker.options.is_stopped = tool_interrupted;
     if (task->action != TIER_ARCHIVE)
         return 0;
-    kit->archive = (struct archive){
+    thread_state->archive = (struct archive){
         .session = session,
-        .repo = origin_open(task->repository, &kit->checker.options, NULL),
-        .options = &kit->checker.options,
+        .repo = origin_open(task->repository, &thread_state->checker.options, NULL),
+        .options = &thread_state->checker.options,
         .progress = &task->progress};
-    return kit->archive.repo != NULL ? 0 : -1;
+    return thread_state->archive.repo != NULL ? 0 : -1;
 }
 
 static const char *state_word(const struct capstan_tier_stat *st)
@@ -135,19 +135,19 @@ static bool is_in_archive(const struct tier_task *task,
 
 /* True if the file has to be archived. An object in cold storage counts as
  * archived: its owner wants it there. */
-static bool needs_upload(const struct tier_task *task, struct kit *kit,
+static bool needs_upload(const struct tier_task *task, struct thread_state *thread_state,
                          const struct capstan_tier_stat *st)
 {
     int rc;
 
     if (task->is_policy || !is_in_archive(task, st))
         return !task->is_policy || !st->has_origin;
-    rc = origin_check(&kit->checker, st);
+    rc = origin_check(&thread_state->checker, st);
     return rc != 0 && rc != -ENOMEDIUM;
 }
 
 /* Decide whether the action applies to a file. @return DONE if it does. */
-static enum outcome judge(const struct tier_task *task, struct kit *kit,
+static enum outcome check_applies(const struct tier_task *task, struct thread_state *thread_state,
                           const struct job *job,
                           const struct capstan_tier_stat *st)
 {
@@ -163,7 +163,7 @@ static enum outcome judge(const struct tier_task *task, struct kit *kit,
     if (task->action == TIER_FETCH)
         return st->state == CAPSTAN_ABSENT ? DONE : UNCHANGED;
     if (task->action == TIER_ARCHIVE)
-        return needs_upload(task, kit, st) ? DONE : UNCHANGED;
+        return needs_upload(task, thread_state, st) ? DONE : UNCHANGED;
     if (!st->has_origin)
         return refuse(
             job,
@@ -174,22 +174,22 @@ static enum outcome judge(const struct tier_task *task, struct kit *kit,
         return UNCHANGED;
     if (st->is_pinned)
         return refuse(job, "is pinned; `capstan tier unpin` ends that");
-    if (task->is_forced || (rc = origin_check(&kit->checker, st)) == 0)
+    if (task->is_forced || (rc = origin_check(&thread_state->checker, st)) == 0)
         return DONE;
     tool_error(job->path, "not released, for this may be its only %s: %s; %s",
-               rc == -ENOMEDIUM ? "readable copy" : "copy", kit->checker.error,
+               rc == -ENOMEDIUM ? "readable copy" : "copy", thread_state->checker.error,
                rc == -ENOMEDIUM ? "--force releases it all the same"
                                 : "`capstan tier archive` makes another");
     return FAILED;
 }
 
 static enum outcome act(struct tier_task *task, struct capstan_session *session,
-                        struct kit *kit, const struct job *job)
+                        struct thread_state *thread_state, const struct job *job)
 {
     int rc;
 
     if (task->action == TIER_ARCHIVE) {
-        rc = archive_file(&kit->archive, job->real, job->ino);
+        rc = archive_file(&thread_state->archive, job->real, job->ino);
         if (rc == -2)
             task->is_stopped = true;
         return rc == 0 ? DONE : FAILED;
@@ -240,7 +240,7 @@ static void describe_file(struct run *run, const struct job *job,
 
 /* Apply the action to one file. @param st  kept up to date. */
 static enum outcome do_job(struct run *run, struct capstan_session *session,
-                           struct kit *kit, struct job *job,
+                           struct thread_state *thread_state, struct job *job,
                            struct capstan_tier_stat *st)
 {
     struct tier_task *task = run->task;
@@ -249,16 +249,16 @@ static enum outcome do_job(struct run *run, struct capstan_session *session,
     if (task->is_stopped)
         return SKIPPED;
     if (job->is_queued)
-        return act(task, session, kit, job);
+        return act(task, session, thread_state, job);
     if (capstan_tier_stat(session, job->ino, st) != 0) {
         tool_session_error(session, job->path);
         return FAILED;
     }
-    outcome = judge(task, kit, job, st);
+    outcome = check_applies(task, thread_state, job, st);
     if (outcome == DONE && (task->is_dry || task->action == TIER_STATUS))
         print_file(task->json, job, st);
     else if (outcome == DONE)
-        outcome = act(task, session, kit, job);
+        outcome = act(task, session, thread_state, job);
     if (!run->is_archiving || outcome == FAILED)
         return outcome;
     if (outcome == DONE && (capstan_tier_stat(session, job->ino, st) != 0 ||
@@ -272,7 +272,7 @@ static enum outcome do_job(struct run *run, struct capstan_session *session,
     return outcome;
 }
 
-static int work(void *ctx, struct capstan_session *session, void *kit,
+static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job_p)
 {
     struct run *run = ctx;
@@ -285,7 +285,7 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
 
     if (is_shared)
         pthread_mutex_lock(lock);
-    outcome = do_job(run, session, kit, job, &st);
+    outcome = do_job(run, session, thread_state, job, &st);
     if (is_shared)
         pthread_mutex_unlock(lock);
     if (outcome != DONE) /* it was counted as to come; the sum wraps */
@@ -314,13 +314,13 @@ static uint64_t weigh(void *ctx, const void *job)
 
     return task->action == TIER_FETCH && !task->is_dry
                ? ((const struct job *)job)->size
-               : CREW_ALONE;
+               : POOL_ALONE;
 }
 
 /* Fetch several files. All are queued before the first is waited for, since
  * movers take prefetches in batches, and awaited files one by one. Failures are
  * left to work(). */
-static int fetch_many(void *ctx, struct capstan_session *session, void *kit,
+static int fetch_many(void *ctx, struct capstan_session *session, void *thread_state,
                       void **jobs, size_t count)
 {
     const struct tier_task *task = ((struct run *)ctx)->task;
@@ -331,7 +331,7 @@ static int fetch_many(void *ctx, struct capstan_session *session, void *kit,
         struct job *job = jobs[i];
 
         rc = capstan_tier_stat(session, job->ino, &st);
-        if (rc == 0 && judge(task, kit, job, &st) == DONE) {
+        if (rc == 0 && check_applies(task, thread_state, job, &st) == DONE) {
             rc = capstan_want(session, job->ino, 0);
             job->is_queued = rc == 0;
         }
@@ -341,7 +341,7 @@ static int fetch_many(void *ctx, struct capstan_session *session, void *kit,
         if (tool_interrupted())
             drop(ctx, jobs[i]);
         else
-            rc |= work(ctx, session, kit, jobs[i]);
+            rc |= work(ctx, session, thread_state, jobs[i]);
     return tool_interrupted() ? -1 : rc;
 }
 
@@ -434,7 +434,7 @@ static int add_job(struct run *run, const struct walk_entry *entry,
                         entry->depth == 0, false, job->path + size};
     memcpy(mempcpy(job->path, entry->path, size), real, strlen(real) + 1);
     progress_more(&run->task->progress, job->size);
-    crew_add(run->crew, job);
+    pool_add(run->pool, job);
     return 0;
 }
 
@@ -504,7 +504,7 @@ static int walk_all(struct run *run, const char *const *paths, size_t count)
             run->top_len--;
         rc |= walk_tree(&walk, top);
     }
-    return rc | crew_end(&run->crew);
+    return rc | pool_end(&run->pool);
 }
 
 int tier_task_run(struct tier_task *task, const char *const *paths,
@@ -514,10 +514,10 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
                       .is_archiving =
                           task->action == TIER_ARCHIVE && !task->is_dry,
                       .manifest = MANIFEST_INIT};
-    const struct crew_trade trade = {.place = &task->place,
+    const struct pool_ops ops = {.place = &task->place,
                                      .ctx = &run,
-                                     .fit = kit_create,
-                                     .unfit = kit_destroy,
+                                     .create_state = thread_state_create,
+                                     .destroy_state = thread_state_destroy,
                                      .work = work,
                                      .drop = drop,
                                      .weigh = weigh,
@@ -532,8 +532,8 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
         return -1;
     progress_start(&task->progress, 0);
     task->progress.is_shown &= !is_listing && !task->is_policy;
-    rc = crew_start(&trade, is_listing ? 1 : (unsigned)task->jobs, run.session,
-                    &run.crew);
+    rc = pool_start(&ops, is_listing ? 1 : (unsigned)task->jobs, run.session,
+                    &run.pool);
     if (rc == 0)
         rc = walk_all(&run, paths, count);
     if (task->progress.is_drawn)

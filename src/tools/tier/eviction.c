@@ -154,7 +154,7 @@ static bool can_ask(const struct mover_options *options, const char *repository)
     return repository[0] == '/' || options->repository[0] != '/';
 }
 
-static void judge(const struct mover_options *options,
+static void classify_file(const struct mover_options *options,
                   const struct capstan_tier_stat *st, struct file *file)
 {
     file->used_ns = st->used_ns;
@@ -191,7 +191,7 @@ static int survey_read(struct eviction *eviction,
         if ((survey->files[i].is_unread ||
              (is_deep && !survey->files[i].is_pinned && !tool_interrupted())) &&
             capstan_tier_stat(session, survey->files[i].ino, &st) == 0)
-            judge(eviction->options, &st, &survey->files[i]);
+            classify_file(eviction->options, &st, &survey->files[i]);
     if (survey->count > 0)
         qsort(survey->files, survey->count, sizeof(struct file), by_last_read);
     for (size_t i = survey->count; i-- > 0;) {

@@ -20,12 +20,12 @@
 #define TREE_JOBS 4
 
 struct copy_jobs {
-    struct crew_trade trade;
-    const struct tree_wish *wish;
+    struct pool_ops ops;
+    const struct tree_options *opts;
     struct progress *progress;
-    struct crew *crew;
+    struct pool *pool;
     struct origin_index *origins;
-    bool is_failed; /* beside what crew_end() tells */
+    bool is_failed; /* beside what pool_end() tells */
     atomic_bool *is_timed_out;
 };
 
@@ -36,22 +36,22 @@ struct copy_job {
     char paths[];
 };
 
-static int fit(void *ctx, struct capstan_session *session, void **kit_out)
+static int create_state(void *ctx, struct capstan_session *session, void **state_out)
 {
     const struct copy_jobs *jobs = ctx;
-    const struct tree_wish *wish = jobs->wish;
-    struct copier *copier = *kit_out = calloc(1, sizeof(*copier));
+    const struct tree_options *opts = jobs->opts;
+    struct copier *copier = *state_out = calloc(1, sizeof(*copier));
 
     if (copier != NULL)
         *copier = (struct copier){
-            .from = directory_open(wish->is_from_remote ? session : NULL, NULL,
+            .from = directory_open(opts->is_from_remote ? session : NULL, NULL,
                                    tool_interrupted),
-            .to = directory_open(wish->is_to_remote ? session : NULL, NULL,
+            .to = directory_open(opts->is_to_remote ? session : NULL, NULL,
                                  tool_interrupted),
             .progress = jobs->progress,
             .guard = {.index = jobs->origins, .session = session},
-            .layout = {.stripe_size = (uint32_t)wish->stripe_size,
-                       .width = (uint16_t)wish->width},
+            .layout = {.stripe_size = (uint32_t)opts->stripe_size,
+                       .width = (uint16_t)opts->width},
             .is_forced = true};
     if (copier != NULL && copier->from != NULL && copier->to != NULL)
         return 0;
@@ -59,9 +59,9 @@ static int fit(void *ctx, struct capstan_session *session, void **kit_out)
     return -1;
 }
 
-static void unfit(void *kit)
+static void destroy_state(void *thread_state)
 {
-    struct copier *copier = kit;
+    struct copier *copier = thread_state;
 
     if (copier == NULL)
         return;
@@ -140,12 +140,12 @@ static void drop(void *ctx, void *job)
     free(job);
 }
 
-static int work(void *ctx, struct capstan_session *session, void *kit,
+static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job)
 {
     struct copy_jobs *jobs = ctx;
-    int rc = jobs->wish->is_linked ? link_one(jobs, session, job)
-                                   : copy_one(kit, job);
+    int rc = jobs->opts->is_linked ? link_one(jobs, session, job)
+                                   : copy_one(thread_state, job);
 
     drop(ctx, job);
     return rc;
@@ -153,24 +153,24 @@ static int work(void *ctx, struct capstan_session *session, void *kit,
 
 /* Finish a job after its batch, which may have left it undone. */
 static int finish(struct copy_jobs *jobs, struct capstan_session *session,
-                  void *kit, struct copy_job *job)
+                  void *thread_state, struct copy_job *job)
 {
     int rc = job->rc == 0 ? 0 : -1;
 
     if (job->rc == -EAGAIN && !tool_interrupted())
-        return work(jobs, session, kit, job);
+        return work(jobs, session, thread_state, job);
     drop(jobs, job);
     return rc;
 }
 
 static uint64_t weigh(void *ctx, const void *job_p)
 {
-    const struct tree_wish *wish = ((const struct copy_jobs *)ctx)->wish;
+    const struct tree_options *opts = ((const struct copy_jobs *)ctx)->opts;
     const struct copy_job *job = job_p;
 
     if (job->copy.from.type != FS_FILE || strcmp(job->copy.to, "-") == 0)
-        return CREW_ALONE;
-    return wish->is_linked ? 0 : job->stat.size;
+        return POOL_ALONE;
+    return opts->is_linked ? 0 : job->stat.size;
 }
 
 static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
@@ -216,65 +216,65 @@ static void copy_batch(struct copier *copier, struct copy_job **all,
 
 /* Copy or link a batch. Leftover jobs whose bytes are in memory come first,
  * since copy_file() reuses those buffers. */
-static int work_many(void *ctx, struct capstan_session *session, void *kit,
+static int work_many(void *ctx, struct capstan_session *session, void *thread_state,
                      void **jobs_p, size_t count)
 {
     struct copy_jobs *jobs = ctx;
-    const struct tree_wish *wish = jobs->wish;
+    const struct tree_options *opts = jobs->opts;
     struct copy_job *all[BATCH_FILES], *rest[BATCH_FILES];
     size_t nrest = 0;
     int rc = 0;
 
     for (size_t i = 0; i < count; i++)
         all[i] = jobs_p[i];
-    if (!wish->is_linked)
-        copy_batch(kit, all, count);
+    if (!opts->is_linked)
+        copy_batch(thread_state, all, count);
     else if (!*jobs->is_timed_out)
         link_batch(jobs, session, all, count);
     for (size_t i = 0; i < count; i++)
         if (all[i]->rc == -EAGAIN && all[i]->copy.bytes == NULL)
             rest[nrest++] = all[i];
         else
-            rc |= finish(jobs, session, kit, all[i]);
+            rc |= finish(jobs, session, thread_state, all[i]);
     for (size_t i = 0; i < nrest; i++)
-        rc |= finish(jobs, session, kit, rest[i]);
+        rc |= finish(jobs, session, thread_state, rest[i]);
     return rc;
 }
 
-static unsigned count_of(const struct tree_wish *wish)
+static unsigned count_of(const struct tree_options *opts)
 {
-    if (wish->jobs > 0)
-        return (unsigned)wish->jobs;
-    return wish->is_recursive ? TREE_JOBS : 1;
+    if (opts->jobs > 0)
+        return (unsigned)opts->jobs;
+    return opts->is_recursive ? TREE_JOBS : 1;
 }
 
-int copy_jobs_start(const struct tree_wish *wish,
+int copy_jobs_start(const struct tree_options *opts,
                     struct capstan_session *session, struct progress *progress,
                     atomic_bool *is_timed_out, struct origin_index *origins,
                     struct copy_jobs **jobs_out)
 {
     struct copy_jobs *jobs = calloc(1, sizeof(*jobs));
-    bool is_remote = wish->is_from_remote || wish->is_to_remote;
+    bool is_remote = opts->is_from_remote || opts->is_to_remote;
 
     if (jobs == NULL) {
         tool_error("copy", "%s", strerror(ENOMEM));
         return -1;
     }
-    jobs->wish = wish;
+    jobs->opts = opts;
     jobs->is_timed_out = is_timed_out;
     jobs->progress = progress;
     jobs->origins = origins;
-    jobs->trade = (struct crew_trade){
-        .place = is_remote ? &wish->place : NULL,
+    jobs->ops = (struct pool_ops){
+        .place = is_remote ? &opts->place : NULL,
         .ctx = jobs,
-        .fit = fit,
-        .unfit = unfit,
+        .create_state = create_state,
+        .destroy_state = destroy_state,
         .work = work,
         .drop = drop,
         .weigh = weigh,
         .work_many = work_many,
     };
-    if (crew_start(&jobs->trade, count_of(wish), session, &jobs->crew) != 0) {
+    if (pool_start(&jobs->ops, count_of(opts), session, &jobs->pool) != 0) {
         free(jobs);
         return -1;
     }
@@ -298,22 +298,22 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
         (struct copy){.from = directory_entry(
                           memcpy(job->paths, from, from_size), stat_buf, true),
                       .to = memcpy(job->paths + from_size, to, to_size),
-                      .kept = jobs->wish->is_kept ? &job->stat : NULL,
+                      .kept = jobs->opts->is_kept ? &job->stat : NULL,
                       .is_free = is_free};
-    if (!jobs->wish->is_from_remote && strcmp(from, "-") == 0)
+    if (!jobs->opts->is_from_remote && strcmp(from, "-") == 0)
         job->copy.from.type = FS_SPECIAL;
-    crew_add(jobs->crew, job);
+    pool_add(jobs->pool, job);
 }
 
 void copy_jobs_wait(struct copy_jobs *jobs)
 {
-    jobs->is_failed |= crew_wait(jobs->crew) != 0;
+    jobs->is_failed |= pool_wait(jobs->pool) != 0;
 }
 
 int copy_jobs_end(struct copy_jobs **jobs_p)
 {
     struct copy_jobs *jobs = *jobs_p;
-    int rc = crew_end(&jobs->crew);
+    int rc = pool_end(&jobs->pool);
 
     if (jobs->is_failed)
         rc = -1;

@@ -18,7 +18,7 @@ struct copy_jobs;
 
 /**
  * Start the workers.
- * @param wish  borrowed.
+ * @param opts  borrowed.
  * @param session  borrowed: with one job at a time no thread is started, and
  * copy_jobs_add() copies through it. NULL if neither side is remote.
  * @param is_timed_out  borrowed: set by a clone's first timeout, and then no
@@ -26,7 +26,7 @@ struct copy_jobs;
  * @param origins  borrowed; may be NULL.
  * @return 0 or -1.
  */
-int copy_jobs_start(const struct tree_wish *wish,
+int copy_jobs_start(const struct tree_options *opts,
                     struct capstan_session *session, struct progress *progress,
                     atomic_bool *is_timed_out, struct origin_index *origins,
                     struct copy_jobs **jobs_out);

@@ -32,7 +32,7 @@
 #include "tools/trees/workers.h"
 
 #define JOBS 4
-#define ALONE_MAX 64 /* entries before there is a crew */
+#define ALONE_MAX 64 /* entries before there is a pool */
 
 /* A directory that is being removed. */
 struct doomed {
@@ -49,11 +49,11 @@ struct job {
 };
 
 struct removal {
-    const struct removal_wish *wish;
+    const struct removal_options *opts;
     struct capstan_session *session;
     struct progress progress;
-    struct crew_trade trade;
-    struct crew *crew; /* NULL: none yet */
+    struct pool_ops ops;
+    struct pool *pool; /* NULL: none yet */
     unsigned alone;    /* entries removed without it */
     struct origin_index origins;
     struct origin_guard guard;
@@ -76,11 +76,11 @@ static int tell(struct removal *removal, struct capstan_session *session,
 {
     if (rc == 0) {
         progress_add(&removal->progress, 1);
-        if (removal->wish->is_verbose)
+        if (removal->opts->is_verbose)
             printf("removed %s'%s'\n", is_directory ? "directory " : "", path);
         return 0;
     }
-    if (removal->wish->is_forced && is_missing(rc))
+    if (removal->opts->is_forced && is_missing(rc))
         return 0;
     progress_clear(&removal->progress);
     if (rc == -EISDIR)
@@ -133,7 +133,7 @@ static int settle(struct removal *removal, struct capstan_session *session,
 }
 
 /*
- * The crew.
+ * The pool.
  */
 
 /* Account for a job's entry, and free the job.
@@ -147,12 +147,12 @@ static int end_job(struct removal *removal, struct capstan_session *session,
     return rc;
 }
 
-static int work(void *ctx, struct capstan_session *session, void *kit,
+static int work(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job_p)
 {
     struct job *job = job_p;
 
-    (void)kit;
+    (void)thread_state;
     return end_job(ctx, session, job, remove_entry(ctx, session, job->path));
 }
 
@@ -161,7 +161,7 @@ static uint64_t weigh(void *ctx, const void *job)
     return 0;
 }
 
-static int work_many(void *ctx, struct capstan_session *session, void *kit,
+static int work_many(void *ctx, struct capstan_session *session, void *thread_state,
                      void **jobs, size_t count)
 {
     struct removal *removal = ctx;
@@ -183,7 +183,7 @@ static int work_many(void *ctx, struct capstan_session *session, void *kit,
             rc |= end_job(removal, session, job, -1);
         } else {
             rc |= tool_interrupted() ? end_job(removal, session, job, -1)
-                                     : work(ctx, session, kit, job);
+                                     : work(ctx, session, thread_state, job);
         }
     }
     batch_end(&batch);
@@ -201,13 +201,13 @@ static void drop(void *ctx, void *job_p)
 /* Queue a job, or do it on this thread, as while there is no pool. */
 static void add_job(struct removal *removal, struct job *job)
 {
-    uint64_t jobs = removal->wish->jobs > 0 ? removal->wish->jobs : JOBS;
+    uint64_t jobs = removal->opts->jobs > 0 ? removal->opts->jobs : JOBS;
 
-    if (removal->crew == NULL && removal->alone++ == ALONE_MAX)
-        crew_start(&removal->trade, (unsigned)jobs, removal->session,
-                   &removal->crew);
-    if (removal->crew != NULL && job->in != NULL && removal->guard.count == 0)
-        crew_add(removal->crew, job);
+    if (removal->pool == NULL && removal->alone++ == ALONE_MAX)
+        pool_start(&removal->ops, (unsigned)jobs, removal->session,
+                   &removal->pool);
+    if (removal->pool != NULL && job->in != NULL && removal->guard.count == 0)
+        pool_add(removal->pool, job);
     else if (work(removal, removal->session, NULL, job) != 0)
         removal->is_failed = true;
 }
@@ -309,7 +309,7 @@ static void remove_tree(struct removal *removal, const char *path)
     const struct walk walk = {.session = removal->session,
                               .depth_max = UINT_MAX,
                               .skips_sizes = !origins_may_exist(&removal->guard),
-                              .may_miss = removal->wish->is_forced,
+                              .may_miss = removal->opts->is_forced,
                               .found = found,
                               .enter = enter,
                               .leave = leave,
@@ -317,7 +317,7 @@ static void remove_tree(struct removal *removal, const char *path)
 
     if (walk_tree(&walk, path) != 0)
         removal->is_failed = true;
-    if (removal->crew != NULL && crew_wait(removal->crew) != 0)
+    if (removal->pool != NULL && pool_wait(removal->pool) != 0)
         removal->is_failed = true;
 }
 
@@ -325,7 +325,7 @@ static void remove_tree(struct removal *removal, const char *path)
  * Operands.
  */
 
-int removal_start(const struct removal_wish *wish, struct removal **removal_out)
+int removal_start(const struct removal_options *opts, struct removal **removal_out)
 {
     struct removal *removal = calloc(1, sizeof(*removal));
     int rc;
@@ -334,19 +334,19 @@ int removal_start(const struct removal_wish *wish, struct removal **removal_out)
         tool_error("rm", "%s", strerror(ENOMEM));
         return TOOL_FAILED;
     }
-    rc = tool_session_open(&wish->place, &removal->session);
+    rc = tool_session_open(&opts->place, &removal->session);
     if (rc != TOOL_OK) {
         free(removal);
         return rc;
     }
-    removal->wish = wish;
+    removal->opts = opts;
     removal->origins = ORIGIN_INDEX_INIT;
     /* To remove a file is the remedy for a copy that the guard has refused. */
     removal->guard =
         (struct origin_guard){.session = removal->session, .is_lenient = true};
-    if (wish->is_guarded && origins_may_be_in_cluster())
+    if (opts->is_guarded && origins_may_be_in_cluster())
         removal->guard.index = &removal->origins;
-    removal->trade = (struct crew_trade){.place = &wish->place,
+    removal->ops = (struct pool_ops){.place = &opts->place,
                                          .ctx = removal,
                                          .work = work,
                                          .drop = drop,
@@ -354,7 +354,7 @@ int removal_start(const struct removal_wish *wish, struct removal **removal_out)
                                          .work_many = work_many};
     pthread_mutex_init(&removal->lock, NULL);
     progress_start_count(&removal->progress, "removed");
-    if (wish->is_verbose)
+    if (opts->is_verbose)
         removal->progress.is_shown = false; /* its lines tell */
     *removal_out = removal;
     return TOOL_OK;
@@ -389,7 +389,7 @@ void removal_add(struct removal *removal, const char *path)
     bare = reason == NULL ? strndup(path, len) : NULL;
     if (bare == NULL) {
         fail(removal, path, reason != NULL ? reason : strerror(ENOMEM));
-    } else if (!removal->wish->is_recursive) {
+    } else if (!removal->opts->is_recursive) {
         if (hold_dependents(removal, path, NULL) != 0 ||
             remove_entry(removal, removal->session, path) != 0)
             removal->is_failed = true;
@@ -405,7 +405,7 @@ int removal_end(struct removal **removal_p)
     struct removal *removal = *removal_p;
     int rc;
 
-    if (removal->crew != NULL && crew_end(&removal->crew) != 0)
+    if (removal->pool != NULL && pool_end(&removal->pool) != 0)
         removal->is_failed = true;
     progress_stop(&removal->progress);
     rc = removal->is_failed || tool_interrupted() ? -1 : 0;

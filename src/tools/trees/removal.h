@@ -5,7 +5,7 @@
  * still removed.
  *
  * Units    -
- * Threads  the caller's, and those of a crew, which end with removal_end().
+ * Threads  the caller's, and those of a pool, which end with removal_end().
  * Failure  said on stderr; removal_end() tells of any.
  */
 #ifndef CAPSTAN_TOOLS_REMOVAL_H
@@ -13,7 +13,7 @@
 
 #include "tools/tool.h"
 
-struct removal_wish {
+struct removal_options {
     struct tool_place place;
     bool is_recursive;
     bool is_forced;  /* a missing path is no error */
@@ -25,9 +25,9 @@ struct removal_wish {
 struct removal;
 
 /** Open a session for removals.
- *  @param wish  borrowed until removal_end().
+ *  @param opts  borrowed until removal_end().
  *  @return TOOL_OK or the exit status of the failure. */
-int removal_start(const struct removal_wish *wish,
+int removal_start(const struct removal_options *opts,
                   struct removal **removal_out);
 
 /** Remove the file or tree at a path; it may still be there on return. */

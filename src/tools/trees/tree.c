@@ -36,7 +36,7 @@ struct destination {
 };
 
 struct tree {
-    const struct tree_wish *wish;
+    const struct tree_options *wish;
     struct capstan_session *session;
     struct side from;
     struct side to;
@@ -72,7 +72,7 @@ static bool is_within(const struct tree *tree)
     return tree->wish->is_from_remote && tree->wish->is_to_remote;
 }
 
-int tree_open(const struct tree_wish *wish, struct tree **tree_out)
+int tree_open(const struct tree_options *wish, struct tree **tree_out)
 {
     struct tree *tree = calloc(1, sizeof(*tree));
     int rc = TOOL_FAILED;
@@ -458,7 +458,7 @@ static bool is_inside(const struct side *side, const char *to, uint64_t director
 
 void tree_copy(struct tree *tree, const char *from, const char *to)
 {
-    const struct tree_wish *wish = tree->wish;
+    const struct tree_options *wish = tree->wish;
     const struct walk walk = {.session = tree->from.session,
                               .depth_max = UINT_MAX,
                               .skips_sizes = wish->is_linked,

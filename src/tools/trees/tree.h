@@ -2,10 +2,10 @@
 /*
  * The copying of files and of directories with all that is below them, into,
  * out of or within the cluster. One thread walks the source and makes the
- * directories; a crew of threads, each with a session, copies the files.
+ * directories; a pool of threads, each with a session, copies the files.
  *
  * Units    bytes.
- * Threads  the caller's, and those of the crew, which end with tree_close().
+ * Threads  the caller's, and those of the pool, which end with tree_close().
  * Failure  said on stderr; what cannot be copied is left out, the rest goes on.
  */
 #ifndef CAPSTAN_TOOLS_TREE_H
@@ -18,7 +18,7 @@
 #include "tools/progress.h"
 #include "tools/tool.h"
 
-struct tree_wish {
+struct tree_options {
     struct tool_place place;
     bool is_from_remote;
     bool is_to_remote;
@@ -38,7 +38,7 @@ struct tree;
 
 /** @param wish  borrowed until tree_close(). @return TOOL_OK, TOOL_FAILED,
  *  TOOL_USAGE. */
-int tree_open(const struct tree_wish *wish, struct tree **tree_out);
+int tree_open(const struct tree_options *wish, struct tree **tree_out);
 
 /** Copy what is at `from` so that it is at `to`. With is_merging, it is left
  *  out if an earlier call has had that `to`, unless both are directories. */

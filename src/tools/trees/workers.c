@@ -22,12 +22,12 @@
  * always have, and the files on both sides. */
 #define MEMBER_DESCRIPTORS 12
 
-struct crew {
-    const struct crew_trade *trade;
+struct pool {
+    const struct pool_ops *ops;
     struct capstan_session
         *session; /* the caller's, when there are no threads */
-    void *kit;    /* the same */
-    pthread_t threads[CREW_JOBS_MAX];
+    void *thread_state;    /* the same */
+    pthread_t threads[POOL_JOBS_MAX];
     unsigned nthreads;
     pthread_mutex_t lock; /* over all below */
     pthread_cond_t may_take;
@@ -40,122 +40,122 @@ struct crew {
     bool is_failed;
 };
 
-static int fit(struct crew *crew, struct capstan_session *session,
-               void **kit_out)
+static int create_state(struct pool *pool, struct capstan_session *session,
+               void **state_out)
 {
-    const struct crew_trade *trade = crew->trade;
+    const struct pool_ops *ops = pool->ops;
 
-    return trade->fit == NULL ? 0 : trade->fit(trade->ctx, session, kit_out);
+    return ops->create_state == NULL ? 0 : ops->create_state(ops->ctx, session, state_out);
 }
 
-static void unfit(struct crew *crew, void *kit)
+static void destroy_state(struct pool *pool, void *thread_state)
 {
-    if (crew->trade->unfit != NULL)
-        crew->trade->unfit(kit);
+    if (pool->ops->destroy_state != NULL)
+        pool->ops->destroy_state(thread_state);
 }
 
-static uint64_t weigh(const struct crew *crew, const void *job)
+static uint64_t weigh(const struct pool *pool, const void *job)
 {
-    const struct crew_trade *trade = crew->trade;
+    const struct pool_ops *ops = pool->ops;
 
-    return trade->weigh != NULL ? trade->weigh(trade->ctx, job) : CREW_ALONE;
+    return ops->weigh != NULL ? ops->weigh(ops->ctx, job) : POOL_ALONE;
 }
 
 /* How many of the queued jobs form the next batch. Each thread gets its
  * share. */
-static size_t batch_size(const struct crew *crew)
+static size_t batch_size(const struct pool *pool)
 {
-    size_t most = crew->count / (crew->nthreads > 0 ? crew->nthreads : 1), n = 0;
+    size_t most = pool->count / (pool->nthreads > 0 ? pool->nthreads : 1), n = 0;
     uint64_t bytes = 0;
 
     if (most < SHARE_MIN)
         most = SHARE_MIN;
-    for (; n < crew->count && n < most && n < BATCH_FILES; n++) {
-        uint64_t own = weigh(crew, crew->jobs[(crew->first + n) % WAITING_MAX]);
+    for (; n < pool->count && n < most && n < BATCH_FILES; n++) {
+        uint64_t own = weigh(pool, pool->jobs[(pool->first + n) % WAITING_MAX]);
 
         if (own > BATCH_FILE_MAX || (bytes += own) > BATCH_BYTES)
             break;
     }
-    return n >= BATCH_MIN ? n : crew->count > 0;
+    return n >= BATCH_MIN ? n : pool->count > 0;
 }
 
 /* Wait for jobs. @param jobs  room for a batch. @return 0: no more will come. */
-static size_t take(struct crew *crew, void **jobs)
+static size_t take(struct pool *pool, void **jobs)
 {
     size_t count;
 
-    pthread_mutex_lock(&crew->lock);
-    while (crew->count == 0 && !crew->is_over)
-        pthread_cond_wait(&crew->may_take, &crew->lock);
-    count = batch_size(crew);
+    pthread_mutex_lock(&pool->lock);
+    while (pool->count == 0 && !pool->is_over)
+        pthread_cond_wait(&pool->may_take, &pool->lock);
+    count = batch_size(pool);
     for (size_t i = 0; i < count; i++) {
-        jobs[i] = crew->jobs[crew->first];
-        crew->first = (crew->first + 1) % WAITING_MAX;
+        jobs[i] = pool->jobs[pool->first];
+        pool->first = (pool->first + 1) % WAITING_MAX;
     }
-    crew->count -= count;
-    pthread_cond_signal(&crew->may_add);
-    pthread_mutex_unlock(&crew->lock);
+    pool->count -= count;
+    pthread_cond_signal(&pool->may_add);
+    pthread_mutex_unlock(&pool->lock);
     return count;
 }
 
 /* Wait for the next jobs and do them. @return false: no more will come. */
-static bool serve_next(struct crew *crew, struct capstan_session *session,
-                       void *kit, bool is_able)
+static bool serve_next(struct pool *pool, struct capstan_session *session,
+                       void *thread_state, bool is_able)
 {
-    const struct crew_trade *trade = crew->trade;
+    const struct pool_ops *ops = pool->ops;
     void *jobs[BATCH_FILES];
-    size_t count = take(crew, jobs);
+    size_t count = take(pool, jobs);
     int rc = -1;
 
     if (count == 0)
         return false;
     if (!is_able || tool_interrupted())
         for (size_t i = 0; i < count; i++)
-            trade->drop(trade->ctx, jobs[i]);
+            ops->drop(ops->ctx, jobs[i]);
     else if (count == 1)
-        rc = trade->work(trade->ctx, session, kit, jobs[0]);
+        rc = ops->work(ops->ctx, session, thread_state, jobs[0]);
     else
-        rc = trade->work_many(trade->ctx, session, kit, jobs, count);
-    pthread_mutex_lock(&crew->lock);
-    crew->is_failed |= rc != 0;
-    crew->unfinished -= count;
-    if (crew->unfinished == 0)
-        pthread_cond_signal(&crew->is_idle);
-    pthread_mutex_unlock(&crew->lock);
+        rc = ops->work_many(ops->ctx, session, thread_state, jobs, count);
+    pthread_mutex_lock(&pool->lock);
+    pool->is_failed |= rc != 0;
+    pool->unfinished -= count;
+    if (pool->unfinished == 0)
+        pthread_cond_signal(&pool->is_idle);
+    pthread_mutex_unlock(&pool->lock);
     return true;
 }
 
 /* Do all queued jobs on the calling thread, if the pool has no threads. */
-static void drain(struct crew *crew)
+static void drain(struct pool *pool)
 {
-    while (crew->nthreads == 0 && crew->count > 0)
-        serve_next(crew, crew->session, crew->kit, true);
+    while (pool->nthreads == 0 && pool->count > 0)
+        serve_next(pool, pool->session, pool->thread_state, true);
 }
 
 static void *serve(void *arg)
 {
     struct capstan_session *session = NULL;
-    struct crew *crew = arg;
-    void *kit = NULL;
-    bool is_able = crew->trade->place == NULL ||
-                   tool_session_open(crew->trade->place, &session) == TOOL_OK;
+    struct pool *pool = arg;
+    void *thread_state = NULL;
+    bool is_able = pool->ops->place == NULL ||
+                   tool_session_open(pool->ops->place, &session) == TOOL_OK;
 
-    is_able = is_able && fit(crew, session, &kit) == 0;
-    while (serve_next(crew, session, kit, is_able))
+    is_able = is_able && create_state(pool, session, &thread_state) == 0;
+    while (serve_next(pool, session, thread_state, is_able))
         continue;
-    unfit(crew, kit);
+    destroy_state(pool, thread_state);
     capstan_session_close(&session);
     return NULL;
 }
 
 /* Start as many of `count` threads as possible; fail only if none starts. */
-static int start_threads(struct crew *crew, unsigned count)
+static int start_threads(struct pool *pool, unsigned count)
 {
-    while (crew->nthreads < count &&
-           pthread_create(&crew->threads[crew->nthreads], NULL, serve, crew) ==
+    while (pool->nthreads < count &&
+           pthread_create(&pool->threads[pool->nthreads], NULL, serve, pool) ==
                0)
-        crew->nthreads++;
-    if (crew->nthreads > 0)
+        pool->nthreads++;
+    if (pool->nthreads > 0)
         return 0;
     tool_error("threads", "%s", strerror(EAGAIN));
     return -1;
@@ -184,81 +184,81 @@ static unsigned affordable(unsigned jobs)
     return jobs <= most ? jobs : most > 0 ? most : 1;
 }
 
-int crew_start(const struct crew_trade *trade, unsigned jobs,
-               struct capstan_session *session, struct crew **crew_out)
+int pool_start(const struct pool_ops *ops, unsigned jobs,
+               struct capstan_session *session, struct pool **pool_out)
 {
-    struct crew *crew = calloc(1, sizeof(*crew));
+    struct pool *pool = calloc(1, sizeof(*pool));
     int rc;
 
-    if (crew == NULL) {
+    if (pool == NULL) {
         tool_error("threads", "%s", strerror(ENOMEM));
         return -1;
     }
-    crew->trade = trade;
-    crew->session = session;
-    pthread_mutex_init(&crew->lock, NULL);
-    pthread_cond_init(&crew->may_take, NULL);
-    pthread_cond_init(&crew->may_add, NULL);
-    pthread_cond_init(&crew->is_idle, NULL);
+    pool->ops = ops;
+    pool->session = session;
+    pthread_mutex_init(&pool->lock, NULL);
+    pthread_cond_init(&pool->may_take, NULL);
+    pthread_cond_init(&pool->may_add, NULL);
+    pthread_cond_init(&pool->is_idle, NULL);
     jobs = affordable(jobs);
     if (jobs == 1)
-        rc = fit(crew, session, &crew->kit);
+        rc = create_state(pool, session, &pool->thread_state);
     else
-        rc = start_threads(crew, jobs);
+        rc = start_threads(pool, jobs);
     if (rc != 0) {
-        unfit(crew, crew->kit);
-        free(crew);
+        destroy_state(pool, pool->thread_state);
+        free(pool);
         return -1;
     }
-    *crew_out = crew;
+    *pool_out = pool;
     return 0;
 }
 
-void crew_add(struct crew *crew, void *job)
+void pool_add(struct pool *pool, void *job)
 {
-    bool ends_batch = crew->nthreads == 0 && (crew->count + 1 == BATCH_FILES ||
-                                              weigh(crew, job) > BATCH_FILE_MAX);
+    bool ends_batch = pool->nthreads == 0 && (pool->count + 1 == BATCH_FILES ||
+                                              weigh(pool, job) > BATCH_FILE_MAX);
 
-    pthread_mutex_lock(&crew->lock);
-    while (crew->count == WAITING_MAX)
-        pthread_cond_wait(&crew->may_add, &crew->lock);
-    crew->jobs[(crew->first + crew->count++) % WAITING_MAX] = job;
-    crew->unfinished++;
-    pthread_cond_signal(&crew->may_take);
-    pthread_mutex_unlock(&crew->lock);
+    pthread_mutex_lock(&pool->lock);
+    while (pool->count == WAITING_MAX)
+        pthread_cond_wait(&pool->may_add, &pool->lock);
+    pool->jobs[(pool->first + pool->count++) % WAITING_MAX] = job;
+    pool->unfinished++;
+    pthread_cond_signal(&pool->may_take);
+    pthread_mutex_unlock(&pool->lock);
     if (ends_batch)
-        drain(crew);
+        drain(pool);
 }
 
-int crew_wait(struct crew *crew)
+int pool_wait(struct pool *pool)
 {
     int rc;
 
-    drain(crew);
-    pthread_mutex_lock(&crew->lock);
-    while (crew->unfinished > 0)
-        pthread_cond_wait(&crew->is_idle, &crew->lock);
-    rc = crew->is_failed ? -1 : 0;
-    crew->is_failed = false;
-    pthread_mutex_unlock(&crew->lock);
+    drain(pool);
+    pthread_mutex_lock(&pool->lock);
+    while (pool->unfinished > 0)
+        pthread_cond_wait(&pool->is_idle, &pool->lock);
+    rc = pool->is_failed ? -1 : 0;
+    pool->is_failed = false;
+    pthread_mutex_unlock(&pool->lock);
     return rc;
 }
 
-int crew_end(struct crew **crew_p)
+int pool_end(struct pool **pool_p)
 {
-    struct crew *crew = *crew_p;
+    struct pool *pool = *pool_p;
     int rc;
 
-    drain(crew);
-    pthread_mutex_lock(&crew->lock);
-    crew->is_over = true;
-    pthread_cond_broadcast(&crew->may_take);
-    pthread_mutex_unlock(&crew->lock);
-    for (unsigned i = 0; i < crew->nthreads; i++)
-        pthread_join(crew->threads[i], NULL);
-    unfit(crew, crew->kit);
-    rc = crew->is_failed ? -1 : 0;
-    free(crew);
-    *crew_p = NULL;
+    drain(pool);
+    pthread_mutex_lock(&pool->lock);
+    pool->is_over = true;
+    pthread_cond_broadcast(&pool->may_take);
+    pthread_mutex_unlock(&pool->lock);
+    for (unsigned i = 0; i < pool->nthreads; i++)
+        pthread_join(pool->threads[i], NULL);
+    destroy_state(pool, pool->thread_state);
+    rc = pool->is_failed ? -1 : 0;
+    free(pool);
+    *pool_p = NULL;
     return rc;
 }

@@ -117,27 +117,27 @@ static const struct absence *note_absence(struct look *look, uint16_t target,
 
 /* Record a target's absent copies, and queue the move that is due, if any. On
  * one machine each server counts as a host. */
-static void judge_target(struct look *look, const struct capstan_copies *all,
+static void assess_target(struct look *look, const struct capstan_copies *all,
                          uint64_t after, bool has_hosts)
 {
-    struct scene scene = {.target = all->target, .count = all->count};
+    struct copy_status status = {.target = all->target, .count = all->count};
     struct move move = {.target = all->target, .from = CAPSTAN_COPY_NONE};
     bool is_served = false;
 
-    memcpy(scene.copies, all->copies, sizeof(scene.copies));
+    memcpy(status.copies, all->copies, sizeof(status.copies));
     for (size_t i = 0; i < all->count; i++)
-        capstan_copy_place(look->session, all->target, i, &scene.places[i]);
+        capstan_copy_place(look->session, all->target, i, &status.places[i]);
     for (size_t i = 0; i < all->count; i++) {
-        const struct capstan_copy *copy = &scene.copies[i];
-        const struct capstan_copy *next = scene_replacement(&scene, copy->copy);
-        bool is_new = scene.places[i].replaces != CAPSTAN_COPY_NONE &&
-                      scene_copy(&scene, scene.places[i].replaces) != NULL;
+        const struct capstan_copy *copy = &status.copies[i];
+        const struct capstan_copy *next = copy_status_replacement(&status, copy->copy);
+        bool is_new = status.places[i].replaces != CAPSTAN_COPY_NONE &&
+                      copy_status_find(&status, status.places[i].replaces) != NULL;
         const struct absence *absence;
 
         is_served |= copy->rc == 0 && copy->leads;
-        if (next != NULL && scene_is_synced(next) && move.from == CAPSTAN_COPY_NONE)
+        if (next != NULL && copy_is_synced(next) && move.from == CAPSTAN_COPY_NONE)
             move = (struct move){.target = all->target, .from = copy->copy};
-        if (copy->rc == 0 || scene_is_synced(copy))
+        if (copy->rc == 0 || copy_is_synced(copy))
             continue;
         absence = note_absence(look, all->target, copy);
         if (is_new && seconds_since(absence->since_ns) < START_SEC)
@@ -157,14 +157,14 @@ static void judge_target(struct look *look, const struct capstan_copies *all,
         look->moves[look->nmoves++] = move;
 }
 
-static int judge(struct look *look, struct shared_map *map, uint64_t after)
+static int assess_targets(struct look *look, struct shared_map *map, uint64_t after)
 {
     struct moves moves = {.map = map, .list = look->moves, .is_left = true};
     size_t hosts = count_hosts(look);
 
     for (size_t i = 0; i < look->count; i++)
         if (look->targets[i].count > 1)
-            judge_target(look, &look->targets[i], after, hosts > 1);
+            assess_target(look, &look->targets[i], after, hosts > 1);
     if (look->nmoves == 0)
         return REPAIR_FREE;
     if (look->naway > 1 && look->naway > hosts / HOSTS_SHARE)
@@ -200,7 +200,7 @@ static int look_at_all(struct look *look, struct shared_map *map,
     }
     if (capstan_cluster_copies(look->session, look->targets, look->count) != 0)
         return -1;
-    return judge(look, map, after);
+    return assess_targets(look, map, after);
 }
 
 /* Run one round of repair. If it fails, all absences are timed anew. */

@@ -14,7 +14,7 @@
 enum { MACHINE = 7, RESTARTED = 8, LANE = 5 };
 
 static char dir[256];
-static struct record record;
+static struct copy_record record;
 
 static void open_on(uint64_t machine)
 {

@@ -23,12 +23,12 @@ static bool is_current(const struct size_check *check, const struct peer *peer)
 }
 
 /* True if the object's size on this peer is evidence of a loss. */
-static bool is_witness(const struct size_check *check, const struct peer *peer)
+static bool may_compare(const struct size_check *check, const struct peer *peer)
 {
     return peer_has_joined(peer) && (check->is_gone || is_current(check, peer));
 }
 
-static void judge(struct size_check *check, const struct peer *peer, int64_t got)
+static void compare_size(struct size_check *check, const struct peer *peer, int64_t got)
 {
     unsigned bit = 1u << peer->self->copy;
     int64_t same = check->size > 0;
@@ -92,8 +92,8 @@ static void answered(struct obj_io *io)
     struct size_check *check = of_io(io);
     struct peer *peer = copies_nth_peer(check->copies, check->nth++);
 
-    if (io->result >= 0 && peer != NULL && is_witness(check, peer))
-        judge(check, peer, io->result);
+    if (io->result >= 0 && peer != NULL && may_compare(check, peer))
+        compare_size(check, peer, io->result);
     ask_next(check);
 }
 
@@ -103,7 +103,7 @@ static void ask_next(struct size_check *check)
     struct peer *peer;
 
     while ((peer = copies_nth_peer(check->copies, check->nth)) != NULL &&
-           !is_witness(check, peer))
+           !may_compare(check, peer))
         check->nth++;
     if (peer == NULL) {
         all_answered(check);

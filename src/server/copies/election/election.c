@@ -35,7 +35,7 @@ void election_follow(struct election *election)
 }
 
 int election_open(struct election *election, struct srv_target *target,
-                  struct record *record)
+                  struct copy_record *record)
 {
     const struct copy_state *state = &record->state;
     uint64_t now = clock_now(target->clock);
@@ -282,7 +282,7 @@ static void take_over_marks(struct election *election)
 
 static void begin_to_serve(struct election *election)
 {
-    struct record *record = election->record;
+    struct copy_record *record = election->record;
     struct copy_state *state = &record->state;
 
     take_over_lanes(election);
@@ -367,7 +367,7 @@ static void claim(struct election *election, uint64_t epoch,
  * copies. The id is stored first, since a claim may take effect without an
  * answer.
  */
-static int begin_record(struct record *record, uint64_t boot)
+static int begin_record(struct copy_record *record, uint64_t boot)
 {
     struct copy_state *state = &record->state;
 
@@ -410,7 +410,7 @@ static bool is_opposed(struct election *election, opposes_fn *opposes)
 
 static void found(struct election *election)
 {
-    struct record *record = election->record;
+    struct copy_record *record = election->record;
     const struct cluster_target *own = cluster_target(
         election->target->cluster, election->target->config.target);
 
@@ -452,7 +452,7 @@ static void succeed(struct election *election, bool is_released)
 static void obey(struct election *election)
 {
     const struct proto_req_copy_lead *req = &election->order->body.copy_lead;
-    struct record *record = election->record;
+    struct copy_record *record = election->record;
     bool has_all = is_ready(election);
     const struct vote *other;
 
@@ -558,7 +558,7 @@ static void recalled(struct view_store *store, int rc)
 /* Restore the record's view to the registry; a normal election follows. */
 static void put_back(struct election *election)
 {
-    const struct record *record = election->record;
+    const struct copy_record *record = election->record;
     uint64_t marks[COPIES_MAX];
 
     memcpy(marks, record->marks->confirmed, sizeof(marks));
@@ -604,7 +604,7 @@ static bool may_be_abandoned(const struct election *election)
  */
 static void recall(struct election *election)
 {
-    const struct record *record = election->record;
+    const struct copy_record *record = election->record;
     const struct view *view = &record->state.view;
 
     if (!verify_by_votes(election) || is_opposed(election, opposes_recall))
@@ -640,7 +640,7 @@ static void stand_back(struct election *election)
  */
 static void stand(struct election *election)
 {
-    const struct record *record = election->record;
+    const struct copy_record *record = election->record;
 
     if (!verify_by_votes(election))
         return;

@@ -44,7 +44,7 @@ struct srv_target;
 
 struct election {
     struct srv_target *target;
-    struct record *record;
+    struct copy_record *record;
     struct view_store store;
     struct votes votes;
     uint64_t seen_ns;  /* when this copy last looked at the clock */
@@ -64,7 +64,7 @@ struct election {
 
 /** Start the election of a secondary. @return as view_store_open(). */
 int election_open(struct election *election, struct srv_target *target,
-                  struct record *record);
+                  struct copy_record *record);
 /** Update the list of copies to ask, after the target's map has changed. */
 void election_follow(struct election *election);
 /** Close the election. A zeroed one is allowed. */

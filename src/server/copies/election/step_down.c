@@ -43,7 +43,7 @@ bool copies_lack_device(const struct copies *copies)
  */
 void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders)
 {
-    struct record *record = copies->record;
+    struct copy_record *record = copies->record;
 
     in_flight_doubt(&record->lanes->in_flight, ino, record->state.view.term);
     for (unsigned i = 0; i < COPIES_MAX; i++) {
@@ -111,7 +111,7 @@ static bool unlist_rivals(struct copies *copies, const struct peer *heir)
 
 static void yield_for_object(struct copies *copies, const struct peer *heir)
 {
-    struct record *record = copies->record;
+    struct copy_record *record = copies->record;
 
     if (unlist_rivals(copies, heir))
         return;

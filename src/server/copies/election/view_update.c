@@ -84,7 +84,7 @@ static void warn(struct copies *copies, uint64_t now)
 static void take_view(struct copies *copies)
 {
     const struct view_store *store = &copies->store;
-    struct record *record = copies->record;
+    struct copy_record *record = copies->record;
 
     for (unsigned i = 0; i < COPIES_MAX; i++)
         if (is_peer(copies, i))

@@ -184,9 +184,9 @@ static int apply_records(struct names_apply *apply, struct part *part)
  * Parts.
  */
 
-enum fit { FITS, IS_THERE, IS_ELSEWHERE };
+enum position { IS_NEXT, IS_THERE, IS_ELSEWHERE };
 
-static enum fit compare(const struct names_position *at,
+static enum position compare(const struct names_position *at,
                         const struct part_head *head)
 {
     if (at->run == head->to.run && at->number > head->to.number)
@@ -194,7 +194,7 @@ static enum fit compare(const struct names_position *at,
     if (names_position_is_same(at, &head->to))
         return IS_THERE;
     if (head->is_first || names_position_is_same(at, &head->from))
-        return FITS;
+        return IS_NEXT;
     return IS_ELSEWHERE;
 }
 
@@ -213,14 +213,14 @@ static int apply_part(struct names_apply *apply, struct part *part,
 {
     struct names_position at;
     int rc = names_position_get(apply->exec->kv, &at);
-    enum fit fit;
+    enum position position;
 
     if (rc != 0)
         return rc;
     *at_out = at;
-    fit = compare(&at, &part->head);
-    if (fit != FITS)
-        return fit == IS_THERE ? 0 : -ESTALE;
+    position = compare(&at, &part->head);
+    if (position != IS_NEXT)
+        return position == IS_THERE ? 0 : -ESTALE;
     apply->may_step = false;
     if (at.is_partial || part->head.is_first)
         rc = begin_filling(apply, &at);

@@ -36,13 +36,13 @@ static_assert(sizeof(struct head) == PART_HEAD_LEN, "no padding");
 #define CHECKED_FROM offsetof(struct head, flags)
 
 /* The head of a record on the wire. Key and value follow. */
-struct record {
+struct change_head {
     uint8_t kind;
     uint8_t zero;
     uint16_t key_len;
     uint32_t value_len;
 };
-static_assert(sizeof(struct record) == 8, "no padding");
+static_assert(sizeof(struct change_head) == 8, "no padding");
 
 static int make_room(struct part_bytes *bytes, size_t more)
 {
@@ -70,7 +70,7 @@ static void append(struct part_bytes *bytes, const void *from, size_t len)
 
 int part_add(struct part_bytes *bytes, const struct part_record *record)
 {
-    struct record head = {.kind = (uint8_t)record->kind,
+    struct change_head head = {.kind = (uint8_t)record->kind,
                           .key_len = htole16((uint16_t)record->key_len),
                           .value_len = htole32((uint32_t)record->value_len)};
     int rc =
@@ -129,7 +129,7 @@ void part_seal(uint8_t *bytes, size_t len, const struct part_head *head)
 bool part_next(struct part *part, struct part_record *record_out)
 {
     size_t left = (size_t)(part->end - part->at);
-    struct record head;
+    struct change_head head;
 
     if (left < sizeof(head))
         return false;

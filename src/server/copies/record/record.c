@@ -73,7 +73,7 @@ static int map_file(const char *directory, struct record_file **file_out)
     return rc;
 }
 
-static int take_state(struct record *record, const char *directory)
+static int take_state(struct copy_record *record, const char *directory)
 {
     static const struct record_slot empty;
     const struct record_slot *slot = current(record->file);
@@ -90,13 +90,13 @@ static int take_state(struct record *record, const char *directory)
     return -EINVAL;
 }
 
-int record_open(struct record *record, const char *directory,
+int record_open(struct copy_record *record, const char *directory,
                 struct record_file *memory, uint64_t machine)
 {
     int rc = 0;
 
     *record =
-        (struct record){.machine = machine,
+        (struct copy_record){.machine = machine,
                         .directory = directory != NULL ? directory : "a copy",
                         .file = memory,
                         .guard = -1};
@@ -131,7 +131,7 @@ int record_open(struct record *record, const char *directory,
     return rc;
 }
 
-void record_close(struct record *record)
+void record_close(struct copy_record *record)
 {
     if (record->is_mapped) {
         guarded_release(record->guard);
@@ -141,7 +141,7 @@ void record_close(struct record *record)
     record->is_mapped = false;
 }
 
-int record_keep(struct record *record)
+int record_keep(struct copy_record *record)
 {
     struct record_slot *now = current(record->file);
     struct record_slot *next =
@@ -168,7 +168,7 @@ int record_keep(struct record *record)
  * Mark the copy stale if `had`, its own mark, is below `confirmed`.
  * @return false if it is.
  */
-static bool verify(struct record *record, uint64_t had, uint64_t confirmed)
+static bool verify(struct copy_record *record, uint64_t had, uint64_t confirmed)
 {
     if (had >= confirmed)
         return true;
@@ -183,22 +183,22 @@ static bool verify(struct record *record, uint64_t had, uint64_t confirmed)
     return false;
 }
 
-bool record_verify(struct record *record, uint64_t confirmed, unsigned witness)
+bool record_verify(struct copy_record *record, uint64_t confirmed, unsigned confirmer)
 {
     const struct copy_marks *marks = record->marks;
-    uint64_t before = witness < COPIES_MAX ? marks->unproven[witness] : 0;
+    uint64_t before = confirmer < COPIES_MAX ? marks->unproven[confirmer] : 0;
 
     return !record_has_memory(record) ||
            verify(record, before != 0 ? before : marks->own, confirmed);
 }
 
-bool record_verify_kept(struct record *record, uint64_t confirmed)
+bool record_verify_kept(struct copy_record *record, uint64_t confirmed)
 {
     return record->marks->is_stale ||
            verify(record, record->marks->own, confirmed);
 }
 
-void record_receive(struct record *record, uint64_t mark)
+void record_receive(struct copy_record *record, uint64_t mark)
 {
     unsigned leader = record->state.view.leader % COPIES_MAX;
 
@@ -206,7 +206,7 @@ void record_receive(struct record *record, uint64_t mark)
     mark_raise(&record->marks->confirmed[leader], mark);
 }
 
-uint64_t record_view_age(const struct record *record)
+uint64_t record_view_age(const struct copy_record *record)
 {
     uint64_t age = mark_of_term(record->state.view.term);
 
@@ -214,7 +214,7 @@ uint64_t record_view_age(const struct record *record)
     return age;
 }
 
-void record_describe(const struct record *record, unsigned self,
+void record_describe(const struct copy_record *record, unsigned self,
                      struct proto_rep_copy_ask *rep,
                      uint8_t marks[PROTO_COPIES_MAX])
 {
@@ -230,14 +230,14 @@ void record_describe(const struct record *record, unsigned self,
     rep->marks = marks_encode(record->marks, self, marks);
 }
 
-void record_distrust(struct record *record)
+void record_distrust(struct copy_record *record)
 {
     record->state.machine = record->state.is_whole = 0;
     record->lanes->machine = 0;
     record_keep(record);
 }
 
-void record_end(struct record *record, int fd)
+void record_end(struct copy_record *record, int fd)
 {
     if (!record->is_mapped || !record_has_memory(record) || syncfs(fd) != 0 ||
         guarded_is_lost(record->guard))
@@ -277,7 +277,7 @@ static bool lists_others(const struct view *view)
 
 int record_go_alone(const char *directory, uint64_t machine)
 {
-    struct record record;
+    struct copy_record record;
     int rc;
 
     if (!record_is_there(directory))

@@ -65,7 +65,7 @@ struct record_file {
     struct copy_marks marks; /* the file of release 0.2 ends before: zeros */
 };
 
-struct record {
+struct copy_record {
     struct record_file *file;
     bool is_mapped;
     int guard; /* of the mapping (base/guarded.h), or -1 */
@@ -83,7 +83,7 @@ struct record {
  * @param machine    differs at each start of the machine; 0: unknown.
  * @return 0, -EINVAL (damaged or of another format; logged), -errno (logged).
  */
-int record_open(struct record *record, const char *directory,
+int record_open(struct copy_record *record, const char *directory,
                 struct record_file *memory, uint64_t machine);
 
 /**
@@ -103,42 +103,42 @@ bool record_is_there(const char *directory);
 int record_go_alone(const char *directory, uint64_t machine);
 
 /** Close the record. A zeroed one is allowed. */
-void record_close(struct record *record);
+void record_close(struct copy_record *record);
 
 /** Make state and marks durable. @return 0 or -errno (logged). */
-int record_keep(struct record *record);
+int record_keep(struct copy_record *record);
 
 /**
  * Treat this copy as if it had lost power, because its device has failed and
  * may have lost acknowledged writes.
  */
-void record_distrust(struct record *record);
+void record_distrust(struct copy_record *record);
 
 /**
  * Check this copy against a mark that it has confirmed. If it is behind, it
  * becomes stale (logged), and counts as having lost power. A copy that has lost
  * power is allowed to be behind.
  *
- * @param witness  number of the copy that remembers the mark, if this one has
+ * @param confirmer  number of the copy that remembers the mark, if this one has
  *                 served since; else COPIES_MAX.
  * @return false: it was found stale just now.
  */
-bool record_verify(struct record *record, uint64_t confirmed, unsigned witness);
+bool record_verify(struct copy_record *record, uint64_t confirmed, unsigned confirmer);
 
 /**
  * As record_verify(), for a mark that was durable here, and so must have
  * survived a loss of power.
  */
-bool record_verify_kept(struct record *record, uint64_t confirmed);
+bool record_verify_kept(struct copy_record *record, uint64_t confirmed);
 
 /** Record the mark of a message from the leader of the state's view. */
-void record_receive(struct record *record, uint64_t mark);
+void record_receive(struct copy_record *record, uint64_t mark);
 
 /** The age (view_age()) of the newest view that this copy knows. */
-uint64_t record_view_age(const struct record *record);
+uint64_t record_view_age(const struct copy_record *record);
 
 /** Fill in the fields of a COPY_ASK reply that come from the record. */
-void record_describe(const struct record *record, unsigned self,
+void record_describe(const struct copy_record *record, unsigned self,
                      struct proto_rep_copy_ask *rep,
                      uint8_t marks[PROTO_COPIES_MAX]);
 
@@ -148,13 +148,13 @@ void record_describe(const struct record *record, unsigned self,
  *
  * @param fd  of a file in its directory.
  */
-void record_end(struct record *record, int fd);
+void record_end(struct copy_record *record, int fd);
 
 /**
  * True if the copy has lost no unsynced data, by a reboot or a device failure,
  * since it last joined or began to serve.
  */
-static inline bool record_has_memory(const struct record *record)
+static inline bool record_has_memory(const struct copy_record *record)
 {
     return record->machine != 0 && record->state.machine == record->machine;
 }
@@ -163,7 +163,7 @@ static inline bool record_has_memory(const struct record *record)
  * True if the copy is whole, not stale, and has not lost power. It then has
  * every acknowledged change, provided that the view lists it.
  */
-static inline bool record_is_sound(const struct record *record)
+static inline bool record_is_sound(const struct copy_record *record)
 {
     return record->state.is_whole != 0 && record_has_memory(record) &&
            !record->marks->is_stale;
