@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # Run a linter over the files that tests/lib/unlinted does not list.
 #
-#   tests/lint.sh cppcheck | shellcheck | flake8 | mypy | negations
+#   tests/lint.sh cppcheck | clang-format | shellcheck | flake8 | mypy | negations
 #
 # mypy looks at src/python alone. negations (tests/lib/negations.py) looks at all shell
 # scripts, listed or not. The status is 0, 1 if something was found, or 77 if the linter
@@ -58,6 +58,10 @@ run_shellcheck() {
     ! grep -vE ' top_(src|build)dir is referenced but not assigned' "$dir/found"
 }
 
+run_clang-format() {
+    "$program" --style=file:.clang-format --dry-run --Werror "$@" 2>&1
+}
+
 run_flake8() {
     flake8 --max-line-length=100 --extend-ignore=E127,E128 "$@"
 }
@@ -75,6 +79,9 @@ program=${1-}
 case $program in
 cppcheck)
     suffix=c fault='int f(void); int f(void) { int a[2]; a[2] = 0; return a[1]; }'
+    mapfile -t found < <(files c) ;;
+clang-format) # its releases differ; Debian 12 and 13 both have this one
+    program=clang-format-19 suffix=c fault='int  f( void );'
     mapfile -t found < <(files c) ;;
 shellcheck)
     suffix=sh fault='echo $unheard_of'

@@ -63,23 +63,20 @@ err_memory:
     return rc;
 }
 
-int adc_ireadlist(struct adio_file *file, const struct run *runs,
-                  size_t nruns, struct adio_io **io_out,
-                  struct adio_error *error)
+int adc_ireadlist(struct adio_file *file, const struct run *runs, size_t nruns,
+                  struct adio_io **io_out, struct adio_error *error)
 {
     return start(file, runs, nruns, capstan_file_readv_start, io_out, error);
 }
 
-int adc_iwritelist(struct adio_file *file, const struct run *runs,
-                   size_t nruns, struct adio_io **io_out,
-                   struct adio_error *error)
+int adc_iwritelist(struct adio_file *file, const struct run *runs, size_t nruns,
+                   struct adio_io **io_out, struct adio_error *error)
 {
     return start(file, runs, nruns, capstan_file_writev_start, io_out, error);
 }
 
-int adc_test(struct adio_file *file, struct adio_io **io_p,
-             bool *done_out, uint64_t *bytes_out,
-             struct adio_error *error)
+int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
+             uint64_t *bytes_out, struct adio_error *error)
 {
     struct adio_io *io = *io_p;
     uint64_t bytes = 0;

@@ -27,7 +27,8 @@ static int open_many(struct multifile_file *const *files, size_t count,
     if (rc != 0)
         return adc_fail_in(session, paths[*failed_out], rc, error);
     for (size_t i = 0; i < count; i++) {
-        *opened[i] = (struct adc_opened){.file = handles[i], .session = session};
+        *opened[i] =
+            (struct adc_opened){.file = handles[i], .session = session};
         files[i]->driver_data = opened[i];
     }
     return 0;
@@ -84,13 +85,12 @@ static void fail_gather(const struct adio_gather *gather, int code,
              capstan_session_error(gather->session));
 }
 
-int adc_igather(struct multifile_piece *pieces, size_t count,
-                bool *is_taken, struct adio_gather **gather_out,
-                struct adio_error *error)
+int adc_igather(struct multifile_piece *pieces, size_t count, bool *is_taken,
+                struct adio_gather **gather_out, struct adio_error *error)
 {
-    struct adio_gather *gather = mem_calloc(
-        1, sizeof(*gather) +
-               count * (sizeof(*gather->pieces) + sizeof(*gather->sums)));
+    struct adio_gather *gather =
+        mem_calloc(1, sizeof(*gather) + count * (sizeof(*gather->pieces) +
+                                                 sizeof(*gather->sums)));
     size_t taken = 0;
     int rc;
 
@@ -128,8 +128,7 @@ int adc_igather(struct multifile_piece *pieces, size_t count,
     return rc;
 }
 
-void adc_test_gather(struct adio_gather **gather_p,
-                     struct adio_error *error)
+void adc_test_gather(struct adio_gather **gather_p, struct adio_error *error)
 {
     struct adio_gather *gather = *gather_p;
     bool is_done;

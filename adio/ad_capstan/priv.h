@@ -84,15 +84,12 @@ void adc_plug_stop(void);
 
 /* --- lists.c --- */
 
-int adc_ireadlist(struct adio_file *file, const struct run *runs,
-                  size_t nruns, struct adio_io **io_out,
-                  struct adio_error *error);
-int adc_iwritelist(struct adio_file *file, const struct run *runs,
-                   size_t nruns, struct adio_io **io_out,
-                   struct adio_error *error);
-int adc_test(struct adio_file *file, struct adio_io **io_p,
-             bool *done_out, uint64_t *bytes_out,
-             struct adio_error *error);
+int adc_ireadlist(struct adio_file *file, const struct run *runs, size_t nruns,
+                  struct adio_io **io_out, struct adio_error *error);
+int adc_iwritelist(struct adio_file *file, const struct run *runs, size_t nruns,
+                   struct adio_io **io_out, struct adio_error *error);
+int adc_test(struct adio_file *file, struct adio_io **io_p, bool *done_out,
+             uint64_t *bytes_out, struct adio_error *error);
 void adc_idle(struct adio_file *file);
 
 /* --- locks.c --- */
@@ -116,11 +113,9 @@ int adc_open_many(struct multifile_file *const *files, size_t count,
                   size_t *failed_out, struct adio_error *error);
 
 /** Start one gather for the pieces that are in the cluster of the first. */
-int adc_igather(struct multifile_piece *pieces, size_t count,
-                bool *is_taken, struct adio_gather **gather_out,
-                struct adio_error *error);
+int adc_igather(struct multifile_piece *pieces, size_t count, bool *is_taken,
+                struct adio_gather **gather_out, struct adio_error *error);
 uint16_t adc_source_of(const struct multifile_piece *piece);
-void adc_test_gather(struct adio_gather **gather_p,
-                     struct adio_error *error);
+void adc_test_gather(struct adio_gather **gather_p, struct adio_error *error);
 
 #endif

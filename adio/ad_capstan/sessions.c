@@ -39,8 +39,8 @@ void adc_leave(void)
 int adc_fail_in(const struct capstan_session *session, const char *path,
                 int code, struct adio_error *error)
 {
-    const char *text = session != NULL ? capstan_session_error(session)
-                                       : capstan_open_error();
+    const char *text =
+        session != NULL ? capstan_session_error(session) : capstan_open_error();
 
     /* The library's text names its cause; adio_error_set() would again. */
     error->code = code;

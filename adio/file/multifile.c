@@ -227,8 +227,8 @@ int multifile_test(struct multifile_read **read_p, bool *done_out,
         return 0;
     if (read->has_thread)
         pthread_join(read->thread, NULL);
-    *error = read->gather_error.code != 0 ? read->gather_error
-                                          : read->rest_error;
+    *error =
+        read->gather_error.code != 0 ? read->gather_error : read->rest_error;
     free(read);
     *read_p = NULL;
     return error->code;

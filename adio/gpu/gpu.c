@@ -171,8 +171,8 @@ static void notice_libraries(void)
     pthread_mutex_unlock(&lib.lock);
 }
 
-static void set_range(struct gpu_memory *memory, uint64_t address, uint64_t begin,
-                      size_t size)
+static void set_range(struct gpu_memory *memory, uint64_t address,
+                      uint64_t begin, size_t size)
 {
     bool is_known = address - begin < size;
 
@@ -252,7 +252,8 @@ static bool hip_find(uint64_t address, struct gpu_memory *memory_out)
     if (!attributes.is_managed &&
         attributes.type != (version >= HIP_VERSION_6 ? 2 : 1))
         return false;
-    *memory_out = (struct gpu_memory){.is_hip = true, .device = attributes.device};
+    *memory_out =
+        (struct gpu_memory){.is_hip = true, .device = attributes.device};
     hip_find_range(address, memory_out);
     return true;
 }
@@ -268,9 +269,8 @@ bool gpu_find(uint64_t address, struct gpu_memory *memory_out)
 
 static int cuda_copy(const struct run *run, void *host, bool is_to_gpu)
 {
-    struct cuda_side here = {.memory_type = CU_MEMORYTYPE_HOST,
-                             .host = host,
-                             .pitch = run->length};
+    struct cuda_side here = {
+        .memory_type = CU_MEMORYTYPE_HOST, .host = host, .pitch = run->length};
     struct cuda_side there = {.memory_type = CU_MEMORYTYPE_DEVICE,
                               .device = run->mem,
                               .pitch = (size_t)run->mem_stride};
@@ -316,13 +316,14 @@ static int hip_copy(const struct run *run, void *host, bool is_to_gpu)
     void *to = is_to_gpu ? (void *)run->mem : host;
     void *from = is_to_gpu ? host : (void *)run->mem;
     size_t pitch = (size_t)run->mem_stride;
-    int kind = is_to_gpu ? HIP_MEMCPY_HOST_TO_DEVICE : HIP_MEMCPY_DEVICE_TO_HOST;
+    int kind =
+        is_to_gpu ? HIP_MEMCPY_HOST_TO_DEVICE : HIP_MEMCPY_DEVICE_TO_HOST;
 
     if (run->count == 1)
         return lib.hipMemcpy(to, from, run->length, kind);
     return lib.hipMemcpy2D(to, is_to_gpu ? pitch : run->length, from,
-                           is_to_gpu ? run->length : pitch, run->length, run->count,
-                           kind);
+                           is_to_gpu ? run->length : pitch, run->length,
+                           run->count, kind);
 }
 
 /*
@@ -330,12 +331,13 @@ static int hip_copy(const struct run *run, void *host, bool is_to_gpu)
  * of the thread's device, and a thread that has never chosen one, such as the
  * progress thread, has device 0.
  */
-static const char *hip_call(const struct gpu_memory *memory, const struct run *run,
-                            void *host, bool is_to_gpu)
+static const char *hip_call(const struct gpu_memory *memory,
+                            const struct run *run, void *host, bool is_to_gpu)
 {
     int before = memory->device, rc = 0;
 
-    if (lib.hipGetDevice != NULL && lib.hipSetDevice != NULL && memory->device >= 0)
+    if (lib.hipGetDevice != NULL && lib.hipSetDevice != NULL &&
+        memory->device >= 0)
         rc = lib.hipGetDevice(&before);
     if (rc == 0 && before != memory->device)
         rc = lib.hipSetDevice(memory->device);
@@ -350,7 +352,8 @@ static const char *hip_call(const struct gpu_memory *memory, const struct run *r
  * Set *memory to the allocation that contains an address. If there is none, the
  * vendor's library will refuse the copy.
  */
-static const char *enter(struct gpu_memory *memory, uint64_t address, bool is_to_gpu)
+static const char *enter(struct gpu_memory *memory, uint64_t address,
+                         bool is_to_gpu)
 {
     struct gpu_memory next = *memory;
     const char *cause = NULL;
@@ -359,8 +362,9 @@ static const char *enter(struct gpu_memory *memory, uint64_t address, bool is_to
         return NULL;
     if (!gpu_find(address, &next))
         set_range(&next, address, 0, 0);
-    if (is_to_gpu && (next.is_hip != memory->is_hip ||
-                      next.context != memory->context || next.device != memory->device))
+    if (is_to_gpu &&
+        (next.is_hip != memory->is_hip || next.context != memory->context ||
+         next.device != memory->device))
         cause = gpu_wait(memory);
     *memory = next;
     return cause;
@@ -371,8 +375,9 @@ static const char *enter(struct gpu_memory *memory, uint64_t address, bool is_to
  * whole blocks, or the part of this block that lies in the allocation.
  * @param skip  bytes of this block that are copied already.
  */
-static struct run next_part(const struct gpu_memory *memory, const struct run *run,
-                            uint64_t block, uint64_t skip)
+static struct run next_part(const struct gpu_memory *memory,
+                            const struct run *run, uint64_t block,
+                            uint64_t skip)
 {
     struct run part = *run;
     uint64_t room;
@@ -401,7 +406,8 @@ const char *gpu_copy(struct gpu_memory *memory_inout, const struct run *run,
         struct run part;
 
         cause = enter(memory_inout,
-                      run->mem + block * (uint64_t)run->mem_stride + skip, is_to_gpu);
+                      run->mem + block * (uint64_t)run->mem_stride + skip,
+                      is_to_gpu);
         if (cause != NULL)
             break;
         part = next_part(memory_inout, run, block, skip);

@@ -233,15 +233,17 @@ bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
     if (!next->is_cut)
         cut(stage, next);
     if (stage->io != NULL)
-        note(stage, driver->test(stage->adio, &stage->io, &is_over, &bytes, &why),
+        note(stage,
+             driver->test(stage->adio, &stage->io, &is_over, &bytes, &why),
              &why);
     if (!is_over)
         return false;
     if (stage->error.code == 0 && next->list.nruns > 0)
         note(stage,
-             (stage->verb == COLL_READ ? driver->ireadlist : driver->iwritelist)(
-                 stage->adio, next->list.runs, next->list.nruns, &stage->io,
-                 &why),
+             (stage->verb == COLL_READ
+                  ? driver->ireadlist
+                  : driver->iwritelist)(stage->adio, next->list.runs,
+                                        next->list.nruns, &stage->io, &why),
              &why);
     deliver(stage, now, bytes);
     stage->turn = !stage->turn;
@@ -296,10 +298,10 @@ int gpu_stage_rounds(struct gpu_stage *stage, struct adio_file *adio,
     }
     PMPI_Allreduce(&mine, &nrounds, 1, MPI_UINT64_T, MPI_MAX, adio->comm);
     for (uint64_t i = 0; i < nrounds && rc == 0; i++)
-        rc = is_chunked ? move_round(stage, &bytes, error)
-                        : coll_run(adio, verb, list->runs,
-                                   i == 0 ? list->nruns : 0, NULL,
-                                   i == 0 ? bytes_out : &bytes, error);
+        rc = is_chunked
+                 ? move_round(stage, &bytes, error)
+                 : coll_run(adio, verb, list->runs, i == 0 ? list->nruns : 0,
+                            NULL, i == 0 ? bytes_out : &bytes, error);
     if (is_chunked) {
         deliver(stage, &stage->chunks[!stage->turn], bytes);
         *bytes_out = stage->bytes;

@@ -93,7 +93,8 @@ static double now_s(const struct model *model)
 }
 
 static uint32_t begin_transfer(struct model *model, uint32_t lane,
-                               uint32_t sender, const struct coll_window *window)
+                               uint32_t sender,
+                               const struct coll_window *window)
 {
     uint32_t i = model->unused;
 
@@ -168,7 +169,8 @@ static void start_sends(struct model *model, unsigned at)
         node->nsent++;
         if (++node->nsending > model->most_sending)
             model->most_sending = node->nsending;
-        for (unsigned k = 0; k < COLL_ROUTE_WITHIN && to[k] != COLL_NO_RANK; k++) {
+        for (unsigned k = 0; k < COLL_ROUTE_WITHIN && to[k] != COLL_NO_RANK;
+             k++) {
             model->messages++;
             model->transfers[i].npending++;
             emit(model, &model->world.nodes[at].out, model->node_ns,
@@ -253,7 +255,8 @@ static void lay_lane(struct model *model, struct lane *lane, unsigned owner)
     for (unsigned i = 0; i < model->nmembers; i++)
         if (lane->members[i].route.to[0] != COLL_NO_RANK)
             model->nodes[node_of(model, lane, i)].nleaving += lane->nchunks;
-    coll_window_open(&lane->reads, &FLOW_READ_LIMITS(model->traffic.chunk_bytes));
+    coll_window_open(&lane->reads,
+                     &FLOW_READ_LIMITS(model->traffic.chunk_bytes));
     reader = &model->nodes[node_of(model, lane, lane->reader)];
     lane->next = reader->first;
     reader->first = (uint32_t)(lane - model->lanes);
@@ -265,7 +268,8 @@ static void start(struct model *model, uint64_t bytes)
     const struct world *world = &model->world;
     uint64_t chunk = coll_route_chunk_bytes(bytes, model->nmembers);
     uint64_t nchunks = (bytes + chunk - 1) / chunk;
-    uint64_t nstripes = (bytes - 1) / ((uint64_t)world->set.stripe_kib << 10) + 1;
+    uint64_t nstripes =
+        (bytes - 1) / ((uint64_t)world->set.stripe_kib << 10) + 1;
     unsigned owners =
         (unsigned)(nstripes < world->nnodes ? nstripes : world->nnodes);
 
@@ -277,8 +281,9 @@ static void start(struct model *model, uint64_t bytes)
     model->nodes = make(world->nnodes, sizeof(*model->nodes));
     for (unsigned i = 0; i < world->nnodes; i++) {
         model->nodes[i].first = NONE;
-        coll_window_open(&model->nodes[i].sends,
-                         &FLOW_SEND_LIMITS(chunk, (double)model->node_ns / 5e8));
+        coll_window_open(
+            &model->nodes[i].sends,
+            &FLOW_SEND_LIMITS(chunk, (double)model->node_ns / 5e8));
     }
     model->nlanes = owners * model->ngroups;
     model->lanes = make(model->nlanes, sizeof(*model->lanes));

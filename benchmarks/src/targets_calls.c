@@ -30,7 +30,8 @@ static void must(int rc)
     if (rc == 0)
         return;
     fprintf(stderr, "targets_calls: %s\n",
-            session != NULL ? capstan_session_error(session) : capstan_open_error());
+            session != NULL ? capstan_session_error(session)
+                            : capstan_open_error());
     exit(1);
 }
 

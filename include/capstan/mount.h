@@ -97,8 +97,9 @@ int capstan_locks_start(struct capstan_session *session,
  * Start to tell the homes of these files that they are still open.
  * @return 0 or -ENOMEM; the call as above.
  */
-int capstan_keep_open_start(struct capstan_session *session, const uint64_t *inos,
-                            size_t count, struct capstan_lease_call **call_out);
+int capstan_keep_open_start(struct capstan_session *session,
+                            const uint64_t *inos, size_t count,
+                            struct capstan_lease_call **call_out);
 
 /**
  * Test whether a call has ended. If so, free it and set *call_p to NULL. The
@@ -154,7 +155,8 @@ int capstan_session_watch(struct capstan_session *session, int event_fd);
 
 /** Sleep until the session has work, the eventfd is written, or the time is over.
  *  It may end sooner. A write from before the last progress does not end it. */
-void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us);
+void capstan_session_sleep(struct capstan_session *session,
+                           uint32_t timeout_us);
 
 /** True if capstan_request_wait() would return at once. Makes no progress. */
 bool capstan_request_is_done(const struct capstan_request *request);

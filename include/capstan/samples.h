@@ -93,7 +93,8 @@ int capstan_samples_step(struct capstan_samples *samples, uint64_t epoch,
  * (capstan_want() of capstan/tier.h), or -1. After capstan_samples_step(), call
  * it until it returns -1. It also follows the options epoch, epochs and depth.
  */
-int64_t capstan_samples_prefetch(struct capstan_samples *samples, uint64_t step);
+int64_t capstan_samples_prefetch(struct capstan_samples *samples,
+                                 uint64_t step);
 
 /** Set the lengths of samples whose numbers are set.
  *  @return 0, -EINVAL (there is no such sample). */

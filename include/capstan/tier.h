@@ -71,7 +71,8 @@ enum capstan_state capstan_dir_state(const struct capstan_dir *dir);
  * Turn waiting for absent files off or on. With `is_nowait`, a new read of an
  * absent file requests a fetch and fails with -ENODATA.
  */
-void capstan_session_set_nowait(struct capstan_session *session, bool is_nowait);
+void capstan_session_set_nowait(struct capstan_session *session,
+                                bool is_nowait);
 
 /**
  * Set a callback that cancels waits for a mover. A waiting call polls it four
@@ -274,8 +275,8 @@ struct capstan_batch_fetch {
  * @return how many entries have a fetch now, with the first. A file that fails
  *         here is left out, as after capstan_fetch_claim().
  */
-size_t capstan_fetch_claim_batch(struct capstan_batch_fetch *batch, size_t count,
-                                 uint64_t size_bytes);
+size_t capstan_fetch_claim_batch(struct capstan_batch_fetch *batch,
+                                 size_t count, uint64_t size_bytes);
 
 /** End the fetches of a batch that have not ended, each as capstan_fetch_end()
  *  without a failure. Those to which nothing was written are queued again. */
@@ -293,7 +294,7 @@ struct capstan_tier_summary {
     uint64_t fetched;   /* files, since the targets were started */
     uint64_t fetched_bytes;
     uint64_t failed;
-    uint64_t failure_age_ns;           /* of the last failure */
+    uint64_t failure_age_ns; /* of the last failure */
     /* "": none, or another user's */
     char failure[CAPSTAN_FAILURE_MAX];
     char unserved_repository[CAPSTAN_REPOSITORY_MAX]; /* of one such file */

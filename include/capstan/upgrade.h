@@ -48,16 +48,17 @@ struct capstan_releases {
     size_t nclients;
     bool has_more_clients; /* a target has more hosts than one answer holds */
     uint32_t level_known;  /* the highest that this library knows */
-    bool has_level;        /* some target has told its level; else these are 0 */
-    uint32_t level_least;  /* of the targets that are served */
+    bool has_level;       /* some target has told its level; else these are 0 */
+    uint32_t level_least; /* of the targets that are served */
     uint32_t level_most;
     uint32_t level_first; /* of the first target, which is raised first */
-    size_t nunserved; /* targets whose level is not known */
+    size_t nunserved;     /* targets whose level is not known */
 };
 
 /* Flags of capstan_releases_ask(). */
 #define CAPSTAN_RELEASES_CLIENTS 1u /* ask for clients too */
-#define CAPSTAN_RELEASES_QUICK 2u   /* give silent copies a second at most, and
+#define CAPSTAN_RELEASES_QUICK                                                 \
+    2u /* give silent copies a second at most, and
                                        look for no newer map */
 
 /**

@@ -72,7 +72,7 @@ static void decide(const struct checker *self, struct check *check)
         return;
     }
     check->rc = self->kind->verify(check->bond, check->credential, check->len,
-                                  &check->identity, check->text);
+                                   &check->identity, check->text);
 }
 
 /*

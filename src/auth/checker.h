@@ -21,8 +21,8 @@
  *         -ERR_BUSY, all queued checks get the same result without a call.
  */
 typedef int checker_verify_fn(const uint8_t bond[BOND_HASH_SIZE],
-                             const uint8_t *credential, size_t len,
-                             struct cred *identity_out, char *text);
+                              const uint8_t *credential, size_t len,
+                              struct cred *identity_out, char *text);
 
 struct checker_kind {
     const struct auth_driver *driver;

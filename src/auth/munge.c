@@ -189,7 +189,7 @@ static int find_groups(struct cred *identity, char *text)
 }
 
 static int verify(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
-                 size_t len, struct cred *identity_out, char *text)
+                  size_t len, struct cred *identity_out, char *text)
 {
     uid_t uid;
     gid_t gid;

@@ -39,8 +39,7 @@ enum pass_right {
 struct pass {
     uint64_t ino;
     uint32_t uid;
-    uint32_t
-        gid; /* group of a set-group-id directory; else PASS_GID_NONE */
+    uint32_t gid;    /* group of a set-group-id directory; else PASS_GID_NONE */
     uint32_t made_s; /* time of issue */
     uint16_t rights; /* enum pass_right */
     uint8_t type;    /* enum inode_type */

@@ -53,7 +53,7 @@ static int encode(const struct auth_bond *bond, uint8_t *credential,
 }
 
 static int verify(const uint8_t bond[BOND_HASH_SIZE], const uint8_t *credential,
-                 size_t len, struct cred *identity_out, char *text)
+                  size_t len, struct cred *identity_out, char *text)
 {
     struct sim_credential bytes;
 

@@ -22,7 +22,8 @@
 #define OURS "CAPSTAN_"
 #define TESTS OURS "TEST_" /* any name: the tests' own */
 #define MARK OURS "TOLD"
-#define NEAR 2 /* letters that a typing error gets wrong, and no more than a third */
+#define NEAR                                                                   \
+    2 /* letters that a typing error gets wrong, and no more than a third */
 #define LETTERS_MAX 64
 
 enum env_kind {

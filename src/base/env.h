@@ -38,7 +38,7 @@
     X(LAZY, SWITCH, 0, 1)                                                      \
     X(LOADER_LIBRARY, TEXT, 0, 0) /* the Python package's */                   \
     X(LOG, LEVEL, 0, 0)                                                        \
-    X(MUNGE_SOCKET, TEXT, 0, 0) /* munged's; default: libmunge's own */        \
+    X(MUNGE_SOCKET, TEXT, 0, 0)        /* munged's; default: libmunge's own */ \
     X(NODE_RANKS, NUMBER, 0, 1u << 24) /* tests': ranks of a pretended node */ \
     X(NO_SHORTCUT, SET, 0, 0)                                                  \
     X(PREFIX, BELOW, 0, 0)                                                     \
@@ -48,7 +48,7 @@
     X(REPORT, SWITCH, 0, 1)                                                    \
     X(ROOT, TEXT, 0, 0)                                                        \
     X(SAMPLE, TEXT, 0, 0) /* set for commands that judge samples */            \
-    X(SEED, TEXT, 0, 0) /* tests' */                                           \
+    X(SEED, TEXT, 0, 0)   /* tests' */                                         \
     X(SERVER, TEXT, 0, 0)                                                      \
     X(SERVER_MEMORY, TEXT, 0, 0)                                               \
     X(SLINGSHOT, TEXT, 0, 0)                                                   \

@@ -15,8 +15,9 @@
 /* These values are part of the wire protocol. */
 enum file_lock_flags {
     FILE_LOCK_SHARED = 1,
-    FILE_LOCK_FLOCK = 2,   /* never conflicts with a lock of fcntl(2) */
-    FILE_LOCK_CLOSING = 4, /* its file was just closed, so it may be about to go */
+    FILE_LOCK_FLOCK = 2, /* never conflicts with a lock of fcntl(2) */
+    FILE_LOCK_CLOSING =
+        4, /* its file was just closed, so it may be about to go */
 };
 
 struct file_lock {

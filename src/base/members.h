@@ -18,10 +18,11 @@
 
 #define MEMBERS_BYTES_MAX 8192u /* ids are 16 bits */
 #define MEMBERS_TEXT_MAX 96u    /* of a cluster; long lists are cut short */
-#define MEMBERS_DIFFER_MAX 220u /* with the server's name before it, this fits
+#define MEMBERS_DIFFER_MAX                                                     \
+    220u /* with the server's name before it, this fits
                                    the text of a failed reply */
 
-#define GENERATIONS_MAX 16u     /* as many as ino_generation() tells apart */
+#define GENERATIONS_MAX 16u /* as many as ino_generation() tells apart */
 
 /* The targets that take the new directories of one generation, by their ids. */
 struct members_range {

@@ -34,7 +34,7 @@ struct multifile_piece {
     uint64_t offset;
     uint64_t length;
     void *memory;
-    uint64_t done; /* set on success: bytes below the end of the file */
+    uint64_t done;    /* set on success: bytes below the end of the file */
     uint32_t summed;  /* bytes that crc32c covers; the rest is padding */
     uint32_t crc32c;  /* unless `summed` is 0 */
     bool has_matched; /* the sum matched; false: perhaps not compared */

@@ -29,10 +29,10 @@ struct rdma_port {
     unsigned number;
     unsigned gbit_s;
     bool is_active;
-    bool is_iwarp;                  /* shares its port numbers with TCP */
-    bool is_software;               /* rxe or siw */
-    bool has_srq; /* its driver is known to have shared receive queues */
-    char interface[64];             /* "": it has none */
+    bool is_iwarp;      /* shares its port numbers with TCP */
+    bool is_software;   /* rxe or siw */
+    bool has_srq;       /* its driver is known to have shared receive queues */
+    char interface[64]; /* "": it has none */
     char address[RDMA_ADDRESS_MAX]; /* "": it has none */
     unsigned prefix_bits;
 };

@@ -28,7 +28,8 @@ struct cli_seek {
     struct cluster *found;
 };
 
-struct cli_seek *cli_seek_create(const char *file, const struct auth_secret *secret)
+struct cli_seek *cli_seek_create(const char *file,
+                                 const struct auth_secret *secret)
 {
     struct cli_seek *seek = mem_calloc(1, sizeof(*seek));
     char path[PATH_MAX], cwd[PATH_MAX] = "";
@@ -75,8 +76,10 @@ static void answered(struct registry_op *op)
 static void submit(struct cli_seek *seek)
 {
     seek->is_over = false;
-    seek->op = (struct registry_op){
-        .verb = REGISTRY_GET, .key = REGISTRY_MAP, .done = answered, .ctx = seek};
+    seek->op = (struct registry_op){.verb = REGISTRY_GET,
+                                    .key = REGISTRY_MAP,
+                                    .done = answered,
+                                    .ctx = seek};
     registry_submit(seek->registry, &seek->op);
 }
 

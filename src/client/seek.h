@@ -20,7 +20,8 @@ struct cli_seek;
  * @param secret  copied; NULL: unknown.
  * @return NULL: no memory.
  */
-struct cli_seek *cli_seek_create(const char *file, const struct auth_secret *secret);
+struct cli_seek *cli_seek_create(const char *file,
+                                 const struct auth_secret *secret);
 
 /**
  * Free the state, and set *seek_p to NULL.

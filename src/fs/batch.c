@@ -217,14 +217,16 @@ static int stage_here(struct batch *batch, size_t index, struct group *group)
     struct capstan_batch_file *file = &batch->files[index];
     struct output out;
     struct stat st;
-    int rc = output_create(&out, &batch->side, batch->paths[index], &file->layout);
+    int rc =
+        output_create(&out, &batch->side, batch->paths[index], &file->layout);
 
     if (rc == 0)
         rc = file_write(&out.file, 0, file->bytes, file->length);
     if (rc == 0 && (file->change.valid & CAPSTAN_SET_MTIME))
         rc = output_set_time(&out, file->change.mtime_ns);
     group->has[index] = rc == 0 && group->dir_fd >= 0 &&
-                        fstat(out.file.fd, &st) == 0 && st.st_dev == group->device;
+                        fstat(out.file.fd, &st) == 0 &&
+                        st.st_dev == group->device;
     if (rc == 0)
         rc = output_finish(&out, !group->has[index]);
     if (rc == 0 && (batch->temporaries[index] = strdup(out.temporary)) == NULL)
@@ -239,7 +241,8 @@ static int name_temporary(struct batch *batch, size_t index)
 {
     struct capstan_batch_file *file = &batch->files[index];
     char path[PATH_MAX];
-    int rc = file_name_temporary(&batch->side, batch->paths[index], file->dir, path);
+    int rc =
+        file_name_temporary(&batch->side, batch->paths[index], file->dir, path);
 
     if (rc != 0 || (batch->temporaries[index] = strdup(path)) == NULL)
         return rc != 0 ? rc : -ENOMEM;

@@ -201,8 +201,9 @@ static int begin(struct output *out, const struct side *side, const char *path,
         return -ENAMETOOLONG;
     if (side->session != NULL)
         rc = capstan_resolve_parent(side->session, path, parent_out, name);
-    return rc != 0 ? rc
-                   : file_name_temporary(side, path, *parent_out, out->temporary);
+    return rc != 0
+               ? rc
+               : file_name_temporary(side, path, *parent_out, out->temporary);
 }
 
 int output_create(struct output *out, const struct side *side, const char *path,
@@ -360,7 +361,8 @@ static int link_unnamed(struct output *out)
                              : -errno;
         if (rc != 0)
             return rc;
-        if (linkat(AT_FDCWD, own, AT_FDCWD, out->temporary, AT_SYMLINK_FOLLOW) != 0)
+        if (linkat(AT_FDCWD, own, AT_FDCWD, out->temporary,
+                   AT_SYMLINK_FOLLOW) != 0)
             return -errno;
     }
     out->is_made = true;

@@ -71,12 +71,13 @@ int file_wait(struct fs_io *io);
 
 /** Called before an existing file is replaced or overwritten.
  *  @return 0, or an error code, which leaves the file as it is. */
-typedef int output_guard_fn(void *ctx, const struct side *side, const char *path,
-                            const struct capstan_stat *old, bool is_in_place);
+typedef int output_guard_fn(void *ctx, const struct side *side,
+                            const char *path, const struct capstan_stat *old,
+                            bool is_in_place);
 
 struct output {
     struct side_file file;
-    output_guard_fn *guard;   /* the caller's, for output_overwrite() */
+    output_guard_fn *guard; /* the caller's, for output_overwrite() */
     void *guard_ctx;
     bool is_made;             /* output_discard() removes it */
     bool is_new;              /* by output_create_new() */

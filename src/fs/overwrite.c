@@ -49,7 +49,8 @@ static int open_in_place(struct output *out, const struct side *side,
     if (side->session != NULL)
         return capstan_file_open(side->session, path,
                                  CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE |
-                                     CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE,
+                                     CAPSTAN_OPEN_TRUNCATE |
+                                     CAPSTAN_OPEN_ANNOUNCE,
                                  layout, &out->file.remote);
     out->file.fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_TRUNC,
                         layout->mode & 0777);
@@ -334,7 +335,8 @@ static int replace(struct output *out, const struct old_file *old,
     if (size >= LARGE)
         sweep_beside(old, true);
     why = obstacle(old, size);
-    rc = out->guard(out->guard_ctx, old->side, old->path, &old->stat, why != NULL);
+    rc = out->guard(out->guard_ctx, old->side, old->path, &old->stat,
+                    why != NULL);
     if (rc != 0)
         return rc;
     if (why == NULL) {

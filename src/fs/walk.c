@@ -129,8 +129,8 @@ static bool read_directory(struct level *level)
     struct listing listing = {.count = 0};
 
     if (is_read && walk->is_sorted)
-        note_reading(level, side_list(&side, level->entry.path, !walk->skips_sizes,
-                                      &listing));
+        note_reading(level, side_list(&side, level->entry.path,
+                                      !walk->skips_sizes, &listing));
     level->entry.count = listing.count;
     is_entered =
         !is_stopped(walk) &&
@@ -138,8 +138,8 @@ static bool read_directory(struct level *level)
     if (is_entered && walk->is_sorted)
         visit_sorted(level, &listing);
     else if (is_entered && is_read)
-        note_reading(level, side_each(&side, level->entry.path, !walk->skips_sizes,
-                                      visit, level));
+        note_reading(level, side_each(&side, level->entry.path,
+                                      !walk->skips_sizes, visit, level));
     listing_fini(&listing);
     return is_entered;
 }

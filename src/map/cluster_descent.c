@@ -28,7 +28,8 @@ uint64_t cluster_incarnation(const struct cluster *cluster)
     return cluster_incarnation_of(cluster->version);
 }
 
-uint64_t cluster_next_incarnation(const struct cluster *cluster, uint64_t now_sec)
+uint64_t cluster_next_incarnation(const struct cluster *cluster,
+                                  uint64_t now_sec)
 {
     uint64_t last = cluster->version / INCARNATION_STEP;
 
@@ -37,16 +38,19 @@ uint64_t cluster_next_incarnation(const struct cluster *cluster, uint64_t now_se
     return (now_sec > last ? now_sec : last + 1) * INCARNATION_STEP;
 }
 
-static bool is_kept(const struct cluster_target *copy, const struct cluster *next)
+static bool is_kept(const struct cluster_target *copy,
+                    const struct cluster *next)
 {
-    const struct cluster_target *same = cluster_copy(next, copy->id, copy->copy);
+    const struct cluster_target *same =
+        cluster_copy(next, copy->id, copy->copy);
 
-    return same != NULL && strcmp(same->server->name, copy->server->name) == 0 &&
+    return same != NULL &&
+           strcmp(same->server->name, copy->server->name) == 0 &&
            strcmp(same->directory, copy->directory) == 0;
 }
 
-bool cluster_keeps_copies(const struct cluster *before, const struct cluster *next,
-                          char *text)
+bool cluster_keeps_copies(const struct cluster *before,
+                          const struct cluster *next, char *text)
 {
     const struct cluster_target *first = NULL, *copy;
     unsigned count = 0;
@@ -58,9 +62,10 @@ bool cluster_keeps_copies(const struct cluster *before, const struct cluster *ne
                 first = copy;
     if (first == NULL)
         return true;
-    len = snprintf(text, CLUSTER_TEXT_MAX,
-                   "it lacks copy %u of target %u, in %.200s on server %.64s",
-                   first->copy, first->id, first->directory, first->server->name);
+    len =
+        snprintf(text, CLUSTER_TEXT_MAX,
+                 "it lacks copy %u of target %u, in %.200s on server %.64s",
+                 first->copy, first->id, first->directory, first->server->name);
     if (count > 1)
         snprintf(text + len, CLUSTER_TEXT_MAX - (size_t)len, ", and %u more",
                  count - 1);

@@ -217,7 +217,8 @@ static void forget_replaced(const struct cluster_editor *editor,
     }
 }
 
-static int remove_copy(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int remove_copy(struct cluster_editor *editor,
+                       const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots), at = 0;
@@ -250,10 +251,10 @@ static int remove_copy(struct cluster_editor *editor, const struct cluster_edit 
         server->targets_count + server->copies_count == 1)
         server->directory = find_parent(server);
     entry = cut(&spots[at]);
-    rc = edit->discards ? cluster_list_add(&server->discards,
-                                           &server->discards_count,
-                                           entry.directory)
-                        : 0;
+    rc = edit->discards
+             ? cluster_list_add(&server->discards, &server->discards_count,
+                                entry.directory)
+             : 0;
     free_entry(&entry);
     forget_replaced(editor, edit);
     editor->removed |= 1u << edit->copy;
@@ -293,8 +294,9 @@ static int choose_directory(struct cluster_editor *editor,
         edit->disk != NULL ? mem_strdup(edit->disk) : find_parent(server);
 
     if (parent == NULL)
-        return refuse(editor, "server %.64s: in which directory is the copy to "
-                              "be?",
+        return refuse(editor,
+                      "server %.64s: in which directory is the copy to "
+                      "be?",
                       server->name);
     snprintf(path, ENTRY_TEXT_MAX, "%.4000s/copy-%u.%" PRIu64, parent,
              edit->target, editor->version);
@@ -370,7 +372,8 @@ static void choose_service(const struct cluster_editor *editor,
 }
 
 /* Find a server by name. @return NULL, with the error text set, if unknown. */
-static struct raw_server *find_server(struct cluster_editor *editor, const char *name)
+static struct raw_server *find_server(struct cluster_editor *editor,
+                                      const char *name)
 {
     for (unsigned i = 0; i < editor->raw->servers_count; i++)
         if (strcmp(editor->raw->servers[i].name, name) == 0)
@@ -379,7 +382,8 @@ static struct raw_server *find_server(struct cluster_editor *editor, const char 
     return NULL;
 }
 
-static int add_copy(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int add_copy(struct cluster_editor *editor,
+                    const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
@@ -407,7 +411,8 @@ static int add_copy(struct cluster_editor *editor, const struct cluster_edit *ed
     if (rc == 0)
         rc = set_number(&entry.id, edit->target);
     if (rc == 0 && editor->before != NULL) /* in a first map, by their order */
-        rc = set_number(&entry.copy, n > 0 ? choose_number(editor, spots, n) : 0);
+        rc = set_number(&entry.copy,
+                        n > 0 ? choose_number(editor, spots, n) : 0);
     if (rc == 0 && edit->replaces != COPY_NONE)
         rc = set_number(&entry.replaces, edit->replaces);
     if (rc == 0 && edit->replaces != COPY_NONE && edit->discards)
@@ -428,7 +433,8 @@ static int add_copy(struct cluster_editor *editor, const struct cluster_edit *ed
     return rc;
 }
 
-static int set_rate(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int set_rate(struct cluster_editor *editor,
+                    const struct cluster_edit *edit)
 {
     struct spot spots[COPIES_MAX + 1];
     unsigned n = find_all(editor, edit->target, spots);
@@ -454,7 +460,8 @@ static void clear_list(char ***list, unsigned *count)
     *list = NULL;
 }
 
-static int add_server(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int add_server(struct cluster_editor *editor,
+                      const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
     struct raw_server *server =
@@ -474,7 +481,8 @@ static int add_server(struct cluster_editor *editor, const struct cluster_edit *
     return rc == 0 ? set_optional(&server->directory, edit->directory) : rc;
 }
 
-static int set_ports(struct raw_target *list, unsigned count, const unsigned *ports)
+static int set_ports(struct raw_target *list, unsigned count,
+                     const unsigned *ports)
 {
     int rc = 0;
 
@@ -501,7 +509,8 @@ static int set_address(struct raw_cluster *raw, struct raw_server *server,
                                edit->ports + server->targets_count);
 }
 
-static int remove_server(struct cluster_editor *editor, struct raw_server *server)
+static int remove_server(struct cluster_editor *editor,
+                         struct raw_server *server)
 {
     struct raw_cluster *raw = editor->raw;
     size_t after = (size_t)(raw->servers + raw->servers_count - server) - 1;
@@ -548,7 +557,8 @@ static int add_range(struct raw_cluster *raw, struct members_range range)
  * Add a generation. The second one also adds the first, which a file with only
  * one leaves out.
  */
-static int add_generation(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int add_generation(struct cluster_editor *editor,
+                          const struct cluster_edit *edit)
 {
     int rc = editor->raw->generations_count == 0
                  ? add_range(editor->raw, editor->before->members.ranges[0])
@@ -563,9 +573,10 @@ static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
 {
     int rc = set_text(&raw->auth, auth_kind_name(edit->auth));
 
-    return rc != 0 ? rc
-                   : set_optional(&raw->secret,
-                                  edit->auth != AUTH_NONE ? edit->secret : NULL);
+    return rc != 0
+               ? rc
+               : set_optional(&raw->secret,
+                              edit->auth != AUTH_NONE ? edit->secret : NULL);
 }
 
 static int set_deployment(struct cluster_editor *editor,
@@ -582,10 +593,13 @@ static int set_deployment(struct cluster_editor *editor,
     rc = set_text(&raw->cluster, id);
     if (rc == 0)
         rc = set_text(&raw->provider, record->provider);
-    return rc != 0 ? rc : set_number(&raw->defaults.stripe_size, record->stripe_size);
+    return rc != 0
+               ? rc
+               : set_number(&raw->defaults.stripe_size, record->stripe_size);
 }
 
-static int edit_server(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int edit_server(struct cluster_editor *editor,
+                       const struct cluster_edit *edit)
 {
     struct raw_server *server = find_server(editor, edit->server);
 
@@ -600,22 +614,25 @@ static int edit_server(struct cluster_editor *editor, const struct cluster_edit 
         server->is_leaving = !edit->is_removal;
         return 0;
     case CLUSTER_EDIT_DISK:
-        return edit->is_removal ? remove_disk(editor, server, edit->directory)
-                                : cluster_list_add(&server->disks, &server->disks_count,
-                                                   edit->directory);
+        return edit->is_removal
+                   ? remove_disk(editor, server, edit->directory)
+                   : cluster_list_add(&server->disks, &server->disks_count,
+                                      edit->directory);
     default:
         clear_list(&server->discards, &server->discards_count);
         return 0;
     }
 }
 
-static int apply_edit(struct cluster_editor *editor, const struct cluster_edit *edit)
+static int apply_edit(struct cluster_editor *editor,
+                      const struct cluster_edit *edit)
 {
     struct raw_cluster *raw = editor->raw;
 
     switch (edit->kind) {
     case CLUSTER_EDIT_COPY:
-        return edit->is_removal ? remove_copy(editor, edit) : add_copy(editor, edit);
+        return edit->is_removal ? remove_copy(editor, edit)
+                                : add_copy(editor, edit);
     case CLUSTER_EDIT_TARGET:
         return add_copy(editor, edit);
     case CLUSTER_EDIT_GENERATION:
@@ -638,7 +655,8 @@ static int apply_edit(struct cluster_editor *editor, const struct cluster_edit *
         clear_list(&raw->etcd, &raw->etcd_count);
         return 0;
     case CLUSTER_EDIT_SERVER:
-        return edit->is_removal ? edit_server(editor, edit) : add_server(editor, edit);
+        return edit->is_removal ? edit_server(editor, edit)
+                                : add_server(editor, edit);
     default:
         return edit_server(editor, edit);
     }
@@ -648,14 +666,17 @@ static int write_next(struct cluster_editor *editor, char **next_out)
 {
     struct cluster *next = NULL;
     char *text;
-    int rc = editor->version != 0 ? set_number(&editor->raw->version, editor->version)
-                                  : set_optional(&editor->raw->version, NULL);
+    int rc = editor->version != 0
+                 ? set_number(&editor->raw->version, editor->version)
+                 : set_optional(&editor->raw->version, NULL);
 
     if (rc == 0)
-        rc = cluster_raw_write(editor->raw,
-                               editor->before != NULL ? editor->before->text : "", &text);
+        rc = cluster_raw_write(
+            editor->raw, editor->before != NULL ? editor->before->text : "",
+            &text);
     if (rc != 0)
-        return rc == -EINVAL ? refuse(editor, "a name has a control character") : rc;
+        return rc == -EINVAL ? refuse(editor, "a name has a control character")
+                             : rc;
     rc = cluster_parse(text, strlen(text), "the changed map", &next,
                        editor->text);
     cluster_destroy(&next);
@@ -666,7 +687,8 @@ static int write_next(struct cluster_editor *editor, char **next_out)
     return rc;
 }
 
-void cluster_editor_init(struct cluster_editor *editor, const struct cluster *cluster)
+void cluster_editor_init(struct cluster_editor *editor,
+                         const struct cluster *cluster)
 {
     *editor = (struct cluster_editor){.before = cluster};
     if (cluster == NULL) {
@@ -675,10 +697,10 @@ void cluster_editor_init(struct cluster_editor *editor, const struct cluster *cl
         return;
     }
     editor->version = cluster->version + 1;
-    editor->rc = cluster_raw_load(&(struct cluster_source){"the map", cluster->text,
-                                                           strlen(cluster->text),
-                                                           editor->text},
-                                  &editor->raw);
+    editor->rc = cluster_raw_load(
+        &(struct cluster_source){"the map", cluster->text,
+                                 strlen(cluster->text), editor->text},
+        &editor->raw);
     if (editor->rc != 0)
         return;
     editor->raw->deployment = cluster->deployment;

@@ -82,7 +82,8 @@ int cluster_check_generations(const struct cluster_source *source,
         unsigned at = index_of(cluster, ranges[i].first);
 
         cluster->generations[i] = (struct cluster_generation){
-            &cluster->target_ids[at], index_of(cluster, ranges[i].last) + 1 - at};
+            &cluster->target_ids[at],
+            index_of(cluster, ranges[i].last) + 1 - at};
     }
     return 0;
 }

@@ -25,7 +25,7 @@ struct grower {
     struct disk *disks;
     unsigned ndisks;
     unsigned *hosts; /* of each server */
-    bool has_hosts; /* false: all servers are on one */
+    bool has_hosts;  /* false: all servers are on one */
     struct cluster_edit *edits;
     unsigned nedits;
 };
@@ -50,7 +50,8 @@ static void list_disks(struct grower *grower, bool only_empty)
         const struct cluster_server *server = &cluster->servers[i];
 
         grower->has_hosts |= grower->hosts[i] != 0;
-        for (unsigned j = 0; j < server->disks_count && !server->is_leaving; j++) {
+        for (unsigned j = 0; j < server->disks_count && !server->is_leaving;
+             j++) {
             struct disk disk = {.server = server, .path = server->disks[j]};
 
             disk.nold =
@@ -123,16 +124,18 @@ static int plan(struct grower *grower, const struct cluster_growth *growth,
     for (unsigned i = 0; i < count * copies; i++) {
         if (place(grower, (uint16_t)(last + 1 + i / copies), i % copies == 0))
             continue;
-        snprintf(text, CLUSTER_TEXT_MAX,
-                 "new targets need %s on %u %s%s; `capstan server add` adds them",
-                 growth->closes ? "disks without old targets" : "disks", copies,
-                 grower->has_hosts ? "host" : "server", copies == 1 ? "" : "s");
+        snprintf(
+            text, CLUSTER_TEXT_MAX,
+            "new targets need %s on %u %s%s; `capstan server add` adds them",
+            growth->closes ? "disks without old targets" : "disks", copies,
+            grower->has_hosts ? "host" : "server", copies == 1 ? "" : "s");
         return -EINVAL;
     }
-    grower->edits[grower->nedits++] = (struct cluster_edit){
-        .kind = CLUSTER_EDIT_GENERATION,
-        .range = {growth->closes ? (uint16_t)(last + 1) : cluster->target_ids[0],
-                  (uint16_t)(last + count)}};
+    grower->edits[grower->nedits++] =
+        (struct cluster_edit){.kind = CLUSTER_EDIT_GENERATION,
+                              .range = {growth->closes ? (uint16_t)(last + 1)
+                                                       : cluster->target_ids[0],
+                                        (uint16_t)(last + count)}};
     return 0;
 }
 
@@ -154,7 +157,8 @@ static const char *find_obstacle(const struct cluster *cluster,
 }
 
 int cluster_grow(const struct cluster *cluster,
-                 const struct cluster_growth *growth, char **next_out, char *text)
+                 const struct cluster_growth *growth, char **next_out,
+                 char *text)
 {
     struct grower grower = {.cluster = cluster};
     const char *obstacle = find_obstacle(cluster, growth);

@@ -29,7 +29,8 @@ static const char *next_line(const char *line)
 /* Return the rest of a line that begins with `words`, or else NULL. */
 static const char *behind(const char *line, const char *words)
 {
-    return strncmp(line, words, strlen(words)) == 0 ? line + strlen(words) : NULL;
+    return strncmp(line, words, strlen(words)) == 0 ? line + strlen(words)
+                                                    : NULL;
 }
 
 /* Copy one line, since sscanf() would read on into the next. */
@@ -37,7 +38,8 @@ static void copy_line(char note[NOTE_MAX], const char *line)
 {
     size_t len = strcspn(line, "\r\n");
 
-    snprintf(note, NOTE_MAX, "%.*s", (int)(len < NOTE_MAX ? len : NOTE_MAX - 1), line);
+    snprintf(note, NOTE_MAX, "%.*s", (int)(len < NOTE_MAX ? len : NOTE_MAX - 1),
+             line);
 }
 
 void cluster_deployment_read(const char *text, struct cluster_deployment *out)
@@ -47,7 +49,8 @@ void cluster_deployment_read(const char *text, struct cluster_deployment *out)
     *out = (struct cluster_deployment){.copies = 1, .etcd_hosts = {1, 2, 3}};
     copy_line(note, text);
     if (sscanf(note,
-               DEPLOYMENT "%" SCNx64 " servers %u targets %u stripe_size %" SCNu32
+               DEPLOYMENT "%" SCNx64
+                          " servers %u targets %u stripe_size %" SCNu32
                           " provider %63s",
                &out->cluster, &out->servers, &out->targets, &out->stripe_size,
                out->provider) != 5)
@@ -59,8 +62,8 @@ void cluster_deployment_read(const char *text, struct cluster_deployment *out)
         out->is_round_robin |= strcmp(note, ROUND_ROBIN) == 0;
         sscanf(note, COPIES "%u", &out->copies);
         sscanf(note, ETCD_PORT "%u", &out->etcd_port);
-        sscanf(note, ETCD_HOSTS "%u %u %u", &out->etcd_hosts[0], &out->etcd_hosts[1],
-               &out->etcd_hosts[2]);
+        sscanf(note, ETCD_HOSTS "%u %u %u", &out->etcd_hosts[0],
+               &out->etcd_hosts[1], &out->etcd_hosts[2]);
     }
 }
 
@@ -77,7 +80,8 @@ static void mark_leaving(struct cluster *cluster, const char *name)
 void cluster_notes_read(struct cluster *cluster)
 {
     cluster_deployment_read(cluster->text, &cluster->deployment);
-    for (const char *line = cluster->text; *line != '\0'; line = next_line(line)) {
+    for (const char *line = cluster->text; *line != '\0';
+         line = next_line(line)) {
         const char *name = behind(line, LEAVING);
         const char *version = behind(line, RESTORED);
 
@@ -93,21 +97,23 @@ static void write_deployment(FILE *out, const struct cluster_deployment *record)
     fprintf(out,
             DEPLOYMENT "%" PRIx64 " servers %u targets %u stripe_size %" PRIu32
                        " provider %s\n" WARNING "\n",
-            record->cluster, record->servers, record->targets, record->stripe_size,
-            record->provider);
+            record->cluster, record->servers, record->targets,
+            record->stripe_size, record->provider);
     if (record->copies > 1)
         fprintf(out, COPIES "%u\n", record->copies);
     if (record->is_round_robin)
         fputs(ROUND_ROBIN "\n", out);
     if (record->etcd_port != 0)
-        fprintf(out, ETCD_PORT "%u\n" ETCD_HOSTS "%u %u %u\n", record->etcd_port,
-                record->etcd_hosts[0], record->etcd_hosts[1], record->etcd_hosts[2]);
+        fprintf(out, ETCD_PORT "%u\n" ETCD_HOSTS "%u %u %u\n",
+                record->etcd_port, record->etcd_hosts[0], record->etcd_hosts[1],
+                record->etcd_hosts[2]);
 }
 
 static bool is_note(const char *line)
 {
-    static const char *const all[] = {DEPLOYMENT, WARNING,    COPIES,   ROUND_ROBIN,
-                                      ETCD_PORT,  ETCD_HOSTS, RESTORED, LEAVING};
+    static const char *const all[] = {DEPLOYMENT,  WARNING,   COPIES,
+                                      ROUND_ROBIN, ETCD_PORT, ETCD_HOSTS,
+                                      RESTORED,    LEAVING};
 
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
         if (behind(line, all[i]) != NULL)
@@ -115,7 +121,8 @@ static bool is_note(const char *line)
     return false;
 }
 
-void cluster_notes_write(FILE *out, const struct raw_cluster *raw, const char *old)
+void cluster_notes_write(FILE *out, const struct raw_cluster *raw,
+                         const char *old)
 {
     if (raw->deployment.cluster != 0)
         write_deployment(out, &raw->deployment);

@@ -30,7 +30,8 @@ static int write_all(int fd, const char *text)
 
 static int write_next(const char *next, const char *path, const char *text)
 {
-    int fd = open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0666);
+    int fd =
+        open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0666);
     struct stat old;
     int rc = 0;
 
@@ -73,7 +74,8 @@ int cluster_save_via(const char *path, const char *suffix, const char *text)
 
     if (realpath(path, real) == NULL)
         snprintf(real, sizeof(real), "%s", path);
-    if (snprintf(next, sizeof(next), "%s.%s", real, suffix) >= (int)sizeof(next))
+    if (snprintf(next, sizeof(next), "%s.%s", real, suffix) >=
+        (int)sizeof(next))
         return -ENAMETOOLONG;
     rc = write_next(next, real, text);
     if (rc == 0 && rename(next, real) != 0)

@@ -14,7 +14,7 @@
 struct writer {
     FILE *out;
     bool is_first; /* version 0 */
-    bool is_bad; /* a text that cannot be told in one line */
+    bool is_bad;   /* a text that cannot be told in one line */
 };
 
 static void put_text(struct writer *writer, const char *text)

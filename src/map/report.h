@@ -54,6 +54,7 @@ uint64_t report_host(const char *text);
  * @return the remaining text, or NULL if there is no such line.
  */
 const char *report_parse(const char *text, struct report *report_out);
-const char *report_parse_place(const char *text, struct report_place *place_out);
+const char *report_parse_place(const char *text,
+                               struct report_place *place_out);
 
 #endif

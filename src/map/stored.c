@@ -38,7 +38,8 @@ static void read_stored(const char *path, struct stored *stored)
         end = strchr(stored->all, '\n');
     fclose(file);
     if (end != NULL &&
-        sscanf(stored->all, HEAD_SCAN, &sum, &stored->copy, stored->server) == 3 &&
+        sscanf(stored->all, HEAD_SCAN, &sum, &stored->copy, stored->server) ==
+            3 &&
         sum == hash_name(0, end + 1, strlen(end + 1)))
         stored->text = end + 1;
 }
@@ -72,7 +73,8 @@ static void read_identity(const char *directory, struct stored_owner *owner)
     owner->is_used = file != NULL;
     if (file == NULL)
         return;
-    if (fscanf(file, "capstan target format %*u cluster %" SCNx64 " target %" SCNu16,
+    if (fscanf(file,
+               "capstan target format %*u cluster %" SCNx64 " target %" SCNu16,
                &owner->cluster, &owner->target) != 2)
         owner->cluster = 0;
     fclose(file);
@@ -232,8 +234,8 @@ static int put(const char *path, const struct cluster *cluster, unsigned copy,
     int rc = 0;
 
     if (asprintf(&all, HEAD "%s\n%s",
-                 hash_name(0, cluster->text, strlen(cluster->text)), copy, server,
-                 cluster->text) < 0)
+                 hash_name(0, cluster->text, strlen(cluster->text)), copy,
+                 server, cluster->text) < 0)
         return -ENOMEM;
     read_stored(path, &old);
     if (old.text == NULL ||
@@ -257,14 +259,16 @@ static int put_in(const struct cluster *cluster, const struct cluster *named,
     int rc;
 
     stored_owner(self->directory, &owner);
-    if (!has_target(named, self, &owner) || stored_is_swapped(named, self, &owner))
+    if (!has_target(named, self, &owner) ||
+        stored_is_swapped(named, self, &owner))
         return 0;
     if (named != cluster && owner.server[0] != '\0' &&
         strcmp(owner.server, server) != 0)
         return 0; /* the disk of another server */
     path_in(self->directory, path);
     rc = put(path, cluster,
-             named != cluster && owner.copy != COPY_NONE ? owner.copy : self->copy,
+             named != cluster && owner.copy != COPY_NONE ? owner.copy
+                                                         : self->copy,
              server);
     if (rc != 0)
         snprintf(text, CLUSTER_TEXT_MAX, "%.400s: %s", path, err_text(rc));

@@ -188,7 +188,8 @@ static int check_older(struct names *names, const struct members *members,
     return stranger != 0 || has_root != keeps_root ? -ERR_CLUSTER : 0;
 }
 
-static int take(struct names *names, const struct members *members, bool is_older)
+static int take(struct names *names, const struct members *members,
+                bool is_older)
 {
     int rc = names_members_put(names, members, is_older);
 

@@ -28,7 +28,8 @@ static int load_wanted(struct names *names, struct names_wanted *wanted)
 {
     struct names_key key = names_key_number(NAMES_UPKEEP, wanted->number);
     size_t len;
-    int rc = names_get(names, &key, wanted->values, sizeof(wanted->values), &len);
+    int rc =
+        names_get(names, &key, wanted->values, sizeof(wanted->values), &len);
 
     for (size_t i = 0; i < NAMES_SEED_SIZE / 8; i++)
         wanted->values[i] = rc == 0 ? le64toh(wanted->values[i]) : 0;

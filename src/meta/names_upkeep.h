@@ -22,7 +22,7 @@ struct names_upkeep {
     void *users; /* over quota */
     size_t room;
     size_t len;
-    bool has_begun; /* record 0 is there */
+    bool has_begun;  /* record 0 is there */
     bool has_leases; /* mounts may hold some, which the last server gave them */
     struct names_wanted *wanted;
     unsigned nwanted;
@@ -53,7 +53,7 @@ struct names_restore {
     uint64_t number;      /* of the record that keeps it */
     uint64_t incarnation; /* 0: none */
     uint64_t generation;  /* of the cluster's targets */
-    uint64_t skip;        /* inode numbers that an abandoned time may have used */
+    uint64_t skip; /* inode numbers that an abandoned time may have used */
 };
 
 /** Skip inode numbers, once for each incarnation and generation, durably. Sets

@@ -19,7 +19,8 @@
 
 #define IDLE_NS NS_PER_SEC
 #define HOLD_BYTES_MAX ((uint64_t)64 << 20)
-#define SLACK_BYTES (64u << 10) /* a request ends early at unaligned buffers   \
+#define SLACK_BYTES                                                            \
+    (64u << 10) /* a request ends early at unaligned buffers   \
                                  */
 
 void appends_init(struct appends *appends)

@@ -22,7 +22,8 @@
 
 #include <capstan/file.h>
 
-#define APPEND_HOLDS_MAX 8u /* half of the crew; further appends may be split  \
+#define APPEND_HOLDS_MAX                                                       \
+    8u /* half of the crew; further appends may be split  \
                              */
 
 struct appends {

@@ -49,7 +49,8 @@ static struct capstan_session *need_session(struct leases *leases)
     if (capstan_session_open(leases->options, session) == 0)
         capstan_session_set_mount(*session);
     else if (!leases->has_failed)
-        log_error("a session for locks and open files: %s", capstan_open_error());
+        log_error("a session for locks and open files: %s",
+                  capstan_open_error());
     leases->has_failed = *session == NULL;
     return *session;
 }
@@ -93,7 +94,8 @@ static void sleep_until(struct leases *leases, uint64_t until_ns)
     ns = (uint64_t)until.tv_nsec + (until_ns - now);
     until.tv_sec += (time_t)(ns / NS_PER_SEC);
     until.tv_nsec = (long)(ns % NS_PER_SEC);
-    pthread_cond_clockwait(&leases->changed, &leases->lock, CLOCK_MONOTONIC, &until);
+    pthread_cond_clockwait(&leases->changed, &leases->lock, CLOCK_MONOTONIC,
+                           &until);
 }
 
 /*

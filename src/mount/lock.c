@@ -98,8 +98,9 @@ static struct held_lock lock_of(const struct flock *lock)
 {
     return (struct held_lock){
         .range = {(uint64_t)lock->l_start,
-                  lock->l_len == 0 ? INT64_MAX
-                                   : (uint64_t)(lock->l_start + (lock->l_len - 1)),
+                  lock->l_len == 0
+                      ? INT64_MAX
+                      : (uint64_t)(lock->l_start + (lock->l_len - 1)),
                   lock->l_type == F_RDLCK ? FILE_LOCK_SHARED : 0},
         .pid = lock->l_pid};
 }
@@ -117,11 +118,12 @@ static void op_setlk(fuse_req_t req, fuse_ino_t ino,
                      struct fuse_file_info *info, struct flock *lock,
                      int is_waiting)
 {
-    change_lock(&(struct lock_request){
-                    .req = req,
-                    .verb = lock->l_type == F_UNLCK ? LOCK_UNSET : LOCK_SET,
-                    .lock = lock_of(lock),
-                    .is_blocking = is_waiting != 0},
+    change_lock(&(struct lock_request){.req = req,
+                                       .verb = lock->l_type == F_UNLCK
+                                                   ? LOCK_UNSET
+                                                   : LOCK_SET,
+                                       .lock = lock_of(lock),
+                                       .is_blocking = is_waiting != 0},
                 info);
 }
 
@@ -131,11 +133,11 @@ static void op_flock(fuse_req_t req, fuse_ino_t ino,
     uint32_t flags =
         FILE_LOCK_FLOCK | (operation & LOCK_SH ? FILE_LOCK_SHARED : 0);
 
-    change_lock(&(struct lock_request){
-                    .req = req,
-                    .verb = operation & LOCK_UN ? LOCK_UNSET : LOCK_SET,
-                    .lock.range = {0, INT64_MAX, flags},
-                    .is_blocking = !(operation & LOCK_NB)},
+    change_lock(&(struct lock_request){.req = req,
+                                       .verb = operation & LOCK_UN ? LOCK_UNSET
+                                                                   : LOCK_SET,
+                                       .lock.range = {0, INT64_MAX, flags},
+                                       .is_blocking = !(operation & LOCK_NB)},
                 info);
 }
 

@@ -68,7 +68,8 @@ bool lock_table_would_shrink(const struct lock_table *table,
     for (size_t i = 0; i < table->count; i++) {
         const struct held_lock *held = &table->locks[i];
 
-        if (is_same_owner(held, wanted) && overlap(&held->range, &wanted->range) &&
+        if (is_same_owner(held, wanted) &&
+            overlap(&held->range, &wanted->range) &&
             (is_unlock || (is_shared(wanted) && !is_shared(held))))
             return true;
     }

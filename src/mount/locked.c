@@ -118,7 +118,8 @@ static void retell_users(const struct locked_file *file,
     for (size_t i = 0; i < count; i++) {
         size_t at = 0;
 
-        while (at < file->table.count && file->table.locks[at].user != before[i])
+        while (at < file->table.count &&
+               file->table.locks[at].user != before[i])
             at++;
         if (at == file->table.count)
             atomic_store(&before[i]->until_ns, 0);
@@ -322,7 +323,8 @@ static void take_answer(struct locked_files *all, struct locked_file *file)
     }
     if (file->how != CAPSTAN_LOCKS_KEEP) {
         /* A grant that took longer than its lease may be another's by now. */
-        if (rc == 0 && now() >= file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS / 2)
+        if (rc == 0 &&
+            now() >= file->sent_ns + CAPSTAN_LEASE_MS * NS_PER_MS / 2)
             rc = -EBUSY;
         take_verdict(all, file, request, rc, &conflict);
         return;
@@ -347,9 +349,9 @@ static const struct lock_request *waiter_of(const struct locked_files *all,
     for (const struct locked_file *file = all->files; file != NULL;
          file = file->hh.next)
         DL_FOREACH(file->queue, request)
-        if (request->waits_for_owner && request->lock.owner == owner &&
-            request->retry_ns != 0)
-            return request;
+    if (request->waits_for_owner && request->lock.owner == owner &&
+        request->retry_ns != 0)
+        return request;
     return NULL;
 }
 
@@ -370,7 +372,8 @@ static bool would_deadlock(const struct locked_files *all,
 static void ask(struct locked_files *all, struct locked_file *file,
                 struct lock_request *request)
 {
-    const struct held_lock *held = lock_table_find(&file->table, &request->lock);
+    const struct held_lock *held =
+        lock_table_find(&file->table, &request->lock);
     bool is_test = request->verb == LOCK_TEST;
 
     request->waits_for_owner = held != NULL && request->is_blocking &&
@@ -413,8 +416,8 @@ static void serve_without_home(struct locked_file *file)
 {
     struct lock_request *request = file->current, *next;
 
-    if (request != NULL &&
-        (file->how == CAPSTAN_LOCKS_KEEP || fuse_req_interrupted(request->req))) {
+    if (request != NULL && (file->how == CAPSTAN_LOCKS_KEEP ||
+                            fuse_req_interrupted(request->req))) {
         file->current = NULL;
         finish(request, file->how == CAPSTAN_LOCKS_KEEP ? 0 : -EINTR);
     }
@@ -520,7 +523,8 @@ void locked_add(struct locked_files *all, struct lock_request *request)
     struct locked_file *file;
 
     HASH_FIND(hh, all->files, &request->ino, sizeof(request->ino), file);
-    if (file == NULL && (request->verb == LOCK_SET || request->verb == LOCK_TEST)) {
+    if (file == NULL &&
+        (request->verb == LOCK_SET || request->verb == LOCK_TEST)) {
         file = mem_calloc(1, sizeof(*file));
         if (file != NULL) {
             file->ino = request->ino;

@@ -50,9 +50,9 @@ struct pages_node {
     uint64_t spoils;
     unsigned opens, cached_opens, writers, direct_writers;
     unsigned updaters; /* openings for both reading and writing */
-    bool has_pages;   /* perhaps; if not, `version` says nothing */
-    bool is_kept;     /* beyond the last close */
-    uint64_t used_ns; /* when servers last heard of a read; 0: never */
+    bool has_pages;    /* perhaps; if not, `version` says nothing */
+    bool is_kept;      /* beyond the last close */
+    uint64_t used_ns;  /* when servers last heard of a read; 0: never */
     enum pages_lack lack;
     uint64_t lack_ns; /* until then */
     struct seen_stat *seen;
@@ -229,7 +229,8 @@ static int ask_version(fuse_req_t req, struct opening *opening)
         !(opening->had_pages || (is_close_to_open && ours->is_cached)))
         return 0;
     crew_busy();
-    return capstan_file_version(opening->handle, &ours->version, &opening->stat);
+    return capstan_file_version(opening->handle, &ours->version,
+                                &opening->stat);
 }
 
 /*
@@ -249,7 +250,8 @@ static void keep_stat(struct pages_node *node, const struct opening *opening)
 }
 
 /* Decide whether the cached pages stay, with the lock held. True if they do. */
-static bool may_keep_pages(struct pages_node *node, const struct opening *opening)
+static bool may_keep_pages(struct pages_node *node,
+                           const struct opening *opening)
 {
     struct pages_open *ours = &opening->file->pages;
     bool is_known = ours->version != CAPSTAN_VERSION_UNKNOWN;
@@ -286,7 +288,8 @@ int pages_open(fuse_req_t req, struct open_file *file,
     struct pages_node *node;
     int rc;
 
-    file->pages.is_sealed = capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
+    file->pages.is_sealed =
+        capstan_file_state(opening.handle) >= CAPSTAN_SEALED;
     pthread_mutex_lock(&fs->pages->lock);
     node = need(fs->pages, file->ino);
     if (node != NULL)
@@ -394,8 +397,8 @@ bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
     pthread_mutex_lock(&fs->pages->lock);
     node = find(fs->pages, ino);
     if (node != NULL && node->seen != NULL) {
-        is_good = now() < node->seen->until_ns &&
-                  node->seen->changes == fs->changes;
+        is_good =
+            now() < node->seen->until_ns && node->seen->changes == fs->changes;
         *stat_out = node->seen->stat;
         forget_stat(node);
     }
@@ -428,7 +431,8 @@ static void run_drop(const struct page_drop *job)
 {
     struct pages *pages = job->fs->pages;
 
-    fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->ino, (off_t)job->offset, 0);
+    fuse_lowlevel_notify_inval_inode(job->fs->fuse, job->ino,
+                                     (off_t)job->offset, 0);
     job->then(job->ctx);
     pthread_mutex_lock(&pages->lock);
     pages->drops--;
@@ -521,7 +525,8 @@ enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino)
 
     pthread_mutex_lock(&fs->pages->lock);
     node = find(fs->pages, ino);
-    lack = node != NULL && now() < node->lack_ns ? node->lack : PAGES_LACKS_NOTHING;
+    lack = node != NULL && now() < node->lack_ns ? node->lack
+                                                 : PAGES_LACKS_NOTHING;
     pthread_mutex_unlock(&fs->pages->lock);
     return lack;
 }

@@ -31,7 +31,7 @@ struct pages_open {
     atomic_bool is_due; /* the node has not got this version yet */
     bool is_sealed;
     bool is_cached; /* read(2) and write(2) go through the page cache */
-    bool is_use; /* movers are to be told of this opening */
+    bool is_use;    /* movers are to be told of this opening */
 };
 
 /** Create the table of cached files. @return NULL without memory. */

@@ -28,9 +28,9 @@
 
 #define BUFFER_SIZE CREW_IO_MAX
 #define BUFFERS_MAX 128u
-#define SPARES_MAX 8u     /* buffers that are kept for the next writes */
-#define SENDERS_MAX 6u    /* threads that send after they have answered */
-#define PER_WRITE 2u      /* buffers that one write can touch */
+#define SPARES_MAX 8u  /* buffers that are kept for the next writes */
+#define SENDERS_MAX 6u /* threads that send after they have answered */
+#define PER_WRITE 2u   /* buffers that one write can touch */
 #define DELAY_NS (NS_PER_SEC / 10)
 #define RETRY_NS (5 * NS_PER_SEC) /* for the timer's session */
 #define SLOTS 1024u
@@ -48,8 +48,8 @@ struct buffer {
 struct behind_file {
     uint64_t ino; /* key */
     UT_hash_handle hh;
-    unsigned users;  /* by the table's lock: openings and drains */
-    uint64_t due_ns; /* likewise: when the timer looks at it; 0: never */
+    unsigned users;       /* by the table's lock: openings and drains */
+    uint64_t due_ns;      /* likewise: when the timer looks at it; 0: never */
     pthread_mutex_t lock; /* guards the rest; taken before the table's */
     pthread_cond_t sent;
     struct buffer *filling;
@@ -224,10 +224,10 @@ static int write_out(struct capstan_session *session,
     int rc;
 
     capstan_session_set_cred(session, &buffer->cred);
-    rc = is_crew ? opens_file(writer, &file)
-                 : capstan_opened_open(session, writer->opened,
-                                       writer->flags | CAPSTAN_OPEN_NOSYNC,
-                                       &file);
+    rc = is_crew
+             ? opens_file(writer, &file)
+             : capstan_opened_open(session, writer->opened,
+                                   writer->flags | CAPSTAN_OPEN_NOSYNC, &file);
     if (rc == 0 && !is_crew)
         capstan_file_share(file, &writer->unsynced);
     if (rc == 0)
@@ -521,7 +521,8 @@ static struct behind_file *first_due(struct behind *behind)
     struct behind_file *file, *first = NULL;
 
     for (file = behind->files; file != NULL; file = file->hh.next)
-        if (file->due_ns != 0 && (first == NULL || file->due_ns < first->due_ns))
+        if (file->due_ns != 0 &&
+            (first == NULL || file->due_ns < first->due_ns))
             first = file;
     return first;
 }
@@ -589,7 +590,8 @@ static void *run_timer(void *ctx)
     struct behind_file *file;
 
     while ((file = await_due(behind)) != NULL) {
-        if (slot_of(behind, file->ino)->buffers > 0 && need_session(behind, file))
+        if (slot_of(behind, file->ino)->buffers > 0 &&
+            need_session(behind, file))
             send_filling(behind, behind->session, file);
         file_put(behind, file);
     }

@@ -16,10 +16,15 @@
 
 /* Calls with a count and a form NAME_c, with the count's position from 0. */
 #define COUNT_CALLS_OF(X, v)                                                   \
-    X(v##_at, 3) X(v##_at_all, 3) X(v##_at_all_begin, 3) X(i##v##_at, 3)       \
-    X(i##v##_at_all, 3) X(v, 2) X(v##_all, 2) X(v##_all_begin, 2) X(i##v, 2)   \
-    X(i##v##_all, 2) X(v##_shared, 2) X(i##v##_shared, 2) X(v##_ordered, 2)    \
-    X(v##_ordered_begin, 2)
+    X(v##_at, 3)                                                               \
+    X(v##_at_all, 3)                                                           \
+    X(v##_at_all_begin, 3)                                                     \
+    X(i##v##_at, 3)                                                            \
+    X(i##v##_at_all, 3)                                                        \
+    X(v, 2)                                                                    \
+    X(v##_all, 2) X(v##_all_begin, 2) X(i##v, 2) X(i##v##_all, 2)              \
+        X(v##_shared, 2) X(i##v##_shared, 2) X(v##_ordered, 2)                 \
+            X(v##_ordered_begin, 2)
 #define COUNT_CALLS(X) COUNT_CALLS_OF(X, read) COUNT_CALLS_OF(X, write)
 
 /* The other calls and their handlers: for both shells, then for the library. */
@@ -28,18 +33,25 @@
     X(v##_all_end, file_##v##_all_end)                                         \
     X(v##_ordered_end, file_##v##_ordered_end)
 #define CORE_CALLS(X)                                                          \
-    END_CALLS_OF(X, read) END_CALLS_OF(X, write)                               \
-    X(set_size, face_set_size) X(preallocate, face_preallocate)                \
-    X(get_size, face_get_size) X(get_amode, face_get_amode)                    \
+    END_CALLS_OF(X, read)                                                      \
+    END_CALLS_OF(X, write)                                                     \
+    X(set_size, face_set_size)                                                 \
+    X(preallocate, face_preallocate)                                           \
+    X(get_size, face_get_size)                                                 \
+    X(get_amode, face_get_amode)                                               \
     X(set_view, set_view) X(get_view, face_get_view) X(sync, face_sync)        \
-    X(seek, face_seek) X(get_position, face_get_position)                      \
-    X(get_byte_offset, face_get_byte_offset) X(seek_shared, face_seek_shared)  \
-    X(get_position_shared, face_get_position_shared)                           \
-    X(get_type_extent, face_get_type_extent)                                   \
-    X(set_atomicity, face_set_atomicity) X(get_atomicity, face_get_atomicity)
+        X(seek, face_seek) X(get_position, face_get_position)                  \
+            X(get_byte_offset, face_get_byte_offset)                           \
+                X(seek_shared, face_seek_shared)                               \
+                    X(get_position_shared, face_get_position_shared)           \
+                        X(get_type_extent, face_get_type_extent)               \
+                            X(set_atomicity, face_set_atomicity)               \
+                                X(get_atomicity, face_get_atomicity)
 #define FILE_CALLS(X)                                                          \
     CORE_CALLS(X)                                                              \
-    X(set_info, set_info) X(get_info, get_info) X(get_group, get_group)        \
+    X(set_info, set_info)                                                      \
+    X(get_info, get_info)                                                      \
+    X(get_group, get_group)                                                    \
     X(set_errhandler, handle_set_errhandler)                                   \
     X(get_errhandler, handle_get_errhandler)                                   \
     X(call_errhandler, handle_call_errhandler)
@@ -52,14 +64,19 @@
  * NULL.
  */
 #define OTHER_CALLS(X)                                                         \
-    X(File_open, 1) X(File_delete, 1) X(File_create_errhandler, 1)             \
-    X(Register_datarep, 1) X(Register_datarep_c, 1) X(File_close, 0)           \
-    X(File_c2f, 0) X(File_f2c, 0) X(Error_string, 0) X(Finalize, 0)            \
-    X(Wait, 0) X(Waitall, 0) X(Waitany, 0) X(Waitsome, 0) X(Test, 0)           \
-    X(Testall, 0) X(Testany, 0) X(Testsome, 0) X(Request_get_status, 0)        \
-    X(Iprobe, 0) X(File_toint, 0) X(File_fromint, 0)                           \
-    X(Request_get_status_all, 0) X(Request_get_status_any, 0)                  \
-    X(Request_get_status_some, 0) X(Session_init, 1) X(Session_finalize, 1)
+    X(File_open, 1)                                                            \
+    X(File_delete, 1)                                                          \
+    X(File_create_errhandler, 1)                                               \
+    X(Register_datarep, 1)                                                     \
+    X(Register_datarep_c, 1)                                                   \
+    X(File_close, 0)                                                           \
+    X(File_c2f, 0) X(File_f2c, 0) X(Error_string, 0) X(Finalize, 0) X(Wait, 0) \
+        X(Waitall, 0) X(Waitany, 0) X(Waitsome, 0) X(Test, 0) X(Testall, 0)    \
+            X(Testany, 0) X(Testsome, 0) X(Request_get_status, 0) X(Iprobe, 0) \
+                X(File_toint, 0) X(File_fromint, 0)                            \
+                    X(Request_get_status_all, 0) X(Request_get_status_any, 0)  \
+                        X(Request_get_status_some, 0) X(Session_init, 1)       \
+                            X(Session_finalize, 1)
 
 /* The same by their whole names, for functions of MPICH alone. Its bindings for C++
  * and Fortran make error handlers with these. */
@@ -71,13 +88,13 @@ enum call {
     COUNT_CALLS(X)
 #undef X
 #define X(name, function) CALL_File_##name,
-    FILE_CALLS(X)
+        FILE_CALLS(X)
 #undef X
-    CALL_File_get_type_extent_c,
+            CALL_File_get_type_extent_c,
 #define X(name, loads) CALL_##name,
     OTHER_CALLS(X) MPICH_CALLS(X)
 #undef X
-    NCALLS
+        NCALLS
 };
 
 typedef void call_fn(void); /* each has a type of its own */

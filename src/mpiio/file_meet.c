@@ -34,9 +34,9 @@
 
 enum { ALL_REMEMBER = -2, ALL_HERE = -1 }; /* and else another engine's */
 
-#define HEAR_MS 5000u /* a rank that says nothing for so long is not ours */
+#define HEAR_MS 5000u   /* a rank that says nothing for so long is not ours */
 #define PRINT_US 300000 /* for the launcher to pass that line on */
-#define TAG 32767    /* every MPI has it; the job ends anyway */
+#define TAG 32767       /* every MPI has it; the job ends anyway */
 
 /* An MPI_Iallreduce under way. */
 struct meeting {
@@ -96,25 +96,27 @@ static bool is_heard(MPI_Request *request, uint64_t for_ms)
 static void name_other(MPI_Comm comm, int rank, const char *path,
                        enum face_way way)
 {
-    const char *mount = way == FACE_BY_MOUNT ? "the cluster is not mounted, or "
-                                             : "";
+    const char *mount =
+        way == FACE_BY_MOUNT ? "the cluster is not mounted, or " : "";
     const char *comma = way == FACE_BY_MOUNT ? "," : "";
 
     if (face_process.shell->host != NULL)
         log_error("%s: open: %sOpen MPI does not find Capstan%s on host %s "
-                  "(rank %d)", path, mount, comma,
-                  face_process.shell->host(comm, rank), rank);
+                  "(rank %d)",
+                  path, mount, comma, face_process.shell->host(comm, rank),
+                  rank);
     else
         log_error("%s: open: %sMPI does not find Capstan%s on the host of rank "
-                  "%d: all ranks need libcapstan_mpi", path, mount, comma, rank);
+                  "%d: all ranks need libcapstan_mpi",
+                  path, mount, comma, rank);
 }
 
 /*
  * Abort the job, and name a rank that does not use Capstan. All ranks that do
  * use it call this.
  */
-static void __attribute__((noreturn))
-give_up(MPI_Comm comm, const char *path, enum face_way way)
+static void __attribute__((noreturn)) give_up(MPI_Comm comm, const char *path,
+                                              enum face_way way)
 {
     uint64_t wait_ms = env_number(ENV_TIMEOUT_MS, 2 * HEAR_MS) / 2;
     int size, rank, before;
@@ -179,8 +181,8 @@ void face_meet(MPI_Comm comm, const char *path, enum face_way way)
     if (way != FACE_BY_MOUNT && remember(comm, key, known | way))
         ours = ALL_REMEMBER;
     is_watched = open_mpi_is_loaded() &&
-                 PMPI_Iallreduce(&ours, &meeting.most, 1, MPI_INT, MPI_MAX, comm,
-                                 &meeting.request) == MPI_SUCCESS;
+                 PMPI_Iallreduce(&ours, &meeting.most, 1, MPI_INT, MPI_MAX,
+                                 comm, &meeting.request) == MPI_SUCCESS;
     if (is_watched) {
         watch(&meeting, true);
         face_process.shell->wake();

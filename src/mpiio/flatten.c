@@ -111,7 +111,8 @@ static struct dimension darray_dimension(const MPI_Aint *n, MPI_Aint d)
     for (MPI_Aint k = ndims - 1; k > d; k--)
         rank /= grid[k];
     if (block == MPI_DISTRIBUTE_DFLT_DARG || how == MPI_DISTRIBUTE_NONE)
-        block = how == MPI_DISTRIBUTE_CYCLIC ? 1 : (size + grid[d] - 1) / grid[d];
+        block =
+            how == MPI_DISTRIBUTE_CYCLIC ? 1 : (size + grid[d] - 1) / grid[d];
     return (struct dimension){size, rank % grid[d] * block, block,
                               grid[d] * block};
 }
@@ -186,8 +187,9 @@ static int push_part(struct flat *flat, const struct datatype_parts *parts,
     case MPI_COMBINER_HINDEXED_BLOCK:
         return push_indexed(flat, inner, parts->combiner, n);
     case MPI_COMBINER_STRUCT:
-        return push(flat, inner,
-                    (struct repeat){n[1 + parts->ntypes + i], extent, n[1 + i]});
+        return push(
+            flat, inner,
+            (struct repeat){n[1 + parts->ntypes + i], extent, n[1 + i]});
     case MPI_COMBINER_SUBARRAY:
     case MPI_COMBINER_DARRAY:
         return push_array(flat, inner, parts->combiner == MPI_COMBINER_DARRAY,
@@ -242,9 +244,10 @@ static int make_flat(MPI_Datatype type, struct flat **flat_out)
 
     if (rc != 0)
         return rc;
-    rc = face_process.shell->push_type != NULL ? face_process.shell->push_type(flat, type)
-         : datatype_is_predefined(type)        ? push_predefined(flat, type)
-                                               : push_derived(flat, type);
+    rc = face_process.shell->push_type != NULL
+             ? face_process.shell->push_type(flat, type)
+         : datatype_is_predefined(type) ? push_predefined(flat, type)
+                                        : push_derived(flat, type);
     PMPI_Type_get_extent_x(type, &lb, &extent);
     flat_end(flat, lb, extent);
     if (rc == 0 && flat->size != datatype_size(type))

@@ -23,8 +23,8 @@
 
 #define SLOT_BODY(call, verb, where, offset, LAST)                             \
     {                                                                          \
-        struct face_rw rw = {verb, where, offset, (void *)buf,                 \
-                             (MPI_Count)count, type};                          \
+        struct face_rw rw = {                                                  \
+            verb, where, offset, (void *)buf, (MPI_Count)count, type};         \
                                                                                \
         return call(fh, &rw LAST(SLOT_ARGUMENT));                              \
     }

@@ -19,15 +19,16 @@
     X(1, release) /* answers RELEASE */                                        \
     X(2, level_1) /* knows the formats of that level: wide directories */      \
     X(3, mounts)  /* answers FILE_LOCKS and KEEP_OPEN */                       \
-    X(4, columns) /* minds a file's used columns; answers USE_COLUMNS and      \
-                     READDIR_NAMES */                                          \
-    X(8, goodbye) /* knows GOODBYE, in both directions */                      \
-    X(9, versions) /* answers OBJ_VERSION */                                   \
+    X(4,                                                                       \
+      columns) /* minds a file's used columns; answers USE_COLUMNS and      \
+                     READDIR_NAMES */  \
+    X(8, goodbye)       /* knows GOODBYE, in both directions */                \
+    X(9, versions)      /* answers OBJ_VERSION */                              \
     X(10, entry_leases) /* knows LOOKUP_LEASED and ENTRY_LOCK_FOR */           \
-    X(15, bundles) /* takes several messages as one: rpc/bundle.c */           \
-    X(18, unchecked) /* answers GATHER_UNCHECKED */                            \
-    X(21, verify) /* answers VERIFY and LIST_COLUMNS */                        \
-    X(26, level_2) /* knows the formats of that level */
+    X(15, bundles)      /* takes several messages as one: rpc/bundle.c */      \
+    X(18, unchecked)    /* answers GATHER_UNCHECKED */                         \
+    X(21, verify)       /* answers VERIFY and LIST_COLUMNS */                  \
+    X(26, level_2)      /* knows the formats of that level */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

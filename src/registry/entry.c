@@ -12,8 +12,9 @@
 #define ENTRY_KEY "entry"
 
 /* Run one operation on a key of a cluster, and wait for it. */
-static int ask(const struct registry_driver *driver, struct registry_config config,
-               uint64_t cluster, struct registry_op *op, char **value_out)
+static int ask(const struct registry_driver *driver,
+               struct registry_config config, uint64_t cluster,
+               struct registry_op *op, char **value_out)
 {
     struct registry *registry;
     int rc;
@@ -87,7 +88,8 @@ int entry_find(const struct registry_driver *driver,
     char *list = NULL;
     int rc = cluster == 0 ? get(driver, config, 0, LIST_KEY, &list, why) : 0;
 
-    if (list != NULL && sscanf(list, "%" SCNx64 " %" SCNx64, &cluster, &second) != 1) {
+    if (list != NULL &&
+        sscanf(list, "%" SCNx64 " %" SCNx64, &cluster, &second) != 1) {
         snprintf(why, REGISTRY_TEXT_MAX,
                  "it has the clusters%.180s; --cluster-id says which", list);
         rc = -ENOENT;
@@ -96,6 +98,7 @@ int entry_find(const struct registry_driver *driver,
     if (rc != 0)
         return rc;
     rc = get(driver, config, cluster, REGISTRY_MAP, text_out, why);
-    return rc == -ENOENT ? get(driver, config, cluster, ENTRY_KEY, text_out, why)
-                         : rc;
+    return rc == -ENOENT
+               ? get(driver, config, cluster, ENTRY_KEY, text_out, why)
+               : rc;
 }

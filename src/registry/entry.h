@@ -27,6 +27,7 @@ void entry_offer(const struct registry_driver *driver,
  * @return 0, -ENOENT (no such cluster, or several), or as an operation.
  */
 int entry_find(const struct registry_driver *driver,
-               const struct registry_config *config, char **text_out, char *why);
+               const struct registry_config *config, char **text_out,
+               char *why);
 
 #endif

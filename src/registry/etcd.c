@@ -195,14 +195,15 @@ static int await_login(struct attempt *attempt, const struct login *login)
     struct timespec due;
 
     clock_gettime(CLOCK_MONOTONIC, &due);
-    ns = (uint64_t)due.tv_nsec + (attempt->due_ns > now_ns ? attempt->due_ns - now_ns : 0);
+    ns = (uint64_t)due.tv_nsec +
+         (attempt->due_ns > now_ns ? attempt->due_ns - now_ns : 0);
     due.tv_sec += (time_t)(ns / NS_PER_SEC);
     due.tv_nsec = (long)(ns % NS_PER_SEC);
     while (login->nended == nended || login->token[0] == '\0') {
         if (!login->is_running)
             return 1;
-        if (pthread_cond_clockwait(&login_has_ended, &logins_mutex, CLOCK_MONOTONIC,
-                                   &due) != 0)
+        if (pthread_cond_clockwait(&login_has_ended, &logins_mutex,
+                                   CLOCK_MONOTONIC, &due) != 0)
             return fail(attempt, -ETIMEDOUT, "a login has no answer in time");
     }
     memcpy(self->token, login->token, sizeof(self->token));
@@ -229,7 +230,8 @@ static int run_login(struct attempt attempt, struct login *login)
     if (rc != -ETIMEDOUT)
         login->limit_ns = 0;
     else if (login->limit_ns < LOGIN_MAX_NS)
-        login->limit_ns = login->limit_ns > 0 ? 2 * login->limit_ns : REGISTRY_TIMEOUT_NS;
+        login->limit_ns =
+            login->limit_ns > 0 ? 2 * login->limit_ns : REGISTRY_TIMEOUT_NS;
     memcpy(login->token, attempt.self->token, sizeof(login->token));
     login->is_running = false;
     login->nended++;
@@ -305,8 +307,9 @@ static int ask_member(struct attempt *attempt)
     int rc = 0;
 
     if (self->config.password != NULL && !is_known)
-        rc = has_time ? log_in(attempt)
-                      : fail(attempt, -EHOSTUNREACH, "no time was left to ask it");
+        rc = has_time
+                 ? log_in(attempt)
+                 : fail(attempt, -EHOSTUNREACH, "no time was left to ask it");
     if (rc == 0)
         rc = ask_op(attempt, &answer);
     if (rc == -EACCES && is_known) { /* etcd may have forgotten the token */

@@ -67,7 +67,8 @@ static size_t take_bytes(char *bytes, size_t size, size_t n, void *ctx)
 
 static bool add_header(struct transfer *transfer, const char *line)
 {
-    struct curl_slist *list = libcurl_get()->slist_append(transfer->headers, line);
+    struct curl_slist *list =
+        libcurl_get()->slist_append(transfer->headers, line);
 
     if (list != NULL)
         transfer->headers = list;
@@ -157,7 +158,7 @@ static int transfer_init(struct transfer *transfer,
     curl->easy_setopt(easy, CURLOPT_HTTPHEADER, transfer->headers);
     curl->easy_setopt(easy, CURLOPT_POSTFIELDS, request->body);
     curl->easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS,
-                     (long)request->connect_ms);
+                      (long)request->connect_ms);
     curl->easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)request->limit_ms);
     curl->easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_bytes);
     curl->easy_setopt(easy, CURLOPT_WRITEDATA, reply);

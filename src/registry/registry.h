@@ -53,10 +53,10 @@ struct registry_op {
     const char *key;   /* within the cluster: "targets/7" */
     const void *value; /* PUT */
     size_t len;
-    uint64_t version; /* PUT: version that the key must have; 0: no key */
+    uint64_t version;     /* PUT: version that the key must have; 0: no key */
     const char *expected; /* PUT: value that the key must have, or NULL;
                              an emptied registry reuses versions */
-    const char *guard; /* PUT: another key, which must have guard_version; or
+    const char *guard;    /* PUT: another key, which must have guard_version; or
                           NULL */
     uint64_t guard_version;
     void (*done)(struct registry_op *op);
@@ -84,7 +84,8 @@ struct registry_config {
                                   the registry is closed, as all here */
     unsigned places_count;
     const char *user, *password; /* NULL: no authentication */
-    bool shares_logins; /* with the process's other registries that say so: they have
+    bool
+        shares_logins; /* with the process's other registries that say so: they have
                            one password. Not for a process that forks */
     const struct clock *clock;
     void (*wake)(void *ctx); /* registry_poll() has work; or NULL */

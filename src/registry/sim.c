@@ -220,9 +220,10 @@ uint64_t registry_world_put(struct registry_world *world, const char *key,
 static void take_effect(struct registry_world *world, struct letter *letter)
 {
     struct entry *entry = find(world, letter->key);
-    bool is_so = letter->version == registry_world_version(world, letter->key) &&
-                 (letter->guard[0] == '\0' ||
-                  letter->guard_version == registry_world_version(world, letter->guard));
+    bool is_so =
+        letter->version == registry_world_version(world, letter->key) &&
+        (letter->guard[0] == '\0' ||
+         letter->guard_version == registry_world_version(world, letter->guard));
 
     if (letter->expected != NULL)
         is_so &= entry != NULL && strcmp(entry->value, letter->expected) == 0;

@@ -36,8 +36,8 @@ enum more_kind {
     MORE_TRUST = 3,      /* answer: u8, 1 if the caller may act for others */
     MORE_TERM = 4, /* u64: the latest that the caller knows; an answer: ours */
     MORE_MAP = 5,  /* an answer: u64, the version of the cluster map */
-    MORE_FEATURES = 6, /* u64: proto/features.h, both ways */
-    MORE_PROGRAM = 7,  /* u32 release, u8 is it a server, its host's name */
+    MORE_FEATURES = 6,  /* u64: proto/features.h, both ways */
+    MORE_PROGRAM = 7,   /* u32 release, u8 is it a server, its host's name */
     MORE_FORGOTTEN = 8, /* an answer: u64, ns since replies were forgotten */
     MORE_HOLDER = 9, /* u64: under which the caller holds leases on entries */
     MORE_MAP_INCARNATION = 24, /* u64: of the first map (incarnations.h) */
@@ -409,8 +409,9 @@ static void check_credential(struct rpc *rpc, const struct proto_header *to,
         refuse(rpc, to, session, rc, "many callers wait to be recognised");
 }
 
-static void begin_verification(struct rpc *rpc, const struct proto_header *to,
-                  struct rpc_session *session, const struct proto_bytes *more)
+static void authenticate(struct rpc *rpc, const struct proto_header *to,
+                         struct rpc_session *session,
+                         const struct proto_bytes *more)
 {
     enum auth_kind kind = rpc->config.cluster->auth.kind;
     struct auth_bond bond = session_bond(rpc, session);
@@ -457,11 +458,12 @@ static void send_elsewhere(struct rpc *rpc, const struct proto_header *to,
     const struct cluster_target *first =
         cluster_target(rpc->config.cluster, rpc->config.target);
 
-    refuse(rpc, to, session, -ERR_ELSEWHERE,
-           first->next != NULL
-               ? "another copy serves the target"
-               : "its only copy waits for etcd, or lacks data: the server's log "
-                 "has the remedy");
+    refuse(
+        rpc, to, session, -ERR_ELSEWHERE,
+        first->next != NULL
+            ? "another copy serves the target"
+            : "its only copy waits for etcd, or lacks data: the server's log "
+              "has the remedy");
 }
 
 /*
@@ -509,7 +511,7 @@ void join_serve(struct rpc *rpc, const struct proto_header *to,
         else if (is_elsewhere(rpc, session, &req.join.more))
             send_elsewhere(rpc, to, session);
         else
-            begin_verification(rpc, to, session, &req.join.more);
+            authenticate(rpc, to, session, &req.join.more);
         return;
     }
     members_differ("the server", ours, "the caller", &theirs, text);

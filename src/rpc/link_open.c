@@ -148,7 +148,7 @@ void link_sent(struct rpc_link *link, uint64_t connection)
 void link_unreached(struct rpc_link *link, int rc)
 {
     if (rc == -ERR_LINK || rc == -ENOMEM)
-        return; /* it says little */
+        return;        /* it says little */
     if (rc == -EMFILE) /* the program has taken more than its half */
         for (unsigned n = link->rpc->nconnected / 2; n > 0; n--)
             links_close_oldest(link->rpc);
@@ -318,7 +318,8 @@ static void dial(struct rpc_link *link)
         log_debug("target %u: no HELLO now: %s", target->id, err_text(rc));
     if (rc == 0)
         return;
-    link->hello_first = link->hello_number + 1; /* no peer is left to go on with */
+    link->hello_first =
+        link->hello_number + 1; /* no peer is left to go on with */
     link_unreached(link, rc);
 }
 
@@ -412,7 +413,8 @@ static bool is_turned_away(struct rpc_link *link,
  * cluster since our map was made. The refusal stands if no other map comes.
  */
 static bool may_have_moved(const struct rpc_link *link,
-                           const struct proto_header *header, const uint8_t *said)
+                           const struct proto_header *header,
+                           const uint8_t *said)
 {
     const struct rpc_config *config = &link->rpc->config;
     char ours[48];

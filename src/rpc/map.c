@@ -44,7 +44,8 @@ static char *copy_without_https(const struct cluster *cluster)
 {
     char *text = NULL;
 
-    for (unsigned i = 0; cluster->text != NULL && i < cluster->etcd_count; i++) {
+    for (unsigned i = 0; cluster->text != NULL && i < cluster->etcd_count;
+         i++) {
         const char *member = cluster->etcd[i];
         char *at;
 
@@ -80,8 +81,8 @@ void map_serve(struct rpc *rpc, struct rpc_request *request)
 
     if (page > PROTO_MAP_PAGE_MAX)
         page = PROTO_MAP_PAGE_MAX;
-    rep.map.text = (struct proto_bytes){(const uint8_t *)text + offset,
-                                        (uint32_t)page};
+    rep.map.text =
+        (struct proto_bytes){(const uint8_t *)text + offset, (uint32_t)page};
     rpc_reply(request, 0, &rep, NULL);
     free(older);
 }

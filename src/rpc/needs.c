@@ -89,7 +89,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_ping:
     case PROTO_OP_stats:
     case PROTO_OP_record_get: /* op_records.c hides other users' records */
-    case PROTO_OP_gather: /* op_gather.c admits each file as a READ of it */
+    case PROTO_OP_gather:     /* op_gather.c admits each file as a READ of it */
     case PROTO_OP_gather_unchecked:
     case PROTO_OP_tier_summary:
     case PROTO_OP_keep_open: /* it gives nothing away, and only delays freeing */

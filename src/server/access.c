@@ -349,9 +349,8 @@ bool access_may_search(const struct access *access,
 {
     struct pass pass;
 
-    return request->caller == NULL ||
-           (find_pass(access, request, dir, &pass) &&
-            (pass.rights & PASS_EXEC));
+    return request->caller == NULL || (find_pass(access, request, dir, &pass) &&
+                                       (pass.rights & PASS_EXEC));
 }
 
 /*

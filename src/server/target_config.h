@@ -34,22 +34,22 @@ struct srv_target_config {
     struct registry_config registry_config; /* clock, wake: ours to set */
     /* Of the cluster map in the registry, by which the copy goes. */
     const atomic_ullong *map_version;
-    const atomic_uint *etcd_state; /* or NULL */
-    const atomic_uint *etcd_outages; /* as in struct host; or NULL */
+    const atomic_uint *etcd_state;      /* or NULL */
+    const atomic_uint *etcd_outages;    /* as in struct host; or NULL */
     const atomic_bool *is_file_ignored; /* the same */
-    atomic_uint *upkeep; /* that sum, or NULL: process/keeper.h */
-    const struct clock *clock;     /* borrowed */
+    atomic_uint *upkeep;       /* that sum, or NULL: process/keeper.h */
+    const struct clock *clock; /* borrowed */
     const struct net_driver *net;
     const struct obj_driver *objects;
     const struct kv_driver *names;
-    void *fabric;    /* net_sim: the fabric */
-    void *disk;      /* obj_mem: the disk */
-    void *kv_disk;   /* kv_mem: the disk */
-    bool is_simulated; /* no directory, no identity file, names run inline */
+    void *fabric;       /* net_sim: the fabric */
+    void *disk;         /* obj_mem: the disk */
+    void *kv_disk;      /* kv_mem: the disk */
+    bool is_simulated;  /* no directory, no identity file, names run inline */
     bool has_witnesses; /* server/witness.h; a simulation may do without */
-    uint64_t restored; /* when, by its mark (map/run_mark.h); 0: it has none */
-    uint64_t boot;   /* differs at each start, not 0 */
-    uint64_t machine; /* differs at each start of the machine; 0: unknown */
+    uint64_t restored;  /* when, by its mark (map/run_mark.h); 0: it has none */
+    uint64_t boot;      /* differs at each start, not 0 */
+    uint64_t machine;   /* differs at each start of the machine; 0: unknown */
     uint64_t client; /* who we are when we call other targets: random, not 0 */
     const struct auth_secret *secret; /* borrowed; NULL with `auth: none` */
     const struct auth_driver *auth;   /* credentials; NULL: auth_munge */

@@ -24,8 +24,9 @@ struct srv_target;
 
 /* A zeroed one is ready; its calls end with the target's rpc. */
 struct unreached {
-    uint16_t target;  /* whose copies are asked now; 0: all are reached */
-    uint16_t reached; /* of a secondary: the one that has answered its last ping */
+    uint16_t target; /* whose copies are asked now; 0: all are reached */
+    uint16_t
+        reached; /* of a secondary: the one that has answered its last ping */
     uint64_t next_ns;
     unsigned ncalls; /* under way */
     struct rpc_call calls[UNREACHED_PINGS + COPIES_MAX];

@@ -185,7 +185,8 @@ void witness_follow(struct witness *witness, const struct cluster *next)
             continue;
         if (other->is_calling)
             rpc_call_cancel(witness->target->rpc, &other->call);
-        *other = (struct other){.witness = witness, .id = i < count ? ids[i] : 0};
+        *other =
+            (struct other){.witness = witness, .id = i < count ? ids[i] : 0};
     }
     witness->count = count;
 }
@@ -235,7 +236,8 @@ static void say_objection(const struct witness *witness,
     const struct srv_target *target = witness->target;
     uint16_t id = target->config.target;
     const char *directory =
-        cluster_copy(target->config.cluster, id, target->config.copy)->directory;
+        cluster_copy(target->config.cluster, id, target->config.copy)
+            ->directory;
 
     if (witness->is_earlier)
         snprintf(text, PROTO_TEXT_MAX,
@@ -244,13 +246,14 @@ static void say_objection(const struct witness *witness,
                  "capstan target promote --force %u",
                  directory, witness->objector, id);
     else
-        snprintf(text, PROTO_TEXT_MAX,
-                 "%.70s %s, as target %u knows: mount the right disk and restart "
-                 "the server; if it is lost: capstan target promote --force %u",
-                 directory,
-                 witness->own.is_new ? "is empty, but the target has held data"
-                                     : "has data that were given up",
-                 witness->objector, id);
+        snprintf(
+            text, PROTO_TEXT_MAX,
+            "%.70s %s, as target %u knows: mount the right disk and restart "
+            "the server; if it is lost: capstan target promote --force %u",
+            directory,
+            witness->own.is_new ? "is empty, but the target has held data"
+                                : "has data that were given up",
+            witness->objector, id);
 }
 
 static const struct other *first_before(const struct witness *witness,
@@ -269,12 +272,13 @@ static void say_wait(const struct witness *witness, char text[PROTO_TEXT_MAX])
     if (silent == NULL || !witness->own.is_new)
         snprintf(text, PROTO_TEXT_MAX, "it is starting");
     else
-        snprintf(text, PROTO_TEXT_MAX,
-                 "its directory is empty, and target %u must tell whether it has "
-                 "held data: start server %.100s",
-                 silent->id,
-                 cluster_target(witness->target->config.cluster, silent->id)
-                     ->server->name);
+        snprintf(
+            text, PROTO_TEXT_MAX,
+            "its directory is empty, and target %u must tell whether it has "
+            "held data: start server %.100s",
+            silent->id,
+            cluster_target(witness->target->config.cluster, silent->id)
+                ->server->name);
 }
 
 /* Return the target whose lineage a request brings, or 0. */
@@ -284,7 +288,8 @@ static uint16_t told_by(const struct rpc_request *request)
     uint64_t number = 0;
 
     if (request->opcode == PROTO_OP_record_put && put->len > 0)
-        wire_get_u64(&(struct wire_in){put->data, put->data + put->len}, &number);
+        wire_get_u64(&(struct wire_in){put->data, put->data + put->len},
+                     &number);
     return number >> 32 == PROTO_TABLE_WITNESS ? (uint16_t)number : 0;
 }
 
@@ -306,7 +311,8 @@ static bool is_harmless(const struct rpc_request *request)
 {
     if (request->opcode == PROTO_OP_record_get)
         return request->body.record_get.first >> 32 == PROTO_TABLE_WITNESS;
-    return request->opcode == PROTO_OP_origin || request->opcode == PROTO_OP_ping ||
+    return request->opcode == PROTO_OP_origin ||
+           request->opcode == PROTO_OP_ping ||
            request->opcode == PROTO_OP_copy_ask;
 }
 
@@ -319,7 +325,8 @@ static bool is_forcing(const struct rpc_request *request)
 static void overrule(struct witness *witness, struct rpc_request *request)
 {
     struct srv_target *target = witness->target;
-    const union proto_rep rep = {.copy_lead.term = target->record.state.view.term};
+    const union proto_rep rep = {.copy_lead.term =
+                                     target->record.state.view.term};
 
     if (witness->overrule_ns == 0)
         log_warn("target %u goes on with what its directory has, by order",
@@ -339,7 +346,8 @@ bool witness_refuse(struct witness *witness, struct rpc_request *request)
     }
     if (witness_admits(witness) || is_harmless(request))
         return false;
-    if (is_forcing(request) && (witness->objector != 0 || witness->own.is_new)) {
+    if (is_forcing(request) &&
+        (witness->objector != 0 || witness->own.is_new)) {
         overrule(witness, request);
     } else if (witness->objector != 0 && witness->overrule_ns == 0) {
         say_objection(witness, text);
@@ -394,7 +402,8 @@ static void take_record(struct other *other, const struct proto_bytes *record)
     other->step = known.generation == witness->own.generation
                       ? step_after(witness, known.starts)
                       : STEP_TELL;
-    if (!objects(&known, &witness->own) && !knows_later_start(witness, &known)) {
+    if (!objects(&known, &witness->own) &&
+        !knows_later_start(witness, &known)) {
         if (other->step == STEP_DONE || !first_before(witness, STEP_TELL))
             witness->hold_ns = 0;
         return;
@@ -408,7 +417,8 @@ static void take_record(struct other *other, const struct proto_bytes *record)
     if (witness->own.is_new) /* it took itself for a part of a new cluster */
         witness->target->level = LEVEL_0;
     say_objection(witness, text);
-    log_error("target %u serves nothing: %s", witness->target->config.target, text);
+    log_error("target %u serves nothing: %s", witness->target->config.target,
+              text);
 }
 
 static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -434,7 +444,8 @@ static void start_call(struct other *other)
     struct wire_out out = {other->record, other->record + PROTO_RECORD_SIZE};
 
     told.is_new = 0;
-    other->told_starts = told.starts = other->witness->is_counted ? told.starts : 0;
+    other->told_starts = told.starts =
+        other->witness->is_counted ? told.starts : 0;
     wire_put_u64(&out, number);
     encode(&told, out.at);
     if (other->step == STEP_ASK)
@@ -512,7 +523,8 @@ int witness_poll(struct witness *witness, uint64_t now)
     if (now >= witness->hold_ns)
         witness->hold_ns = 0;
     for (unsigned i = 0; i < witness->count; i++)
-        if (now >= witness->others[i].due_ns && needs_call(&witness->others[i])) {
+        if (now >= witness->others[i].due_ns &&
+            needs_call(&witness->others[i])) {
             start_call(&witness->others[i]);
             n++;
         }

@@ -12,11 +12,11 @@
 #include <string.h>
 
 static const struct auth_bond fixture_bond = {.cluster = 0x1122334455667788,
-                                          .client = 2,
-                                          .session = 3,
-                                          .name = "tcp:a",
-                                          .name_len = 5,
-                                          .target = 4};
+                                              .client = 2,
+                                              .session = 3,
+                                              .name = "tcp:a",
+                                              .name_len = 5,
+                                              .target = 4};
 
 /* Every bond that differs from it in one field. */
 #define FIXTURE_OTHERS 7
@@ -36,7 +36,7 @@ static inline struct auth_bond fixture_other(unsigned n)
 
 /* Change, cut or lengthen by a few bytes. *len_inout stays below room. */
 static inline void fixture_damage(struct rng *rng, uint8_t *bytes,
-                              size_t *len_inout, size_t room)
+                                  size_t *len_inout, size_t room)
 {
     size_t len = *len_inout;
 
@@ -58,7 +58,7 @@ struct fixture_told {
 };
 
 static inline void fixture_done(void *ctx, uint64_t id, int rc,
-                            const struct cred *identity, const char *text)
+                                const struct cred *identity, const char *text)
 {
     struct fixture_told *told = ctx;
 

@@ -15,8 +15,8 @@ static atomic_uint nentered, nleft;
 static atomic_int verdict;
 
 static int verify_at_gate(const uint8_t bond[BOND_HASH_SIZE],
-                         const uint8_t *credential, size_t len,
-                         struct cred *identity_out, char *why)
+                          const uint8_t *credential, size_t len,
+                          struct cred *identity_out, char *why)
 {
     atomic_fetch_add(&nentered, 1);
     pthread_mutex_lock(&gate);
@@ -63,10 +63,12 @@ static void test_sim_tells_who_the_caller_is(void)
 
     auth_sim_be(NULL);
     CU_ASSERT_EQUAL(
-        auth_sim.encode(&fixture_bond, bytes, sizeof(bytes), &len, text), -EACCES);
+        auth_sim.encode(&fixture_bond, bytes, sizeof(bytes), &len, text),
+        -EACCES);
     CU_ASSERT_STRING_EQUAL(text, "simulated credential: the caller is nobody");
     auth_sim_be(&somebody);
-    CU_ASSERT_EQUAL(auth_sim.encode(&fixture_bond, bytes, 10, &len, text), -EACCES);
+    CU_ASSERT_EQUAL(auth_sim.encode(&fixture_bond, bytes, 10, &len, text),
+                    -EACCES);
     CU_ASSERT_EQUAL(len, 0);
     CU_ASSERT_EQUAL(
         auth_sim.encode(&fixture_bond, bytes, sizeof(bytes), &len, text), 0);
@@ -118,8 +120,8 @@ static void test_damaged_credentials_are_refused_or_harmless(void)
     size_t len = 0;
 
     auth_sim_be(&somebody);
-    CU_ASSERT_EQUAL(auth_sim.encode(&fixture_bond, good, sizeof(good), &len, text),
-                    0);
+    CU_ASSERT_EQUAL(
+        auth_sim.encode(&fixture_bond, good, sizeof(good), &len, text), 0);
     rng_init(&rng, unit_seed());
     for (int i = 0; i < 20000; i++) {
         size_t damaged_len = len;
@@ -145,8 +147,8 @@ static void test_lengths_out_of_range_are_refused(void)
     CU_ASSERT_EQUAL(auth_sim.check(checker, 0, &fixture_bond, bytes, 0), 0);
     CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
     CU_ASSERT_EQUAL(told.rc, -EACCES);
-    CU_ASSERT_EQUAL(auth_sim.check(checker, 0, &fixture_bond, bytes, sizeof(bytes)),
-                    0);
+    CU_ASSERT_EQUAL(
+        auth_sim.check(checker, 0, &fixture_bond, bytes, sizeof(bytes)), 0);
     CU_ASSERT_EQUAL(auth_sim.poll(checker, fixture_done, &told), 1);
     CU_ASSERT_EQUAL(told.rc, -EACCES);
     CU_ASSERT_STRING_EQUAL(told.text,
@@ -219,7 +221,8 @@ static void test_silence_is_the_answer_to_all_that_wait(void)
         checker_create(&threaded, fixture_wake, &nwoken, &checker), 0);
     for (uint64_t id = 0; id < 5; id++)
         CU_ASSERT_EQUAL(
-            checker_check(checker, id, &fixture_bond, (const uint8_t *)"x", 1), 0);
+            checker_check(checker, id, &fixture_bond, (const uint8_t *)"x", 1),
+            0);
     wait_for(&nentered, 1);
     CU_ASSERT_EQUAL(checker_poll(checker, fixture_done, &told), 0);
     pthread_mutex_unlock(&gate);

@@ -119,9 +119,9 @@ static size_t encode_one(uint8_t bytes[AUTH_CREDENTIAL_MAX])
     char text[AUTH_TEXT_MAX] = "";
     size_t len = 0;
 
-    CU_ASSERT_EQUAL(
-        auth_munge.encode(&fixture_bond, bytes, AUTH_CREDENTIAL_MAX, &len, text),
-        0);
+    CU_ASSERT_EQUAL(auth_munge.encode(&fixture_bond, bytes, AUTH_CREDENTIAL_MAX,
+                                      &len, text),
+                    0);
     CU_ASSERT_STRING_EQUAL(text, "");
     return len;
 }
@@ -183,7 +183,8 @@ static void test_damaged_credentials_are_refused(void)
 
         memcpy(bytes, good, good_len);
         fixture_damage(&rng, bytes, &len, sizeof(bytes));
-        CU_ASSERT_EQUAL(auth_munge.check(checker, 0, &fixture_bond, bytes, len), 0);
+        CU_ASSERT_EQUAL(auth_munge.check(checker, 0, &fixture_bond, bytes, len),
+                        0);
         while (auth_munge.poll(checker, fixture_done, &told) == 0)
             usleep(20);
         CU_ASSERT(told.rc == -EACCES ? told.text[0] != '\0'

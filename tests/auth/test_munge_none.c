@@ -17,7 +17,8 @@ static void test_a_build_without_munge_says_so(void)
     CU_ASSERT_EQUAL(len, 0);
     CU_ASSERT_EQUAL(auth_munge.create(fixture_wake, NULL, &checker), -ENOTSUP);
     CU_ASSERT_PTR_NULL(checker);
-    CU_ASSERT_EQUAL(auth_munge.check(NULL, 0, &fixture_bond, bytes, 1), -ENOTSUP);
+    CU_ASSERT_EQUAL(auth_munge.check(NULL, 0, &fixture_bond, bytes, 1),
+                    -ENOTSUP);
     CU_ASSERT_EQUAL(auth_munge.poll(NULL, fixture_done, NULL), 0);
     auth_munge.destroy(NULL);
 }

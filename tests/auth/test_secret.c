@@ -151,7 +151,8 @@ static void test_a_proof_holds_for_its_bond_side_and_secret(void)
     auth_prove(&secret, &fixture_bond, AUTH_CALLER, proof);
     CU_ASSERT(auth_is_proven(&secret, &fixture_bond, AUTH_CALLER, proof));
     CU_ASSERT(!auth_is_proven(&secret, &fixture_bond, AUTH_SERVER, proof));
-    CU_ASSERT(!auth_is_proven(&other_secret, &fixture_bond, AUTH_CALLER, proof));
+    CU_ASSERT(
+        !auth_is_proven(&other_secret, &fixture_bond, AUTH_CALLER, proof));
     for (unsigned i = 0; i < FIXTURE_OTHERS; i++) {
         struct auth_bond other = fixture_other(i);
 

@@ -117,8 +117,7 @@ static void test_nonsense_is_warned_of_by_name(void)
     CU_ASSERT_EQUAL(count(said, "CAPSTAN_REPORT=2: not 0 or 1"), 1);
     CU_ASSERT_EQUAL(count(said, "CAPSTAN_PREFIX=relative: not an abs"), 1);
     CU_ASSERT_EQUAL(count(said, "did you mean CAPSTAN_READAHEAD?"), 1);
-    CU_ASSERT_EQUAL(count(said, "CAPSTAN_FOO: no such variable, ignored\n"),
-                    1);
+    CU_ASSERT_EQUAL(count(said, "CAPSTAN_FOO: no such variable, ignored\n"), 1);
 }
 
 static void test_what_is_right_is_not_warned_of(void)

@@ -48,7 +48,7 @@ DEPS_TESTS=(
     # delayed links
     vde-switch vde-wirefilter
     # tests/lint.sh
-    cppcheck shellcheck flake8 mypy
+    cppcheck clang-format-19 shellcheck flake8 mypy
     # instructions of operations
     valgrind strace
     # devices of files, formatted

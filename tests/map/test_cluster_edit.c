@@ -229,7 +229,11 @@ static void test_a_copy_moves_within_its_server_and_is_discarded(void)
     struct cluster *cluster = parse(file);
     const struct cluster_edit begin[] = {
         {.kind = CLUSTER_EDIT_DISK, .server = "s3", .directory = "/e"},
-        {.target = 3, .server = "s3", .disk = "/e", .fill_mib_s = 7, .discards = true}};
+        {.target = 3,
+         .server = "s3",
+         .disk = "/e",
+         .fill_mib_s = 7,
+         .discards = true}};
     const struct cluster_edit end = {
         .target = 3, .is_removal = true, .discards = true};
     const struct cluster_edit again = {
@@ -248,8 +252,10 @@ static void test_a_copy_moves_within_its_server_and_is_discarded(void)
     CU_ASSERT_STRING_EQUAL(cluster->servers[2].discards[0], "/d/t3");
     CU_ASSERT_EQUAL(cluster_edit(cluster, &again, 1, &text, error), -EINVAL);
     CU_ASSERT_PTR_NOT_NULL(strstr(error, "is to be deleted"));
-    apply(&cluster,
-          &(struct cluster_edit){.kind = CLUSTER_EDIT_DISCARDED, .server = "s3"}, 1);
+    apply(
+        &cluster,
+        &(struct cluster_edit){.kind = CLUSTER_EDIT_DISCARDED, .server = "s3"},
+        1);
     apply(&cluster, &again, 1);
     cluster_destroy(&cluster);
 }
@@ -277,7 +283,8 @@ static void test_file_that_drops_a_copy_never_counts(void)
     const struct cluster_edit move[] = {
         {.target = 3, .server = "s1", .replaces = COPY_NONE},
         {.target = 3, .is_removal = true, .copy = 0}};
-    const struct cluster_edit raise = {.kind = CLUSTER_EDIT_VERSION, .version = 100};
+    const struct cluster_edit raise = {.kind = CLUSTER_EDIT_VERSION,
+                                       .version = 100};
     struct cluster *first = parse(file), *known = parse(file);
     char text[CLUSTER_TEXT_MAX];
 
@@ -304,7 +311,8 @@ static void test_each_restore_outdoes_the_last_whatever_the_clock(void)
 
     CU_ASSERT_EQUAL(before, 0);
     for (unsigned i = 0; i < 3; i++) {
-        edit.version = cluster_next_incarnation(cluster, i == 1 ? 1800000000 : 5);
+        edit.version =
+            cluster_next_incarnation(cluster, i == 1 ? 1800000000 : 5);
         apply(&cluster, &edit, 1);
         CU_ASSERT(cluster_incarnation(cluster) > before);
         before = cluster_incarnation(cluster);

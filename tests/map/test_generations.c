@@ -23,8 +23,8 @@ static struct cluster *parse(unsigned count, const char *generations)
 
     for (unsigned id = 1; id <= count; id++)
         used += snprintf(text + used, sizeof(text) - (size_t)used,
-                         "      - {id: %u, service: %u, directory: /d/%u}\n", id,
-                         40000 + id, id);
+                         "      - {id: %u, service: %u, directory: /d/%u}\n",
+                         id, 40000 + id, id);
     cluster_parse(text, (size_t)used, "file", &cluster, error);
     return cluster;
 }
@@ -90,7 +90,8 @@ static void test_closed_targets_get_column_0_alone(void)
 static void test_wrong_ranges_are_refused(void)
 {
     static const char *const rows[][2] = {
-        {"1-2, 1-3", "line 2: generations[1]: '1-3' does not end with the last"},
+        {"1-2, 1-3",
+         "line 2: generations[1]: '1-3' does not end with the last"},
         {"2-3, 1-4", "generations[0]: '2-3' does not begin with the first"},
         {"1-3, 1-2, 1-4", "generations[1]: '1-2' ends before"},
         {"1-5", "is not FIRST-LAST"},

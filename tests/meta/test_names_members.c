@@ -77,7 +77,8 @@ static void test_a_store_follows_its_own_generations_alone(void)
 {
     static const struct members_range ours[] = {{7, 9}, {7, 12}, {13, 13}};
     static const struct members_range other_start[] = {{7, 8}, {7, 12}};
-    static const struct members_range other_past[] = {{7, 9}, {12, 12}, {7, 13}};
+    static const struct members_range other_past[] = {
+        {7, 9}, {12, 12}, {7, 13}};
 
     fixture_start();
     CU_ASSERT_EQUAL(check_ranges(ours, 1), 0);

@@ -52,7 +52,8 @@ static int copy(uint64_t device, size_t pitch, void *host, size_t host_pitch,
         !is_device(device) || !is_device(last) ||
         allocation_of(device) != allocation_of(last))
         return INVALID_VALUE;
-    if (stand_in.hip_version != 0 && stand_in.current_device != device_of(device))
+    if (stand_in.hip_version != 0 &&
+        stand_in.current_device != device_of(device))
         return INVALID_VALUE;
     if (stand_in.hip_version == 0 && stand_in.npushed == 0)
         return INVALID_CONTEXT;
@@ -79,7 +80,8 @@ int cuPointerGetAttributes(unsigned n, int *attributes, void **data,
 
     for (unsigned i = 0; i < n; i++)
         if (attributes[i] == 1)
-            *(void **)data[i] = is_ours && !stand_in.is_pooled ? &context : NULL;
+            *(void **)data[i] =
+                is_ours && !stand_in.is_pooled ? &context : NULL;
         else if (attributes[i] == 2)
             *(unsigned *)data[i] = is_ours ? 2 : 0;
         else if (attributes[i] == 9)

@@ -16,11 +16,11 @@ struct stand_in {
     unsigned char *device;  /* the addresses that programs get: no access */
     unsigned char *content; /* what the GPU has there */
     size_t size;
-    size_t allocation;   /* bytes of each; they touch, on GPUs 3 and 4 in turn */
-    int hip_version;     /* 0: the memory is CUDA's */
-    bool is_pooled;      /* CUDA: the memory belongs to no context */
-    int fail_countdown;  /* the n-th copy from now fails; 0: none */
-    size_t ncopies;      /* so far */
+    size_t allocation;  /* bytes of each; they touch, on GPUs 3 and 4 in turn */
+    int hip_version;    /* 0: the memory is CUDA's */
+    bool is_pooled;     /* CUDA: the memory belongs to no context */
+    int fail_countdown; /* the n-th copy from now fails; 0: none */
+    size_t ncopies;     /* so far */
     size_t largest_copy; /* bytes */
     bool is_in_flight;   /* CUDA: a copy to the GPU was not waited for */
     int npushed, nretained;

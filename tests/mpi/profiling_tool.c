@@ -69,7 +69,8 @@ int MPI_Finalize(void)
 }
 
 #ifdef LIKE_DARSHAN
-#define ALIAS(name) __typeof__(MPI_##name) PMPI_##name __attribute__((alias("MPI_" #name)));
+#define ALIAS(name)                                                            \
+    __typeof__(MPI_##name) PMPI_##name __attribute__((alias("MPI_" #name)));
 ALIAS(Init)
 ALIAS(File_open)
 ALIAS(File_write_at_all)

@@ -39,7 +39,8 @@ static int move(enum call call, bool is_write, MPI_Offset at, void *buf,
         rc = EITHER(at, at, buf, count, type, &status);
     else if (call == ALL)
         rc = EITHER(at_all, at, buf, count, type, &status);
-    else if (call == SPLIT && (rc = EITHER(at_all_begin, at, buf, count, type)) == 0)
+    else if (call == SPLIT &&
+             (rc = EITHER(at_all_begin, at, buf, count, type)) == 0)
         rc = EITHER(at_all_end, buf, &status);
     else if (call == REQUEST)
         rc = is_write ? MPI_File_iwrite_at(file, at, buf, count, type, &request)
@@ -230,7 +231,8 @@ int main(int argc, char **argv)
     CHECK((library = dlopen(argv[2], RTLD_NOW | RTLD_LOCAL)) != NULL);
     CHECK((gpu = dlsym(library, "stand_in")) != NULL);
     gpu->size = gpu->allocation = SIZE;
-    gpu->device = mmap(NULL, SIZE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    gpu->device =
+        mmap(NULL, SIZE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     gpu->content = calloc(1, SIZE);
     CHECK(gpu->device != MAP_FAILED && gpu->content != NULL);
     gpu->is_pooled = strcmp(argv[3], "pool") == 0;
@@ -248,7 +250,8 @@ int main(int argc, char **argv)
         test_failed_copy_is_an_error(REQUEST, false, 13 * MIB, 2);
         test_failed_copy_is_an_error(ALL, false, 33 * MIB, 2);
     }
-    OK(MPI_File_set_view(file, 0, MPI_INT, MPI_INT, "external32", MPI_INFO_NULL));
+    OK(MPI_File_set_view(file, 0, MPI_INT, MPI_INT, "external32",
+                         MPI_INFO_NULL));
     FAILS(MPI_ERR_UNSUPPORTED_OPERATION,
           move(ALL, false, 0, gpu->device, 1, MPI_INT, &bytes));
     OK(MPI_File_close(&file));

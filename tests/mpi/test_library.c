@@ -31,7 +31,8 @@ static MPI_File open_file(MPI_Comm comm, int amode)
     char name[32];
     MPI_File file;
 
-    snprintf(name, sizeof(name), "library%d", comm == MPI_COMM_SELF ? test.rank : -1);
+    snprintf(name, sizeof(name), "library%d",
+             comm == MPI_COMM_SELF ? test.rank : -1);
     OK(MPI_File_open(comm, test_path(name), amode, MPI_INFO_NULL, &file));
     test_is_ours(file);
     return file;
@@ -82,7 +83,8 @@ static void test_handlers_are_inherited_and_kept(void)
                                    MPI_MODE_RDONLY, MPI_INFO_NULL, &file),
                      text, &length);
     CHECK(strstr(text, "none") != NULL && strstr(text, "No such file") != NULL);
-    CHECK(nheard == 1 && heard == MPI_ERR_NO_SUCH_FILE && file == MPI_FILE_NULL);
+    CHECK(nheard == 1 && heard == MPI_ERR_NO_SUCH_FILE &&
+          file == MPI_FILE_NULL);
     file = open_file(MPI_COMM_WORLD, CREATE);
     OK(MPI_File_set_errhandler(MPI_FILE_NULL, MPI_ERRORS_RETURN));
     OK(MPI_File_get_errhandler(file, &again));
@@ -102,14 +104,16 @@ static void test_one_wrong_argument_fails_all_ranks(void)
     bool is_last = test.rank == test.size - 1;
     char byte = 0;
 
-    FAILS(MPI_ERR_COUNT, MPI_File_write_all(file, &byte, is_last ? -1 : 1, MPI_BYTE,
-                                            MPI_STATUS_IGNORE));
+    FAILS(MPI_ERR_COUNT, MPI_File_write_all(file, &byte, is_last ? -1 : 1,
+                                            MPI_BYTE, MPI_STATUS_IGNORE));
     FAILS(MPI_ERR_TYPE,
-          MPI_File_read_all(file, &byte, 1, is_last ? MPI_DATATYPE_NULL : MPI_BYTE,
+          MPI_File_read_all(file, &byte, 1,
+                            is_last ? MPI_DATATYPE_NULL : MPI_BYTE,
                             MPI_STATUS_IGNORE));
-    FAILS(MPI_ERR_TYPE, MPI_File_set_view(file, 0, MPI_BYTE,
-                                          is_last ? MPI_DATATYPE_NULL : MPI_BYTE,
-                                          "native", MPI_INFO_NULL));
+    FAILS(MPI_ERR_TYPE,
+          MPI_File_set_view(file, 0, MPI_BYTE,
+                            is_last ? MPI_DATATYPE_NULL : MPI_BYTE, "native",
+                            MPI_INFO_NULL));
     OK(MPI_File_close(&file));
 }
 
@@ -157,7 +161,8 @@ static void test_errors_of_requests_go_to_the_file(void)
     CHECK(index == 1 && nheard == 1 && requests[1] == MPI_REQUEST_NULL);
     start_two(file, requests);
     OK(MPI_Request_free(&requests[0]));
-    FAILS(MPI_ERR_IN_STATUS, MPI_Waitsome(1, requests + 1, &n, &index, statuses));
+    FAILS(MPI_ERR_IN_STATUS,
+          MPI_Waitsome(1, requests + 1, &n, &index, statuses));
     FAILS(MPI_ERR_ACCESS, statuses[0].MPI_ERROR);
     start_two(file, requests);
     OK(MPI_File_close(&file));
@@ -195,7 +200,8 @@ static void test_large_counts(void)
     MPI_File file = open_file(MPI_COMM_SELF, CREATE);
     MPI_Count sizes[2] = {7, 9}, parts[2] = {2, 3}, starts[2] = {1, 40};
     MPI_Count count = 3ll << 30, got, extent;
-    int ways[2] = {MPI_DISTRIBUTE_CYCLIC, MPI_DISTRIBUTE_BLOCK}, grid[2] = {2, 2};
+    int ways[2] = {MPI_DISTRIBUTE_CYCLIC, MPI_DISTRIBUTE_BLOCK},
+        grid[2] = {2, 2};
     int blocks[2] = {2, MPI_DISTRIBUTE_DFLT_DARG};
     char *memory = mmap(NULL, (size_t)count, PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
@@ -211,15 +217,16 @@ static void test_large_counts(void)
     OK(MPI_Type_vector_c(3, 2, 5, MPI_INT, &types[0]));
     OK(MPI_Type_create_hindexed_c(2, parts, starts, MPI_SHORT, &types[1]));
     starts[1] = 4;
-    OK(MPI_Type_create_subarray_c(2, sizes, parts, starts, MPI_ORDER_FORTRAN, MPI_INT,
-                                  &types[2]));
+    OK(MPI_Type_create_subarray_c(2, sizes, parts, starts, MPI_ORDER_FORTRAN,
+                                  MPI_INT, &types[2]));
     OK(MPI_Type_create_darray_c(4, 3, 2, sizes, ways, blocks, grid, MPI_ORDER_C,
                                 MPI_INT, &types[3]));
     for (int i = 0; i < 4; i++) {
         OK(MPI_Type_commit(&types[i]));
         check_as_packed(file, types[i]);
     }
-    OK(MPI_File_set_view(file, 0, MPI_BYTE, MPI_BYTE, "external32", MPI_INFO_NULL));
+    OK(MPI_File_set_view(file, 0, MPI_BYTE, MPI_BYTE, "external32",
+                         MPI_INFO_NULL));
     OK(MPI_File_get_type_extent_c(file, types[2], &extent));
     CHECK(extent == 7 * 9 * 4);
     for (int i = 0; i < 4; i++)
@@ -239,12 +246,15 @@ static void test_looking_at_many_requests(void)
         MPI_Request request;
         MPI_Status status;
 
-        OK(MPI_File_iwrite_at(file, 0, bytes, sizeof(bytes), MPI_BYTE, &request));
+        OK(MPI_File_iwrite_at(file, 0, bytes, sizeof(bytes), MPI_BYTE,
+                              &request));
         while (is_over == 0)
-            OK(way == 0 ? MPI_Request_get_status_all(1, &request, &is_over, &status)
-               : way == 1
-                   ? MPI_Request_get_status_any(1, &request, &index, &is_over, &status)
-                   : MPI_Request_get_status_some(1, &request, &is_over, &index, &status));
+            OK(way == 0
+                   ? MPI_Request_get_status_all(1, &request, &is_over, &status)
+               : way == 1 ? MPI_Request_get_status_any(1, &request, &index,
+                                                       &is_over, &status)
+                          : MPI_Request_get_status_some(1, &request, &is_over,
+                                                        &index, &status));
         OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
     }
     OK(MPI_File_close(&file));
@@ -276,12 +286,14 @@ static void test_a_collective_ends_beside_a_barrier(void)
     OK(MPI_Info_set(info, "capstan_strategy", "two_phase"));
     OK(MPI_File_set_info(file, info));
     OK(MPI_Info_free(&info));
-    OK(MPI_File_iwrite_at_all(file, test.rank * 4, &test.rank, 1, MPI_INT, &request));
+    OK(MPI_File_iwrite_at_all(file, test.rank * 4, &test.rank, 1, MPI_INT,
+                              &request));
     if (test.rank == 0)
         OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
     MPI_Barrier(MPI_COMM_WORLD);
     OK(MPI_Wait(&request, MPI_STATUS_IGNORE));
-    OK(MPI_File_read_at_all(file, next * 4, &got, 1, MPI_INT, MPI_STATUS_IGNORE));
+    OK(MPI_File_read_at_all(file, next * 4, &got, 1, MPI_INT,
+                            MPI_STATUS_IGNORE));
     CHECK(got == next);
     OK(MPI_File_close(&file));
 }

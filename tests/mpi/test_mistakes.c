@@ -31,8 +31,8 @@ static MPI_File open_file(int amode)
 {
     MPI_File file;
 
-    OK(MPI_File_open(MPI_COMM_WORLD, test_path("mistakes"), amode, MPI_INFO_NULL,
-                     &file));
+    OK(MPI_File_open(MPI_COMM_WORLD, test_path("mistakes"), amode,
+                     MPI_INFO_NULL, &file));
     test_is_ours(file);
     return file;
 }
@@ -59,8 +59,10 @@ static void test_a_closed_handle_is_not_the_next_file(void)
     file = open_file(CREATE);
     set_handler(MPI_FILE_NULL, count_call);
     FAILS(MPI_ERR_FILE, MPI_File_get_size(closed, &size));
-    FAILS(MPI_ERR_FILE, MPI_File_write(closed, &byte, 1, MPI_BYTE, MPI_STATUS_IGNORE));
-    FAILS(MPI_ERR_FILE, MPI_File_iread_all(closed, &byte, 1, MPI_BYTE, &request));
+    FAILS(MPI_ERR_FILE,
+          MPI_File_write(closed, &byte, 1, MPI_BYTE, MPI_STATUS_IGNORE));
+    FAILS(MPI_ERR_FILE,
+          MPI_File_iread_all(closed, &byte, 1, MPI_BYTE, &request));
     FAILS(MPI_ERR_FILE, MPI_File_get_errhandler(closed, &handler));
     FAILS(MPI_ERR_FILE, MPI_File_set_errhandler(closed, MPI_ERRORS_RETURN));
     FAILS(MPI_ERR_FILE, MPI_File_close(&closed));
@@ -99,15 +101,18 @@ static void test_null_on_one_rank_fails_all(void)
     char byte = 0;
     int code;
 
-    FAILS(MPI_ERR_ARG, MPI_File_open(MPI_COMM_WORLD, test_path("mistakes"), CREATE,
-                                     MPI_INFO_NULL, is_last ? NULL : &file));
+    FAILS(MPI_ERR_ARG,
+          MPI_File_open(MPI_COMM_WORLD, test_path("mistakes"), CREATE,
+                        MPI_INFO_NULL, is_last ? NULL : &file));
     file = open_file(CREATE);
-    FAILS(MPI_ERR_BUFFER, MPI_File_write_all(file, is_last ? NULL : &byte, 1, MPI_BYTE,
-                                             MPI_STATUS_IGNORE));
+    FAILS(MPI_ERR_BUFFER, MPI_File_write_all(file, is_last ? NULL : &byte, 1,
+                                             MPI_BYTE, MPI_STATUS_IGNORE));
     OK(MPI_File_write_all(file, NULL, 0, MPI_BYTE, MPI_STATUS_IGNORE));
-    code = MPI_File_iwrite_all(file, &byte, 1, MPI_BYTE, is_last ? NULL : &request);
+    code = MPI_File_iwrite_all(file, &byte, 1, MPI_BYTE,
+                               is_last ? NULL : &request);
     FAILS(MPI_ERR_ARG, is_last ? code : MPI_Wait(&request, MPI_STATUS_IGNORE));
-    OK(MPI_File_write_all(file, &byte, 1, MPI_BYTE, NULL)); /* as for Open MPI */
+    OK(MPI_File_write_all(file, &byte, 1, MPI_BYTE,
+                          NULL)); /* as for Open MPI */
     OK(MPI_File_close(&file));
 }
 
@@ -126,7 +131,8 @@ static void test_only_readers_may_see_a_byte_twice(void)
     MPI_Type_vector(9, 2, 1, MPI_INT, &types[1]);
     for (int i = 0; i < 2; i++) {
         MPI_Type_commit(&types[i]);
-        FAILS(MPI_ERR_TYPE, set_view(writer, MPI_INT, test.rank == 0 ? types[i] : MPI_INT));
+        FAILS(MPI_ERR_TYPE,
+              set_view(writer, MPI_INT, test.rank == 0 ? types[i] : MPI_INT));
         OK(set_view(reader, MPI_INT, types[i]));
         MPI_Type_free(&types[i]);
     }
@@ -143,9 +149,11 @@ static void test_types_must_be_committed(void)
     MPI_Type_contiguous(2, MPI_INT, &loose);
     MPI_Type_contiguous(2, loose, &pair);
     MPI_Type_commit(&pair);
-    FAILS(MPI_ERR_TYPE, set_view(file, MPI_INT, test.rank == 0 ? loose : MPI_INT));
+    FAILS(MPI_ERR_TYPE,
+          set_view(file, MPI_INT, test.rank == 0 ? loose : MPI_INT));
     FAILS(MPI_ERR_TYPE, set_view(file, loose, pair));
-    FAILS(MPI_ERR_TYPE, MPI_File_write(file, ints, 1, loose, MPI_STATUS_IGNORE));
+    FAILS(MPI_ERR_TYPE,
+          MPI_File_write(file, ints, 1, loose, MPI_STATUS_IGNORE));
     OK(set_view(file, MPI_INT, pair));
     MPI_Type_commit(&loose);
     OK(MPI_File_write(file, ints, 1, loose, MPI_STATUS_IGNORE));

@@ -28,21 +28,22 @@ static void use_file(MPI_Comm comm, const char *path, int round)
 
     MPI_Comm_rank(comm, &rank);
     MPI_Comm_size(comm, &size);
-    code = MPI_File_open(comm, path, MPI_MODE_CREATE | MPI_MODE_RDWR, MPI_INFO_NULL,
-                         &file);
+    code = MPI_File_open(comm, path, MPI_MODE_CREATE | MPI_MODE_RDWR,
+                         MPI_INFO_NULL, &file);
     require(code == MPI_SUCCESS, "open", round);
     MPI_Type_vector(2, 1, 1, MPI_INT, &pair);
     MPI_Type_commit(&pair);
     code = MPI_File_set_view(file, 0, MPI_INT, pair, "native", MPI_INFO_NULL);
-    code |= MPI_File_write_at_all(file, rank, &value, 1, MPI_INT, MPI_STATUS_IGNORE);
+    code |= MPI_File_write_at_all(file, rank, &value, 1, MPI_INT,
+                                  MPI_STATUS_IGNORE);
     MPI_Barrier(comm);
     code |= MPI_File_iread_at_all(file, 0, all, size, MPI_INT, &request);
     code |= MPI_Wait(&request, MPI_STATUS_IGNORE);
     code |= MPI_File_close(&file);
     require(code == MPI_SUCCESS && all[size - 1] == round, "bytes", round);
     MPI_Type_free(&pair);
-    code = MPI_File_open(comm, "capstan:/no/such", MPI_MODE_RDONLY, MPI_INFO_NULL,
-                         &file);
+    code = MPI_File_open(comm, "capstan:/no/such", MPI_MODE_RDONLY,
+                         MPI_INFO_NULL, &file);
     MPI_Error_string(code, text, &length);
     require(strstr(text, "/no/such") != NULL, "the text of an error", round);
 }

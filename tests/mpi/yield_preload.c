@@ -16,8 +16,9 @@ unsigned ucp_worker_progress(void *worker)
     unsigned nevents;
 
     if (next == NULL) /* it may have been loaded with RTLD_LOCAL */
-        next = (progress_fn *)dlsym(dlopen("libucp.so.0", RTLD_LAZY | RTLD_NOLOAD),
-                                    "ucp_worker_progress");
+        next =
+            (progress_fn *)dlsym(dlopen("libucp.so.0", RTLD_LAZY | RTLD_NOLOAD),
+                                 "ucp_worker_progress");
     nevents = next(worker);
     if (nevents == 0)
         sched_yield();

@@ -64,7 +64,8 @@ static void watch_file(const char *path, const char *wanted)
         MPI_Abort(MPI_COMM_WORLD, 1);
     MPI_Barrier(MPI_COMM_WORLD);
     write_file(path, wanted);
-    if (pread(fd, text, sizeof(text) - 1, 0) <= 0 || strcmp(text, wanted) != 0) {
+    if (pread(fd, text, sizeof(text) - 1, 0) <= 0 ||
+        strcmp(text, wanted) != 0) {
         fprintf(stderr, "read(2) of %s gives \"%s\"\n", path, text);
         MPI_Abort(MPI_COMM_WORLD, 1);
     }

@@ -86,8 +86,8 @@ static void print_messages(void)
 
 static void print_header(void)
 {
-    struct proto_header header = {PROTO_MAGIC, PROTO_VERSION, 3, 4, 5,  6,
-                                  7,           8,             9, 0, 10, 11};
+    struct proto_header header = {
+        PROTO_MAGIC, PROTO_VERSION, 3, 4, 5, 6, 7, 8, 9, 0, 10, 11};
 
     proto_header_encode(&header, wire);
     print("part", "header", 0, PROTO_HEADER_SIZE);
@@ -97,8 +97,12 @@ static void print_header(void)
 static void print_parts(void)
 {
     const struct proto_bytes text = {noise, 9}, key = {noise + 9, 20};
-    const struct run run = {.offset = 1000, .length = 20, .mem = 300,
-                            .count = 4, .stride = 50, .mem_stride = 60};
+    const struct run run = {.offset = 1000,
+                            .length = 20,
+                            .mem = 300,
+                            .count = 4,
+                            .stride = 50,
+                            .mem_stride = 60};
     const struct cred cred = {
         .uid = 1, .gid = 2, .ngroups = 2, .groups = {3, 4}};
     const uint8_t *end = wire + sizeof(wire);
@@ -108,8 +112,8 @@ static void print_parts(void)
     rc = proto_run_encode(&(struct proto_runs){0}, &run, &at, end);
     print("part", "run", rc, (size_t)(at - wire));
     at = wire;
-    rc = proto_entry_encode(&(struct proto_entry){text, false, inode, 1, 2}, &at,
-                            end);
+    rc = proto_entry_encode(&(struct proto_entry){text, false, inode, 1, 2},
+                            &at, end);
     print("part", "entry", rc, (size_t)(at - wire));
     at = wire;
     rc = proto_check_encode(&(struct proto_check){1, 2, 3, 4, 5, 6, text, key},

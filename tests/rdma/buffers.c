@@ -18,7 +18,8 @@
 #define N (1300ul << 10)
 #define RW (PROT_READ | PROT_WRITE)
 #define ANON (MAP_PRIVATE | MAP_ANONYMOUS)
-#define TRY(call) ((call) == 0 ? (void)0 : must(0, capstan_session_error(session)))
+#define TRY(call)                                                              \
+    ((call) == 0 ? (void)0 : must(0, capstan_session_error(session)))
 
 static struct capstan_session *session;
 static struct capstan_file *file;
@@ -43,7 +44,8 @@ static const char *variable(const char *name)
 
 static void open_file(void)
 {
-    unsigned flags = CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE;
+    unsigned flags =
+        CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE;
     const char *why;
 
     if (capstan_session_open(NULL, &session) != 0)
@@ -128,7 +130,8 @@ static void gap(void)
 }
 
 /* Pieces of one size, from the end of the file to its start. */
-static void gather_into(char *memory, size_t count, size_t length, size_t stride)
+static void gather_into(char *memory, size_t count, size_t length,
+                        size_t stride)
 {
     struct capstan_piece pieces[64];
 
@@ -194,7 +197,8 @@ static void late(void)
         capstan_session_wait(session, 100000);
     read_into(got); /* so the server has dealt with the old request */
     for (size_t i = 0; i < N; i++)
-        must(memory[i] == 0, "the server wrote to the buffer after the deadline");
+        must(memory[i] == 0,
+             "the server wrote to the buffer after the deadline");
 }
 
 /* More than a low limit on locked memory leaves. */

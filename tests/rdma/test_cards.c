@@ -53,7 +53,8 @@ static void test_ports_are_found_with_their_addresses(void)
     CU_ASSERT_FATAL(rdma_list_ports(ports) >= 3);
     CU_ASSERT_STRING_EQUAL(ports[0].address, "127.0.0.1");
     CU_ASSERT(ports[0].gbit_s == 200 && ports[0].prefix_bits == 8);
-    shell("ln -s ../../bus/pci/drivers/ice sys/class/infiniband/b/device/driver");
+    shell(
+        "ln -s ../../bus/pci/drivers/ice sys/class/infiniband/b/device/driver");
     CU_ASSERT(rdma_list_ports(ports) >= 3 && !ports[0].has_srq);
     shell("ln -sf ../drivers/mlx5_core sys/class/infiniband/b/device/driver");
     CU_ASSERT(rdma_list_ports(ports) >= 3 && ports[0].has_srq);
@@ -78,9 +79,9 @@ static bool choose(const char *const lines[4])
 
 static void test_the_fastest_common_network_is_taken(void)
 {
-    CU_ASSERT(choose((const char *[]){
-        "rdma card 10.9.0.1 20", "rdma card 10.1.0.1 8",
-        "rdma card 10.2.0.1 8", "rdma card 10.9.15.2 20"}));
+    CU_ASSERT(choose(
+        (const char *[]){"rdma card 10.9.0.1 20", "rdma card 10.1.0.1 8",
+                         "rdma card 10.2.0.1 8", "rdma card 10.9.15.2 20"}));
     CU_ASSERT_STRING_EQUAL(list[0].rdma, "10.9.0.1");
     CU_ASSERT_STRING_EQUAL(list[1].rdma, "10.9.15.2");
 }

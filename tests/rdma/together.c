@@ -23,12 +23,13 @@ int main(void)
     MPI_Info_create(&info);
     MPI_Info_set(info, "romio_cb_write", "enable");
     MPI_Info_set(info, "romio_cb_read", "enable");
-    MPI_File_open(MPI_COMM_WORLD, "capstan:/together", MPI_MODE_CREATE | MPI_MODE_RDWR,
-                  info, &file);
+    MPI_File_open(MPI_COMM_WORLD, "capstan:/together",
+                  MPI_MODE_CREATE | MPI_MODE_RDWR, info, &file);
     MPI_Info_free(&info);
-    MPI_File_set_view(file, rank * BLOCK * sizeof(int), MPI_INT, blocks, "native",
-                      MPI_INFO_NULL);
-    MPI_File_write_at_all(file, 0, mine, BLOCK * BLOCKS, MPI_INT, MPI_STATUS_IGNORE);
+    MPI_File_set_view(file, rank * BLOCK * sizeof(int), MPI_INT, blocks,
+                      "native", MPI_INFO_NULL);
+    MPI_File_write_at_all(file, 0, mine, BLOCK * BLOCKS, MPI_INT,
+                          MPI_STATUS_IGNORE);
     MPI_File_sync(file);
     MPI_File_set_view(file, 0, MPI_INT, MPI_INT, "native", MPI_INFO_NULL);
     MPI_File_read_at_all(file, 0, all, ALL, MPI_INT, MPI_STATUS_IGNORE);

@@ -361,7 +361,8 @@ static void test_threads_that_share_a_login_all_get_in(void)
     for (unsigned i = 0; i < PLAYERS; i++) {
         int rc = finish(&players[i]);
 
-        for (int n = 0; n < TRIES && (rc == -ETIMEDOUT || rc == -EHOSTUNREACH); n++)
+        for (int n = 0; n < TRIES && (rc == -ETIMEDOUT || rc == -EHOSTUNREACH);
+             n++)
             rc = get(&players[i], "mine");
         CU_ASSERT_EQUAL_FATAL(rc, 0);
         CU_ASSERT_STRING_EQUAL(players[i].found, "b");
@@ -398,7 +399,8 @@ static void test_without_a_majority_operations_end(void)
     kill(etcd.pids[1], SIGSTOP);
     CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_PUT, "alone", "a", 1, 0), 0);
     CU_ASSERT_PTR_NOT_NULL(strstr(player.op.text, "etcd 127.0.0.1:"));
-    CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_GET, "alone", NULL, 0, 0), 0);
+    CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_GET, "alone", NULL, 0, 0),
+                        0);
     CU_ASSERT(player.op.rc == -ETIMEDOUT || player.op.rc == -EHOSTUNREACH);
     printf("(%s) ", player.op.text);
     start(&player, REGISTRY_GET, "alone", NULL, 0, 0);

@@ -212,11 +212,9 @@ static void send_by_hand(struct world *world, struct by_hand *client,
     header.magic = PROTO_MAGIC;
     header.version = PROTO_VERSION;
     header.target = 1;
-    CU_ASSERT_EQUAL(proto_req_encode(header.opcode, req,
-                                     client->message + PROTO_HEADER_SIZE,
-                                     sizeof(client->message) -
-                                         PROTO_HEADER_SIZE,
-                                     &len),
+    CU_ASSERT_EQUAL(proto_req_encode(
+                        header.opcode, req, client->message + PROTO_HEADER_SIZE,
+                        sizeof(client->message) - PROTO_HEADER_SIZE, &len),
                     0);
     header.body = (uint32_t)len;
     proto_header_encode(&header, client->message);
@@ -264,9 +262,8 @@ static void test_nothing_is_served_before_join(void)
 
     memset(&req, 0, sizeof(req));
     send_by_hand(&world, &client,
-                 (struct proto_header){.opcode = PROTO_OP_ping,
-                                       .request = 1,
-                                       .session = session},
+                 (struct proto_header){
+                     .opcode = PROTO_OP_ping, .request = 1, .session = session},
                  &req);
     CU_ASSERT_EQUAL(last_answer.opcode, 0); /* there was none */
 
@@ -274,17 +271,15 @@ static void test_nothing_is_served_before_join(void)
     req.join.targets = (struct proto_bytes){world.cluster->members.targets,
                                             world.cluster->members.len};
     send_by_hand(&world, &client,
-                 (struct proto_header){.opcode = PROTO_OP_join,
-                                       .request = 2,
-                                       .session = session},
+                 (struct proto_header){
+                     .opcode = PROTO_OP_join, .request = 2, .session = session},
                  &req);
     CU_ASSERT_EQUAL(last_answer.status, PROTO_STATUS_OK);
 
     memset(&req, 0, sizeof(req));
     send_by_hand(&world, &client,
-                 (struct proto_header){.opcode = PROTO_OP_ping,
-                                       .request = 1,
-                                       .session = session},
+                 (struct proto_header){
+                     .opcode = PROTO_OP_ping, .request = 1, .session = session},
                  &req);
     CU_ASSERT_EQUAL(last_answer.opcode, PROTO_OP_ping);
     net_close(client.net);

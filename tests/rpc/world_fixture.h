@@ -139,11 +139,11 @@ static inline void world_init(struct world *world,
 
     memset(world, 0, sizeof(*world));
     clock_virtual_init(&world->clock);
-    CU_ASSERT_EQUAL_FATAL(
-        net_sim_create(odds, &world->clock, &world->fabric), 0);
-    CU_ASSERT_EQUAL_FATAL(cluster_parse(yaml, sizeof(yaml) - 1, "test",
-                                        &world->cluster, text),
+    CU_ASSERT_EQUAL_FATAL(net_sim_create(odds, &world->clock, &world->fabric),
                           0);
+    CU_ASSERT_EQUAL_FATAL(
+        cluster_parse(yaml, sizeof(yaml) - 1, "test", &world->cluster, text),
+        0);
     start_server(world, 1);
     open_net(world, NULL, &world->client, &world->net);
     config.net = world->net;

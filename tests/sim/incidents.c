@@ -10,7 +10,7 @@
 #define SYNC_TRIES 1500 /* pauses until everything is in sync */
 #define AWAY_NS                                                                \
     (20 * NS_PER_SEC) /* a host that is lost, and one that is slow */
-#define LOST_MAX 4u /* objects at once */
+#define LOST_MAX 4u   /* objects at once */
 #define NOTICE_NS (5 * NS_PER_SEC) /* until an administrator looks */
 
 static unsigned draw(struct player *p, unsigned below)
@@ -23,7 +23,8 @@ static bool is_in_sync(const struct sim_server *server)
     const struct srv_target *target = server->target;
     struct view view, told;
 
-    if (target != NULL && target->record.file == NULL) /* it never had another */
+    if (target != NULL &&
+        target->record.file == NULL) /* it never had another */
         return true;
     if (target == NULL || !record_is_sound(&target->record) ||
         target->record.marks->own < server->restored_from)

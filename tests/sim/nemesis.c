@@ -43,9 +43,8 @@ static bool is_spare(const struct sim_server *victim)
     for (unsigned i = 0; i < sim->nservers; i++) {
         const struct sim_server *other = &sim->servers[i];
 
-        if (other != victim && other->id == victim->id &&
-            !other->is_replaced && other->target != NULL &&
-            other->target->record.file != NULL &&
+        if (other != victim && other->id == victim->id && !other->is_replaced &&
+            other->target != NULL && other->target->record.file != NULL &&
             is_up_to_date(other) && record_is_sound(&other->target->record) &&
             view.synced[other->copy] == other->target->record.state.id)
             return registry_world_is_quiet(sim->registry);

@@ -23,7 +23,7 @@ enum copies_fault {
     COPIES_DELETE_BY_PATH, /* or deletes it, for one that has moved away */
     /* These are found by rot.h. */
     COPIES_NO_VERIFY, /* a copy is deleted unchecked */
-    COPIES_NEW_SUMS,  /* the heir of a handover sums again what was written last */
+    COPIES_NEW_SUMS, /* the heir of a handover sums again what was written last */
     /* And this by test_lost_objects.c. */
     COPIES_NO_LOSS, /* a target that is promoted by force marks nothing as lost */
 };

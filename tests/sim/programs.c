@@ -72,9 +72,8 @@ uint64_t program_stalled_until(unsigned client)
 
 static uint64_t due_ns(const struct program *program)
 {
-    uint64_t due = has_news(program) && !program->has_left_news
-                       ? 0
-                       : program->until_ns;
+    uint64_t due =
+        has_news(program) && !program->has_left_news ? 0 : program->until_ns;
 
     return due > program->stalled_ns ? due : program->stalled_ns;
 }

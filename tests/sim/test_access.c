@@ -422,7 +422,8 @@ static int records_seen(unsigned client, uint32_t table, uint32_t index)
 {
     struct capstan_record *records = NULL;
     size_t count = 0;
-    int rc = capstan_records_get(sim.clients[client], table, index, &records, &count);
+    int rc = capstan_records_get(sim.clients[client], table, index, &records,
+                                 &count);
 
     free(records);
     return rc != 0 ? rc : (int)count;
@@ -448,13 +449,15 @@ static void test_quotas_are_for_administrators(void)
     CU_ASSERT_EQUAL(records_seen(2, CAPSTAN_TABLE_USAGE, 0), -EPERM);
     sim_client_be(&sim, 2, OTHER, OTHER);
     CU_ASSERT(records_seen(0, CAPSTAN_TABLE_USAGE, CAPSTAN_RECORD_ALL) >= 2);
-    for (uint32_t table = CAPSTAN_TABLE_LIMITS; table <= CAPSTAN_TABLE_USAGE; table++) {
+    for (uint32_t table = CAPSTAN_TABLE_LIMITS; table <= CAPSTAN_TABLE_USAGE;
+         table++) {
         CU_ASSERT_EQUAL(records_seen(1, table, OWNER), 1);
         CU_ASSERT_EQUAL(records_seen(1, table, CAPSTAN_RECORD_ALL), 1);
         CU_ASSERT_EQUAL(records_seen(2, table, OWNER), -EPERM);
         CU_ASSERT_EQUAL(records_seen(2, table, CAPSTAN_RECORD_ALL), 0);
     }
-    CU_ASSERT_EQUAL(records_seen(2, CAPSTAN_TABLE_STATE, CAPSTAN_STATE_SCAN), 1);
+    CU_ASSERT_EQUAL(records_seen(2, CAPSTAN_TABLE_STATE, CAPSTAN_STATE_SCAN),
+                    1);
     stop();
 }
 

@@ -10,8 +10,8 @@ static struct hand {
     struct rpc *rpc;
     bool is_done;
     int rc;
-    union proto_rep rep;  /* without the bytes that it points to */
-    unsigned attributes;  /* entries of a READDIR that have some */
+    union proto_rep rep;   /* without the bytes that it points to */
+    unsigned attributes;   /* entries of a READDIR that have some */
     struct passes *stolen; /* shown if set */
 } hand;
 

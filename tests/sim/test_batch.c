@@ -79,11 +79,13 @@ static void write_old(unsigned file)
     size_t done;
 
     CU_ASSERT_EQUAL_FATAL(capstan_create_at(writer(), dir, names[file],
-                                            CAPSTAN_OPEN_WRITE, NULL, &opened, NULL),
+                                            CAPSTAN_OPEN_WRITE, NULL, &opened,
+                                            NULL),
                           0);
     fill(bytes[file], file, 0);
     CU_ASSERT_EQUAL(
-        capstan_file_write(opened, 0, bytes[file], length_of(file, 0), &done), 0);
+        capstan_file_write(opened, 0, bytes[file], length_of(file, 0), &done),
+        0);
     if (file == 0)
         CU_ASSERT_EQUAL(capstan_xattr_set(writer(), capstan_file_ino(opened),
                                           "user.kept", "k", 1, 0),
@@ -114,7 +116,8 @@ static void begin(uint64_t seed)
 
         snprintf(names[i], sizeof(names[i]), "f%u", i);
         do
-            snprintf(temporaries[i], sizeof(temporaries[i]), ".%u-%u", i, tries++);
+            snprintf(temporaries[i], sizeof(temporaries[i]), ".%u-%u", i,
+                     tries++);
         while (i > 1 && capstan_name_target(writer(), dir, temporaries[i]) !=
                             capstan_name_target(writer(), dir, names[i]));
         if (was_there(i))
@@ -169,10 +172,12 @@ static void expect_attributes(unsigned file)
 
     CU_ASSERT_EQUAL(capstan_lookup_at(reader, dir, names[file], 0, &st), 0);
     CU_ASSERT_EQUAL(st.mtime_ns, TIME_NS);
-    CU_ASSERT_EQUAL(capstan_xattr_get(reader, st.ino, RECORD, value, 8, &len), 0);
+    CU_ASSERT_EQUAL(capstan_xattr_get(reader, st.ino, RECORD, value, 8, &len),
+                    0);
     CU_ASSERT(len == 2 && memcmp(value, names[file], 2) == 0);
-    CU_ASSERT_EQUAL(capstan_xattr_get(reader, st.ino, "user.kept", value, 8, &len),
-                    file == 0 ? 0 : -ENODATA);
+    CU_ASSERT_EQUAL(
+        capstan_xattr_get(reader, st.ino, "user.kept", value, 8, &len),
+        file == 0 ? 0 : -ENODATA);
 }
 
 static void put(void)
@@ -185,8 +190,8 @@ static void check_put(unsigned file)
 {
     int version = version_of("/d", file);
 
-    CU_ASSERT(version == 1 ||
-              (files[file].rc != 0 && version == (was_there(file) ? 0 : -ENOENT)));
+    CU_ASSERT(version == 1 || (files[file].rc != 0 &&
+                               version == (was_there(file) ? 0 : -ENOENT)));
     if (version == 1)
         expect_attributes(file);
 }
@@ -212,7 +217,8 @@ static void check_clone(unsigned file)
     CU_ASSERT_EQUAL(version_of("/d", file), 0);
     CU_ASSERT_EQUAL(capstan_inode_stat(writer(), files[file].stat.ino, &st), 0);
     CU_ASSERT_EQUAL(st.nlink, version == 0 ? 2 : 1);
-    CU_ASSERT_EQUAL(capstan_tier_stat(writer(), files[file].stat.ino, &tier), 0);
+    CU_ASSERT_EQUAL(capstan_tier_stat(writer(), files[file].stat.ino, &tier),
+                    0);
     CU_ASSERT(version != 0 || tier.state == CAPSTAN_SEALED);
 }
 
@@ -230,7 +236,8 @@ static void check_unlink(unsigned file)
 }
 
 /* @return how many files the batch has reported as done. */
-static unsigned run(uint64_t seed, void (*work)(void), void (*check)(unsigned file))
+static unsigned run(uint64_t seed, void (*work)(void),
+                    void (*check)(unsigned file))
 {
     unsigned failures = CU_get_number_of_failures(), done = 0;
 
@@ -246,8 +253,8 @@ static unsigned run(uint64_t seed, void (*work)(void), void (*check)(unsigned fi
         done += files[i].rc == 0;
     }
     if (CU_get_number_of_failures() > failures)
-        printf("\nseed %llu, turn %u, blackout %d", (unsigned long long)seed, cut.at,
-               cut.is_blackout);
+        printf("\nseed %llu, turn %u, blackout %d", (unsigned long long)seed,
+               cut.at, cut.is_blackout);
     sim_fini(&sim);
     return done;
 }
@@ -299,10 +306,13 @@ static void test_reading_gives_whole_files_only(void)
     files[1].dir = other_dir;
     CU_ASSERT_EQUAL(capstan_batch_read(writer(), files, FILES), 0);
     for (unsigned i = 0; i < FILES; i++) {
-        CU_ASSERT_EQUAL(files[i].rc, i == 2 || i == 3 ? -EAGAIN : i == 6 ? -ENOENT : 0);
+        CU_ASSERT_EQUAL(files[i].rc, i == 2 || i == 3 ? -EAGAIN
+                                     : i == 6         ? -ENOENT
+                                                      : 0);
         fill(wanted, i, 1);
-        CU_ASSERT(files[i].rc != 0 || (files[i].stat.mtime_ns == TIME_NS &&
-                                       memcmp(bytes[i], wanted, files[i].length) == 0));
+        CU_ASSERT(files[i].rc != 0 ||
+                  (files[i].stat.mtime_ns == TIME_NS &&
+                   memcmp(bytes[i], wanted, files[i].length) == 0));
     }
     sim_fini(&sim);
 }
@@ -336,7 +346,8 @@ static void test_a_silent_target_costs_one_timeout_and_only_its_files(void)
     sim_freeze(&sim, silent - 1, 3600 * NS_PER_SEC);
     start = sim.clock.now_ns;
     CU_ASSERT_EQUAL(capstan_batch_lookup(writer(), files, FILES), -ETIMEDOUT);
-    CU_ASSERT(strstr(capstan_session_error(writer()), "did not answer") != NULL);
+    CU_ASSERT(strstr(capstan_session_error(writer()), "did not answer") !=
+              NULL);
     CU_ASSERT(sim.clock.now_ns - start < writer()->timeout_ns * 3 / 2);
     for (unsigned i = 0; i < FILES; i++)
         CU_ASSERT_EQUAL(files[i].rc,

@@ -47,12 +47,12 @@ static struct capstan_file *open_file(unsigned client)
     const struct capstan_layout layout = {.width = TARGETS};
     struct capstan_file *file;
 
-    CU_ASSERT_EQUAL_FATAL(
-        capstan_file_open(sim.clients[client], "/f",
-                          CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE |
-                              CAPSTAN_OPEN_CREATE,
-                          &layout, &file),
-        0);
+    CU_ASSERT_EQUAL_FATAL(capstan_file_open(sim.clients[client], "/f",
+                                            CAPSTAN_OPEN_READ |
+                                                CAPSTAN_OPEN_WRITE |
+                                                CAPSTAN_OPEN_CREATE,
+                                            &layout, &file),
+                          0);
     return file;
 }
 
@@ -73,7 +73,7 @@ static uint64_t size_of(struct capstan_file *file)
 
 static void test_columns_grow_in_three_steps(void)
 {
-    static const unsigned steps[][2] = {{2, 4}, {4, 4},   {5, 16},
+    static const unsigned steps[][2] = {{2, 4},  {4, 4},   {5, 16},
                                         {3, 16}, {17, 64}, {2, 64}};
     struct layout layout = {.stripe_size = STRIPE, .width = 64};
 
@@ -85,7 +85,8 @@ static void test_columns_grow_in_three_steps(void)
 
 static void test_a_write_takes_the_columns_that_it_reaches(void)
 {
-    static const unsigned steps[][2] = {{0, 1}, {1, 4}, {3, 4}, {4, 16}, {2, 16}};
+    static const unsigned steps[][2] = {
+        {0, 1}, {1, 4}, {3, 4}, {4, 16}, {2, 16}};
     struct capstan_file *writer, *other;
 
     start(1, 0);
@@ -126,7 +127,8 @@ static void change_by_turns(struct rng *rng)
             CU_ASSERT_EQUAL(size_of(files[rng_below(rng, 2)]), size);
     }
     for (unsigned i = 0; i < 2; i++) {
-        CU_ASSERT_EQUAL(capstan_file_read(files[i], 0, found, FILE_MAX, &done), 0);
+        CU_ASSERT_EQUAL(capstan_file_read(files[i], 0, found, FILE_MAX, &done),
+                        0);
         CU_ASSERT(done == size && memcmp(found, model, done) == 0);
         CU_ASSERT_EQUAL(capstan_file_close(&files[i]), 0);
     }

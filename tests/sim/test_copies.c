@@ -376,7 +376,8 @@ int main(int argc, char **argv)
     setlinebuf(stdout);
     for (uint64_t seed = first; seed < first + count; seed++)
         play_seed(p, seed, operations, per_mille);
-    if (argc == 1) /* etcd is emptied while a primary yields for a lost object */
+    if (argc ==
+        1) /* etcd is emptied while a primary yields for a lost object */
         play_seed(p, 26137, 1000, 8);
     nemesis_report(&nemesis);
     incidents_report(&incidents);

@@ -113,8 +113,8 @@ static void await_whole(struct sim_cluster *sim)
 static void test_pace(struct sim_cluster *sim, const char *bytes)
 {
     struct capstan_file *file = open_file(sim, "/f");
-    struct capstan_record rate = {CAPSTAN_TABLE_STATE, PROTO_RECORD_REPAIR_RATE,
-                                  {LIMIT_MIB << 20}};
+    struct capstan_record rate = {
+        CAPSTAN_TABLE_STATE, PROTO_RECORD_REPAIR_RATE, {LIMIT_MIB << 20}};
     struct cluster_target *copy =
         (struct cluster_target *)cluster_copy(sim->cluster, 1, 1);
     uint64_t alone, with_reads, moved, limited, rated;
@@ -140,7 +140,8 @@ static void test_pace(struct sim_cluster *sim, const char *bytes)
            (unsigned long long)limited / 1000);
     require(with_reads < 2 * alone, "a repair waits for reads",
             (long long)with_reads);
-    require(moved > 2 * alone, "a move does not wait for reads", (long long)moved);
+    require(moved > 2 * alone, "a move does not wait for reads",
+            (long long)moved);
     require(rated >= (BYTES / 2 / STRIPE - 2) * NS_PER_SEC / LIMIT_MIB,
             "a repair is faster than its rate", (long long)rated);
     /* What is under way at the beginning and at the end has no pause. */
@@ -209,7 +210,8 @@ static struct peer *between_parts(struct sim_cluster *sim)
 }
 
 /* A lane is put off, as after a failed change, in the middle of its object. */
-static void test_next_object_is_whole(struct sim_cluster *sim, const char *bytes)
+static void test_next_object_is_whole(struct sim_cluster *sim,
+                                      const char *bytes)
 {
     uint64_t deadline = sim->clock.now_ns + AWAIT_NS;
     struct peer *peer;
@@ -250,7 +252,8 @@ static int write_failing(struct sim_cluster *sim, struct capstan_file *file,
 
 /* A write fails on the serving copy, and the other one has made it. That one is
  * set back: its bytes do not count as lost here, also of a new file. */
-static void test_copy_ahead_is_set_back(struct sim_cluster *sim, const char *bytes)
+static void test_copy_ahead_is_set_back(struct sim_cluster *sim,
+                                        const char *bytes)
 {
     static char got[2 * GAP];
     unsigned nahead = 0;
@@ -269,8 +272,10 @@ static void test_copy_ahead_is_set_back(struct sim_cluster *sim, const char *byt
         require_equal(sim);
         copied = sim_counter(sim, COUNTER_copied_bytes);
         rc = write_failing(sim, file, before / 2, bytes + GAP, i / 2);
-        nahead += rc != 0 && sim_counter(sim, COUNTER_copied_bytes) - copied >= GAP;
-        require(capstan_file_read(file, 0, got, sizeof(got), &done) == 0, "read", i);
+        nahead +=
+            rc != 0 && sim_counter(sim, COUNTER_copied_bytes) - copied >= GAP;
+        require(capstan_file_read(file, 0, got, sizeof(got), &done) == 0,
+                "read", i);
         require(rc == 0 || (done == before && memcmp(got, bytes, done) == 0),
                 "bytes of a failed write", i);
         require(capstan_file_close(&file) == 0, "close", i);

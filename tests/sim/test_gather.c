@@ -114,10 +114,12 @@ static void stop(void)
 }
 
 /* Piece i follows piece i - 1 in memory, after a gap of 3 bytes. */
-static void set_piece(unsigned i, unsigned file, uint64_t offset, uint32_t length)
+static void set_piece(unsigned i, unsigned file, uint64_t offset,
+                      uint32_t length)
 {
     uint8_t *at =
-        i == 0 ? memory : (uint8_t *)pieces[i - 1].memory + pieces[i - 1].length + 3;
+        i == 0 ? memory
+               : (uint8_t *)pieces[i - 1].memory + pieces[i - 1].length + 3;
 
     CU_ASSERT_FATAL(at + length + 3 <= memory + sizeof(memory));
     memset(at, 0xee, length + 3);
@@ -175,7 +177,8 @@ static void set_sum(unsigned i)
 static int read_summed(unsigned count)
 {
     struct capstan_gather *gather = NULL;
-    int rc = capstan_gather_start_summed(reader(), pieces, sums, count, &gather);
+    int rc =
+        capstan_gather_start_summed(reader(), pieces, sums, count, &gather);
 
     return rc != 0 ? rc : capstan_gather_wait(&gather);
 }
@@ -359,8 +362,8 @@ static void test_damage_names_its_file(void)
     add_files(20, STRIPE);
     open_all();
     for (unsigned i = 0; i < sim.nservers; i++)
-        is_flipped |= obj_mem_disk_flip_at(sim.servers[i].disk,
-                                           capstan_file_ino(files[7]), 0, 99, 1);
+        is_flipped |= obj_mem_disk_flip_at(
+            sim.servers[i].disk, capstan_file_ino(files[7]), 0, 99, 1);
     CU_ASSERT(is_flipped);
     for (uint32_t length = 200; length <= STRIPE; length += STRIPE - 200) {
         for (unsigned i = 0; i < nfiles; i++)
@@ -399,8 +402,9 @@ static void test_a_known_sum_finds_damage_and_has_it_mended(void)
     for (unsigned turn = 0; turn < 4; turn++) {
         unsigned ncopies = 1 + turn / 2;
 
-        start((struct sim_config){
-            .seed = 40 + turn, .ncopies = ncopies, .is_buffered = turn % 2 == 0});
+        start((struct sim_config){.seed = 40 + turn,
+                                  .ncopies = ncopies,
+                                  .is_buffered = turn % 2 == 0});
         add_files(20, STRIPE);
         open_all();
         damage_and_ask();
@@ -448,7 +452,8 @@ static void test_neighbours_in_memory_need_no_bounce_buffer(void)
 
         for (unsigned i = 0; i < 50; i++)
             pieces[i].length -= gap;
-        CU_ASSERT_EQUAL_FATAL(capstan_gather_start(reader(), pieces, 50, &gather), 0);
+        CU_ASSERT_EQUAL_FATAL(
+            capstan_gather_start(reader(), pieces, 50, &gather), 0);
         CU_ASSERT_EQUAL(gather->nbounces, gap);
         CU_ASSERT_EQUAL(capstan_gather_wait(&gather), 0);
         CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_rma_writes) - moves, 1);

@@ -167,7 +167,8 @@ static void test_a_lost_object_is_back_with_the_other_copy(void)
         capstan_file_close(&file);
         path[1]++;
         CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], path,
-                                          CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE |
+                                          CAPSTAN_OPEN_READ |
+                                              CAPSTAN_OPEN_WRITE |
                                               CAPSTAN_OPEN_CREATE,
                                           NULL, &file) == 0);
     } while (ino_target(ino_of(path)) != 1);
@@ -314,7 +315,8 @@ static int read_whole(const char *path)
     struct capstan_file *file = NULL;
     char got[SIZE];
     size_t done;
-    int rc = capstan_file_open(sim.clients[0], path, CAPSTAN_OPEN_READ, NULL, &file);
+    int rc =
+        capstan_file_open(sim.clients[0], path, CAPSTAN_OPEN_READ, NULL, &file);
 
     if (rc == 0)
         rc = capstan_file_read(file, 0, got, SIZE, &done);
@@ -390,9 +392,10 @@ static int read_after_promotion(enum copies_fault fault)
     do {
         capstan_file_close(&file);
         path[1]++;
-        CU_ASSERT_FATAL(capstan_file_open(sim.clients[0], path,
-                                          CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE,
-                                          NULL, &file) == 0);
+        CU_ASSERT_FATAL(
+            capstan_file_open(sim.clients[0], path,
+                              CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE, NULL,
+                              &file) == 0);
     } while (ino_target(ino_of(path)) != 2);
     CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, SIZE, &done), 0);
     capstan_file_close(&file);

@@ -311,8 +311,8 @@ static void test_renames_fail_early_without_a_third_server(void)
     sim_part(&sim, 60 * NS_PER_SEC);
     CU_ASSERT_EQUAL(rename_until_failure("/f0", 'g', &took_ns), -EHOSTUNREACH);
     CU_ASSERT(took_ns < 20 * NS_PER_SEC);
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(capstan_session_error(sim.clients[0]), "does not reach server s"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(capstan_session_error(sim.clients[0]),
+                                  "does not reach server s"));
     sim_run(&sim, 60 * NS_PER_SEC);
     CU_ASSERT_EQUAL(rename_until_failure("/f1", 'h', &took_ns), 0);
     fini();

@@ -63,7 +63,8 @@ static void start_with(unsigned ncopies)
                                       .nclients = CLIENTS,
                                       .stripe_size = 4096,
                                       .knows_users = true};
-    const struct capstan_change open = {.valid = CAPSTAN_SET_MODE, .mode = 0777};
+    const struct capstan_change open = {.valid = CAPSTAN_SET_MODE,
+                                        .mode = 0777};
 
     sim_init(&sim, &config);
     CU_ASSERT_EQUAL(capstan_setattr(sim.clients[ROOT], "/", 0, &open), 0);
@@ -116,8 +117,9 @@ static struct capstan_file *open_as(struct capstan_session *session,
 
 static struct capstan_file *make(const char *path, size_t len)
 {
-    struct capstan_file *file = open_as(
-        owner, path, CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE);
+    struct capstan_file *file =
+        open_as(owner, path,
+                CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_CREATE);
     size_t done;
 
     CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, len, &done), 0);
@@ -223,17 +225,17 @@ static void refuse_changes(struct capstan_file *file, const char *path)
     size_t done;
 
     for (uint64_t offset = 0; offset < 2 * LEN; offset += 4096) {
-        CU_ASSERT_EQUAL(capstan_file_write(file, offset, "x", 1, &done), -EPERM);
+        CU_ASSERT_EQUAL(capstan_file_write(file, offset, "x", 1, &done),
+                        -EPERM);
         CU_ASSERT(says(owner, "capstan unseal"));
     }
     CU_ASSERT_EQUAL(capstan_file_append(file, "x", 1, NULL), -EPERM);
     CU_ASSERT_EQUAL(capstan_file_truncate(file, 1), -EPERM);
     CU_ASSERT_EQUAL(capstan_file_allocate(file, 0, 2 * LEN, 0), -EPERM);
     CU_ASSERT_EQUAL(capstan_setattr(owner, path, 0, &cut), -EPERM);
-    CU_ASSERT_EQUAL(
-        capstan_file_open(sim.clients[ROOT], path, CAPSTAN_OPEN_WRITE, NULL,
-                          &other),
-        -EPERM);
+    CU_ASSERT_EQUAL(capstan_file_open(sim.clients[ROOT], path,
+                                      CAPSTAN_OPEN_WRITE, NULL, &other),
+                    -EPERM);
     CU_ASSERT(says(sim.clients[ROOT], "capstan unseal"));
 }
 
@@ -642,12 +644,13 @@ static void test_fsck_finishes_what_was_interrupted(void)
     for (unsigned step = 0; step < 2; step++) {
         sim_kill(&sim, away);
         sim_freeze(&sim, away, SECONDS(40));
-        CU_ASSERT_EQUAL(step == 0 ? capstan_seal(owner, ino)
-                                  : capstan_release(owner, ino,
-                                                    CAPSTAN_RELEASE_FORCE),
-                        -ETIMEDOUT);
-        CU_ASSERT_EQUAL(fsck(true), 1u << (step == 0 ? CAPSTAN_PROBLEM_SEALING
-                                                     : CAPSTAN_PROBLEM_LEFTOVER));
+        CU_ASSERT_EQUAL(
+            step == 0 ? capstan_seal(owner, ino)
+                      : capstan_release(owner, ino, CAPSTAN_RELEASE_FORCE),
+            -ETIMEDOUT);
+        CU_ASSERT_EQUAL(fsck(true),
+                        1u << (step == 0 ? CAPSTAN_PROBLEM_SEALING
+                                         : CAPSTAN_PROBLEM_LEFTOVER));
         CU_ASSERT_EQUAL(fsck(false), 0);
         if (step == 0)
             CU_ASSERT_EQUAL(capstan_origin_set(owner, ino, &origin), 0);

@@ -43,8 +43,8 @@ static size_t extent(const struct capstan_run *run)
 static struct capstan_run draw_run(void)
 {
     static const uint32_t most[] = {3000, 40000, 400000, FILE_BYTES / 3};
-    struct capstan_run run = {.length =
-                                  1 + rng_below(&rng, most[rng_below(&rng, 4)])};
+    struct capstan_run run = {
+        .length = 1 + rng_below(&rng, most[rng_below(&rng, 4)])};
 
     run.count = 1 + rng_below(&rng, FILE_BYTES / 3 / run.length % 200 + 1);
     run.stride = run.length + rng_below(&rng, run.length / 4 + 1);

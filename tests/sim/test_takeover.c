@@ -369,7 +369,8 @@ static void lose_power_when_told(void *ctx, struct sim_server *server)
 {
     const struct copies *copies = server->target->copies;
 
-    if (server->id != 1 || copies == NULL || !copies->peers[1].control.is_busy ||
+    if (server->id != 1 || copies == NULL ||
+        !copies->peers[1].control.is_busy ||
         copies->peers[1].control.call.opcode != PROTO_OP_copy_tell)
         return;
     server->sim->watch = NULL;

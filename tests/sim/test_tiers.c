@@ -32,7 +32,7 @@
 #define RELEASES 12 /* by each owner */
 #define USER 10
 #define CHANGED "the source has changed"
-#define WRONG_BYTES 3 /* exit status */
+#define WRONG_BYTES 3             /* exit status */
 #define AWAY_NS (10 * NS_PER_SEC) /* until a mover must be known again */
 #define PATIENCE_NS (3600 * NS_PER_SEC)
 
@@ -151,8 +151,8 @@ static bool write_once(struct file *file, struct capstan_file *open)
         fail(1, "write %s: %d", file->name, rc);
     if (rc != 0)
         return false;
-    if (file->is_known &&
-        (from + len > file->size || memcmp(file->bytes + from, bytes, len) != 0))
+    if (file->is_known && (from + len > file->size ||
+                           memcmp(file->bytes + from, bytes, len) != 0))
         fail(WRONG_BYTES, "%s lacks a write that was synced", file->name);
     memcpy(file->bytes + from, bytes, len);
     file->size = from + len > file->size ? from + len : file->size;
@@ -184,7 +184,8 @@ static void writer(struct capstan_session *session)
 /* The first one to have read a sealed file says what it holds. */
 static void learn(struct capstan_session *session, struct file *file)
 {
-    struct capstan_file *open = open_file(session, file->name, CAPSTAN_OPEN_READ);
+    struct capstan_file *open =
+        open_file(session, file->name, CAPSTAN_OPEN_READ);
     uint8_t *found = malloc(LEN_MAX);
     size_t size = 0;
     int rc = capstan_file_read(open, 0, found, LEN_MAX, &size);
@@ -299,7 +300,8 @@ static int bring(unsigned client, struct capstan_fetch *fetch,
         if (draw(is_wrong ? 4 : 60) == 0 && !is_ending)
             program_stall(client, (14000 + draw(10000)) * NS_PER_MS);
         rest(1);
-        rc = capstan_fetch_write(fetch, is_wrong ? wrong : file->bytes + at, len);
+        rc = capstan_fetch_write(fetch, is_wrong ? wrong : file->bytes + at,
+                                 len);
     }
     free(wrong);
     return rc;
@@ -351,8 +353,9 @@ struct reading {
  * other pieces after one has failed. */
 static bool were_movers_away(const struct reading *reading)
 {
-    bool is_late = reading->is_gather || program_stalled_until(reading->client) +
-                                                 NS_PER_SEC > sim.clock.now_ns;
+    bool is_late =
+        reading->is_gather ||
+        program_stalled_until(reading->client) + NS_PER_SEC > sim.clock.now_ns;
     uint64_t told_ns = is_late ? reading->began_ns : sim.clock.now_ns;
 
     for (unsigned i = MOVER; i < MOVER + 2; i++)
@@ -403,9 +406,9 @@ static bool read_extent(struct reading *reading, size_t offset, size_t len)
 {
     size_t done;
 
-    if (!has_read(reading, capstan_file_read(reading->open, offset,
-                                             reading->found + offset, len,
-                                             &done)))
+    if (!has_read(reading,
+                  capstan_file_read(reading->open, offset,
+                                    reading->found + offset, len, &done)))
         return false;
     compare_count(reading, done, compare(reading, offset, len));
     return true;
@@ -428,8 +431,8 @@ static void read_steadily(struct reading *reading)
 static void read_vector(struct reading *reading)
 {
     size_t offset = draw(5000), len = 1 + draw(3000), expected = 0;
-    const struct capstan_run run = {offset, len, 3000, 20,
-                                    reading->found + offset, 3000};
+    const struct capstan_run run = {
+        offset, len, 3000, 20, reading->found + offset, 3000};
     uint64_t done;
 
     if (draw(2) == 0) /* advice, which waits 2 s at most */
@@ -518,7 +521,8 @@ static void reader(struct capstan_session *session)
             other = open_anew(session, &files[i]);
         else if (draw(2) == 0)
             must(session,
-                 capstan_opened_open(session, first[i], CAPSTAN_OPEN_READ, &other),
+                 capstan_opened_open(session, first[i], CAPSTAN_OPEN_READ,
+                                     &other),
                  "open again");
         reading->file = &files[i];
         reading->open = other != NULL ? other : old[i];
@@ -542,7 +546,8 @@ static void start(uint64_t seed)
                                 .ncopies = 1 + seed % 2,
                                 .nclients = SIM_CLIENTS_MAX,
                                 .timeout_ms = 300000};
-    const struct capstan_change open = {.valid = CAPSTAN_SET_MODE, .mode = 0777};
+    const struct capstan_change open = {.valid = CAPSTAN_SET_MODE,
+                                        .mode = 0777};
 
     rng_init(&rng, seed);
     config.ntargets = 3 + (unsigned)draw(2);
@@ -550,8 +555,8 @@ static void start(uint64_t seed)
     config.knows_users = rng_chance(&rng, 50);
     config.pins_memory = rng_chance(&rng, 30);
     if (rng_chance(&rng, 50))
-        config.drop_percent = config.duplicate_percent = config.reorder_percent =
-            config.break_percent = 1;
+        config.drop_percent = config.duplicate_percent =
+            config.reorder_percent = config.break_percent = 1;
     sim_init(&sim, &config);
     must(sim.clients[ROOT], capstan_setattr(sim.clients[ROOT], "/", 0, &open),
          "chmod");
@@ -612,7 +617,8 @@ static void check_stores(void)
                                       &nbad),
                  "scrub");
         if (scrub.bad > 0)
-            fail(1, "scrub: %" PRIu64 " bad blocks on target %u", scrub.bad, id);
+            fail(1, "scrub: %" PRIu64 " bad blocks on target %u", scrub.bad,
+                 id);
     }
 }
 
@@ -685,7 +691,9 @@ static void find_planted(enum planted mistake)
 int main(int argc, char **argv)
 {
     uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
-    uint64_t count = argc > 2 ? strtoull(argv[2], NULL, 0) : argc > 1 ? 1 : SEEDS;
+    uint64_t count = argc > 2   ? strtoull(argv[2], NULL, 0)
+                     : argc > 1 ? 1
+                                : SEEDS;
 
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (count > 1)

@@ -158,7 +158,8 @@ static void test_the_attribute_is_inherited_and_wins(void)
     CU_ASSERT_EQUAL(capstan_mkdir(session, "/old/er", 0), 0);
     set_hint("/old", "0");
     CU_ASSERT_EQUAL(capstan_mkdir_for(session, "/old/er/d", 0, MANY, 0), 0);
-    CU_ASSERT_EQUAL(capstan_dir_width(session, ino_of("/old/er/d")), FANOUT_MAX);
+    CU_ASSERT_EQUAL(capstan_dir_width(session, ino_of("/old/er/d")),
+                    FANOUT_MAX);
     CU_ASSERT_EQUAL(capstan_dir_width(session, ino_of("/a/e")), TARGETS);
     set_hint("/a", "-1");
     CU_ASSERT_EQUAL(capstan_mkdir(session, "/a/f", 0), 0);

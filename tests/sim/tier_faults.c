@@ -105,7 +105,8 @@ static void arm(const struct srv_target *target,
     struct sim_cluster *sim = faults.sim;
     const struct step *step = steps;
 
-    faults.is_mover[client_of(request)] |= request->opcode == PROTO_OP_fetch_wait;
+    faults.is_mover[client_of(request)] |=
+        request->opcode == PROTO_OP_fetch_wait;
     while (step < steps + STEPS &&
            (step->opcode != request->opcode || step->what != what_of(request)))
         step++;
@@ -230,7 +231,8 @@ int __wrap_state_refusal(const struct sum_object *object,
     int rc = __real_state_refusal(object, io);
 
     if ((planted == PLANTED_NO_SEAL && rc == -ERR_SEALED) ||
-        (planted == PLANTED_NO_TURNS && io->verb == OBJ_WRITE && io->turn > 0) ||
+        (planted == PLANTED_NO_TURNS && io->verb == OBJ_WRITE &&
+         io->turn > 0) ||
         (planted == PLANTED_NO_ABSENT && rc == -ERR_ABSENT))
         return 0;
     return rc;

@@ -142,8 +142,10 @@ static void test_reserved_ranges_are_found(void)
     CU_ASSERT_EQUAL(statfs(path, &system), 0);
     if (system.f_type == EXT4_SUPER_MAGIC) {
         CU_ASSERT_EQUAL(reserved_from(store, 0).to, 0);
-        CU_ASSERT_EQUAL(do_io(store, OBJ_ALLOCATE, INO, 200 * mib, NULL, mib), 0);
-        CU_ASSERT_EQUAL(do_io(store, OBJ_ALLOCATE, INO, 400 * mib, NULL, mib), 0);
+        CU_ASSERT_EQUAL(do_io(store, OBJ_ALLOCATE, INO, 200 * mib, NULL, mib),
+                        0);
+        CU_ASSERT_EQUAL(do_io(store, OBJ_ALLOCATE, INO, 400 * mib, NULL, mib),
+                        0);
         range = reserved_from(store, 0);
         CU_ASSERT(range.from == 200 * mib && range.to == 201 * mib);
         range = reserved_from(store, range.to);
@@ -371,7 +373,8 @@ static void test_memory_is_copied_at_once(void)
 static void test_unread_writes_run_apart(void)
 {
     struct obj_store *store = fixture_open();
-    char *bytes = mem_pages(3 * LARGE_WRITE), *back = mem_pages(3 * LARGE_WRITE);
+    char *bytes = mem_pages(3 * LARGE_WRITE),
+         *back = mem_pages(3 * LARGE_WRITE);
     struct obj_io ios[3];
     struct file *file;
 

@@ -68,7 +68,8 @@ static void read_all(uint64_t ino, struct model *got)
     struct obj_io stat = {.verb = OBJ_STAT, .part = 1, .ino = ino};
 
     *got = (struct model){.size = run(store, stat).size_out};
-    CU_ASSERT_EQUAL(on_part(OBJ_READ, ino, 0, got->bytes, PART_MAX), (int64_t)got->size);
+    CU_ASSERT_EQUAL(on_part(OBJ_READ, ino, 0, got->bytes, PART_MAX),
+                    (int64_t)got->size);
 }
 
 /* Most changes fit a slot. */
@@ -86,7 +87,8 @@ static void change(uint64_t ino, struct model *model, struct rng *rng)
         return;
     }
     random_bytes(rng, model->bytes + at, n);
-    CU_ASSERT_EQUAL(on_part(OBJ_WRITE, ino, at, model->bytes + at, n), (int64_t)n);
+    CU_ASSERT_EQUAL(on_part(OBJ_WRITE, ino, at, model->bytes + at, n),
+                    (int64_t)n);
     model->size = model->size > at + n ? model->size : at + n;
 }
 
@@ -197,8 +199,11 @@ static void test_damage_in_a_free_slot_hides_no_file(void)
 /* How many operations of the device does a SYNC take? */
 static int cost_of_sync(uint64_t ino, bool is_barrier)
 {
-    struct obj_io io = {
-        .verb = OBJ_SYNC, .part = 1, .ino = ino, .is_barrier = is_barrier, .done = ended};
+    struct obj_io io = {.verb = OBJ_SYNC,
+                        .part = 1,
+                        .ino = ino,
+                        .is_barrier = is_barrier,
+                        .done = ended};
     int n = -1; /* its own end */
 
     obj_submit(store, &io);

@@ -54,7 +54,8 @@ static void make(const struct site *site)
         struct report_place place = {
             .device = s,
             .total = total,
-            .free = total - (server->targets_count + server->copies_count) * GIB};
+            .free =
+                total - (server->targets_count + server->copies_count) * GIB};
 
         plan_take(&plan, s, &place);
         place.bytes = GIB;
@@ -71,7 +72,8 @@ static unsigned count_moves(void)
 
     for (unsigned i = 0; i < cluster->ntargets; i++)
         for (unsigned k = 0; k < COPIES_MAX; k++)
-            n += plan.targets[i].copies[k].disk != plan.targets[i].copies[k].home;
+            n += plan.targets[i].copies[k].disk !=
+                 plan.targets[i].copies[k].home;
     return n;
 }
 
@@ -113,8 +115,9 @@ static void test_copies_do_not_come_to_share_a_host(void)
     plan_balance(&plan);
     CU_ASSERT_EQUAL(count_moves(), 12);
     for (unsigned i = 0; i < 12; i++)
-        CU_ASSERT_STRING_NOT_EQUAL(plan.targets[i].copies[0].disk->server->node,
-                                   plan.targets[i].copies[1].disk->server->node);
+        CU_ASSERT_STRING_NOT_EQUAL(
+            plan.targets[i].copies[0].disk->server->node,
+            plan.targets[i].copies[1].disk->server->node);
 }
 
 static void test_a_leaving_server_needs_room_and_other_servers(void)

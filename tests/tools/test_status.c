@@ -411,7 +411,8 @@ static void test_no_server_that_runs_is_said_to_be_lost(void)
     CU_ASSERT_STRING_EQUAL(
         redundancy(6, NULL),
         "lost: target 3: it waits for the copy on server s2, which may have "
-        "newer data; start server s2 (if it runs, capstan check there tells more)"
+        "newer data; start server s2 (if it runs, capstan check there tells "
+        "more)"
         "; if the data of s2 are lost: capstan "
         "target promote --force 3");
     copies[2].copies[0].state = CAPSTAN_COPY_EMPTY;
@@ -537,7 +538,8 @@ static void test_a_full_device_is_told_with_its_own_server(void)
     expect(0, true,
            "target 3 (s3): the copy there is not in sync: its device is full",
            "make room");
-    expect(1, true, "targets 1, 6 (s2, s3): full: data and new files are refused",
+    expect(1, true,
+           "targets 1, 6 (s2, s3): full: data and new files are refused",
            "remove files");
 }
 

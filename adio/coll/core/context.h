@@ -55,7 +55,7 @@ struct coll_asked {
     uint64_t bytes;
     uint64_t hash;
     struct coll_realm realm;
-    struct coll_exchange *exchange; /* its requests */
+    struct coll_exchange *exchange; /* holds the ranks' requests */
 };
 
 /* The windows (window.h) that the file has measured for links and storage. */

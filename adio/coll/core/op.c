@@ -68,7 +68,8 @@ bool coll_is_one_list(const struct coll_op *op)
     return op->verb == COLL_READ && op->all.is_alike && !op->all.is_tangled;
 }
 
-static void lay_realm(struct coll_op *op, uint64_t begin, uint64_t end, uint32_t n)
+static void lay_realm(struct coll_op *op, uint64_t begin, uint64_t end,
+                      uint32_t n)
 {
     const struct coll_summary *all = &op->all;
     uint64_t align =

@@ -23,9 +23,9 @@ enum coll_state {
     COLL_ASSIGN,   /* share/share.h */
     COLL_READY,
     COLL_SHARE,
-    COLL_COVER,    /* shm/cover.h */
-    COLL_STREAM,   /* shm/stream.h */
-    COLL_REQUEST,  /* twophase/twophase.h */
+    COLL_COVER,   /* shm/cover.h */
+    COLL_STREAM,  /* shm/stream.h */
+    COLL_REQUEST, /* twophase/twophase.h */
     COLL_MOVE,
     COLL_AGREE, /* all ranks learn whether any has failed */
     COLL_TAKEOVER,
@@ -81,8 +81,8 @@ struct coll_op {
     bool is_undone;           /* which failed: not again */
     struct run part;          /* COVER: what this rank writes of it */
     struct coll_passes passes;
-    int failing; /* whose text TEXT brings */
-    int avoided; /* in the second try: the rank that failed, */
+    int failing;        /* whose text TEXT brings */
+    int avoided;        /* in the second try: the rank that failed, */
     uint32_t nstanding; /* and the aggregators of the first try */
     struct adio_io *io;
     struct coll_share *share;

@@ -10,7 +10,8 @@
 /* The bytes of one round trip are on the way. The rest waits at the ends, so
  * that neither a late answer nor TCP's pacing leaves the link idle. */
 #define GAIN 2.5
-#define OWN_TIME 0.5 /* of a transfer: its bytes take time even on no distance */
+#define OWN_TIME                                                               \
+    0.5 /* of a transfer: its bytes take time even on no distance */
 
 static double within(const struct coll_window_limits *limits, double size)
 {
@@ -54,8 +55,8 @@ void coll_window_measure(struct coll_window *window,
         window->shortest_s = took_s;
     ended = (double)(window->ended_bytes - start->ended_bytes) /
             (double)limits->unit_bytes;
-    change = GAIN * (ended * window->shortest_s / took_s - OWN_TIME) -
-             window->size;
+    change =
+        GAIN * (ended * window->shortest_s / took_s - OWN_TIME) - window->size;
     if (change < 0)
         change /= window->size * limits->patience;
     window->size = within(limits, window->size + (change < 1 ? change : 1));

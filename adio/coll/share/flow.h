@@ -106,11 +106,11 @@ struct flows {
     struct flow *all;
     size_t n;
     size_t room;
-    unsigned nsending; /* chunks on their way to other nodes */
-    uint64_t nleaving; /* all chunks for other nodes */
-    uint64_t nsent;    /* of these */
+    unsigned nsending;  /* chunks on their way to other nodes */
+    uint64_t nleaving;  /* all chunks for other nodes */
+    uint64_t nsent;     /* of these */
     bool is_passing_on; /* some of these come from another rank */
-    size_t turn;       /* of flows that go equally far, this one is next */
+    size_t turn;        /* of flows that go equally far, this one is next */
     struct flow_transfer *transfers;
     struct flow_reader reader;
     struct flow_requests requests;

@@ -189,11 +189,10 @@ static bool end_read(struct coll_op *op, struct flows *flows)
     reader->since = coll_trace_now(op->context->trace);
     op->explain.bytes_storage += bytes;
     /* Steps count alike, however many flows they have a chunk of. */
-    coll_window_measure(window, &read->start,
-                        bytes < window->limits.unit_bytes
-                            ? bytes
-                            : window->limits.unit_bytes,
-                        PMPI_Wtime());
+    coll_window_measure(
+        window, &read->start,
+        bytes < window->limits.unit_bytes ? bytes : window->limits.unit_bytes,
+        PMPI_Wtime());
     if (rc != 0)
         fail(op, flows, &error);
     if (bytes < runs_bytes(read->list.runs, read->list.n))

@@ -118,7 +118,8 @@ static struct rank_set *add_set(struct sweep *sweep)
         return NULL;
     for (size_t i = 0; i < sweep->ninside; i++)
         for (size_t k = 0; k < sweep->inside[i]->n; k++) {
-            const struct coll_peer_request *request = &sweep->inside[i]->requests[k];
+            const struct coll_peer_request *request =
+                &sweep->inside[i]->requests[k];
             size_t index = (size_t)(request - sweep->requests->all);
 
             set->members[set->n++] =

@@ -31,8 +31,8 @@ static int name_to_remove(struct batch *batch, const struct batch_slot *slot,
 
     return rc != 0 ? rc
                    : cli_may_remove(batch->session, name_out,
-                                    cli_deadline(batch->session), name_out->text,
-                                    only_out);
+                                    cli_deadline(batch->session),
+                                    name_out->text, only_out);
 }
 
 static int begin_unlink(struct batch *batch, struct batch_slot *slot)
@@ -125,27 +125,31 @@ static int end_sealing(struct batch *batch, struct batch_slot *slot, int rc)
         return rc;
     slot->inode = slot->call.rep.tier_set.inode;
     slot->is_due = !inode_is_sealed(&slot->inode);
-    return slot->is_due && layout_columns(&slot->inode.layout) != 1 ? -EAGAIN : 0;
+    return slot->is_due && layout_columns(&slot->inode.layout) != 1 ? -EAGAIN
+                                                                    : 0;
 }
 
 static int begin_column(struct batch *batch, struct batch_slot *slot)
 {
-    int rc = slot->is_due
-                 ? batch_ask_home(batch, slot, slot->inode.ino, PROTO_OP_obj_state)
-                 : BATCH_SKIP;
+    int rc = slot->is_due ? batch_ask_home(batch, slot, slot->inode.ino,
+                                           PROTO_OP_obj_state)
+                          : BATCH_SKIP;
 
-    slot->call.req.obj_state = (struct proto_req_obj_state){
-        .ino = slot->inode.ino, .mark = PROTO_MARK_SEAL, .turn = slot->inode.turn};
-    return rc == 0 && slot->call.target != slot->inode.layout.targets[0] ? -EAGAIN
-                                                                         : rc;
+    slot->call.req.obj_state =
+        (struct proto_req_obj_state){.ino = slot->inode.ino,
+                                     .mark = PROTO_MARK_SEAL,
+                                     .turn = slot->inode.turn};
+    return rc == 0 && slot->call.target != slot->inode.layout.targets[0]
+               ? -EAGAIN
+               : rc;
 }
 
 static int begin_sealed(struct batch *batch, struct batch_slot *slot)
 {
     const struct proto_rep_obj_state column = slot->call.rep.obj_state;
-    int rc = slot->is_due
-                 ? batch_ask_home(batch, slot, slot->inode.ino, PROTO_OP_tier_set)
-                 : BATCH_SKIP;
+    int rc = slot->is_due ? batch_ask_home(batch, slot, slot->inode.ino,
+                                           PROTO_OP_tier_set)
+                          : BATCH_SKIP;
 
     slot->call.req.tier_set =
         (struct proto_req_tier_set){.ino = slot->inode.ino,
@@ -162,10 +166,10 @@ static int begin_link(struct batch *batch, struct batch_slot *slot)
     struct inode dir;
     int rc = batch_name(batch, slot, slot->file->name, &name);
 
-    slot->call = (struct cli_call){
-        .target = cli_name_owner(session, &name),
-        .opcode = PROTO_OP_link,
-        .req.link = {name.parent, cli_text(&name), slot->inode.ino, INODE_FILE}};
+    slot->call = (struct cli_call){.target = cli_name_owner(session, &name),
+                                   .opcode = PROTO_OP_link,
+                                   .req.link = {name.parent, cli_text(&name),
+                                                slot->inode.ino, INODE_FILE}};
     return rc != 0 ? rc
                    : cli_may_insert(session, &name, cli_deadline(session),
                                     name.text, &dir);

@@ -16,8 +16,9 @@
 
 static bool wants_bytes(const struct batch_slot *slot)
 {
-    return slot->call.opcode == PROTO_OP_lookup ? slot->call.req.lookup.may != 0
-                                                : slot->call.req.getattr.may != 0;
+    return slot->call.opcode == PROTO_OP_lookup
+               ? slot->call.req.lookup.may != 0
+               : slot->call.req.getattr.may != 0;
 }
 
 /*
@@ -40,11 +41,12 @@ static int take_inode(void *ctx, const union proto_rep *rep)
 
     slot->inode = got->inode;
     slot->is_due = got->is_away;
-    cli_stat_quick(&file->stat,
-                   &(struct cli_found){.inode = got->inode,
-                                       .object_size = got->object_size,
-                                       .object_mtime_ns = got->object_mtime_ns});
-    if (wants_bytes(slot) && got->data.len == file->length && file->length > 0) {
+    cli_stat_quick(&file->stat, &(struct cli_found){
+                                    .inode = got->inode,
+                                    .object_size = got->object_size,
+                                    .object_mtime_ns = got->object_mtime_ns});
+    if (wants_bytes(slot) && got->data.len == file->length &&
+        file->length > 0) {
         memcpy(file->bytes, got->data.data, file->length);
         slot->moved = file->length;
     }
@@ -56,12 +58,13 @@ static int begin_lookup(struct batch *batch, struct batch_slot *slot)
     struct cli_name name;
     int rc = batch_name(batch, slot, slot->file->name, &name);
 
-    slot->call = (struct cli_call){
-        .target = cli_name_owner(batch->session, &name),
-        .opcode = PROTO_OP_lookup,
-        .req.lookup = {name.parent, cli_text(&name), 0, 0, cli_cred(batch->session)},
-        .take = take_inode,
-        .take_ctx = slot};
+    slot->call =
+        (struct cli_call){.target = cli_name_owner(batch->session, &name),
+                          .opcode = PROTO_OP_lookup,
+                          .req.lookup = {name.parent, cli_text(&name), 0, 0,
+                                         cli_cred(batch->session)},
+                          .take = take_inode,
+                          .take_ctx = slot};
     return rc;
 }
 
@@ -74,12 +77,12 @@ static int end_lookup(struct batch *batch, struct batch_slot *slot, int rc)
 
 static int begin_getattr(struct batch *batch, struct batch_slot *slot)
 {
-    int rc = slot->is_due
-                 ? batch_ask_home(batch, slot, slot->inode.ino, PROTO_OP_getattr)
-                 : BATCH_SKIP;
+    int rc = slot->is_due ? batch_ask_home(batch, slot, slot->inode.ino,
+                                           PROTO_OP_getattr)
+                          : BATCH_SKIP;
 
-    slot->call.req.getattr =
-        (struct proto_req_getattr){slot->inode.ino, 0, 0, cli_cred(batch->session)};
+    slot->call.req.getattr = (struct proto_req_getattr){
+        slot->inode.ino, 0, 0, cli_cred(batch->session)};
     slot->call.take = take_inode;
     slot->call.take_ctx = slot;
     return rc;

@@ -66,8 +66,10 @@ static int start_transfer(struct batch_slot *slot)
         .length = slot->file->length, .count = 1, .memory = slot->file->bytes};
 
     return slot->opened->flags & CAPSTAN_OPEN_WRITE
-               ? capstan_file_writev_start(slot->opened, &run, 1, &slot->request)
-               : capstan_file_readv_start(slot->opened, &run, 1, &slot->request);
+               ? capstan_file_writev_start(slot->opened, &run, 1,
+                                           &slot->request)
+               : capstan_file_readv_start(slot->opened, &run, 1,
+                                          &slot->request);
 }
 
 static void start(struct batch *batch, struct batch_slot *slot,
@@ -80,7 +82,8 @@ static void start(struct batch *batch, struct batch_slot *slot,
     else if (rc == 0 && slot->opened != NULL)
         rc = start_transfer(slot);
     else if (rc == 0)
-        cli_call_start(batch->session, &slot->call, cli_deadline(batch->session));
+        cli_call_start(batch->session, &slot->call,
+                       cli_deadline(batch->session));
     slot->is_started = rc == 0;
     if (rc < 0)
         settle(batch, slot, rc);
@@ -114,7 +117,8 @@ static void finish(struct batch *batch, struct batch_slot *slot,
 void batch_round(struct batch *batch, batch_begin_fn *begin, batch_end_fn *end)
 {
     unsigned ntargets = batch->session->cluster->ntargets, under_way = 0;
-    unsigned window = WINDOW_A_TARGET * (ntargets < FANOUT_MAX ? ntargets : FANOUT_MAX);
+    unsigned window =
+        WINDOW_A_TARGET * (ntargets < FANOUT_MAX ? ntargets : FANOUT_MAX);
     size_t next = 0;
 
     if (batch->count == 0)
@@ -123,7 +127,8 @@ void batch_round(struct batch *batch, batch_begin_fn *begin, batch_end_fn *end)
     for (size_t oldest = 0; oldest < batch->count; oldest++) {
         bool is_filling = under_way <= window / 4;
 
-        for (; is_filling && next < batch->count && under_way < window; next++) {
+        for (; is_filling && next < batch->count && under_way < window;
+             next++) {
             start(batch, &batch->slots[next], begin);
             under_way += batch->slots[next].is_started;
         }
@@ -167,8 +172,8 @@ static int begin_sync(struct batch *batch, struct batch_slot *slot)
 {
     if (!slot->is_due)
         return BATCH_SKIP;
-    for (struct batch_slot *other = slot + 1; other < batch->slots + batch->count;
-         other++)
+    for (struct batch_slot *other = slot + 1;
+         other < batch->slots + batch->count; other++)
         other->is_due &= other->call.target != slot->call.target;
     slot->call = (struct cli_call){.target = slot->call.target,
                                    .opcode = PROTO_OP_obj_sync,

@@ -25,7 +25,7 @@ struct batch_slot {
     uint64_t moved;     /* by that */
     struct inode inode; /* as last seen */
     uint64_t epoch;     /* of the first change that is not durable yet */
-    bool is_due;        /* the next round is needed, where not all files need it */
+    bool is_due; /* the next round is needed, where not all files need it */
     bool is_started;
 };
 
@@ -33,7 +33,7 @@ struct batch {
     struct capstan_session *session;
     struct batch_slot *slots;
     size_t count;
-    uint8_t silent[(UINT16_MAX + 1) / 8];  /* a bit for each target */
+    uint8_t silent[(UINT16_MAX + 1) / 8]; /* a bit for each target */
     char timeout[CAPSTAN_ERROR_TEXT_MAX]; /* the text of the first; or "" */
 };
 

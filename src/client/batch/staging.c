@@ -25,12 +25,14 @@ static int begin_create(struct batch *batch, struct batch_slot *slot)
                                : session->cluster->stripe_size;
     struct cli_name name;
     struct inode dir;
-    int rc = file->length > stripe_size || (file->change.valid & CAPSTAN_SET_SIZE)
-                 ? -EAGAIN
-                 : batch_name(batch, slot, file->temporary, &name);
+    int rc =
+        file->length > stripe_size || (file->change.valid & CAPSTAN_SET_SIZE)
+            ? -EAGAIN
+            : batch_name(batch, slot, file->temporary, &name);
 
     if (rc == 0)
-        rc = cli_may_insert(session, &name, cli_deadline(session), name.text, &dir);
+        rc = cli_may_insert(session, &name, cli_deadline(session), name.text,
+                            &dir);
     if (rc == 0)
         cli_create_init(session, &name, &dir, &file->layout,
                         CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_EXCL, &slot->call);
@@ -51,8 +53,8 @@ static int begin_write(struct batch *batch, struct batch_slot *slot)
 {
     return slot->file->length == 0
                ? BATCH_SKIP
-               : cli_open_created(batch->session, slot->file->name, &slot->inode,
-                                  &slot->opened);
+               : cli_open_created(batch->session, slot->file->name,
+                                  &slot->inode, &slot->opened);
 }
 
 /*

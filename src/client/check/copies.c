@@ -24,8 +24,8 @@
 #define TRIES 5 /* the copies may change their roles meanwhile */
 #define MOMENT_NS (500 * NS_PER_MS)
 #define PATIENCE_NS (2 * NS_PER_SEC) /* for a copy that may be the furthest */
-#define MAP_NS (2 * NS_PER_SEC) /* for a server to tell its map */
-#define MAP_ASKED 4             /* servers may be away */
+#define MAP_NS (2 * NS_PER_SEC)      /* for a server to tell its map */
+#define MAP_ASKED 4                  /* servers may be away */
 
 static_assert(CAPSTAN_COPIES_MAX == COPIES_MAX, "room for all copies");
 
@@ -334,14 +334,17 @@ int capstan_cluster_copies(struct capstan_session *session,
         if (list[i].count == 0)
             take_answers(&asked[i * COPIES_MAX], &list[i]);
     free(asked);
-    while (rpc_awaits_map(session->rpc) && clock_now(session->clock) <= deadline_ns)
-        cli_turn(session, deadline_ns); /* so that the caller sees its version */
+    while (rpc_awaits_map(session->rpc) &&
+           clock_now(session->clock) <= deadline_ns)
+        cli_turn(session,
+                 deadline_ns); /* so that the caller sees its version */
     return 0;
 }
 
 static int fail_alone(struct capstan_session *session, uint16_t target)
 {
-    return cli_fail(session, -EINVAL, "target %u: it has one copy only", target);
+    return cli_fail(session, -EINVAL, "target %u: it has one copy only",
+                    target);
 }
 
 int capstan_target_copies(struct capstan_session *session, uint16_t target,

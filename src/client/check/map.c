@@ -104,9 +104,11 @@ int capstan_session_ask_map(struct capstan_session *session)
     if (rc != 0)
         return rc;
     told = rpc_maps_told(session->rpc);
-    while (rpc_maps_told(session->rpc) == told || rpc_awaits_map(session->rpc)) {
+    while (rpc_maps_told(session->rpc) == told ||
+           rpc_awaits_map(session->rpc)) {
         if (clock_now(session->clock) > end_ns)
-            return cli_fail_said(session, -ETIMEDOUT, "no server answers", "map");
+            return cli_fail_said(session, -ETIMEDOUT, "no server answers",
+                                 "map");
         rpc_ask_map(session->rpc);
         cli_turn(session, end_ns);
     }

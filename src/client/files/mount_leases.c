@@ -145,7 +145,8 @@ int capstan_locks_start(struct capstan_session *session,
     call = call_create(session, len);
     if (call == NULL || !make_calls(call, 1))
         return cli_fail(session, -ENOMEM, "locks");
-    out = (struct wire_out){(uint8_t *)call->bytes, (uint8_t *)call->bytes + len};
+    out =
+        (struct wire_out){(uint8_t *)call->bytes, (uint8_t *)call->bytes + len};
     for (size_t i = 0; i < locks->count; i++)
         file_lock_put(&out, &(struct file_lock){locks->locks[i].first,
                                                 locks->locks[i].last,
@@ -181,7 +182,8 @@ static size_t batch_size(const uint64_t *inos, size_t count)
     return n;
 }
 
-static void start_batch(struct capstan_lease_call *call, uint64_t *inos, size_t n)
+static void start_batch(struct capstan_lease_call *call, uint64_t *inos,
+                        size_t n)
 {
     struct cli_call *next = &call->calls[call->ncalls++];
 
@@ -194,8 +196,9 @@ static void start_batch(struct capstan_lease_call *call, uint64_t *inos, size_t 
     cli_call_start(call->session, next, cli_deadline(call->session));
 }
 
-int capstan_keep_open_start(struct capstan_session *session, const uint64_t *inos,
-                            size_t count, struct capstan_lease_call **call_out)
+int capstan_keep_open_start(struct capstan_session *session,
+                            const uint64_t *inos, size_t count,
+                            struct capstan_lease_call **call_out)
 {
     struct capstan_lease_call *call;
     size_t kept = 0, nbatches = 0;

@@ -36,7 +36,8 @@ static void start_lookup(struct round *round, unsigned i)
                              round->names[i], &name);
 
     if (rc != 0 || name.len == 0 || name.is_slashed) {
-        *call = (struct cli_call){.is_done = true, .rc = rc != 0 ? rc : -EISDIR};
+        *call =
+            (struct cli_call){.is_done = true, .rc = rc != 0 ? rc : -EISDIR};
         return;
     }
     *call = (struct cli_call){

@@ -85,7 +85,8 @@ static int copy_bytes(struct unseal *u, struct capstan_file *copy)
  */
 static int copy_attributes(struct unseal *u, uint64_t ino)
 {
-    struct capstan_change change = {.valid = CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,
+    struct capstan_change change = {.valid =
+                                        CAPSTAN_SET_ATIME | CAPSTAN_SET_MTIME,
                                     .mode = u->stat.mode,
                                     .uid = u->stat.uid,
                                     .gid = u->stat.gid,
@@ -122,8 +123,10 @@ static int write_copy(struct unseal *u)
                                CAPSTAN_OPEN_EXCL | CAPSTAN_OPEN_NOSYNC,
                            &layout, &copy);
     if (rc != 0)
-        return cli_fail(u->session, rc, "%s: is sealed, and no copy can be "
-                        "made in its directory", u->path);
+        return cli_fail(u->session, rc,
+                        "%s: is sealed, and no copy can be "
+                        "made in its directory",
+                        u->path);
     if (!u->is_emptied)
         rc = copy_bytes(u, copy);
     if (rc == 0)

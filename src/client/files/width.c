@@ -56,7 +56,8 @@ static void find_hint_above(struct capstan_session *session,
     struct inode dir = *parent;
 
     for (unsigned i = 0; i < PATH_LEN_MAX && dir.ino != INO_ROOT; i++)
-        if (cli_dir_attrs(session, dir.parent, deadline_ns, "mkdir", &dir) != 0 ||
+        if (cli_dir_attrs(session, dir.parent, deadline_ns, "mkdir", &dir) !=
+                0 ||
             read_hint(session, &dir, hint) != 0 || hint->text[0] != '\0')
             return;
 }

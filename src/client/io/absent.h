@@ -25,8 +25,8 @@ struct cli_want {
     char text[PROTO_TEXT_MAX];
     /* inside */
     bool is_active;
-    bool was_present;     /* the last wait ended so, in inode.turn */
-    uint64_t ask_ns;      /* UINT64_MAX: the call is under way */
+    bool was_present; /* the last wait ended so, in inode.turn */
+    uint64_t ask_ns;  /* UINT64_MAX: the call is under way */
     uint64_t began_ns;
     uint64_t unserved_ns; /* pauses since a mover was last heard of */
     struct cli_call call;

@@ -63,8 +63,9 @@ static void collect_message(struct capstan_gather *gather,
     }
     if (nwrong > 0) {
         session->sums_repeats++;
-        log_warn("checksum mismatch in %u pieces from %s: once more, one by one",
-                 nwrong, cli_target_text(session, message->chunks->target, target));
+        log_warn(
+            "checksum mismatch in %u pieces from %s: once more, one by one",
+            nwrong, cli_target_text(session, message->chunks->target, target));
     }
     gather_message_end(message);
     gather->nover++;
@@ -179,8 +180,8 @@ int cli_gathers_pump(struct capstan_session *session)
     int moved = 0;
 
     DL_FOREACH(session->gathers, gather)
-        if (!gather->is_done)
-            moved += pump(gather);
+    if (!gather->is_done)
+        moved += pump(gather);
     return moved;
 }
 
@@ -222,8 +223,8 @@ static int check_piece(struct capstan_session *session,
     if (piece->offset > INT64_MAX || piece->length > INT64_MAX - piece->offset)
         return cli_fail(session, -EFBIG, "read %s", file->path);
     if (summed > piece->length)
-        return cli_fail(session, -EINVAL, "read %s: a sum is longer than its piece",
-                        file->path);
+        return cli_fail(session, -EINVAL,
+                        "read %s: a sum is longer than its piece", file->path);
     return 0;
 }
 
@@ -236,7 +237,8 @@ int capstan_gather_start_summed(struct capstan_session *session,
     int rc = cli_enter(session);
 
     for (size_t i = 0; rc == 0 && i < count; i++)
-        rc = check_piece(session, &pieces[i], sums != NULL ? sums[i].length : 0);
+        rc =
+            check_piece(session, &pieces[i], sums != NULL ? sums[i].length : 0);
     if (rc != 0)
         return rc;
     gather = mem_calloc(1, sizeof(*gather));
@@ -268,7 +270,8 @@ int capstan_gather_start(struct capstan_session *session,
                          struct capstan_piece *pieces, size_t count,
                          struct capstan_gather **gather_out)
 {
-    return capstan_gather_start_summed(session, pieces, NULL, count, gather_out);
+    return capstan_gather_start_summed(session, pieces, NULL, count,
+                                       gather_out);
 }
 
 /* Free the gather, and return its code with the session's error text set. */

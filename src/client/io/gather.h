@@ -70,7 +70,7 @@ struct capstan_gather {
     size_t nchunks;
     struct io_memory memory;
     bool is_staged;
-    unsigned nbounces; /* that its messages hold */
+    unsigned nbounces;               /* that its messages hold */
     struct gather_message *messages; /* by target */
     size_t nmessages;
     size_t nover;

@@ -67,7 +67,8 @@ unsigned gather_message_compare(const struct gather_message *message)
     struct capstan_gather *gather = message->gather;
     unsigned nwrong = 0;
 
-    for (unsigned i = 0; i < message->nchunks && message->chunks->is_summed; i++) {
+    for (unsigned i = 0; i < message->nchunks && message->chunks->is_summed;
+         i++) {
         size_t number = message->chunks[i].piece;
         const struct capstan_piece *piece = &gather->pieces[number];
         struct capstan_piece_sum *sum = &gather->sums[number];
@@ -170,8 +171,8 @@ bool gather_message_send(struct gather_message *message)
     struct capstan_session *session = gather->session;
     struct rpc_call *call = &message->call;
     bool is_unchecked = message->chunks->is_summed &&
-                        rpc_has_feature(session->rpc, message->chunks->target, 0,
-                                        PROTO_FEATURE_unchecked);
+                        rpc_has_feature(session->rpc, message->chunks->target,
+                                        0, PROTO_FEATURE_unchecked);
     int rc;
 
     take_bounce(message);

@@ -207,8 +207,8 @@ static struct gather_message cut_message(struct capstan_gather *gather,
         nfragments += count_fragments(chunk);
         nfiles += i == 0 || chunk->ino != chunks[i - 1].ino;
         if (chunk->target != chunks->target ||
-            chunk->is_summed != chunks->is_summed || nfragments > PROTO_SUMS_MAX ||
-            nfiles > PROTO_GATHER_FILES_MAX ||
+            chunk->is_summed != chunks->is_summed ||
+            nfragments > PROTO_SUMS_MAX || nfiles > PROTO_GATHER_FILES_MAX ||
             message.bytes + chunk->length > IO_PART_BYTES ||
             !fits_memory(&message, chunk))
             break;
@@ -241,7 +241,8 @@ int gather_plan(struct capstan_gather *gather)
     gather->is_single =
         mem_calloc(gather->npieces + 1, sizeof(*gather->is_single));
     if (gather->sums != NULL)
-        gather->missing = mem_calloc(gather->npieces + 1, sizeof(*gather->missing));
+        gather->missing =
+            mem_calloc(gather->npieces + 1, sizeof(*gather->missing));
     if (gather->is_single == NULL ||
         (gather->sums != NULL && gather->missing == NULL))
         return -ENOMEM;

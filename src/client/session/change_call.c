@@ -43,9 +43,8 @@ static uint16_t named_target(const struct capstan_session *session,
 
 /* Take the last ping's answer and start the next.
  * @return for how long the target has answered. */
-static uint64_t send_probe(struct capstan_session *session,
-                            struct probe *probe, uint16_t id,
-                            uint64_t deadline_ns)
+static uint64_t send_probe(struct capstan_session *session, struct probe *probe,
+                           uint16_t id, uint64_t deadline_ns)
 {
     uint64_t now = clock_now(session->clock);
 
@@ -85,7 +84,8 @@ static void give_up_if_cut(struct capstan_session *session,
     one = from->server->name;
     other = to->server->name;
     if (has_third_server(cluster_target(session->cluster, id), one, other) ||
-        has_third_server(cluster_target(session->cluster, from->id), one, other))
+        has_third_server(cluster_target(session->cluster, from->id), one,
+                         other))
         return;
     cli_call_stop(session, call);
     call->rc = -EHOSTUNREACH;
@@ -98,8 +98,7 @@ static void give_up_if_cut(struct capstan_session *session,
 int cli_change_call(struct capstan_session *session, struct cli_call *call,
                     uint64_t deadline_ns)
 {
-    struct probe probe = {
-        .ping = {.opcode = PROTO_OP_ping, .is_done = true}};
+    struct probe probe = {.ping = {.opcode = PROTO_OP_ping, .is_done = true}};
     uint64_t patience_ns = session->timeout_ns / PATIENCE_PART;
     unsigned nbusy = 0;
     uint16_t id;

@@ -69,8 +69,8 @@ static uint64_t next_timer(const struct capstan_session *session,
     if (timer < until_ns)
         until_ns = timer;
     for (part = session->parts; part->pump != NULL; part++) {
-        timer = part->next_timer == NULL ? UINT64_MAX
-                                         : part->next_timer(session);
+        timer =
+            part->next_timer == NULL ? UINT64_MAX : part->next_timer(session);
         if (timer < until_ns)
             until_ns = timer;
     }
@@ -91,7 +91,9 @@ int capstan_session_wait(struct capstan_session *session, uint32_t timeout_us)
 
 int capstan_session_watch(struct capstan_session *session, int event_fd)
 {
-    return net_caps(session->net)->has_wait_fd ? net_watch(session->net, event_fd) : 0;
+    return net_caps(session->net)->has_wait_fd
+               ? net_watch(session->net, event_fd)
+               : 0;
 }
 
 void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us)
@@ -100,12 +102,14 @@ void capstan_session_sleep(struct capstan_session *session, uint32_t timeout_us)
     uint32_t most_us = can_sleep ? SLEEP_MAX_US : POLL_US;
     uint64_t now = clock_now(session->clock);
     uint64_t until_ns = next_timer(
-        session, now + (timeout_us < most_us ? timeout_us : most_us) * NS_PER_US);
+        session,
+        now + (timeout_us < most_us ? timeout_us : most_us) * NS_PER_US);
 
     if (until_ns <= now || !cli_is_ours(session))
         return;
     if (can_sleep)
-        net_sleep(session->net, (int)((until_ns - now + NS_PER_US - 1) / NS_PER_US));
+        net_sleep(session->net,
+                  (int)((until_ns - now + NS_PER_US - 1) / NS_PER_US));
     else
         wait_in_net(session, until_ns);
 }

@@ -31,7 +31,8 @@
 #include <utlist.h>
 
 #define RENEW_NS (2 * NS_PER_SEC)
-#define LAGGARD_NS (100 * NS_PER_MS) /* a target is waited for, once one answers */
+#define LAGGARD_NS                                                             \
+    (100 * NS_PER_MS) /* a target is waited for, once one answers */
 
 static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
                   CAPSTAN_FAILURE_MAX == PROTO_TEXT_MAX,
@@ -68,7 +69,9 @@ static struct cli_call step_call(const struct capstan_fetch *fetch,
     return (struct cli_call){
         .target = cli_home(fetch->session, fetch->inode.ino),
         .opcode = PROTO_OP_fetch_step,
-        .req.fetch_step = {fetch->inode.ino, fetch->inode.turn, (uint8_t)what,
+        .req.fetch_step = {fetch->inode.ino,
+                           fetch->inode.turn,
+                           (uint8_t)what,
                            fetch->crc,
                            {(const uint8_t *)text,
                             (uint32_t)strnlen(text, PROTO_TEXT_MAX - 1)}},
@@ -106,8 +109,8 @@ uint64_t cli_fetches_next_timer(const struct capstan_session *session)
     uint64_t next = UINT64_MAX;
 
     DL_FOREACH(session->fetches, fetch)
-        if (fetch->renew_ns < next)
-            next = fetch->renew_ns;
+    if (fetch->renew_ns < next)
+        next = fetch->renew_ns;
     return next;
 }
 
@@ -116,7 +119,7 @@ void cli_fetches_abandon(struct capstan_session *session)
     struct capstan_fetch *fetch, *next;
 
     DL_FOREACH_SAFE(session->fetches, fetch, next)
-        free(fetch);
+    free(fetch);
     free(session->asks);
 }
 
@@ -395,8 +398,9 @@ static int find_work(struct capstan_fetch *fetch,
             return cli_call_fail(session, session->asks, "claim");
         if (!all.has_work && clock_now(session->clock) < until_ns)
             all = await_work(fetch, claim->ahead_bytes, until_ns);
-        rc = all.has_work ? claim_at(fetch, all.best->target, claim->ahead_bytes)
-                          : -EAGAIN;
+        rc = all.has_work
+                 ? claim_at(fetch, all.best->target, claim->ahead_bytes)
+                 : -EAGAIN;
     } while (rc == -EAGAIN &&
              (all.has_work || clock_now(session->clock) < until_ns));
     return rc == -EAGAIN ? cli_fail(session, rc, "no file is queued") : rc;

@@ -126,8 +126,8 @@ int capstan_tier_summary(struct capstan_session *session,
     }
     while (summer.nanswers == 0 && !calls[0].is_done)
         cli_turn(session, deadline);
-    cli_calls_wait(session, calls, n, clock_now(session->clock) + SUMMARY_WAIT_NS,
-                   NULL);
+    cli_calls_wait(session, calls, n,
+                   clock_now(session->clock) + SUMMARY_WAIT_NS, NULL);
     if (summer.nanswers == 0)
         rc = cli_call_fail(session, &calls[0], "fetches");
     else

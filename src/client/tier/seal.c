@@ -64,8 +64,9 @@ static int encode_origin(struct capstan_session *session,
                          const struct capstan_origin *given,
                          uint8_t at[ORIGIN_MAX], struct proto_bytes *bytes_out)
 {
-    struct origin origin = {.flags = (given->has_crc ? ORIGIN_HAS_CRC : 0) |
-                                     (given->is_archive ? ORIGIN_IS_ARCHIVE : 0),
+    struct origin origin = {.flags =
+                                (given->has_crc ? ORIGIN_HAS_CRC : 0) |
+                                (given->is_archive ? ORIGIN_IS_ARCHIVE : 0),
                             .crc = given->crc};
 
     if (given->repository[0] == '\0' ||
@@ -194,9 +195,9 @@ static int take_look(void *ctx, const union proto_rep *rep)
     look->inode = got->inode;
     look->stat.is_queued = got->is_queued && got->inode.state == INODE_ABSENT;
     look->stat.has_origin = got->origin.len > 0;
-    return look->stat.has_origin
-               ? cli_origin_take(&got->origin, &look->origin, &look->stat.origin)
-               : 0;
+    return look->stat.has_origin ? cli_origin_take(&got->origin, &look->origin,
+                                                   &look->stat.origin)
+                                 : 0;
 }
 
 static int look_at_home(struct capstan_session *session, uint64_t ino,
@@ -261,7 +262,8 @@ static int look_at_all(struct capstan_session *session, uint64_t ino,
     stat->state = (enum capstan_state)look->inode.state;
     stat->size = look->inode.size;
     stat->fetched_ns = look->origin.fetched_ns;
-    stat->used_ns = stat->has_origin ? look->origin.used_ns : look->inode.ctime_ns;
+    stat->used_ns =
+        stat->has_origin ? look->origin.used_ns : look->inode.ctime_ns;
     stat->is_pinned = (look->origin.flags & ORIGIN_IS_PINNED) != 0;
     if (stat->state != CAPSTAN_SEALED)
         return 0;
@@ -373,9 +375,9 @@ int capstan_import_at(struct capstan_session *session, uint64_t dir,
         rc = cli_fail(session, -EFBIG, "import %s", name);
     if (rc == 0)
         rc = encode_origin(session, import->origin, bytes, &args.req.origin);
-    return rc != 0 ? rc
-                   : cli_name_act(session, "import", dir, name, import_name,
-                                  &args);
+    return rc != 0
+               ? rc
+               : cli_name_act(session, "import", dir, name, import_name, &args);
 }
 
 int capstan_origin_set(struct capstan_session *session, uint64_t ino,
@@ -435,7 +437,8 @@ int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
     while (!cli_want_step(session, &want))
         cli_turn(session, want.ask_ns != UINT64_MAX ? want.ask_ns
                                                     : cli_deadline(session));
-    return want.rc == 0 ? 0 : cli_fail_said(session, want.rc, want.text, "fetch");
+    return want.rc == 0 ? 0
+                        : cli_fail_said(session, want.rc, want.text, "fetch");
 }
 
 /*
@@ -443,13 +446,13 @@ int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
  */
 
 static int check_sealed(struct capstan_session *session, uint64_t ino,
-                 struct look *look, struct cli_verdict *verdict)
+                        struct look *look, struct cli_verdict *verdict)
 {
     int rc = look_at_home(session, ino, look);
     bool is_absent = look->inode.state == INODE_ABSENT;
 
-    *verdict = (struct cli_verdict){true, CAPSTAN_PROBLEM_ORIGIN,
-                                    look->inode.turn};
+    *verdict =
+        (struct cli_verdict){true, CAPSTAN_PROBLEM_ORIGIN, look->inode.turn};
     if (rc != 0 || (is_absent && !look->stat.has_origin))
         return rc;
     if (look->inode.state == INODE_SEALING) {

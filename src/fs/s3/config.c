@@ -102,7 +102,8 @@ static int profile_open(struct profile *profile, char *error)
     const char *named = variable("AWS_PROFILE");
     const char *other = variable("AWS_DEFAULT_PROFILE");
     const char *name = named ? named : other ? other : "default";
-    struct file *credentials = &profile->credentials, *config = &profile->config;
+    struct file *credentials = &profile->credentials,
+                *config = &profile->config;
 
     *profile = (struct profile){.name = name};
     if (other != NULL && strcmp(name, other) != 0)
@@ -262,8 +263,8 @@ static int read_keys(struct s3_config *config, const struct profile *profile,
                 profile->name);
 }
 
-static int read_endpoint(struct s3_config *config, const struct profile *profile,
-                         char *error)
+static int read_endpoint(struct s3_config *config,
+                         const struct profile *profile, char *error)
 {
     const char *name = setting(profile, NULL, "services"), *services;
     const struct ini *ini = &profile->config.ini;
@@ -296,8 +297,8 @@ static int read_addressing(struct s3_config *config,
                      "use_dualstack_endpoint"),
              dualstack, sizeof(dualstack));
     config->is_dualstack = is_true(dualstack);
-    config->is_fips = is_true(
-        setting(profile, "AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint"));
+    config->is_fips =
+        is_true(setting(profile, "AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint"));
     ini_nested(s3, "addressing_style", style, sizeof(style));
     config->addressing = strcmp(style, "virtual") == 0 ? S3_VIRTUAL
                          : strcmp(style, "path") == 0  ? S3_PATH
@@ -311,8 +312,8 @@ static int read_addressing(struct s3_config *config,
     return 0;
 }
 
-static int read_settings(struct s3_config *config, const struct profile *profile,
-                         char *error)
+static int read_settings(struct s3_config *config,
+                         const struct profile *profile, char *error)
 {
     const char *text = setting(profile, "AWS_MAX_ATTEMPTS", "max_attempts");
     long attempts = text != NULL ? strtol(text, NULL, 10) : 0;

@@ -41,7 +41,7 @@ struct s3_config {
     atomic_bool needs_md5, lacks_conditions, needs_bare_etags;
     pthread_mutex_t lock; /* guards the fields below */
     struct s3_keys keys;
-    bool has_process; /* the keys come from credential_process */
+    bool has_process;       /* the keys come from credential_process */
     time_t renewal, expiry; /* when its keys are renewed and end; 0: never */
     time_t refusal;         /* when refused keys were last reread */
 };

@@ -22,7 +22,7 @@
 struct parser {
     struct ini *ini;
     const char *section; /* NULL: none yet */
-    char *value;         /* the value that an indented line continues, or NULL */
+    char *value; /* the value that an indented line continues, or NULL */
     size_t indent;
 };
 
@@ -147,7 +147,8 @@ int ini_read(const char *path, struct ini *ini, char *error, size_t room)
     else if ((ini->text = mem_calloc(1, (size_t)st.st_size + 1)) == NULL)
         cause = strerror(ENOMEM);
     else
-        cause = parse(ini, fread(ini->text, 1, (size_t)st.st_size, file), &line);
+        cause =
+            parse(ini, fread(ini->text, 1, (size_t)st.st_size, file), &line);
     fclose(file);
     if (cause != NULL)
         snprintf(error, room, "%.250s:%u: %s", path, line, cause);

@@ -319,7 +319,7 @@ static int transfer_error(const struct attempt *attempt, CURLcode code)
     struct s3_connection *connection = attempt->connection;
 
     snprintf(connection->error, S3_TEXT_MAX, "%.100s: %s", connection->origin,
-             code == CURLE_ABORTED_BY_CALLBACK ? "interrupted"
+             code == CURLE_ABORTED_BY_CALLBACK  ? "interrupted"
              : code == CURLE_OPERATION_TIMEDOUT ? "does not answer"
              : code == CURLE_WRITE_ERROR
                  ? "the reply is longer than was asked for"
@@ -404,7 +404,8 @@ static int reply_error(struct attempt *attempt)
         return 0;
     snprintf(connection->error, S3_TEXT_MAX, "%.100s answers %ld%s%s%s%s",
              connection->origin, reply->status, *attempt->code ? " " : "",
-             attempt->code, is_elsewhere ? "; set AWS_REGION=" : advice(attempt),
+             attempt->code,
+             is_elsewhere ? "; set AWS_REGION=" : advice(attempt),
              is_elsewhere ? reply->region : "");
     return code_of(attempt);
 }
@@ -450,7 +451,8 @@ static bool adapt(struct attempt *attempt, int rc)
     const struct s3_request *request = attempt->request;
 
     if (rc == -EACCES && status != 0 && !attempt->has_new_keys)
-        return attempt->has_new_keys = s3_config_replace(config, &attempt->keys);
+        return attempt->has_new_keys =
+                   s3_config_replace(config, &attempt->keys);
     if (status == 412 && has_quoted_write(attempt) && !attempt->has_bare_etag)
         return attempt->has_bare_etag = true;
     if (rc != -EIO || request->body == NULL)
@@ -474,7 +476,8 @@ static int try_once(struct attempt *attempt)
     attempt->has_condition =
         request->etag != NULL &&
         (is_write ? !config->lacks_conditions : *request->etag != '\0');
-    attempt->has_bare_etag = config->needs_bare_etags && has_quoted_write(attempt);
+    attempt->has_bare_etag =
+        config->needs_bare_etags && has_quoted_write(attempt);
     do
         rc = send_once(attempt);
     while (adapt(attempt, rc));

@@ -536,7 +536,8 @@ static int configure(struct s3 *s3, const char *name, bool is_anonymous)
         return -1;
     }
     if (!is_word(options->sse) || !is_word(options->kms_key)) {
-        snprintf(error, S3_TEXT_MAX, "--sse and --sse-kms-key-id take one word");
+        snprintf(error, S3_TEXT_MAX,
+                 "--sse and --sse-kms-key-id take one word");
         return -1;
     }
     snprintf(bucket, sizeof(bucket), "%.*s", (int)len, name);
@@ -578,7 +579,8 @@ bool fs_s3_store(char *store_out, size_t room)
     if (s3_config_read(&config, true, error) != 0 ||
         strchr(config.endpoint, '@') != NULL)
         return false;
-    for (len = strlen(config.endpoint); len > 0 && config.endpoint[len - 1] == '/';)
+    for (len = strlen(config.endpoint);
+         len > 0 && config.endpoint[len - 1] == '/';)
         config.endpoint[--len] = '\0';
     snprintf(store_out, room, "%s",
              len == 0 || strstr(config.endpoint, ".amazonaws.com") != NULL

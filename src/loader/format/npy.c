@@ -289,8 +289,8 @@ static bool take_dict(struct literal *text, struct parsed *parsed)
     return found == 3;
 }
 
-static int check_header(const struct parsed *parsed, uint64_t size, struct npy *npy,
-                 const char **why)
+static int check_header(const struct parsed *parsed, uint64_t size,
+                        struct npy *npy, const char **why)
 {
     unsigned inner = parsed->ndims > 0;
     uint64_t all;

@@ -105,7 +105,8 @@ unsigned char *npy_from_fortran(const struct npy *npy,
         layout.pieces[0].offset = row * bytes;
         for (uint64_t i = 0; i < columns; i++, to += bytes)
             memcpy(to,
-                   stored + index_element_at(layout.pieces, layout.count - 1, i),
+                   stored +
+                       index_element_at(layout.pieces, layout.count - 1, i),
                    bytes);
     }
     return rows;

@@ -57,7 +57,8 @@ static int parse_name(const char **at, struct type *type)
     bits *= strtoull(*at, &end, 10);
     type->bytes = bits / 8;
     *at = end;
-    if (bits % 8 != 0 || type->bytes > INT32_MAX || !has_size(kind, type->bytes))
+    if (bits % 8 != 0 || type->bytes > INT32_MAX ||
+        !has_size(kind, type->bytes))
         return -EINVAL;
     if (type->bytes == 1 || kind == 'S' || kind == 'V')
         order = '|';

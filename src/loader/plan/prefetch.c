@@ -83,8 +83,8 @@ uint32_t prefetch_steps_max(const struct plan *plan, uint32_t depth,
 
     if (files_max != 0 && index->nfiles > files_max)
         steps = least(steps, files_max / share);
-    if (shape->shuffle != CAPSTAN_SHUFFLE_FULL && index->nfiles > shape->window &&
-        !index->has_file_samples)
+    if (shape->shuffle != CAPSTAN_SHUFFLE_FULL &&
+        index->nfiles > shape->window && !index->has_file_samples)
         steps = least(steps, index->nrows / index->nfiles * shape->window /
                                  (4 * ((uint64_t)depth + 1) * shape->batch));
     return steps > 0 ? (uint32_t)steps : 1;

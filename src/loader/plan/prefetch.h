@@ -31,7 +31,8 @@ struct prefetch {
 bool prefetch_next(struct prefetch *prefetch, const struct plan *plan,
                    uint64_t step, uint32_t *file_out);
 
-#define PREFETCH_SAMPLES_MAX 8192u /* of a rank, in steps that are read at once */
+#define PREFETCH_SAMPLES_MAX                                                   \
+    8192u /* of a rank, in steps that are read at once */
 
 /**
  * Return how many steps each of `depth` read-aheads may cover; at least 1.

@@ -86,9 +86,9 @@ void file_cache_init(struct capstan_loader *loader, const char *index_path)
                                          .first_epoch = loader->options.epoch,
                                          .epochs = loader->options.epochs};
     most = cache->ops != NULL ? FILES_MAX : MPI_FILES_MAX;
-    cache->count_max =
-        loader->has_files_max ? (uint64_t)loader->options.files_max * nslots
-                              : most;
+    cache->count_max = loader->has_files_max
+                           ? (uint64_t)loader->options.files_max * nslots
+                           : most;
     getrlimit(RLIMIT_NOFILE, &limit);
     if (limit.rlim_cur / 4 < most)
         most = (uint32_t)(limit.rlim_cur / 4);
@@ -209,7 +209,8 @@ static void open_at_once(struct capstan_loader *loader, const uint32_t *files,
         return;
     }
     for (uint32_t i = 0; i < count; i++)
-        add(loader, (struct open_file){.file = files[i], .multifile = opened[i]},
+        add(loader,
+            (struct open_file){.file = files[i], .multifile = opened[i]},
             paths[i], note);
 }
 

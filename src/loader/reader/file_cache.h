@@ -21,7 +21,7 @@ struct note;
 struct open_file;
 
 struct file_cache {
-    const struct multifile_ops *ops; /* NULL: MPI_File */
+    const struct multifile_ops *ops;    /* NULL: MPI_File */
     void (*prefetch)(const char *path); /* NULL: nobody does */
     struct cached_file *table;
     struct cached_file *idle; /* those that no batch holds, oldest first */

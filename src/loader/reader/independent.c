@@ -24,8 +24,9 @@
 
 #include <errno.h>
 
-#define SOURCES 1024u    /* told apart; more of them share places */
-#define PADDED_MIN 1024u /* a shorter sample is rather copied than read longer */
+#define SOURCES 1024u /* told apart; more of them share places */
+#define PADDED_MIN                                                             \
+    1024u /* a shorter sample is rather copied than read longer */
 
 void independent_fini(struct independent *own)
 {
@@ -113,7 +114,8 @@ static void get_files(struct capstan_loader *loader, struct slot *slot)
             while (past < own->count && own->files[past] == files[count - 1])
                 past++;
         }
-        if (file_cache_get(loader, files, count, &descriptors, &slot->note) != 0)
+        if (file_cache_get(loader, files, count, &descriptors, &slot->note) !=
+            0)
             return;
         own->past = past;
     }
@@ -140,7 +142,8 @@ static void note_failed(const struct capstan_loader *loader, struct slot *slot,
  * True if the samples may still be rearranged in memory: no other rank depends
  * on their layout, and none of their bytes have arrived.
  */
-static bool may_regroup(const struct capstan_loader *loader, const struct slot *slot)
+static bool may_regroup(const struct capstan_loader *loader,
+                        const struct slot *slot)
 {
     const struct independent *own = &slot->independent;
 
@@ -154,14 +157,16 @@ static bool may_regroup(const struct capstan_loader *loader, const struct slot *
  * bytes. Not if that sample follows in the file too: the server then reads both
  * at once.
  */
-static void pad(const struct capstan_loader *loader, struct independent *own, size_t i)
+static void pad(const struct capstan_loader *loader, struct independent *own,
+                size_t i)
 {
     struct multifile_piece *piece = &own->pieces[i];
     uint64_t end = piece->offset + slot_aligned(piece->length);
 
     if (piece->summed >= PADDED_MIN && piece->source != 0 &&
         end <= loader->index.files[own->files[i]].size &&
-        (i + 1 == own->count || piece[1].file != piece->file || piece[1].offset >= end))
+        (i + 1 == own->count || piece[1].file != piece->file ||
+         piece[1].offset >= end))
         piece->length = end - piece->offset;
 }
 
@@ -172,7 +177,8 @@ static void regroup(struct capstan_loader *loader, struct slot *slot)
 
     loader->cache.ops->locate(own->pieces, own->count);
     for (size_t i = 0; i < own->count; i++)
-        at[own->pieces[i].source % SOURCES + 1] += slot_aligned(own->pieces[i].length);
+        at[own->pieces[i].source % SOURCES + 1] +=
+            slot_aligned(own->pieces[i].length);
     for (unsigned source = 1; source < SOURCES; source++)
         at[source] += at[source - 1];
     for (size_t i = 0; i < own->count; i++) {
@@ -224,7 +230,8 @@ static void start_by_mpi(struct capstan_loader *loader, struct slot *slot)
 
     for (size_t i = own->first; i < own->past && slot->note.code == 0; i++) {
         const struct multifile_piece *piece = &own->pieces[i];
-        MPI_File handle = file_cache_find(&loader->cache, own->files[i])->handle;
+        MPI_File handle =
+            file_cache_find(&loader->cache, own->files[i])->handle;
         int rc = MPI_File_iread_at(handle, (MPI_Offset)piece->offset,
                                    piece->memory, (int)piece->length, MPI_BYTE,
                                    &own->requests[own->nrequests]);
@@ -240,7 +247,8 @@ static bool test_by_mpi(struct capstan_loader *loader, struct slot *slot)
 {
     struct independent *own = &slot->independent;
     int is_done = 1;
-    int rc = MPI_Testall(own->nrequests, own->requests, &is_done, own->statuses);
+    int rc =
+        MPI_Testall(own->nrequests, own->requests, &is_done, own->statuses);
 
     if (!is_done && rc == MPI_SUCCESS)
         return false;

@@ -48,7 +48,8 @@ static long number_in(const char *variable)
 /* True if an MPI launcher started this process; it overrides the others. */
 static bool is_launched_by_mpi(void)
 {
-    return getenv(open_mpi_is_loaded() ? "OMPI_COMM_WORLD_SIZE" : "PMI_SIZE") != NULL;
+    return getenv(open_mpi_is_loaded() ? "OMPI_COMM_WORLD_SIZE" : "PMI_SIZE") !=
+           NULL;
 }
 
 /*
@@ -112,8 +113,8 @@ static int check_component(const char *path, char *text)
 {
     const char *engine = getenv("OMPI_MCA_io");
 
-    if (strncmp(path, PREFIX, strlen(PREFIX)) != 0 || launch_library() != NULL ||
-        has_component())
+    if (strncmp(path, PREFIX, strlen(PREFIX)) != 0 ||
+        launch_library() != NULL || has_component())
         return 0;
     if (engine != NULL)
         snprintf(text, CAPSTAN_LAUNCH_TEXT_MAX,

@@ -73,10 +73,11 @@ static int register_parameters(void)
                  MCA_BASE_VAR_TYPE_INT, &priority);
     register_one("verbose", "1: say which files we take", MCA_BASE_VAR_TYPE_INT,
                  &face_process.verbose);
-    register_one("posix_prefix",
-                 "Serve paths of the local file system that start so; \"*\": all "
-                 "of them; empty: none",
-                 MCA_BASE_VAR_TYPE_STRING, &face_process.posix_prefix);
+    register_one(
+        "posix_prefix",
+        "Serve paths of the local file system that start so; \"*\": all "
+        "of them; empty: none",
+        MCA_BASE_VAR_TYPE_STRING, &face_process.posix_prefix);
     register_one("cluster",
                  "Cluster file, where CAPSTAN_CLUSTER is not set: mpirun hands "
                  "this on to other hosts",
@@ -120,11 +121,11 @@ static int register_datarep(const char *name,
                             MPI_Datarep_conversion_function *write_fn,
                             MPI_Datarep_extent_function *extent_fn, void *state)
 {
-    return datarep_register(name,
-                            (struct face_rep){.read_fn = (datarep_fn *)read_fn,
-                                              .write_fn = (datarep_fn *)write_fn,
-                                              .extent_fn = extent_fn,
-                                              .state = state});
+    return datarep_register(
+        name, (struct face_rep){.read_fn = (datarep_fn *)read_fn,
+                                .write_fn = (datarep_fn *)write_fn,
+                                .extent_fn = extent_fn,
+                                .state = state});
 }
 
 static int delete_query(const char *path, opal_info_t *info,

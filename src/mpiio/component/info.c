@@ -35,7 +35,7 @@ bool component_take_info(void *given, struct adio_hints *hints,
 
 /* Reject a hint. Rank 0 logs why, as when a file is opened. */
 static compat_info_text refuse(struct face_file *face, compat_info_text key,
-                                 compat_info_text value)
+                               compat_info_text value)
 {
     struct adio_hints ignored = face->adio->hints;
 
@@ -48,7 +48,7 @@ static compat_info_text refuse(struct face_file *face, compat_info_text key,
 }
 
 static compat_info_text hear(opal_infosubscriber_t *subscriber,
-                               compat_info_text key, compat_info_text value)
+                             compat_info_text key, compat_info_text value)
 {
     struct face_file *face = face_of((ompi_file_t *)subscriber);
     struct adio_hints tried;

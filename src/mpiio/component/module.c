@@ -58,4 +58,5 @@ static int set_view(ompi_file_t *fh, MPI_Offset disp, MPI_Datatype etype,
 
 const compat_module component_module = {.io_module_file_open = open_file,
                                         .io_module_file_close = close_file,
-                                        COUNT_CALLS(COUNTED) CORE_CALLS(SERVED)};
+                                        COUNT_CALLS(COUNTED)
+                                            CORE_CALLS(SERVED)};

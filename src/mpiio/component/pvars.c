@@ -30,9 +30,9 @@ static void add_one(const char *name, const char *prose,
                     unsigned long long *value)
 {
     mca_base_component_pvar_register(
-        &mca_io_capstan_component.io_version, name, prose,
-        OPAL_INFO_LVL_4, MCA_BASE_PVAR_CLASS_COUNTER,
-        MCA_BASE_VAR_TYPE_UNSIGNED_LONG_LONG, NULL, MCA_BASE_VAR_BIND_NO_OBJECT,
+        &mca_io_capstan_component.io_version, name, prose, OPAL_INFO_LVL_4,
+        MCA_BASE_PVAR_CLASS_COUNTER, MCA_BASE_VAR_TYPE_UNSIGNED_LONG_LONG, NULL,
+        MCA_BASE_VAR_BIND_NO_OBJECT,
         MCA_BASE_PVAR_FLAG_READONLY | MCA_BASE_PVAR_FLAG_CONTINUOUS, NULL, NULL,
         NULL, value);
 }

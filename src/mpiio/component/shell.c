@@ -32,7 +32,8 @@ static void drop(MPI_Datatype type)
 
 static uint64_t elem_length(const ddt_elem_desc_t *elem)
 {
-    return elem->blocklen * opal_datatype_basicDatatypes[elem->common.type]->size;
+    return elem->blocklen *
+           opal_datatype_basicDatatypes[elem->common.type]->size;
 }
 
 /*
@@ -63,7 +64,8 @@ static int push_items(struct flat *flat, const dt_elem_desc_t *items,
                                   loop->loops);
         else
             for (uint32_t k = 0; k < loop->loops && rc == 0; k++)
-                rc = push_items(flat, body, loop->items - 1, base + k * loop->extent);
+                rc = push_items(flat, body, loop->items - 1,
+                                base + k * loop->extent);
         i += loop->items; /* at its end marker */
     }
     return rc;
@@ -71,8 +73,9 @@ static int push_items(struct flat *flat, const dt_elem_desc_t *items,
 
 static int push_type(struct flat *flat, MPI_Datatype type)
 {
-    const dt_type_desc_t *desc =
-        type->super.opt_desc.desc != NULL ? &type->super.opt_desc : &type->super.desc;
+    const dt_type_desc_t *desc = type->super.opt_desc.desc != NULL
+                                     ? &type->super.opt_desc
+                                     : &type->super.desc;
 
     return push_items(flat, desc->desc, desc->used, 0);
 }

@@ -138,14 +138,16 @@ static int library_File_open(NEXT(File_open), MPI_Comm comm, const char *path,
 
     if (comm != MPI_COMM_NULL)
         PMPI_Comm_test_inter(comm, &is_inter);
-    if (is_inter || path == NULL || errhandler_is_opening() || !face_takes(path))
+    if (is_inter || path == NULL || errhandler_is_opening() ||
+        !face_takes(path))
         return next(comm, path, amode, info, fh_out);
     handle = handle_create();
     if (handle == NULL) {
         log_error("%s: open: %d files are open already", path, HANDLES_MAX);
         return PMPI_Abort(comm, 1);
     }
-    code = face_open(comm, path, amode, &info, fh_out != NULL ? &handle->face : NULL);
+    code = face_open(comm, path, amode, &info,
+                     fh_out != NULL ? &handle->face : NULL);
     if (fh_out != NULL)
         *fh_out = code == MPI_SUCCESS ? (MPI_File)handle : MPI_FILE_NULL;
     if (code != MPI_SUCCESS)
@@ -178,7 +180,8 @@ static int library_File_close(NEXT(File_close), MPI_File *fh)
     return code;
 }
 
-static int library_File_delete(NEXT(File_delete), const char *path, MPI_Info info)
+static int library_File_delete(NEXT(File_delete), const char *path,
+                               MPI_Info info)
 {
     const char *rest;
 
@@ -324,7 +327,8 @@ static const uint8_t results[NCALLS] = {
     [CALL_File_get_size] = ARGUMENT(1),
     [CALL_File_get_type_extent] = ARGUMENT(2),
     [CALL_File_get_type_extent_c] = ARGUMENT(2),
-    [CALL_File_get_view] = ARGUMENT(1) | ARGUMENT(2) | ARGUMENT(3) | ARGUMENT(4),
+    [CALL_File_get_view] =
+        ARGUMENT(1) | ARGUMENT(2) | ARGUMENT(3) | ARGUMENT(4),
 };
 
 static int check(enum call call, const intptr_t *arguments)
@@ -336,7 +340,8 @@ static int check(enum call call, const intptr_t *arguments)
         return refuse_closed();
     for (int i = 1; results[call] >> i != 0; i++)
         if ((results[call] & ARGUMENT(i)) != 0 && arguments[i] == 0) {
-            face_refuse(&error, -FACE_ARG, "%s: argument %d, for a result, is NULL",
+            face_refuse(&error, -FACE_ARG,
+                        "%s: argument %d, for a result, is NULL",
                         face->adio->display, i + 1);
             return face_code(&error);
         }
@@ -352,7 +357,8 @@ static int raise_error(void *fh, int code)
 #define CHECKED(name, function)                                                \
     [CALL_File_##name] = (call_fn *)(1 ? function : PMPI_File_##name),
 #define COUNTED(name, count)                                                   \
-    CHECKED(name, file_##name)[CALL_File_##name##_c] = (call_fn *)file_##name##_c,
+    CHECKED(name, file_##name)                                                 \
+    [CALL_File_##name##_c] = (call_fn *)file_##name##_c,
 #define OTHER(name, loads) [CALL_##name] = (call_fn *)library_##name,
 
 _Static_assert(sizeof(MPI_Count) == sizeof(MPI_Aint), "for get_type_extent_c");

@@ -63,10 +63,11 @@ static void load(void)
     if (start != NULL)
         __atomic_store_n(&backend, start(), __ATOMIC_RELEASE);
     else if (mpi != NULL)
-        snprintf(why_not, sizeof(why_not),
-                 "capstan: no library for the MPI of %s (%s). Build one with its "
-                 "mpicc: ./configure --with-mpi=MPICC && make && make install\n",
-                 mpi->l_name, dlerror());
+        snprintf(
+            why_not, sizeof(why_not),
+            "capstan: no library for the MPI of %s (%s). Build one with its "
+            "mpicc: ./configure --with-mpi=MPICC && make && make install\n",
+            mpi->l_name, dlerror());
 }
 
 static const struct backend *loaded(void)
@@ -169,8 +170,8 @@ UNTYPED static word file_call(struct entry *entry, const word *a)
     }
     code = ours->check(entry->call, a);
     if (code == 0)
-        code = (int)((words_fn *)ours->calls[entry->call])(a[0], a[1], a[2], a[3],
-                                                           a[4], a[5]);
+        code = (int)((words_fn *)ours->calls[entry->call])(a[0], a[1], a[2],
+                                                           a[3], a[4], a[5]);
     return code != 0 ? ours->raise((void *)a[0], code) : 0;
 }
 
@@ -185,8 +186,8 @@ UNTYPED static word other_call(struct entry *entry, const word *a)
                ? loaded()
                : __atomic_load_n(&backend, __ATOMIC_ACQUIRE);
     if (ours != NULL)
-        return ((words_fn *)ours->calls[entry->call])((word)entry->next, a[0], a[1],
-                                                      a[2], a[3], a[4]);
+        return ((words_fn *)ours->calls[entry->call])((word)entry->next, a[0],
+                                                      a[1], a[2], a[3], a[4]);
     if (entry->call == CALL_File_open && a[1] != 0 &&
         strncmp((const char *)a[1], "capstan:", 8) == 0)
         fputs(why_not, stderr);

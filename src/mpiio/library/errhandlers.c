@@ -112,7 +112,8 @@ int library_File_create_errhandler(NEXT(File_create_errhandler),
     int code = next(function, handler_out);
 
     if (code == MPI_SUCCESS)
-        record((struct callback){.handler = *handler_out, .function = function});
+        record(
+            (struct callback){.handler = *handler_out, .function = function});
     return code;
 }
 
@@ -131,7 +132,8 @@ int library_MPIX_File_create_errhandler_x(create_with_state_fn *next,
     return code;
 }
 
-void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler, handler_of_cxx_fn *),
+void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler,
+                                                  handler_of_cxx_fn *),
                                      MPI_Errhandler handler,
                                      handler_of_cxx_fn *caller)
 {
@@ -156,8 +158,8 @@ static void call_by_mpi(MPI_Errhandler handler, int code)
     int rc;
 
     is_opening = true;
-    rc = PMPI_File_open(MPI_COMM_SELF, "/dev/null", MPI_MODE_RDONLY, MPI_INFO_NULL,
-                        &file);
+    rc = PMPI_File_open(MPI_COMM_SELF, "/dev/null", MPI_MODE_RDONLY,
+                        MPI_INFO_NULL, &file);
     is_opening = false;
     if (rc != MPI_SUCCESS)
         return;

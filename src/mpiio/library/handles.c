@@ -14,7 +14,8 @@
 
 struct handle handles[HANDLES_MAX];
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of serials and turn */
+static pthread_mutex_t lock =
+    PTHREAD_MUTEX_INITIALIZER; /* of serials and turn */
 static size_t turn;
 
 struct handle *handle_of(MPI_File fh)

@@ -72,7 +72,8 @@ int library_MPIX_File_create_errhandler_x(create_with_state_fn *next,
                                           handler_with_state_fn *function,
                                           void (*destroy)(void *), void *state,
                                           MPI_Errhandler *handler_out);
-void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler, handler_of_cxx_fn *),
+void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler,
+                                                  handler_of_cxx_fn *),
                                      MPI_Errhandler handler,
                                      handler_of_cxx_fn *caller);
 
@@ -102,22 +103,25 @@ int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,
                     MPI_Status *statuses);
 int library_Waitany(NEXT(Waitany), int count, MPI_Request *requests, int *index,
                     MPI_Status *status);
-int library_Waitsome(NEXT(Waitsome), int count, MPI_Request *requests, int *nover,
-                     int *indices, MPI_Status *statuses);
-int library_Test(NEXT(Test), MPI_Request *request, int *flag, MPI_Status *status);
+int library_Waitsome(NEXT(Waitsome), int count, MPI_Request *requests,
+                     int *nover, int *indices, MPI_Status *statuses);
+int library_Test(NEXT(Test), MPI_Request *request, int *flag,
+                 MPI_Status *status);
 int library_Testall(NEXT(Testall), int count, MPI_Request *requests, int *flag,
                     MPI_Status *statuses);
 int library_Testany(NEXT(Testany), int count, MPI_Request *requests, int *index,
                     int *flag, MPI_Status *status);
-int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests, int *nover,
-                     int *indices, MPI_Status *statuses);
+int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests,
+                     int *nover, int *indices, MPI_Status *statuses);
 int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
                                int *flag, MPI_Status *status);
 /* MPI-4.1. Each has the parameters of a test. */
-int library_Request_get_status_all(NEXT(Testall), int count, MPI_Request *requests,
-                                   int *flag, MPI_Status *statuses);
-int library_Request_get_status_any(NEXT(Testany), int count, MPI_Request *requests,
-                                   int *index, int *flag, MPI_Status *status);
+int library_Request_get_status_all(NEXT(Testall), int count,
+                                   MPI_Request *requests, int *flag,
+                                   MPI_Status *statuses);
+int library_Request_get_status_any(NEXT(Testany), int count,
+                                   MPI_Request *requests, int *index, int *flag,
+                                   MPI_Status *status);
 int library_Request_get_status_some(NEXT(Testsome), int count,
                                     MPI_Request *requests, int *nover,
                                     int *indices, MPI_Status *statuses);

@@ -79,7 +79,8 @@ static const void *dynamic_table(const struct link_map *map, Elf64_Sxword tag)
 {
     uintptr_t address = dynamic_value(map, tag);
 
-    return (const void *)(address < map->l_addr ? address + map->l_addr : address);
+    return (const void *)(address < map->l_addr ? address + map->l_addr
+                                                : address);
 }
 
 const char *linker_soname(const struct link_map *map)
@@ -111,8 +112,9 @@ const struct link_map *linker_mpi(void)
     return mpi;
 }
 
-static bool relocates_undefined(const struct link_map *map, Elf64_Sxword table_tag,
-                                Elf64_Sxword size_tag, const char *name)
+static bool relocates_undefined(const struct link_map *map,
+                                Elf64_Sxword table_tag, Elf64_Sxword size_tag,
+                                const char *name)
 {
     const Elf64_Rela *relocations = dynamic_table(map, table_tag);
     const Elf64_Sym *symbols = dynamic_table(map, DT_SYMTAB);
@@ -137,9 +139,11 @@ bool linker_imports(const struct link_map *map, const char *name)
            relocates_undefined(map, DT_RELA, DT_RELASZ, name);
 }
 
-bool linker_precedes(const struct link_map *first, const struct link_map *second)
+bool linker_precedes(const struct link_map *first,
+                     const struct link_map *second)
 {
-    for (const struct link_map *map = first->l_next; map != NULL; map = map->l_next)
+    for (const struct link_map *map = first->l_next; map != NULL;
+         map = map->l_next)
         if (map == second)
             return true;
     return false;

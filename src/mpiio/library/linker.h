@@ -31,6 +31,7 @@ const char *linker_soname(const struct link_map *map);
 bool linker_imports(const struct link_map *map, const char *name);
 
 /** True if `first` was loaded before `second`. */
-bool linker_precedes(const struct link_map *first, const struct link_map *second);
+bool linker_precedes(const struct link_map *first,
+                     const struct link_map *second);
 
 #endif

@@ -33,7 +33,8 @@ static struct {
     pthread_t id;
     bool is_wanted; /* MPI allows it, and has not ended */
     bool is_running;
-} thread = {.lock = PTHREAD_MUTEX_INITIALIZER, .woken = PTHREAD_COND_INITIALIZER};
+} thread = {.lock = PTHREAD_MUTEX_INITIALIZER,
+            .woken = PTHREAD_COND_INITIALIZER};
 
 void progress_init(void)
 {

@@ -74,9 +74,8 @@ void *request_create(MPI_File fh, MPI_Request *request_out)
 {
     struct request *request = mem_calloc(1, sizeof(*request));
 
-    if (request == NULL ||
-        PMPI_Grequest_start(query, put, cancel, request, &request->mpi) !=
-            MPI_SUCCESS) {
+    if (request == NULL || PMPI_Grequest_start(query, put, cancel, request,
+                                               &request->mpi) != MPI_SUCCESS) {
         free(request);
         return NULL;
     }
@@ -139,7 +138,8 @@ static int end_many(struct completion *completion, int code, const int *count,
     return MPI_ERR_IN_STATUS;
 }
 
-int library_Test(NEXT(Test), MPI_Request *request, int *flag, MPI_Status *status)
+int library_Test(NEXT(Test), MPI_Request *request, int *flag,
+                 MPI_Status *status)
 {
     struct completion completion;
 
@@ -169,14 +169,15 @@ int library_Testany(NEXT(Testany), int count, MPI_Request *requests, int *index,
     return end(&completion, next(count, requests, index, flag, status));
 }
 
-int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests, int *nover,
-                     int *indices, MPI_Status *statuses)
+int library_Testsome(NEXT(Testsome), int count, MPI_Request *requests,
+                     int *nover, int *indices, MPI_Status *statuses)
 {
     struct completion completion;
 
     begin(&completion);
-    return end_many(&completion, next(count, requests, nover, indices, statuses),
-                    nover, statuses);
+    return end_many(&completion,
+                    next(count, requests, nover, indices, statuses), nover,
+                    statuses);
 }
 
 int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
@@ -188,16 +189,18 @@ int library_Request_get_status(NEXT(Request_get_status), MPI_Request request,
     return end(&completion, next(request, flag, status));
 }
 
-int library_Request_get_status_all(NEXT(Testall), int count, MPI_Request *requests,
-                                   int *flag, MPI_Status *statuses)
+int library_Request_get_status_all(NEXT(Testall), int count,
+                                   MPI_Request *requests, int *flag,
+                                   MPI_Status *statuses)
 {
     if (next == NULL)
         return MPI_ERR_UNSUPPORTED_OPERATION;
     return library_Testall(next, count, requests, flag, statuses);
 }
 
-int library_Request_get_status_any(NEXT(Testany), int count, MPI_Request *requests,
-                                   int *index, int *flag, MPI_Status *status)
+int library_Request_get_status_any(NEXT(Testany), int count,
+                                   MPI_Request *requests, int *index, int *flag,
+                                   MPI_Status *status)
 {
     if (next == NULL)
         return MPI_ERR_UNSUPPORTED_OPERATION;
@@ -248,7 +251,8 @@ int library_Waitall(NEXT(Waitall), int count, MPI_Request *requests,
     int code, flag;
 
     while (progress_needs_polls())
-        if (is_over(code = PMPI_Testall(count, requests, &flag, statuses), &flag))
+        if (is_over(code = PMPI_Testall(count, requests, &flag, statuses),
+                    &flag))
             return code;
     begin(&completion);
     return end_many(&completion, next(count, requests, statuses), &count,
@@ -269,17 +273,19 @@ int library_Waitany(NEXT(Waitany), int count, MPI_Request *requests, int *index,
     return end(&completion, next(count, requests, index, status));
 }
 
-int library_Waitsome(NEXT(Waitsome), int count, MPI_Request *requests, int *nover,
-                     int *indices, MPI_Status *statuses)
+int library_Waitsome(NEXT(Waitsome), int count, MPI_Request *requests,
+                     int *nover, int *indices, MPI_Status *statuses)
 {
     struct completion completion;
     int code;
 
     while (progress_needs_polls())
-        if (is_over(code = PMPI_Testsome(count, requests, nover, indices, statuses),
-                    nover))
+        if (is_over(
+                code = PMPI_Testsome(count, requests, nover, indices, statuses),
+                nover))
             return code;
     begin(&completion);
-    return end_many(&completion, next(count, requests, nover, indices, statuses),
-                    nover, statuses);
+    return end_many(&completion,
+                    next(count, requests, nover, indices, statuses), nover,
+                    statuses);
 }

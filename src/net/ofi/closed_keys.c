@@ -20,9 +20,9 @@
 #include <pthread.h>
 #include <stdio.h>
 
-#define LIVE_NS (2 * NS_PER_SEC)     /* for the write that must arrive */
-#define CLOSED_NS (200 * NS_PER_MS)  /* for the other one to end */
-#define SETTLE_NS (2 * NS_PER_MS)    /* from its end to the last look */
+#define LIVE_NS (2 * NS_PER_SEC)    /* for the write that must arrive */
+#define CLOSED_NS (200 * NS_PER_MS) /* for the other one to end */
+#define SETTLE_NS (2 * NS_PER_MS)   /* from its end to the last look */
 
 struct trial {
     struct net_op op; /* first */
@@ -55,8 +55,8 @@ static bool write_byte(struct trial *trial, char byte)
     trial->op = (struct net_op){.done = on_done};
     trial->is_done = false;
     trial->source = byte;
-    return net_write(trial->net, &trial->op, trial->peer, &trial->source, 1, NULL,
-                     trial->remote.addr, trial->remote.key) == 0;
+    return net_write(trial->net, &trial->op, trial->peer, &trial->source, 1,
+                     NULL, trial->remote.addr, trial->remote.key) == 0;
 }
 
 static uint64_t in_ns(uint64_t ns)
@@ -145,7 +145,8 @@ static bool run_trial(const struct net_config *like, enum verdict *verdict_out)
     net_close(trial.net);
     if (*verdict_out == KEYS_UNTOLD)
         log_debug("provider %s: closed keys were not tested, as it does not "
-                  "reach itself", like->provider);
+                  "reach itself",
+                  like->provider);
     return true;
 }
 

@@ -65,7 +65,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct loaded shared;
 static struct loaded *for_card; /* shared, or a private copy */
 static pid_t for_card_pid;      /* which has chosen it */
-static bool is_configured;       /* by net_prepare_server() */
+static bool is_configured;      /* by net_prepare_server() */
 
 static const struct {
     const char *name, *abi;
@@ -249,9 +249,9 @@ static struct loaded *choose_for_card(const char *provider)
 
     if (for_card != NULL && for_card_pid == getpid())
         return for_card;
-    is_private = !is_configured &&
-                 (has_inherited_device() ||
-                  (rdma_is_verbs(provider) && needs_own_variables()));
+    is_private =
+        !is_configured && (has_inherited_device() ||
+                           (rdma_is_verbs(provider) && needs_own_variables()));
     for_card = is_private ? mem_calloc(1, sizeof(*for_card)) : &shared;
     for_card_pid = getpid();
     return for_card;

@@ -105,9 +105,9 @@ struct ofi_peer {
     uint64_t connection; /* a number that no other has had; new after a break */
     uint64_t moved_ns;   /* when `posted` last began or shrank */
     uint64_t next_arp_ns;
-    bool is_called;      /* we looked it up; kept as long as its port */
-    bool is_connected;   /* the provider has taken an operation since a break */
-    bool is_broken;      /* and none has succeeded since */
+    bool is_called;    /* we looked it up; kept as long as its port */
+    bool is_connected; /* the provider has taken an operation since a break */
+    bool is_broken;    /* and none has succeeded since */
 };
 
 struct net_mr {
@@ -140,8 +140,8 @@ struct ofi_net {
     const struct ofi_lib *lib;
     struct fi_info *info;
     struct {
-        uint8_t bytes[16];  /* that `info` points to while it is lent */
-        uint8_t *own[2];    /* of the domain and the endpoint, to be put back */
+        uint8_t bytes[16]; /* that `info` points to while it is lent */
+        uint8_t *own[2];   /* of the domain and the endpoint, to be put back */
         size_t own_size[2];
         bool is_lent;
     } auth_key;
@@ -165,7 +165,7 @@ struct ofi_net {
     struct net_mr *pool_mr;
     struct ofi_slot *receives; /* one a buffer */
     struct ofi_slot *idle;     /* that the provider does not have */
-    size_t posted_max; /* of a port */
+    size_t posted_max;         /* of a port */
 
     struct ofi_slot *slots;
     struct ofi_slot *free_slots;

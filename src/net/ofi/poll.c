@@ -175,9 +175,9 @@ static int handle_error(struct ofi_net *net, struct fid_cq *cq)
 
     if (fi_cq_readerr(cq, &entry, 0) != 1)
         return 0;
-    log_debug(
-        "completion error: %s (provider: %s)", net->lib->strerror(entry.err),
-        fi_cq_strerror(cq, entry.prov_errno, entry.err_data, NULL, 0));
+    log_debug("completion error: %s (provider: %s)",
+              net->lib->strerror(entry.err),
+              fi_cq_strerror(cq, entry.prov_errno, entry.err_data, NULL, 0));
     slot = entry.op_context;
     if (slot == NULL)
         return 1;

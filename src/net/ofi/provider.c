@@ -105,14 +105,16 @@ static void lend_vni(struct ofi_net *net, unsigned service, unsigned vni)
 
 static int choose_vni(struct ofi_net *net, const struct net_config *config)
 {
-    const char *site = env_text(ENV_SLINGSHOT), *vnis = getenv("SLINGSHOT_VNIS");
+    const char *site = env_text(ENV_SLINGSHOT),
+               *vnis = getenv("SLINGSHOT_VNIS");
     const char *job = item_at(vnis, 1);
     const char *service = service_of(net->info->domain_attr->name);
     unsigned id, vni;
     char more;
 
     if (site != NULL) {
-        if (sscanf(site, "%u:%u%c", &id, &vni, &more) != 2 || vni > UINT16_MAX) {
+        if (sscanf(site, "%u:%u%c", &id, &vni, &more) != 2 ||
+            vni > UINT16_MAX) {
             net_explain(config, "CAPSTAN_SLINGSHOT: '%.64s' is not SERVICE:VNI",
                         site);
             return -EINVAL;
@@ -154,8 +156,9 @@ int ofi_provider_tune(struct ofi_net *net, const struct net_config *config)
          (fi_control(domain, CXI_SET_OPTIMIZED_MRS, &no) == 0 &&
           fi_control(domain, CXI_SET_PROV_KEY_CACHE, &no) == 0)))
         return 0;
-    net_explain(config, "provider cxi: this libfabric cannot turn off its cache "
-                        "of keys, so closed ones would stay valid; "
-                        "CAPSTAN_FABRIC can name a newer one");
+    net_explain(config,
+                "provider cxi: this libfabric cannot turn off its cache "
+                "of keys, so closed ones would stay valid; "
+                "CAPSTAN_FABRIC can name a newer one");
     return -ENOTSUP;
 }

@@ -28,7 +28,8 @@ static void stored(struct names_op *op)
 {
     struct damage *damage = (struct damage *)op;
     struct srv_target *target =
-        (struct srv_target *)((char *)damage - offsetof(struct srv_target, damage));
+        (struct srv_target *)((char *)damage -
+                              offsetof(struct srv_target, damage));
 
     damage->is_storing = false;
     if (!target->is_closing)
@@ -44,7 +45,8 @@ static void count_news(struct srv_target *target)
     obj_stats(target->objects, &stats);
     counted[DAMAGE_BLOCKS] = stats.mismatches;
     counted[DAMAGE_SUMS] = stats.headers_damaged;
-    damage->sums_in_scrub += counted[DAMAGE_SUMS] - damage->counted[DAMAGE_SUMS];
+    damage->sums_in_scrub +=
+        counted[DAMAGE_SUMS] - damage->counted[DAMAGE_SUMS];
     for (unsigned i = 0; i < DAMAGE_KINDS; i++) {
         damage->known[i] += counted[i] - damage->counted[i];
         damage->counted[i] = counted[i];

@@ -24,7 +24,8 @@
 #define MARKS 8u          /* of a page, under way at once */
 #define INODES_MAX 16384u /* that a home looks at for one page */
 #define AGAIN_NS (200 * NS_PER_MS)
-#define ORDER_NS (500 * NS_PER_MS) /* from the order to the opening, at most   \
+#define ORDER_NS                                                               \
+    (500 * NS_PER_MS) /* from the order to the opening, at most   \
                                     */
 #define ALL_TOLD UINT64_MAX
 

@@ -38,8 +38,8 @@
 #define COPY_LEASE_NS (2 * NS_PER_SEC)
 #define COPY_BEACON_NS (500 * NS_PER_MS)
 #define COPY_SETTLE_NS (5 * NS_PER_SEC) /* for a peer that lacks little */
-#define COPY_CALL_NS (30 * NS_PER_SEC) /* a device may take long for a sync */
-#define COPY_BYTES_MAX (1u << 20)      /* in one write to a copy */
+#define COPY_CALL_NS (30 * NS_PER_SEC)  /* a device may take long for a sync */
+#define COPY_BYTES_MAX (1u << 20)       /* in one write to a copy */
 
 struct srv_target;
 

@@ -38,7 +38,7 @@
 #include <string.h>
 
 #define BUFFERS 32u
-#define LEAD_AFTER_NS (20 * NS_PER_MS)  /* the answer goes out first */
+#define LEAD_AFTER_NS (20 * NS_PER_MS) /* the answer goes out first */
 #define PLEA_NS (2 * COPY_BEACON_NS)
 #define LEAVE_NS (COPY_BEACON_NS + 100 * NS_PER_MS)
 

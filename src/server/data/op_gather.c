@@ -80,8 +80,9 @@ static void answer(struct job *job)
         net_losses(target->net, rpc_request_peer(job->request)) != job->losses)
         job_fail(job, -ERR_BUSY, NULL);
     if (job->has_sums)
-        rep.gather.sums = (struct proto_bytes){
-            (const uint8_t *)job->sums, job->nsums * (uint32_t)sizeof(uint32_t)};
+        rep.gather.sums =
+            (struct proto_bytes){(const uint8_t *)job->sums,
+                                 job->nsums * (uint32_t)sizeof(uint32_t)};
     if (job->rc == 0)
         srv_count(target, COUNTER_bytes_sent, job->bytes);
     rpc_reply(job->request, job->rc, &rep, job->text);

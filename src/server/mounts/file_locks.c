@@ -28,7 +28,8 @@ struct locked_file {
     struct lock_set *sets;
 };
 
-static struct locked_file *find_file(const struct file_locks *table, uint64_t ino)
+static struct locked_file *find_file(const struct file_locks *table,
+                                     uint64_t ino)
 {
     struct locked_file *file;
 
@@ -98,7 +99,8 @@ const struct file_lock *file_locks_find(const struct file_locks *table,
     const struct lock_set *set;
 
     for (set = file != NULL ? file->sets : NULL; set != NULL; set = set->next)
-        for (size_t i = 0; set->key.client != key->client && i < set->count; i++) {
+        for (size_t i = 0; set->key.client != key->client && i < set->count;
+             i++) {
             if (!meets(&set->locks[i], locks, count))
                 continue;
             if (!(set->locks[i].flags & FILE_LOCK_CLOSING))

@@ -38,7 +38,8 @@ void mounts_fini(struct mounts *mounts)
 
 void mounts_see(struct mounts *mounts)
 {
-    mounts->present_ns = clock_now(mounts->target->clock) + PROTO_MOUNT_LEASE_NS;
+    mounts->present_ns =
+        clock_now(mounts->target->clock) + PROTO_MOUNT_LEASE_NS;
 }
 
 bool mounts_are_present(const struct mounts *mounts)
@@ -53,7 +54,8 @@ bool mounts_are_present(const struct mounts *mounts)
 
 static void run_mark(struct names_op *op, struct names *names)
 {
-    op->rc = names_leases_put(names, ((struct mounts *)op)->mark == MARK_SETTING);
+    op->rc =
+        names_leases_put(names, ((struct mounts *)op)->mark == MARK_SETTING);
 }
 
 /*
@@ -127,9 +129,10 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
  * of PROTO_LOCKS_KEEP only a reclaim is compared.
  * @return enum proto_locks_outcome, or a negative code.
  */
-static int find_conflict(struct mounts *mounts, const struct rpc_request *request,
-                 const struct file_lock *locks, size_t count,
-                 const struct file_lock **conflict_out)
+static int find_conflict(struct mounts *mounts,
+                         const struct rpc_request *request,
+                         const struct file_lock *locks, size_t count,
+                         const struct file_lock **conflict_out)
 {
     struct lock_set_key key = {request->body.file_locks.ino, request->client};
     uint64_t now = clock_now(mounts->target->clock);
@@ -154,8 +157,8 @@ static int find_conflict(struct mounts *mounts, const struct rpc_request *reques
     return file_locks_put(&mounts->locks, &key, locks, count, now);
 }
 
-static int decode(const struct proto_req_file_locks *req, struct file_lock *locks,
-                  size_t *count_out)
+static int decode(const struct proto_req_file_locks *req,
+                  struct file_lock *locks, size_t *count_out)
 {
     struct wire_in in = {req->locks.data, req->locks.data + req->locks.len};
 
@@ -181,9 +184,9 @@ void op_file_locks(struct srv_target *target, struct rpc_request *request)
         return;
     }
     if (rc == 0)
-        rc = is_home(target, req->ino)
-                 ? find_conflict(&target->mounts, request, locks, count, &conflict)
-                 : -ESTALE;
+        rc = is_home(target, req->ino) ? find_conflict(&target->mounts, request,
+                                                       locks, count, &conflict)
+                                       : -ESTALE;
     if (rc == PROTO_LOCKS_CONFLICT)
         file_lock_put(&out, conflict);
     rep.file_locks = (struct proto_rep_file_locks){

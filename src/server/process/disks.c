@@ -74,7 +74,7 @@ static bool delete_tree(int parent_fd, const char *name, unsigned depth,
 static bool delete_copy(const char *directory, uint64_t until_ns)
 {
     static const char *const parts[] = {
-        "/objects", "/names",        "/names.mark", "/copies",
+        "/objects", "/names",          "/names.mark", "/copies",
         "/target",  ("/" STORED_NAME), ".mount"};
     char path[PATH_MAX];
 
@@ -97,10 +97,11 @@ static unsigned former_target(const struct host *host, const char *directory)
     const char *name = strrchr(directory, '/');
     unsigned id = 0;
 
-    for (const struct cluster *map = host->cluster; map != NULL; map = map->before)
+    for (const struct cluster *map = host->cluster; map != NULL;
+         map = map->before)
         for (unsigned i = 0; i < map->ntargets; i++)
-            for (const struct cluster_target *copy = map->targets[i]; copy != NULL;
-                 copy = copy->next)
+            for (const struct cluster_target *copy = map->targets[i];
+                 copy != NULL; copy = copy->next)
                 if (strcmp(copy->directory, directory) == 0 &&
                     strcmp(copy->server->name, host->name) == 0)
                     return copy->id;
@@ -136,10 +137,11 @@ static bool is_discarded_copy(const struct host *host, const char *directory)
         (!has_server || strcmp(owner.server, host->name) == 0) &&
         !is_in_use(host, &owner))
         return true;
-    log_warn("%s is not deleted: it has target %u of cluster %llx%s%s, and is not "
-             "known as the copy that has moved away from here",
-             directory, owner.target, (unsigned long long)owner.cluster,
-             has_server ? " from server " : "", owner.server);
+    log_warn(
+        "%s is not deleted: it has target %u of cluster %llx%s%s, and is not "
+        "known as the copy that has moved away from here",
+        directory, owner.target, (unsigned long long)owner.cluster,
+        has_server ? " from server " : "", owner.server);
     return false;
 }
 
@@ -183,8 +185,9 @@ static uint64_t measure(int parent_fd, const char *name, unsigned depth,
         return 0;
     if (!S_ISDIR(file.st_mode)) {
         --*budget; /* the log of the names is allocated far ahead */
-        return (uint64_t)(file.st_blocks * 512 < file.st_size ? file.st_blocks * 512
-                                                              : file.st_size);
+        return (uint64_t)(file.st_blocks * 512 < file.st_size
+                              ? file.st_blocks * 512
+                              : file.st_size);
     }
     dir = depth < DEPTH_MAX ? open_below(parent_fd, name) : NULL;
     for (; dir != NULL && (below = next_name(dir)) != NULL; count++)
@@ -243,7 +246,8 @@ static bool is_above_disks(const char *directory)
     if (dir == NULL)
         return false;
     while (fstat(dirfd(dir), &self) == 0 && (name = next_name(dir)) != NULL) {
-        if (fstatat(dirfd(dir), name, &below, 0) != 0 || !S_ISDIR(below.st_mode))
+        if (fstatat(dirfd(dir), name, &below, 0) != 0 ||
+            !S_ISDIR(below.st_mode))
             continue;
         snprintf(path, sizeof(path), "%s/target", name);
         has_mount |= below.st_dev != self.st_dev;

@@ -14,7 +14,7 @@
 #include "server/process/target_threads.h"
 
 struct disks {
-    uint64_t called, answered; /* versions of the roll call */
+    uint64_t called, answered;  /* versions of the roll call */
     const struct cluster *tidy; /* the map whose discards are deleted */
 };
 

@@ -47,8 +47,8 @@ void map_store(const struct map *map)
     char text[CLUSTER_TEXT_MAX];
 
     if (map->is_proposal &&
-        (!map->is_running ||
-         (cluster->version > 0 && cluster->etcd_count > 0 && !map->adds_targets)))
+        (!map->is_running || (cluster->version > 0 && cluster->etcd_count > 0 &&
+                              !map->adds_targets)))
         return;
     if (stored_put(cluster, map->host->name, text) != 0)
         log_warn("cannot store the cluster map: %s", text);
@@ -114,7 +114,8 @@ static int put_if_confirmed(struct map *map)
     enum members_verdict verdict =
         map->is_confirmed
             ? MEMBERS_CONFIRMED
-            : members_probe(host->cluster, has_secret ? &host->secret : NULL, text);
+            : members_probe(host->cluster, has_secret ? &host->secret : NULL,
+                            text);
 
     map->is_confirmed = verdict == MEMBERS_CONFIRMED;
     if (map->is_confirmed && map->is_proposal && map->patience > 0) {
@@ -212,10 +213,11 @@ static bool is_superseded(struct map *map, const struct cluster *stored,
     if (cluster_incarnation(next) <= cluster_incarnation(stored) ||
         stored_count(stored, map->host->name, &missing) == 0)
         return false;
-    log_error("the cluster was restored from a backup, but server %s was not: "
-              "put its backup back and give `capstan restore` here, or empty its "
-              "directories",
-              map->host->name);
+    log_error(
+        "the cluster was restored from a backup, but server %s was not: "
+        "put its backup back and give `capstan restore` here, or empty its "
+        "directories",
+        map->host->name);
     map->is_superseded = true;
     return true;
 }
@@ -276,15 +278,17 @@ static int compare(struct map *map, const struct cluster *next, char *text)
         return 0;
     }
     if (next->version == ours->version)
-        log_warn("the cluster file differs from the cluster map in etcd, though "
-                 "both have version %llu: the map in etcd counts; `capstan target "
-                 "edit` changes it",
-                 (unsigned long long)ours->version);
+        log_warn(
+            "the cluster file differs from the cluster map in etcd, though "
+            "both have version %llu: the map in etcd counts; `capstan target "
+            "edit` changes it",
+            (unsigned long long)ours->version);
     if (cluster_may_follow(ours, next, text))
         return 1;
-    log_error("the cluster map in etcd cannot be used, and stays as it is here: "
-              "%s. Run `capstan join`, and restart the server",
-              text);
+    log_error(
+        "the cluster map in etcd cannot be used, and stays as it is here: "
+        "%s. Run `capstan join`, and restart the server",
+        text);
     return -EINVAL;
 }
 
@@ -426,9 +430,11 @@ static void go_by(struct host *host, struct cluster *next)
 static struct cluster *find_stored(const struct map *map)
 {
     const struct host *host = map->host;
-    const struct cluster_server *server = cluster_server(host->cluster, host->name);
+    const struct cluster_server *server =
+        cluster_server(host->cluster, host->name);
     const struct cluster_target *first =
-        server == NULL || server->targets_count + server->copies_count == 0 ? NULL
+        server == NULL || server->targets_count + server->copies_count == 0
+            ? NULL
         : server->targets_count > 0 ? server->targets
                                     : server->copies;
     struct cluster *stored;
@@ -477,7 +483,8 @@ static struct cluster *ask_about_conflict(struct map *map,
     uint64_t until_ns = clock_now(clock_real()) + CONFLICT_NS;
     struct cluster *found = NULL;
 
-    for (unsigned i = 0; found == NULL && clock_now(clock_real()) < until_ns; i++) {
+    for (unsigned i = 0; found == NULL && clock_now(clock_real()) < until_ns;
+         i++) {
         if (i >= 2)
             sleep(1);
         found = fetch(map, i % 2 == 0 ? map->host->cluster : stored, stored);
@@ -502,8 +509,9 @@ static int choose(struct map *map, struct cluster **known_p)
         in_etcd = ask_about_conflict(map, *known_p);
         if (in_etcd == NULL) {
             say_refused(map, file, *known_p, text);
-            log_error("etcd does not tell whether that copy was moved: start it "
-                      "and the other servers, or lower the file's version");
+            log_error(
+                "etcd does not tell whether that copy was moved: start it "
+                "and the other servers, or lower the file's version");
             return -EINVAL;
         }
         in_etcd->before = *known_p;
@@ -517,16 +525,18 @@ static int choose(struct map *map, struct cluster **known_p)
         say_refused(map, file, *known_p, text);
     map->is_proposal = choice == CLUSTER_FILE;
     map->adds_targets =
-        *known_p != NULL && members_have_grown(&(*known_p)->members, &file->members);
+        *known_p != NULL &&
+        members_have_grown(&(*known_p)->members, &file->members);
     map->patience = *known_p == NULL ? PATIENCE_LOOKS : 0;
     if (map->is_proposal)
         return 0;
     if (choice == CLUSTER_KNOWN && cluster_is_outdated(file, *known_p) &&
         (file->version == (*known_p)->version ||
          !cluster_may_follow(file, *known_p, text)))
-        log_warn("%s differs from the cluster map of version %llu, which counts; "
-                 "`capstan target edit` changes it",
-                 map->file, (unsigned long long)(*known_p)->version);
+        log_warn(
+            "%s differs from the cluster map of version %llu, which counts; "
+            "`capstan target edit` changes it",
+            map->file, (unsigned long long)(*known_p)->version);
     go_by(map->host, *known_p);
     *known_p = NULL;
     return 0;
@@ -541,15 +551,17 @@ static int check_protection(const struct map *map, const struct cluster *file)
     const struct cluster *ours = map->host->cluster;
     const char *name = NULL;
 
-    if (file->auth.is_root_squashed && settings_ignore(ours, file, "root_squash"))
+    if (file->auth.is_root_squashed &&
+        settings_ignore(ours, file, "root_squash"))
         name = "root_squash";
     if (ours->auth.kind == AUTH_NONE && settings_ignore(ours, file, "auth"))
         name = "auth";
     if (name == NULL)
         return 0;
-    log_error("%s sets %s, but the cluster's map counts, which does not. `capstan "
-              "target edit` changes the map, and `capstan join` rewrites the file",
-              map->file, name);
+    log_error(
+        "%s sets %s, but the cluster's map counts, which does not. `capstan "
+        "target edit` changes the map, and `capstan join` rewrites the file",
+        map->file, name);
     return -EINVAL;
 }
 

@@ -32,16 +32,17 @@
 
 struct map {
     struct host *host;
-    struct registry *registry; /* NULL: the cluster has none */
-    const char *file;          /* what the cluster file is called */
-    uint64_t file_ns;          /* its time, when it last named no etcd */
-    uint64_t checked_ns;       /* its time, when it was compared with */
+    struct registry *registry;     /* NULL: the cluster has none */
+    const char *file;              /* what the cluster file is called */
+    uint64_t file_ns;              /* its time, when it last named no etcd */
+    uint64_t checked_ns;           /* its time, when it was compared with */
     const struct cluster *checked; /* this map */
-    uint64_t seen;             /* the key's version in the registry */
-    bool is_running;           /* the targets are open */
-    bool is_silent;            /* it did not answer last */
-    bool is_proposal;  /* ours is the file's, and the registry has not had it */
-    bool adds_targets; /* to the stored one: once the stores have opened with these,
+    uint64_t seen;                 /* the key's version in the registry */
+    bool is_running;               /* the targets are open */
+    bool is_silent;                /* it did not answer last */
+    bool is_proposal; /* ours is the file's, and the registry has not had it */
+    bool
+        adds_targets; /* to the stored one: once the stores have opened with these,
                           no earlier map can start them */
     unsigned patience; /* looks in which others may publish before a proposal
                           that no stored map vouches for */

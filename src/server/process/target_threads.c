@@ -181,8 +181,8 @@ static void mark_run(const struct target_thread *thread,
     int rc = run_mark_begin(thread->self->directory, marks, thread->host->run);
 
     if (rc != 0 && rc != -ENOENT)
-        log_warn("target %u: cannot mark %s as this run's: %s", thread->self->id,
-                 thread->self->directory, err_text(rc));
+        log_warn("target %u: cannot mark %s as this run's: %s",
+                 thread->self->id, thread->self->directory, err_text(rc));
 }
 
 /*

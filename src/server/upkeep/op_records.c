@@ -25,7 +25,8 @@ void target_sign_upkeep(struct srv_target *target, unsigned sign)
     target->upkeep_sign = sign;
 }
 
-void target_count_record(struct srv_target *target, uint64_t number, uint64_t value)
+void target_count_record(struct srv_target *target, uint64_t number,
+                         uint64_t value)
 {
     if (number == PROTO_RECORD_PAUSED)
         target->counters.value[COUNTER_upkeep_paused] = value != 0;
@@ -110,7 +111,8 @@ static void stored(struct names_op *op)
     const struct proto_bytes *records = &task->request->body.record_put.records;
     uint64_t number, value;
 
-    for (size_t at = 0; op->rc == 0 && !task->target->is_closing && at < records->len;
+    for (size_t at = 0;
+         op->rc == 0 && !task->target->is_closing && at < records->len;
          at += PROTO_RECORD_SIZE) {
         struct wire_in in = {records->data + at, records->data + records->len};
 

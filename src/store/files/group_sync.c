@@ -27,10 +27,11 @@ static void group_send(struct files_store *store)
 
     while (syncs->waiting.n > 0)
         obj_line_add(&syncs->group, obj_line_take(&syncs->waiting));
-    add_task(store, &(struct task){.kind = TASK_SYNC_ALL,
-                                   .fd = store->dir_fd,
-                                   .file_fd = op_of(syncs->group.head)->file->fd,
-                                   .tag = TAG_GROUP});
+    add_task(store,
+             &(struct task){.kind = TASK_SYNC_ALL,
+                            .fd = store->dir_fd,
+                            .file_fd = op_of(syncs->group.head)->file->fd,
+                            .tag = TAG_GROUP});
 }
 
 void group_start(struct files_store *store, group_ended_fn *ended)

@@ -20,11 +20,11 @@
 #include <stdint.h>
 
 enum task_kind {
-    TASK_READ,     /* at most 2 GiB - 4 KiB, as WRITE */
-    TASK_WRITE,    /* registered memory goes the fast way, as with READ */
-    TASK_SYNC,     /* a file's bytes and length, or a directory's entries */
-    TASK_SYNC_ALL, /* the file system of the directory `fd` */
-    TASK_ALLOCATE, /* the file keeps its size */
+    TASK_READ,       /* at most 2 GiB - 4 KiB, as WRITE */
+    TASK_WRITE,      /* registered memory goes the fast way, as with READ */
+    TASK_SYNC,       /* a file's bytes and length, or a directory's entries */
+    TASK_SYNC_ALL,   /* the file system of the directory `fd` */
+    TASK_ALLOCATE,   /* the file keeps its size */
     TASK_WRITE_BACK, /* begin to write the file's dirty pages */
     TASK_OPEN,     /* a file below the directory `fd`. result: its descriptor */
     TASK_UNLINK,   /* a file below the directory `fd` */
@@ -36,7 +36,7 @@ enum task_kind {
  */
 struct task {
     enum task_kind kind;
-    int fd; /* READ, WRITE: or QUEUE_FILE(place) if it was registered */
+    int fd;      /* READ, WRITE: or QUEUE_FILE(place) if it was registered */
     int file_fd; /* SYNC_ALL: one of the files that it is for */
     int open_flags;
     bool is_durable; /* WRITE: ends when the device has it for good */

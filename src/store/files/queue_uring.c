@@ -277,7 +277,8 @@ static void prepare(const struct ring *ring, struct io_uring_sqe *entry,
                                 (off_t)task->offset, length);
         break;
     case TASK_WRITE_BACK:
-        io_uring_prep_sync_file_range(entry, task->fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+        io_uring_prep_sync_file_range(entry, task->fd, 0, 0,
+                                      SYNC_FILE_RANGE_WRITE);
         break;
     case TASK_OPEN:
         io_uring_prep_openat(entry, task->fd, task->path, task->open_flags,

@@ -33,7 +33,8 @@ static bool search(int fd, uint64_t *offset, struct obj_range *found)
 {
     union {
         struct fiemap map;
-        char room[sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent)];
+        char room[sizeof(struct fiemap) +
+                  EXTENTS * sizeof(struct fiemap_extent)];
     } call = {.room = {0}};
 
     call.map.fm_start = *offset;
@@ -43,7 +44,8 @@ static bool search(int fd, uint64_t *offset, struct obj_range *found)
         return false;
     for (unsigned i = 0; i < call.map.fm_mapped_extents; i++) {
         const struct fiemap_extent *extent = &call.map.fm_extents[i];
-        uint64_t from = extent->fe_logical > *offset ? extent->fe_logical : *offset;
+        uint64_t from =
+            extent->fe_logical > *offset ? extent->fe_logical : *offset;
 
         *offset = extent->fe_logical + extent->fe_length;
         if (found->to != 0 && found->to == from)

@@ -39,8 +39,8 @@ struct line {
     struct obj_io io; /* first; at the engine, for the head of `waiting` */
     struct packs *packs;
     struct obj_line waiting;
-    step_fn *step; /* when `io` has succeeded; NULL: the line is idle */
-    uint64_t ino;  /* whose slot is in `slot`, or NO_INO */
+    step_fn *step;   /* when `io` has succeeded; NULL: the line is idle */
+    uint64_t ino;    /* whose slot is in `slot`, or NO_INO */
     uint64_t synced; /* a pack that is durable as it is, or NO_INO */
     char slot[SLOT_SIZE];
     char *buffer; /* PACK_SIZE bytes */
@@ -220,8 +220,9 @@ static void move_out(struct line *line)
 /* Make a WRITE or TRUNCATE in a slot. @return false: there is no room for it. */
 static bool apply(const struct obj_io *io, char slot[SLOT_SIZE])
 {
-    return io->verb == OBJ_WRITE ? slot_write(slot, io->offset, io->memory, io->length)
-                                 : slot_truncate(slot, io->offset);
+    return io->verb == OBJ_WRITE
+               ? slot_write(slot, io->offset, io->memory, io->length)
+               : slot_truncate(slot, io->offset);
 }
 
 static void changed(struct line *line)
@@ -265,7 +266,8 @@ static void use_slot(struct line *line)
     const struct obj_io *io = user_of(line);
 
     if (io->verb == OBJ_READ)
-        end(line, (int64_t)slot_read(line->slot, io->offset, io->memory, io->length));
+        end(line,
+            (int64_t)slot_read(line->slot, io->offset, io->memory, io->length));
     else if (io->verb == OBJ_STAT)
         stat_part(line);
     else if (io->verb == OBJ_DESTROY)

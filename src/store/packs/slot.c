@@ -16,7 +16,7 @@ struct slot_head {
 static const struct piece {
     uint16_t from, length, at;
 } pieces[] = {
-    {0, 40, 8},    /* of the header: head, inode number, boot, 64 dirty regions */
+    {0, 40, 8}, /* of the header: head, inode number, boot, 64 dirty regions */
     {160, 8, 48},  /* 64 stale regions */
     {288, 16, 56}, /* the seal */
     {SUMS_NEAR, SLOT_BLOCKS * sizeof(uint32_t), 72},
@@ -64,7 +64,8 @@ struct overlap {
     size_t in_slot, in_range, length;
 };
 
-static struct overlap overlap_of(const struct piece *piece, size_t from, size_t to)
+static struct overlap overlap_of(const struct piece *piece, size_t from,
+                                 size_t to)
 {
     size_t end = (size_t)piece->from + piece->length;
     size_t low = from > piece->from ? from : piece->from;
@@ -72,7 +73,8 @@ static struct overlap overlap_of(const struct piece *piece, size_t from, size_t 
 
     if (low >= high)
         return (struct overlap){0};
-    return (struct overlap){piece->at + low - piece->from, low - from, high - low};
+    return (struct overlap){piece->at + low - piece->from, low - from,
+                            high - low};
 }
 
 size_t slot_read(const char slot[SLOT_SIZE], uint64_t offset, void *memory,
@@ -88,7 +90,8 @@ size_t slot_read(const char slot[SLOT_SIZE], uint64_t offset, void *memory,
     for (size_t i = 0; i < PIECES; i++) {
         struct overlap kept = overlap_of(&pieces[i], offset, offset + length);
 
-        memcpy((char *)memory + kept.in_range, slot + kept.in_slot, kept.length);
+        memcpy((char *)memory + kept.in_range, slot + kept.in_slot,
+               kept.length);
     }
     return length;
 }
@@ -121,7 +124,8 @@ bool slot_write(char slot[SLOT_SIZE], uint64_t offset, const void *memory,
     for (size_t i = 0; i < PIECES; i++) {
         struct overlap kept = overlap_of(&pieces[i], offset, offset + length);
 
-        memcpy(slot + kept.in_slot, (const char *)memory + kept.in_range, kept.length);
+        memcpy(slot + kept.in_slot, (const char *)memory + kept.in_range,
+               kept.length);
     }
     set_length(slot, end > offset + length ? end : offset + length);
     return true;

@@ -38,7 +38,8 @@ static bool is_passive(enum obj_verb verb)
 static bool is_in_the_way(const struct obj_io *earlier,
                           const struct obj_io *later)
 {
-    const unsigned alone = 1u << OBJ_TRUNCATE | 1u << OBJ_DESTROY | 1u << OBJ_MARK;
+    const unsigned alone =
+        1u << OBJ_TRUNCATE | 1u << OBJ_DESTROY | 1u << OBJ_MARK;
     const unsigned moves = 1u << OBJ_READ | 1u << OBJ_WRITE;
     unsigned both = 1u << earlier->verb | 1u << later->verb;
 
@@ -61,8 +62,7 @@ static bool must_wait(struct sum_op *op)
     /* Reads by the hundred do not look at each other. */
     if (op->object->nchanging == 0 && op->user->verb != OBJ_SYNC)
         return false;
-    while (op->blocker != op &&
-           !is_in_the_way(op->blocker->user, op->user))
+    while (op->blocker != op && !is_in_the_way(op->blocker->user, op->user))
         op->blocker = op->blocker->next;
     return op->blocker != op;
 }
@@ -161,10 +161,10 @@ static void inspect_done(struct sum_op *op)
     uint64_t former;
 
     if (op->rc == 0 && !is_zero(op->bounce, got)) {
-        op->rc = op->user->ino == SUMS_BOOTS_INO
-                     ? sums_boots_decode(op->bounce, got, &boots)
-                     : sums_header_decode(op->bounce, got, op->user->ino,
-                                          &header);
+        op->rc =
+            op->user->ino == SUMS_BOOTS_INO
+                ? sums_boots_decode(op->bounce, got, &boots)
+                : sums_header_decode(op->bounce, got, op->user->ino, &header);
         if (op->rc != 0 && op->rc != -ENOTSUP)
             op->rc = -ERR_CORRUPT;
     }

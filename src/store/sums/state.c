@@ -85,7 +85,8 @@ int state_refusal(const struct sum_object *object, const struct obj_io *io)
     if ((io->verb != OBJ_WRITE && io->verb != OBJ_TRUNCATE) || io->is_repair)
         return 0;
     if (io->turn != 0)
-        return seal->state == OBJ_ABSENT && io->turn == seal->turn ? 0 : -ESTALE;
+        return seal->state == OBJ_ABSENT && io->turn == seal->turn ? 0
+                                                                   : -ESTALE;
     return seal->state == OBJ_OPEN ? 0 : -ERR_SEALED;
 }
 

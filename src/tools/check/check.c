@@ -161,7 +161,8 @@ static bool is_there(const struct health_target *target)
         return true;
     if (target->copies != NULL && target->copies->count > 1)
         return is_reply(target->copies->copies[0].rc);
-    return answer->rc == -ETIMEDOUT && strstr(answer->error, "connected): ") != NULL;
+    return answer->rc == -ETIMEDOUT &&
+           strstr(answer->error, "connected): ") != NULL;
 }
 
 static void ask(struct look *look)

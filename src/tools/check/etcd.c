@@ -17,8 +17,8 @@
  * for one that the other side ends. */
 static bool is_tls_failure(const char *place, const char *text)
 {
-    static const char *const words[] = {"certificate", "SSL", "TLS", "reset",
-                                        "getpeername", "Broken pipe"};
+    static const char *const words[] = {
+        "certificate", "SSL", "TLS", "reset", "getpeername", "Broken pipe"};
 
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
         if (strstr(text, words[i]) != NULL)
@@ -35,11 +35,12 @@ static void check_member(struct check *check, const char *place, bool is_closed)
     if (rc != 0 && is_ups && check->running == 0)
         return; /* `capstan up` starts it before the servers */
     if (rc != 0 && is_tls_failure(place, text))
-        check_add(check,
-                  "its certificate must name that address, and " HTTP_TLS_DIRECTORY
-                  " needs the authority's ca.pem, and cert.pem and key.pem if etcd "
-                  "asks for them",
-                  "etcd %s is refused: %s", place, text);
+        check_add(
+            check,
+            "its certificate must name that address, and " HTTP_TLS_DIRECTORY
+            " needs the authority's ca.pem, and cert.pem and key.pem if etcd "
+            "asks for them",
+            "etcd %s is refused: %s", place, text);
     else if (rc != 0)
         check_add(check,
                   is_ups

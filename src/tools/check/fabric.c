@@ -51,8 +51,10 @@ static int find_provider(struct run *run)
     if (run->provider != NULL && !wants_all(run->options))
         return 0;
     if (cluster_load(run->options->file, &run->cluster, text) != 0) {
-        tool_error("--fabric", "%s; without a cluster, give --provider and the "
-                               "names of the hosts", text);
+        tool_error("--fabric",
+                   "%s; without a cluster, give --provider and the "
+                   "names of the hosts",
+                   text);
         return -1;
     }
     if (run->provider == NULL)
@@ -87,10 +89,11 @@ static int find_hosts(struct run *run)
 {
     const struct fabric_options *options = run->options;
     const char *agent = options->hosts != NULL ? options->agent : LOCAL_AGENT;
-    int rc = wants_all(options)
-                 ? find_all(run)
-                 : hosts_parse(options->hosts != NULL ? options->hosts : "localhost",
-                               &run->hosts);
+    int rc =
+        wants_all(options)
+            ? find_all(run)
+            : hosts_parse(options->hosts != NULL ? options->hosts : "localhost",
+                          &run->hosts);
 
     if (agent != NULL)
         snprintf(run->hosts.agent, sizeof(run->hosts.agent), "%s", agent);
@@ -119,14 +122,15 @@ static const char *toward(const struct run *run, unsigned index)
 
 /* Write a host's script.
  * @param service  NULL: for a server, else for a probe. */
-static int write_script(const struct run *run, struct agent *agent, unsigned index,
-                        const char *node, const char *service)
+static int write_script(const struct run *run, struct agent *agent,
+                        unsigned index, const char *node, const char *service)
 {
     if (agent_init(agent, run->hosts.list[index].name) != 0)
         return -1;
     hosts_write_program(agent->script, "part --fabric ");
     agent_quote(agent->script, run->provider);
-    fprintf(agent->script, " --wait %u --toward ", (unsigned)run->options->wait_sec);
+    fprintf(agent->script, " --wait %u --toward ",
+            (unsigned)run->options->wait_sec);
     agent_quote(agent->script, node);
     if (service != NULL) {
         fputs(" --port ", agent->script);
@@ -152,7 +156,8 @@ static int run_agents(struct run *run)
     for (unsigned i = 0; rc == 0 && i < count; i++) {
         char node[AGENTS_VERDICT_MAX] = "", service[AGENTS_VERDICT_MAX] = "";
 
-        sscanf(run->servers[(i + 1) % count].verdict, "at %63s %63s", node, service);
+        sscanf(run->servers[(i + 1) % count].verdict, "at %63s %63s", node,
+               service);
         rc = write_script(run, &run->probes[i], i, node, service);
     }
     if (rc != 0)

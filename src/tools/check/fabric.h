@@ -17,17 +17,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define FABRIC_SECONDS 50 /* for the whole check, unless --wait says otherwise */
+#define FABRIC_SECONDS                                                         \
+    50 /* for the whole check, unless --wait says otherwise */
 
 /* A probe's line: this word, then test, "ok" or "failed", and text, with tabs. */
 #define FABRIC_RESULT "fabric\t"
 
 struct fabric_options {
     const char *provider; /* NULL: the cluster's */
-    const char *hosts;    /* names with commas, or "all"; NULL: this one alone */
-    const char *agent;    /* NULL: the usual one */
-    uint64_t wait_sec;    /* for the whole check; its steps get shares of it */
-    char file[PATH_MAX];  /* of the cluster, which need not exist */
+    const char *hosts;   /* names with commas, or "all"; NULL: this one alone */
+    const char *agent;   /* NULL: the usual one */
+    uint64_t wait_sec;   /* for the whole check; its steps get shares of it */
+    char file[PATH_MAX]; /* of the cluster, which need not exist */
     bool is_json;
 };
 

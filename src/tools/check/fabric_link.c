@@ -30,8 +30,8 @@ static void on_recv(void *ctx, struct net *net, void *buffer, size_t len)
     struct fabric_link *link = ctx;
 
     if (len == sizeof(link->queue[0]) && link->count < FABRIC_QUEUE)
-        memcpy(&link->queue[(link->first + link->count++) % FABRIC_QUEUE], buffer,
-               len);
+        memcpy(&link->queue[(link->first + link->count++) % FABRIC_QUEUE],
+               buffer, len);
     net_release(net, buffer);
 }
 
@@ -94,15 +94,16 @@ struct fabric_ops *fabric_start(struct fabric_link *link, uint64_t peer,
         all->pending = all->rc == 0;
         return all;
     }
-    for (uint32_t at = 0; all->rc == 0 && at < message->length; at += PIECE_BYTES) {
+    for (uint32_t at = 0; all->rc == 0 && at < message->length;
+         at += PIECE_BYTES) {
         uint32_t left = message->length - at;
         uint32_t n = left < PIECE_BYTES ? left : PIECE_BYTES;
 
         all->rc = message->verb == FABRIC_WRITE
-                      ? net_write(link->net, next_op(all), peer, memory + at, n, mr,
-                                  remote->addr + at, remote->key)
-                      : net_read(link->net, next_op(all), peer, memory + at, n, mr,
-                                 remote->addr + at, remote->key);
+                      ? net_write(link->net, next_op(all), peer, memory + at, n,
+                                  mr, remote->addr + at, remote->key)
+                      : net_read(link->net, next_op(all), peer, memory + at, n,
+                                 mr, remote->addr + at, remote->key);
         all->pending += all->rc == 0;
     }
     return all;

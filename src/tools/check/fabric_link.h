@@ -37,7 +37,8 @@ struct fabric_message {
 
 struct fabric_link {
     struct net *net;
-    struct fabric_message queue[FABRIC_QUEUE]; /* arrived; further ones are lost */
+    struct fabric_message
+        queue[FABRIC_QUEUE]; /* arrived; further ones are lost */
     unsigned first, count;
     char why[NET_WHY_MAX];
 };

@@ -41,8 +41,8 @@ struct client {
 };
 
 /* Set the text, unless an earlier step has. @return rc. */
-__attribute__((format(printf, 3, 4))) static int say(struct client *client, int rc,
-                                                     const char *format, ...)
+__attribute__((format(printf, 3, 4))) static int
+say(struct client *client, int rc, const char *format, ...)
 {
     va_list args;
 
@@ -63,10 +63,12 @@ static int client_open(struct client *client, const struct fabric_end *end)
     rc = client->memory != NULL ? fabric_open(&client->link, config) : -ENOMEM;
     if (rc != 0)
         return say(client, rc, "%s",
-                   client->link.why[0] != '\0' ? client->link.why : err_text(rc));
+                   client->link.why[0] != '\0' ? client->link.why
+                                               : err_text(rc));
     memset(client->memory, 0, FABRIC_BYTES);
-    rc = net_mr_reg(client->link.net, client->memory, FABRIC_BYTES, NET_MEM_HOST,
-                    NET_REMOTE_READ | NET_REMOTE_WRITE, &client->mr);
+    rc =
+        net_mr_reg(client->link.net, client->memory, FABRIC_BYTES, NET_MEM_HOST,
+                   NET_REMOTE_READ | NET_REMOTE_WRITE, &client->mr);
     if (rc != 0)
         return say(client, rc, "registering 8 MiB: %s", err_text(rc));
     net_mr_remote(client->link.net, client->mr, &client->remote);
@@ -96,7 +98,8 @@ static int send_request(struct client *client, enum fabric_verb verb,
     request.name_len = (uint8_t)len;
     if (rc != 0)
         return rc;
-    return fabric_wait(link, fabric_start(link, client->server, &request, NULL, NULL),
+    return fabric_wait(link,
+                       fabric_start(link, client->server, &request, NULL, NULL),
                        until_ns);
 }
 
@@ -115,7 +118,8 @@ static int call(struct client *client, enum fabric_verb verb, uint32_t length,
                    err_text(rc));
     if (reply.rc == -EBADMSG)
         return say(client, reply.rc, "the server has read wrong bytes");
-    return reply.rc != 0 ? say(client, reply.rc, "RMA: %s", err_text(reply.rc)) : 0;
+    return reply.rc != 0 ? say(client, reply.rc, "RMA: %s", err_text(reply.rc))
+                         : 0;
 }
 
 /* Have the server write, and look at the bytes as soon as its reply has come. */
@@ -124,8 +128,9 @@ static int get(struct client *client, uint32_t length, uint8_t byte)
     int rc = call(client, FABRIC_WRITE, length, byte);
 
     if (rc == 0 && !fabric_is_filled(client->memory, length, byte))
-        return say(client, -EBADMSG, "a reply has come without the bytes that "
-                                     "were written before it");
+        return say(client, -EBADMSG,
+                   "a reply has come without the bytes that "
+                   "were written before it");
     return rc;
 }
 
@@ -160,7 +165,8 @@ static int test_connection(struct client *client)
     if (rc != 0)
         return rc;
     qsort(times, n, sizeof(times[0]), by_size);
-    return say(client, 0, "made in %.1f ms; a round trip takes %.1f us, median of %u",
+    return say(client, 0,
+               "made in %.1f ms; a round trip takes %.1f us, median of %u",
                (double)first_ns / 1e6, (double)times[n / 2] / 1e3, n);
 }
 
@@ -179,7 +185,8 @@ static int measure(struct client *client, enum fabric_verb verb, uint8_t byte,
         if (length < FABRIC_BYTES && tool_now_ns() < start_ns + MEASURE_NS / 4)
             length *= 2;
     } while (rc == 0 && tool_now_ns() < start_ns + MEASURE_NS);
-    *mib_s_out = (double)bytes / (1 << 20) * 1e9 / (double)(tool_now_ns() - start_ns);
+    *mib_s_out =
+        (double)bytes / (1 << 20) * 1e9 / (double)(tool_now_ns() - start_ns);
     return rc;
 }
 
@@ -200,9 +207,10 @@ static int test_rma(struct client *client)
         rc = measure(client, FABRIC_WRITE, 8, &written);
     if (rc == 0)
         rc = measure(client, FABRIC_READ, 0, &read);
-    return rc != 0 ? rc
-                   : say(client, 0, "%.0f MiB/s to the client, %.0f MiB/s from it",
-                         written, read);
+    return rc != 0
+               ? rc
+               : say(client, 0, "%.0f MiB/s to the client, %.0f MiB/s from it",
+                     written, read);
 }
 
 static int test_closed_key(struct client *client)
@@ -212,7 +220,8 @@ static int test_closed_key(struct client *client)
     if (rc != 0)
         return rc;
     net_mr_dereg(client->link.net, client->mr);
-    rc = send_request(client, FABRIC_WRITE, SMALL_BYTES, 2, call_deadline(client));
+    rc = send_request(client, FABRIC_WRITE, SMALL_BYTES, 2,
+                      call_deadline(client));
     if (rc != 0)
         return say(client, rc, "the request was not sent: %s", err_text(rc));
     keep_polling(client, LATE_NS);
@@ -306,7 +315,8 @@ static int test_dead_client(struct client *client)
     char text[NET_WHY_MAX];
     int rc = call(client, FABRIC_PING, 0, 0);
 
-    if (rc == 0 && run_apart(client->end, die_in_transfer, text, sizeof(text)) != 0)
+    if (rc == 0 &&
+        run_apart(client->end, die_in_transfer, text, sizeof(text)) != 0)
         return say(client, -ECHILD, "before its death: %s", text);
     if (rc == 0)
         rc = get(client, SMALL_BYTES, 2);
@@ -327,8 +337,9 @@ static int test_dead_server(struct client *client)
         rc = send_request(client, FABRIC_PING, 0, 0, until_ns);
     }
     return say(client, 0, "%s",
-               rc != 0 && rc != -ETIMEDOUT ? "sends fail, and no call blocks"
-                                           : "only timeouts tell; no call blocks");
+               rc != 0 && rc != -ETIMEDOUT
+                   ? "sends fail, and no call blocks"
+                   : "only timeouts tell; no call blocks");
 }
 
 int fabric_probe(const struct fabric_end *end)
@@ -336,8 +347,10 @@ int fabric_probe(const struct fabric_end *end)
     static const struct {
         const char *name;
         test_fn *run;
-    } tests[] = {{"connection", test_connection}, {"RMA", test_rma},
-                 {"fork", test_fork},             {"closed key", test_closed_key},
+    } tests[] = {{"connection", test_connection},
+                 {"RMA", test_rma},
+                 {"fork", test_fork},
+                 {"closed key", test_closed_key},
                  {"dead client", test_dead_client},
                  {"dead server", test_dead_server}};
     char text[NET_WHY_MAX + 64];
@@ -351,8 +364,8 @@ int fabric_probe(const struct fabric_end *end)
 
         fflush(stdout);
         rc = run_apart(end, tests[i].run, text, sizeof(text));
-        printf(FABRIC_RESULT "%s\t%s\t%s\n", tests[i].name, rc == 0 ? "ok" : "failed",
-               text);
+        printf(FABRIC_RESULT "%s\t%s\t%s\n", tests[i].name,
+               rc == 0 ? "ok" : "failed", text);
         if (rc != 0 && i == 0)
             break; /* the others would say the same */
     }

@@ -33,7 +33,8 @@ struct server {
     uint64_t step_ns; /* after it, the client is taken for dead */
 };
 
-static int find_caller(struct server *server, const struct fabric_message *request)
+static int find_caller(struct server *server,
+                       const struct fabric_message *request)
 {
     int rc;
 
@@ -69,11 +70,13 @@ static void answer(struct server *server, struct fabric_message *request)
                               server->read_mr);
     }
     if (request->verb == FABRIC_READ ||
-        (request->verb == FABRIC_WRITE && !net_caps(link->net)->send_after_write)) {
+        (request->verb == FABRIC_WRITE &&
+         !net_caps(link->net)->send_after_write)) {
         request->rc = fabric_wait(link, moving, until_ns);
         moving = NULL;
     }
-    if (request->verb == FABRIC_READ && request->rc == 0 && request->byte != 0 &&
+    if (request->verb == FABRIC_READ && request->rc == 0 &&
+        request->byte != 0 &&
         !fabric_is_filled(server->read, request->length, request->byte))
         request->rc = -EBADMSG;
     fabric_wait(link, fabric_start(link, server->peer, request, NULL, NULL),
@@ -118,7 +121,8 @@ static int start(struct server *server, const struct fabric_end *end)
         rc = make_buffer(server, &server->read, &server->read_mr);
     if (rc != 0) {
         tool_error(node, "%s",
-                   server->link.why[0] != '\0' ? server->link.why : err_text(rc));
+                   server->link.why[0] != '\0' ? server->link.why
+                                               : err_text(rc));
         return rc;
     }
     printf(AGENTS_VERDICT "at %s %s\n", node, service);
@@ -135,7 +139,8 @@ int fabric_serve(const struct fabric_end *end)
     if (start(&server, end) != 0)
         return TOOL_FAILED;
     while (request.verb != FABRIC_DIE &&
-           fabric_receive(&server.link, tool_now_ns() + end->wait_sec * NS_PER_SEC,
+           fabric_receive(&server.link,
+                          tool_now_ns() + end->wait_sec * NS_PER_SEC,
                           &request) == 0)
         if (find_caller(&server, &request) == 0)
             answer(&server, &request);

@@ -44,14 +44,16 @@ static void check_path(struct check *check)
         (!job_env_is_same(own, "/usr/bin") &&
          !job_env_is_same(own, "/usr/local/bin")))
         return;
-    for (rest = list; *rest != '\0'; rest = job_env_find(rest, "mpirun", later)) {
+    for (rest = list; *rest != '\0';
+         rest = job_env_find(rest, "mpirun", later)) {
         if (rest != list && !job_env_is_same(later, first) &&
             !job_env_is_same(later, "/usr/bin")) {
-            check_add(check,
-                      "load that MPI's module again, and drop saved output of "
-                      "`capstan env` that sets PATH",
-                      "%.400s is first on PATH, so its mpirun hides that of %.400s",
-                      first, later);
+            check_add(
+                check,
+                "load that MPI's module again, and drop saved output of "
+                "`capstan env` that sets PATH",
+                "%.400s is first on PATH, so its mpirun hides that of %.400s",
+                first, later);
             return;
         }
         rest += strcspn(rest, ":");

@@ -50,8 +50,10 @@ static const char *look_up(const char *node, char digits[NI_MAXHOST])
 
 /* Check RDMA for a server of this host. Its memlock limit is checked only with
  * `capstan up`, whose servers inherit this process's. */
-static bool check_server(struct check *check, const struct capstan_session *session,
-                         const struct check_server *server, uint64_t for_session)
+static bool check_server(struct check *check,
+                         const struct capstan_session *session,
+                         const struct check_server *server,
+                         uint64_t for_session)
 {
     const char *node = server->node;
     struct capstan_target target;

@@ -83,8 +83,9 @@ static void check_directory(struct check *check, const char *directory,
 
     if (stat(directory, &at) != 0) {
         if (errno == ENOENT)
-            check_add(check, "mount its file system; make it only for a target "
-                             "that is new, or whose data are lost",
+            check_add(check,
+                      "mount its file system; make it only for a target "
+                      "that is new, or whose data are lost",
                       "directory %s is missing", directory);
         else if (errno != EACCES) /* without access it is unknown */
             check_add(check, "correct it, or name another in the cluster file",

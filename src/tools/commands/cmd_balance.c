@@ -50,9 +50,9 @@ static void print_disk(struct output *out, const struct plan_disk *disk,
 
     if (!out->is_json) {
         progress_size(size, (double)disk->bytes);
-        printf("%-12s %9u %7u %10s %5.1f%%  %s\n", disk->server->name, primaries,
-               disk->copies, size, 100 * (double)disk->bytes / disk->capacity,
-               directory);
+        printf("%-12s %9u %7u %10s %5.1f%%  %s\n", disk->server->name,
+               primaries, disk->copies, size,
+               100 * (double)disk->bytes / disk->capacity, directory);
         return;
     }
     json_open(&out->json, NULL, '{');
@@ -89,11 +89,12 @@ static void print_server(struct output *out, const struct plan *plan,
                        count_primaries(plan, &plan->disks[i]));
     fflush(stdout);
     if (plan->servers[index].disks == 0 && server->disks_count > 0)
-        tool_error(server->name,
-                   "%s gets nothing: it is above the disks, or the server cannot "
-                   "write there. `capstan server add %s --directory DIR` names "
-                   "a place on a disk",
-                   server->disks[0], server->name);
+        tool_error(
+            server->name,
+            "%s gets nothing: it is above the disks, or the server cannot "
+            "write there. `capstan server add %s --directory DIR` names "
+            "a place on a disk",
+            server->disks[0], server->name);
     for (unsigned i = 1; i < server->disks_count; i++)
         if (i < 64 && !(plan->servers[index].disks >> i & 1))
             tool_error(server->name,

@@ -56,7 +56,9 @@ static void take_line(void *ctx, const char *host, const char *line)
         uint64_t digest = strtoull(line + strlen(DIGEST), NULL, 16);
 
         if (digest != 0 && check->digest != 0 && digest != check->digest)
-            check_add(check, "`capstan join` there writes the cluster's map; without etcd, give all "
+            check_add(check,
+                      "`capstan join` there writes the cluster's map; without "
+                      "etcd, give all "
                       "hosts one file",
                       "%s differs from that of the host where this runs",
                       check->file);

@@ -221,11 +221,11 @@ int cmd_unseal(const struct tool_command *command, int argc, char **argv)
     struct walk walk = {
         .depth_max = UINT_MAX, .found = unseal_entry, .ctx = &all};
     struct tool_place place = {0};
-    const struct option_row rows[] = {
-        {'r', "recursive", NULL, "unseal all files below directories",
-         OPTION_FLAG, &all.is_recursive, 0, 0},
-        TOOL_PLACE_OPTIONS(&place),
-        OPTIONS_END};
+    const struct option_row rows[] = {{'r', "recursive", NULL,
+                                       "unseal all files below directories",
+                                       OPTION_FLAG, &all.is_recursive, 0, 0},
+                                      TOOL_PLACE_OPTIONS(&place),
+                                      OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
     if (rc != OPTIONS_RUN)

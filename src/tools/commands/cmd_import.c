@@ -39,7 +39,8 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
 
-    if (rc == OPTIONS_RUN && (rc = mover_options_check(&mover)) == OPTIONS_RUN &&
+    if (rc == OPTIONS_RUN &&
+        (rc = mover_options_check(&mover)) == OPTIONS_RUN &&
         (origin_repository(argv[first], mover.repository) != 0 ||
          background_check(&options->place, mover.repository) != 0 ||
          patterns_anchor(&options->patterns, argv[first]) != 0))
@@ -59,7 +60,8 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
     tool_end_if_interrupted();
     if (!has_no_mover && !options->is_dry &&
         counts.copied + counts.unchanged > 0 &&
-        background_start(&options->place, mover.repository, passed_on, true) != 0)
+        background_start(&options->place, mover.repository, passed_on, true) !=
+            0)
         return TOOL_FAILED;
     return rc;
 }

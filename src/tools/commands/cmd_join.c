@@ -44,12 +44,14 @@ static void find_secret(struct join *join)
         tool_path(join->secret, "%s", join->old->auth.secret);
     else
         tool_path(join->secret, "%.*ssecret",
-                  slash != NULL ? (int)(slash + 1 - join->file) : 0, join->file);
+                  slash != NULL ? (int)(slash + 1 - join->file) : 0,
+                  join->file);
 }
 
 /* Derive etcd's password from the secret. A missing secret is no error, since
  * etcd may be open. */
-static int find_password(const struct join *join, struct registry_config *config,
+static int find_password(const struct join *join,
+                         struct registry_config *config,
                          char password[AUTH_PASSWORD_SIZE])
 {
     char text[AUTH_TEXT_MAX];
@@ -81,7 +83,8 @@ static char *fetch(const struct join *join)
     if (join->etcd != NULL) {
         colon = strrchr(join->etcd, ':');
         snprintf(place, sizeof(place), "%s%s", join->etcd,
-                 colon == NULL || strpbrk(colon, "]/") != NULL ? ":" ETCD_PORT : "");
+                 colon == NULL || strpbrk(colon, "]/") != NULL ? ":" ETCD_PORT
+                                                               : "");
     } else {
         config.places = (const char *const *)join->old->etcd;
         config.places_count = join->old->etcd_count;
@@ -94,7 +97,8 @@ static char *fetch(const struct join *join)
         return NULL;
     rc = entry_find(&registry_etcd, &config, &text, why);
     if (rc == -EACCES && config.user == NULL)
-        tool_error("etcd", "%s; put the cluster's secret at %s", why, join->secret);
+        tool_error("etcd", "%s; put the cluster's secret at %s", why,
+                   join->secret);
     else if (rc != 0)
         tool_error("etcd", "%s", why);
     return rc == 0 ? text : NULL;
@@ -115,7 +119,8 @@ static int write_file(const struct join *join)
     struct cluster *map = NULL;
     int rc = -1;
 
-    if (text != NULL && cluster_parse(text, strlen(text), join->file, &map, error))
+    if (text != NULL &&
+        cluster_parse(text, strlen(text), join->file, &map, error))
         tool_error("etcd", "%s", error);
     else if (map != NULL && join->old != NULL && join->old->id != map->id)
         tool_error(join->file, "is of cluster %" PRIx64 ": move it away first",
@@ -143,7 +148,8 @@ static int make_room(const struct join *join)
         return -1;
     for (size_t i = 0; user != NULL && i < 2; i++)
         if (chown(paths[i], user->pw_uid, (gid_t)-1) != 0 && errno != ENOENT) {
-            tool_error(paths[i], "cannot be given to user " SERVICE_USER ": %m");
+            tool_error(paths[i],
+                       "cannot be given to user " SERVICE_USER ": %m");
             return -1;
         }
     return 0;
@@ -213,14 +219,17 @@ static int check(const struct join *join)
     if (server->directory != NULL && server->directory[0] != '/')
         cause = "must say where copies are to lie, from /";
     else if (server->directory == NULL &&
-             (server->server != NULL || server->node != NULL || server->rdma != NULL))
+             (server->server != NULL || server->node != NULL ||
+              server->rdma != NULL))
         cause = "is needed for a server";
-    if (join->id != NULL && (strtoull(join->id, NULL, 16) == 0 ||
-                             join->id[strspn(join->id, "0123456789abcdefABCDEF")])) {
+    if (join->id != NULL &&
+        (strtoull(join->id, NULL, 16) == 0 ||
+         join->id[strspn(join->id, "0123456789abcdefABCDEF")])) {
         object = "--cluster-id";
         cause = "is a hexadecimal number, as in the cluster file";
     }
-    if (join->etcd == NULL && (join->old == NULL || join->old->etcd_count == 0)) {
+    if (join->etcd == NULL &&
+        (join->old == NULL || join->old->etcd_count == 0)) {
         object = join->file;
         cause = "names no etcd: give the host of one of its members";
     }
@@ -237,16 +246,17 @@ int cmd_join(const struct tool_command *command, int argc, char **argv)
 {
     struct join join = {.old = NULL};
     const struct option_row rows[] = {
-        {0, "directory", "DIR", "become a server, whose copies are to lie there",
-         OPTION_TEXT, &join.server.directory, 0, 0},
+        {0, "directory", "DIR",
+         "become a server, whose copies are to lie there", OPTION_TEXT,
+         &join.server.directory, 0, 0},
         {0, "name", "SERVER", "of the server (this host's)", OPTION_TEXT,
          &join.server.server, 0, 0},
         {0, "node", "ADDRESS", "where clients reach it (its name)", OPTION_TEXT,
          &join.server.node, 0, 0},
         {0, "rdma", "ADDRESS", "of its card, where the others have one",
          OPTION_TEXT, &join.server.rdma, 0, 0},
-        {0, "cluster-id", "ID", "which cluster, if etcd has several", OPTION_TEXT,
-         &join.id, 0, 0},
+        {0, "cluster-id", "ID", "which cluster, if etcd has several",
+         OPTION_TEXT, &join.id, 0, 0},
         {0, "cluster", "FILE", "the file to write; the secret lies beside it",
          OPTION_TEXT, &join.place.cluster, 0, 0},
         OPTIONS_END};

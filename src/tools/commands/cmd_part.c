@@ -62,7 +62,7 @@ struct part {
     bool wants_cards;
     bool has_started_etcd;
     bool is_staying;
-    struct deploy_shape shape; /* start: of the file that has come */
+    struct deploy_shape shape;      /* start: of the file that has come */
     pid_t pids[DEPLOY_SERVERS_MAX]; /* started by this run, by number - 1 */
 };
 
@@ -278,7 +278,8 @@ static int replace_targets(const struct part *part)
 {
     if (part->shape.etcd_count > 0 && copies_etcd_has_moved(part->root))
         return 1;
-    return deploy_targets_replace(part->root, &part->shape, (unsigned)part->first,
+    return deploy_targets_replace(part->root, &part->shape,
+                                  (unsigned)part->first,
                                   (unsigned)part->servers);
 }
 
@@ -356,7 +357,8 @@ static int start_part(struct part *part)
     uint64_t started = 0;
     int rc;
 
-    if (take_files(part) != 0 || deploy_shape_read(part->root, &part->shape) != 0 ||
+    if (take_files(part) != 0 ||
+        deploy_shape_read(part->root, &part->shape) != 0 ||
         (part->is_new &&
          deploy_directories_make(part->root, (unsigned)part->first,
                                  (unsigned)part->servers,
@@ -381,8 +383,8 @@ static int start_part(struct part *part)
         stop_ours(part);
         return TOOL_FAILED;
     }
-    part->is_staying =
-        rc == 0 && (started > 0 || part->has_started_etcd) && getenv("SLURM_STEP_ID") != NULL;
+    part->is_staying = rc == 0 && (started > 0 || part->has_started_etcd) &&
+                       getenv("SLURM_STEP_ID") != NULL;
     return TOOL_OK;
 }
 
@@ -403,7 +405,8 @@ static int stop_part(const struct part *part)
         running += ours[part->first - 1 + i] &&
                    deploy_pid(part->root, (unsigned)part->first + i) != 0;
     }
-    if (deploy_stop(part->root, ours, DEPLOY_SERVERS_MAX, part->wait_sec) != 0 ||
+    if (deploy_stop(part->root, ours, DEPLOY_SERVERS_MAX, part->wait_sec) !=
+            0 ||
         stop_etcd(part) != 0)
         return TOOL_FAILED;
     if (part->is_purge)
@@ -539,14 +542,14 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
          &fabric.service, 0, 0},
         {0, "find-etcd", NULL, "only tell whether it is installed", OPTION_FLAG,
          &is_for_etcd, 0, 0},
-        {0, "restart", "N", "only restart server sN", OPTION_SIZE, &restarted, 1,
-         DEPLOY_SERVERS_MAX},
+        {0, "restart", "N", "only restart server sN", OPTION_SIZE, &restarted,
+         1, DEPLOY_SERVERS_MAX},
         {0, "program", "FILE", "with this capstan-server", OPTION_TEXT,
          &restart.program, 0, 0},
         {0, "release-min", "N", "if it has this release, or a later one",
          OPTION_SIZE, &restart.release_min, 0, UINT32_MAX},
-        {0, "dry-run", NULL, "only look for it", OPTION_FLAG, &restart.is_dry, 0,
-         0},
+        {0, "dry-run", NULL, "only look for it", OPTION_FLAG, &restart.is_dry,
+         0, 0},
         OPTIONS_END};
     int first, rc;
 
@@ -574,7 +577,8 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
     if (part.root == NULL || part.root[0] != '/' || part.cluster_id == 0 ||
         part.first == 0 || part.servers == 0 || part.targets == 0 ||
         part.first + part.servers - 1 > DEPLOY_SERVERS_MAX) {
-        tool_error("part", "is for `capstan up`, `down` and `check` on several hosts");
+        tool_error("part",
+                   "is for `capstan up`, `down` and `check` on several hosts");
         return TOOL_USAGE;
     }
     tool_catch_interrupts();

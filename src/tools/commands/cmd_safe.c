@@ -53,7 +53,8 @@ static int ask_copies(struct question *question)
     answers = look_create(question->session, question->count);
     if (answers == NULL)
         return -ENOMEM;
-    rc = copies_ask(question->session, answers, question->count, &question->list);
+    rc = copies_ask(question->session, answers, question->count,
+                    &question->list);
     for (size_t i = 0; rc == 0 && i < question->count; i++)
         question->is_etcd_full |= look_value(&answers[i], "etcd_full") != 0;
     free(answers);
@@ -94,7 +95,8 @@ static int ask_etcd(struct question *question)
         question->nmembers++;
     question->members =
         calloc(question->nmembers + 1, sizeof(*question->members));
-    map = question->members != NULL ? shared_map_of_session(question->session) : NULL;
+    map = question->members != NULL ? shared_map_of_session(question->session)
+                                    : NULL;
     if (map == NULL)
         return -ENOMEM;
     for (size_t i = 0; i < question->nmembers; i++) {
@@ -241,7 +243,7 @@ static int run(struct question *question, bool is_handover, bool is_json)
         return TOOL_FAILED;
     }
     safety_assess(&question->stop, question->list, question->count,
-                 question->members, question->nmembers, safety);
+                  question->members, question->nmembers, safety);
     if (question->is_etcd_full && safety->count < SAFETY_REASONS_MAX)
         snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
                  COPIES_ETCD_FULL " -> " COPIES_ETCD_ROOM);
@@ -249,7 +251,7 @@ static int run(struct question *question, bool is_handover, bool is_json)
         return TOOL_FAILED;
     if (question->moved > 0 && settle(question) == 0)
         safety_assess(&question->stop, question->list, question->count,
-                     question->members, question->nmembers, safety);
+                      question->members, question->nmembers, safety);
     (is_json ? print_json : print_text)(question);
     return safety->count == 0 ? TOOL_OK : TOOL_FAILED;
 }
@@ -311,7 +313,7 @@ static int assess_restart(struct question *question)
     for (size_t i = 0; i < question->nmembers; i++)
         question->members[i].is_to_stop = false;
     safety_assess(&question->stop, question->list, question->count,
-                 question->members, question->nmembers, &question->safety);
+                  question->members, question->nmembers, &question->safety);
     return 0;
 }
 

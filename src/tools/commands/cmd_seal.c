@@ -35,8 +35,8 @@ struct job {
     char path[];
 };
 
-static int seal_file(void *ctx, struct capstan_session *session, void *thread_state,
-                     void *job_p)
+static int seal_file(void *ctx, struct capstan_session *session,
+                     void *thread_state, void *job_p)
 {
     struct sealing *all = ctx;
     struct job *job = job_p;

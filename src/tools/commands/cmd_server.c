@@ -20,7 +20,8 @@
 struct request {
     struct tool_place place;
     struct cluster_edit server;
-    struct up_options options; /* with a root: `capstan up` has made the cluster */
+    struct up_options
+        options; /* with a root: `capstan up` has made the cluster */
     char file[PATH_MAX], root[PATH_MAX];
     uint64_t rate;
     bool is_removal;
@@ -39,7 +40,8 @@ static bool find_leaving(const struct request *request,
 
     if (server != NULL)
         leaves[n++] = server->name;
-    else if (request->options.root != NULL && hosts_read(request->root, &hosts) == 0)
+    else if (request->options.root != NULL &&
+             hosts_read(request->root, &hosts) == 0)
         host = hosts_find(&hosts, request->server.server);
     for (unsigned i = 0; host != HOSTS_NONE && i < hosts.each; i++) {
         snprintf(name, sizeof(name), "s%u", hosts_first(&hosts, host) + i);
@@ -139,9 +141,10 @@ static int edit_map(const struct request *request)
         return rc;
     rc = shared_map_open(&map, session) != 0 || shared_map_read(&map) != 0
              ? TOOL_FAILED
-         : !request->is_removal              ? add_server(request, &map)
-         : request->server.directory != NULL ? remove_disk(&request->server, &map)
-                                             : remove_servers(request, &map);
+         : !request->is_removal ? add_server(request, &map)
+         : request->server.directory != NULL
+             ? remove_disk(&request->server, &map)
+             : remove_servers(request, &map);
     copies_keep_file(session, request->file);
     shared_map_close(&map);
     capstan_session_close(&session);
@@ -152,7 +155,8 @@ static int run_with_up(struct request *request)
 {
     static struct deploy_shape shape;
     struct up_options *options = &request->options;
-    int rc = deploy_shape_read(request->root, &shape) == 0 ? TOOL_OK : TOOL_FAILED;
+    int rc =
+        deploy_shape_read(request->root, &shape) == 0 ? TOOL_OK : TOOL_FAILED;
 
     options->needs_etcd = true;
     if (!request->is_removal && request->server.directory == NULL) {
@@ -184,9 +188,11 @@ static int check(const struct request *request, const char *verb)
         return refuse(verb, "takes a server by its name alone");
     if (request->options.root != NULL && has_address)
         return refuse(verb, "`capstan up` finds the addresses of its hosts");
-    if (server->directory != NULL ? server->directory[0] != '/'
-                                  : !request->is_removal && request->options.root == NULL)
-        return refuse("--directory", "must say where copies are to lie, from /");
+    if (server->directory != NULL
+            ? server->directory[0] != '/'
+            : !request->is_removal && request->options.root == NULL)
+        return refuse("--directory",
+                      "must say where copies are to lie, from /");
     return TOOL_OK;
 }
 
@@ -204,8 +210,9 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
          OPTION_TEXT, &request.server.rdma, 0, 0},
         {0, "rate", "SIZE", "remove: bytes a second of all moves (no limit)",
          OPTION_SIZE, &request.rate, 1u << 20, UINT64_C(1) << 50},
-        {0, "wait", "SECONDS", "as of `capstan up`, if that made the cluster (30)",
-         OPTION_SIZE, &request.options.wait_sec, 1, 3600},
+        {0, "wait", "SECONDS",
+         "as of `capstan up`, if that made the cluster (30)", OPTION_SIZE,
+         &request.options.wait_sec, 1, 3600},
         TOOL_PLACE_OPTIONS(&request.place),
         OPTIONS_END};
     int first, rc = options_parse(command, rows, argc, argv, &first);
@@ -221,7 +228,8 @@ int cmd_server(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
-    rc = request.options.root != NULL ? run_with_up(&request) : edit_map(&request);
+    rc = request.options.root != NULL ? run_with_up(&request)
+                                      : edit_map(&request);
     tool_end_if_interrupted();
     return rc;
 }

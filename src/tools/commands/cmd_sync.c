@@ -147,8 +147,9 @@ int sync_command(struct sync *sync, int ready_fd)
                                     .is_stopped = tool_interrupted,
                                     .s3 = options->s3};
     if (outside == NULL)
-        outside = origin_open(is_export ? options->destination : options->source,
-                              &sync->how, NULL);
+        outside =
+            origin_open(is_export ? options->destination : options->source,
+                        &sync->how, NULL);
     if (outside == NULL)
         return TOOL_FAILED;
     rc = tool_session_open(&options->place, &sync->session);

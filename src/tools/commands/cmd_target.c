@@ -197,14 +197,16 @@ static void tell_promotion(const struct capstan_copy *copy,
 static int promote_only(struct capstan_session *session,
                         const struct capstan_copies *only)
 {
-    if (capstan_copy_lead(session, only->target, only->copies[0].copy, 1) != 0) {
+    if (capstan_copy_lead(session, only->target, only->copies[0].copy, 1) !=
+        0) {
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
-    printf("target %u: its only copy, on server %s, serves it with what it has. "
-           "If that is less than it had, files may have lost parts: see "
-           "`capstan fsck`\n",
-           only->target, only->copies[0].server);
+    printf(
+        "target %u: its only copy, on server %s, serves it with what it has. "
+        "If that is less than it had, files may have lost parts: see "
+        "`capstan fsck`\n",
+        only->target, only->copies[0].server);
     return TOOL_OK;
 }
 
@@ -223,7 +225,8 @@ static int promote_refused(struct capstan_session *session, uint16_t id,
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
-    printf("target %u: the copy on server %s serves it with what it has. Files may "
+    printf("target %u: the copy on server %s serves it with what it has. Files "
+           "may "
            "have lost parts: see `capstan fsck`\n",
            id, leader->server);
     return TOOL_OK;
@@ -244,9 +247,10 @@ static int promote_empty(struct capstan_session *session, uint16_t id,
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
-    printf("target %u: all its copies are empty, and that on server %s serves it "
-           "now. Files may have lost parts: see `capstan fsck`\n",
-           id, copy->server);
+    printf(
+        "target %u: all its copies are empty, and that on server %s serves it "
+        "now. Files may have lost parts: see `capstan fsck`\n",
+        id, copy->server);
     return TOOL_OK;
 }
 
@@ -271,7 +275,8 @@ static int change(struct capstan_session *session, uint16_t id,
         tool_session_error(session, "target");
         return TOOL_FAILED;
     }
-    if (is_promotion && options->is_forced && leader_of(copies, count) != NULL &&
+    if (is_promotion && options->is_forced &&
+        leader_of(copies, count) != NULL &&
         (rc = promote_refused(session, id, leader_of(copies, count))) >= 0)
         return rc;
     copy = is_promotion && server == NULL ? furthest
@@ -324,8 +329,9 @@ static int run(struct capstan_session *session, char **operands, int count,
         return change(session, (uint16_t)id, server, false, options);
     if (strcmp(operands[0], "promote") == 0)
         return change(session, (uint16_t)id, server, true, options);
-    tool_error(operands[0], "none of show, handover, promote, replace, "
-                            "add-copy, remove-copy, drain, cancel, map, edit and add");
+    tool_error(operands[0],
+               "none of show, handover, promote, replace, "
+               "add-copy, remove-copy, drain, cancel, map, edit and add");
     return TOOL_USAGE;
 }
 

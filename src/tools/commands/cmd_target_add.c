@@ -100,13 +100,15 @@ static int check_file(const char *file, const struct cluster *cluster)
     int rc = 0;
 
     for (unsigned i = 0; rc == 0 && i < cluster->servers_count; i++) {
-        struct cluster *stored = stored_find(cluster, file, cluster->servers[i].name);
+        struct cluster *stored =
+            stored_find(cluster, file, cluster->servers[i].name);
         char ignored[CLUSTER_TEXT_MAX];
 
         if (cluster_choose(cluster, stored, ignored) != CLUSTER_FILE &&
             strcmp(stored->text, cluster->text) != 0) {
-            tool_error(file, "is not the map that the servers had, and etcd has "
-                             "none: start the servers once, which fill it");
+            tool_error(file,
+                       "is not the map that the servers had, and etcd has "
+                       "none: start the servers once, which fill it");
             rc = -1;
         }
         cluster_destroy(&stored);
@@ -162,8 +164,8 @@ int cmd_target_add(int argc, char **argv)
     struct up_options options = {.wait_sec = 30};
     uint64_t total = 0;
     const struct option_row rows[] = {
-        {0, "total", "N", "how many the cluster is to have", OPTION_SIZE, &total,
-         1, TOTAL_MAX},
+        {0, "total", "N", "how many the cluster is to have", OPTION_SIZE,
+         &total, 1, TOTAL_MAX},
         {0, "close", NULL,
          "the old targets are full: new directories do without them",
          OPTION_FLAG, &options.growth.closes, 0, 0},

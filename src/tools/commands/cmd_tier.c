@@ -137,13 +137,15 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
 }
 
 #define OWN_OPTIONS(o)                                                         \
-    {'j', "jobs", "N", "files to fetch at once (32)",                          \
-     OPTION_SIZE, &(o)->jobs, 1, 1024},                                        \
-    {0, "archive", "DIR", "seal and archive files below it that have aged",    \
-     OPTION_TEXT, &(o)->archive, 0, 0},                                        \
-    {0, "archive-after", "AGE", "that age",                                    \
-     OPTION_AGE, &(o)->archive_after, 1, OPTION_AGE_MAX},                      \
-    MOVER_OPTIONS(o), FS_S3_OPTIONS(&(o)->how.s3)
+    {'j',         "jobs",     "N", "files to fetch at once (32)",              \
+     OPTION_SIZE, &(o)->jobs, 1,   1024},                                      \
+        {0,           "archive",                                               \
+         "DIR",       "seal and archive files below it that have aged",        \
+         OPTION_TEXT, &(o)->archive,                                           \
+         0,           0},                                                      \
+        {0,          "archive-after",     "AGE", "that age",                   \
+         OPTION_AGE, &(o)->archive_after, 1,     OPTION_AGE_MAX},              \
+        MOVER_OPTIONS(o), FS_S3_OPTIONS(&(o)->how.s3)
 
 int cmd_mover(const struct tool_command *command, int argc, char **argv)
 {

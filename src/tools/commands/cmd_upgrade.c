@@ -65,8 +65,8 @@ static int show(const struct upgrade *upgrade)
         json_close(&json, '}');
         json_end(&json);
     } else {
-        releases_print(releases, upgrade->root[0] != '\0' ? upgrade->root : NULL,
-                       true);
+        releases_print(releases,
+                       upgrade->root[0] != '\0' ? upgrade->root : NULL, true);
     }
     fflush(stdout);
     for (size_t i = 0; i < releases->nservers; i++)
@@ -196,8 +196,10 @@ static int wait_until(const struct upgrade *upgrade, look_fn *look,
         uint64_t seconds = (tool_now_ns() - begun_ns) / 1000000000u;
 
         if (tool_interrupted() || seconds >= upgrade->wait_sec) {
-            tool_error(server, "%s; give the command again when `capstan "
-                               "status` is well", why);
+            tool_error(server,
+                       "%s; give the command again when `capstan "
+                       "status` is well",
+                       why);
             return -1;
         }
         if (seconds >= 3 && strcmp(why, said) != 0) {
@@ -251,8 +253,8 @@ find_server(const struct capstan_releases *releases, const char *name)
 /* True if the server is to restart in this round. Silent servers go in the
  * first round, since the others would wait for them. */
 static bool is_due(const struct upgrade *upgrade,
-                   const struct capstan_server_release *server, const char *name,
-                   char **names, bool is_first_round)
+                   const struct capstan_server_release *server,
+                   const char *name, char **names, bool is_first_round)
 {
     if (is_first_round != (server != NULL && server->release == 0))
         return false;
@@ -306,14 +308,14 @@ static int check_and_restart(const struct upgrade *upgrade,
                              const struct capstan_releases *releases,
                              char **names)
 {
-    struct restart how = {
-        .root = upgrade->root,
-        .program = upgrade->program,
-        .wait_sec = RESTART_SEC,
-        .release_min = upgrade->program != NULL
-                           ? level_release(releases->level_most)
-                           : release_number(),
-        .is_dry = true};
+    struct restart how = {.root = upgrade->root,
+                          .program = upgrade->program,
+                          .wait_sec = RESTART_SEC,
+                          .release_min =
+                              upgrade->program != NULL
+                                  ? level_release(releases->level_most)
+                                  : release_number(),
+                          .is_dry = true};
     int rc = restart_all(upgrade, &how, releases, names);
 
     how.is_dry = false;
@@ -371,9 +373,8 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
     if (rc != OPTIONS_RUN)
         return rc;
     is_servers = first < argc && strcmp(argv[first], "servers") == 0;
-    if (!is_servers &&
-        (upgrade.program != NULL || first + 1 < argc ||
-         (first < argc && strcmp(argv[first], "finish") != 0))) {
+    if (!is_servers && (upgrade.program != NULL || first + 1 < argc ||
+                        (first < argc && strcmp(argv[first], "finish") != 0))) {
         tool_error("upgrade", "takes `servers [--program FILE] [SERVER...]`, "
                               "`finish` or nothing");
         return TOOL_USAGE;

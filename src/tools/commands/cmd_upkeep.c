@@ -38,7 +38,8 @@ static int gather(struct changes *changes, const char *order,
     for (uint32_t i = 0; i < UPKEEP_RECORDS; i++)
         if (given[i] != NOT_GIVEN)
             add(changes, i,
-                given[i] != 0 || i == UPKEEP_REPAIR_RATE ? given[i] : UPKEEP_NEVER);
+                given[i] != 0 || i == UPKEEP_REPAIR_RATE ? given[i]
+                                                         : UPKEEP_NEVER);
     if (given[UPKEEP_REPAIR_RATE] != 0 &&
         given[UPKEEP_REPAIR_RATE] < SCRUB_RATE_MIN) {
         tool_error("--repair-rate", "at least 256K, or 0 for no limit");

@@ -58,16 +58,17 @@ static int list_planned(struct balance *balance, struct moves *moves)
     uint16_t homeless = plan_balance(&balance->plan);
 
     if (homeless != 0) {
-        tool_error("no other server has room",
-                   "target %u needs %llu MiB on one without a copy of it; "
-                   "`capstan server add` gives the cluster more",
-                   homeless,
-                   (unsigned long long)(plan_bytes(&balance->plan, homeless) >> 20));
+        tool_error(
+            "no other server has room",
+            "target %u needs %llu MiB on one without a copy of it; "
+            "`capstan server add` gives the cluster more",
+            homeless,
+            (unsigned long long)(plan_bytes(&balance->plan, homeless) >> 20));
         return -1;
     }
     for (unsigned i = 0; i < cluster->ntargets; i++)
-        for (const struct cluster_target *old = cluster->targets[i]; old != NULL;
-             old = old->next) {
+        for (const struct cluster_target *old = cluster->targets[i];
+             old != NULL; old = old->next) {
             const struct plan_copy *copy =
                 &balance->plan.targets[i].copies[old->copy];
 
@@ -95,7 +96,8 @@ static enum outcome move_copies(struct balance *balance)
     if (rc == 0 && (moves.count == 0 || balance->is_dry))
         rc = list_planned(balance, &moves);
     if (balance->mib_s != 0 && moves.count > 0) {
-        moves.at_once = moves.count < moves.at_once ? moves.count : moves.at_once;
+        moves.at_once =
+            moves.count < moves.at_once ? moves.count : moves.at_once;
         if (balance->mib_s < moves.at_once)
             moves.at_once = balance->mib_s;
         moves.fill_mib_s = balance->mib_s / moves.at_once;
@@ -178,9 +180,8 @@ static bool take_roles(struct plan *plan, const struct capstan_copies *list)
             const struct capstan_copy *copy = &list[i].copies[k];
             struct plan_copy *planned = &plan->targets[i].copies[copy->copy];
 
-            planned->may_serve =
-                planned->disk != NULL &&
-                (list[i].count == 1 || copy_is_synced(copy));
+            planned->may_serve = planned->disk != NULL &&
+                                 (list[i].count == 1 || copy_is_synced(copy));
             if (planned->may_serve && (list[i].count == 1 || copy->leads))
                 plan->targets[i].primary = copy->copy;
             is_whole &= planned->may_serve || planned->disk == NULL;
@@ -198,7 +199,8 @@ static int hand_over(struct balance *balance, const struct capstan_copies *all,
             heir == COPY_NONE)
             continue;
         balance->handovers++;
-        if (balance->is_dry || capstan_copy_lead(session, all->target, heir, 0) == 0)
+        if (balance->is_dry ||
+            capstan_copy_lead(session, all->target, heir, 0) == 0)
             return 0;
         tool_session_error(session, "handover");
         return -1;
@@ -271,7 +273,8 @@ int balance_run(struct balance *balance)
         rounds++;
     }
     if (outcome == AGAIN)
-        tool_error("balance", "not even after %u rounds; give it again", rounds);
+        tool_error("balance", "not even after %u rounds; give it again",
+                   rounds);
     return outcome == DONE && even_primaries(balance) == 0 ? TOOL_OK
                                                            : TOOL_FAILED;
 }

@@ -34,7 +34,7 @@ struct balance {
     void *ctx;
 
     struct plan plan; /* as it is at the end, or would be; for plan_fini() */
-    bool has_silent; /* a remaining server is silent: wait for it only once */
+    bool has_silent;  /* a remaining server is silent: wait for it only once */
     unsigned handovers;
 };
 

@@ -11,8 +11,8 @@
 
 /* Fill in the state of a target's only copy: if it answers, it is the primary
  * and in sync. */
-static void look_alone(struct capstan_session *session, struct copy_status *status,
-                       int rc)
+static void look_alone(struct capstan_session *session,
+                       struct copy_status *status, int rc)
 {
     struct capstan_copy *copy = &status->copies[0];
 
@@ -32,7 +32,8 @@ static void look_alone(struct capstan_session *session, struct copy_status *stat
 
 /* Read the target's counters, for `lacking`.
  * @return as capstan_target_counters(). */
-static int look_counters(struct capstan_session *session, struct copy_status *status)
+static int look_counters(struct capstan_session *session,
+                         struct copy_status *status)
 {
     struct capstan_counter counters[CAPSTAN_COUNTERS_MAX];
     size_t count = 0;
@@ -46,7 +47,7 @@ static int look_counters(struct capstan_session *session, struct copy_status *st
 }
 
 int copy_status_ask(struct capstan_session *session, uint16_t target,
-               struct copy_status *status)
+                    struct copy_status *status)
 {
     size_t n = capstan_copy_count(session, target);
     int rc;
@@ -73,7 +74,8 @@ int copy_status_ask(struct capstan_session *session, uint16_t target,
     return 0;
 }
 
-const struct capstan_copy *copy_status_find(const struct copy_status *status, unsigned copy)
+const struct capstan_copy *copy_status_find(const struct copy_status *status,
+                                            unsigned copy)
 {
     for (size_t i = 0; i < status->count; i++)
         if (status->copies[i].copy == copy)
@@ -82,7 +84,7 @@ const struct capstan_copy *copy_status_find(const struct copy_status *status, un
 }
 
 const struct capstan_copy *copy_status_on(const struct copy_status *status,
-                                    const char *server)
+                                          const char *server)
 {
     for (size_t i = 0; i < status->count; i++)
         if (strcmp(status->copies[i].server, server) == 0)
@@ -90,8 +92,8 @@ const struct capstan_copy *copy_status_on(const struct copy_status *status,
     return NULL;
 }
 
-const struct capstan_copy *copy_status_replacement(const struct copy_status *status,
-                                             unsigned copy)
+const struct capstan_copy *
+copy_status_replacement(const struct copy_status *status, unsigned copy)
 {
     for (size_t i = 0; i < status->count; i++)
         if (status->places[i].replaces == copy)

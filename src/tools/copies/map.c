@@ -127,7 +127,8 @@ struct cluster *shared_map_of_session(const struct capstan_session *session)
     const char *text = capstan_session_map(session, &version);
 
     /* The name tells where a secret lies that the text does not place. */
-    cluster_parse(text, strlen(text), secret != NULL ? secret : "", &map, ignored);
+    cluster_parse(text, strlen(text), secret != NULL ? secret : "", &map,
+                  ignored);
     return map;
 }
 
@@ -141,7 +142,8 @@ static int follow_session(struct shared_map *map)
 
     if (map->cluster != NULL && strcmp(map->cluster->text, text) == 0)
         return 0;
-    if (cluster_parse(text, strlen(text), "the cluster map", &next, error) != 0) {
+    if (cluster_parse(text, strlen(text), "the cluster map", &next, error) !=
+        0) {
         tool_error("map", "%s", error);
         return -1;
     }
@@ -155,8 +157,8 @@ static int take(struct shared_map *map, const char *value)
     uint64_t version, ours;
     const char *text = capstan_session_map(map->session, &ours);
 
-    if ((map->trusts_file ? capstan_session_set_map
-                          : capstan_session_take_map)(map->session, value) != 0) {
+    if ((map->trusts_file ? capstan_session_set_map : capstan_session_take_map)(
+            map->session, value) != 0) {
         tool_session_error(map->session, "etcd");
         return -1;
     }
@@ -166,11 +168,13 @@ static int take(struct shared_map *map, const char *value)
     if (version == ours)
         tool_error("cluster file",
                    "differs from the map in etcd, though both have version "
-                   "%" PRIu64 ": the map in etcd counts; `capstan target map` prints it",
+                   "%" PRIu64
+                   ": the map in etcd counts; `capstan target map` prints it",
                    version);
     else
         tool_error("cluster file",
-                   "has version %" PRIu64 ", which no server has published: the map "
+                   "has version %" PRIu64
+                   ", which no server has published: the map "
                    "in etcd counts; `capstan target edit` changes it",
                    ours);
     return 0;
@@ -198,8 +202,9 @@ int shared_map_read(struct shared_map *map)
 bool shared_map_is_known(const struct shared_map *map)
 {
     if (map->seen == 0 && !map->has_servers)
-        tool_error("map", "etcd has none, and no server tells its own: start the "
-                          "servers, since the cluster file may be out of date");
+        tool_error("map",
+                   "etcd has none, and no server tells its own: start the "
+                   "servers, since the cluster file may be out of date");
     return map->seen != 0 || map->has_servers;
 }
 
@@ -269,8 +274,8 @@ static int guard_removal(struct shared_map *map,
     return leader == edit->copy;
 }
 
-int shared_map_change(struct shared_map *map,
-                      const struct cluster_edit *edits, size_t count)
+int shared_map_change(struct shared_map *map, const struct cluster_edit *edits,
+                      size_t count)
 {
     struct registry_op op = {0};
     char *text, key[REGISTRY_KEY_MAX], error[CLUSTER_TEXT_MAX];
@@ -297,12 +302,14 @@ int shared_map_change(struct shared_map *map,
 
 int shared_map_mark(struct shared_map *map, const char *name, bool is_leaving)
 {
-    const struct cluster_edit edit = {
-        .kind = CLUSTER_EDIT_LEAVING, .server = name, .is_removal = !is_leaving};
+    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_LEAVING,
+                                      .server = name,
+                                      .is_removal = !is_leaving};
     int rc = 1;
 
     while (rc > 0 && (rc = shared_map_read(map)) == 0) {
-        const struct cluster_server *server = cluster_server(map->cluster, name);
+        const struct cluster_server *server =
+            cluster_server(map->cluster, name);
 
         if (server != NULL && server->is_leaving != is_leaving)
             rc = shared_map_change(map, &edit, 1);

@@ -24,14 +24,14 @@ struct shared_map {
     struct capstan_session *session;
     struct registry *registry;
     struct cluster *cluster; /* the latest; earlier ones stay allocated */
-    uint64_t seen; /* the key's version; 0: there is no such key */
+    uint64_t seen;           /* the key's version; 0: there is no such key */
     char password[AUTH_PASSWORD_SIZE];
     char *places[SHARED_PLACES_MAX];
     unsigned nplaces;
     bool has_answered;
     bool trusts_file; /* it may be ahead of etcd: `capstan up` has written it */
     bool has_servers; /* etcd had no map, and a server has sent its own */
-    bool is_quiet; /* no message for a silent etcd or an ignored file */
+    bool is_quiet;    /* no message for a silent etcd or an ignored file */
 };
 
 /** Open the etcd of a session's cluster.
@@ -52,8 +52,8 @@ int shared_map_read(struct shared_map *map);
 /** Change the map that was read last, and have the session use it.
  *  @return 0; 1: read again, since another command was faster or the copy to be
  *  removed is the primary; -1. */
-int shared_map_change(struct shared_map *map,
-                      const struct cluster_edit *edits, size_t count);
+int shared_map_change(struct shared_map *map, const struct cluster_edit *edits,
+                      size_t count);
 
 /** True if the map that was read came from etcd or a server, not just from a
  *  file. Prints an error otherwise. */
@@ -61,7 +61,8 @@ bool shared_map_is_known(const struct shared_map *map);
 
 /** Set or clear a server's mark as leaving, with which it takes no copies.
  *  @return 0 or -1. */
-int shared_map_mark(struct shared_map *map, const char *server, bool is_leaving);
+int shared_map_mark(struct shared_map *map, const char *server,
+                    bool is_leaving);
 
 /** Read the map in etcd as it is. @param name  as for cluster_parse().
  *  @param cluster_out  NULL: there is none. @return 0 or -1. */

@@ -27,14 +27,17 @@
 #define SILENT_NS                                                              \
     60000000000u /* then a move is given up: it can be repeated                \
                   */
-#define CHECK_NS 3600000000000u /* a command that does not wait takes a check so old */
+#define CHECK_NS                                                               \
+    3600000000000u /* a command that does not wait takes a check so old */
 #define SCRUB_BYTES (8u << 20)
 #define PARTS 1000u
-#define PORT_SKIPS 16u /* after a copy that did not start: its port may be taken */
+#define PORT_SKIPS                                                             \
+    16u /* after a copy that did not start: its port may be taken */
 
-static void __attribute__((format(printf, 4, 5)))
-say(const struct moves *moves, struct progress *progress,
-    const struct move *move, const char *format, ...)
+static void __attribute__((format(printf, 4, 5))) say(const struct moves *moves,
+                                                      struct progress *progress,
+                                                      const struct move *move,
+                                                      const char *format, ...)
 {
     va_list args;
 
@@ -49,8 +52,8 @@ say(const struct moves *moves, struct progress *progress,
     fflush(stdout);
 }
 
-static void __attribute__((format(printf, 2, 3)))
-fail(struct move *move, const char *format, ...)
+static void __attribute__((format(printf, 2, 3))) fail(struct move *move,
+                                                       const char *format, ...)
 {
     char object[32], text[CAPSTAN_ERROR_TEXT_MAX];
     va_list args;
@@ -108,7 +111,8 @@ static bool edit(struct moves *moves, struct move *move,
  * done since it was chosen. */
 static bool is_leaving(const struct moves *moves, const char *name)
 {
-    const struct cluster_server *server = cluster_server(moves->map->cluster, name);
+    const struct cluster_server *server =
+        cluster_server(moves->map->cluster, name);
 
     return server != NULL && server->is_leaving;
 }
@@ -209,7 +213,8 @@ static bool is_filled(struct move *move, const struct copy_status *status,
 
 /* Check the copies by a whole scrub, for a server of release 0.4. */
 static int scrub(const struct moves *moves, const struct move *move,
-                 const struct copy_status *status, struct capstan_verify *check_out)
+                 const struct copy_status *status,
+                 struct capstan_verify *check_out)
 {
     struct capstan_session *session = moves->map->session;
     struct capstan_scrub place = {0};
@@ -221,8 +226,8 @@ static int scrub(const struct moves *moves, const struct move *move,
     *check_out = (struct capstan_verify){0};
     capstan_session_set_timeout(session, HAND_OVER_MS);
     while (rc == 0 && !place.is_done && !tool_interrupted()) {
-        rc = capstan_target_scrub(session, move->target, SCRUB_BYTES, &place, &bad,
-                                  1, &nbad);
+        rc = capstan_target_scrub(session, move->target, SCRUB_BYTES, &place,
+                                  &bad, 1, &nbad);
         if (rc == 0 && nbad > 0 && bad.ino != check_out->ino) {
             check_out->ino = bad.ino;
             check_out->damaged++;
@@ -232,7 +237,8 @@ static int scrub(const struct moves *moves, const struct move *move,
     if (rc != 0 || copy_status_ask(session, move->target, &after) != 0)
         return rc;
     for (size_t i = 0; i < after.count && i < status->count; i++)
-        if (copy_is_synced(&after.copies[i]) && copy_is_synced(&status->copies[i]))
+        if (copy_is_synced(&after.copies[i]) &&
+            copy_is_synced(&status->copies[i]))
             check_out->copies |= 1u << after.copies[i].copy;
     check_out->is_done = place.is_done;
     return 0;
@@ -254,7 +260,8 @@ static bool may_leave_damage(const struct moves *moves, struct move *move,
     }
     move->has_damage = true;
     fail(move,
-         "inode %016" PRIx64 " is damaged, and the copy on server %s may have it "
+         "inode %016" PRIx64
+         " is damaged, and the copy on server %s may have it "
          "whole: start that server, or give its copy up by `capstan target "
          "remove-copy %u --copy %u`",
          check->ino, old->server, move->target, old->copy);
@@ -272,11 +279,13 @@ static bool may_take_part(const struct capstan_copy *copy)
 /* True once a check has shown that the remaining copies have all intact data of
  * `old`. Otherwise the move waits, or has failed. */
 static bool is_checked(const struct moves *moves, struct move *move,
-                       const struct copy_status *status, const struct capstan_copy *old,
+                       const struct copy_status *status,
+                       const struct capstan_copy *old,
                        struct progress *progress)
 {
     struct capstan_session *session = moves->map->session;
-    const struct capstan_copy *next = copy_status_replacement(status, old->copy);
+    const struct capstan_copy *next =
+        copy_status_replacement(status, old->copy);
     struct capstan_verify check;
     int rc;
 
@@ -306,7 +315,8 @@ static bool is_checked(const struct moves *moves, struct move *move,
     }
     if (!(check.copies >> old->copy & 1) && may_take_part(old)) {
         wait_for(move, old->state != CAPSTAN_COPY_FILLED,
-                 "the copy on server %s is to take part in the check", old->server);
+                 "the copy on server %s is to take part in the check",
+                 old->server);
         return false;
     }
     move->is_checked =
@@ -316,10 +326,12 @@ static bool is_checked(const struct moves *moves, struct move *move,
 
 /* Hand the target over to another copy. @return true when that one serves. */
 static bool hand_over(const struct moves *moves, struct move *move,
-                      const struct copy_status *status, struct progress *progress)
+                      const struct copy_status *status,
+                      struct progress *progress)
 {
     struct capstan_session *session = moves->map->session;
-    const struct capstan_copy *heir = copy_status_replacement(status, move->from);
+    const struct capstan_copy *heir =
+        copy_status_replacement(status, move->from);
     int rc;
 
     for (size_t i = 0; i < status->count; i++)
@@ -350,10 +362,12 @@ static bool hand_over(const struct moves *moves, struct move *move,
 static bool discards(const struct moves *moves, const struct move *move,
                      const struct copy_status *status)
 {
-    const struct capstan_copy *next = copy_status_replacement(status, move->from);
+    const struct capstan_copy *next =
+        copy_status_replacement(status, move->from);
     const struct cluster_target *entry =
-        next != NULL ? cluster_copy(moves->map->cluster, move->target, next->copy)
-                     : NULL;
+        next != NULL
+            ? cluster_copy(moves->map->cluster, move->target, next->copy)
+            : NULL;
 
     return next != NULL && !move->is_removal ? entry != NULL && entry->discards
                                              : move->discards;
@@ -362,8 +376,9 @@ static bool discards(const struct moves *moves, const struct move *move,
 /* Remove the old copy from the map. If `to` is set, the same edit adds a new
  * copy there. */
 static void let_go(struct moves *moves, struct move *move,
-                   const struct copy_status *status, const struct capstan_copy *old,
-                   const char *to, struct progress *progress)
+                   const struct copy_status *status,
+                   const struct capstan_copy *old, const char *to,
+                   struct progress *progress)
 {
     const struct cluster_edit edits[] = {
         {.target = move->target,
@@ -410,7 +425,9 @@ static void add(struct moves *moves, struct move *move, const char *to,
                                      .replaces = move->from};
 
     if (is_leaving(moves, to)) {
-        fail(move, "server %s is being emptied; `capstan target cancel` ends that", to);
+        fail(move,
+             "server %s is being emptied; `capstan target cancel` ends that",
+             to);
         return;
     }
     if (!edit(moves, move, &one, 1))
@@ -447,7 +464,8 @@ static void end_filled(const struct moves *moves, struct move *move,
     if (!is_filled(move, status, copy))
         return;
     move->state = MOVE_ENDED;
-    say(moves, progress, move, "the copy on server %s is in sync", copy->server);
+    say(moves, progress, move, "the copy on server %s is in sync",
+        copy->server);
 }
 
 /* Begin a replacement that has no new copy yet. */
@@ -479,11 +497,12 @@ static void begin_replacement(struct moves *moves, struct move *move,
     else if (!is_same && copy_status_on(status, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
     else if (copy_is_synced(old) ? is_full && moves->is_forced
-                                  : is_full || (!move->discards && old->rc != 0))
+                                 : is_full || (!move->discards && old->rc != 0))
         let_go(moves, move, status, old, to, progress);
     else if (is_full)
-        fail(move, "it cannot have more copies, so a copy in sync would go "
-                   "before the new one is filled; --force does it all the same");
+        fail(move,
+             "it cannot have more copies, so a copy in sync would go "
+             "before the new one is filled; --force does it all the same");
     else
         add(moves, move, to, progress);
 }
@@ -516,15 +535,17 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
 
 /* True if the new copy may be dropped: it is not the primary, and has nothing
  * that the old one lacks. */
-static bool may_give_up(const struct copy_status *status, const struct capstan_copy *old,
+static bool may_give_up(const struct copy_status *status,
+                        const struct capstan_copy *old,
                         const struct capstan_copy *next)
 {
-    return next != status->leader && (copy_is_synced(old) || !copy_is_synced(next));
+    return next != status->leader &&
+           (copy_is_synced(old) || !copy_is_synced(next));
 }
 
 static void give_up(struct moves *moves, struct move *move,
-                    const struct copy_status *status, const struct capstan_copy *next,
-                    struct progress *progress)
+                    const struct copy_status *status,
+                    const struct capstan_copy *next, struct progress *progress)
 {
     const struct cluster_edit undo = {.target = move->target,
                                       .is_removal = true,
@@ -536,7 +557,8 @@ static void give_up(struct moves *moves, struct move *move,
         return;
     if (!edit(moves, move, &undo, 1))
         return;
-    say(moves, progress, move, "its move to server %s is given up", next->server);
+    say(moves, progress, move, "its move to server %s is given up",
+        next->server);
     move->state = MOVE_ENDED;
 }
 
@@ -558,7 +580,8 @@ static bool change_rate(struct moves *moves, struct move *move,
         return false;
     move->has_rate = edit(moves, move, &rate, 1);
     if (move->has_rate)
-        wait_for(move, false, "the copy on server %s is being filled", next->server);
+        wait_for(move, false, "the copy on server %s is being filled",
+                 next->server);
     return true;
 }
 
@@ -567,13 +590,15 @@ static void step_replacement(struct moves *moves, struct move *move,
                              const struct capstan_copy *old,
                              struct progress *progress)
 {
-    const struct capstan_copy *next = copy_status_replacement(status, old->copy);
+    const struct capstan_copy *next =
+        copy_status_replacement(status, old->copy);
 
     if (status->leader == NULL)
         wait_for(move, true, "no copy serves it");
     else if (next == NULL && moves->is_cancel)
         move->state = MOVE_ENDED;
-    else if (next != NULL && (moves->is_cancel || is_leaving(moves, next->server)) &&
+    else if (next != NULL &&
+             (moves->is_cancel || is_leaving(moves, next->server)) &&
              may_give_up(status, old, next))
         give_up(moves, move, status, next, progress);
     else if (next == NULL)
@@ -587,7 +612,8 @@ static void step_replacement(struct moves *moves, struct move *move,
 }
 
 static void step_addition(struct moves *moves, struct move *move,
-                          const struct copy_status *status, struct progress *progress)
+                          const struct copy_status *status,
+                          struct progress *progress)
 {
     const struct capstan_copy *copy;
 
@@ -597,7 +623,8 @@ static void step_addition(struct moves *moves, struct move *move,
     copy = move->to != NULL ? copy_status_on(status, move->to) : NULL;
     if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->is_free)
         move->state = MOVE_ENDED; /* another command has taken it elsewhere */
-    else if (copy == NULL && move->from != CAPSTAN_COPY_NONE && move->to != NULL)
+    else if (copy == NULL && move->from != CAPSTAN_COPY_NONE &&
+             move->to != NULL)
         fail(move, "it has no copy %u", move->from);
     else if (copy == NULL && move->to != NULL)
         add(moves, move, move->to, progress);
@@ -658,7 +685,8 @@ static void say_waits(const struct moves *moves, struct progress *progress,
 {
     for (unsigned i = 0; i < moves->count; i++)
         if (moves->list[i].state == MOVE_WAITS)
-            say(moves, progress, &moves->list[i], "%s", moves->list[i].waits_for);
+            say(moves, progress, &moves->list[i], "%s",
+                moves->list[i].waits_for);
     progress_clear(progress);
     if (!moves->is_quiet)
         puts(why);

@@ -61,16 +61,17 @@ struct moves {
     struct shared_map *map;
     struct move *list;
     unsigned count;
-    const char *leaves; /* drain: the server that no copy may go to; or NULL */
-    bool is_forced;     /* though fewer copies are in sync then */
-    bool is_cancel;     /* cancel replacements, where that loses nothing */
-    bool is_planned;    /* a move must go to its planned server */
-    bool is_left;       /* do not wait until copies are in sync */
-    bool is_quiet;      /* print failures alone */
-    unsigned at_once;   /* moves under way, one of a target; 0: all */
+    const char *leaves;  /* drain: the server that no copy may go to; or NULL */
+    bool is_forced;      /* though fewer copies are in sync then */
+    bool is_cancel;      /* cancel replacements, where that loses nothing */
+    bool is_planned;     /* a move must go to its planned server */
+    bool is_left;        /* do not wait until copies are in sync */
+    bool is_quiet;       /* print failures alone */
+    unsigned at_once;    /* moves under way, one of a target; 0: all */
     uint32_t fill_mib_s; /* of each replacement; 0: no limit */
 
-    struct plan plan; /* for choices of servers; moves_run() makes and ends it */
+    struct plan
+        plan; /* for choices of servers; moves_run() makes and ends it */
 };
 
 /** Carry out all moves. @return TOOL_OK, or TOOL_FAILED: some did not end. */

@@ -140,7 +140,8 @@ static int drain(struct moves *moves, const char *operand,
 }
 
 /* Cancel the moves of one target, or of all. */
-static int cancel(struct moves *moves, const char *operand, const struct order *order)
+static int cancel(struct moves *moves, const char *operand,
+                  const struct order *order)
 {
     const struct cluster *cluster = moves->map->cluster;
     const struct cluster_target *copy;
@@ -150,7 +151,8 @@ static int cancel(struct moves *moves, const char *operand, const struct order *
     if (rc != TOOL_OK)
         return rc;
     free(moves->list);
-    moves->list = mem_calloc((size_t)cluster->ntargets * COPIES_MAX, sizeof(struct move));
+    moves->list =
+        mem_calloc((size_t)cluster->ntargets * COPIES_MAX, sizeof(struct move));
     moves->count = 0;
     moves->is_cancel = true;
     if (moves->list == NULL)

@@ -96,9 +96,9 @@ void plan_take(struct plan *plan, unsigned index,
     bool is_copy = target != NULL && place->copy < COPIES_MAX &&
                    target->copies[place->copy].server == server &&
                    target->copies[place->copy].home == NULL;
-    bool is_disk =
-        place->target == 0 && place->copy < server->disks_count &&
-        place->copy < 64 && !(plan->servers[index].disks >> place->copy & 1);
+    bool is_disk = place->target == 0 && place->copy < server->disks_count &&
+                   place->copy < 64 &&
+                   !(plan->servers[index].disks >> place->copy & 1);
 
     if (!is_copy && !is_disk)
         return;
@@ -123,14 +123,16 @@ void plan_take(struct plan *plan, unsigned index,
         target->bytes = place->bytes;
 }
 
-static unsigned host_of(const struct plan *plan, const struct cluster_server *server)
+static unsigned host_of(const struct plan *plan,
+                        const struct cluster_server *server)
 {
     return plan->hosts[server - plan->cluster->servers];
 }
 
 void plan_take_host(struct plan *plan, unsigned server, uint64_t machine)
 {
-    unsigned n = plan->cluster->servers_count, old = plan->hosts[server], same = 0;
+    unsigned n = plan->cluster->servers_count, old = plan->hosts[server],
+             same = 0;
 
     while (same < n && (machine == 0 || plan->servers[same].machine != machine))
         same++;
@@ -234,14 +236,15 @@ static const struct cluster_server *server_of(const struct plan_copy *copy)
 static bool is_at(const struct plan *plan, const struct cluster_server *a,
                   const struct cluster_server *b, bool by_node)
 {
-    return a != NULL && (by_node ? host_of(plan, a) == host_of(plan, b) : a == b);
+    return a != NULL &&
+           (by_node ? host_of(plan, a) == host_of(plan, b) : a == b);
 }
 
 /* True if another copy of the target is on this server or host, now or as
  * planned. Avoiding both lets moves run in any order. */
 static bool meets(const struct plan *plan, const struct plan_target *target,
-                  const struct plan_copy *copy, const struct cluster_server *server,
-                  bool by_node)
+                  const struct plan_copy *copy,
+                  const struct cluster_server *server, bool by_node)
 {
     for (const struct plan_copy *other = target->copies;
          other < target->copies + COPIES_MAX; other++)
@@ -252,12 +255,14 @@ static bool meets(const struct plan *plan, const struct plan_target *target,
 }
 
 static bool takes(const struct plan *plan, const struct plan_disk *disk,
-                  const struct plan_target *target, const struct plan_copy *copy)
+                  const struct plan_target *target,
+                  const struct plan_copy *copy)
 {
     uint64_t reserve =
         disk->total / 3 < RESERVE_BYTES ? disk->total / 3 : RESERVE_BYTES;
 
-    return disk->directory != NULL && !state_of(plan, disk->server)->is_leaving &&
+    return disk->directory != NULL &&
+           !state_of(plan, disk->server)->is_leaving &&
            !disk->server->is_leaving &&
            disk->room >= target->bytes + TARGET_BYTES + reserve &&
            !meets(plan, target, copy, disk->server, false);
@@ -266,7 +271,8 @@ static bool takes(const struct plan *plan, const struct plan_disk *disk,
 /* The cost of putting a target on a server: how near it is to the server's
  * other targets in the ring of ids. Those whose other copies share servers with
  * its own cost extra, so that many servers share the load of a lost one. */
-static double crowding(const struct plan *plan, const struct plan_target *target,
+static double crowding(const struct plan *plan,
+                       const struct plan_target *target,
                        const struct plan_copy *copy,
                        const struct cluster_server *server)
 {
@@ -276,7 +282,8 @@ static double crowding(const struct plan *plan, const struct plan_target *target
 
     for (unsigned step = 1; step < n; step++) {
         const struct plan_copy *others = plan->targets[(at + step) % n].copies;
-        double apart = step < n - step ? step : n - step, cost = 1 / (apart * apart);
+        double apart = step < n - step ? step : n - step,
+               cost = 1 / (apart * apart);
         bool is_there = false;
 
         for (unsigned k = 0; k < COPIES_MAX; k++)
@@ -291,7 +298,8 @@ static double crowding(const struct plan *plan, const struct plan_target *target
 }
 
 static bool is_better(const struct plan *plan, const struct plan_target *target,
-                      const struct plan_copy *copy, const struct plan_disk *disk,
+                      const struct plan_copy *copy,
+                      const struct plan_disk *disk,
                       const struct plan_disk *best)
 {
     bool is_shared = meets(plan, target, copy, disk->server, true);
@@ -310,8 +318,8 @@ static struct plan_disk *place(struct plan *plan, struct plan_target *target,
 {
     struct plan_disk *best = NULL;
 
-    for (struct plan_disk *disk = plan->disks; disk < plan->disks + plan->ndisks;
-         disk++)
+    for (struct plan_disk *disk = plan->disks;
+         disk < plan->disks + plan->ndisks; disk++)
         if (disk->server != copy->server && takes(plan, disk, target, copy) &&
             (best == NULL || is_better(plan, target, copy, disk, best)))
             best = disk;
@@ -320,14 +328,16 @@ static struct plan_disk *place(struct plan *plan, struct plan_target *target,
     return best;
 }
 
-const struct plan_disk *plan_place(struct plan *plan, uint16_t id, unsigned from)
+const struct plan_disk *plan_place(struct plan *plan, uint16_t id,
+                                   unsigned from)
 {
     struct plan_target *target = find_target(plan, id);
 
     for (unsigned k = 0; from == COPY_NONE && k < COPIES_MAX; k++)
         if (server_of(&target->copies[k]) == NULL)
             from = k;
-    return from != COPY_NONE ? place(plan, target, &target->copies[from]) : NULL;
+    return from != COPY_NONE ? place(plan, target, &target->copies[from])
+                             : NULL;
 }
 
 /*
@@ -387,8 +397,8 @@ static struct plan_disk *next_disk(const struct plan *plan,
     double after = last != NULL ? sign * level(last, plan->targets, 0) : 0;
     struct plan_disk *best = NULL;
 
-    for (struct plan_disk *disk = plan->disks; disk < plan->disks + plan->ndisks;
-         disk++) {
+    for (struct plan_disk *disk = plan->disks;
+         disk < plan->disks + plan->ndisks; disk++) {
         double own = sign * level(disk, plan->targets, 0);
 
         if ((last == NULL || own > after || (own == after && disk > last)) &&

@@ -22,9 +22,9 @@
 
 struct plan_server {
     bool has_answered;
-    bool is_tidy;    /* as in its report */
-    bool is_leaving; /* it takes nothing; set by the caller */
-    uint64_t disks;  /* a bit for each of its first 64 that it can write to */
+    bool is_tidy;     /* as in its report */
+    bool is_leaving;  /* it takes nothing; set by the caller */
+    uint64_t disks;   /* a bit for each of its first 64 that it can write to */
     uint64_t machine; /* as in its report; 0: not known */
     unsigned primaries;
     bool is_visited;

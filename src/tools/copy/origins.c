@@ -141,8 +141,8 @@ static void locate(struct dependent *file, const struct capstan_origin *origin)
     file->name = hash_of(basename(path));
     file->path = hash_of(file->place == PLACE_UNSEEN ? origin->key : path);
     if (!origin->is_archive) /* tools/tier/origin.h explains the L */
-        file->version =
-            hash_of(origin->version + (is_directory && *origin->version == 'L'));
+        file->version = hash_of(origin->version +
+                                (is_directory && *origin->version == 'L'));
 }
 
 static int ask_origins(struct origin_guard *guard, size_t first, size_t behind)

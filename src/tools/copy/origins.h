@@ -78,7 +78,8 @@ bool origins_are_absent(struct origin_guard *guard,
 
 /** Pin and fetch the dependents of a file.
  *  @return 0, or a negative code, and then nothing is held. */
-int origins_hold(struct origin_guard *guard, const struct origin_victim *victim);
+int origins_hold(struct origin_guard *guard,
+                 const struct origin_victim *victim);
 
 /** The same for output_overwrite(), with a guard as its `ctx`. */
 output_guard_fn origins_hold_old;

@@ -74,7 +74,8 @@ static void read_file(struct json *json, const char *manifest,
     while (json_more(json, '}') && json_key(json, key, sizeof(key)))
         if (strcmp(key, "basename") == 0) {
             memcpy(file->name, manifest, length);
-            json_read_string(json, file->name + length, sizeof(file->name) - length);
+            json_read_string(json, file->name + length,
+                             sizeof(file->name) - length);
         } else if (strcmp(key, "bytes") == 0) {
             json_u64(json, &file->bytes);
         } else {

@@ -90,8 +90,9 @@ static void count(struct filter *filter, const struct filter_sample *sample)
     filter->has_failed |= sample->verdict == FILTER_FAILS;
 }
 
-static enum filter_verdict filter_one(const struct filter *filter, size_t number,
-                                 struct filter_sample *sample)
+static enum filter_verdict filter_one(const struct filter *filter,
+                                      size_t number,
+                                      struct filter_sample *sample)
 {
     enum filter_verdict verdict = read_files(sample);
 

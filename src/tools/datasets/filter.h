@@ -47,10 +47,10 @@ struct filter_options {
          "N",         "commands at a time (as many as processors)",             \
          OPTION_SIZE, &(opts)->jobs,                                            \
          1,           1024},                                                    \
-    {                                                                           \
-        0, "filters", "FD,...", "sockets of capstan.pack() of Python",          \
-            OPTION_TEXT, &(opts)->sockets, 0, 0                                 \
-    }
+        {0,           "filters",                                                \
+         "FD,...",    "sockets of capstan.pack() of Python",                    \
+         OPTION_TEXT, &(opts)->sockets,                                         \
+         0,           0}
 
 struct filter_file {
     char *name; /* owned, as data is */

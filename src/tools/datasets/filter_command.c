@@ -150,8 +150,9 @@ static int read_output(int fd, char **data_out, size_t *length_out)
 
 /* Turn a command's wait status into a verdict.
  * @param refusal  the verdict for exit statuses 1 to 125. */
-static enum filter_verdict verdict_of_status(const char *command, const char *name,
-                                        int status, enum filter_verdict refusal)
+static enum filter_verdict verdict_of_status(const char *command,
+                                             const char *name, int status,
+                                             enum filter_verdict refusal)
 {
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
         return FILTER_KEEPS;
@@ -214,7 +215,7 @@ static enum filter_verdict run(const char *command, struct filter_file *file,
         return FILTER_FAILS;
     }
     verdict = verdict_of_status(command, file->name, status,
-                           is_map ? FILTER_CANNOT : FILTER_DROPS);
+                                is_map ? FILTER_CANNOT : FILTER_DROPS);
     if (!is_map || verdict != FILTER_KEEPS) {
         free(data);
         return verdict;
@@ -226,7 +227,7 @@ static enum filter_verdict run(const char *command, struct filter_file *file,
 }
 
 enum filter_verdict filter_by_commands(const struct filter_options *opts,
-                                      struct filter_sample *sample)
+                                       struct filter_sample *sample)
 {
     enum filter_verdict verdict = FILTER_KEEPS;
     struct filter_file *file;

@@ -20,7 +20,7 @@
 
 /** Run the commands of --keep and --map on a sample. */
 enum filter_verdict filter_by_commands(const struct filter_options *opts,
-                                      struct filter_sample *sample);
+                                       struct filter_sample *sample);
 
 enum filter_verdict filter_by_process(int socket, struct filter_sample *sample);
 

@@ -118,7 +118,8 @@ int names_read(const char *path, names_take_fn *take, void *context)
     if (rc == EILSEQ)
         tool_error(path, "is no list of names: it is not text");
     else if (rc == ENOENT && strncmp(path, "capstan:", 8) == 0)
-        tool_error(path, "a list must be on this machine; `capstan get` copies it");
+        tool_error(path,
+                   "a list must be on this machine; `capstan get` copies it");
     else if (rc != 0)
         tool_error(path, "%s", strerror(rc));
     rc = rc == 0 ? take_lines(text.data, take, context) : -1;

@@ -80,8 +80,9 @@ static const char *const step_variables[] = {
     /* processors */
     "SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SLURM_TRES_PER_TASK",
     "SLURM_EXACT", "SLURM_EXCLUSIVE", "SLURM_OVERCOMMIT", "SLURM_HINT",
-    "SLURM_THREADS_PER_CORE", "SLURM_NCORES_PER_SOCKET", "SLURM_NSOCKETS_PER_NODE",
-    "SLURM_CPU_BIND", "SLURM_CPU_FREQ_REQ", "SLURM_DISTRIBUTION",
+    "SLURM_THREADS_PER_CORE", "SLURM_NCORES_PER_SOCKET",
+    "SLURM_NSOCKETS_PER_NODE", "SLURM_CPU_BIND", "SLURM_CPU_FREQ_REQ",
+    "SLURM_DISTRIBUTION",
     /* memory */
     "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_NODE", "SLURM_MEM_PER_GPU",
     "SLURM_MEM_BIND",
@@ -92,13 +93,14 @@ static const char *const step_variables[] = {
     "SLURM_GPU_BIND", "SLURM_GPU_FREQ", "SLURM_GRES_FLAGS", "SLURM_TRES_BIND",
     /* its end, its program and its streams */
     "SLURM_TIMELIMIT", "SLURM_SRUN_MULTI", "SLURM_BCAST", "SLURM_REMOTE_CWD",
-    "SLURM_LABELIO", "SLURM_UNBUFFEREDIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE",
-    "SLURM_STDERRMODE", "SRUN_INPUT", "SRUN_OUTPUT", "SRUN_ERROR"};
+    "SLURM_LABELIO", "SLURM_UNBUFFEREDIO", "SLURM_STDINMODE",
+    "SLURM_STDOUTMODE", "SLURM_STDERRMODE", "SRUN_INPUT", "SRUN_OUTPUT",
+    "SRUN_ERROR"};
 
 /* Execute the agent, in the child. It gets a session of its own, so that an
  * interrupt from the terminal reaches only us, and it can outlive us. */
-static void __attribute__((noreturn))
-become(const struct agent *agent, const char *command)
+static void __attribute__((noreturn)) become(const struct agent *agent,
+                                             const char *command)
 {
     setsid();
     signal(SIGPIPE, SIG_DFL);
@@ -106,7 +108,8 @@ become(const struct agent *agent, const char *command)
     dup2(agent->said_fd, STDOUT_FILENO);
     dup2(agent->said_fd, STDERR_FILENO);
     close_range(3, ~0u, 0);
-    for (size_t i = 0; i < sizeof(step_variables) / sizeof(*step_variables); i++)
+    for (size_t i = 0; i < sizeof(step_variables) / sizeof(*step_variables);
+         i++)
         unsetenv(step_variables[i]);
     execl("/bin/sh", "sh", "-c", command, agent->host, "sh", NULL);
     _exit(STATUS_NO_PROGRAM);

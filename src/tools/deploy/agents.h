@@ -44,7 +44,8 @@ void agent_end(struct agent *agent);
 typedef void agent_line_fn(void *ctx, const char *host, const char *line);
 
 /** Call `tell` for each line of the agent's output. */
-void agent_tell_lines(const struct agent *agent, agent_line_fn *tell, void *ctx);
+void agent_tell_lines(const struct agent *agent, agent_line_fn *tell,
+                      void *ctx);
 
 /** Print text as one word of a POSIX shell. */
 void agent_quote(FILE *script, const char *text);

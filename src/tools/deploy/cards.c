@@ -57,10 +57,11 @@ static bool add_ports(struct cards *cards, const struct rdma_port *ports,
              ports[0].is_iwarp && is_beside_tcp
                  ? "is iWARP, which shares its ports with TCP"
                  : "has no IP address on an active port");
-    snprintf(fault_out->remedy, sizeof(fault_out->remedy), "%s",
-             ports[0].is_iwarp && is_beside_tcp
-                 ? "--provider '" RDMA_PROVIDER "' takes RDMA alone"
-                 : "give its interface one; InfiniBand needs ib_ipoib for that");
+    snprintf(
+        fault_out->remedy, sizeof(fault_out->remedy), "%s",
+        ports[0].is_iwarp && is_beside_tcp
+            ? "--provider '" RDMA_PROVIDER "' takes RDMA alone"
+            : "give its interface one; InfiniBand needs ib_ipoib for that");
     return cards->count > 0;
 }
 

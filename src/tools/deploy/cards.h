@@ -30,7 +30,8 @@ struct cards {
 
 /** Find this host's usable cards, for a server of this provider with so many
  *  targets. */
-void cards_find(const char *provider, unsigned targets, struct cards *cards_out);
+void cards_find(const char *provider, unsigned targets,
+                struct cards *cards_out);
 
 /** True if libfabric can be loaded, which a child process tries. */
 bool cards_check_library(struct rdma_fault *fault_out);

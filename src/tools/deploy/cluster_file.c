@@ -23,7 +23,8 @@ bool deploy_is_cluster_file(const char *path)
     struct cluster_deployment record;
     char error[CLUSTER_TEXT_MAX];
 
-    return cluster_deployment_load(path, &record, error) == 0 && record.cluster != 0;
+    return cluster_deployment_load(path, &record, error) == 0 &&
+           record.cluster != 0;
 }
 
 bool deploy_root_of_file(const char *file, char *root)
@@ -58,9 +59,11 @@ struct cluster *deploy_map_load(const char *root)
 
 /* The N of server sN; 0 if it was put into the map by hand, so that `up` does
  * not start it. */
-static unsigned number_of(const struct cluster *map, const struct cluster_server *server)
+static unsigned number_of(const struct cluster *map,
+                          const struct cluster_server *server)
 {
-    unsigned long n = server->name[0] == 's' ? strtoul(server->name + 1, NULL, 10) : 0;
+    unsigned long n =
+        server->name[0] == 's' ? strtoul(server->name + 1, NULL, 10) : 0;
     const char *slash = server->disks_count > 0 && !server->is_disk_implied
                             ? strrchr(server->disks[0], '/')
                             : NULL;
@@ -81,7 +84,8 @@ static unsigned host_of(const struct hosts *hosts, unsigned server)
 {
     if (server == 0)
         return HOSTS_NONE;
-    return hosts != NULL && hosts->count > 0 ? hosts_of_server(hosts, server) : 0;
+    return hosts != NULL && hosts->count > 0 ? hosts_of_server(hosts, server)
+                                             : 0;
 }
 
 /* The most servers that this cluster can have: more if it has several hosts. */
@@ -109,19 +113,21 @@ static int read_record(const char *root, struct deploy_shape *shape)
         tool_error("map", "%s", error);
         return -1;
     }
-    if (record.cluster == 0 || record.servers < 1 || record.servers > servers_max(root) ||
-        record.targets < 1 || record.targets > DEPLOY_TARGETS_MAX || record.copies < 1 ||
+    if (record.cluster == 0 || record.servers < 1 ||
+        record.servers > servers_max(root) || record.targets < 1 ||
+        record.targets > DEPLOY_TARGETS_MAX || record.copies < 1 ||
         record.copies > DEPLOY_COPIES_MAX) {
         tool_error(path, "line 1: not a file that `capstan up` wrote");
         return -1;
     }
-    *shape = (struct deploy_shape){.cluster_id = record.cluster,
-                                  .servers = record.servers,
-                                  .targets = record.targets,
-                                  .is_round_robin = record.is_round_robin,
-                                  .copies = record.copies,
-                                  .stripe_size = record.stripe_size,
-                                  .etcd_count = record.etcd_port != 0 ? ETCD_MEMBERS_MAX : 0};
+    *shape = (struct deploy_shape){
+        .cluster_id = record.cluster,
+        .servers = record.servers,
+        .targets = record.targets,
+        .is_round_robin = record.is_round_robin,
+        .copies = record.copies,
+        .stripe_size = record.stripe_size,
+        .etcd_count = record.etcd_port != 0 ? ETCD_MEMBERS_MAX : 0};
     memcpy(shape->provider, record.provider, sizeof(shape->provider));
     memcpy(shape->etcd_hosts, record.etcd_hosts, sizeof(shape->etcd_hosts));
     return 0;
@@ -200,14 +206,16 @@ void deploy_etcd_read(const char *root, struct deploy_etcd *etcd)
     cluster_destroy(&map);
 }
 
-void cards_read(const char *root, struct deploy_shape *shape, struct hosts *hosts)
+void cards_read(const char *root, struct deploy_shape *shape,
+                struct hosts *hosts)
 {
     char error[CLUSTER_TEXT_MAX];
     struct cluster *map = try_load(root, error);
 
     for (unsigned i = 0; map != NULL && i < map->servers_count; i++) {
         const struct cluster_server *server = &map->servers[i];
-        const char *card = rdma_is_verbs(shape->provider) ? server->node : server->rdma;
+        const char *card =
+            rdma_is_verbs(shape->provider) ? server->node : server->rdma;
         unsigned host = host_of(hosts, number_of(map, server));
 
         if (card != NULL && host != HOSTS_NONE)
@@ -227,7 +235,8 @@ bool hosts_have_moved(const char *root, const struct hosts *hosts)
         const char *node = map->servers[i].node;
         unsigned host = host_of(hosts, number_of(map, &map->servers[i]));
 
-        has_moved |= host != HOSTS_NONE && strcmp(hosts->list[host].address, node) != 0 &&
+        has_moved |= host != HOSTS_NONE &&
+                     strcmp(hosts->list[host].address, node) != 0 &&
                      strcmp(hosts->list[host].rdma, node) != 0;
     }
     cluster_destroy(&map);
@@ -275,7 +284,8 @@ int deploy_map_keep(const char *root, uint64_t version, const char *text)
 }
 
 /* The root as the hosts spell it. */
-static const char *root_there(const char *root, const struct deploy_shape *shape)
+static const char *root_there(const char *root,
+                              const struct deploy_shape *shape)
 {
     return shape->hosts != NULL ? shape->hosts->root : root;
 }
@@ -288,9 +298,9 @@ static void edit_auth(struct cluster_editor *editor, const char *root,
     char secret[PATH_MAX];
 
     tool_path(secret, "%s/secret", root);
-    cluster_editor_apply(editor, &(struct cluster_edit){.kind = CLUSTER_EDIT_AUTH,
-                                                        .auth = auth,
-                                                        .secret = secret});
+    cluster_editor_apply(
+        editor, &(struct cluster_edit){
+                    .kind = CLUSTER_EDIT_AUTH, .auth = auth, .secret = secret});
 }
 
 static void edit_etcd(struct cluster_editor *editor, const char *root,
@@ -310,8 +320,9 @@ static void edit_etcd(struct cluster_editor *editor, const char *root,
     }
     record.etcd_port = etcd.port;
     memcpy(record.etcd_hosts, etcd.hosts, sizeof(etcd.hosts));
-    cluster_editor_apply(editor, &(struct cluster_edit){.kind = CLUSTER_EDIT_DEPLOYMENT,
-                                                        .deployment = &record});
+    cluster_editor_apply(editor,
+                         &(struct cluster_edit){.kind = CLUSTER_EDIT_DEPLOYMENT,
+                                                .deployment = &record});
 }
 
 /* With verbs as the provider, the card's address is the node. */
@@ -321,7 +332,8 @@ void deploy_server_address(const struct deploy_shape *shape, unsigned server,
     unsigned host = host_of(shape->hosts, server);
     const char *card = cards_address(shape, host);
 
-    edit->node = shape->hosts != NULL ? shape->hosts->list[host].address : "127.0.0.1";
+    edit->node =
+        shape->hosts != NULL ? shape->hosts->list[host].address : "127.0.0.1";
     if (card[0] != '\0' && rdma_is_verbs(shape->provider))
         edit->node = card;
     else if (card[0] != '\0')
@@ -329,7 +341,8 @@ void deploy_server_address(const struct deploy_shape *shape, unsigned server,
 }
 
 /* Find free ports: first etcd's, then `count` more. All hosts use the same. */
-static int find_ports(const char *root, unsigned count, unsigned ports[PORTS_MAX])
+static int find_ports(const char *root, unsigned count,
+                      unsigned ports[PORTS_MAX])
 {
     if (count <= PORTS_MAX - ETCD_PORTS)
         return ports_find(ports, count + ETCD_PORTS);
@@ -340,13 +353,14 @@ static int find_ports(const char *root, unsigned count, unsigned ports[PORTS_MAX
 
 /* Add a server's target or copy `n` to the map, with its directory and port. */
 static void add_entry(struct cluster_editor *editor, const char *root,
-                      const struct deploy_shape *shape, unsigned server, bool is_copy,
-                      unsigned n, unsigned port)
+                      const struct deploy_shape *shape, unsigned server,
+                      bool is_copy, unsigned n, unsigned port)
 {
     char name[DEPLOY_NAME_MAX], service[64], directory[PATH_MAX];
     const struct cluster_edit edit = {
         .kind = is_copy ? CLUSTER_EDIT_COPY : CLUSTER_EDIT_TARGET,
-        .target = (uint16_t)(is_copy ? deploy_copy_target : deploy_target_id)(shape, server, n),
+        .target = (uint16_t)(is_copy ? deploy_copy_target
+                                     : deploy_target_id)(shape, server, n),
         .server = name,
         .service = service,
         .directory = directory,
@@ -360,13 +374,13 @@ static void add_entry(struct cluster_editor *editor, const char *root,
         snprintf(service, sizeof(service), "capstan-%" PRIx64 "-%sc%u",
                  shape->cluster_id, name, n);
     else
-        snprintf(service, sizeof(service), "capstan-%" PRIx64 "-%u", shape->cluster_id,
-                 edit.target);
+        snprintf(service, sizeof(service), "capstan-%" PRIx64 "-%u",
+                 shape->cluster_id, edit.target);
     cluster_editor_apply(editor, &edit);
 }
 
-static void add_server(struct cluster_editor *editor, const struct deploy_shape *shape,
-                       unsigned server)
+static void add_server(struct cluster_editor *editor,
+                       const struct deploy_shape *shape, unsigned server)
 {
     char name[DEPLOY_NAME_MAX];
     struct cluster_edit edit = {.kind = CLUSTER_EDIT_SERVER, .server = name};
@@ -378,8 +392,10 @@ static void add_server(struct cluster_editor *editor, const struct deploy_shape 
 
 int deploy_shape_write(const char *root, const struct deploy_shape *shape)
 {
-    const unsigned each = shape->hosts != NULL ? shape->hosts->each : shape->servers;
-    const unsigned copies = deploy_copies_each(shape), entries = shape->targets + copies;
+    const unsigned each =
+        shape->hosts != NULL ? shape->hosts->each : shape->servers;
+    const unsigned copies = deploy_copies_each(shape),
+                   entries = shape->targets + copies;
     struct cluster_deployment record = {.cluster = shape->cluster_id,
                                         .servers = shape->servers,
                                         .targets = shape->targets,
@@ -404,23 +420,28 @@ int deploy_shape_write(const char *root, const struct deploy_shape *shape)
     }
     for (unsigned i = 0; i < shape->servers; i++)
         for (unsigned n = 0; n < copies; n++)
-            add_entry(&editor, there, shape, i + 1, true, n + 1,
-                      ports[ETCD_PORTS + i % each * entries + shape->targets + n]);
+            add_entry(
+                &editor, there, shape, i + 1, true, n + 1,
+                ports[ETCD_PORTS + i % each * entries + shape->targets + n]);
     return finish(root, &editor);
 }
 
 /* Give all servers their addresses and new ports.
  * @param editor  NULL: only count.
  * @return the most ports that one host takes. */
-static unsigned edit_addresses(struct cluster_editor *editor, const struct cluster *map,
-                               const struct deploy_shape *shape, const unsigned *ports)
+static unsigned edit_addresses(struct cluster_editor *editor,
+                               const struct cluster *map,
+                               const struct deploy_shape *shape,
+                               const unsigned *ports)
 {
     unsigned used[HOSTS_MAX] = {0}, most = 0;
 
     for (unsigned i = 0; i < map->servers_count; i++) {
         const struct cluster_server *server = &map->servers[i];
-        unsigned number = number_of(map, server), host = host_of(shape->hosts, number);
-        struct cluster_edit edit = {.kind = CLUSTER_EDIT_ADDRESS, .server = server->name};
+        unsigned number = number_of(map, server),
+                 host = host_of(shape->hosts, number);
+        struct cluster_edit edit = {.kind = CLUSTER_EDIT_ADDRESS,
+                                    .server = server->name};
 
         if (host == HOSTS_NONE)
             continue;
@@ -435,14 +456,17 @@ static unsigned edit_addresses(struct cluster_editor *editor, const struct clust
     return most;
 }
 
-static void begin(struct cluster_editor *editor, const struct cluster *map, bool is_next)
+static void begin(struct cluster_editor *editor, const struct cluster *map,
+                  bool is_next)
 {
     cluster_editor_init(editor, map);
-    cluster_editor_apply(editor, &(struct cluster_edit){.kind = CLUSTER_EDIT_VERSION,
-                                                        .version = map->version + is_next});
+    cluster_editor_apply(
+        editor, &(struct cluster_edit){.kind = CLUSTER_EDIT_VERSION,
+                                       .version = map->version + is_next});
 }
 
-int deploy_map_renumber(const char *root, const struct deploy_shape *shape, bool is_next)
+int deploy_map_renumber(const char *root, const struct deploy_shape *shape,
+                        bool is_next)
 {
     struct cluster *map = deploy_map_load(root);
     struct cluster_editor editor;
@@ -452,7 +476,8 @@ int deploy_map_renumber(const char *root, const struct deploy_shape *shape, bool
     if (map != NULL && map->version == 0) {
         rc = deploy_shape_write(root, shape);
     } else if (map != NULL &&
-               find_ports(root, edit_addresses(NULL, map, shape, NULL), ports) == 0) {
+               find_ports(root, edit_addresses(NULL, map, shape, NULL),
+                          ports) == 0) {
         begin(&editor, map, is_next);
         edit_etcd(&editor, root, shape, ports, map->deployment);
         edit_addresses(&editor, map, shape, ports + ETCD_PORTS);
@@ -487,8 +512,9 @@ int deploy_map_add_etcd(const char *root, const char *place)
     if (map == NULL)
         return -1;
     cluster_editor_init(&editor, map);
-    cluster_editor_apply(&editor,
-                         &(struct cluster_edit){.kind = CLUSTER_EDIT_ETCD, .node = place});
+    cluster_editor_apply(
+        &editor,
+        &(struct cluster_edit){.kind = CLUSTER_EDIT_ETCD, .node = place});
     rc = finish(root, &editor);
     cluster_destroy(&map);
     return rc;

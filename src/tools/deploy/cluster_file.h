@@ -39,7 +39,8 @@ int deploy_shape_salvage(const char *root, struct deploy_shape *shape_out);
 void deploy_etcd_read(const char *root, struct deploy_etcd *etcd_out);
 
 /** Take the addresses of RDMA cards from the file. */
-void cards_read(const char *root, struct deploy_shape *shape, struct hosts *hosts);
+void cards_read(const char *root, struct deploy_shape *shape,
+                struct hosts *hosts);
 
 /** True if the file has other addresses for the hosts than these. */
 bool hosts_have_moved(const char *root, const struct hosts *hosts);

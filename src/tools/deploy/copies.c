@@ -47,7 +47,8 @@ unsigned deploy_copy_target(const struct deploy_shape *shape, unsigned server,
     unsigned further = 1 + (i + k) % (ngroups - 1);
     unsigned group = ((server - 1) / each + ngroups - further) % ngroups;
 
-    return deploy_target_id(shape, group * each + (server - 1) % each + 1, i + 1);
+    return deploy_target_id(shape, group * each + (server - 1) % each + 1,
+                            i + 1);
 }
 
 int deploy_copies_make(const char *root, const struct deploy_shape *shape,
@@ -85,8 +86,8 @@ int deploy_targets_replace(const char *root, const struct deploy_shape *shape,
         unsigned n = i % shape->targets + 1;
 
         tool_path(path, "%s/s%u/t%u", root, server, n);
-        if (!deploy_has(shape, server) || server > shape->servers - shape->added ||
-            access(path, F_OK) == 0)
+        if (!deploy_has(shape, server) ||
+            server > shape->servers - shape->added || access(path, F_OK) == 0)
             continue;
         if (deploy_etcd_knows(root, shape, deploy_target_id(shape, server, n),
                               &has_copies) != 0 ||

@@ -50,10 +50,10 @@ struct deploy_shape {
     unsigned servers; /* the highest number that one has, or had at first */
     unsigned added;   /* the last of them: they came later, without targets */
     bool is_removed[DEPLOY_SERVERS_MAX]; /* by number - 1 */
-    unsigned targets; /* of each of the first servers, initially */
+    unsigned targets;     /* of each of the first servers, initially */
     unsigned all_targets; /* now; 0: the file is still to be written */
     bool is_round_robin;  /* ids go round the servers, else in blocks */
-    unsigned copies;  /* of each target; 1: no other */
+    unsigned copies;      /* of each target; 1: no other */
     uint32_t stripe_size;
     char provider[DEPLOY_PROVIDER_MAX];
     char rdma[RDMA_ADDRESS_MAX]; /* this machine alone: its card, or "" */

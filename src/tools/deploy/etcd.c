@@ -159,8 +159,9 @@ int deploy_etcd_find(char *path)
 {
     if (deploy_search_path("etcd", path))
         return 0;
-    tool_error("etcd", "not found in PATH: servers agree on copies and moves by it; on "
-                       "Debian: apt install " PACKAGE);
+    tool_error("etcd",
+               "not found in PATH: servers agree on copies and moves by it; on "
+               "Debian: apt install " PACKAGE);
     return -1;
 }
 
@@ -248,8 +249,8 @@ static pid_t start(const char *root, const char *name, const char *program,
     }
     return deploy_process_start(root, name,
                                 &(struct deploy_program){(char **)words,
-                                                        (char **)environment,
-                                                        directory});
+                                                         (char **)environment,
+                                                         directory});
 }
 
 int deploy_etcd_start(const char *root, unsigned member)

@@ -45,7 +45,7 @@ struct hosts {
     char root[PATH_MAX];         /* as typed: symlinks differ between hosts */
     char agent[HOSTS_AGENT_MAX]; /* a shell's words; "": srun or ssh */
     struct hosts_host *list;
-    unsigned skipped; /* all that have left */
+    unsigned skipped;       /* all that have left */
     char removed[PATH_MAX]; /* hosts that have lost their servers: " A B " */
     unsigned changes;       /* of that list */
 };
@@ -75,7 +75,8 @@ static inline unsigned hosts_index(const struct hosts *hosts, unsigned number)
 }
 
 /** The same for the host of a server. */
-static inline unsigned hosts_of_server(const struct hosts *hosts, unsigned server)
+static inline unsigned hosts_of_server(const struct hosts *hosts,
+                                       unsigned server)
 {
     return hosts_index(hosts, (server - 1) / hosts->each + 1);
 }
@@ -127,7 +128,8 @@ void hosts_write_program(FILE *script, const char *command);
 struct hosts_answer {
     bool is_reached;
     bool is_up; /* all of its servers run; in `heard`: it has done as asked */
-    bool is_ahead; /* it has a newer record of the hosts, and has done nothing */
+    bool
+        is_ahead; /* it has a newer record of the hosts, and has done nothing */
     uint64_t started; /* a bit for each of its servers; the first is 1 */
 };
 
@@ -136,18 +138,20 @@ struct hosts_task {
     const char *root; /* here: files to send come from it */
     const struct hosts *hosts;
     const struct deploy_shape *shape;
-    bool is_new;     /* start: make the targets' directories */
-    bool is_scratch; /* start: the data go with the Slurm job */
+    bool is_new;       /* start: make the targets' directories */
+    bool is_scratch;   /* start: the data go with the Slurm job */
     bool is_etcd_only; /* start: members of etcd, and no server */
     bool is_new_etcd;  /* start: its members have never served */
-    bool is_purge;   /* stop: delete the data */
+    bool is_purge;     /* stop: delete the data */
     /* One for each host. Start: its result. Stop: stop only the servers that
      * were started there, and purge only hosts that were reached; NULL: all. */
     struct hosts_answer *answers;
-    struct hosts_answer *heard; /* stop, cards: one a host, all are asked; or NULL */
+    struct hosts_answer
+        *heard;          /* stop, cards: one a host, all are asked; or NULL */
     struct cards *cards; /* start: one a host, zeroed; NULL: none are wanted */
     uint64_t wait_sec;
-    uint64_t deadline_ns; /* stop: hosts may take until then, if that is longer */
+    uint64_t
+        deadline_ns; /* stop: hosts may take until then, if that is longer */
 };
 
 /** Start the servers that do not run.

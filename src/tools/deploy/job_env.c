@@ -35,7 +35,8 @@ static bool has_program(const char *directory, const char *program)
     struct stat st;
 
     tool_path(path, "%s/%s", directory, program);
-    return stat(path, &st) == 0 && S_ISREG(st.st_mode) && access(path, X_OK) == 0;
+    return stat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+           access(path, X_OK) == 0;
 }
 
 const char *job_env_find(const char *list, const char *program,
@@ -44,7 +45,8 @@ const char *job_env_find(const char *list, const char *program,
     while (*list != '\0') {
         size_t n = strcspn(list, ":");
 
-        tool_path(directory_out, "%.*s", n > 0 ? (int)n : 1, n > 0 ? list : ".");
+        tool_path(directory_out, "%.*s", n > 0 ? (int)n : 1,
+                  n > 0 ? list : ".");
         if (has_program(directory_out, program))
             break;
         list += n + (list[n] == ':');
@@ -56,8 +58,8 @@ bool job_env_is_same(const char *a, const char *b)
 {
     struct stat one, two;
 
-    return stat(a, &one) == 0 && stat(b, &two) == 0 && one.st_dev == two.st_dev &&
-           one.st_ino == two.st_ino;
+    return stat(a, &one) == 0 && stat(b, &two) == 0 &&
+           one.st_dev == two.st_dev && one.st_ino == two.st_ino;
 }
 
 const char *job_env_shared_program(const char *directory)
@@ -118,7 +120,8 @@ static void find_site(const struct which_mpi *mpi, char *directory)
         tool_path(directory, "%s/", named);
         return;
     }
-    tool_path(directory, "%.*s/etc/", bin != NULL ? (int)(bin - mpi->wrapper) : 0,
+    tool_path(directory, "%.*s/etc/",
+              bin != NULL ? (int)(bin - mpi->wrapper) : 0,
               bin != NULL ? mpi->wrapper : "");
     tool_path(file, "%s" SITE_FILE, directory);
     if (access(file, F_OK) != 0)

@@ -18,7 +18,8 @@ unsigned missing_count(const struct hosts *hosts,
     return n;
 }
 
-bool missing_spares_etcd(const struct hosts *hosts, const struct deploy_shape *shape,
+bool missing_spares_etcd(const struct hosts *hosts,
+                         const struct deploy_shape *shape,
                          const struct hosts_answer *answers)
 {
     unsigned n = 0;

@@ -19,7 +19,8 @@ unsigned missing_count(const struct hosts *hosts,
                        const struct hosts_answer *answers);
 
 /** True if most members of etcd are on hosts that are up, or there are none. */
-bool missing_spares_etcd(const struct hosts *hosts, const struct deploy_shape *shape,
+bool missing_spares_etcd(const struct hosts *hosts,
+                         const struct deploy_shape *shape,
                          const struct hosts_answer *answers);
 
 /** Report each missing host.

@@ -204,14 +204,14 @@ static bool is_ahead(const struct agent *agent, const struct hosts *hosts)
     return true;
 }
 
-static void take_heard(const struct hosts_task *task, const struct agent *agents,
-                       unsigned count)
+static void take_heard(const struct hosts_task *task,
+                       const struct agent *agents, unsigned count)
 {
     for (unsigned i = 0; task->heard != NULL && i < count; i++) {
         bool has_verdict = agents[i].verdict[0] != '\0';
 
-        task->heard[i] =
-            (struct hosts_answer){.is_reached = has_verdict, .is_up = has_verdict};
+        task->heard[i] = (struct hosts_answer){.is_reached = has_verdict,
+                                               .is_up = has_verdict};
     }
 }
 
@@ -288,8 +288,8 @@ int hosts_find_etcd(const struct deploy_shape *shape, uint64_t wait_sec)
     int rc = -1;
 
     while (n < members &&
-           agent_init(&agents[n], hosts->list[deploy_etcd_host(shape, n)].name) ==
-               0) {
+           agent_init(&agents[n],
+                      hosts->list[deploy_etcd_host(shape, n)].name) == 0) {
         write_program(agents[n].script);
         fputs(" --find-etcd </dev/null\n", agents[n++].script);
     }

@@ -109,7 +109,8 @@ static int add_one_each(struct shared_map *map, unsigned copies,
 {
     struct capstan_session *session = map->session;
     size_t n = capstan_target_count(session);
-    struct moves moves = {.map = map, .list = mem_calloc(n, sizeof(struct move))};
+    struct moves moves = {.map = map,
+                          .list = mem_calloc(n, sizeof(struct move))};
     struct capstan_target target;
     int rc = TOOL_OK;
 
@@ -117,7 +118,8 @@ static int add_one_each(struct shared_map *map, unsigned copies,
         return -1;
     for (size_t i = 0; i < n; i++) {
         capstan_target_info(session, i, &target);
-        if (cluster_lasting_copies(cluster_target(map->cluster, target.id)) < copies)
+        if (cluster_lasting_copies(cluster_target(map->cluster, target.id)) <
+            copies)
             moves.list[moves.count++] =
                 (struct move){.target = target.id, .from = CAPSTAN_COPY_NONE};
     }

@@ -29,7 +29,8 @@ static int find_program(const struct restart *restart, char *program)
     if (restart->program == NULL)
         return deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
                                    program);
-    if (realpath(restart->program, program) != NULL && access(program, X_OK) == 0)
+    if (realpath(restart->program, program) != NULL &&
+        access(program, X_OK) == 0)
         return 0;
     tool_error(restart->program, "%m");
     return -1;
@@ -38,7 +39,8 @@ static int find_program(const struct restart *restart, char *program)
 /* The release that `PROGRAM --version` prints; 0: it is no capstan-server. */
 static uint32_t release_of(char *program)
 {
-    char option[] = "--version", *words[] = {program, option, NULL}, said[64] = "";
+    char option[] = "--version", *words[] = {program, option, NULL},
+         said[64] = "";
     unsigned major, minor, patch;
     posix_spawn_file_actions_t actions;
     int ends[2];
@@ -72,7 +74,8 @@ static int check_program(const struct restart *restart, char *program)
     if (release == 0)
         tool_error(program, "is no capstan-server that runs here");
     else
-        tool_error(program, "is of release %s, and the cluster needs %s or later",
+        tool_error(program,
+                   "is of release %s, and the cluster needs %s or later",
                    release_text(release, texts[0]),
                    release_text((uint32_t)restart->release_min, texts[1]));
     return -1;
@@ -118,7 +121,8 @@ static int restart_there(const struct restart *restart,
         return -1;
     hosts_write_program(agent.script, "part --root ");
     agent_quote(agent.script, hosts->root);
-    fprintf(agent.script, " --wait %" PRIu64 " --restart %u --release-min %" PRIu64 "%s",
+    fprintf(agent.script,
+            " --wait %" PRIu64 " --restart %u --release-min %" PRIu64 "%s",
             restart->wait_sec, server, restart->release_min,
             restart->is_dry ? " --dry-run" : "");
     if (restart->program != NULL) {
@@ -131,7 +135,8 @@ static int restart_there(const struct restart *restart,
                     "hosts have restarted", false);
     if (rc != 0 && agent.is_reached && WIFEXITED(agent.status) &&
         WEXITSTATUS(agent.status) == TOOL_USAGE)
-        tool_error(agent.host, "has an older `capstan`: install this release there");
+        tool_error(agent.host,
+                   "has an older `capstan`: install this release there");
     agent_fini(&agent);
     return rc;
 }

@@ -15,8 +15,9 @@
 
 struct restart {
     const char *root;
-    const char *program; /* on the server's host; NULL: as `capstan up` finds it */
-    uint64_t wait_sec;   /* for the end, and again for the start */
+    const char
+        *program; /* on the server's host; NULL: as `capstan up` finds it */
+    uint64_t wait_sec;    /* for the end, and again for the start */
     uint64_t release_min; /* that the program must have: base/release.h */
     bool is_dry;          /* only look for the program */
 };

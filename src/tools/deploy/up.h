@@ -20,23 +20,23 @@ struct up {
     uint64_t deadline_ns;
     struct hosts hosts; /* none: this machine alone */
     struct hosts_answer answers[HOSTS_MAX];
-    unsigned missing; /* hosts that are not up, and are left out */
+    unsigned missing;     /* hosts that are not up, and are left out */
     bool changes_servers; /* on hosts; some may be missing, even with 1 copy */
-    bool has_shrunk;  /* as the option */
-    bool is_made;     /* by this run */
-    bool seeks_cards; /* hosts report their cards at the start */
-    bool may_drop_rdma;      /* we chose it, not the user */
+    bool has_shrunk;      /* as the option */
+    bool is_made;         /* by this run */
+    bool seeks_cards;     /* hosts report their cards at the start */
+    bool may_drop_rdma;   /* we chose it, not the user */
     char why_tcp[CARDS_WHY_MAX]; /* why an RDMA device is unused; or "" */
     struct cards cards[HOSTS_MAX];
     uint64_t wait_ns;
-    unsigned raise;   /* copies for each target once all runs; or 0 */
+    unsigned raise; /* copies for each target once all runs; or 0 */
     pid_t pids[DEPLOY_SERVERS_MAX];   /* children of this run; 0: not ours */
     bool is_ours[DEPLOY_SERVERS_MAX]; /* started by this run */
 };
 
 enum up_outcome {
     UP_ANSWERS,
-    UP_LACKS, /* a target's newest copy is missing */
+    UP_LACKS,  /* a target's newest copy is missing */
     UP_IN_USE, /* a port is taken, or the file needs a rewrite anyway */
     UP_FAILED
 };

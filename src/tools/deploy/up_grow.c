@@ -31,7 +31,8 @@ static void renew_deadline(struct up *up)
 static int find_new_hosts(const struct up *up, const struct up_options *options,
                           struct hosts *new)
 {
-    const char *names = options->added != NULL ? options->added : options->hosts;
+    const char *names =
+        options->added != NULL ? options->added : options->hosts;
     struct hosts asked = {0};
     int rc = names != NULL && up->hosts.count > 0 && !up->is_made
                  ? hosts_parse(names, &asked)
@@ -72,17 +73,19 @@ static int check_hosts(struct up *up)
     task.cards = up->cards;
     task.heard = up->answers;
     if (hosts_find_cards(&task) == 0 ||
-        (has_etcd && missing_spares_etcd(&up->hosts, &up->shape, up->answers))) {
+        (has_etcd &&
+         missing_spares_etcd(&up->hosts, &up->shape, up->answers))) {
         renew_deadline(up);
         return 0;
     }
     for (unsigned i = 0; i < up->hosts.count && !tool_interrupted(); i++)
         if (!up->answers[i].is_up && (!has_etcd || has_member(up, i)))
-            tool_error(up->hosts.list[i].name,
-                       "servers cannot change without it: %s. Start it, and give "
-                       "the command again",
-                       has_etcd ? "it has a member of etcd, which keeps the map"
-                                : "it must learn of etcd first");
+            tool_error(
+                up->hosts.list[i].name,
+                "servers cannot change without it: %s. Start it, and give "
+                "the command again",
+                has_etcd ? "it has a member of etcd, which keeps the map"
+                         : "it must learn of etcd first");
     return -1;
 }
 
@@ -106,7 +109,8 @@ int up_add_etcd(struct up *up, const struct up_options *options)
     up->shape.etcd_count = up->shape.etcd_hosts[0] = 1;
     if (up_find_etcd(up, &up->shape) != 0 || ports_find(ports, ETCD_PORTS) != 0)
         return -1;
-    deploy_etcd_choose(up->root, &up->shape, &(struct deploy_etcd){0}, ports, &etcd);
+    deploy_etcd_choose(up->root, &up->shape, &(struct deploy_etcd){0}, ports,
+                       &etcd);
     printf("etcd, which moves need, runs at %s from now on\n", etcd.places[0]);
     fflush(stdout);
     renew_deadline(up);
@@ -173,8 +177,8 @@ static int add_server(const struct up *up, unsigned server)
         return 0;
     deploy_server_address(&up->shape, server, &edit);
     snprintf(name, sizeof(name), "s%u", server);
-    tool_path(directory, "%s/%s", up->hosts.count > 0 ? up->hosts.root : up->root,
-              name);
+    tool_path(directory, "%s/%s",
+              up->hosts.count > 0 ? up->hosts.root : up->root, name);
     return copies_add_server(up->root, &edit);
 }
 
@@ -188,7 +192,8 @@ static int add_hosts(struct up *up, const struct hosts *new)
         if (hosts_find(hosts, new->list[i].name) == HOSTS_NONE)
             rc = hosts_parse(new->list[i].name, hosts);
     }
-    if (rc == 0 && (hosts->count + hosts->skipped) * hosts->each > DEPLOY_SERVERS_MAX) {
+    if (rc == 0 &&
+        (hosts->count + hosts->skipped) * hosts->each > DEPLOY_SERVERS_MAX) {
         tool_error("--hosts", "more than %u servers", DEPLOY_SERVERS_MAX);
         return -1;
     }
@@ -209,8 +214,9 @@ static int add_here(struct up *up, const char *name)
 
     sscanf(name, "s%2u%n", &server, &len);
     if (name[len] != '\0' || server < 1 || server > DEPLOY_HERE_MAX) {
-        tool_error(name, "the cluster is on this machine alone, where servers "
-                         "are called s1 to s%d",
+        tool_error(name,
+                   "the cluster is on this machine alone, where servers "
+                   "are called s1 to s%d",
                    DEPLOY_HERE_MAX);
         return -1;
     }
@@ -266,7 +272,8 @@ static int drop_host(struct up *up, unsigned index)
     if (rc > 0)
         return -1;
     if (rc < 0)
-        tool_error(hosts->list[index].name, "%s there can be deleted", hosts->root);
+        tool_error(hosts->list[index].name, "%s there can be deleted",
+                   hosts->root);
     printf("host %s has left the cluster\n", hosts->list[index].name);
     hosts->count--;
     hosts->skipped++;

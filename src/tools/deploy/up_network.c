@@ -62,9 +62,11 @@ static int demand_cards(struct up *up)
 
 /* Check --rdma against the provider. The option adds RDMA to TCP; with verbs,
  * `on` finds the cards' addresses again. */
-static int check_rdma_option(const struct up *up, const struct up_options *options)
+static int check_rdma_option(const struct up *up,
+                             const struct up_options *options)
 {
-    if (options->rdma == NULL || strcmp(up->shape.provider, "capstan-tcp") == 0 ||
+    if (options->rdma == NULL ||
+        strcmp(up->shape.provider, "capstan-tcp") == 0 ||
         rdma_is_verbs(up->shape.provider) == (strcmp(options->rdma, "on") == 0))
         return 0;
     tool_error("--rdma", "cannot be %s with provider '%s'", options->rdma,

@@ -58,7 +58,8 @@ int up_options_check(const struct up_options *options)
         return refuse("--rdma", "is neither on nor off");
     if (options->agent != NULL && !is_agent(options->agent))
         return refuse("--agent", "not a command of one line");
-    if (options->servers != 0 && (options->hosts != NULL || options->servers_each != 0))
+    if (options->servers != 0 &&
+        (options->hosts != NULL || options->servers_each != 0))
         return refuse("--servers", "is for this machine alone; on several "
                                    "hosts it is --servers-each");
     return TOOL_OK;
@@ -87,14 +88,13 @@ static int compare_hosts(const struct up_options *options, const char *root,
     const char *omitted = find_omitted(asked, has, there);
 
     if (asked->count > 0 && (has->count == 0 || omitted != NULL)) {
-        tool_error(root,
-                   "the cluster here is on %s%s%s; choose another --root, or "
-                   "`capstan down --purge` to start anew",
-                   has->count > 0 ? "other hosts, among them "
-                                  : "this machine alone",
-                   has->count > 0 ? omitted : "",
-                   has->count > 0 ? ", which `capstan server remove` takes away"
-                                  : "");
+        tool_error(
+            root,
+            "the cluster here is on %s%s%s; choose another --root, or "
+            "`capstan down --purge` to start anew",
+            has->count > 0 ? "other hosts, among them " : "this machine alone",
+            has->count > 0 ? omitted : "",
+            has->count > 0 ? ", which `capstan server remove` takes away" : "");
         return -1;
     }
     if (options->servers_each != 0 && has->count > 0 &&
@@ -117,7 +117,8 @@ static int ask_hosts(const struct up_options *options, bool is_there,
     if (options->hosts != NULL)
         return hosts_parse(options->hosts, hosts);
     /* An existing cluster stays where it is. */
-    return options->servers != 0 || is_there || hosts_of_job(hosts) >= 0 ? 0 : -1;
+    return options->servers != 0 || is_there || hosts_of_job(hosts) >= 0 ? 0
+                                                                         : -1;
 }
 
 static int describe(const struct up_options *options, struct hosts *hosts)
@@ -139,7 +140,7 @@ int up_options_hosts(const struct up_options *options, const char *root,
     if (rc == 0)
         rc = ask_hosts(options, is_there, &asked);
     if (rc == 0)
-        rc = is_there          ? compare_hosts(options, root, there, &asked, &has)
+        rc = is_there ? compare_hosts(options, root, there, &asked, &has)
              : asked.count > 0 ? describe(options, &asked)
                                : 0;
     if (rc == 0 && is_there) {
@@ -162,7 +163,8 @@ int up_options_hosts(const struct up_options *options, const char *root,
  * The shape.
  */
 
-int up_options_etcd(const struct up_options *options, struct deploy_shape *shape)
+int up_options_etcd(const struct up_options *options,
+                    struct deploy_shape *shape)
 {
     struct hosts asked = {0};
     unsigned n = 0;
@@ -170,7 +172,8 @@ int up_options_etcd(const struct up_options *options, struct deploy_shape *shape
     if (options->etcd_hosts == NULL)
         return 0;
     if (shape->hosts != NULL && hosts_parse(options->etcd_hosts, &asked) == 0)
-        for (unsigned i = 0; i < shape->hosts->count && n < ETCD_MEMBERS_MAX; i++)
+        for (unsigned i = 0; i < shape->hosts->count && n < ETCD_MEMBERS_MAX;
+             i++)
             if (hosts_find(&asked, shape->hosts->list[i].name) != HOSTS_NONE)
                 shape->etcd_hosts[n++] = hosts_number(shape->hosts, i);
     shape->etcd_count = n == asked.count ? n : 0;
@@ -184,7 +187,8 @@ int up_options_etcd(const struct up_options *options, struct deploy_shape *shape
 /* Choose the number of targets of each server. Only whole targets move to new
  * servers, but each costs every stat and sync of a large file a request. One
  * machine and a Slurm job get no more servers, so one target each will do. */
-static void choose_targets(const struct up_options *options, struct deploy_shape *shape)
+static void choose_targets(const struct up_options *options,
+                           struct deploy_shape *shape)
 {
     shape->is_round_robin = options->targets == 0 && options->hosts != NULL;
     shape->targets = options->targets != 0 ? (unsigned)options->targets : 1;
@@ -194,17 +198,17 @@ static void choose_targets(const struct up_options *options, struct deploy_shape
         shape->targets++;
 }
 
-int up_options_shape(const struct up_options *options, const struct hosts *hosts,
-                     struct deploy_shape *shape)
+int up_options_shape(const struct up_options *options,
+                     const struct hosts *hosts, struct deploy_shape *shape)
 {
     *shape = (struct deploy_shape){
         .auth = AUTH_SECRET,
-        .servers = hosts->count > 0    ? hosts->count * hosts->each
+        .servers = hosts->count > 0       ? hosts->count * hosts->each
                    : options->servers > 0 ? (unsigned)options->servers
-                                       : 1,
+                                          : 1,
         .copies = options->copies ? (unsigned)options->copies : 1,
         .stripe_size = options->stripe_size ? (uint32_t)options->stripe_size
-                                         : STRIPE_SIZE_DEFAULT,
+                                            : STRIPE_SIZE_DEFAULT,
         .hosts = hosts->count > 0 ? hosts : NULL,
     };
     choose_targets(options, shape);
@@ -241,7 +245,8 @@ int up_options_compare(const struct up_options *options, const char *root,
                        const struct deploy_shape *shape)
 {
     if (options->servers != 0 && options->servers != deploy_count(shape))
-        return other_shape(root, "servers", deploy_count(shape), options->servers);
+        return other_shape(root, "servers", deploy_count(shape),
+                           options->servers);
     if (options->targets != 0 && options->targets != shape->targets)
         return other_shape(root, "targets", shape->targets, options->targets);
     if (options->stripe_size != 0 && options->stripe_size != shape->stripe_size)

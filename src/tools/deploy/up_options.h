@@ -26,7 +26,7 @@ struct up_options {
     bool needs_etcd;   /* `server`: copies are about to move */
     bool has_shrunk;   /* `server remove`: hosts may be idle now */
     struct cluster_growth growth; /* `target add`; total 0: none */
-    uint64_t servers; /* of this machine */
+    uint64_t servers;             /* of this machine */
     uint64_t servers_each;
     uint64_t targets;
     uint64_t copies;
@@ -49,11 +49,12 @@ int up_options_hosts(const struct up_options *options, const char *root,
                      const struct deploy_shape *there, struct hosts *hosts_out);
 
 /** Put --etcd-hosts into the shape, if it is given. @return 0 or -1. */
-int up_options_etcd(const struct up_options *options, struct deploy_shape *shape);
+int up_options_etcd(const struct up_options *options,
+                    struct deploy_shape *shape);
 
 /** Choose the shape of a new cluster. @return 0 or -1. */
-int up_options_shape(const struct up_options *options, const struct hosts *hosts,
-                     struct deploy_shape *shape_out);
+int up_options_shape(const struct up_options *options,
+                     const struct hosts *hosts, struct deploy_shape *shape_out);
 
 /** Compare an existing cluster with the options. @return 0, or -1: it differs.
  */

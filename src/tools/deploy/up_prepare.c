@@ -44,8 +44,9 @@ static int find_etcd(struct up *up, unsigned copies)
     struct deploy_shape shape = up->shape;
 
     shape.copies = copies;
-    return up->hosts.count > 0 && shape.etcd_count > 0 ? 0
-                                                       : up_find_etcd(up, &shape);
+    return up->hosts.count > 0 && shape.etcd_count > 0
+               ? 0
+               : up_find_etcd(up, &shape);
 }
 
 /* Change the authentication, and stop all servers: servers and clients read it
@@ -193,7 +194,8 @@ static int adopt_cluster(struct up *up, const struct up_options *options)
         (options->has_shrunk && up_shrink(up) != 0))
         return -1;
     if (up->hosts.count == 0)
-        return up_options_etcd(options, &up->shape) == 0 && check_auth(up, options) == 0 &&
+        return up_options_etcd(options, &up->shape) == 0 &&
+                       check_auth(up, options) == 0 &&
                        up_change_network(up, options) == 0 &&
                        check_copies(up, options) == 0
                    ? up_add_etcd(up, options)

@@ -16,8 +16,8 @@
 #include "tools/deploy/raise.h"
 #include "tools/tool.h"
 
-#define ATTEMPTS 7       /* two may go to the choice of the network */
-#define STOP_WAIT_SEC 10 /* before SIGKILL */
+#define ATTEMPTS 7                /* two may go to the choice of the network */
+#define STOP_WAIT_SEC 10          /* before SIGKILL */
 #define TAKE_OVER_NS 10000000000u /* for copies to replace those of a host */
 
 static bool has_etcd(const struct up *up)
@@ -155,8 +155,8 @@ static enum up_outcome start_missing(struct up *up)
     if (deploy_targets_replace(up->root, &up->shape, 1, up->shape.servers) != 0)
         return UP_FAILED;
     for (unsigned i = 0; i < up->shape.servers; i++) {
-        if (!deploy_has(&up->shape, i + 1) || deploy_pid(up->root, i + 1) != 0 ||
-            up_has_left(up, i + 1))
+        if (!deploy_has(&up->shape, i + 1) ||
+            deploy_pid(up->root, i + 1) != 0 || up_has_left(up, i + 1))
             continue;
         if (up->program[0] == '\0' && /* all ran when they were counted */
             deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",

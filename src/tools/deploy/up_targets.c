@@ -27,7 +27,8 @@ int up_plan_targets(const struct cluster *cluster,
         return 0;
     }
     if (rc == 0)
-        rc = cluster_parse(text, strlen(text), "the grown map", next_out, error);
+        rc =
+            cluster_parse(text, strlen(text), "the grown map", next_out, error);
     free(text);
     if (rc != 0) {
         tool_error("target add", "%s", error);
@@ -43,10 +44,11 @@ int up_plan_targets(const struct cluster *cluster,
     return 0;
 }
 
-static unsigned host_of(const struct up *up, const struct cluster_target *target)
+static unsigned host_of(const struct up *up,
+                        const struct cluster_target *target)
 {
-    return hosts_of_server(&up->hosts,
-                           (unsigned)strtoul(target->server->name + 1, NULL, 10));
+    return hosts_of_server(
+        &up->hosts, (unsigned)strtoul(target->server->name + 1, NULL, 10));
 }
 
 static void write_script(const struct up *up, const struct cluster *next,
@@ -95,7 +97,8 @@ static int make_directories(struct up *up, const struct cluster *next,
         return make_on_hosts(up, next, first);
     for (unsigned i = first; i < next->ntargets; i++)
         if (mkdir(next->targets[i]->directory, 0777) != 0 && errno != EEXIST) {
-            tool_error(next->targets[i]->directory, "cannot make directory: %m");
+            tool_error(next->targets[i]->directory,
+                       "cannot make directory: %m");
             return -1;
         }
     return 0;

@@ -35,8 +35,8 @@ static bool find_in(const char *list, const char *only, const char *suffix,
         int n = (int)strcspn(list, ":");
 
         for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-            tool_path(path, "%.*s/%s%s", n, list, only != NULL ? only : names[i],
-                      suffix);
+            tool_path(path, "%.*s/%s%s", n, list,
+                      only != NULL ? only : names[i], suffix);
             if (is_program(path, real_out))
                 return true;
         }
@@ -54,7 +54,8 @@ static bool find_program(const char *wanted, char *real_out)
         return find_in(list, NULL, "", real_out);
     if (strchr(wanted, '/') != NULL) {
         tool_path(text, "%s/bin", wanted);
-        return is_program(wanted, real_out) || find_in(text, NULL, "", real_out);
+        return is_program(wanted, real_out) ||
+               find_in(text, NULL, "", real_out);
     }
     tool_path(text, ".%s", wanted);
     return find_in(list, wanted, "", real_out) ||
@@ -81,7 +82,8 @@ static bool find_library(const char *prefix, const char *stem, char *real_out)
     char pattern[PATH_MAX];
     bool is_found = false;
 
-    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && !is_found; i++) {
+    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && !is_found;
+         i++) {
         glob_t found;
 
         tool_path(pattern, "%s/%s/%s.so.[0-9]*", prefix, places[i], stem);
@@ -104,7 +106,8 @@ static void name_of(const char *library, char *name_out, size_t size)
 /* Find the library for the standard ABI. MPICH 5 and Open MPI 6 have it as a
  * second one, with a wrapper mpicc_abi, which may be a symbolic link to
  * mpicc. */
-static void find_abi(const char *prefix, const char *wanted, struct which_mpi *mpi)
+static void find_abi(const char *prefix, const char *wanted,
+                     struct which_mpi *mpi)
 {
     const char *suffix = wanted != NULL ? strrchr(wanted, '_') : NULL;
     bool is_wanted = suffix != NULL && strcmp(suffix, "_abi") == 0;

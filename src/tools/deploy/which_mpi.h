@@ -16,7 +16,7 @@ struct which_mpi {
     char library[PATH_MAX]; /* without symbolic links */
     char wrapper[PATH_MAX]; /* where its mpicc would be */
     char name[64];          /* as configure has it: libmpich.so.12 is mpich12 */
-    char abi_name[64];      /* of its library for MPI-5's standard ABI; "": none */
+    char abi_name[64]; /* of its library for MPI-5's standard ABI; "": none */
 };
 
 /**

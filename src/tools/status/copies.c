@@ -170,9 +170,9 @@ static void name_missing(const struct capstan_copies *all, char *text,
     text[0] = '\0';
     for (size_t i = 0; i < all->count && len < room; i++)
         if (all->copies[i].state == CAPSTAN_COPY_AWAY)
-            len += (size_t)snprintf(text + len, room - len, "%s%s",
-                                    len > 0 ? " and " : "",
-                                    all->copies[i].server);
+            len +=
+                (size_t)snprintf(text + len, room - len, "%s%s",
+                                 len > 0 ? " and " : "", all->copies[i].server);
 }
 
 /* Describe the copy that this one waits for. Even if that runs, it may have
@@ -326,7 +326,8 @@ int copies_ask(struct capstan_session *session, struct capstan_answer *answers,
         list = list_copies(session, answers, count);
         if (list == NULL)
             rc = -ENOMEM;
-        else if (i + 1 == MAPS_MAX || map == capstan_session_map(session, &version))
+        else if (i + 1 == MAPS_MAX ||
+                 map == capstan_session_map(session, &version))
             rc = ask_rest(session, answers, count, list);
     }
     if (rc != 0) {
@@ -413,7 +414,8 @@ static void say_away(const struct capstan_copies *list, size_t count,
             const struct capstan_copy *copy = &list[i].copies[j];
 
             snprintf(text, sizeof(text), ", server %s %s", copy->server,
-                     copies_is_misplaced(copy) ? "has a wrong disk" : "is away");
+                     copies_is_misplaced(copy) ? "has a wrong disk"
+                                               : "is away");
             if (copy->state == CAPSTAN_COPY_AWAY && copy->rc != -EACCES &&
                 strstr(out->text, text) == NULL)
                 extend(out->text, sizeof(out->text), text);
@@ -466,8 +468,8 @@ static void say_lost(const struct capstan_answer *answers,
 }
 
 void redundancy_assess(const struct capstan_answer *answers,
-                      const struct capstan_copies *list, size_t count,
-                      const char *root, struct redundancy *out)
+                       const struct capstan_copies *list, size_t count,
+                       const char *root, struct redundancy *out)
 {
     char text[COPIES_TEXT_MAX] = "", remedy[COPIES_TEXT_MAX];
     size_t degraded = 0, lost = 0, first = 0;

@@ -18,9 +18,11 @@
 #include <capstan/copies.h>
 
 #define COPIES_TEXT_MAX 512
-#define COPIES_ETCD_FULL "etcd is full: no copy can take over, and no move begin"
+#define COPIES_ETCD_FULL                                                       \
+    "etcd is full: no copy can take over, and no move begin"
 #define COPIES_ETCD_ROOM                                                       \
-    "etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm disarm: " \
+    "etcdctl compact REVISION, etcdctl defrag --cluster, etcdctl alarm "       \
+    "disarm: "                                                                 \
     "see \"A full etcd\" in doc/operations.md"
 #define COPIES_MISPLACED " has a wrong disk: "
 #define COPIES_PUT_BACK                                                        \
@@ -103,8 +105,8 @@ struct redundancy {
 };
 
 void redundancy_assess(const struct capstan_answer *answers,
-                      const struct capstan_copies *list, size_t count,
-                      const char *root, struct redundancy *out);
+                       const struct capstan_copies *list, size_t count,
+                       const char *root, struct redundancy *out);
 
 /** The name of a state: "full", "degraded", "lost" or "none". */
 const char *redundancy_word(enum redundancy_state state);

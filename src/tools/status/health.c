@@ -15,7 +15,7 @@
 
 #define NEARLY_FULL_PERCENT 5
 #define SPACE_SLACK ((uint64_t)4 << 20) /* bytes */
-#define NAMED_MAX 6   /* targets in a text */
+#define NAMED_MAX 6                     /* targets in a text */
 #define STARTED_NS 10000000000u
 #define SLOW_MS 5000
 #define SERVERS_MAX 8 /* told one by one */
@@ -30,7 +30,8 @@ static const struct {
 } kinds[] = {
     [HEALTH_DOWN] = {"down", NULL, NULL, true},
     [HEALTH_REFUSED] = {"refused", NULL, "", true},
-    [HEALTH_DISK] = {"disk fails", "its disk fails, and no other copy is in sync",
+    [HEALTH_DISK] = {"disk fails",
+                     "its disk fails, and no other copy is in sync",
                      "look at the kernel's log on that host; save what can be "
                      "read, and mount the disk again or replace it",
                      true},
@@ -49,25 +50,28 @@ static const struct {
                      "look at the device's health (smartctl); a clean capstan "
                      "scrub ends this",
                      true},
-    [HEALTH_COPIES] = {"degraded", "a copy is lost, or is being filled",
-                       "capstan target show ID tells which, and how far it is; if it "
-                       "is away, capstan check on its host tells more",
-                       true},
-    [HEALTH_FILE] = {"up", "the server's cluster file has settings that do not count",
-                     "capstan check on its host names them; where no command has "
-                     "changed the map, restart the server",
-                     false},
+    [HEALTH_COPIES] =
+        {"degraded", "a copy is lost, or is being filled",
+         "capstan target show ID tells which, and how far it is; if it "
+         "is away, capstan check on its host tells more",
+         true},
+    [HEALTH_FILE] =
+        {"up", "the server's cluster file has settings that do not count",
+         "capstan check on its host names them; where no command has "
+         "changed the map, restart the server",
+         false},
     [HEALTH_MENDED] = {"up", "damaged blocks were mended from another copy",
                        "look at the devices' health (smartctl); the servers' "
                        "logs name the blocks",
                        false},
     [HEALTH_NETWORK] = {"up", "data came damaged, and were sent again",
                         "look at the network's cards and cables", false},
-    [HEALTH_SLOW] = {"slow", "slow: reads or writes have taken more than 5 s",
-                     "look at that server's network and device, or else at the "
-                     "clients'; with copies, capstan safe-to-stop --handover SERVER "
-                     "has others serve",
-                     false},
+    [HEALTH_SLOW] =
+        {"slow", "slow: reads or writes have taken more than 5 s",
+         "look at that server's network and device, or else at the "
+         "clients'; with copies, capstan safe-to-stop --handover SERVER "
+         "has others serve",
+         false},
     [HEALTH_NEARLY_FULL] = {"nearly full", "nearly full",
                             "make room before files are refused: capstan du "
                             "-h shows the largest",
@@ -333,10 +337,11 @@ static void advise_start(struct trouble *trouble,
                  "of times: capstan target promote --force %u",
                  target->where.id);
     else if (copies_is_refused(target->answer))
-        snprintf(trouble->remedy, sizeof(trouble->remedy),
-                 "on %.200s: mount its disk and restart the server; if its data "
-                 "are lost: capstan target promote --force %u",
-                 target->where.node, target->where.id);
+        snprintf(
+            trouble->remedy, sizeof(trouble->remedy),
+            "on %.200s: mount its disk and restart the server; if its data "
+            "are lost: capstan target promote --force %u",
+            target->where.node, target->where.id);
     else if (strstr(target->answer->error, "must tell whether") != NULL)
         snprintf(trouble->remedy, sizeof(trouble->remedy), "start all servers");
     else if (strstr(target->answer->error, "another copy serves") != NULL)
@@ -374,7 +379,8 @@ static bool may_need_promote(const struct health_target *target)
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
 
     return copies_is_refused(target->answer) ||
-           (waits(target, NULL, text, remedy) && strstr(remedy, "promote") != NULL);
+           (waits(target, NULL, text, remedy) &&
+            strstr(remedy, "promote") != NULL);
 }
 
 /* True if both targets are down for the same cause. */
@@ -544,10 +550,12 @@ void health_check_move(const struct capstan_copies *all, unsigned number,
                      all->target, copy->server);
         else
             snprintf(trouble->text, sizeof(trouble->text),
-                     "target %u: its move to server %.100s makes no progress: %.500s",
+                     "target %u: its move to server %.100s makes no progress: "
+                     "%.500s",
                      all->target, copy->server,
-                     copy->error[0] != '\0' ? copy->error
-                                            : "the new copy is not being filled");
+                     copy->error[0] != '\0'
+                         ? copy->error
+                         : "the new copy is not being filled");
         snprintf(trouble->remedy, sizeof(trouble->remedy),
                  "if no command is at it, capstan balance goes on with it, and "
                  "capstan target cancel gives it up");

@@ -55,6 +55,7 @@ void misplaced_find(const struct capstan_session *session,
 
             /* A name that was not found is not waited for again. */
             if (rc != 0 && rc != -ENXIO && cluster_is_own_node(copy->node))
-                look_at_copy(capstan_session_cluster_id(session), &list[i], copy);
+                look_at_copy(capstan_session_cluster_id(session), &list[i],
+                             copy);
         }
 }

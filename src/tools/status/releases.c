@@ -67,7 +67,8 @@ static void print_clients(const struct capstan_releases *releases, bool is_full)
         end_list(i - first, is_full);
     }
     if (releases->has_more_clients)
-        puts("There are clients on more hosts; the oldest releases are listed.");
+        puts(
+            "There are clients on more hosts; the oldest releases are listed.");
 }
 
 static bool has_server_below(const struct capstan_releases *releases,

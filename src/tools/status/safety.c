@@ -107,7 +107,7 @@ static bool is_touched(const struct safety_stop *stop,
 /* Add the reason why a target cannot spare these servers, with the states of
  * its remaining copies. */
 static void assess_target(const struct safety_stop *stop,
-                         const struct capstan_copies *all, struct safety *out)
+                          const struct capstan_copies *all, struct safety *out)
 {
     char text[COPIES_TEXT_MAX], states[COPIES_TEXT_MAX] = "";
     size_t len = 0;
@@ -142,7 +142,7 @@ static void assess_target(const struct safety_stop *stop,
 }
 
 static void assess_etcd(const struct safety_member *members, size_t count,
-                       struct safety *out)
+                        struct safety *out)
 {
     size_t left = 0, down = 0;
 
@@ -165,9 +165,9 @@ static void assess_etcd(const struct safety_member *members, size_t count,
 }
 
 void safety_assess(const struct safety_stop *stop,
-                  const struct capstan_copies *list, size_t count,
-                  const struct safety_member *members, size_t nmembers,
-                  struct safety *out)
+                   const struct capstan_copies *list, size_t count,
+                   const struct safety_member *members, size_t nmembers,
+                   struct safety *out)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
     bool has_copies = false, has_any = false;

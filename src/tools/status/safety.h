@@ -54,8 +54,8 @@ const struct capstan_copy *safety_heir(const struct safety_stop *stop,
                                        size_t count, size_t target);
 
 void safety_assess(const struct safety_stop *stop,
-                  const struct capstan_copies *list, size_t count,
-                  const struct safety_member *members, size_t nmembers,
-                  struct safety *out);
+                   const struct capstan_copies *list, size_t count,
+                   const struct safety_member *members, size_t nmembers,
+                   struct safety *out);
 
 #endif

@@ -36,8 +36,8 @@ struct comparison {
     struct sync *sync;
     struct item *item;
     bool is_export, is_verifying;
-    struct fs_entry inside, outside;   /* of a missing one, `key` is NULL */
-    bool has_times;                    /* S3 was asked for the file's own */
+    struct fs_entry inside, outside; /* of a missing one, `key` is NULL */
+    bool has_times;                  /* S3 was asked for the file's own */
     struct sync_record record;
     struct record_marks marks;
     char path[PASS_PATH_MAX];
@@ -200,9 +200,9 @@ static int has_changed_inside(struct worker *worker,
     rc = record_read(worker->session, inside->ino, path, &record, &marks);
     if (rc != 0)
         return pass_fail_inside(worker, inside->key, rc);
-    return marks.has_record && (record.is_touched ||
-                                inside->size != record.inside.size ||
-                                inside->mtime_ns != record.inside.mtime_ns);
+    return marks.has_record &&
+           (record.is_touched || inside->size != record.inside.size ||
+            inside->mtime_ns != record.inside.mtime_ns);
 }
 
 /* Compare a symbolic link. It has no record, but its copy gets its time. */
@@ -516,7 +516,8 @@ static int compare_files(struct comparison *c)
     if (is_imported)
         match = match_origin(c, &tier.origin);
     if (match == ORIGIN_OLDER && is_origin_behind_links(c, &tier.origin)) {
-        c->item->state = ITEM_LEFT; /* it needs no directory: that may be a link */
+        c->item->state =
+            ITEM_LEFT; /* it needs no directory: that may be a link */
         sync_count(c->sync, SYNC_UNCHANGED, &c->item->entry);
         return 0;
     }
@@ -570,7 +571,8 @@ int compare_item(struct worker *worker, void *job)
     c.sync = worker->pass->sync;
     c.is_verifying = c.sync->options.is_verifying && !c.sync->is_compared;
     if (c.sync->import != NULL)
-        return c.sync->import->compare(c.sync, worker->session, worker->to, item);
+        return c.sync->import->compare(c.sync, worker->session, worker->to,
+                                       item);
     if (item->entry.type == FS_SYMLINK)
         return compare_link(worker, item);
     if (compare_looks_same(worker->pass, item))

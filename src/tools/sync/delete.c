@@ -330,7 +330,8 @@ static int is_of_source(struct pass *pass, const struct item *marker)
 static int clear_marker(struct pass *pass, struct item *marker)
 {
     size_t directory = inventory_directory_of(pass->source, marker->entry.key);
-    struct item *behind, *item = inventory_below(pass->source, directory, &behind);
+    struct item *behind,
+        *item = inventory_below(pass->source, directory, &behind);
     struct sync *sync = pass->sync;
     int rc = 0, is_ours = 0;
 

@@ -35,7 +35,7 @@ struct import {
     struct archive_tree tree;
     pthread_mutex_t locks[LINK_LOCKS]; /* over the `ino` of hard links */
     char attribute[64];                /* "": the source is no link */
-    char aliases[ALIASES_MAX]; /* repositories, as argz(3) has them */
+    char aliases[ALIASES_MAX];         /* repositories, as argz(3) has them */
     size_t aliases_len;
     uint64_t foreign; /* files that --delete leaves to another repository */
     char foreign_repository[CAPSTAN_REPOSITORY_MAX];
@@ -86,7 +86,8 @@ static int stamp_link(struct arrival *file, const char *path)
 static int make_name(struct arrival *file, const char *path)
 {
     const struct fs_entry *entry = &file->item->entry;
-    bool is_exact = entry->mode == 0 || (file->name && file->name->is_described);
+    bool is_exact =
+        entry->mode == 0 || (file->name && file->name->is_described);
     const struct capstan_import import = {
         entry->mode | (is_exact ? CAPSTAN_MODE_EXACT : 0), entry->size,
         entry->mtime_ns, &file->origin};
@@ -111,7 +112,8 @@ static int make_name(struct arrival *file, const char *path)
 
 /* Make a file under a temporary name, and rename it into place.
  * @return -EEXIST: the name has another file than the one that was compared. */
-static int replace(struct arrival *file, const char *temporary, const char *path)
+static int replace(struct arrival *file, const char *temporary,
+                   const char *path)
 {
     const struct item *there = file->item->there;
     struct capstan_stat now = {.ino = 0};
@@ -158,7 +160,8 @@ static bool is_in_tree(const struct import *import, const char *key,
            archive_tree_find(&import->tree, key, origin->key) != NULL;
 }
 
-static bool is_same(const struct arrival *file, const struct capstan_origin *old)
+static bool is_same(const struct arrival *file,
+                    const struct capstan_origin *old)
 {
     if (file->name == NULL)
         return origin_compare(old, &file->origin) == ORIGIN_SAME;
@@ -205,8 +208,9 @@ static pthread_mutex_t *lock_of(struct import *import,
 }
 
 /* Decide whether an existing entry is unchanged, replaced or skipped. */
-static enum sync_event compare_existing(struct import *import, struct arrival *file,
-                             const struct capstan_tier_stat *old)
+static enum sync_event compare_existing(struct import *import,
+                                        struct arrival *file,
+                                        const struct capstan_tier_stat *old)
 {
     const struct fs_entry *entry = &file->item->entry;
     const struct fs_entry *there = &file->item->there->entry;
@@ -282,7 +286,8 @@ static int compare(struct sync *sync, struct capstan_session *session,
         item->entry.type == FS_FILE) {
         if (find_origin(sync, &file) != 0)
             return -1;
-        if ((rc = capstan_tier_stat(session, item->there->entry.ino, &old)) != 0)
+        if ((rc = capstan_tier_stat(session, item->there->entry.ino, &old)) !=
+            0)
             return fail(sync, &file, rc);
     }
     if (item->there != NULL)
@@ -427,10 +432,11 @@ static void read_aliases(struct import *import, struct capstan_session *session)
     spell_out(import->options->typed, typed);
     add_alias(import, typed);
     snprintf(import->attribute, sizeof(import->attribute),
-             "user.capstan.import.%016" PRIx64, hash_name(0, typed, strlen(typed)));
+             "user.capstan.import.%016" PRIx64,
+             hash_name(0, typed, strlen(typed)));
     if (capstan_stat(session, tool_remote(options->destination), &st) == 0 &&
-        capstan_xattr_get(session, st.ino, import->attribute, known, ALIASES_MAX,
-                          &len) == 0)
+        capstan_xattr_get(session, st.ino, import->attribute, known,
+                          ALIASES_MAX, &len) == 0)
         for (const char *alias = known; alias < known + len;
              alias += strlen(alias) + 1)
             add_alias(import, alias);
@@ -466,10 +472,10 @@ static int restore_directories(const struct import *import,
 
     for (size_t i = import->tree.count; i-- > 0 && !tool_interrupted();) {
         const struct archive_name *name = &import->tree.names[i];
-        const struct capstan_change change = {
-            .valid = CAPSTAN_SET_MODE | CAPSTAN_SET_MTIME,
-            .mode = name->entry.mode,
-            .mtime_ns = name->entry.mtime_ns};
+        const struct capstan_change change = {.valid = CAPSTAN_SET_MODE |
+                                                       CAPSTAN_SET_MTIME,
+                                              .mode = name->entry.mode,
+                                              .mtime_ns = name->entry.mtime_ns};
         uint64_t ino;
         int rc;
 
@@ -506,7 +512,8 @@ static void tell(const struct import *import)
                    import->sync.counts.outward_links);
     if (import->foreign > 0)
         tool_error("--delete",
-                   "%" PRIu64 " files stay that other repositories have brought, "
+                   "%" PRIu64
+                   " files stay that other repositories have brought, "
                    "such as %s",
                    import->foreign, import->foreign_repository);
     if (import->cold > 0)

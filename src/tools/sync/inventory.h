@@ -33,13 +33,13 @@ enum item_hold {
 
 /* What --watch remembers of a name. */
 struct item_history {
-    uint16_t changes;  /* looks that found it changed since it was exported */
-    uint16_t streak;   /* of them, those in a row up to now */
-    uint16_t rests;    /* looks since it last changed */
-    uint16_t failures; /* of this version */
+    uint16_t changes;    /* looks that found it changed since it was exported */
+    uint16_t streak;     /* of them, those in a row up to now */
+    uint16_t rests;      /* looks since it last changed */
+    uint16_t failures;   /* of this version */
     uint16_t open_looks; /* since it was first found open; 0: it is not */
     int64_t opened_ns;   /* its time then */
-    bool is_growing;   /* fast, as a log does not */
+    bool is_growing;     /* fast, as a log does not */
     bool has_exported;
     struct file_version exported; /* as it then was in the destination */
 };
@@ -55,11 +55,11 @@ struct item {
     struct item *obstacle;    /* the destination's otherwise */
     const char *loss;         /* not NULL: say this when `there` is replaced */
     enum item_hold hold;
-    bool is_open;    /* a program rewrites it */
-    bool is_crowded; /* as struct record_marks says */
-    bool is_pinned;  /* the imported file that it replaces */
-    bool has_gap;    /* a directory: a name in it cannot be read */
-    bool is_needed;  /* a directory that is to be made */
+    bool is_open;        /* a program rewrites it */
+    bool is_crowded;     /* as struct record_marks says */
+    bool is_pinned;      /* the imported file that it replaces */
+    bool has_gap;        /* a directory: a name in it cannot be read */
+    bool is_needed;      /* a directory that is to be made */
     bool may_be_renamed; /* over a file of its size and time */
     struct item_history history;
 
@@ -105,12 +105,13 @@ struct item *inventory_behind(const struct inventory *inventory,
 size_t inventory_above(const struct inventory *inventory, size_t directory);
 
 /** The directory in which a key would lie, as item.parent; SIZE_MAX: none. */
-size_t inventory_directory_of(const struct inventory *inventory, const char *key);
+size_t inventory_directory_of(const struct inventory *inventory,
+                              const char *key);
 
 /** Find the range of the items below a directory.
  *  @param directory  as item.parent; SIZE_MAX has none. */
-struct item *inventory_below(const struct inventory *inventory, size_t directory,
-                             struct item **behind_out);
+struct item *inventory_below(const struct inventory *inventory,
+                             size_t directory, struct item **behind_out);
 
 /** The number of names in a directory, which is given as item.parent. */
 size_t inventory_count_in(const struct inventory *inventory, size_t directory);

@@ -115,8 +115,8 @@ static uint64_t weigh(void *ctx, const void *job)
     return pass->batching != NULL ? pass->batching->weigh(job) : POOL_ALONE;
 }
 
-static int work_many(void *ctx, struct capstan_session *session, void *thread_state,
-                     void **jobs, size_t count)
+static int work_many(void *ctx, struct capstan_session *session,
+                     void *thread_state, void **jobs, size_t count)
 {
     struct pass *pass = ctx;
 
@@ -134,7 +134,7 @@ void pass_add(struct pass *pass, pass_job_fn *job_fn, void *job)
     if (pass->work != job_fn)
         pass->work = job_fn;
     if (pass->pool != NULL ||
-        pool_start(&pass->pool_ops, (unsigned)sync->options.jobs, sync->session,
+        pool_start(&pass->ops, (unsigned)sync->options.jobs, sync->session,
                    &pass->pool) == 0) {
         pool_add(pass->pool, job);
         return;
@@ -363,9 +363,9 @@ static void leave_checkpoints(struct pass *pass)
 
         if (marker->type == FS_DIRECTORY || !publish_is_marker(marker->key))
             continue;
-        item = inventory_below(pass->source,
-                               inventory_directory_of(pass->source, marker->key),
-                               &behind);
+        item = inventory_below(
+            pass->source, inventory_directory_of(pass->source, marker->key),
+            &behind);
         for (; item != behind; item++)
             if (item->state == ITEM_COPY && publish_is_rewrite(item) &&
                 !(pass->sync->options.is_verifying && item->loss != NULL))
@@ -473,8 +473,8 @@ int sync_pass(struct sync *sync, struct inventory *source,
                                        sync->unread == 0 &&
                                        sync->options.shares == 0,
                         .origins = ORIGIN_INDEX_INIT,
-                        .pool_ops = {&sync->options.place, &pass, worker_create,
-                                  worker_destroy, work, drop, weigh, work_many}};
+                        .ops = {&sync->options.place, &pass, worker_create,
+                                worker_destroy, work, drop, weigh, work_many}};
 
     pass.self = worker_of(&pass, sync->session, sync->from, sync->to);
     sync->failures_in_a_row = 0;

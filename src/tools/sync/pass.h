@@ -51,7 +51,8 @@ struct pass {
     struct pool_ops ops;
     struct pool *pool; /* started by the first job */
     pass_job_fn *work;
-    const struct pass_batching *batching; /* of its jobs; changed between waits */
+    const struct pass_batching
+        *batching; /* of its jobs; changed between waits */
 };
 
 /** Queue a job for the workers. All jobs until pass_wait() must be of one

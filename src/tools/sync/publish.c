@@ -28,9 +28,11 @@
 
 #define NONE SIZE_MAX
 #define STAGED_MAX 4096 /* files that wait for a marker's removal */
-#define STAGED_BYTES_MAX (256 << 20) /* of those that wait in memory, for S3   \
+#define STAGED_BYTES_MAX                                                       \
+    (256 << 20) /* of those that wait in memory, for S3   \
                                       */
-#define PATIENCE 5 /* --watch: failures after which a file holds only markers  \
+#define PATIENCE                                                               \
+    5 /* --watch: failures after which a file holds only markers  \
                     */
 
 struct step {
@@ -94,10 +96,12 @@ bool publish_is_marker(const char *key)
 
 bool publish_is_log(const char *key)
 {
-    static const char *const names[] = {
-        "*.log",   "*.log.[0-9]*", "*.out",   "*.err",   "log",
-        "log.txt", "*stdout",      "*stderr", "*.wandb", "events.out.tfevents.*",
-        NULL};
+    static const char *const names[] = {"*.log",   "*.log.[0-9]*",
+                                        "*.out",   "*.err",
+                                        "log",     "log.txt",
+                                        "*stdout", "*stderr",
+                                        "*.wandb", "events.out.tfevents.*",
+                                        NULL};
 
     return has_name(key, names);
 }
@@ -180,7 +184,8 @@ static void postpone_markers(struct queue *queue)
 
     for (step = queue->steps; step < behind; step++)
         for (struct folder *at = folder_of(step);
-             at != NULL && !step->is_named && !publish_is_log(step->item->entry.key);
+             at != NULL && !step->is_named &&
+             !publish_is_log(step->item->entry.key);
              at = is_flat ? above(queue, at) : NULL)
             raise_time(&at->files_ns, step->order_ns);
     for (step = queue->steps; step < behind; step++)
@@ -208,8 +213,8 @@ static void collect(struct queue *queue)
     for (size_t i = 0; i < source->count; i++) {
         struct item *item = &source->items[i];
 
-        for (struct folder *at = &queue->folders[i]; item->has_gap && at != NULL;
-             at = above(queue, at))
+        for (struct folder *at = &queue->folders[i];
+             item->has_gap && at != NULL; at = above(queue, at))
             at->has_gap = true;
         if (takes_part(item))
             queue->steps[queue->count++] =
@@ -235,9 +240,10 @@ static void plan(struct step *step)
     struct folder *folder = folder_of(step);
     size_t index = index_of(step);
 
-    step->must_withdraw = !options->is_dry && is_rewrite && folder->rewrites > 0 &&
-                          (step->is_named || (options->is_watching &&
-                                              folder->last_rewrite == index));
+    step->must_withdraw =
+        !options->is_dry && is_rewrite && folder->rewrites > 0 &&
+        (step->is_named ||
+         (options->is_watching && folder->last_rewrite == index));
     step->is_marker =
         step->is_named || step->must_withdraw || folder->youngest == index;
     if (step->is_marker) {
@@ -293,7 +299,8 @@ static bool is_held(const struct step *step)
     size_t index = index_of(step);
 
     if (step->queue->barrier < index ||
-        (step->is_named && (folder->first_failure < index || folder->has_gap)) ||
+        (step->is_named &&
+         (folder->first_failure < index || folder->has_gap)) ||
         (step->must_withdraw && folder->first_failed_rewrite < index))
         return true;
     while (folder != NULL && !folder->is_frozen)
@@ -459,7 +466,8 @@ static void find_wave(struct step *const *steps, size_t count, bool *is_due,
         pthread_cond_wait(&queue->has_ended, &queue->lock);
     for (size_t i = 0; i < count; i++) {
         is_held_out[i] = steps[i] != NULL && is_held(steps[i]);
-        is_due[i] = steps[i] != NULL && steps[i]->awaited == 0 && !is_held_out[i];
+        is_due[i] =
+            steps[i] != NULL && steps[i]->awaited == 0 && !is_held_out[i];
     }
     pthread_mutex_unlock(&queue->lock);
 }

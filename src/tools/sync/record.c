@@ -97,7 +97,8 @@ static bool decode(const char *text, struct sync_record *record)
 
 /* Make a record from the attribute of a file that has replaced an imported one:
  * the import was a copy too. */
-static bool decode_import(char *text, const char *path, struct sync_record *record)
+static bool decode_import(char *text, const char *path,
+                          struct sync_record *record)
 {
     char *line = strchr(text, '\n');
     int used = 0;
@@ -175,9 +176,10 @@ void record_encode(const char *path, const struct sync_record *record,
 {
     const struct file_version *versions[] = {&record->inside, &record->outside,
                                              &record->replaced};
-    int len = snprintf(text->value, sizeof(text->value), "%d",
-                       record->is_export * IS_EXPORT + record->is_racy * IS_RACY +
-                           record->has_replaced * HAS_REPLACED);
+    int len =
+        snprintf(text->value, sizeof(text->value), "%d",
+                 record->is_export * IS_EXPORT + record->is_racy * IS_RACY +
+                     record->has_replaced * HAS_REPLACED);
 
     for (size_t i = 0; i < 3; i++)
         len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,
@@ -187,7 +189,8 @@ void record_encode(const char *path, const struct sync_record *record,
 }
 
 int record_write(struct capstan_session *session, uint64_t ino,
-                 const char *path, const struct sync_record *record, bool is_crowded)
+                 const char *path, const struct sync_record *record,
+                 bool is_crowded)
 {
     struct record_text text = {.name = ""};
     int rc;
@@ -195,7 +198,7 @@ int record_write(struct capstan_session *session, uint64_t ino,
     record_encode(path, record, &text);
     if (is_crowded)
         make_room(session, ino, text.name);
-    rc = capstan_xattr_set(session, ino, text.name, text.value, strlen(text.value),
-                           0);
+    rc = capstan_xattr_set(session, ino, text.name, text.value,
+                           strlen(text.value), 0);
     return is_no_failure(rc) ? 0 : rc;
 }

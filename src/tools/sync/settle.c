@@ -43,7 +43,8 @@ struct survey {
 static bool is_chatter(const struct item *item)
 {
     return publish_is_log(item->entry.key) ||
-           (item->history.open_looks > 0 && publish_is_table(item->entry.key)) ||
+           (item->history.open_looks > 0 &&
+            publish_is_table(item->entry.key)) ||
            (item->history.streak >= CHATTER_LOOKS &&
             !item->history.is_growing && !publish_is_marker(item->entry.key));
 }

@@ -33,25 +33,36 @@ struct sync_options {
 };
 
 #define SYNC_OPTIONS_INIT(jobs_)                                               \
-    {                                                                          \
-        .jobs = (jobs_), .delete_max = UINT64_MAX,                             \
-        .patterns.option.take = patterns_take                                  \
-    }
+    {.jobs = (jobs_),                                                          \
+     .delete_max = UINT64_MAX,                                                 \
+     .patterns.option.take = patterns_take}
 
 /** Rows for an options table: what sync and import have in common. */
 #define SYNC_SELECTION_OPTIONS(options)                                        \
-    {0, "include", "PATTERN", "take only the files that match", OPTION_EACH,   \
-     &(options)->patterns.option, 0, 0},                                       \
-    {0, "exclude", "PATTERN", "neither take nor delete what matches",          \
-     OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
-    {0, "exclude-from", "FILE", "exclude the patterns in FILE, one a line",    \
-     OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
-    {0, "files-from", "FILE", "take only the paths in FILE, one a line",       \
-     OPTION_EACH, &(options)->patterns.option, 0, 0},                          \
-    {0, "max-delete", "N", "delete nothing if more than N files would go",     \
-     OPTION_SIZE, &(options)->delete_max, 0, INT64_MAX},                       \
-    {'L', "copy-links", NULL, "take what symbolic links lead to", OPTION_FLAG, \
-     &(options)->is_following, 0, 0}
+    {0,           "include",                                                   \
+     "PATTERN",   "take only the files that match",                            \
+     OPTION_EACH, &(options)->patterns.option,                                 \
+     0,           0},                                                          \
+        {0,           "exclude",                                               \
+         "PATTERN",   "neither take nor delete what matches",                  \
+         OPTION_EACH, &(options)->patterns.option,                             \
+         0,           0},                                                      \
+        {0,           "exclude-from",                                          \
+         "FILE",      "exclude the patterns in FILE, one a line",              \
+         OPTION_EACH, &(options)->patterns.option,                             \
+         0,           0},                                                      \
+        {0,           "files-from",                                            \
+         "FILE",      "take only the paths in FILE, one a line",               \
+         OPTION_EACH, &(options)->patterns.option,                             \
+         0,           0},                                                      \
+        {0,           "max-delete",                                            \
+         "N",         "delete nothing if more than N files would go",          \
+         OPTION_SIZE, &(options)->delete_max,                                  \
+         0,           INT64_MAX},                                              \
+        {'L',         "copy-links",                                            \
+         NULL,        "take what symbolic links lead to",                      \
+         OPTION_FLAG, &(options)->is_following,                                \
+         0,           0}
 
 struct sync_counts {
     uint64_t copied, bytes, unchanged, deleted, skipped, failed;
@@ -83,15 +94,16 @@ struct sync {
     struct capstan_session *session;
     struct fs *from, *to; /* a `from` that is set beforehand is borrowed */
     struct fs_options how;
-    const char *only;    /* the source is this file of `from` */
-    struct fs *parent;   /* then `from`; owned */
-    bool is_compared;             /* --verify: other hosts have verified */
-    bool is_missing;              /* the source is missing, with --if-exists */
-    uint64_t unread, unread_said; /* parts of the source that cannot be listed */
-    uint64_t failed_before;       /* failures before this pass */
-    struct watch *watch;          /* --watch, once it has passed its checks */
-    bool has_objected;            /* --delete was refused in the pass before */
-    bool is_behind;               /* the previous pass was incomplete */
+    const char *only;  /* the source is this file of `from` */
+    struct fs *parent; /* then `from`; owned */
+    bool is_compared;  /* --verify: other hosts have verified */
+    bool is_missing;   /* the source is missing, with --if-exists */
+    uint64_t unread,
+        unread_said;        /* parts of the source that cannot be listed */
+    uint64_t failed_before; /* failures before this pass */
+    struct watch *watch;    /* --watch, once it has passed its checks */
+    bool has_objected;      /* --delete was refused in the pass before */
+    bool is_behind;         /* the previous pass was incomplete */
     struct progress progress;
     pthread_mutex_t lock; /* over the rest */
     struct sync_counts counts;
@@ -133,7 +145,8 @@ enum sync_extent {
 };
 
 /** Run one pass over the due items, and set their states. @return 0 or -1. */
-int sync_pass(struct sync *sync, struct inventory *source, enum sync_extent extent);
+int sync_pass(struct sync *sync, struct inventory *source,
+              enum sync_extent extent);
 
 /** List the source, and run one pass. */
 int sync_once(struct sync *sync, enum sync_extent extent);

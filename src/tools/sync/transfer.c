@@ -140,7 +140,7 @@ static int count_failure(struct worker *worker, struct item *item, int rc)
 int transfer_check(struct worker *worker, const struct transfer *transfer)
 {
     return count_failure(worker, transfer->item,
-                 copy_check(&worker->copier, &transfer->copy));
+                         copy_check(&worker->copier, &transfer->copy));
 }
 
 int transfer_withdraw(struct worker *worker, struct item *item)
@@ -149,7 +149,8 @@ int transfer_withdraw(struct worker *worker, struct item *item)
 
     transfer_init(&old, item);
     if (transfer_check(worker, &old) != 0 ||
-        count_failure(worker, item, copy_remove(&worker->copier, &old.copy)) != 0)
+        count_failure(worker, item, copy_remove(&worker->copier, &old.copy)) !=
+            0)
         return -1;
     item->there = NULL;
     return 0;

@@ -57,9 +57,10 @@ static void thread_state_destroy(void *kit_p)
 }
 
 static int thread_state_create(void *ctx, struct capstan_session *session,
-                      void **state_out)
+                               void **state_out)
 {
-    struct thread_state *thread_state = *state_out = mem_calloc(1, sizeof(*thread_state));
+    struct thread_state *thread_state = *state_out =
+        mem_calloc(1, sizeof(*thread_state));
     struct tier_task *task = ((struct run *)ctx)->task;
 
     if (thread_state == NULL) {
@@ -72,7 +73,8 @@ static int thread_state_create(void *ctx, struct capstan_session *session,
         return 0;
     thread_state->archive = (struct archive){
         .session = session,
-        .repo = origin_open(task->repository, &thread_state->checker.options, NULL),
+        .repo =
+            origin_open(task->repository, &thread_state->checker.options, NULL),
         .options = &thread_state->checker.options,
         .progress = &task->progress};
     return thread_state->archive.repo != NULL ? 0 : -1;
@@ -135,7 +137,8 @@ static bool is_in_archive(const struct tier_task *task,
 
 /* True if the file has to be archived. An object in cold storage counts as
  * archived: its owner wants it there. */
-static bool needs_upload(const struct tier_task *task, struct thread_state *thread_state,
+static bool needs_upload(const struct tier_task *task,
+                         struct thread_state *thread_state,
                          const struct capstan_tier_stat *st)
 {
     int rc;
@@ -147,9 +150,10 @@ static bool needs_upload(const struct tier_task *task, struct thread_state *thre
 }
 
 /* Decide whether the action applies to a file. @return DONE if it does. */
-static enum outcome check_applies(const struct tier_task *task, struct thread_state *thread_state,
-                          const struct job *job,
-                          const struct capstan_tier_stat *st)
+static enum outcome check_applies(const struct tier_task *task,
+                                  struct thread_state *thread_state,
+                                  const struct job *job,
+                                  const struct capstan_tier_stat *st)
 {
     int64_t used_ns =
         st->state >= CAPSTAN_SEALED ? st->used_ns : job->stat.mtime_ns;
@@ -177,14 +181,16 @@ static enum outcome check_applies(const struct tier_task *task, struct thread_st
     if (task->is_forced || (rc = origin_check(&thread_state->checker, st)) == 0)
         return DONE;
     tool_error(job->path, "not released, for this may be its only %s: %s; %s",
-               rc == -ENOMEDIUM ? "readable copy" : "copy", thread_state->checker.error,
+               rc == -ENOMEDIUM ? "readable copy" : "copy",
+               thread_state->checker.error,
                rc == -ENOMEDIUM ? "--force releases it all the same"
                                 : "`capstan tier archive` makes another");
     return FAILED;
 }
 
 static enum outcome act(struct tier_task *task, struct capstan_session *session,
-                        struct thread_state *thread_state, const struct job *job)
+                        struct thread_state *thread_state,
+                        const struct job *job)
 {
     int rc;
 
@@ -261,8 +267,9 @@ static enum outcome do_job(struct run *run, struct capstan_session *session,
         outcome = act(task, session, thread_state, job);
     if (!run->is_archiving || outcome == FAILED)
         return outcome;
-    if (outcome == DONE && (capstan_tier_stat(session, job->ino, st) != 0 ||
-                            capstan_inode_stat(session, job->ino, &job->stat))) {
+    if (outcome == DONE &&
+        (capstan_tier_stat(session, job->ino, st) != 0 ||
+         capstan_inode_stat(session, job->ino, &job->stat))) {
         tool_session_error(session, job->path);
         return FAILED;
     }
@@ -320,8 +327,8 @@ static uint64_t weigh(void *ctx, const void *job)
 /* Fetch several files. All are queued before the first is waited for, since
  * movers take prefetches in batches, and awaited files one by one. Failures are
  * left to work(). */
-static int fetch_many(void *ctx, struct capstan_session *session, void *thread_state,
-                      void **jobs, size_t count)
+static int fetch_many(void *ctx, struct capstan_session *session,
+                      void *thread_state, void **jobs, size_t count)
 {
     const struct tier_task *task = ((struct run *)ctx)->task;
     struct capstan_tier_stat st;
@@ -365,7 +372,8 @@ static int describe(struct run *run, const char *real)
         return 0;
     if (capstan_lstat(run->session, real, &st) != 0 ||
         (st.type == CAPSTAN_SYMLINK &&
-         capstan_readlink(run->session, real, target, PATH_MAX - 1, &len) != 0)) {
+         capstan_readlink(run->session, real, target, PATH_MAX - 1, &len) !=
+             0)) {
         tool_session_error(run->session, real);
         run->task->failed++;
         return -1;
@@ -430,8 +438,12 @@ static int add_job(struct run *run, const struct walk_entry *entry,
 
     if (job == NULL)
         return fail(run, entry->path, ENOMEM);
-    *job = (struct job){entry->stat->ino, entry->stat->size, *entry->stat,
-                        entry->depth == 0, false, job->path + size};
+    *job = (struct job){entry->stat->ino,
+                        entry->stat->size,
+                        *entry->stat,
+                        entry->depth == 0,
+                        false,
+                        job->path + size};
     memcpy(mempcpy(job->path, entry->path, size), real, strlen(real) + 1);
     progress_more(&run->task->progress, job->size);
     pool_add(run->pool, job);
@@ -453,7 +465,8 @@ static int found(void *ctx, const struct walk_entry *entry)
             return -1;
         tool_path(real, "%s%s%s", run->real_top, *below != '\0' ? "/" : "",
                   below + strspn(below, "/"));
-        if (!is_temporary && (type == CAPSTAN_DIRECTORY || type == CAPSTAN_SYMLINK))
+        if (!is_temporary &&
+            (type == CAPSTAN_DIRECTORY || type == CAPSTAN_SYMLINK))
             return describe(run, real);
     }
     if (type == CAPSTAN_FILE && !is_temporary)
@@ -515,13 +528,13 @@ int tier_task_run(struct tier_task *task, const char *const *paths,
                           task->action == TIER_ARCHIVE && !task->is_dry,
                       .manifest = MANIFEST_INIT};
     const struct pool_ops ops = {.place = &task->place,
-                                     .ctx = &run,
-                                     .create_state = thread_state_create,
-                                     .destroy_state = thread_state_destroy,
-                                     .work = work,
-                                     .drop = drop,
-                                     .weigh = weigh,
-                                     .work_many = fetch_many};
+                                 .ctx = &run,
+                                 .create_state = thread_state_create,
+                                 .destroy_state = thread_state_destroy,
+                                 .work = work,
+                                 .drop = drop,
+                                 .weigh = weigh,
+                                 .work_many = fetch_many};
     bool is_listing = task->is_dry || task->action == TIER_STATUS;
     int64_t start_ns = (int64_t)clock_wall(clock_real());
     int rc;

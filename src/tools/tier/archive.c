@@ -94,8 +94,8 @@ static int make_directories(const struct archive *archive, char *key,
     unsigned depth = 0;
     int rc = 0;
 
-    for (char *end = key; rc == 0 && !repo->ops->is_flat &&
-                          (end = strchr(end + 1, '/')) != NULL;
+    for (char *end = key;
+         rc == 0 && !repo->ops->is_flat && (end = strchr(end + 1, '/')) != NULL;
          *end = '/', depth++) {
         struct fs_entry entry = {.key = key, .type = FS_DIRECTORY};
 
@@ -159,7 +159,8 @@ static int begin(struct archive *archive)
     int rc = 0;
 
     name_own(archive, "README", key);
-    if (!archive->is_begun && seems_free(repo, rc = repo->ops->stat(repo, &entry)))
+    if (!archive->is_begun &&
+        seems_free(repo, rc = repo->ops->stat(repo, &entry)))
         rc = put_text(archive, key, manifest_readme, strlen(manifest_readme));
     archive->is_begun = rc == 0;
     return rc;

@@ -22,8 +22,8 @@ struct archive {
     struct capstan_session *session;
     struct fs *repo;
     const struct fs_options *options; /* with which it was opened */
-    struct progress *progress; /* counts the uploaded bytes */
-    bool is_begun;             /* README is there */
+    struct progress *progress;        /* counts the uploaded bytes */
+    bool is_begun;                    /* README is there */
 };
 
 /** Seal a file, upload it, read it back, and only then give it its origin.

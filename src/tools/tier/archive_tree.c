@@ -55,7 +55,8 @@ static char *keep(struct archive_listing *listing, char *text)
     return NULL;
 }
 
-static void sort(void *items, size_t count, size_t size, comparison_fn_t compare)
+static void sort(void *items, size_t count, size_t size,
+                 comparison_fn_t compare)
 {
     if (count > 0)
         qsort(items, count, size, compare);
@@ -153,9 +154,10 @@ static int pass_held_on(const struct archive_listing *listing)
     for (size_t i = 0; i < listing->nheld; i++) {
         const struct fs_entry *entry = &listing->held[i].entry;
         size_t len = strlen(skipped);
-        int rc = strncmp(entry->key, skipped, len) == 0 && entry->key[len] == '/'
-                     ? 0
-                     : listing->found(listing->ctx, entry);
+        int rc =
+            strncmp(entry->key, skipped, len) == 0 && entry->key[len] == '/'
+                ? 0
+                : listing->found(listing->ctx, entry);
 
         if (rc < 0)
             return rc;
@@ -190,11 +192,11 @@ static int add_described(void *ctx, const struct manifest_entry *entry)
 
     if (held != NULL)
         held->is_named = true;
-    return add_name(listing,
-                    (struct archive_name){.entry = *entry,
-                                          .is_described = true,
-                                          .rank = listing->rank,
-                                          .object = held ? &held->entry : NULL});
+    return add_name(
+        listing, (struct archive_name){.entry = *entry,
+                                       .is_described = true,
+                                       .rank = listing->rank,
+                                       .object = held ? &held->entry : NULL});
 }
 
 static int copy_chunk(void *text, uint64_t offset, const void *bytes,
@@ -298,18 +300,19 @@ static int add_undescribed(struct archive_listing *listing, const char *path,
         name.entry.path = keep(listing, strndup(path, len));
         rc = add_name(listing, name);
     }
-    return rc != 0 ? rc
-                   : add_name(listing, (struct archive_name){
-                                           .entry = {.path = path,
-                                                     .text = object->key,
-                                                     .etag = "",
-                                                     .type = object->type,
-                                                     .mode = object->mode,
-                                                     .size = object->size,
-                                                     .mtime_ns = object->mtime_ns},
-                                           .rank = RANK_KEY,
-                                           .object = object,
-                                           .is_raw = is_raw});
+    return rc != 0
+               ? rc
+               : add_name(listing, (struct archive_name){
+                                       .entry = {.path = path,
+                                                 .text = object->key,
+                                                 .etag = "",
+                                                 .type = object->type,
+                                                 .mode = object->mode,
+                                                 .size = object->size,
+                                                 .mtime_ns = object->mtime_ns},
+                                       .rank = RANK_KEY,
+                                       .object = object,
+                                       .is_raw = is_raw});
 }
 
 static int add_unnamed(struct archive_listing *listing)
@@ -325,9 +328,10 @@ static int add_unnamed(struct archive_listing *listing)
             is_own(entry->key) || fs_is_temporary(entry->key))
             continue;
         listing->tree->nundescribed += !is_raw;
-        path = is_raw ? entry->key
-                      : keep(listing, strndup(path, (size_t)(strrchr(path, '.') -
-                                                             path)));
+        path = is_raw
+                   ? entry->key
+                   : keep(listing,
+                          strndup(path, (size_t)(strrchr(path, '.') - path)));
         rc = add_undescribed(listing, path, entry, is_raw);
     }
     return rc;
@@ -365,7 +369,8 @@ static void decide(const struct archive_listing *listing)
         bool is_directory = name->entry.type == FS_DIRECTORY;
         const char *path = name->entry.path;
 
-        name->is_shown = name->rank != RANK_UNCHOSEN && follows(path, directory) &&
+        name->is_shown = name->rank != RANK_UNCHOSEN &&
+                         follows(path, directory) &&
                          (i == 0 || strcmp(name[-1].entry.path, path) != 0) &&
                          !was_passed(listing, path, false);
         if (name->is_shown && is_directory)
@@ -383,7 +388,8 @@ static int add_losers(struct archive_listing *listing)
         const struct archive_name *name = &tree->names[i];
 
         if (name->rank == RANK_KEY && !name->is_raw && !name->is_shown)
-            rc = add_undescribed(listing, name->object->key, name->object, true);
+            rc =
+                add_undescribed(listing, name->object->key, name->object, true);
     }
     return rc;
 }
@@ -527,7 +533,8 @@ struct archive_name *archive_tree_find(const struct archive_tree *tree,
         else
             high = middle;
     }
-    for (; low < tree->count && !strcmp(tree->names[low].entry.path, path); low++) {
+    for (; low < tree->count && !strcmp(tree->names[low].entry.path, path);
+         low++) {
         struct archive_name *name = &tree->names[low];
 
         if (name->entry.type == FS_FILE && !name->is_raw &&

@@ -230,7 +230,8 @@ static void add_settings(struct words *record)
  * replaced together. */
 static bool is_about_bucket(const char *word)
 {
-    return strncmp(word, "--sse", 5) == 0 || strcmp(word, "--requester-pays") == 0;
+    return strncmp(word, "--sse", 5) == 0 ||
+           strcmp(word, "--requester-pays") == 0;
 }
 
 static void add_options(struct words *record, const struct option_row *row,
@@ -379,11 +380,12 @@ int background_check(const struct tool_place *place, const char *repository)
     its = envz_get(record.text, record.len, STORE);
     if (its != NULL && strcmp(its, ours) != 0 &&
         (rc = has_files(place, repository)) > 0)
-        tool_error(repository,
-                   "files in the cluster come from this name at %s, not at %s. "
-                   "If the store has moved, run `capstan mover --background %s` "
-                   "first; else use a longer or shorter prefix, or `capstan sync`",
-                   its, ours, repository);
+        tool_error(
+            repository,
+            "files in the cluster come from this name at %s, not at %s. "
+            "If the store has moved, run `capstan mover --background %s` "
+            "first; else use a longer or shorter prefix, or `capstan sync`",
+            its, ours, repository);
     free(record.text);
     return rc == 0 ? 0 : -1;
 }

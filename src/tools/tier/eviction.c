@@ -155,7 +155,7 @@ static bool can_ask(const struct mover_options *options, const char *repository)
 }
 
 static void classify_file(const struct mover_options *options,
-                  const struct capstan_tier_stat *st, struct file *file)
+                          const struct capstan_tier_stat *st, struct file *file)
 {
     file->used_ns = st->used_ns;
     file->is_kept =

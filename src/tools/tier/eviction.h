@@ -35,9 +35,9 @@
 struct eviction {
     const struct mover_options *options;
     uint64_t measured_ns, surveyed_ns,
-        survey_took_ns; /* eviction_tend()'s own */
-    bool has_told_of_cold;                             /* likewise */
-    pthread_mutex_t lock; /* over the rest */
+        survey_took_ns;    /* eviction_tend()'s own */
+    bool has_told_of_cold; /* likewise */
+    pthread_mutex_t lock;  /* over the rest */
     uint64_t space;
     uint64_t present;  /* at the last survey, less what was released since */
     uint64_t finished; /* of those */
@@ -47,9 +47,9 @@ struct eviction {
     uint64_t incoming; /* sizes of the fetches that were let in */
     uint64_t written;  /* of those */
     uint64_t waiting, awaited; /* not let in yet: prefetches, and others */
-    uint64_t rounds; /* of eviction_tend() that have measured the space */
-    uint64_t moved_ns;         /* the last write or release */
-    bool is_pressed;           /* writers wait for room */
+    uint64_t rounds;   /* of eviction_tend() that have measured the space */
+    uint64_t moved_ns; /* the last write or release */
+    bool is_pressed;   /* writers wait for room */
     /* The last releases, newest first, while all were of hardly read files */
     uint64_t wasted[EVICTION_WASTED_MAX];
     unsigned nwasted;

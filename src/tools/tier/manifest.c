@@ -15,7 +15,8 @@
 #define TYPES "dfl" /* by enum fs_type */
 
 const char manifest_readme[] =
-    "This is an archive of Capstan. `capstan import ARCHIVE DIR` gives its tree "
+    "This is an archive of Capstan. `capstan import ARCHIVE DIR` gives its "
+    "tree "
     "back,\n"
     "where ARCHIVE is the directory or prefix two levels above this file.\n"
     "\n"

@@ -38,7 +38,8 @@ struct manifest {
 
 #define MANIFEST_INIT {.lock = PTHREAD_MUTEX_INITIALIZER}
 
-void manifest_add(struct manifest *manifest, const struct manifest_entry *entry);
+void manifest_add(struct manifest *manifest,
+                  const struct manifest_entry *entry);
 void manifest_fini(struct manifest *manifest);
 
 /** Encode a manifest. The same entries, in any order, give the same text.
@@ -54,6 +55,7 @@ typedef int manifest_entry_fn(void *ctx, const struct manifest_entry *entry);
  *  @param text  followed by a NUL; it is changed.
  *  @return 0, -EBADMSG, or the value of take(). Damage is found before the
  *  first entry is taken. */
-int manifest_decode(char *text, size_t size, manifest_entry_fn *take, void *ctx);
+int manifest_decode(char *text, size_t size, manifest_entry_fn *take,
+                    void *ctx);
 
 #endif

@@ -179,9 +179,10 @@ static int enter(struct worker *worker, bool is_refused)
                           "REPOSITORY` sets more"
                         : "; free some, or read them one after the other");
     else if (rc == -ENOSPC && worker->info.is_awaited && space != 0 &&
-        worker->info.size > space)
-        fail(worker, "it is larger than the mover's --space",
-             "; `capstan mover --background --space SIZE REPOSITORY` sets more");
+             worker->info.size > space)
+        fail(
+            worker, "it is larger than the mover's --space",
+            "; `capstan mover --background --space SIZE REPOSITORY` sets more");
     else if (rc == -ENOSPC && worker->info.is_awaited)
         fail(worker, "no space to fetch it, and nothing can be released",
              "; `capstan tier status` shows pinned and unread files, which "
@@ -197,7 +198,8 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
     unsigned refusals = 0;
     int rc;
 
-    while ((rc = capstan_fetch_write(worker->fetch, bytes, length)) == -ENOSPC &&
+    while ((rc = capstan_fetch_write(worker->fetch, bytes, length)) ==
+               -ENOSPC &&
            ++refusals < REFUSALS_MAX)
         if (enter(worker, true) != 0)
             return 1;

@@ -26,18 +26,29 @@ struct mover_options {
 
 /** Rows for an options table; `capstan import` has them too. */
 #define MOVER_OPTIONS(o)                                                       \
-    {0, "anonymous", NULL, "use no credentials, for a public bucket",          \
-     OPTION_FLAG, &(o)->how.is_anonymous, 0, 0},                               \
-    {0, "space", "SIZE", "for files that can be released (90 % of the free)",  \
-     OPTION_SIZE, &(o)->space, 1, UINT64_MAX / 4},                             \
-    {0, "high", "PERCENT", "release when so much of that space is used (90)",  \
-     OPTION_SIZE, &(o)->high, 1, 100},                                         \
-    {0, "low", "PERCENT", "and stop here (80)",                                \
-     OPTION_SIZE, &(o)->low, 1, 100},                                          \
-    {0, "release-after", "AGE", "release what was not read for so long",       \
-     OPTION_AGE, &(o)->release_after, 1, OPTION_AGE_MAX},                      \
-    {0, "keep-unread", "AGE", "how long a fetched file waits for a read (1d)", \
-     OPTION_AGE, &(o)->keep_unread, 1, OPTION_AGE_MAX}
+    {0,           "anonymous",                                                 \
+     NULL,        "use no credentials, for a public bucket",                   \
+     OPTION_FLAG, &(o)->how.is_anonymous,                                      \
+     0,           0},                                                          \
+        {0,           "space",                                                 \
+         "SIZE",      "for files that can be released (90 % of the free)",     \
+         OPTION_SIZE, &(o)->space,                                             \
+         1,           UINT64_MAX / 4},                                         \
+        {0,           "high",                                                  \
+         "PERCENT",   "release when so much of that space is used (90)",       \
+         OPTION_SIZE, &(o)->high,                                              \
+         1,           100},                                                    \
+        {0,           "low",     "PERCENT", "and stop here (80)",              \
+         OPTION_SIZE, &(o)->low, 1,         100},                              \
+        {0,          "release-after",                                          \
+         "AGE",      "release what was not read for so long",                  \
+         OPTION_AGE, &(o)->release_after,                                      \
+         1,          OPTION_AGE_MAX},                                          \
+    {                                                                          \
+        0, "keep-unread", "AGE",                                               \
+            "how long a fetched file waits for a read (1d)", OPTION_AGE,       \
+            &(o)->keep_unread, 1, OPTION_AGE_MAX                               \
+    }
 
 /** The options with which a mover opens a repository; they limit the wait for a
  *  silent one, since readers wait too. */

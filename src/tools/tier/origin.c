@@ -126,7 +126,8 @@ bool origin_is_followed(const struct capstan_origin *origin)
 bool origin_is_import(const struct capstan_origin *origin)
 {
     return *origin->repository != '\0' &&
-           (!origin->is_archive || strchr(origin->version, IMPORT_MARK) != NULL);
+           (!origin->is_archive ||
+            strchr(origin->version, IMPORT_MARK) != NULL);
 }
 
 enum origin_match origin_compare(const struct capstan_origin *file,

@@ -21,14 +21,18 @@
 
 /** Rows for an options table, of a struct fs_s3_options. */
 #define FS_S3_PAYER_OPTION(s3)                                                 \
-    {0, "requester-pays", NULL, "S3: accept the charges of such a bucket",     \
-     OPTION_FLAG, &(s3)->is_requester_paying, 0, 0}
+    {0,           "requester-pays",                                            \
+     NULL,        "S3: accept the charges of such a bucket",                   \
+     OPTION_FLAG, &(s3)->is_requester_paying,                                  \
+     0,           0}
 #define FS_S3_OPTIONS(s3)                                                      \
     FS_S3_PAYER_OPTION(s3),                                                    \
-    {0, "sse", "KIND", "S3: encrypt new objects: AES256 or aws:kms",           \
-     OPTION_TEXT, &(s3)->sse, 0, 0},                                           \
-    {0, "sse-kms-key-id", "ID", "S3: with this key of KMS", OPTION_TEXT,       \
-     &(s3)->kms_key, 0, 0}
+        {0,           "sse",                                                   \
+         "KIND",      "S3: encrypt new objects: AES256 or aws:kms",            \
+         OPTION_TEXT, &(s3)->sse,                                              \
+         0,           0},                                                      \
+        {0,           "sse-kms-key-id", "ID", "S3: with this key of KMS",      \
+         OPTION_TEXT, &(s3)->kms_key,   0,    0}
 
 /** Make the name by which origins and movers know a repository: a URL without a
  *  slash at its end, or a directory's real path.
@@ -82,8 +86,8 @@ int origin_find(struct fs *repo, const struct capstan_origin *origin,
 /* Checks that repositories still have files, before these are released. */
 struct origin_checker {
     struct fs_options options;
-    struct fs *repo;   /* that of the last origin */
-    int failure;       /* not 0: it could not be asked; no retry */
+    struct fs *repo; /* that of the last origin */
+    int failure;     /* not 0: it could not be asked; no retry */
     char name[CAPSTAN_REPOSITORY_MAX];
     char error[FS_ERROR_MAX];
 };

@@ -36,7 +36,8 @@ struct copy_job {
     char paths[];
 };
 
-static int create_state(void *ctx, struct capstan_session *session, void **state_out)
+static int create_state(void *ctx, struct capstan_session *session,
+                        void **state_out)
 {
     const struct copy_jobs *jobs = ctx;
     const struct tree_options *opts = jobs->opts;
@@ -216,8 +217,8 @@ static void copy_batch(struct copier *copier, struct copy_job **all,
 
 /* Copy or link a batch. Leftover jobs whose bytes are in memory come first,
  * since copy_file() reuses those buffers. */
-static int work_many(void *ctx, struct capstan_session *session, void *thread_state,
-                     void **jobs_p, size_t count)
+static int work_many(void *ctx, struct capstan_session *session,
+                     void *thread_state, void **jobs_p, size_t count)
 {
     struct copy_jobs *jobs = ctx;
     const struct tree_options *opts = jobs->opts;

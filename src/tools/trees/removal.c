@@ -58,9 +58,9 @@ struct removal {
     struct origin_index origins;
     struct origin_guard guard;
     bool is_failed;
-    bool has_slash;         /* the operand: only a directory is meant */
-    struct doomed *at;      /* the directory that is walked */
-    pthread_mutex_t lock;   /* over `left` and `is_kept` of all directories */
+    bool has_slash;       /* the operand: only a directory is meant */
+    struct doomed *at;    /* the directory that is walked */
+    pthread_mutex_t lock; /* over `left` and `is_kept` of all directories */
 };
 
 static bool is_missing(int rc)
@@ -161,8 +161,8 @@ static uint64_t weigh(void *ctx, const void *job)
     return 0;
 }
 
-static int work_many(void *ctx, struct capstan_session *session, void *thread_state,
-                     void **jobs, size_t count)
+static int work_many(void *ctx, struct capstan_session *session,
+                     void *thread_state, void **jobs, size_t count)
 {
     struct removal *removal = ctx;
     struct batch batch;
@@ -308,7 +308,8 @@ static void remove_tree(struct removal *removal, const char *path)
 {
     const struct walk walk = {.session = removal->session,
                               .depth_max = UINT_MAX,
-                              .skips_sizes = !origins_may_exist(&removal->guard),
+                              .skips_sizes =
+                                  !origins_may_exist(&removal->guard),
                               .may_miss = removal->opts->is_forced,
                               .found = found,
                               .enter = enter,
@@ -325,7 +326,8 @@ static void remove_tree(struct removal *removal, const char *path)
  * Operands.
  */
 
-int removal_start(const struct removal_options *opts, struct removal **removal_out)
+int removal_start(const struct removal_options *opts,
+                  struct removal **removal_out)
 {
     struct removal *removal = calloc(1, sizeof(*removal));
     int rc;
@@ -347,11 +349,11 @@ int removal_start(const struct removal_options *opts, struct removal **removal_o
     if (opts->is_guarded && origins_may_be_in_cluster())
         removal->guard.index = &removal->origins;
     removal->ops = (struct pool_ops){.place = &opts->place,
-                                         .ctx = removal,
-                                         .work = work,
-                                         .drop = drop,
-                                         .weigh = weigh,
-                                         .work_many = work_many};
+                                     .ctx = removal,
+                                     .work = work,
+                                     .drop = drop,
+                                     .weigh = weigh,
+                                     .work_many = work_many};
     pthread_mutex_init(&removal->lock, NULL);
     progress_start_count(&removal->progress, "removed");
     if (opts->is_verbose)

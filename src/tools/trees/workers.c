@@ -25,8 +25,8 @@
 struct pool {
     const struct pool_ops *ops;
     struct capstan_session
-        *session; /* the caller's, when there are no threads */
-    void *thread_state;    /* the same */
+        *session;       /* the caller's, when there are no threads */
+    void *thread_state; /* the same */
     pthread_t threads[POOL_JOBS_MAX];
     unsigned nthreads;
     pthread_mutex_t lock; /* over all below */
@@ -41,11 +41,13 @@ struct pool {
 };
 
 static int create_state(struct pool *pool, struct capstan_session *session,
-               void **state_out)
+                        void **state_out)
 {
     const struct pool_ops *ops = pool->ops;
 
-    return ops->create_state == NULL ? 0 : ops->create_state(ops->ctx, session, state_out);
+    return ops->create_state == NULL
+               ? 0
+               : ops->create_state(ops->ctx, session, state_out);
 }
 
 static void destroy_state(struct pool *pool, void *thread_state)
@@ -65,7 +67,8 @@ static uint64_t weigh(const struct pool *pool, const void *job)
  * share. */
 static size_t batch_size(const struct pool *pool)
 {
-    size_t most = pool->count / (pool->nthreads > 0 ? pool->nthreads : 1), n = 0;
+    size_t most = pool->count / (pool->nthreads > 0 ? pool->nthreads : 1),
+           n = 0;
     uint64_t bytes = 0;
 
     if (most < SHARE_MIN)
@@ -216,8 +219,9 @@ int pool_start(const struct pool_ops *ops, unsigned jobs,
 
 void pool_add(struct pool *pool, void *job)
 {
-    bool ends_batch = pool->nthreads == 0 && (pool->count + 1 == BATCH_FILES ||
-                                              weigh(pool, job) > BATCH_FILE_MAX);
+    bool ends_batch =
+        pool->nthreads == 0 &&
+        (pool->count + 1 == BATCH_FILES || weigh(pool, job) > BATCH_FILE_MAX);
 
     pthread_mutex_lock(&pool->lock);
     while (pool->count == WAITING_MAX)

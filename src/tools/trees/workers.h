@@ -21,7 +21,8 @@ struct pool_ops {
     void *ctx;
     /** Create a thread's own state, its `thread_state`; NULL: none is needed.
      *  @return 0 or -1 (printed); destroy_state() follows in either case. */
-    int (*create_state)(void *ctx, struct capstan_session *session, void **state_out);
+    int (*create_state)(void *ctx, struct capstan_session *session,
+                        void **state_out);
     void (*destroy_state)(void *thread_state);
     /** Do a job, and free it. @return 0 or -1 (printed). */
     int (*work)(void *ctx, struct capstan_session *session, void *thread_state,
@@ -32,8 +33,8 @@ struct pool_ops {
     /** The bytes of a job, or POOL_ALONE. Jobs in a row that fit one batch
      *  (batch.h) go to work_many(). NULL: all go to work(). */
     uint64_t (*weigh)(void *ctx, const void *job);
-    int (*work_many)(void *ctx, struct capstan_session *session, void *thread_state,
-                     void **jobs, size_t count);
+    int (*work_many)(void *ctx, struct capstan_session *session,
+                     void *thread_state, void **jobs, size_t count);
 };
 
 struct pool;

@@ -26,7 +26,8 @@
 
 #define HOSTS_SHARE 10
 #define START_SEC 60 /* a replacement has so long at least to answer */
-#define ASK_SEC 30   /* between surveys for a copy: each makes all servers write to etcd */
+#define ASK_SEC                                                                \
+    30 /* between surveys for a copy: each makes all servers write to etcd */
 
 struct absence {
     uint16_t target;
@@ -118,7 +119,7 @@ static const struct absence *note_absence(struct look *look, uint16_t target,
 /* Record a target's absent copies, and queue the move that is due, if any. On
  * one machine each server counts as a host. */
 static void assess_target(struct look *look, const struct capstan_copies *all,
-                         uint64_t after, bool has_hosts)
+                          uint64_t after, bool has_hosts)
 {
     struct copy_status status = {.target = all->target, .count = all->count};
     struct move move = {.target = all->target, .from = CAPSTAN_COPY_NONE};
@@ -129,13 +130,16 @@ static void assess_target(struct look *look, const struct capstan_copies *all,
         capstan_copy_place(look->session, all->target, i, &status.places[i]);
     for (size_t i = 0; i < all->count; i++) {
         const struct capstan_copy *copy = &status.copies[i];
-        const struct capstan_copy *next = copy_status_replacement(&status, copy->copy);
-        bool is_new = status.places[i].replaces != CAPSTAN_COPY_NONE &&
-                      copy_status_find(&status, status.places[i].replaces) != NULL;
+        const struct capstan_copy *next =
+            copy_status_replacement(&status, copy->copy);
+        bool is_new =
+            status.places[i].replaces != CAPSTAN_COPY_NONE &&
+            copy_status_find(&status, status.places[i].replaces) != NULL;
         const struct absence *absence;
 
         is_served |= copy->rc == 0 && copy->leads;
-        if (next != NULL && copy_is_synced(next) && move.from == CAPSTAN_COPY_NONE)
+        if (next != NULL && copy_is_synced(next) &&
+            move.from == CAPSTAN_COPY_NONE)
             move = (struct move){.target = all->target, .from = copy->copy};
         if (copy->rc == 0 || copy_is_synced(copy))
             continue;
@@ -145,8 +149,9 @@ static void assess_target(struct look *look, const struct capstan_copies *all,
         if (absence->alive_ns == 0)
             add_name(look->away, &look->naway,
                      has_hosts ? copy->node : copy->server);
-        if (next == NULL && (seconds_since(absence->since_ns) >= after ||
-                             seconds_since(absence->alive_ns) >= REPAIR_DISK_SEC))
+        if (next == NULL &&
+            (seconds_since(absence->since_ns) >= after ||
+             seconds_since(absence->alive_ns) >= REPAIR_DISK_SEC))
             move = (struct move){.target = all->target,
                                  .from = copy->copy,
                                  .is_removal = is_new,
@@ -157,7 +162,8 @@ static void assess_target(struct look *look, const struct capstan_copies *all,
         look->moves[look->nmoves++] = move;
 }
 
-static int assess_targets(struct look *look, struct shared_map *map, uint64_t after)
+static int assess_targets(struct look *look, struct shared_map *map,
+                          uint64_t after)
 {
     struct moves moves = {.map = map, .list = look->moves, .is_left = true};
     size_t hosts = count_hosts(look);

@@ -120,7 +120,8 @@ void upkeep_print(const struct upkeep_state *state, bool has_copies)
     else if (has_copies && hold_text(state) != NULL)
         printf("lost copies: WAIT: %s\n", hold_text(state));
     else if (has_copies)
-        printf("lost copies: made anew after %s%s\n", upkeep_duration(after, text),
+        printf("lost copies: made anew after %s%s\n",
+               upkeep_duration(after, text),
                after > REPAIR_DISK_SEC ? ", or 2m if their server runs" : "");
 }
 

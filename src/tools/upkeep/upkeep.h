@@ -50,7 +50,12 @@ enum scrub_value {
 };
 
 /* Why lost copies that are due are not replaced, or not given up. */
-enum repair_hold { REPAIR_FREE, REPAIR_MANY_AWAY, REPAIR_NO_ROOM, REPAIR_DAMAGE };
+enum repair_hold {
+    REPAIR_FREE,
+    REPAIR_MANY_AWAY,
+    REPAIR_NO_ROOM,
+    REPAIR_DAMAGE
+};
 
 /* A copy whose server still answers is replaced after so long at most. */
 #define REPAIR_DISK_SEC 120

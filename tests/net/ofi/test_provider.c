@@ -76,7 +76,8 @@ static void test_cxi_caches_no_keys_or_is_refused(void)
 static void test_psm3_has_one_job_key(void)
 {
     CU_ASSERT_EQUAL(
-        ofi_provider_prepare(&net, &(struct net_config){.provider = "psm3"}), 0);
+        ofi_provider_prepare(&net, &(struct net_config){.provider = "psm3"}),
+        0);
     CU_ASSERT_EQUAL_FATAL(ep_attr.auth_key_size, 16);
     CU_ASSERT_STRING_EQUAL((char *)ep_attr.auth_key, "Capstan storage");
     ofi_provider_restore(&net);

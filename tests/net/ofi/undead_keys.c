@@ -22,8 +22,8 @@ static int reg(struct fid *fid, const void *memory, size_t len, uint64_t access,
                uint64_t offset, uint64_t key, uint64_t flags,
                struct fid_mr **mr_out, void *context)
 {
-    int rc = real_mr_ops->reg(fid, memory, len, access, offset, key, flags, mr_out,
-                              context);
+    int rc = real_mr_ops->reg(fid, memory, len, access, offset, key, flags,
+                              mr_out, context);
 
     if (rc != 0 || !(access & FI_REMOTE_WRITE) ||
         len < (size_t)atoi(getenv("UNDEAD_BYTES")))

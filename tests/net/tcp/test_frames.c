@@ -199,7 +199,7 @@ static bool send_in_pieces(int fd, const char *bytes, size_t len,
     size_t most = 1 + rng_below(rng, rng_chance(rng, 50) ? 100000 : 5000);
     ssize_t n;
 
-    for (size_t at = 0; at<len; at += n> 0 ? (size_t)n : 0) {
+    for (size_t at = 0; at < len; at += n > 0 ? (size_t)n : 0) {
         n = send(fd, bytes + at, len - at < most ? len - at : most,
                  MSG_NOSIGNAL | MSG_DONTWAIT);
         if (n < 0 && errno != EAGAIN)

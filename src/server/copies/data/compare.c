@@ -52,9 +52,9 @@ static bool is_skipped(const struct compare *compare)
     const struct peer *peer =
         copies != NULL ? copies_nth_peer(copies, compare->nth) : NULL;
 
-    return peer != NULL &&
-           (!peer_has_joined(peer) ||
-            (compare->memory == NULL && (compare->skips >> peer->self->copy & 1)));
+    return peer != NULL && (!peer_has_joined(peer) ||
+                            (compare->memory == NULL &&
+                             (compare->skips >> peer->self->copy & 1)));
 }
 
 static void ask_next(struct compare *compare)

@@ -416,10 +416,9 @@ static void made_here(struct obj_io *io)
     struct relay *change =
         (struct relay *)((char *)io - offsetof(struct relay, io));
 
-    if (io->result >= 0 &&
-        (change->sizes != SIZES_IF_EMPTY ||
-         ((io->size_out == 0 || io->is_short) &&
-          may_find_loss(change->store, io)))) {
+    if (io->result >= 0 && (change->sizes != SIZES_IF_EMPTY ||
+                            ((io->size_out == 0 || io->is_short) &&
+                             may_find_loss(change->store, io)))) {
         check_size(change);
         return;
     }

@@ -28,7 +28,8 @@ static bool may_compare(const struct size_check *check, const struct peer *peer)
     return peer_has_joined(peer) && (check->is_gone || is_current(check, peer));
 }
 
-static void compare_size(struct size_check *check, const struct peer *peer, int64_t got)
+static void compare_size(struct size_check *check, const struct peer *peer,
+                         int64_t got)
 {
     unsigned bit = 1u << peer->self->copy;
     int64_t same = check->size > 0;

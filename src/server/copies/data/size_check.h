@@ -29,7 +29,7 @@ struct size_check {
     struct copies *copies;
     uint64_t ino;
     uint64_t size; /* here */
-    bool is_gone;  /* here: it has no file, or is shorter than its header says */
+    bool is_gone; /* here: it has no file, or is shorter than its header says */
     bool only_compares; /* nothing is restored */
     void (*done)(struct size_check *check);
     /* Copies, a bit for each by number. */

@@ -296,7 +296,8 @@ static void begin_to_serve(struct election *election)
         return;
     }
     election->is_won = true;
-    election->target->was_forced = election->order != NULL && !election->has_all;
+    election->target->was_forced =
+        election->order != NULL && !election->has_all;
     log_info("target %u: this copy serves it, in term %llu",
              election->target->config.target,
              (unsigned long long)state->view.term);
@@ -721,9 +722,10 @@ static void warn(struct election *election, uint64_t now)
                  "goes on with the copy that is furthest",
                  id, id);
     else if (wait != PROTO_COPY_READY && is_being_filled(election))
-        log_warn("target %u: this copy is not in sync, and hears from none that "
-                 "serves. `capstan status` tells whether one does",
-                 id);
+        log_warn(
+            "target %u: this copy is not in sync, and hears from none that "
+            "serves. `capstan status` tells whether one does",
+            id);
     else if (wait != PROTO_COPY_READY)
         log_warn("target %u waits for the copy on server %s, which %s newer "
                  "data. Start that server, or, if it is lost, use `capstan "

@@ -58,8 +58,8 @@ struct election {
     struct rpc_request *order; /* COPY_LEAD, until it is answered */
     struct view before;        /* the view that the last claim replaces */
     bool has_all;              /* this copy was in sync at that claim */
-    bool is_claiming; /* beacons must not be answered meanwhile */
-    bool is_won;      /* a claim has taken effect: this copy is to serve */
+    bool is_claiming;          /* beacons must not be answered meanwhile */
+    bool is_won; /* a claim has taken effect: this copy is to serve */
 };
 
 /** Start the election of a secondary. @return as view_store_open(). */

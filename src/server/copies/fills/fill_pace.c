@@ -26,7 +26,8 @@
 #define PIECE_MIN (64u << 10)
 #define WINDOW_MIN (2 * PIECE_MIN)
 #define WINDOW_MAX (STEPS * COPY_BYTES_MAX)
-#define WINDOW_UNTRIED (2u << 20)   /* at most, while pieces are only compared \
+#define WINDOW_UNTRIED                                                         \
+    (2u << 20)                      /* at most, while pieces are only compared \
                                      */
 #define FAST_NS (COPY_LEASE_NS / 8) /* a faster step widens the window */
 #define SLOW_NS (COPY_LEASE_NS / 4) /* a slower one narrows it */

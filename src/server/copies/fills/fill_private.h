@@ -24,9 +24,9 @@
 
 enum fill_stage {
     FILL_VERIFY, /* leave the object alone, if it is lost here */
-    FILL_BEGIN, /* remove the copy's file, if there is none here */
+    FILL_BEGIN,  /* remove the copy's file, if there is none here */
     FILL_BYTES,
-    FILL_END, /* set size and time */
+    FILL_END,     /* set size and time */
     FILL_RESERVE, /* after the size is set, which frees storage beyond it */
     FILL_SYNC,
 };
@@ -43,7 +43,8 @@ struct fill_item {
     unsigned nsteps;   /* under way */
     bool is_new;       /* the copy's file was found empty */
     bool may_pack;     /* as in store/obj.h */
-    bool has_skipped;  /* some bytes were not sent, so may have no storage there */
+    bool
+        has_skipped; /* some bytes were not sent, so may have no storage there */
 };
 
 struct fill_step {
@@ -71,12 +72,12 @@ struct fill_step {
 };
 
 struct fill_pace {
-    uint64_t users;     /* count of clients' requests at the last look */
-    uint64_t users_ns;  /* when that count last rose; 0: never */
-    uint64_t rest_ns;   /* nothing begins before this */
-    bool is_resting;    /* a step waits for rest_ns */
-    uint64_t under_way; /* bytes of all steps */
-    uint64_t window;    /* no step begins while so many are */
+    uint64_t users;       /* count of clients' requests at the last look */
+    uint64_t users_ns;    /* when that count last rose; 0: never */
+    uint64_t rest_ns;     /* nothing begins before this */
+    bool is_resting;      /* a step waits for rest_ns */
+    uint64_t under_way;   /* bytes of all steps */
+    uint64_t window;      /* no step begins while so many are */
     struct rpc_call call; /* for the rate of repairs */
     struct proto_req_record_get req;
     bool is_asking;
@@ -94,13 +95,13 @@ struct fill {
     uint64_t brought; /* bytes sent, or found to be there already */
 
     /* The walk. */
-    unsigned shard;         /* OBJ_SHARDS: all were listed */
-    unsigned settled;       /* the copy has all of the shards below this */
-    unsigned empty_until;   /* the copy had no objects from `shard` to this */
-    bool has_missed;        /* it missed a change since, so it may have some */
+    unsigned shard;          /* OBJ_SHARDS: all were listed */
+    unsigned settled;        /* the copy has all of the shards below this */
+    unsigned empty_until;    /* the copy had no objects from `shard` to this */
+    bool has_missed;         /* it missed a change since, so it may have some */
     struct dirty_map wanted; /* the lanes to be filled */
     bool is_copying;         /* the walk lists our objects; else the copy's */
-    uint64_t after;  /* the last object listed */
+    uint64_t after;          /* the last object listed */
     uint64_t inos[PROTO_COPY_INOS_MAX];
     unsigned ninos, next;
     uint8_t part; /* of the next object */

@@ -31,7 +31,7 @@ struct fill_progress {
     /* The speed. */
     uint64_t mark_ns;     /* time of the last sample */
     uint64_t mark_filled; /* bytes filled by then */
-    uint64_t rate; /* bytes a second; 0: not known */
+    uint64_t rate;        /* bytes a second; 0: not known */
 };
 
 /** Start a new estimate, for a fill of these lanes. */

@@ -39,7 +39,8 @@
 
 typedef void take_fn(struct fill_step *step);
 
-static take_fn take_presence, take_beginning, take_bytes, send_end, send_reserved;
+static take_fn take_presence, take_beginning, take_bytes, send_end,
+    send_reserved;
 
 /*
  * For each stage: how it shares the lane, its local operation, and its handler.
@@ -104,7 +105,8 @@ static void end_stage(struct fill_step *step)
 static void end_bytes(struct fill_step *step)
 {
     step->item->offset = 0;
-    step->item->stage = step->io.reserved_out.to != 0 ? FILL_RESERVE : FILL_SYNC;
+    step->item->stage =
+        step->io.reserved_out.to != 0 ? FILL_RESERVE : FILL_SYNC;
     end_step(step);
 }
 
@@ -119,8 +121,9 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
     if (rc == -ENOTSUP && step->req.verb == PROTO_COPY_ALLOCATE)
         rc = 0; /* its file system reserves nothing */
     if (rc == -ENOSPC && step->item->stage == FILL_RESERVE) {
-        log_warn("object %016llx: the copy has no room for its reserved storage",
-                 (unsigned long long)step->item->ino);
+        log_warn(
+            "object %016llx: the copy has no room for its reserved storage",
+            (unsigned long long)step->item->ino);
         rc = 0; /* its bytes matter more */
     }
     if (!peer_take(step->fill->peer, rc, call->text))
@@ -430,7 +433,8 @@ static void header_read(struct obj_io *io)
     if (!end_reading(step))
         return;
     if (io->result >= 0 &&
-        sums_header_decode(io->memory, (size_t)io->result, io->ino, &header) == 0 &&
+        sums_header_decode(io->memory, (size_t)io->result, io->ino, &header) ==
+            0 &&
         sums_is_short(&header.seal, &header.dirty, step->io.size_out))
         check_sizes(step);
     else

@@ -187,7 +187,7 @@ static int apply_records(struct names_apply *apply, struct part *part)
 enum position { IS_NEXT, IS_THERE, IS_ELSEWHERE };
 
 static enum position compare(const struct names_position *at,
-                        const struct part_head *head)
+                             const struct part_head *head)
 {
     if (at->run == head->to.run && at->number > head->to.number)
         return IS_THERE; /* it comes late */

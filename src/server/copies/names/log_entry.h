@@ -39,7 +39,7 @@ struct names_entries {
 struct names_feed {
     uint64_t run;
     pthread_mutex_t mutex;
-    atomic_bool has_fresh; /* a hint, so that an idle turn takes no lock */
+    atomic_bool has_fresh;  /* a hint, so that an idle turn takes no lock */
     atomic_bool has_failed; /* the device of the store */
     struct names_entries fresh;
     int wake_fd; /* an eventfd that tells of those to be made durable, or -1 */

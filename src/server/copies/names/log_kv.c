@@ -40,7 +40,7 @@ struct feeding_kv {
     struct kv kv; /* first */
     struct kv *below;
     struct names_feed *feed;
-    struct names_position at;  /* of the last committed batch */
+    struct names_position at; /* of the last committed batch */
     uint64_t number; /* the last one issued, even if its commit failed */
     struct names_entry *entry; /* the open transaction's, or NULL: no note */
     size_t recent[NRECENT]; /* by key: 1 + where its last record is; 0: none */

@@ -71,8 +71,9 @@ static void append(struct part_bytes *bytes, const void *from, size_t len)
 int part_add(struct part_bytes *bytes, const struct part_record *record)
 {
     struct change_head head = {.kind = (uint8_t)record->kind,
-                          .key_len = htole16((uint16_t)record->key_len),
-                          .value_len = htole32((uint32_t)record->value_len)};
+                               .key_len = htole16((uint16_t)record->key_len),
+                               .value_len =
+                                   htole32((uint32_t)record->value_len)};
     int rc =
         make_room(bytes, sizeof(head) + record->key_len + record->value_len);
 

@@ -22,8 +22,8 @@ struct in_flight {
     struct {
         uint64_t number; /* set last; below the floor: free */
         uint64_t ino;
-    } at[IN_FLIGHT_MAX]; /* by number */
-    uint64_t crowd_end;  /* number of the last change that had no slot */
+    } at[IN_FLIGHT_MAX];    /* by number */
+    uint64_t crowd_end;     /* number of the last change that had no slot */
     struct dirty_map crowd; /* the lanes of the changes that had none */
 };
 

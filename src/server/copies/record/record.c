@@ -95,11 +95,11 @@ int record_open(struct copy_record *record, const char *directory,
 {
     int rc = 0;
 
-    *record =
-        (struct copy_record){.machine = machine,
-                        .directory = directory != NULL ? directory : "a copy",
-                        .file = memory,
-                        .guard = -1};
+    *record = (struct copy_record){.machine = machine,
+                                   .directory =
+                                       directory != NULL ? directory : "a copy",
+                                   .file = memory,
+                                   .guard = -1};
     if (directory != NULL) {
         rc = map_file(directory, &record->file);
         if (rc != 0)
@@ -183,7 +183,8 @@ static bool verify(struct copy_record *record, uint64_t had, uint64_t confirmed)
     return false;
 }
 
-bool record_verify(struct copy_record *record, uint64_t confirmed, unsigned confirmer)
+bool record_verify(struct copy_record *record, uint64_t confirmed,
+                   unsigned confirmer)
 {
     const struct copy_marks *marks = record->marks;
     uint64_t before = confirmer < COPIES_MAX ? marks->unproven[confirmer] : 0;

@@ -45,11 +45,11 @@ struct copy_lanes {
     uint64_t machine;           /* the boot for which these are valid */
     struct in_flight in_flight; /* changes that may be on some copies only */
     struct {
-        uint64_t id;             /* of the copy; 0: it may lack anything */
-        uint64_t is_by_view;     /* 1: `missing` rests on the view alone, and is
+        uint64_t id;         /* of the copy; 0: it may lack anything */
+        uint64_t is_by_view; /* 1: `missing` rests on the view alone, and is
                                     valid only if the copy is still whole */
         struct dirty_map missing; /* objects that it may lack */
-    } of[COPIES_MAX];            /* by number of the copy */
+    } of[COPIES_MAX];             /* by number of the copy */
 };
 
 /* The file; a simulation keeps it in memory. */
@@ -123,7 +123,8 @@ void record_distrust(struct copy_record *record);
  *                 served since; else COPIES_MAX.
  * @return false: it was found stale just now.
  */
-bool record_verify(struct copy_record *record, uint64_t confirmed, unsigned confirmer);
+bool record_verify(struct copy_record *record, uint64_t confirmed,
+                   unsigned confirmer);
 
 /**
  * As record_verify(), for a mark that was durable here, and so must have

@@ -47,8 +47,8 @@ struct view_store {
     struct registry *registry; /* NULL: not open */
     struct view now;
     uint64_t marks[COPIES_MAX]; /* of `now`, by number */
-    uint64_t version; /* of `now` in the registry; 0: there is none */
-    bool is_known;    /* `now` has been read */
+    uint64_t version;           /* of `now` in the registry; 0: there is none */
+    bool is_known;              /* `now` has been read */
     bool is_doubtful; /* a change was not answered, and may take effect until
                          another one does */
     bool is_busy;     /* a read or a change is under way */
