@@ -44,7 +44,7 @@ enum inode_type {
 struct layout {
     uint32_t stripe_size;
     uint16_t width;    /* number of columns; 0: no file */
-    uint16_t replicas; /* copies of each stripe: 1 */
+    uint16_t replicas; /* copies of each stripe: 1; 0 in a coded file */
     bool is_striped;   /* false: stuffed */
     uint8_t used;      /* of a striped file: only so many columns, the first
                           ones, have objects; 0: any may have one */
@@ -57,7 +57,7 @@ enum inode_state {
     INODE_WRITABLE,
     INODE_SEALING, /* some columns may refuse writes already */
     INODE_SEALED,
-    INODE_ABSENT, /* sealed; its bytes are only at its origin */
+    INODE_ABSENT, /* sealed; its bytes are only at its origin, or in slices */
 };
 
 struct inode {
@@ -84,6 +84,18 @@ struct inode {
 static inline bool inode_is_sealed(const struct inode *inode)
 {
     return inode->state >= INODE_SEALED;
+}
+
+/** True if the file's bytes lie in slices (base/ec.h), not in its columns. */
+static inline bool inode_is_coded(const struct inode *inode)
+{
+    return inode->state == INODE_ABSENT && inode->layout.replicas == 0;
+}
+
+/** True if the file is sealed, and its bytes are in the cluster. */
+static inline bool inode_is_present(const struct inode *inode)
+{
+    return inode->state == INODE_SEALED || inode_is_coded(inode);
 }
 
 /** Set the times of a file whose objects last changed at object_ns. */

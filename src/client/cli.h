@@ -18,6 +18,7 @@
 #pragma GCC visibility push(default)
 #include <capstan/check.h>
 #include <capstan/cluster.h>
+#include <capstan/ec.h>
 #include <capstan/error.h>
 #include <capstan/file.h>
 #include <capstan/gather.h>

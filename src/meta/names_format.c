@@ -294,6 +294,7 @@ void names_undone(struct names *names)
 {
     names->may_lock = true;
     names->nchecks = 0;
+    memset(names->ec_due_ns, 0, sizeof(names->ec_due_ns));
     memset(names->trimmed, 0, sizeof(names->trimmed));
     names->intents_next = names->settled_next = 0;
 }

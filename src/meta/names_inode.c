@@ -85,6 +85,8 @@ int names_inode_forget(struct names *names, uint64_t ino)
         rc = names_del(names, &text);
     if (rc == 0 && inode_is_sealed(&old))
         rc = names_del(names, &origin);
+    if (rc == 0 && inode_is_sealed(&old))
+        rc = names_ec_drop(names, ino);
     if (rc == 0 && (old.special != 0 || !names_xattr_is_marked(&old)))
         rc = names_xattr_forget(names, ino);
     return rc == 0 ? names_del(names, &inode) : rc;

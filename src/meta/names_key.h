@@ -22,6 +22,9 @@ enum names_kind {
     NAMES_SYMLINK = 's',
     NAMES_XATTR = 'x',
     NAMES_ORIGIN = 'g',
+    NAMES_EC = 'C', /* these three: names_ec.h */
+    NAMES_SLICE = 'S',
+    NAMES_EC_JOB = 'J',
     NAMES_INTENT = 'i', /* of format 1 */
     NAMES_FROZEN = 'f',
     NAMES_ORPHAN = 'o',

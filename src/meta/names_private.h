@@ -10,6 +10,7 @@
 #define CAPSTAN_META_NAMES_PRIVATE_H
 
 #include "meta/names.h"
+#include "meta/names_ec.h"
 #include "meta/names_key.h"
 #include "meta/names_record.h"
 
@@ -31,6 +32,9 @@ struct names {
     bool has_root;      /* keeps the root directory's inode */
     bool may_lock;      /* there may be locked names */
     unsigned nchecks;   /* of locks, since that was last looked at */
+    uint64_t ec_due_ns[EC_PRIORITIES];   /* of the first job; 0: not known */
+    uint64_t dropped[NAMES_DROPPED_MAX]; /* see names_take_dropped() */
+    unsigned ndropped;
     struct names_trimmed trimmed[NAMES_TRIMMED];
     /* A search steps over every key that was deleted since the last compaction.
      * So those for ids of changes begin where no lower id is left. */

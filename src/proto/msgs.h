@@ -97,7 +97,13 @@
     X(145, obj_version, PROTO_NEEDS(versions))                                 \
     X(165, gather_unchecked, PROTO_NEEDS(unchecked))                           \
     X(170, verify, PROTO_NEEDS(verify))                                        \
-    X(171, list_columns, PROTO_NEEDS(verify))
+    X(171, list_columns, PROTO_NEEDS(verify))                                  \
+    X(190, ec_get, PROTO_NEEDS(ec))                                            \
+    X(191, ec_order, PROTO_ONCE | PROTO_NEEDS(ec))                             \
+    X(192, ec_list, PROTO_NEEDS(ec))                                           \
+    X(193, ec_look, PROTO_NEEDS(ec))                                           \
+    X(194, ec_claim, PROTO_ONCE | PROTO_NEEDS(ec))                             \
+    X(195, ec_step, PROTO_ONCE | PROTO_NEEDS(ec))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -457,6 +463,20 @@
     U64(repository) U64(ahead_bytes)                                           \
     U64(id) /* of the caller: a repeat gets the same file */
 #define PROTO_REQ_tier_summary(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+/* Coded files, at the home; records and layouts are encoded as in base/ec.h.
+ * `number` is that of a file, or of one of its slices. */
+#define PROTO_REQ_ec_get(U8, U16, U32, U64, INODE, BYTES) U64(number)
+#define PROTO_REQ_ec_order(U8, U16, U32, U64, INODE, BYTES)                    \
+    U64(number) U8(what) /* enum proto_ec_order */
+#define PROTO_REQ_ec_list(U8, U16, U32, U64, INODE, BYTES)                     \
+    U8(filter) /* enum proto_ec_filter */                                      \
+    U64(after) /* an inode number */
+/* Of workers. Only jobs of the first `priorities` of enum ec_priority count. */
+#define PROTO_REQ_ec_look(U8, U16, U32, U64, INODE, BYTES) U8(priorities)
+#define PROTO_REQ_ec_claim PROTO_REQ_ec_look
+#define PROTO_REQ_ec_step(U8, U16, U32, U64, INODE, BYTES)                     \
+    U64(ino) U64(claim) U8(what) /* enum proto_ec_step */                      \
+    BYTES(layout, EC_LAYOUT_MAX) BYTES(text, EC_FAILURE_MAX - 1)
 /* Of mounts, at the home. All locks that the caller is to hold on a file, in
  * place of those that it holds: proto/file_locks.h. */
 #define PROTO_REQ_file_locks(U8, U16, U32, U64, INODE, BYTES)                  \
@@ -658,6 +678,19 @@
     U64(oldest_ns) U64(movers) U64(fetched) U64(fetched_bytes) U64(failed)     \
     U64(failure_age_ns) BYTES(failure, PROTO_TEXT_MAX - 1)                     \
     BYTES(unserved_repository, ORIGIN_REPOSITORY_MAX - 1)
+#define PROTO_REP_ec_get(U8, U16, U32, U64, INODE, BYTES)                      \
+    INODE(inode) BYTES(record, EC_RECORD_MAX)
+#define PROTO_REP_ec_claim PROTO_REP_ec_get
+#define PROTO_REP_ec_step PROTO_REP_ec_get
+#define PROTO_REP_ec_order(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_ec_look(U8, U16, U32, U64, INODE, BYTES)                     \
+    U8(has_job) U64(map_version)
+/* The numbers are those of struct capstan_ec_totals, for this page. */
+#define PROTO_REP_ec_list(U8, U16, U32, U64, INODE, BYTES)                     \
+    U64(after) /* for the next page; 0: this is the last */                    \
+    U64(files) U64(bytes) U64(slice_bytes) U64(queued) U64(failed)             \
+    U64(degraded) U64(lost) U64(leaving) U64(map_version)                      \
+    BYTES(entries, PROTO_INLINE_MAX)
 #define PROTO_REP_release(U8, U16, U32, U64, INODE, BYTES)                     \
     U32(release)  /* base/release.h */                                         \
     U8(level_max) /* that the server knows */                                  \

@@ -12,6 +12,7 @@
 #define CAPSTAN_PROTO_H
 
 #include "base/cred.h"
+#include "base/ec.h"
 #include "base/inode.h"
 #include "base/origin.h"
 #include "base/run.h"
@@ -124,6 +125,41 @@ enum proto_work { PROTO_WORK_NONE, PROTO_WORK_AHEAD, PROTO_WORK_AWAITED };
 /* In a page of TIER_LIST: u64 ino, size, fetched_ns, used_ns; u8 enum
  * origin_flags; u8 is it absent? */
 #define PROTO_TIER_ENTRY_SIZE 34u
+
+#define PROTO_EC_LEASE_NS 30000000000ull
+#define PROTO_EC_IDLE_NS 3600000000000ull /* until a fetched file is recoded */
+
+/* What EC_ORDER asks for: of a file, or of a slice. */
+enum proto_ec_order {
+    PROTO_EC_ENCODE,
+    PROTO_EC_DECODE,
+    PROTO_EC_LOST,
+    PROTO_EC_MOVE,
+};
+
+/* What EC_STEP does, and with which of its fields. */
+enum proto_ec_step {
+    PROTO_EC_RENEW,
+    PROTO_EC_PLACE,  /* layout: the targets of the slices to be written */
+    PROTO_EC_COMMIT, /* layout: their objects and checksums */
+    PROTO_EC_RELEASED,
+    PROTO_EC_DECODED, /* this one and the next three end the claim */
+    PROTO_EC_DONE,
+    PROTO_EC_LATER, /* old clients still read the file */
+    PROTO_EC_FAIL,  /* text */
+};
+
+/* As enum capstan_ec_filter. */
+enum proto_ec_filter {
+    PROTO_EC_NONE,
+    PROTO_EC_ALL,
+    PROTO_EC_UNSETTLED,
+    PROTO_EC_LEAVING,
+};
+
+/* In a page of EC_LIST: u64 ino, size; u32 uid, nlink, length of the record;
+ * the record. */
+#define PROTO_EC_ENTRY_MAX (28u + EC_RECORD_MAX)
 
 /* What COPY_OBJECT does: as the verb of store/obj.h. */
 enum proto_copy_verb {

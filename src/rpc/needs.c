@@ -104,6 +104,12 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
             return NEEDS_NOTHING;
         add(list, req->tier_get.ino, 0);
         break;
+    case PROTO_OP_ec_order: /* the home admits only the file's owner */
+        return req->ec_order.what <= PROTO_EC_DECODE ? NEEDS_NOTHING
+                                                     : NEEDS_TRUST;
+    case PROTO_OP_ec_get:
+        add(list, req->ec_get.number, PASS_READ);
+        break;
     case PROTO_OP_want:
         add(list, req->want.ino, PASS_READ);
         break;

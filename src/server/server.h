@@ -59,6 +59,15 @@ struct loss;
 struct fetch_queue;
 struct witness;
 
+/* What a home remembers for coded files: server/ec/op_look.c. */
+struct ec_state {
+    uint64_t worker_ns;   /* when a worker last asked for something */
+    uint64_t map_version; /* by which the last scan began, plus 1 */
+    uint64_t after;       /* where the running scan goes on; 0: none runs */
+    uint64_t rescan_ns;   /* 0: the last scan met no slice that must leave */
+    bool is_scanning;     /* a page of it is under way */
+};
+
 struct srv_target {
     struct srv_target_config config;
     struct inquiry inquiry;
@@ -119,6 +128,7 @@ struct srv_target {
     struct locks *locks;
     struct mounts mounts;
     struct fetch_queue *fetch_queue;
+    struct ec_state ec;
     struct unreached unreached;
     struct quota quota;
     uint64_t repair_rate; /* of `capstan upkeep`, as last heard; 0: no limit */
@@ -168,6 +178,8 @@ op_fn op_import;                                             /* op_names.c */
 op_fn op_tier_get, op_tier_set, op_tier_list;                /* op_tier.c */
 op_fn op_want, op_fetch_wait, op_fetch_claim, op_fetch_step,
     op_tier_summary;                                         /* op_fetch.c */
+op_fn op_ec_get, op_ec_order, op_ec_list, op_ec_look, op_ec_claim,
+    op_ec_step; /* ec/ec.h */
 op_fn op_lock, op_unlock, op_renew;                           /* op_lock.c */
 op_fn op_counter_step, op_counter_drop;                      /* op_counter.c */
 op_fn op_copy_ask, op_copy_lead, op_copy_other;              /* op_copies.c */
