@@ -26,6 +26,7 @@
 #include "base/mem.h"
 #include "base/own_cluster.h"
 #include "map/cluster_raw.h"
+#include "map/slices.h"
 
 #define CLUSTER_FILE_MAX (32u << 20) /* 65535 targets fit several times */
 #define CLUSTER_FILE_CHUNK (64u << 10)
@@ -155,7 +156,7 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
 int cluster_parse(const char *yaml, size_t len, const char *name,
                   struct cluster **cluster_out, char *text)
 {
-    struct cluster_source source = {name, yaml, len, text};
+    struct cluster_source source = {name, yaml, cluster_unguarded_len(yaml, len), text};
     struct raw_cluster *raw = NULL;
     struct cluster *cluster;
     int rc;
@@ -169,7 +170,7 @@ int cluster_parse(const char *yaml, size_t len, const char *name,
     if (rc == 0)
         rc = cluster_check(&source, raw, cluster);
     if (rc == 0)
-        memcpy(cluster->text, yaml, len);
+        memcpy(cluster->text, yaml, source.len);
     cluster_raw_destroy(&raw);
     if (rc != 0) {
         cluster_destroy(&cluster);
@@ -197,6 +198,7 @@ static void server_fini(struct cluster_server *server)
     for (unsigned i = 0; i < server->disks_count; i++)
         free(server->disks[i]);
     free(server->disks);
+    free(server->slice_targets);
     for (unsigned i = 0; i < server->discards_count; i++)
         free(server->discards[i]);
     free(server->discards);
@@ -220,6 +222,7 @@ void cluster_destroy(struct cluster **cluster_p)
     free(cluster->servers);
     free(cluster->targets);
     free(cluster->target_ids);
+    targets_fini(cluster->slice_targets, cluster->nslice_targets);
     free(cluster->provider);
     free(cluster->rdma_provider);
     for (unsigned i = 0; i < cluster->etcd_count; i++)
@@ -245,7 +248,7 @@ const struct cluster_target *cluster_target(const struct cluster *cluster,
             high = middle;
     }
     if (low == cluster->ntargets || cluster->target_ids[low] != id)
-        return NULL;
+        return slices_target(cluster, id);
     return cluster->targets[low];
 }
 

@@ -44,6 +44,7 @@
  *
  * Servers, and which copies lie where, may differ between two maps of a running
  * cluster. Its targets change only while it is stopped, and only by additions.
+ * Slice targets come and go while it runs: slices.h.
  *
  * Threads  a map is read-only once loaded.
  * Failure  a file that cannot be used is refused whole; the text names file,
@@ -65,6 +66,15 @@
 #define COPIES_MAX 4 /* of a target, its own entry included */
 #define COPY_NONE UINT8_MAX /* no copy's number */
 
+/* The states of a slice target (slices.h). */
+enum slice_state {
+    SLICE_NONE,     /* an ordinary target */
+    SLICE_NEW,      /* its server makes its directory; it takes no slices yet */
+    SLICE_ACTIVE,
+    SLICE_DRAINING, /* its slices move away */
+    SLICE_LOST,     /* they are rebuilt elsewhere, though it may come back */
+};
+
 /* A target, or a copy of one: a directory, and where it is served. */
 struct cluster_target {
     uint16_t id;
@@ -78,6 +88,8 @@ struct cluster_target {
     char *device;     /* NULL: none to be mounted on the directory */
     bool is_buffered; /* through the page cache, not O_DIRECT: the default */
     const struct cluster_server *server; /* set when loaded */
+    enum slice_state slice_state;
+    unsigned host; /* of a slice target; those of one host fail together */
 };
 
 struct cluster_server {
@@ -90,6 +102,8 @@ struct cluster_server {
     unsigned targets_count;
     struct cluster_target *copies; /* of other servers' targets */
     unsigned copies_count;
+    const struct cluster_target **slice_targets; /* within the cluster's */
+    unsigned nslice_targets;
     char **disks; /* directories for new copies: `directory`, then `disks` */
     unsigned disks_count;
     bool is_disk_implied; /* disks[0] is not named: it holds the first entry */
@@ -133,6 +147,13 @@ struct cluster_deployment {
     unsigned etcd_hosts[DEPLOYMENT_ETCD_MAX]; /* their hosts' numbers */
 };
 
+/* How new files are erasure-coded. */
+struct cluster_coding {
+    unsigned data_slices; /* 0: they are not */
+    unsigned per_host;    /* slices of a file on one host, at most */
+    uint16_t last_id;     /* of all slice targets so far; 0: there was none */
+};
+
 struct cluster {
     uint64_t id;
     uint64_t version;       /* 0: nobody has changed it since it was written */
@@ -157,6 +178,9 @@ struct cluster {
     unsigned ntargets;
     struct members members; /* the same, to compare with others' */
     struct cluster_generation generations[GENERATIONS_MAX];
+    struct cluster_coding coding;
+    struct cluster_target *slice_targets; /* ascending by id; no members */
+    unsigned nslice_targets;
 };
 
 /**
@@ -190,7 +214,11 @@ int cluster_save_via(const char *path, const char *suffix, const char *text);
 
 void cluster_destroy(struct cluster **cluster_p);
 
-/** The target with this id, or NULL. */
+/** Return a map's text as etcd keeps it, for cluster_parse() to read again.
+ *  The caller frees it. @return NULL: no memory. */
+char *cluster_text_for_etcd(const char *text);
+
+/** The target or slice target with this id, or NULL. */
 const struct cluster_target *cluster_target(const struct cluster *cluster,
                                             uint16_t id);
 
@@ -268,6 +296,9 @@ enum cluster_edit_kind {
     CLUSTER_EDIT_AUTH,       /* auth, secret */
     CLUSTER_EDIT_DEPLOYMENT, /* a first map also takes id and defaults from it */
     CLUSTER_EDIT_RESTORED,   /* from a backup of this version */
+    CLUSTER_EDIT_CODING, /* coding, but for its last_id */
+    CLUSTER_EDIT_SLICE_TARGET, /* a new one: server, disk, host, slice_state */
+    CLUSTER_EDIT_SLICE_STATE, /* of a target; SLICE_NONE retires it */
 };
 
 /* A change of the servers, or of where copies lie. */
@@ -287,11 +318,14 @@ struct cluster_edit {
     const char *node, *rdma;
     struct members_range range;
     uint64_t version;
-    const unsigned *ports; /* one for each target, then each copy; names stay.
+    const unsigned *ports; /* one for each cluster_entry(); names stay.
                               NULL: all stay */
     enum auth_kind auth;
     const char *secret;
     const struct cluster_deployment *deployment;
+    struct cluster_coding coding;
+    enum slice_state slice_state;
+    unsigned host;
 };
 
 /**
@@ -343,15 +377,25 @@ int cluster_grow(const struct cluster *cluster,
 bool cluster_is_outdated(const struct cluster *ours,
                          const struct cluster *in_etcd);
 
-/** A server's targets, then its copies. NULL: it has fewer, or is NULL. */
+/** A server's targets, copies and slice targets, in this order.
+ *  @return NULL: it has fewer, or is NULL. */
 static inline const struct cluster_target *
 cluster_entry(const struct cluster_server *server, unsigned index)
 {
-    if (server == NULL || index >= server->targets_count + server->copies_count)
+    if (server == NULL)
         return NULL;
-    return index < server->targets_count
-               ? &server->targets[index]
-               : &server->copies[index - server->targets_count];
+    if (index < server->targets_count)
+        return &server->targets[index];
+    index -= server->targets_count;
+    if (index < server->copies_count)
+        return &server->copies[index];
+    index -= server->copies_count;
+    return index < server->nslice_targets ? server->slice_targets[index] : NULL;
+}
+
+static inline unsigned cluster_entries(const struct cluster_server *server)
+{
+    return server->targets_count + server->copies_count + server->nslice_targets;
 }
 
 /** Has `next` every copy of `before`, with its server and directory?

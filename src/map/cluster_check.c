@@ -628,5 +628,7 @@ int cluster_check(const struct cluster_source *source, struct raw_cluster *raw,
         rc = cluster_check_generations(source, raw, cluster);
     if (rc == 0)
         rc = check_defaults(source, &raw->defaults, cluster);
+    if (rc == 0)
+        rc = cluster_check_slices(source, raw, cluster);
     return rc;
 }

@@ -60,6 +60,14 @@ bool cluster_keeps_copies(const struct cluster *before,
         for (copy = before->targets[i]; copy != NULL; copy = copy->next)
             if (!is_kept(copy, next) && count++ == 0)
                 first = copy;
+    for (unsigned i = 0; i < before->nslice_targets; i++)
+        if (!is_kept(&before->slice_targets[i], next) && count++ == 0)
+            first = &before->slice_targets[i];
+    if (first == NULL && next->coding.last_id < before->coding.last_id) {
+        snprintf(text, CLUSTER_TEXT_MAX,
+                 "it lacks the comment on erasure coding");
+        return false;
+    }
     if (first == NULL)
         return true;
     len =

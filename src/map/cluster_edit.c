@@ -21,6 +21,7 @@
 
 #include "base/mem.h"
 #include "map/cluster.h"
+#include "map/slices.h"
 
 #define PORT_MAX 65535u
 #define PORT_MIN 1024u
@@ -315,6 +316,9 @@ static bool is_taken(const struct raw_cluster *raw, const char *node,
         if (colon != NULL && strtoul(colon + 1, NULL, 10) == port)
             return true;
     }
+    for (unsigned i = 0; i < raw->nslice_targets; i++)
+        if (strtoul(raw->slice_targets[i].service, NULL, 10) == port)
+            return true;
     for (unsigned i = 0; i < raw->servers_count; i++) {
         const struct raw_server *server = &raw->servers[i];
 
@@ -359,6 +363,10 @@ static void choose_service(const struct cluster_editor *editor,
         port = highest_port(each->targets, each->targets_count, port);
         port = highest_port(each->copies, each->copies_count, port);
     }
+    for (unsigned i = 0; i < raw->nslice_targets; i++)
+        port = highest_port(
+            &(struct raw_target){.service = raw->slice_targets[i].service}, 1,
+            port);
     if (port == 0) { /* they are names */
         snprintf(service, 64, "capstan-%.16s-%u.%" PRIu64, raw->cluster,
                  edit->target, editor->version);
@@ -449,6 +457,92 @@ static int set_rate(struct cluster_editor *editor,
 }
 
 /*
+ * Slice targets.
+ */
+
+static int add_slice_target(struct cluster_editor *editor,
+                            const struct cluster_edit *edit)
+{
+    struct raw_cluster *raw = editor->raw;
+    struct raw_server *server = find_server(editor, edit->server);
+    char directory[ENTRY_TEXT_MAX], service[64];
+    struct cluster_edit numbered = *edit;
+    unsigned id =
+        raw->coding.last_id != 0 ? raw->coding.last_id + 1u : SLICES_FIRST_ID;
+
+    if (server == NULL)
+        return -EINVAL;
+    while (id <= TARGETS_MAX && members_has(&editor->before->members, id))
+        id++;
+    if (id > TARGETS_MAX)
+        return refuse(editor, "no id is left for a slice target");
+    if (strpbrk(edit->disk, "\r\n") != NULL ||
+        strpbrk(edit->server, ",\r\n") != NULL)
+        return refuse(editor,
+                      "server %.64s: a slice target allows no line break in "
+                      "its directory, and no comma in this name",
+                      edit->server);
+    numbered.target = raw->coding.last_id = (uint16_t)id;
+    snprintf(directory, sizeof(directory), "%.4000s/slices-%u", edit->disk, id);
+    choose_service(editor, server, &numbered, service);
+    return cluster_raw_slice_add(
+        raw, &(struct raw_slice_target){numbered.target, edit->slice_state,
+                                        edit->host, server->name, service,
+                                        directory});
+}
+
+static int retire(struct cluster_editor *editor,
+                  struct raw_slice_target *target, bool discards)
+{
+    struct raw_cluster *raw = editor->raw;
+    struct raw_server *server = find_server(editor, target->server);
+    int rc = discards && server != NULL
+                 ? cluster_list_add(&server->discards, &server->discards_count,
+                                    target->directory)
+                 : 0;
+
+    cluster_raw_slice_fini(target);
+    raw->nslice_targets--;
+    memmove(target, target + 1,
+            (size_t)(raw->slice_targets + raw->nslice_targets - target) *
+                sizeof(*target));
+    return rc;
+}
+
+static int set_slice_state(struct cluster_editor *editor,
+                           const struct cluster_edit *edit)
+{
+    struct raw_cluster *raw = editor->raw;
+
+    for (unsigned i = 0; i < raw->nslice_targets; i++) {
+        struct raw_slice_target *target = &raw->slice_targets[i];
+
+        if (target->id != edit->target)
+            continue;
+        target->state = edit->slice_state;
+        return target->state == SLICE_NONE
+                   ? retire(editor, target, edit->discards)
+                   : 0;
+    }
+    return refuse(editor, "there is no slice target %u", edit->target);
+}
+
+static int set_slice_ports(struct raw_cluster *raw, const char *server,
+                           const unsigned *ports)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < raw->nslice_targets; i++) {
+        struct raw_slice_target *target = &raw->slice_targets[i];
+
+        if (strcmp(target->server, server) == 0 &&
+            strtoul(target->service, NULL, 10) != 0)
+            rc = set_number(&target->service, *ports++);
+    }
+    return rc;
+}
+
+/*
  * Servers.
  */
 
@@ -504,6 +598,10 @@ static int set_address(struct raw_cluster *raw, struct raw_server *server,
     if (rc != 0 || edit->ports == NULL)
         return rc;
     rc = set_ports(server->targets, server->targets_count, edit->ports);
+    if (rc == 0)
+        rc = set_slice_ports(raw, server->name,
+                             edit->ports + server->targets_count +
+                                 server->copies_count);
     return rc != 0 ? rc
                    : set_ports(server->copies, server->copies_count,
                                edit->ports + server->targets_count);
@@ -517,6 +615,10 @@ static int remove_server(struct cluster_editor *editor,
 
     if (server->targets_count + server->copies_count > 0)
         return refuse(editor, "server %.64s has copies", server->name);
+    for (unsigned i = 0; i < raw->nslice_targets; i++)
+        if (strcmp(raw->slice_targets[i].server, server->name) == 0)
+            return refuse(editor, "server %.64s has slice targets",
+                          server->name);
     clear_list(&server->disks, &server->disks_count);
     clear_list(&server->discards, &server->discards_count);
     free(server->name);
@@ -643,6 +745,14 @@ static int apply_edit(struct cluster_editor *editor,
         return set_auth(raw, edit);
     case CLUSTER_EDIT_DEPLOYMENT:
         return set_deployment(editor, edit->deployment);
+    case CLUSTER_EDIT_CODING:
+        raw->coding.data_slices = edit->coding.data_slices;
+        raw->coding.per_host = edit->coding.per_host;
+        return 0;
+    case CLUSTER_EDIT_SLICE_TARGET:
+        return add_slice_target(editor, edit);
+    case CLUSTER_EDIT_SLICE_STATE:
+        return set_slice_state(editor, edit);
     case CLUSTER_EDIT_VERSION:
         editor->version = edit->version;
         return 0;
@@ -741,10 +851,11 @@ int cluster_edit(const struct cluster *cluster,
     return rc;
 }
 
-/* Return the text behind the leading comment lines. */
+/* Skip the leading comment lines, up to those on erasure coding. */
 static const char *skip_comments(const char *text)
 {
-    while (*text == '#') {
+    while (*text == '#' &&
+           strncmp(text, NOTE_CODING, strlen(NOTE_CODING)) != 0) {
         text += strcspn(text, "\n");
         text += *text == '\n';
     }

@@ -111,9 +111,9 @@ static void write_deployment(FILE *out, const struct cluster_deployment *record)
 
 static bool is_note(const char *line)
 {
-    static const char *const all[] = {DEPLOYMENT,  WARNING,   COPIES,
-                                      ROUND_ROBIN, ETCD_PORT, ETCD_HOSTS,
-                                      RESTORED,    LEAVING};
+    static const char *const all[] = {
+        DEPLOYMENT, WARNING,  COPIES,  ROUND_ROBIN, ETCD_PORT,
+        ETCD_HOSTS, RESTORED, LEAVING, NOTE_CODING, NOTE_SLICES};
 
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
         if (behind(line, all[i]) != NULL)
@@ -134,4 +134,5 @@ void cluster_notes_write(FILE *out, const struct raw_cluster *raw,
     for (unsigned i = 0; i < raw->servers_count; i++)
         if (raw->servers[i].is_leaving)
             fprintf(out, LEAVING "%s\n", raw->servers[i].name);
+    cluster_raw_slices_write(out, raw);
 }

@@ -20,6 +20,10 @@
 
 #define CLUSTER_PATH_MAX 160 /* "servers[65534].targets[65534].directory" */
 
+/* The comments of cluster_slices.c begin so. */
+#define NOTE_CODING "# erasure coding: "
+#define NOTE_SLICES "# slice target "
+
 struct raw_target {
     char *id;
     char *copy;     /* NULL: not given */
@@ -50,6 +54,13 @@ struct raw_server {
     bool is_leaving; /* for the writer; a comment tells the reader */
 };
 
+struct raw_slice_target {
+    uint16_t id;
+    enum slice_state state;
+    unsigned host;
+    char *server, *service, *directory;
+};
+
 struct raw_defaults {
     char *stripe_size; /* each NULL: not given */
     char *width;
@@ -76,6 +87,9 @@ struct raw_cluster {
     unsigned servers_count;
     struct cluster_deployment deployment; /* for the writer: cluster_notes.c */
     uint64_t restored_from;               /* the same */
+    struct cluster_coding coding;
+    struct raw_slice_target *slice_targets;
+    unsigned nslice_targets;
 };
 
 /* The text being read and where to say why it is refused. */
@@ -139,6 +153,20 @@ void cluster_deployment_read(const char *text, struct cluster_deployment *out);
 
 /** Write these comments, and people's own of `old`. */
 void cluster_notes_write(FILE *out, const struct raw_cluster *raw, const char *old);
+
+/** Read the comments on slice targets. @return 0, -EINVAL or -ENOMEM. */
+int cluster_raw_slices_read(const struct cluster_source *source, struct raw_cluster *raw);
+void cluster_raw_slices_write(FILE *out, const struct raw_cluster *raw);
+
+/** Append a slice target, with copies of its strings. @return 0 or -ENOMEM. */
+int cluster_raw_slice_add(struct raw_cluster *raw, const struct raw_slice_target *target);
+void cluster_raw_slice_fini(struct raw_slice_target *target);
+
+/** The last part of cluster_check(), which adds the slice targets. */
+int cluster_check_slices(const struct cluster_source *source, struct raw_cluster *raw, struct cluster *cluster);
+
+/** Return a text's length without what cluster_text_for_etcd() has added. */
+size_t cluster_unguarded_len(const char *yaml, size_t len);
 
 /** The part of cluster_check() that is about who may do what. */
 int cluster_check_auth(const struct cluster_source *source,

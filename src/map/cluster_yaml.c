@@ -18,6 +18,7 @@
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cyaml/cyaml.h>
@@ -252,8 +253,8 @@ int cluster_raw_load(const struct cluster_source *source,
     if (raw == NULL)
         return cluster_refuse(source, "", "the file is empty");
     /* A warning: there is a second document, which would go unread. */
-    if (verdict.cause[0] != '\0') {
-        rc = refuse(source, &verdict, CYAML_OK);
+    rc = verdict.cause[0] != '\0' ? refuse(source, &verdict, CYAML_OK) : cluster_raw_slices_read(source, raw);
+    if (rc != 0) {
         cluster_raw_destroy(&raw);
         return rc;
     }
@@ -268,6 +269,9 @@ void cluster_raw_destroy(struct raw_cluster **raw_p)
 
     if (*raw_p == NULL)
         return;
+    for (unsigned i = 0; i < (*raw_p)->nslice_targets; i++)
+        cluster_raw_slice_fini(&(*raw_p)->slice_targets[i]);
+    free((*raw_p)->slice_targets);
     cyaml_free(&cyaml, &cluster_schema, *raw_p, 0);
     *raw_p = NULL;
 }

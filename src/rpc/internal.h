@@ -80,6 +80,7 @@ enum link_state {
     LINK_JOIN,    /* session open, JOIN sent: the same */
     LINK_READY,   /* both sides have the same cluster */
     LINK_BACKOFF, /* lost; HELLO again at retry_ns */
+    LINK_GONE, /* its calls fail: slice_links.c */
 };
 
 /* Where a request's state is kept, by its caller and its server. PROTO_PROMPT
@@ -217,8 +218,10 @@ struct rpc {
     unsigned nheld;
     struct rpc_message *bundles; /* of all links and sessions */
     bool is_bursting;            /* rpc_set_burst() */
-    struct rpc_link *links; /* one a target, in the cluster's order */
+    struct rpc_link *links; /* one a target, in the cluster's order; then one in LINK_GONE */
     unsigned nlinks;
+    struct rpc_link **slice_links; /* by id - SLICES_FIRST_ID; or NULL each */
+    unsigned nslice_links;
     struct rpc_link *busy; /* those with calls, and some whose last has ended */
     struct rpc_link *idle; /* others with a peer; least recently used first */
     unsigned nconnected;   /* links with a peer */
@@ -252,6 +255,17 @@ struct rpc {
     int mute_rc;                  /* there was none */
     char mute_text[AUTH_TEXT_MAX];
 };
+
+/* slice_links.c */
+void link_init(struct rpc *rpc, struct rpc_link *link, const struct cluster_target *target, uint64_t place);
+/** @return NULL unless the address is a slice target's that was called. */
+struct rpc_link *slice_link_find(const struct rpc *rpc, uint64_t address);
+/** @return a new link, or else the one in LINK_GONE. */
+struct rpc_link *slice_link_open(struct rpc *rpc, uint16_t id);
+/** Fail the first call of a link in LINK_GONE. @return 1. */
+int slice_link_refuse(struct rpc_link *link);
+void slice_links_follow(struct rpc *rpc);
+void slice_links_fini(struct rpc *rpc);
 
 /* message.c */
 int message_pools_init(struct rpc *rpc);

@@ -29,7 +29,7 @@
 #include <stdio.h>
 #include <utlist.h>
 
-static void link_init(struct rpc *rpc, struct rpc_link *link,
+void link_init(struct rpc *rpc, struct rpc_link *link,
                       const struct cluster_target *target, uint64_t place)
 {
     link->rpc = rpc;
@@ -49,9 +49,11 @@ int links_init(struct rpc *rpc)
     const struct cluster *cluster = rpc->config.cluster;
 
     rpc->nlinks = cluster->ntargets;
-    rpc->links = mem_calloc(rpc->nlinks, sizeof(*rpc->links));
+    rpc->links = mem_calloc(rpc->nlinks + 1, sizeof(*rpc->links));
     if (rpc->links == NULL)
         return -ENOMEM;
+    link_init(rpc, &rpc->links[rpc->nlinks], cluster->targets[0], 0);
+    rpc->links[rpc->nlinks].state = LINK_GONE;
     for (unsigned i = 0; i < rpc->nlinks; i++) {
         link_init(rpc, &rpc->links[i], cluster->targets[i], 0);
         if (cluster->targets[i]->next != NULL)
@@ -66,6 +68,7 @@ void links_fini(struct rpc *rpc)
     for (unsigned i = 0; rpc->links != NULL && i < rpc->nlinks; i++)
         free(rpc->links[i].fixed);
     free(rpc->links);
+    slice_links_fini(rpc);
 }
 
 void rpc_timer_at(struct rpc *rpc, uint64_t when_ns)
@@ -100,7 +103,7 @@ static struct rpc_link *find_link(const struct rpc *rpc, uint64_t address)
         else
             high = middle;
     }
-    return NULL;
+    return slice_link_find(rpc, address);
 }
 
 /* Those that there are now. One whose copy is gone stays: calls may use it. */
@@ -121,7 +124,7 @@ int rpc_reach_copies(struct rpc *rpc, uint16_t target)
 {
     struct rpc_link *link = find_link(rpc, target);
 
-    if (link == NULL || link->fixed != NULL)
+    if (link == NULL || link->fixed != NULL || link->target->slice_state != SLICE_NONE)
         return 0;
     link->fixed = mem_calloc(COPIES_MAX, sizeof(*link->fixed));
     if (link->fixed == NULL)
@@ -148,6 +151,7 @@ void rpc_follow(struct rpc *rpc, const struct cluster *next)
     rpc->map.has_followed = true;
     for (unsigned i = 0; i < rpc->nlinks; i++)
         follow(&rpc->links[i], next);
+    slice_links_follow(rpc);
 }
 
 static struct rpc_call **slot_of(const struct rpc_call *call)
@@ -234,8 +238,7 @@ void link_send_again(struct rpc_link *link)
 
 void link_lost(struct rpc_link *link)
 {
-    if (link->state == LINK_IDLE || link->state == LINK_QUEUED ||
-        link->state == LINK_BACKOFF)
+    if (link->state == LINK_IDLE || link->state == LINK_QUEUED || link->state >= LINK_BACKOFF)
         return;
     link_send_again(link);
     link->state = LINK_BACKOFF;
@@ -571,6 +574,9 @@ static int poll_link(struct rpc_link *link, uint64_t now, bool check_timers)
     case LINK_QUEUED:
         moved += link_dequeue(link);
         break;
+    case LINK_GONE:
+        moved += slice_link_refuse(link);
+        break;
     case LINK_HELLO:
     case LINK_JOIN:
     case LINK_BACKOFF:
@@ -713,7 +719,10 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     struct rpc_link *link =
         find_link(rpc, call->target | (uint64_t)call->place << 16);
 
-    assert(link != NULL);
+    if (link == NULL) {
+        assert(call->place == 0);
+        link = slice_link_open(rpc, call->target);
+    }
     if (link->list != &rpc->busy)
         link_enlist(link, &rpc->busy);
     call->link = link;
@@ -730,7 +739,7 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     else
         DL_APPEND(link->calls, call);
     link->has_unsent = true;
-    rpc_timer_at(rpc, link->state == LINK_IDLE ? clock_now(rpc->config.clock)
+    rpc_timer_at(rpc, link->state == LINK_IDLE || link->state == LINK_GONE ? clock_now(rpc->config.clock)
                                                : call->deadline_ns);
     if (link->state == LINK_READY && rpc->unsent == NULL &&
         may_leave(link, call) && may_go(call, window_end(link)))

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/numa_pin.h"
 #include "base/release.h"
+#include "map/slices.h"
 #include "proto/records.h"
 #include "server/access.h"
 #include "server/adopt.h"
@@ -222,7 +223,7 @@ void srv_target_counters(struct srv_target *target,
         value[COUNTER_etcd_silent] = *target->config.etcd_state == ETCD_IS_SILENT;
         value[COUNTER_etcd_full] = *target->config.etcd_state == ETCD_IS_FULL;
     }
-    value[COUNTER_disk_failed] = target->disk_rc != 0;
+    value[COUNTER_disk_failed] = target->disk_rc != 0 || (slices_target(target->cluster, target->config.target) != NULL && space_is_removed(&target->space));
     if (target->config.is_file_ignored != NULL)
         value[COUNTER_file_ignored] = *target->config.is_file_ignored;
     value[COUNTER_users_over_quota] = target->quota.len / PROTO_OVER_SIZE;

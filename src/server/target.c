@@ -206,6 +206,8 @@ static struct names_restore restore_of(const struct srv_target *target)
  * anew, does not know the level of its cluster: upkeep raises it. */
 static unsigned level_of_new_store(const struct srv_target *target)
 {
+    if (cluster_target(target->cluster, target->config.target)->slice_state != SLICE_NONE)
+        return LEVEL_2;
     return target->was_forced ||
                    members_generation(&target->cluster->members) > 0
                ? LEVEL_0

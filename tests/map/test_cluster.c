@@ -5,8 +5,10 @@
 #include "map/cluster_copies.c"
 #include "map/cluster_generations.c"
 #include "map/cluster_notes.c"
+#include "map/cluster_slices.c"
 #include "map/cluster_where.c"
 #include "map/cluster_yaml.c"
+#include "map/slices.c"
 
 #include <CUnit/Basic.h>
 #include <sys/stat.h>

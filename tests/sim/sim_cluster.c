@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "sim/sim_cluster.h"
 
+#include "map/slices.h"
 #include "server/copies/copies.h"
 #include "server/server.h"
 
@@ -95,7 +96,7 @@ static struct srv_target_config next_config(struct sim_server *server)
                 ((uint64_t)server->copy << 20) + server->boots,
         .machine = 1 + server->machine + SIM_TARGETS_MAX * server->power_losses,
         .client =
-            1000 * server->boots + 100 + server->id + 1000000 * server->copy,
+            1000 * server->boots + 100 + server->id + 1000000 * server->copy + (server->id >= SLICES_FIRST_ID ? UINT64_C(1) << 40 : 0),
         .secret = sim->config.knows_users ? &secret : NULL,
         .auth = &auth_sim,
     };
@@ -364,8 +365,7 @@ bool sim_is_troubled(const struct sim_cluster *sim)
 bool sim_is_idle(const struct sim_cluster *sim)
 {
     for (unsigned i = 0; i < sim->nservers; i++)
-        if (sim->servers[i].target == NULL ||
-            !srv_target_is_idle(sim->servers[i].target))
+        if (sim->servers[i].target == NULL ? !slices_is_retired(sim->cluster, sim->servers[i].id) : !srv_target_is_idle(sim->servers[i].target))
             return false;
     return true;
 }
@@ -502,6 +502,46 @@ void sim_add_copy(struct sim_cluster *sim, unsigned index)
     server->restart_ns = sim->clock.now_ns;
     net_sim_actor_remove(sim->fabric, server); /* it rests */
     must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
+}
+
+static void add_slice_target(struct sim_cluster *sim, unsigned machine)
+{
+    struct sim_server *server = &sim->servers[sim->nservers];
+    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_SLICE_TARGET, .server = sim->cluster->servers[machine].name,
+        .disk = "/simulated", .host = machine + 1, .slice_state = SLICE_ACTIVE};
+
+    must(sim->nservers < SIM_PLACES_MAX ? 0 : -ENOSPC, "another slice target");
+    change_map(sim, &edit);
+    *server = (struct sim_server){.sim = sim, .machine = machine, .id = sim->cluster->coding.last_id};
+    make_device(server);
+    start_server(server);
+    sim->nservers++;
+    must(net_sim_actor_add(sim->fabric, server_turn, server), "actor");
+}
+
+void sim_enable_coding(struct sim_cluster *sim, unsigned data_slices, unsigned disks_per_machine)
+{
+    unsigned machines = sim->cluster->servers_count;
+    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_CODING,
+        .coding = slices_choose_width(machines, disks_per_machine > 1 ? machines : 0, data_slices)};
+
+    must(edit.coding.data_slices != 0 ? 0 : -ENOSPC, "that width");
+    for (unsigned i = 0; i < machines * disks_per_machine; i++)
+        add_slice_target(sim, i % machines);
+    change_map(sim, &edit);
+    sim_run(sim, 100 * NS_PER_MS);
+}
+
+void sim_set_slice_state(struct sim_cluster *sim, uint16_t id, enum slice_state state)
+{
+    const struct cluster_edit edit = {.kind = CLUSTER_EDIT_SLICE_STATE, .target = id, .slice_state = state};
+
+    for (unsigned i = 0; state == SLICE_NONE && i < sim->nservers; i++)
+        if (sim->servers[i].id == id) {
+            kill_server(&sim->servers[i], UINT64_MAX);
+            sim->servers[i].leave_ns = 1;
+        }
+    change_map(sim, &edit);
 }
 
 int sim_open_copy(struct sim_cluster *sim, unsigned machine,

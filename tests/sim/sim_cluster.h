@@ -25,7 +25,7 @@
 #define SIM_TARGETS_MAX 16
 #define SIM_CLIENTS_MAX 8
 #define SIM_REGISTRY (SIM_TARGETS_MAX + SIM_CLIENTS_MAX) /* after those two */
-#define SIM_PLACES_MAX (3 * SIM_TARGETS_MAX)
+#define SIM_PLACES_MAX (5 * SIM_TARGETS_MAX)
 
 /* The machines of a hosted cluster have the same paths, as real hosts do: each
  * process runs in a working directory of its own (directories.h). */
@@ -162,6 +162,12 @@ void sim_device_fault(struct sim_cluster *sim, unsigned index, bool is_failing);
 void sim_remove_copy(struct sim_cluster *sim, unsigned index);
 /** It comes back, with the directory that it had. */
 void sim_add_copy(struct sim_cluster *sim, unsigned index);
+
+/** Give each machine active slice targets, as `capstan ec enable` does. They
+ *  are appended to `servers`. Not for a hosted cluster. */
+void sim_enable_coding(struct sim_cluster *sim, unsigned data_slices, unsigned disks_per_machine);
+/** Change a slice target's state in the map. SLICE_NONE retires it. */
+void sim_set_slice_state(struct sim_cluster *sim, uint16_t id, enum slice_state state);
 
 /**
  * The process on a machine of a hosted cluster opens a copy.

@@ -269,6 +269,9 @@ static void print_places(FILE *out, const struct cluster_server *server)
     for (unsigned i = 0; i < server->disks_count; i++)
         if (i > 0 || !is_above_disks(server->disks[0]))
             print_place(out, server->disks[i], 0, i);
+    for (unsigned i = 0; i < server->nslice_targets; i++)
+        print_place(out, server->slice_targets[i]->directory,
+                    server->slice_targets[i]->id, 0);
 }
 
 /*

@@ -84,13 +84,15 @@ static void accept_proposal(struct map *map)
  */
 static int put(struct map *map)
 {
-    const struct cluster *cluster = map->host->cluster;
+    char *value = cluster_text_for_etcd(map->host->cluster->text);
     struct registry_op op = {.verb = REGISTRY_PUT,
                              .key = REGISTRY_MAP,
-                             .value = cluster->text,
-                             .len = strlen(cluster->text),
+                             .value = value,
+                             .len = value != NULL ? strlen(value) : 0,
                              .version = map->seen};
-    int rc = ask(map, &op, NULL);
+    int rc = value != NULL ? ask(map, &op, NULL) : -ENOMEM;
+
+    free(value);
 
     if (rc == 0) {
         map->seen = op.found.version;

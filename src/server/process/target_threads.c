@@ -120,6 +120,7 @@ static bool is_added(const struct cluster_target *self,
                      const struct cluster *cluster)
 {
     return members_generation(&cluster->members) > 0 && self->copy == 0 &&
+           self->slice_state == SLICE_NONE &&
            strstr(self->directory, "/copy-") != NULL;
 }
 
@@ -133,7 +134,8 @@ static int make_directory(const struct cluster_target *self,
 {
     int rc;
 
-    if (cluster_target(cluster, self->id) == self &&
+    if (self->slice_state != SLICE_NEW &&
+        cluster_target(cluster, self->id) == self &&
         (self->copy == 0 || self->next == NULL) && !is_added(self, cluster))
         return 0;
     rc = mkdir(self->directory, 0700) == 0 ? 0 : -errno;
@@ -147,7 +149,8 @@ static int make_directory(const struct cluster_target *self,
 
 /*
  * Refuse a directory that is another server's copy. Disks can be swapped
- * unnoticed, since hosts may have one target at the same path.
+ * unnoticed, since hosts may have one target at the same path. Also refuse an empty
+ * one of a slice target, so that its slices are rebuilt.
  */
 static int check_owner(const struct cluster_target *self,
                        const struct cluster *cluster)
@@ -155,6 +158,12 @@ static int check_owner(const struct cluster_target *self,
     struct stored_owner owner;
 
     stored_owner(self->directory, &owner);
+    if (self->slice_state > SLICE_NEW && !owner.is_used) {
+        log_error("slice target %u: %s is empty or missing: mount its disk; if "
+                  "that is lost, `capstan ec enable` takes up a new one",
+                  self->id, self->directory);
+        return -ENOENT;
+    }
     if (!stored_is_swapped(cluster, self, &owner))
         return 0;
     log_error("target %u: %s is the copy of server %s: put each disk back into "
@@ -200,10 +209,7 @@ static uint64_t machine_of(const struct target_thread *thread)
 
 static uint64_t memory_of(const struct target_thread *thread)
 {
-    const struct cluster_server *server = thread->self->server;
-
-    return thread->host->memory /
-           (server->targets_count + server->copies_count);
+    return thread->host->memory / cluster_entries(thread->self->server);
 }
 
 static int open_target(struct target_thread *thread)
@@ -224,7 +230,7 @@ static int open_target(struct target_thread *thread)
         .etcd_outages = &host->etcd_outages,
         .is_file_ignored = &host->is_file_ignored,
         .upkeep = &thread->host->upkeep,
-        .has_witnesses = true,
+        .has_witnesses = thread->self->slice_state == SLICE_NONE,
         .boot = random_number(),
         .machine = machine_of(thread),
         .client = random_number(),
@@ -335,28 +341,18 @@ static struct target_thread *find(const struct host *host,
     return NULL;
 }
 
-/* Add a thread for each entry of the list that has none. */
-static int add_missing(struct host *host, const struct cluster_target *list,
-                       unsigned count)
-{
-    int rc = 0;
-
-    for (unsigned i = 0; rc == 0 && i < count; i++)
-        if (find(host, &list[i]) == NULL)
-            rc = add(host, &list[i]);
-    return rc;
-}
-
+/* Add a thread for each of the server's entries that has none. */
 static int add_all(struct host *host)
 {
     const struct cluster_server *server =
         cluster_server(host->cluster, host->name);
+    const struct cluster_target *self;
     int rc = 0;
 
-    if (server != NULL)
-        rc = add_missing(host, server->targets, server->targets_count);
-    if (server != NULL && rc == 0)
-        rc = add_missing(host, server->copies, server->copies_count);
+    for (unsigned i = 0; rc == 0 && (self = cluster_entry(server, i)) != NULL;
+         i++)
+        if (find(host, self) == NULL)
+            rc = add(host, self);
     return rc;
 }
 
@@ -398,13 +394,15 @@ static void tell_metrics(struct host *host)
 
 /* True if the server may start without this copy, since others can serve. */
 static bool can_wait(const struct host *host,
-                     const struct target_thread *thread)
+                     const struct target_thread *thread, bool has_any)
 {
     const struct cluster *cluster = host->cluster;
 
     if (host->needs_ports && thread->rc == -EADDRINUSE)
         return false;
-    return cluster->etcd_count > 0 &&
+    if (thread->self->slice_state != SLICE_NONE)
+        return true;
+    return has_any && cluster->etcd_count > 0 &&
            cluster_copies(cluster_target(cluster, thread->self->id)) > 1;
 }
 
@@ -419,7 +417,7 @@ static int find_worst(const struct host *host)
     has_any |= thread->rc == 0;
     LL_FOREACH(host->threads, thread)
     if (thread->rc != 0 && worst != -EADDRINUSE &&
-        !(has_any && can_wait(host, thread)))
+        !can_wait(host, thread, has_any))
         worst = thread->rc;
     return worst;
 }

@@ -7,6 +7,7 @@
  * half of its targets would look like data loss. One with other copies, which
  * serve it meanwhile, is retried for ever: at the start if anything else can be
  * served, when a newer map has added it, and when its device fails.
+ * So is a slice target.
  *
  * Threads  the calls come from one at a time.
  * Failure  logged where it is decided.

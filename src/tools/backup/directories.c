@@ -133,7 +133,9 @@ static int check_server(const struct cluster *map,
 
     for (unsigned i = 0; (copy = cluster_entry(server, i)) != NULL; i++) {
         if (!directories_have(map, copy))
-            rc |= check_missing(copy, is_forced);
+            rc |= check_missing(copy, is_forced ||
+                                          (copy->slice_state != SLICE_NONE &&
+                                           copy->slice_state != SLICE_ACTIVE));
         else if (check_time(copy, first) != 0)
             rc = -1;
         else if (first == NULL)
@@ -175,9 +177,11 @@ static bool is_locked(const char *directory)
 
 int directories_check_unused(const struct cluster *map)
 {
-    for (unsigned i = 0; i < map->ntargets; i++)
-        for (const struct cluster_target *copy = map->targets[i]; copy != NULL;
-             copy = copy->next)
+    const struct cluster_target *copy;
+
+    for (unsigned i = 0; i < map->servers_count; i++)
+        for (unsigned j = 0;
+             (copy = cluster_entry(&map->servers[i], j)) != NULL; j++)
             if (is_locked(copy->directory)) {
                 tool_error(copy->directory,
                            "its server runs: stop all servers first");

@@ -126,7 +126,7 @@ static int write_file(const struct join *join)
         tool_error(join->file, "is of cluster %" PRIx64 ": move it away first",
                    join->old->id);
     else if (map != NULL)
-        rc = save(join, text);
+        rc = save(join, map->text);
     if (rc == 0)
         printf("%s has the map of cluster %" PRIx64 "\n", join->file, map->id);
     cluster_destroy(&map);

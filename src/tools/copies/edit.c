@@ -140,6 +140,27 @@ static bool has_moved(const struct cluster *edited,
     return false;
 }
 
+/* True if the edit changes no more of the slice targets than their places. */
+static bool keeps_slice_targets(const struct edit *edit)
+{
+    const struct cluster *now = edit->map.cluster, *edited = edit->edited;
+    bool is_same = now->coding.last_id == edited->coding.last_id &&
+                   now->nslice_targets == edited->nslice_targets;
+
+    for (unsigned i = 0; is_same && i < now->nslice_targets; i++) {
+        const struct cluster_target *a = &now->slice_targets[i];
+        const struct cluster_target *b = &edited->slice_targets[i];
+
+        is_same = a->id == b->id && a->slice_state == b->slice_state &&
+                  strcmp(a->server->name, b->server->name) == 0;
+    }
+    if (!is_same)
+        tool_error(edit->path,
+                   "has other slice targets: keep their comments; `capstan ec "
+                   "enable` and `capstan server remove` change them");
+    return is_same;
+}
+
 static bool keeps_servers(const struct edit *edit)
 {
     const struct cluster *now = edit->map.cluster;
@@ -217,7 +238,8 @@ static bool may_replace(struct edit *edit)
                    "and has --auth: %s",
                    why);
     else
-        return keeps_servers(edit) && may_move_directories(edit);
+        return keeps_servers(edit) && keeps_slice_targets(edit) &&
+               may_move_directories(edit);
     return false;
 }
 

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "map/slices.h"
 
 #define TARGET_BYTES (16u << 20)  /* what an empty one allocates */
 #define RESERVE_BYTES (64u << 20) /* or a third: server/data/space.h */
@@ -100,6 +101,9 @@ void plan_take(struct plan *plan, unsigned index,
                    place->copy < 64 &&
                    !(plan->servers[index].disks >> place->copy & 1);
 
+    if (disk != NULL && place->target <= TARGETS_MAX &&
+        slices_target(plan->cluster, (uint16_t)place->target) != NULL)
+        disk->slice_target = (uint16_t)place->target;
     if (!is_copy && !is_disk)
         return;
     if (disk == NULL) {

@@ -36,7 +36,8 @@ struct plan_disk {
     uint64_t device, total, free;
     uint64_t bytes; /* of its copies */
     unsigned copies;
-    uint64_t room; /* what is free when the planned copies have come */
+    uint16_t slice_target; /* the newest there; 0: none */
+    uint64_t room;         /* what is free when the planned copies have come */
     double capacity;
 };
 

@@ -450,7 +450,7 @@ static unsigned edit_addresses(struct cluster_editor *editor,
             deploy_server_address(shape, number, &edit);
             cluster_editor_apply(editor, &edit);
         }
-        used[host] += server->targets_count + server->copies_count;
+        used[host] += cluster_entries(server);
         most = used[host] > most ? used[host] : most;
     }
     return most;

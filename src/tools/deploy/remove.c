@@ -74,7 +74,7 @@ int deploy_etcd_remove(const char *root, unsigned member)
     return 0;
 }
 
-/* Delete the copies that commands have moved to a server (map/cluster_edit.c
+/* Delete the copies and slice targets that commands gave a server (map/cluster_edit.c
  * names them), and the server's stored map (map/stored.h). */
 static int remove_moved(const char *root, unsigned server)
 {
@@ -87,6 +87,7 @@ static int remove_moved(const char *root, unsigned server)
     dir = opendir(path);
     while (dir != NULL && rc == 0 && (entry = readdir(dir)) != NULL) {
         if (strncmp(entry->d_name, "copy-", 5) != 0 &&
+            strncmp(entry->d_name, "slices-", 7) != 0 &&
             fnmatch("s[0-9]*-*.map", entry->d_name, 0) != 0)
             continue;
         tool_path(path, "%s/s%u/%s", root, server, entry->d_name);
