@@ -15,6 +15,7 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "client/coded/silent.h"
 #include "client/files/file.h"
 #include "client/files/lock.h"
 #include "client/files/orphans.h"
@@ -316,6 +317,7 @@ void capstan_session_close(struct capstan_session **session_p)
         net_close(session->net);
     }
     cli_fetches_abandon(session);
+    silent_free(session);
     io_bounces_free(session);
     if (cli_is_ours(session)) /* a child goes on with its parent's passes */
         passes_put(&session->passes);

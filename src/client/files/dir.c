@@ -22,6 +22,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "client/tier/tier.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -49,7 +50,7 @@ struct capstan_dir {
     bool is_end;                 /* its last page is here */
     uint64_t place;              /* of the last entry; 0: before the first */
     char name[NAME_LEN_MAX + 1]; /* of the last entry */
-    enum inode_state state;      /* of the last entry */
+    enum capstan_state state;      /* of the last entry */
     bool lacks_xattrs;           /* likewise */
     const uint8_t *next;         /* in page */
     size_t page_len;
@@ -305,7 +306,7 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
         rc = take_entry(dir, &entry);
         if (rc == 0) {
             set_entry(dir, &entry, entry_out);
-            dir->state = entry.inode.state;
+            dir->state = cli_state(&entry.inode);
             dir->lacks_xattrs = !entry.is_away && entry.inode.type == INODE_FILE &&
                                 entry.inode.special == 0;
             return 0;
@@ -339,7 +340,7 @@ uint64_t capstan_dir_ino(const struct capstan_dir *dir)
 
 enum capstan_state capstan_dir_state(const struct capstan_dir *dir)
 {
-    return (enum capstan_state)dir->state;
+    return dir->state;
 }
 
 bool capstan_dir_lacks_xattrs(const struct capstan_dir *dir)

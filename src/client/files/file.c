@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "base/own_xattrs.h"
+#include "client/coded/coded_file.h"
 #include "client/files/lock.h"
 #include "client/files/names.h"
 #include "client/files/orphans.h"
@@ -41,6 +42,7 @@ void cli_files_abandon(struct capstan_session *session)
         DL_DELETE(session->files, file);
         passes_let_go(session->passes, file->inode.ino);
         cli_readahead_end(file);
+        coded_file_end(file);
         free(file->ahead);
         free(file);
     }
@@ -70,6 +72,8 @@ int capstan_file_close(struct capstan_file **file_p)
     if (rc == -ESTALE) /* removed while open: nothing to keep */
         rc = 0;
     cli_readahead_end(file);
+    if (file->coded != NULL)
+        coded_file_end(file);
     DL_DELETE(session->files, file);
     if (cli_is_ours(session))
         cli_hold_end(session, file->inode.ino);

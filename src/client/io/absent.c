@@ -91,6 +91,10 @@ static bool see_answer(struct capstan_session *session, struct cli_want *want)
                    call->rpc.text[0] != '\0'
                        ? call->rpc.text
                        : cli_target_text(session, call->target, target));
+    if (call->rc == 0 && inode_is_coded(&rep->inode)) {
+        want->inode = rep->inode;
+        return end(want, 0, "");
+    }
     if (call->rc == 0 && rep->inode.state != INODE_ABSENT)
         return end_present(want, &rep->inode);
     if (!call->req.want.waits) {

@@ -21,7 +21,7 @@
 struct cli_want {
     /* results */
     int rc;
-    struct inode inode; /* absent only if it did not wait */
+    struct inode inode; /* absent only if it is coded, or if it did not wait */
     char text[PROTO_TEXT_MAX];
     /* inside */
     bool is_active;

@@ -15,6 +15,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "client/coded/coded_gather.h"
 #include "client/io/open_file.h"
 
 #include <stdio.h>
@@ -55,11 +56,13 @@ static void collect_message(struct capstan_gather *gather,
     if (message->rc == 0) {
         session->bytes_read += message->bytes;
         nwrong = gather_message_compare(message);
-    } else if (message->rc == -ETIMEDOUT) {
+    } else if (message->rc == -ETIMEDOUT && !message->chunks->is_slice) {
         fail_silent(gather, message);
     } else {
         for (unsigned i = 0; i < message->nchunks; i++)
             gather->is_single[message->chunks[i].piece] = true;
+        if (message->chunks->is_slice)
+            coded_gather_note(message);
     }
     if (nwrong > 0) {
         session->sums_repeats++;
@@ -75,8 +78,10 @@ static void end_messages(struct capstan_gather *gather)
 {
     for (size_t i = 0; i < gather->nmessages; i++)
         gather_message_end(&gather->messages[i]);
-    gather->nover = gather->nmessages;
     io_memory_fini(gather->session->net, &gather->memory);
+    if (gather->coded != NULL)
+        coded_gather_end(gather);
+    gather->nover = gather->nmessages;
 }
 
 static void step_messages(struct capstan_gather *gather)
@@ -202,6 +207,8 @@ void cli_gathers_abandon(struct capstan_session *session)
 
     DL_FOREACH_SAFE(session->gathers, gather, next)
     {
+        if (gather->attempt != NULL) /* its request ends it */
+            continue;
         if (cli_is_ours(session))
             end_messages(gather);
         for (unsigned i = 0; i < GATHER_SINGLES_MAX; i++)
@@ -228,6 +235,59 @@ static int check_piece(struct capstan_session *session,
     return 0;
 }
 
+/* Plan a new gather, which is freed on failure, and send its first messages. */
+static int begin(struct capstan_gather *gather)
+{
+    DL_APPEND(gather->session->gathers, gather);
+    if (gather_plan(gather) != 0) {
+        gather->rc = -ENOMEM;
+        end_messages(gather);
+        destroy(gather);
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < gather->npieces; i++) {
+        gather->pieces[i].done = gather->pieces[i].length;
+        gather->pieces[i].file->active++;
+        if (gather->sums != NULL)
+            gather->sums[i].has_matched = false;
+    }
+    gather->has_news = true;
+    pump(gather);
+    return 0;
+}
+
+int cli_gather_attempt(struct capstan_piece *pieces, size_t count,
+                       struct coded_attempt *attempt,
+                       struct capstan_gather **gather_out)
+{
+    struct capstan_gather *gather = mem_calloc(1, sizeof(*gather));
+
+    if (gather == NULL)
+        return -ENOMEM;
+    gather->session = pieces->file->session;
+    gather->pieces = pieces;
+    gather->npieces = gather->next_single = count;
+    gather->attempt = attempt;
+    if (begin(gather) != 0)
+        return -ENOMEM;
+    *gather_out = gather;
+    return 0;
+}
+
+void cli_gather_stop(struct capstan_gather **gather_p)
+{
+    struct capstan_gather *gather = *gather_p;
+
+    if (gather == NULL)
+        return;
+    if (!gather->is_done) {
+        end_messages(gather);
+        finish(gather);
+    }
+    destroy(gather);
+    *gather_p = NULL;
+}
+
 int capstan_gather_start_summed(struct capstan_session *session,
                                 struct capstan_piece *pieces,
                                 struct capstan_piece_sum *sums, size_t count,
@@ -248,20 +308,8 @@ int capstan_gather_start_summed(struct capstan_session *session,
     gather->pieces = pieces;
     gather->sums = sums;
     gather->npieces = count;
-    DL_APPEND(session->gathers, gather);
-    if (gather_plan(gather) != 0) {
-        end_messages(gather);
-        destroy(gather);
+    if (begin(gather) != 0)
         return cli_fail(session, -ENOMEM, "read %zu pieces", count);
-    }
-    for (size_t i = 0; i < count; i++) {
-        pieces[i].done = pieces[i].length;
-        pieces[i].file->active++;
-        if (sums != NULL)
-            sums[i].has_matched = false;
-    }
-    gather->has_news = true;
-    pump(gather);
     *gather_out = gather;
     return 0;
 }

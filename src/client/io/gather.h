@@ -29,7 +29,15 @@
 
 #include "client/io/io.h"
 
-#define GATHER_SINGLES_MAX 32u /* under way at once */
+#define GATHER_SINGLES_MAX 32u               /* under way at once */
+#define GATHER_PIECE_MAX (IO_PART_BYTES / 2) /* a longer one is single */
+
+/* The chunks of a message are of one kind. */
+enum gather_kind {
+    GATHER_SUMMED,
+    GATHER_PLAIN,
+    GATHER_SOURCE, /* of a decoding: client/coded/coded_gather.h */
+};
 
 /* The part of a piece that lies in one stripe. */
 struct gather_chunk {
@@ -39,12 +47,13 @@ struct gather_chunk {
     size_t piece;
     uint32_t length;
     uint16_t target;
-    bool is_summed;
+    uint8_t kind;  /* enum gather_kind */
+    bool is_slice; /* `ino` is the object of a slice */
 };
 
 struct gather_message {
     struct capstan_gather *gather;
-    const struct gather_chunk *chunks; /* of one target; all summed, or none */
+    const struct gather_chunk *chunks; /* of one target and kind */
     unsigned nchunks;
     unsigned nruns; /* of chunks that follow each other in memory */
     uint64_t bytes;
@@ -79,6 +88,8 @@ struct capstan_gather {
         struct capstan_request *request; /* NULL: free */
         size_t piece;
     } singles[GATHER_SINGLES_MAX];
+    struct coded_gather *coded;    /* until the messages are over, or NULL */
+    struct coded_attempt *attempt; /* of cli_gather_attempt(), or NULL */
     bool has_news; /* a message was answered since the last pump */
     bool is_done;
     int rc;
@@ -112,6 +123,21 @@ unsigned gather_message_compare(const struct gather_message *message);
 
 /** End a message in any state, and give up its buffers. */
 void gather_message_end(struct gather_message *message);
+
+/**
+ * Start a gather for a read of a coded file. It reads no single pieces, but
+ * leaves them marked when it is done.
+ *
+ * @param attempt     borrowed, as the pieces, until cli_gather_stop().
+ * @param gather_out  set on success only.
+ * @return 0 or -ENOMEM.
+ */
+int cli_gather_attempt(struct capstan_piece *pieces, size_t count,
+                       struct coded_attempt *attempt,
+                       struct capstan_gather **gather_out);
+
+/** End and free such a gather in any state, if *gather_p is not NULL. */
+void cli_gather_stop(struct capstan_gather **gather_p);
 
 /** Advance every gather. @return how many made progress. */
 int cli_gathers_pump(struct capstan_session *session);

@@ -14,6 +14,8 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "client/coded/coded_gather.h"
+#include "client/coded/silent.h"
 #include "client/session/passes.h"
 
 #include <endian.h>
@@ -67,8 +69,8 @@ unsigned gather_message_compare(const struct gather_message *message)
     struct capstan_gather *gather = message->gather;
     unsigned nwrong = 0;
 
-    for (unsigned i = 0; i < message->nchunks && message->chunks->is_summed;
-         i++) {
+    for (unsigned i = 0;
+         i < message->nchunks && message->chunks->kind == GATHER_SUMMED; i++) {
         size_t number = message->chunks[i].piece;
         const struct capstan_piece *piece = &gather->pieces[number];
         struct capstan_piece_sum *sum = &gather->sums[number];
@@ -170,7 +172,7 @@ bool gather_message_send(struct gather_message *message)
     const struct capstan_gather *gather = message->gather;
     struct capstan_session *session = gather->session;
     struct rpc_call *call = &message->call;
-    bool is_unchecked = message->chunks->is_summed &&
+    bool is_unchecked = message->chunks->kind == GATHER_SUMMED &&
                         rpc_has_feature(session->rpc, message->chunks->target,
                                         0, PROTO_FEATURE_unchecked);
     int rc;
@@ -190,6 +192,9 @@ bool gather_message_send(struct gather_message *message)
     call->opcode = is_unchecked ? PROTO_OP_gather_unchecked : PROTO_OP_gather;
     call->req = (const union proto_req *)&message->req;
     call->deadline_ns = cli_deadline(session);
+    if (message->chunks->is_slice)
+        call->deadline_ns = silent_deadline(
+            session, gather->attempt != NULL ? gather->attempt->waited_ns : 0);
     call->done = on_done;
     call->ctx = message;
     message->state = GATHER_SENT;

@@ -8,13 +8,14 @@
 #include "client/io/gather.h"
 
 #include "base/mem.h"
+#include "client/coded/coded_file.h"
+#include "client/coded/coded_gather.h"
 #include "client/io/open_file.h"
 #include "client/session/passes.h"
 
 #include <stdlib.h>
 
-#define PIECE_MAX (IO_PART_BYTES / 2) /* a longer one is worth its requests */
-#define PASS_RENEW_S (2 * 24 * 3600)  /* servers renew after one day */
+#define PASS_RENEW_S (2 * 24 * 3600) /* servers renew after one day */
 
 /*
  * True if a file's pass is due for renewal. Only a READ brings a new pass, so a
@@ -41,7 +42,8 @@ static bool must_be_single(const struct capstan_piece *piece)
     if (!layout->is_striped && layout->width > 1 &&
         piece->offset + piece->length > layout->stripe_size)
         return true;
-    return piece->length > PIECE_MAX || file->inode.state == INODE_ABSENT ||
+    return piece->length > GATHER_PIECE_MAX ||
+           file->inode.state == INODE_ABSENT ||
            has_old_pass(file->session, file->inode.ino);
 }
 
@@ -69,7 +71,14 @@ static unsigned column_of(const struct layout *layout, uint64_t offset)
 
 unsigned capstan_file_target(const struct capstan_file *file, uint64_t offset)
 {
-    return file->inode.layout.targets[column_of(&file->inode.layout, offset)];
+    const struct ec_layout *coded;
+
+    if (!coded_file_is_known(file))
+        return file->inode.layout
+            .targets[column_of(&file->inode.layout, offset)];
+    coded = &file->coded->layout;
+    return coded->slices[offset / coded->stripe_size % coded->data_count]
+        .target;
 }
 
 static void add_chunks(struct capstan_gather *gather, size_t number)
@@ -98,20 +107,20 @@ static void add_chunks(struct capstan_gather *gather, size_t number)
             .piece = number,
             .length = (uint32_t)length,
             .target = layout->targets[column],
-            .is_summed = is_summed,
+            .kind = is_summed ? GATHER_SUMMED : GATHER_PLAIN,
         };
     }
 }
 
-/* Order chunks by target, summed ones first, and else in the caller's order. */
+/* Order chunks by target, by kind, and else in the caller's order. */
 static int by_target(const void *left, const void *right)
 {
     const struct gather_chunk *a = left, *b = right;
 
     if (a->target != b->target)
         return a->target < b->target ? -1 : 1;
-    if (a->is_summed != b->is_summed)
-        return a->is_summed ? -1 : 1;
+    if (a->kind != b->kind)
+        return a->kind < b->kind ? -1 : 1;
     if (a->piece != b->piece)
         return a->piece < b->piece ? -1 : 1;
     return (a->offset > b->offset) - (a->offset < b->offset);
@@ -120,6 +129,7 @@ static int by_target(const void *left, const void *right)
 static int make_chunks(struct capstan_gather *gather)
 {
     size_t count = 0;
+    bool has_coded = false;
 
     for (size_t i = 0; i < gather->npieces; i++) {
         if (gather->pieces[i].length == 0)
@@ -127,6 +137,8 @@ static int make_chunks(struct capstan_gather *gather)
         gather->is_single[i] = must_be_single(&gather->pieces[i]);
         if (!gather->is_single[i])
             count += count_chunks(&gather->pieces[i]);
+        else
+            has_coded |= coded_file_is_known(gather->pieces[i].file);
     }
     gather->chunks = mem_calloc(count + 1, sizeof(*gather->chunks));
     if (gather->chunks == NULL)
@@ -134,7 +146,7 @@ static int make_chunks(struct capstan_gather *gather)
     for (size_t i = 0; i < gather->npieces; i++)
         if (!gather->is_single[i])
             add_chunks(gather, i);
-    return 0;
+    return has_coded ? coded_gather_plan(gather) : 0;
 }
 
 static int find_spans(struct capstan_gather *gather)
@@ -206,8 +218,7 @@ static struct gather_message cut_message(struct capstan_gather *gather,
 
         nfragments += count_fragments(chunk);
         nfiles += i == 0 || chunk->ino != chunks[i - 1].ino;
-        if (chunk->target != chunks->target ||
-            chunk->is_summed != chunks->is_summed ||
+        if (chunk->target != chunks->target || chunk->kind != chunks->kind ||
             nfragments > PROTO_SUMS_MAX || nfiles > PROTO_GATHER_FILES_MAX ||
             message.bytes + chunk->length > IO_PART_BYTES ||
             !fits_memory(&message, chunk))

@@ -34,6 +34,7 @@
 #include "client/io/io.h"
 
 #include "base/mem.h"
+#include "client/coded/coded_read.h"
 #include "client/io/absent.h"
 #include "client/io/open_file.h"
 #include "client/io/readahead.h"
@@ -116,6 +117,8 @@ static void stop_all(struct capstan_request *request)
 
 static void release(struct capstan_request *request)
 {
+    if (request->coded != NULL)
+        coded_read_end(request);
     io_memory_fini(request->session->net, &request->memory);
     free(request->size);
     free(request->stripe);
@@ -287,7 +290,10 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
     io_part_let_go(part);
     request->nsent--;
     request->moved += part->moved;
-    if (part->rc == -ERR_ABSENT || (part->rc == 0 && is_missing(part))) {
+    if (part->rc != 0 && request->coded != NULL) {
+        coded_file_note(request->file, part->req.read.ino, &part->call, part->rc);
+        request->is_absent = true;
+    } else if (part->rc == -ERR_ABSENT || (part->rc == 0 && is_missing(part))) {
         request->is_absent = true;
     } else if (part->rc != 0) {
         fail_part(request, part, part->rc);
@@ -375,7 +381,7 @@ static enum io_state step_run(struct capstan_request *request)
     if (request->nsent > 0)
         return IO_RUN;
     if (request->rc == 0 && request->is_absent)
-        return IO_WANT;
+        return request->coded != NULL ? IO_CODED : IO_WANT;
     if (request->rc == 0 && wants_size)
         return IO_SIZE;
     if (request->rc == 0 && !request->is_all_given && request->is_staged)
@@ -398,6 +404,28 @@ static void restart(struct capstan_request *request)
     request->cursor.within = 0;
     request->portion_columns = 0;
     request->is_all_given = false;
+}
+
+void io_request_unplan(struct capstan_request *request)
+{
+    restart(request);
+    io_memory_fini(request->session->net, &request->memory);
+    free(request->parts);
+    free(request->slab);
+    request->parts = NULL;
+    request->nparts = 0;
+    request->slab = NULL;
+}
+
+int io_request_replan(struct capstan_request *request, uint32_t stripe_size,
+                      unsigned columns)
+{
+    io_request_unplan(request);
+    request->map = (struct split_map){stripe_size, (uint16_t)columns};
+    if (io_request_allocate(request) == 0)
+        return 0;
+    request->nparts = 0;
+    return -ENOMEM;
 }
 
 /* The file turns out to be sealed: read all again, as of such a one. */
@@ -494,7 +522,7 @@ static enum io_state step_want(struct capstan_request *request)
     request->guard_ns = cli_deadline(request->session);
     if (!cli_want_step(request->session, want))
         return IO_WANT;
-    if (want->rc == 0 && want->inode.state == INODE_SEALED)
+    if (want->rc == 0 && inode_is_present(&want->inode))
         return take_sealed(request, &want->inode);
     if (want->rc == 0)
         request->file->inode = want->inode;
@@ -503,6 +531,13 @@ static enum io_state step_want(struct capstan_request *request)
     else
         io_request_fail(request, want->rc, want->text, "absent");
     return finish(request);
+}
+
+static enum io_state step_coded(struct capstan_request *request)
+{
+    enum io_state next = coded_read_step(request);
+
+    return next == IO_DONE ? finish(request) : next;
 }
 
 static enum io_state step_ahead(struct capstan_request *request)
@@ -558,6 +593,7 @@ static void pump(struct capstan_request *request)
         [IO_RUN] = step_run,
         [IO_SIZE] = step_size,
         [IO_WANT] = step_want,
+        [IO_CODED] = step_coded,
     };
     enum io_state before;
 
@@ -610,15 +646,22 @@ int cli_requests_pump(struct capstan_session *session)
     return moved;
 }
 
+/* When a request in IO_WANT or IO_CODED must go on. */
+static uint64_t pause_end(const struct capstan_request *request)
+{
+    if (request->coded != NULL)
+        return request->coded->pause_ns;
+    return request->want != NULL ? request->want->ask_ns : UINT64_MAX;
+}
+
 uint64_t cli_requests_next_timer(const struct capstan_session *session)
 {
     const struct capstan_request *request;
     uint64_t next = UINT64_MAX;
 
     DL_FOREACH(session->requests, request)
-        if (request->state == IO_WANT && request->want != NULL &&
-            request->want->ask_ns < next)
-            next = request->want->ask_ns;
+        if (request->state >= IO_WANT && pause_end(request) < next)
+            next = pause_end(request);
     return next;
 }
 
@@ -637,6 +680,8 @@ void cli_requests_extend(struct capstan_session *session, uint64_t ns)
         request->guard_ns += ns;
         if (request->size != NULL)
             request->size->deadline_ns += ns;
+        if (request->coded != NULL)
+            request->coded->moved_ns += ns;
     }
 }
 

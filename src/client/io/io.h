@@ -75,6 +75,7 @@ enum io_state {
     IO_RUN,    /* parts go out and come back */
     IO_SIZE,   /* bytes were missing: asks for record and size */
     IO_WANT,   /* the file is absent: waits for a mover */
+    IO_CODED,  /* the file is coded: client/coded/coded_read.h */
     IO_DONE,
 };
 
@@ -89,6 +90,7 @@ struct capstan_request {
     bool is_leased; /* what is read shall stay so for a moment */
     struct window *window; /* IO_AHEAD: it has the bytes, or will */
     int rc;
+    bool is_all_given; /* the cursor is at its end */
     uint64_t guard_ns; /* everything started so far ends before this */
     uint64_t plug;       /* the session's `plugs` if it began in one; else 0 */
     uint64_t turns_seen; /* the session's, at its start or last test */
@@ -102,7 +104,6 @@ struct capstan_request {
     struct split_cursor cursor;
     struct run portion;       /* the one being given to parts */
     uint64_t portion_columns; /* which have not had it */
-    bool is_all_given;        /* the cursor is at its end */
 
     struct io_part *parts;
     unsigned nparts;
@@ -123,6 +124,7 @@ struct capstan_request {
     struct cli_size *size;   /* IO_SIZE */
     struct cli_call *stripe; /* IO_STRIPE */
     struct cli_want *want;   /* IO_WANT, and from then on */
+    struct coded_read *coded; /* IO_CODED, and IO_RUN on slices */
     bool is_sealed;          /* read: eof is the record's */
     bool is_absent;          /* a column has said so */
     bool is_nowait;
@@ -170,6 +172,13 @@ void cli_request_stop(struct capstan_request *request);
 
 /** Before its first part: memory for parts. @return 0 or -ENOMEM. */
 int io_request_allocate(struct capstan_request *request);
+
+/** Free the parts, none of which is under way, and go back to the first run. */
+void io_request_unplan(struct capstan_request *request);
+
+/** The same, and make parts for other columns. @return 0 or -ENOMEM. */
+int io_request_replan(struct capstan_request *request, uint32_t stripe_size,
+                      unsigned columns);
 
 /** How a request that has its parts begins. */
 enum io_state io_first_state(const struct capstan_request *request);

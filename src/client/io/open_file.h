@@ -24,6 +24,7 @@ struct capstan_file {
     uint32_t ahead_len;
     uint64_t ahead_until_ns;
     struct cli_readahead *readahead; /* NULL: nothing was read yet */
+    struct coded_file *coded;        /* NULL: it was never read as a coded file */
     struct inode inode; /* its layout only ever goes from stuffed to striped */
     struct capstan_unsynced *unsynced; /* behind this struct, or the program's;
                                           NULL: it is only read */

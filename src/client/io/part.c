@@ -27,6 +27,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "client/coded/coded_read.h"
 #include "client/io/open_file.h"
 #include "client/io/unsynced.h"
 
@@ -509,6 +510,17 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
     request->is_ready = true;
 }
 
+/* A slice that is short or unsealed is lost, and has no holes. */
+static void on_slice_done(struct rpc_call *call, int rc,
+                          const union proto_rep *rep)
+{
+    struct io_part *part = call->ctx;
+
+    on_done(call, rc, rep);
+    if (part->state == IO_PART_ENDED && part->rc == 0 && !coded_read_is_whole(part))
+        part->rc = -EIO;
+}
+
 static int fill_remote(struct io_part *part, uint64_t *key_out,
                        uint64_t *addr_out, uint64_t *span_out)
 {
@@ -642,6 +654,10 @@ int io_part_send(struct io_part *part)
     call->ctx = part;
     call->has_more = io_is_plugged(request);
     request->guard_ns = call->deadline_ns;
+    if (request->coded != NULL) {
+        coded_read_address(part);
+        call->done = on_slice_done;
+    }
     part->state = IO_PART_SENT;
     cli_rpc_start(request->session, call);
     return 0;

@@ -201,7 +201,7 @@ enum io_state io_first_state(const struct capstan_request *request)
 
     if (request->is_sealed && request->file->inode.state == INODE_ABSENT &&
         split_bytes_below(request->runs, request->nruns, request->eof) > 0)
-        return IO_WANT;
+        return inode_is_coded(&request->file->inode) ? IO_CODED : IO_WANT;
     if (request->is_write && layout_used(layout) < layout->width &&
         io_columns_needed(request) > layout_used(layout))
         return IO_STRIPE;
@@ -232,7 +232,7 @@ static int prepare(struct capstan_request *request,
         return 0;
     }
     request->state = io_first_state(request);
-    return io_request_allocate(request);
+    return request->state == IO_CODED ? 0 : io_request_allocate(request);
 }
 
 static void destroy(struct capstan_request *request)

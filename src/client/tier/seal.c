@@ -34,9 +34,15 @@ static_assert(CAPSTAN_REPOSITORY_MAX == ORIGIN_REPOSITORY_MAX &&
                   CAPSTAN_VERSION_MAX == ORIGIN_VERSION_MAX,
               "texts are copied whole");
 
+enum capstan_state cli_state(const struct inode *inode)
+{
+    return inode_is_coded(inode) ? CAPSTAN_SEALED
+                                 : (enum capstan_state)inode->state;
+}
+
 enum capstan_state capstan_file_state(const struct capstan_file *file)
 {
-    return (enum capstan_state)file->inode.state;
+    return cli_state(&file->inode);
 }
 
 /*
@@ -193,7 +199,8 @@ static int take_look(void *ctx, const union proto_rep *rep)
     struct look *look = ctx;
 
     look->inode = got->inode;
-    look->stat.is_queued = got->is_queued && got->inode.state == INODE_ABSENT;
+    look->stat.is_queued =
+        got->is_queued && cli_state(&got->inode) == CAPSTAN_ABSENT;
     look->stat.has_origin = got->origin.len > 0;
     return look->stat.has_origin ? cli_origin_take(&got->origin, &look->origin,
                                                    &look->stat.origin)
@@ -259,7 +266,7 @@ static int look_at_all(struct capstan_session *session, uint64_t ino,
 
     if (rc != 0)
         return rc;
-    stat->state = (enum capstan_state)look->inode.state;
+    stat->state = cli_state(&look->inode);
     stat->size = look->inode.size;
     stat->fetched_ns = look->origin.fetched_ns;
     stat->used_ns =
@@ -268,6 +275,8 @@ static int look_at_all(struct capstan_session *session, uint64_t ino,
     if (stat->state != CAPSTAN_SEALED)
         return 0;
     stat->is_unread = (look->origin.flags & ORIGIN_IS_UNREAD) != 0;
+    if (inode_is_coded(&look->inode))
+        return 0;
     rc = look_at_columns(session, look);
     return rc != 0 ? rc : take_reads(session, look);
 }
@@ -453,7 +462,8 @@ static int check_sealed(struct capstan_session *session, uint64_t ino,
 
     *verdict =
         (struct cli_verdict){true, CAPSTAN_PROBLEM_ORIGIN, look->inode.turn};
-    if (rc != 0 || (is_absent && !look->stat.has_origin))
+    verdict->is_wrong = !inode_is_coded(&look->inode);
+    if (rc != 0 || !verdict->is_wrong || (is_absent && !look->stat.has_origin))
         return rc;
     if (look->inode.state == INODE_SEALING) {
         verdict->kind = CAPSTAN_PROBLEM_SEALING;

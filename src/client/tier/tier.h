@@ -11,6 +11,9 @@
 
 #include "client/session/call.h"
 
+/** Return the state as programs see it: a coded file is sealed. */
+enum capstan_state cli_state(const struct inode *inode);
+
 /* The answers of all columns together. */
 struct cli_columns {
     uint64_t size;     /* of the file */

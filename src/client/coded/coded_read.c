@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: the file's home tells the record, once for an open file. The
+ * request then runs as any other (IO_RUN), with the data slices for columns.
+ *
+ * A read that needs an avoided slice, that reaches beyond the end of the file,
+ * or of which a part has failed, is made by gathers, one batch after the other.
+ * They decode (coded_gather.h). Pieces that did not come stay for the next
+ * gather, which avoids the slices that have failed.
+ *
+ * Possible failure modes are:
+ *
+ * - Three slices have failed. They may have been rebuilt elsewhere, or the file
+ *   may have copies again, so the home is asked and the read is tried anew.
+ *   After ROUNDS_MAX such rounds it fails.
+ *
+ * - Some of the three are only silent. The read waits for their probes, or for
+ *   a new record, until the session's timeout.
+ */
+#include "client/coded/coded_read.h"
+
+#include "base/mem.h"
+#include "client/coded/silent.h"
+
+#include <stdlib.h>
+
+#define BATCH_BYTES (32u << 20)
+#define BATCH_PIECES 1024u
+#define ROUNDS_MAX 3u
+#define PAUSE_MIN_NS NS_PER_MS
+#define PAUSE_MAX_NS (100 * NS_PER_MS)
+#define ASK_AGAIN_NS NS_PER_SEC /* while a read waits for silent slices */
+
+void coded_read_address(struct io_part *part)
+{
+    const struct ec_layout *layout = &part->request->coded->layout;
+
+    part->req.read.ino = layout->slices[part->column].object;
+    part->call.target = layout->slices[part->column].target;
+    part->call.deadline_ns = silent_deadline(part->request->session, 0);
+}
+
+bool coded_read_is_whole(const struct io_part *part)
+{
+    const struct capstan_request *request = part->request;
+
+    return part->is_sealed &&
+           part->object_size ==
+               ec_slice_length(&request->coded->layout, request->eof);
+}
+
+void coded_read_end(struct capstan_request *request)
+{
+    cli_gather_stop(&request->coded->gather);
+    free(request->coded->pieces);
+    free(request->coded);
+    request->coded = NULL;
+}
+
+static enum io_state fail_memory(struct capstan_request *request)
+{
+    io_request_fail(request, -ENOMEM, "", "slices");
+    return IO_DONE;
+}
+
+static enum io_state fail_lost(struct capstan_request *request, uint32_t lost)
+{
+    const struct coded_read *read = request->coded;
+
+    io_request_fail(request, -EIO, request->file->coded->cause,
+                    "offset %llu: %d of its %u slices cannot be read",
+                    (unsigned long long)read->pieces[0].offset,
+                    __builtin_popcount(lost),
+                    read->layout.data_count + ERASURE_PARITY);
+    return IO_DONE;
+}
+
+static enum io_state ask_home(struct capstan_request *request)
+{
+    if (coded_file_ask(request->file, 0) != 0)
+        return fail_memory(request);
+    request->coded->awaited_ask = request->file->coded->asks;
+    return IO_CODED;
+}
+
+/* Read the file as one that has copies, or that is at its origin. */
+static enum io_state leave(struct capstan_request *request)
+{
+    const struct layout *layout = &request->file->inode.layout;
+
+    coded_read_end(request);
+    request->is_spread = layout->is_striped || layout->width == 1;
+    return io_request_replan(request, layout->stripe_size, layout->width) == 0
+               ? io_first_state(request)
+               : fail_memory(request);
+}
+
+static bool may_send_parts(const struct capstan_request *request)
+{
+    const struct ec_layout *layout = &request->coded->layout;
+    const struct split_map map = {layout->stripe_size, layout->data_count};
+    uint32_t avoided = coded_file_avoided(request->file, 0);
+
+    for (size_t i = 0; i < request->nruns; i++)
+        if (run_end(&request->runs[i]) > request->eof ||
+            (avoided != 0 &&
+             (split_columns(&map, &request->runs[i]) & avoided)))
+            return false;
+    return !request->coded->has_sent_parts;
+}
+
+static enum io_state send_parts(struct capstan_request *request)
+{
+    const struct ec_layout *layout = &request->coded->layout;
+
+    request->coded->has_sent_parts = true;
+    request->is_spread = true;
+    return io_request_replan(request, layout->stripe_size,
+                             layout->data_count) == 0
+               ? IO_RUN
+               : fail_memory(request);
+}
+
+/* Take the next blocks of the runs, none longer than a row of the slices. */
+static void fill_batch(struct capstan_request *request)
+{
+    struct coded_read *read = request->coded;
+    const struct split_map rows = {
+        read->layout.stripe_size * read->layout.data_count, 1};
+    struct run *blocks = &request->portion;
+
+    for (uint64_t bytes = 0;
+         bytes < BATCH_BYTES && read->npieces < BATCH_PIECES;) {
+        uint64_t length;
+
+        if ((blocks->count == 0 || blocks->offset >= request->eof) &&
+            !split_next(&rows, &request->cursor, rows.stripe_size, blocks))
+            return;
+        if (blocks->offset >= request->eof)
+            continue;
+        length = request->eof - blocks->offset;
+        length = blocks->length < length ? blocks->length : length;
+        read->pieces[read->npieces++] =
+            (struct capstan_piece){request->file, blocks->offset, length,
+                                   (void *)(uintptr_t)blocks->mem, 0};
+        bytes += length;
+        blocks->offset += blocks->stride;
+        blocks->mem += (uint64_t)blocks->mem_stride;
+        blocks->count--;
+    }
+}
+
+/* Decide how to go on after a gather that has brought nothing. */
+static enum io_state take_failure(struct capstan_request *request, uint64_t now)
+{
+    struct coded_read *read = request->coded;
+    uint32_t avoided = coded_file_avoided(request->file, read->attempt.failed);
+    uint64_t pause_ns = (now - read->moved_ns) / 8 + PAUSE_MIN_NS;
+
+    if (!coded_may_lose(avoided) && read->attempt.failed != 0 &&
+        read->rounds < ROUNDS_MAX) {
+        read->rounds++;
+        read->attempt.failed = 0;
+        return ask_home(request);
+    }
+    if (!coded_may_lose(read->attempt.failed))
+        return fail_lost(request, avoided);
+    if (!coded_may_lose(avoided))
+        coded_file_ask(request->file, ASK_AGAIN_NS);
+    else if (request->session->bytes_read != request->moved_seen)
+        read->moved_ns = now; /* it waits for the buffers of other reads */
+    request->moved_seen = request->session->bytes_read;
+    if (now - read->moved_ns <= request->session->timeout_ns) {
+        read->pause_ns =
+            now + (pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS);
+        return IO_CODED;
+    }
+    if (!coded_may_lose(avoided))
+        return fail_lost(request, avoided);
+    io_request_fail(request, -ETIMEDOUT, request->file->coded->cause, "slices");
+    return IO_DONE;
+}
+
+/* Keep the pieces that the ended gather has not brought. */
+static enum io_state take_gather(struct capstan_request *request, uint64_t now)
+{
+    struct coded_read *read = request->coded;
+    size_t before = read->npieces;
+
+    read->npieces = 0;
+    for (size_t i = 0; i < before; i++)
+        if (read->gather->is_single[i])
+            read->pieces[read->npieces++] = read->pieces[i];
+    cli_gather_stop(&read->gather);
+    if (read->npieces == before)
+        return take_failure(request, now);
+    read->moved_ns = now;
+    read->rounds = 0;
+    if (read->npieces == 0)
+        read->attempt.failed = 0;
+    return IO_CODED;
+}
+
+static enum io_state start_gather(struct capstan_request *request, uint64_t now)
+{
+    struct coded_read *read = request->coded;
+
+    if (read->pieces == NULL) {
+        io_request_unplan(request);
+        request->portion.count = 0;
+        read->moved_ns = now;
+        read->pieces = mem_grow(NULL, BATCH_PIECES, sizeof(*read->pieces));
+        if (read->pieces == NULL)
+            return fail_memory(request);
+    }
+    if (read->npieces == 0)
+        fill_batch(request);
+    if (read->npieces == 0)
+        return IO_DONE;
+    read->attempt.waited_ns = now - read->moved_ns;
+    if (cli_gather_attempt(read->pieces, read->npieces, &read->attempt,
+                           &read->gather) != 0)
+        return fail_memory(request);
+    return IO_CODED;
+}
+
+static bool has_new_slice(const struct ec_layout *now,
+                          const struct ec_layout *before)
+{
+    for (unsigned i = 0; i < ec_slice_count(now); i++)
+        if (now->slices[i].object != before->slices[i].object)
+            return true;
+    return false;
+}
+
+/* Begin to read by the file's present record. */
+static enum io_state start(struct capstan_request *request, uint64_t now)
+{
+    struct coded_read *read = request->coded;
+    const struct ec_layout *layout = &request->file->coded->layout;
+
+    request->is_sealed = request->has_eof = true;
+    request->is_absent = false;
+    request->eof = request->file->inode.size;
+    if (!coded_file_is_known(request->file))
+        return leave(request);
+    if (has_new_slice(layout, &read->layout))
+        read->attempt.failed = read->rounds = 0;
+    read->layout = *layout;
+    return read->pieces == NULL && may_send_parts(request)
+               ? send_parts(request)
+               : start_gather(request, now);
+}
+
+static enum io_state take_answer(struct capstan_request *request)
+{
+    const struct cli_call *ask = &request->file->coded->ask;
+    char target[CLI_TARGET_TEXT_MAX];
+
+    request->coded->awaited_ask = 0;
+    if (!ask->is_done || ask->rc == 0)
+        return IO_CODED;
+    io_request_fail(request, ask->rc == -ENOENT ? -ESTALE : ask->rc,
+                    ask->rpc.text, "%s",
+                    cli_target_text(request->session, ask->target, target));
+    return IO_DONE;
+}
+
+static bool is_waiting(const struct capstan_request *request, uint64_t now)
+{
+    const struct coded_file *file = request->file->coded;
+    const struct coded_read *read = request->coded;
+
+    if (read->gather != NULL)
+        return !read->gather->is_done;
+    if (read->awaited_ask != 0)
+        return read->awaited_ask == file->asks && !file->ask.is_done;
+    return read->pause_ns != UINT64_MAX && now < read->pause_ns;
+}
+
+enum io_state coded_read_step(struct capstan_request *request)
+{
+    uint64_t now = clock_now(request->session->clock);
+    enum io_state next = IO_CODED;
+
+    request->guard_ns = cli_deadline(request->session);
+    if (request->coded == NULL) {
+        request->coded = mem_calloc(1, sizeof(*request->coded));
+        if (request->coded == NULL)
+            return fail_memory(request);
+        if (!coded_file_is_known(request->file))
+            next = ask_home(request);
+        request->coded->pause_ns = UINT64_MAX;
+    }
+    while (next == IO_CODED && !is_waiting(request, now)) {
+        request->coded->pause_ns = UINT64_MAX;
+        if (request->coded->gather != NULL)
+            next = take_gather(request, now);
+        else if (request->coded->awaited_ask != 0)
+            next = take_answer(request);
+        else
+            next = start(request, now);
+    }
+    return next;
+}
