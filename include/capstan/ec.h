@@ -59,6 +59,7 @@ struct capstan_ec_file {
     uint32_t nlink; /* 0: it is in the trash, or removed and still open */
     enum capstan_ec_state state;
     bool is_claimed;   /* a worker is at it */
+    bool has_leftover; /* it is coded, and its copies are not freed yet */
     bool has_failed;   /* the last order was given up; see `failure` */
     unsigned nslices;  /* data, then parity; 0 unless it is coded */
     unsigned nmissing; /* away or lost; above CAPSTAN_EC_PARITY reads fail */

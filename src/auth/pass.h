@@ -46,6 +46,16 @@ struct pass {
 };
 #define PASS_GID_NONE UINT32_MAX
 
+/**
+ * Return the last turn in which a file's owner may change the state of its
+ * columns. From level 2 on, `gid` of a file's pass has the turn that the home
+ * has issued, or 0 while the file is coded.
+ */
+static inline uint32_t pass_turn(const struct pass *pass)
+{
+    return pass->gid;
+}
+
 struct pass_key {
     uint8_t key[16];
 };

@@ -35,6 +35,32 @@ bool slices_must_leave(const struct cluster *cluster, uint16_t id)
                           : slices_is_retired(cluster, id);
 }
 
+uint32_t slices_leaving(const struct cluster *cluster,
+                        const struct ec_layout *layout)
+{
+    uint32_t set = 0;
+
+    for (unsigned i = 0; i < ec_slice_count(layout); i++)
+        if (slices_must_leave(cluster, layout->slices[i].target))
+            set |= 1u << i;
+    return set;
+}
+
+uint32_t slices_lost(const struct cluster *cluster,
+                     const struct ec_layout *layout)
+{
+    uint32_t set = slices_leaving(cluster, layout);
+
+    for (unsigned i = 0; set >> i != 0; i++) {
+        const struct cluster_target *target =
+            slices_target(cluster, layout->slices[i].target);
+
+        if (target != NULL && target->slice_state != SLICE_LOST)
+            set &= ~(1u << i);
+    }
+    return set;
+}
+
 const char *slices_state_name(enum slice_state state)
 {
     static const char *const names[] = {"none", "new", "active", "draining",

@@ -21,6 +21,7 @@
 #ifndef CAPSTAN_MAP_SLICES_H
 #define CAPSTAN_MAP_SLICES_H
 
+#include "base/ec.h"
 #include "map/cluster.h"
 
 #define SLICES_PARITY 2
@@ -40,6 +41,14 @@ bool slices_is_retired(const struct cluster *cluster, uint16_t id);
 
 /** True if slices must leave this target: it is draining, lost or retired. */
 bool slices_must_leave(const struct cluster *cluster, uint16_t id);
+
+/** Return the set of a layout's slices that must leave their targets. */
+uint32_t slices_leaving(const struct cluster *cluster,
+                        const struct ec_layout *layout);
+
+/** Return those of them whose targets are lost or retired. */
+uint32_t slices_lost(const struct cluster *cluster,
+                     const struct ec_layout *layout);
 
 /** Return "new", "active", "draining" or "lost". */
 const char *slices_state_name(enum slice_state state);

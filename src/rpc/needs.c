@@ -117,6 +117,8 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->obj_state.ino,
             req->obj_state.mark == PROTO_MARK_NOTHING ? 0 : PASS_OWNS)
             ->type = INODE_FILE;
+        if (req->obj_state.mark != PROTO_MARK_NOTHING)
+            list->needs[0].turn = req->obj_state.turn;
         break;
     case PROTO_OP_import:
         add(list, req->import.parent, CHANGES_NAMES);
@@ -181,7 +183,8 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
         add(list, req->plan.ino, PASS_READ);
         break;
     case PROTO_OP_write:
-        add(list, req->write.ino, req->write.turn ? PASS_OWNS : PASS_WRITE);
+        add(list, req->write.ino, req->write.turn ? PASS_OWNS : PASS_WRITE)
+            ->turn = req->write.turn;
         break;
     case PROTO_OP_obj_truncate:
         add(list, req->obj_truncate.ino, PASS_WRITE);

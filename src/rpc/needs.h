@@ -27,6 +27,7 @@ struct need {
     bool is_removal;     /* a name goes from this directory: */
     uint64_t removed;    /* that of this inode alone, or 0: whatever is there */
     uint8_t type;        /* enum inode_type that the request claims; 0: none */
+    uint32_t turn;       /* that the request names; see pass_turn() */
     unsigned all_of_dir; /* as `all`, if it is a directory */
 };
 

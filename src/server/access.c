@@ -146,6 +146,12 @@ static int check_need(const struct access *access,
     }
     if (need->type != 0 && need->type != pass.type)
         return -ESTALE;
+    if (need->turn > pass_turn(&pass) && (pass.rights & PASS_OWNS)) {
+        snprintf(text, PROTO_TEXT_MAX,
+                 "the file's home has not given the caller turn %" PRIu32,
+                 need->turn);
+        return -ESTALE;
+    }
     if (pass.type == INODE_DIR)
         all |= need->all_of_dir;
     if (all == 0 && need->any == 0)
@@ -172,7 +178,8 @@ static void set_owner(const struct access *access,
     struct pass pass;
 
     *uid = cred->uid;
-    if (find_pass(access, request, dir, &pass) && pass.gid != PASS_GID_NONE)
+    if (find_pass(access, request, dir, &pass) && pass.type == INODE_DIR &&
+        pass.gid != PASS_GID_NONE)
         *gid = pass.gid;
     else if (!cred_is_in_group(cred, *gid))
         *gid = cred->gid;
@@ -334,6 +341,8 @@ static void add_inode(struct access *access, const struct rpc_request *request,
 {
     struct pass pass = pass_of(&request->caller->cred, inode, now_s(access));
 
+    if (inode->type == INODE_FILE && access->target->level >= LEVEL_2)
+        pass.gid = inode_is_coded(inode) ? 0 : inode->turn;
     if (inode->type == INODE_FILE)
         pass.rights |= shown(access, request, inode->ino) | (uint16_t)more;
     else if (inode->type == INODE_DIR)
@@ -366,6 +375,24 @@ static void add_page(struct access *access, const struct rpc_request *request,
         return;
     while (proto_entry_decode(&at, end, &entry) == 0)
         add_reached(access, request, entry.inode.ino, entry.inode.type);
+}
+
+/* Issue passes to read the slices of a file that the caller may read. */
+static void add_slices(struct access *access, const struct rpc_request *request,
+                       const struct proto_bytes *bytes)
+{
+    struct pass pass = {.uid = request->caller->cred.uid,
+                        .made_s = now_s(access),
+                        .rights = PASS_READ,
+                        .type = INODE_FILE};
+    struct ec_record record;
+
+    if (ec_record_decode(bytes->data, bytes->len, &record) != 0)
+        return;
+    for (unsigned i = 0; i < ec_slice_count(&record.layout); i++) {
+        pass.ino = record.layout.slices[i].object;
+        add(access, &pass);
+    }
 }
 
 /* Renew an old pass, so that a file can stay open for days. */
@@ -429,6 +456,10 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     case PROTO_OP_readdir:
     case PROTO_OP_readdir_names:
         add_page(access, request, &rep->readdir);
+        break;
+    case PROTO_OP_ec_get:
+        add_slices(access, request, &rep->ec_get.record);
+        renew(access, request, req->ec_get.number);
         break;
     case PROTO_OP_read:
         renew(access, request, req->read.ino);

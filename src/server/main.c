@@ -245,16 +245,22 @@ static void attend(struct follower_thread *self, const sigset_t *signals)
     const struct timespec second = {1, 0};
     struct keeper keeper = {.file = self->follower.map.file,
                             .server = host->name};
+    struct keeper coder = {
+        .file = keeper.file, .server = keeper.server, .is_coder = true};
     int number;
 
+    self->follower.host->has_slices = host->cluster->nslice_targets > 0;
     printf("capstan-server %s ready: %u targets\n", host->name,
            server->targets_count);
     fflush(stdout);
     start_following(self);
     notify_ready();
-    while ((number = sigtimedwait(signals, NULL, &second)) < 0)
+    while ((number = sigtimedwait(signals, NULL, &second)) < 0) {
         keeper_tend(&keeper, atomic_load(&host->upkeep));
+        keeper_tend(&coder, host->has_slices ? UPKEEP_BEGUN : 0);
+    }
     keeper_tend(&keeper, 0);
+    keeper_tend(&coder, 0);
     log_info("stopping: %s", strsignal(number));
     stop_following(self);
 }

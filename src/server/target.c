@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/numa_pin.h"
 #include "base/rng.h"
+#include "map/slices.h"
 #include "proto/records.h"
 #include "server/access.h"
 #include "server/adopt.h"
@@ -114,6 +115,8 @@ static int open_checked(struct srv_target *target,
     struct sums_config sums = {
         .clock = target->clock,
         .level = &target->level,
+        .is_for_slices = slices_target(target->config.cluster,
+                                       target->config.target) != NULL,
         .boot = target->config.boot,
         .machine = target->config.machine,
         .term = target->record.state.view.term,

@@ -1,2 +1,363 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "base/err.h"
+/*
+ * The happy path: the worker asks all homes that have a copy on its server
+ * whether a job is due. It claims one at a home that this server serves, runs
+ * it, and ends the claim.
+ *
+ * No question to a home or a slice target is waited for long, so one that is
+ * down delays no other one's jobs.
+ *
+ * Possible failure modes are: the job fails (the home gets the text, and queues
+ * the job again); the claim is lost (nothing more is done).
+ */
+#include "client/ec/worker.h"
+
+#include "base/mem.h"
+#include "map/slices.h"
+#include "proto/counters.h"
+#include "proto/wire.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define IDLE_NS (250 * NS_PER_MS)
+#define RENEW_NS (5 * NS_PER_SEC)
+#define SURVEY_EVERY_NS (5 * NS_PER_SEC)
+#define SURVEY_WAIT_NS (3 * NS_PER_SEC)
+
+/*
+ * The survey of slice targets.
+ */
+
+static int take_free(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *all = &rep->stats.counters;
+    struct wire_in in = {all->data, all->data + all->len};
+    uint64_t *free_bytes = ctx, value;
+
+    for (unsigned i = 0; wire_get_u64(&in, &value); i++)
+        if (i == COUNTER_space_free)
+            *free_bytes = value + 1;
+        else if (i == COUNTER_disk_failed && value != 0)
+            return -EIO;
+    return 0;
+}
+
+static void forget_survey(struct capstan_ec_worker *worker)
+{
+    for (unsigned i = 0; i < worker->nstats; i++)
+        cli_call_stop(worker->session, &worker->stats[i]);
+    free(worker->stats);
+    free(worker->free_bytes);
+    worker->stats = NULL;
+    worker->free_bytes = NULL;
+    worker->nstats = 0;
+    worker->surveyed = NULL;
+}
+
+static int prepare_survey(struct capstan_ec_worker *worker)
+{
+    const struct cluster *cluster = worker->session->cluster;
+    unsigned n = cluster->nslice_targets;
+
+    forget_survey(worker);
+    worker->stats = mem_calloc(n + 1, sizeof(*worker->stats));
+    worker->free_bytes = mem_calloc(n + 1, sizeof(*worker->free_bytes));
+    if (worker->stats == NULL || worker->free_bytes == NULL)
+        return cli_fail(worker->session, -ENOMEM, "slice targets");
+    for (unsigned i = 0; i < n; i++)
+        worker->stats[i] =
+            (struct cli_call){.target = cluster->slice_targets[i].id,
+                              .opcode = PROTO_OP_stats,
+                              .take = take_free,
+                              .take_ctx = &worker->free_bytes[i],
+                              .is_done = true};
+    worker->nstats = n;
+    worker->surveyed = cluster;
+    worker->survey_ns = 0;
+    return 0;
+}
+
+static void drop_silent(struct capstan_ec_worker *worker)
+{
+    for (unsigned i = 0; i < worker->nstats; i++)
+        if (worker->stats[i].is_done && worker->stats[i].rc != 0)
+            worker->free_bytes[i] = 0;
+}
+
+/* Only the first survey of a map, and one after a failure, is waited for. */
+int ec_survey(struct capstan_ec_worker *worker)
+{
+    struct capstan_session *session = worker->session;
+    uint64_t now = clock_now(session->clock);
+    bool is_first = worker->surveyed != session->cluster;
+    int rc = is_first ? prepare_survey(worker) : 0;
+
+    drop_silent(worker);
+    if (rc != 0 || now < worker->survey_ns)
+        return rc;
+    worker->survey_ns = now + SURVEY_EVERY_NS;
+    for (unsigned i = 0; i < worker->nstats; i++)
+        if (worker->stats[i].is_done &&
+            worker->surveyed->slice_targets[i].slice_state != SLICE_LOST)
+            cli_call_start(session, &worker->stats[i], now + SURVEY_WAIT_NS);
+    if (is_first)
+        cli_calls_wait(session, worker->stats, worker->nstats,
+                       now + SURVEY_WAIT_NS, NULL);
+    drop_silent(worker);
+    return 0;
+}
+
+uint32_t ec_survey_silent(const struct capstan_ec_worker *worker,
+                          const struct ec_layout *layout)
+{
+    const struct cluster *cluster = worker->surveyed;
+    uint32_t set = 0;
+
+    for (unsigned i = 0; i < ec_slice_count(layout); i++) {
+        const struct cluster_target *target =
+            slices_target(cluster, layout->slices[i].target);
+
+        if (target == NULL ||
+            worker->free_bytes[target - cluster->slice_targets] == 0)
+            set |= 1u << i;
+    }
+    return set;
+}
+
+/*
+ * Homes.
+ */
+
+static bool is_ours(const struct capstan_ec_worker *worker,
+                    const struct cluster_target *copy)
+{
+    return worker->server == NULL ||
+           (copy != NULL && strcmp(copy->server->name, worker->server) == 0);
+}
+
+/* Ask each home that this server may serve, unless a question is under way. */
+static void start_looks(struct capstan_ec_worker *worker, unsigned priorities)
+{
+    struct capstan_session *session = worker->session;
+
+    for (unsigned i = 0; i < session->cluster->ntargets; i++) {
+        const struct cluster_target *copy = session->cluster->targets[i];
+        struct cli_call *look = &worker->looks[i];
+
+        while (copy != NULL && !is_ours(worker, copy))
+            copy = copy->next;
+        if (copy == NULL || !look->is_done)
+            continue;
+        look->req.ec_look.priorities = (uint8_t)priorities;
+        cli_call_start(session, look, cli_deadline(session));
+    }
+}
+
+/* Take the next answer that tells of a job. @return its home, or 0. */
+static uint16_t take_look(struct capstan_ec_worker *worker)
+{
+    struct capstan_session *session = worker->session;
+    unsigned n = session->cluster->ntargets;
+
+    for (unsigned i = 0; i < n; i++) {
+        struct cli_call *look = &worker->looks[(worker->next_home + i) % n];
+        struct proto_rep_ec_look rep = look->rep.ec_look;
+
+        if (!look->is_done || look->rc != 0)
+            continue;
+        look->rc = -EAGAIN; /* the answer is used up */
+        if (rep.map_version > session->cluster->version)
+            cli_await_map(session);
+        if (rep.has_job &&
+            is_ours(worker, rpc_reached(session->rpc, look->target))) {
+            worker->next_home = (worker->next_home + i + 1) % n;
+            return look->target;
+        }
+    }
+    return 0;
+}
+
+static uint16_t find_home(struct capstan_ec_worker *worker, unsigned priorities)
+{
+    struct capstan_session *session = worker->session;
+    uint64_t until_ns = clock_now(session->clock) + IDLE_NS;
+    uint16_t home = take_look(worker);
+
+    if (home == 0)
+        start_looks(worker, priorities);
+    while (home == 0 && clock_now(session->clock) < until_ns) {
+        cli_turn(session, until_ns);
+        home = take_look(worker);
+    }
+    return home;
+}
+
+/*
+ * A claim.
+ */
+
+static int take_file(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *bytes = &rep->ec_get.record;
+    struct ec_claim *claim = ctx;
+
+    claim->inode = rep->ec_get.inode;
+    return ec_record_decode(bytes->data, bytes->len, &claim->record) == 0
+               ? 0
+               : -ERR_PROTOCOL;
+}
+
+static struct cli_call step_call(const struct ec_claim *claim,
+                                 enum proto_ec_step what)
+{
+    return (struct cli_call){
+        .target = ino_target(claim->inode.ino),
+        .opcode = PROTO_OP_ec_step,
+        .req.ec_step = {claim->inode.ino, claim->number, (uint8_t)what},
+        .is_done = true};
+}
+
+int ec_claim_step(struct ec_claim *claim, enum proto_ec_step what,
+                  const struct ec_layout *layout)
+{
+    struct capstan_session *session = claim->session;
+    struct cli_call call = step_call(claim, what);
+    uint8_t bytes[EC_LAYOUT_MAX];
+
+    call.take = take_file;
+    call.take_ctx = claim;
+    if (layout != NULL)
+        call.req.ec_step.layout =
+            (struct proto_bytes){bytes, ec_layout_encode(layout, bytes)};
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "the file's home");
+    return 0;
+}
+
+/* The looks tell the other homes that a worker lives, and drive their scans. */
+void ec_claim_turn(struct ec_claim *claim, uint64_t until_ns)
+{
+    struct capstan_session *session = claim->session;
+    uint64_t now = clock_now(session->clock);
+
+    if (now >= claim->renew_ns) {
+        claim->renew_ns = now + RENEW_NS;
+        start_looks(claim->worker, 0);
+        if (claim->renewal.is_done && claim->renewal.rc != -ESTALE)
+            cli_call_start(session, &claim->renewal, cli_deadline(session));
+    }
+    cli_turn(session, until_ns < claim->renew_ns ? until_ns : claim->renew_ns);
+}
+
+int ec_claim_check(struct ec_claim *claim)
+{
+    if (!claim->renewal.is_done || claim->renewal.rc != -ESTALE)
+        return 0;
+    return cli_call_fail(claim->session, &claim->renewal, "the file's home");
+}
+
+/* Give the home the session's text, and add the file to that. @return rc. */
+static int fail(struct ec_claim *claim, int rc)
+{
+    struct capstan_session *session = claim->session;
+    struct cli_call call = step_call(claim, PROTO_EC_FAIL);
+    char text[EC_FAILURE_MAX];
+
+    snprintf(text, sizeof(text), "%.*s", (int)sizeof(text) - 1, session->error);
+    call.req.ec_step.text =
+        (struct proto_bytes){(const uint8_t *)text, (uint32_t)strlen(text)};
+    cli_call(session, &call, cli_deadline(session));
+    snprintf(session->error, sizeof(session->error), "inode %016" PRIx64 ": %s",
+             claim->inode.ino, text);
+    if (call.rc == -ESTALE)
+        return -ESTALE;
+    claim->worker->surveyed = NULL;
+    return rc == -ESTALE || rc == -EAGAIN ? -EIO : rc;
+}
+
+static int run_claimed(struct ec_claim *claim)
+{
+    enum proto_ec_step end = PROTO_EC_DONE;
+    int rc;
+
+    claim->number = claim->record.claim;
+    claim->renewal = step_call(claim, PROTO_EC_RENEW);
+    claim->renew_ns = clock_now(claim->session->clock) + RENEW_NS;
+    rc = ec_job_run(claim, &end);
+    cli_call_stop(claim->session, &claim->renewal);
+    if (rc == 0)
+        rc = ec_claim_step(claim, end, NULL);
+    return rc == 0 ? 0 : fail(claim, rc);
+}
+
+int capstan_ec_work(struct capstan_ec_worker *worker,
+                    const struct capstan_ec_work *work)
+{
+    struct capstan_session *session = worker->session;
+    uint8_t priorities =
+        work->is_urgent_only ? EC_PRIORITY_MOVE : EC_PRIORITIES;
+    struct ec_claim claim = {.worker = worker, .session = session};
+    struct cli_call call = {.opcode = PROTO_OP_ec_claim,
+                            .req.ec_claim = {priorities},
+                            .take = take_file,
+                            .take_ctx = &claim};
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    call.target = find_home(worker, priorities);
+    if (call.target == 0)
+        return cli_fail(session, -EAGAIN, "no job is due");
+    if (cli_call(session, &call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, &call, "claim of a job");
+    if (ec_job_of(&claim.record) == EC_JOB_REPLACE)
+        claim.rate = work->rate;
+    return run_claimed(&claim);
+}
+
+int capstan_ec_worker_create(struct capstan_session *session,
+                             const char *server,
+                             struct capstan_ec_worker **worker_out)
+{
+    const struct cluster *cluster = session->cluster;
+    struct capstan_ec_worker *worker = mem_calloc(1, sizeof(*worker));
+
+    if (worker == NULL)
+        return cli_fail(session, -ENOMEM, "worker");
+    worker->session = session;
+    worker->server = server;
+    worker->looks = mem_calloc(cluster->ntargets, sizeof(*worker->looks));
+    worker->buffers =
+        mem_pages((size_t)(2 * ERASURE_SLICES_MAX + 2) * EC_CHUNK);
+    for (unsigned i = 0; worker->looks != NULL && i < cluster->ntargets; i++)
+        worker->looks[i] = (struct cli_call){.target = cluster->target_ids[i],
+                                             .opcode = PROTO_OP_ec_look,
+                                             .is_done = true,
+                                             .rc = -EAGAIN};
+    if (worker->looks == NULL || worker->buffers == NULL) {
+        capstan_ec_worker_destroy(&worker);
+        return cli_fail(session, -ENOMEM, "worker");
+    }
+    session->no_readahead = session->is_nowait = true;
+    *worker_out = worker;
+    return 0;
+}
+
+void capstan_ec_worker_destroy(struct capstan_ec_worker **worker_p)
+{
+    struct capstan_ec_worker *worker = *worker_p;
+
+    if (worker == NULL)
+        return;
+    for (unsigned i = 0;
+         worker->looks != NULL && i < worker->session->cluster->ntargets; i++)
+        cli_call_stop(worker->session, &worker->looks[i]);
+    forget_survey(worker);
+    free(worker->looks);
+    free(worker->buffers);
+    free(worker);
+    *worker_p = NULL;
+}

@@ -35,8 +35,8 @@ int cli_open_created(struct capstan_session *session, const char *path,
                      const struct inode *inode, struct capstan_file **file_out);
 
 /** Open an absent file for its current fetch's writes. @return as above. */
-int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
-                     struct capstan_file **file_out);
+int cli_open_fetched(struct capstan_session *session, const char *path,
+                     const struct inode *inode, struct capstan_file **file_out);
 
 /**
  * Truncate or extend a file's objects, and stripe the file if necessary.

@@ -398,12 +398,12 @@ int cli_open_created(struct capstan_session *session, const char *path,
     return rc != 0 ? rc : finish(session, &args, judge(session, &args), file_out);
 }
 
-int cli_open_fetched(struct capstan_session *session, const struct inode *inode,
-                     struct capstan_file **file_out)
+int cli_open_fetched(struct capstan_session *session, const char *path,
+                     const struct inode *inode, struct capstan_file **file_out)
 {
     struct open_args args = {.found.inode = *inode};
-    int rc = prepare(session, "fetched file",
-                     CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &args);
+    int rc =
+        prepare(session, path, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &args);
 
     if (rc != 0)
         return rc;

@@ -414,7 +414,8 @@ int cli_fetch_open(struct capstan_fetch *fetch)
     fetch->is_leased = true;
     if (fetch->renew_ns == UINT64_MAX)
         fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
-    return cli_open_fetched(session, &fetch->inode, &fetch->file);
+    return cli_open_fetched(session, "fetched file", &fetch->inode,
+                            &fetch->file);
 }
 
 static int begin(struct capstan_fetch *fetch)

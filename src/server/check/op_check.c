@@ -80,7 +80,7 @@ static int take_inode(const struct srv_target *target, const void *value,
     record->n = inode.nlink;
     if (!layout_is_possible(target, &inode))
         record->state = PROTO_CHECK_LAYOUT;
-    else if (inode.state != INODE_WRITABLE)
+    else if (inode.state != INODE_WRITABLE && !inode_is_coded(&inode))
         record->state = PROTO_CHECK_SEALED;
     return 0;
 }

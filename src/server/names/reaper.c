@@ -10,6 +10,9 @@
  * goes through all orphans instead (once it counts them). That is not done for
  * each kick: the database walks over every orphan that was forgotten lately.
  *
+ * The orphan of a slice is one more, on one target. It waits without a call while
+ * that target is lost or silent, and ends with a target that is retired.
+ *
  * Possible failure modes are: a target that does not answer (the others of the
  * layout are asked all the same, the orphan stays, the sweep goes on behind
  * it, and another sweep begins RETRY_NS after); a damaged orphan (the same);
@@ -20,6 +23,8 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "map/slices.h"
+#include "meta/names_ec.h"
 #include "server/data/data.h"
 #include "proto/file_locks.h"
 #include "server/names/orphans.h"
@@ -37,6 +42,8 @@
 #define BURST_GAP_NS (100 * NS_PER_MS)
 #define BURST_MAX_NS (3 * NS_PER_SEC)
 #define RETRY_NS (2 * NS_PER_SEC)
+#define SLICES_RETRY_NS (20 * NS_PER_SEC)
+#define SILENT_MAX 32u /* slice targets that are remembered as silent */
 #define EXPIRE_NS (100 * NS_PER_MS)     /* between looks at replaced files */
 #define READER_PAUSE_NS (600 * NS_PER_SEC)
 #define SHORT_BYTES ((uint64_t)2 << 30) /* or half of a small device */
@@ -53,6 +60,7 @@ struct reap {
     bool is_held;    /* somebody may have it open */
     bool has_inode;  /* held, or replaced by a rename */
     bool has_failed;
+    bool has_dropped; /* slices have got orphans */
 };
 
 struct reaper {
@@ -61,6 +69,12 @@ struct reaper {
     struct reap reaps[REAPS_MAX];
     uint64_t known[KNOWN_MAX]; /* orphans for sweeps to come */
     unsigned nknown;
+    uint64_t dropped[NAMES_DROPPED_MAX]; /* new orphans of slices, by a list */
+    unsigned ndropped;
+    const struct cluster *cluster; /* the newest map when a list began */
+    uint16_t silent[SILENT_MAX];   /* by their id, modulo that */
+    bool has_skipped;              /* a list has left orphans of slices out */
+    uint64_t slices_ns; /* when those are tried again; UINT64_MAX: none waits */
     struct replaced replaced; /* not among the known until they expire */
     struct replaced open;     /* likewise: mounts have them open */
     uint64_t expire_ns;       /* the next look at them; UINT64_MAX: none */
@@ -93,7 +107,7 @@ int reaper_create(struct srv_target *target, struct reaper **reaper_out)
     for (i = 0; i < REAPS_MAX; i++)
         reaper->reaps[i].reaper = reaper;
     reaper->next_ns = clock_now(target->clock);
-    reaper->expire_ns = UINT64_MAX;
+    reaper->expire_ns = reaper->slices_ns = UINT64_MAX;
     reaper->must_see_all = true;
     *reaper_out = reaper;
     return 0;
@@ -251,12 +265,30 @@ void reaper_wake(struct reaper *reaper)
  * The list.
  */
 
+static bool is_out_of_reach(const struct reaper *reaper, uint16_t id)
+{
+    const struct cluster_target *target = slices_target(reaper->cluster, id);
+
+    return target != NULL && (target->slice_state == SLICE_LOST ||
+                              reaper->silent[id % SILENT_MAX] == id);
+}
+
+static void retry_slices_later(struct reaper *reaper)
+{
+    if (reaper->slices_ns == UINT64_MAX)
+        reaper->slices_ns = clock_now(reaper->target->clock) + SLICES_RETRY_NS;
+}
+
 static bool note_orphan(void *ctx, uint64_t ino, const struct layout *layout,
                         bool is_held)
 {
     struct reaper *reaper = ctx;
     struct reap *reap;
 
+    if (is_out_of_reach(reaper, layout->targets[0])) {
+        reaper->has_skipped = true;
+        return true;
+    }
     reaper->total++;
     if (reaper->nfound < REAPS_MAX) {
         reap = &reaper->reaps[reaper->nfound++];
@@ -288,6 +320,7 @@ static void run_list(struct names_op *op, struct names *names)
 
     reaper->nfound = 0;
     reaper->total = 0;
+    reaper->ndropped = names_take_dropped(names, reaper->dropped);
     op->rc = find_orphans(reaper, names);
     for (unsigned i = 0; i < reaper->nfound; i++) {
         struct reap *reap = &reaper->reaps[i];
@@ -376,6 +409,10 @@ static void list_done(struct names_op *op)
 
     if (reaper->target->is_closing)
         return;
+    for (i = 0; i < reaper->ndropped; i++)
+        reaper_kick(reaper, reaper->dropped[i]);
+    if (reaper->has_skipped)
+        retry_slices_later(reaper);
     if (op->rc != 0) /* one is damaged: what was found goes */
         reaper->has_failed = reaper->must_see_all = true;
     if (reaper->sees_all &&
@@ -412,6 +449,9 @@ static void list(struct reaper *reaper)
 
     if (!reaper->sees_all)
         take_known(reaper);
+    reaper->cluster = reaper->target->config.cluster;
+    reaper->has_skipped = false;
+    reaper->ndropped = 0;
     reaper->op = (struct names_op){
         .run = run_list, .done = list_done, .wants_sync = wants_sync};
     names_exec_submit(reaper->target->exec, &reaper->op);
@@ -425,7 +465,12 @@ static void reap_end(struct reap *reap)
 {
     struct reaper *reaper = reap->reaper;
 
-    if (reap->has_failed) {
+    if (reap->has_failed &&
+        slices_target(reaper->cluster, reap->layout.targets[0]) != NULL) {
+        reaper->silent[reap->layout.targets[0] % SILENT_MAX] =
+            reap->layout.targets[0];
+        retry_slices_later(reaper);
+    } else if (reap->has_failed) {
         reaper->has_failed = true;
         remember(reaper, reap->req.ino);
     }
@@ -435,7 +480,10 @@ static void reap_end(struct reap *reap)
 
 static void run_forget(struct names_op *op, struct names *names)
 {
-    op->rc = names_orphan_done(names, ((struct reap *)op)->req.ino);
+    struct reap *reap = (struct reap *)op;
+
+    op->rc = names_orphan_done(names, reap->req.ino);
+    reap->has_dropped = names_has_dropped(names);
 }
 
 static void forgotten(struct names_op *op)
@@ -447,6 +495,8 @@ static void forgotten(struct names_op *op)
     if (reap->reaper->target->is_closing)
         return;
     reap->has_failed = op->rc != 0;
+    if (reap->has_dropped)
+        reaper_wake(reap->reaper);
     if (op->rc == 0 && *orphans > 0)
         --*orphans;
     reap_end(reap);
@@ -515,8 +565,10 @@ static void ask_column(struct reap *reap)
         id = reap->layout.targets[reap->column];
         if (id == target->config.target)
             ask_here(reap);
-        else if (cluster_target(target->cluster, id) != NULL)
+        else if (cluster_target(target->config.cluster, id) != NULL)
             ask_there(reap, id);
+        else if (slices_is_retired(target->config.cluster, id))
+            asked(reap, 0);
         else
             asked(reap, -ENOENT); /* not in the map now */
     } else if (reap->has_failed) {
@@ -534,6 +586,12 @@ int reaper_poll(struct reaper *reaper, uint64_t now)
 {
     if (now >= reaper->expire_ns)
         expire_replaced(reaper, now);
+    if (!reaper->is_sweeping && now >= reaper->slices_ns) {
+        reaper->slices_ns = UINT64_MAX;
+        memset(reaper->silent, 0, sizeof(reaper->silent));
+        reaper->must_see_all = true;
+        reaper_wake(reaper);
+    }
     if (reaper->is_sweeping || now < reaper->next_ns)
         return 0;
     reaper->is_sweeping = true;
@@ -553,5 +611,7 @@ uint64_t reaper_next_timer(const struct reaper *reaper)
 {
     uint64_t next = reaper->is_sweeping ? UINT64_MAX : reaper->next_ns;
 
+    if (!reaper->is_sweeping && reaper->slices_ns < next)
+        next = reaper->slices_ns;
     return reaper->expire_ns < next ? reaper->expire_ns : next;
 }

@@ -38,7 +38,7 @@ static void find_program(char *path)
 /* Start the keeper. Avoids fork(2), since memory may be registered for RDMA. */
 static int spawn(struct keeper *keeper)
 {
-    char path[PATH_MAX], pid[16], upkeep[] = "upkeep", run[] = "run";
+    char path[PATH_MAX], pid[16], upkeep[] = "upkeep", run[8];
     char option[] = "--cluster", rest[] = "--", file[PATH_MAX], server[256];
     char *words[] = {path, upkeep, option, file, rest, run, server, pid, NULL};
     posix_spawn_file_actions_t actions;
@@ -47,6 +47,7 @@ static int spawn(struct keeper *keeper)
     int rc;
 
     find_program(path);
+    snprintf(run, sizeof(run), "%s", keeper->is_coder ? "code" : "run");
     snprintf(file, sizeof(file), "%s", keeper->file);
     snprintf(server, sizeof(server), "%s", keeper->server);
     snprintf(pid, sizeof(pid), "%d", (int)getpid());
@@ -67,18 +68,23 @@ static int spawn(struct keeper *keeper)
 static void fail(struct keeper *keeper, const char *why)
 {
     keeper->pid = 0;
+    keeper->run_s = 0;
     keeper->wait_s = 1u << keeper->failures;
     keeper->failures += keeper->failures < DOUBLINGS_MAX;
-    log_warn(
-        "`capstan upkeep run`, which scrubs, scans for quotas and makes lost "
-        "copies anew: %s; the next try is in %u s",
-        why, (unsigned)keeper->wait_s);
+    log_warn("`capstan upkeep %s: %s; the next try is in %u s",
+             keeper->is_coder
+                 ? "code`, which codes files and rebuilds slices"
+                 : "run`, which scrubs, scans for quotas and makes "
+                   "lost copies anew",
+             why, (unsigned)keeper->wait_s);
 }
 
 void keeper_tend(struct keeper *keeper, unsigned sign)
 {
     int rc;
 
+    if (keeper->pid != 0 && ++keeper->run_s > FIRST_S)
+        keeper->failures = 0;
     keeper->here_s = sign != 0 ? keeper->here_s + 1 : 0;
     if (keeper->pid != 0 && sign == 0) {
         kill(keeper->pid, SIGKILL); /* it keeps nothing */

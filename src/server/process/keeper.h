@@ -7,12 +7,16 @@
  * A cluster that never had a keeper, a limit or a setting gets its first one
  * after a quarter of an hour, so clusters of short jobs never do.
  *
+ * The coder, `capstan upkeep code`, is supervised alike. Each server has one while
+ * the map has slice targets.
+ *
  * Threads  the process's first; the child ends with that thread.
  * Failure  logged; a keeper that cannot start, or ends, is started again later.
  */
 #ifndef CAPSTAN_SERVER_KEEPER_H
 #define CAPSTAN_SERVER_KEEPER_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -20,8 +24,10 @@
 struct keeper {
     const char *file; /* of the cluster */
     const char *server;
+    bool is_coder;
     pid_t pid;       /* 0: there is none */
     uint64_t here_s; /* since the first target is served here */
+    uint64_t run_s;  /* since the child was started */
     uint64_t wait_s; /* until the next try */
     uint64_t failures;
 };

@@ -454,6 +454,7 @@ void target_threads_follow(struct host *host, struct cluster *next)
              (unsigned long long)next->version);
     next->before = host->cluster;
     host->cluster = next;
+    host->has_slices = next->nslice_targets > 0;
     LL_FOREACH(host->threads, thread)
     {
         self = cluster_copy(next, thread->self->id, thread->self->copy);

@@ -39,9 +39,10 @@ struct host {
     atomic_bool is_file_ignored; /* map/settings.h */
     uint64_t run;                /* of this start: map/run_mark.h */
     struct target_thread *threads;
-    atomic_uint upkeep; /* the sum of the targets' UPKEEP_* */
-    bool is_settled;    /* all are as the map says */
-    sem_t reports;      /* a target was opened, or was not */
+    atomic_uint upkeep;     /* the sum of the targets' UPKEEP_* */
+    atomic_bool has_slices; /* the map has slice targets */
+    bool is_settled;        /* all are as the map says */
+    sem_t reports;          /* a target was opened, or was not */
     struct metrics *metrics;
     struct metrics_source *sources; /* of the metrics */
 };

@@ -21,7 +21,7 @@
  * now (whoever sees that takes it out of the queue).
  */
 #include "server/data/data.h"
-#include "server/names/task.h"
+#include "server/ec/ec.h"
 #include "server/tier/fetch_queue.h"
 
 #include <assert.h>
@@ -41,13 +41,18 @@ static struct file *file_of(struct names_task *task)
     return (struct file *)(void *)task->data;
 }
 
-/* Read a file's inode, and its origin if the file is absent. */
+static bool is_at_origin(const struct inode *inode)
+{
+    return inode->state == INODE_ABSENT && !inode_is_coded(inode);
+}
+
+/* Read a file's inode, and its origin if its bytes are only there. */
 static int get_file(struct names_task *task, struct names *names, uint64_t ino)
 {
     struct file *file = file_of(task);
     int rc = names_inode_get(names, ino, &file->inode);
 
-    if (rc != 0 || file->inode.state != INODE_ABSENT)
+    if (rc != 0 || !is_at_origin(&file->inode))
         return rc;
     rc = names_origin_get(names, ino, &file->origin);
     if (rc != -ENOENT)
@@ -104,6 +109,10 @@ static void want_done(struct names_op *op)
 
     if (op->rc == 0)
         task->rep.want.inode = file->inode;
+    if (op->rc == 0 && inode_is_coded(&file->inode)) {
+        ec_want(task);
+        return;
+    }
     if (op->rc == 0 && file->inode.state == INODE_ABSENT)
         op->rc = enqueue(task, file);
     else if (op->rc == 0 && file->inode.state == INODE_SEALED)
@@ -149,7 +158,7 @@ static void run_claim(struct names_op *op, struct names *names)
 
     op->rc = get_file(task, names, rep->inode.ino);
     if (op->rc == 0 &&
-        (inode->state != INODE_ABSENT || inode->uid != user_of(task->request)))
+        (!is_at_origin(inode) || inode->uid != user_of(task->request)))
         op->rc = -ESTALE;
     if (op->rc != 0)
         return;
@@ -236,7 +245,8 @@ static void run_step(struct names_op *op, struct names *names)
         return;
     if (inode->uid != user_of(task->request))
         op->rc = -EPERM;
-    else if (inode->turn != req->turn || req->turn == 0)
+    else if (inode->turn != req->turn || req->turn == 0 ||
+             inode_is_coded(inode))
         op->rc = -ESTALE;
     else if (inode->state != INODE_ABSENT)
         op->rc = req->what == PROTO_FETCH_DONE ? 0 : -ESTALE;

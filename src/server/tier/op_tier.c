@@ -10,7 +10,7 @@
  * state (-EINVAL) or one that must stay (-EBUSY), each with a text.
  */
 #include "proto/wire.h"
-#include "server/names/task.h"
+#include "server/ec/ec.h"
 #include "server/tier/fetch_queue.h"
 
 #include <assert.h>
@@ -118,7 +118,7 @@ static int set_origin(struct names_task *task, struct names *names,
     struct origin origin;
     int rc = origin_decode(bytes->data, bytes->len, &origin);
 
-    if (rc == 0 && inode->state != INODE_SEALED)
+    if (rc == 0 && !inode_is_present(inode))
         rc = refuse(task, -EINVAL, "the file is not sealed, or is absent");
     if (rc == 0)
         rc = names_origin_get(names, inode->ino, &old);
@@ -132,15 +132,16 @@ static int set_origin(struct names_task *task, struct names *names,
 
 /*
  * Mark a file absent, in a new turn. An absent file gets a new turn too: a
- * failed fetch may have left bytes.
+ * failed fetch may have left bytes. A coded one loses its slices.
  */
 static int release(struct names_task *task, struct names *names,
                    struct inode *inode, const struct origin *origin)
 {
     bool is_forced =
         task->request->body.tier_set.what == PROTO_TIER_FORCE_RELEASE;
+    int rc;
 
-    if (inode->state == INODE_SEALED && (origin->flags & ORIGIN_IS_PINNED))
+    if (inode_is_present(inode) && (origin->flags & ORIGIN_IS_PINNED))
         return refuse(task, -EBUSY, "the file is pinned");
     if (inode->state == INODE_SEALED && (origin->flags & ORIGIN_IS_UNREAD) &&
         !is_forced)
@@ -148,8 +149,14 @@ static int release(struct names_task *task, struct names *names,
     if (inode->size == 0 || (inode->state == INODE_ABSENT && inode->turn == 0))
         return 0;
     inode->state = INODE_ABSENT;
+    inode->layout.replicas = 1;
     inode->turn++;
-    return names_inode_put(names, inode);
+    rc = names_ec_drop(names, inode->ino);
+    if (rc == 0)
+        rc = names_inode_put(names, inode);
+    if (names_has_dropped(names))
+        task->op.done = ec_task_finish;
+    return rc;
 }
 
 static int use_origin(struct names_task *task, struct names *names,
@@ -240,7 +247,7 @@ static bool add_entry(void *ctx, uint64_t ino, const struct origin *origin)
         wire_put_u64(out, (uint64_t)origin->fetched_ns);
         wire_put_u64(out, (uint64_t)origin->used_ns);
         wire_put_u8(out, (uint8_t)origin->flags);
-        wire_put_u8(out, inode.state == INODE_ABSENT);
+        wire_put_u8(out, !inode_is_present(&inode));
     }
     if (++page->nlooks < LIST_LOOKS_MAX &&
         (size_t)(out->end - out->at) >= PROTO_TIER_ENTRY_SIZE)

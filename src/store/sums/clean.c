@@ -169,6 +169,18 @@ static void clean_units(struct sum_op *op)
     store_submit(op->store, io);
 }
 
+void sums_make_durable(struct sum_op *op)
+{
+    op->step = sums_make_durable;
+    if (op->rc == 0 && write_units(op))
+        return;
+    op->step = seal_clean;
+    if (op->rc != 0)
+        seal_clean(op);
+    else
+        store_submit(op->store, op_transfer(op, OBJ_SYNC, 1));
+}
+
 /* This sync may be the one that is told of an error: callers must hear of it. */
 static void clean_bytes_synced(struct sum_op *op)
 {

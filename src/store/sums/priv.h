@@ -127,6 +127,7 @@ struct sum_object {
     bool is_lost;        /* a sync failed: no later one may succeed */
     bool is_repaired;    /* its sums and header are to be written again */
     bool is_short;       /* it is open, and has lost bytes: sums_is_short() */
+    bool is_slice;       /* as is_for_slices of its store */
     uint64_t size;       /* once loaded; after a failed write, at most */
     uint64_t nunits;     /* the second part may hold sums below this */
     uint64_t writes;     /* that have begun */
@@ -310,6 +311,10 @@ void read_ride(struct sum_object *object, struct obj_io *io);
 void riders_serve(struct sum_op *op);
 void riders_fail(struct sum_op *op);
 
+/* clean.c */
+/** Make the sums of an object durable, as its task. Its bytes are already. */
+void sums_make_durable(struct sum_op *op);
+
 /* cut.c */
 /** Where the bytes end whose sums a cut changes. */
 uint64_t cut_reach(const struct sum_object *object);
@@ -322,6 +327,8 @@ int state_refusal(const struct sum_object *object, const struct obj_io *io);
 /** For obj_io.state_out. */
 enum obj_state state_of(const struct sum_object *object);
 void mark_start(struct sum_op *op);
+/** Go on with a seal after sums_make_durable(). */
+void seal_clean(struct sum_op *op);
 
 /** Does a header, as read, show that an open object of this size has lost bytes?
  *  @param former_out  the size that it had, or SUMS_SIZE_LOST. */

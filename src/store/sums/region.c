@@ -269,6 +269,7 @@ void load_start(struct sum_op *op)
     struct obj_io *io;
 
     op->object->task = op;
+    op->object->is_slice = op->store->config.is_for_slices;
     op->step = load_done;
     store_submit(op->store, op_transfer(op, OBJ_STAT, 0));
     if (op->object->is_loaded)

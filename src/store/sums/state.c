@@ -15,6 +15,9 @@
  * An object that is marked as lost gets an empty file first, so that listings and
  * fills find it.
  *
+ * A slice has no copy from which damage could be told, so its sums become durable
+ * before its seal, and are never computed again. Without a seal it is lost.
+ *
  * A repeat does all steps again: the first try may have ended anywhere.
  *
  * Possible failure modes are the device's. If the header fails, the new state
@@ -72,11 +75,20 @@ bool header_shows_loss(const void *at, size_t len, uint64_t ino, uint64_t size,
     return true;
 }
 
+/* True for a READ, and for the STAT with which a request for one begins. */
+static bool is_for_reading(const struct obj_io *io)
+{
+    return io->verb == OBJ_READ ||
+           (io->verb == OBJ_STAT && io->wants_state && io->is_size_only);
+}
+
 int state_refusal(const struct sum_object *object, const struct obj_io *io)
 {
     const struct sums_seal *seal = &object->seal;
 
     if (object->is_short && needs_lost_bytes(object, io))
+        return -ERR_LOST;
+    if (object->is_slice && is_for_reading(io) && state_of(object) == OBJ_OPEN)
         return -ERR_LOST;
     if (io->verb == OBJ_MARK)
         return may_mark(seal, io) ? 0 : -ESTALE;
@@ -155,6 +167,25 @@ static void make_absent(struct sum_op *op)
     write_seal(op, &(struct sums_seal){OBJ_ABSENT, user->turn, 0});
 }
 
+static void write_sealed(struct sum_op *op)
+{
+    write_seal(
+        op, &(struct sums_seal){OBJ_SEALED, op->user->turn, op->object->size});
+}
+
+void seal_clean(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+
+    if (op->rc != 0) {
+        mark_end(op);
+        return;
+    }
+    for (unsigned i = 0; i < SUMS_WORDS; i++)
+        object->dirty.word[i] &= object->stale.word[i];
+    write_sealed(op);
+}
+
 static void bytes_synced(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -165,8 +196,10 @@ static void bytes_synced(struct sum_op *op)
         return;
     }
     object->synced = object->writes + 1;
-    write_seal(op,
-               &(struct sums_seal){OBJ_SEALED, op->user->turn, object->size});
+    if (object->is_slice)
+        sums_make_durable(op);
+    else
+        write_sealed(op);
 }
 
 /*

@@ -71,6 +71,8 @@ struct sums_config {
     const struct clock *clock; /* borrowed */
     struct sums_others others;
     const unsigned *level;     /* borrowed; base/level.h. NULL: the first */
+    bool is_for_slices;        /* only sealed objects are read; their sums are
+                                  durable with the seal, and never made anew */
     uint64_t boot;             /* differs at each start, not 0 */
     uint64_t machine;     /* differs at each start of the machine; 0: unknown */
     uint64_t term;        /* with other places: counts the starts of all */

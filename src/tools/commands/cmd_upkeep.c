@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * capstan upkeep: show and set what a cluster does by itself, pause it and
- * resume it. `run SERVER PID` is for servers: tools/upkeep/upkeep.h.
+ * resume it. `run SERVER PID` and `code SERVER PID` are for servers:
+ * tools/upkeep/upkeep.h.
  */
 #include "tools/options.h"
 #include "tools/progress.h"
@@ -83,7 +84,7 @@ static void show(const struct upkeep_state *state, bool is_json)
 /* Run the keeper for a server. It dies with the server, however that ends, and
  * drops the server's raised priority. */
 static int run(const struct tool_place *place, const char *server,
-               const char *pid)
+               const char *pid, bool is_coder)
 {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != atoi(pid)) {
         tool_error("run", "only a server starts this");
@@ -91,7 +92,7 @@ static int run(const struct tool_place *place, const char *server,
     }
     if (getpriority(PRIO_PROCESS, 0) < 0)
         setpriority(PRIO_PROCESS, 0, 0);
-    return keeper_run(place, server);
+    return is_coder ? coder_run(place, server) : keeper_run(place, server);
 }
 
 int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
@@ -124,8 +125,10 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    if (argc - first == 3 && strcmp(argv[first], "run") == 0)
-        return run(&place, argv[first + 1], argv[first + 2]);
+    if (argc - first == 3 &&
+        (strcmp(argv[first], "run") == 0 || strcmp(argv[first], "code") == 0))
+        return run(&place, argv[first + 1], argv[first + 2],
+                   *argv[first] == 'c');
     if (argc - first > 1) {
         tool_error(argv[first + 1], "one operand too many");
         return TOOL_USAGE;

@@ -95,4 +95,7 @@ void repair_forget(struct absences *absences);
 /** Do the jobs while `server` serves the first target, until a signal comes. */
 int keeper_run(const struct tool_place *place, const char *server);
 
+/** Do the jobs of erasure coding for the homes that `server` serves, likewise. */
+int coder_run(const struct tool_place *place, const char *server);
+
 #endif
