@@ -43,7 +43,11 @@ extern "C" {
     X(LEFTOVER, "leftover", "an absent file still takes space")                \
     X(INCOMPLETE, "incomplete",                                                \
       "a part of the file is lost: remove it, and write it again")             \
-    X(DIRECTORY, "directory", "a directory has names, but its inode is lost")
+    X(DIRECTORY, "directory", "a directory has names, but its inode is lost") \
+    X(SLICE, "slice", "a slice of the file is lost: --repair has it rebuilt") \
+    X(UNREADABLE, "unreadable", "more than two slices are lost or away: start their servers and mount their disks, or else write the file again") \
+    X(STRAY_SLICE, "stray-slice", "a slice belongs to no file; it is kept") \
+    X(SILENT, "silent", "a slice target is lost or does not answer: see capstan status")
 
 enum capstan_problem_kind {
 #define X(NAME, name, prose) CAPSTAN_PROBLEM_##NAME,

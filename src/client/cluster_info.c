@@ -19,6 +19,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define SLICES_NS (2 * NS_PER_SEC) /* coded files do without a silent target */
+
 static_assert(COUNTER_COUNT <= CAPSTAN_COUNTERS_MAX, "room for all counters");
 
 size_t capstan_target_count(const struct capstan_session *session)
@@ -178,12 +180,14 @@ struct question {
     struct values values;
 };
 
-/* @return one for each target; the caller frees them. NULL: no memory. */
+/* @param npatient  targets, the first ones, that have more than SLICES_NS.
+ * @return one for each target; the caller frees them. NULL: no memory. */
 static struct question *ask_all(struct capstan_session *session,
-                                const uint16_t *ids, size_t n)
+                                const uint16_t *ids, size_t n, size_t npatient)
 {
     uint64_t deadline_ns = cli_deadline(session);
-    struct question *questions = mem_calloc(n, sizeof(*questions));
+    uint64_t soon_ns = clock_now(session->clock) + SLICES_NS;
+    struct question *questions = mem_calloc(n + 1, sizeof(*questions));
 
     if (questions == NULL)
         return NULL;
@@ -192,7 +196,7 @@ static struct question *ask_all(struct capstan_session *session,
         questions[i].call.opcode = PROTO_OP_stats;
         questions[i].call.take = take_values;
         questions[i].call.take_ctx = &questions[i].values;
-        cli_call_start(session, &questions[i].call, deadline_ns);
+        cli_call_start(session, &questions[i].call, i < npatient || soon_ns > deadline_ns ? deadline_ns : soon_ns);
     }
     for (size_t i = 0; i < n; i++)
         cli_calls_wait(session, &questions[i].call, 1, deadline_ns, NULL);
@@ -245,7 +249,7 @@ int capstan_cluster_counters(struct capstan_session *session,
         return cli_fail(session, -ENOMEM, "counters");
     rc = check_ids(session, answers, count, ids);
     if (rc == 0)
-        questions = ask_all(session, ids, count);
+        questions = ask_all(session, ids, count, count);
     if (rc == 0 && questions == NULL)
         rc = cli_fail(session, -ENOMEM, "counters");
     for (size_t i = 0; questions != NULL && i < count; i++)
@@ -253,6 +257,42 @@ int capstan_cluster_counters(struct capstan_session *session,
     free(questions);
     free(ids);
     return rc;
+}
+
+/* Ask the first `nmembers` members, and the slice targets that are in use.
+ * @return as ask_all(). */
+static struct question *ask_with_slice_targets(struct capstan_session *session, size_t nmembers, size_t *n_out)
+{
+    const struct cluster *cluster = session->cluster;
+    uint16_t *ids = mem_calloc(nmembers + cluster->nslice_targets + 1, sizeof(*ids));
+    struct question *questions;
+
+    if (ids == NULL)
+        return NULL;
+    memcpy(ids, cluster->target_ids, nmembers * sizeof(*ids));
+    *n_out = nmembers;
+    for (unsigned i = 0; i < cluster->nslice_targets; i++)
+        if (cluster->slice_targets[i].slice_state == SLICE_ACTIVE || cluster->slice_targets[i].slice_state == SLICE_DRAINING)
+            ids[(*n_out)++] = cluster->slice_targets[i].id;
+    questions = ask_all(session, ids, *n_out, nmembers);
+    free(ids);
+    return questions;
+}
+
+int cli_find_slice_targets(struct capstan_session *session, uint16_t **ids_out)
+{
+    size_t n = 0, found = 0;
+    struct question *questions = ask_with_slice_targets(session, 0, &n);
+    uint16_t *ids = questions != NULL ? mem_calloc(n + 1, sizeof(*ids)) : NULL;
+
+    for (size_t i = 0; ids != NULL && i < n; i++)
+        if (questions[i].call.rc == 0 && questions[i].values.value[COUNTER_disk_failed] == 0)
+            ids[found++] = questions[i].call.target;
+    free(questions);
+    if (ids == NULL)
+        return cli_fail(session, -ENOMEM, "slice targets");
+    *ids_out = ids;
+    return 0;
 }
 
 /*
@@ -298,13 +338,12 @@ static void add_space(const struct question **told, size_t n,
         statfs->total_bytes += told[i]->values.value[COUNTER_space_total];
         statfs->free_bytes += told[i]->values.value[COUNTER_space_free];
     }
-    statfs->targets = (uint32_t)n;
 }
 
 int capstan_statfs(struct capstan_session *session,
                    struct capstan_statfs *statfs_out)
 {
-    size_t n = session->cluster->ntargets, ntold = 0;
+    size_t n = session->cluster->ntargets, ntold = 0, nall = 0;
     struct capstan_statfs statfs = {0};
     const struct question **told;
     struct question *questions;
@@ -312,9 +351,8 @@ int capstan_statfs(struct capstan_session *session,
 
     if (rc != 0)
         return rc;
-    told = mem_calloc(n, sizeof(*told));
-    questions = told != NULL ? ask_all(session, session->cluster->target_ids, n)
-                             : NULL;
+    told = mem_calloc(n + session->cluster->nslice_targets, sizeof(*told));
+    questions = told != NULL ? ask_with_slice_targets(session, n, &nall) : NULL;
     if (questions == NULL) {
         free(told);
         return cli_fail(session, -ENOMEM, "statfs");
@@ -326,8 +364,12 @@ int capstan_statfs(struct capstan_session *session,
         else
             rc = last;
     }
-    add_space(told, ntold, &statfs);
+    statfs.targets = (uint32_t)ntold;
     statfs.silent = (uint32_t)(n - ntold);
+    for (size_t i = n; i < nall; i++)
+        if (questions[i].call.rc == 0)
+            told[ntold++] = &questions[i];
+    add_space(told, ntold, &statfs);
     free(questions);
     free(told);
     if (statfs.targets == 0)

@@ -125,7 +125,11 @@
       "when upkeep last ended a scrub, since 1970; first target")             \
     X(disk_failed, "state", "1: the last probe of the serving copy's disk failed") \
     X(file_ignored, "state",                                                   \
-      "1: the server's cluster file has settings that the map has not")
+      "1: the server's cluster file has settings that the map has not")             \
+    X(coded_files, "files", "coded files at upkeep's last count; first target") \
+    X(slice_bytes, "bytes", "what their slices take") \
+    X(coded_degraded, "files", "those that lack one or two slices") \
+    X(coded_lost, "files", "those that lack more, and cannot be read")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -163,7 +167,11 @@
     X(upkeep_paused)                                                           \
     X(scrub_ended)                                                             \
     X(disk_failed)                                                             \
-    X(file_ignored)
+    X(file_ignored) \
+    X(coded_files) \
+    X(slice_bytes) \
+    X(coded_degraded) \
+    X(coded_lost)
 
 enum counter_index {
 #define X(name, unit, prose) COUNTER_##name,

@@ -26,6 +26,9 @@
  */
 #define PROTO_RECORD_PAUSED 2u
 #define PROTO_RECORD_SCRUB_ENDED 8u
+/* Its values are the counters from COUNTER_coded_files on. */
+#define PROTO_RECORD_CODED ((uint64_t)0x636f6465u << 32)
+#define PROTO_CODED_VALUES 4
 
 #define PROTO_OVER_SIZE 5u
 #define PROTO_OVER_MAX (PROTO_ENTRIES_MAX / PROTO_OVER_SIZE)

@@ -68,6 +68,8 @@ static const struct tool_command commands[] = {
      -1, cmd_seal},
     {"unseal", "PATH...", "replace sealed files by copies that can be written",
      1, -1, cmd_unseal},
+    {"ec", "enable, encode|decode PATH..., status [PATH...]",
+     "keep large files in erasure-coded slices instead of copies", 1, -1, cmd_ec},
     {"import", "REPOSITORY DIR",
      "show a directory or S3 prefix at once; bytes come at the first read", 2,
      2, cmd_import},

@@ -52,13 +52,12 @@ void show_name(const char *name, bool is_tty)
                                                                        : *name);
 }
 
-void show_json(struct json *json, const char *path,
+void show_json_members(struct json *json, const char *path,
                const struct capstan_stat *stat_buf)
 {
     char mode[8];
 
     snprintf(mode, sizeof(mode), "%04o", stat_buf->mode & 07777);
-    json_open(json, NULL, '{');
     json_text(json, "path", path);
     json_text(json, "type", show_type(stat_buf->type));
     json_number(json, "size", stat_buf->size);
@@ -75,5 +74,11 @@ void show_json(struct json *json, const char *path,
         json_number(json, "width", stat_buf->width);
         json_bool(json, "is_striped", stat_buf->is_striped);
     }
+}
+
+void show_json(struct json *json, const char *path, const struct capstan_stat *stat_buf)
+{
+    json_open(json, NULL, '{');
+    show_json_members(json, path, stat_buf);
     json_close(json, '}');
 }

@@ -28,4 +28,7 @@ void show_name(const char *name, bool is_tty);
 void show_json(struct json *json, const char *path,
                const struct capstan_stat *stat_buf);
 
+/** The same in an object that is open. */
+void show_json_members(struct json *json, const char *path, const struct capstan_stat *stat_buf);
+
 #endif

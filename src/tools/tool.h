@@ -59,6 +59,7 @@ int cmd_cp(const struct tool_command *command, int argc, char **argv);
 int cmd_sync(const struct tool_command *command, int argc, char **argv);
 int cmd_clone(const struct tool_command *command, int argc, char **argv);
 int cmd_seal(const struct tool_command *command, int argc, char **argv);
+int cmd_ec(const struct tool_command *command, int argc, char **argv);
 int cmd_unseal(const struct tool_command *command, int argc, char **argv);
 int cmd_import(const struct tool_command *command, int argc, char **argv);
 int cmd_mover(const struct tool_command *command, int argc, char **argv);

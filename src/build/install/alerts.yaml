@@ -8,6 +8,7 @@ groups:
       - {alert: Degraded, for: 1m, expr: 'capstan_copies_in_sync < capstan_copies'}
       - {alert: Full, expr: 'capstan_space_free_bytes / capstan_space_total_bytes < 0.05'}
       - {alert: Damaged, expr: 'capstan_damaged > 0'}
+      - {alert: Slices, for: 1m, expr: 'capstan_coded_degraded + capstan_coded_lost > 0'}
       - {alert: Disk, expr: 'capstan_disk_failed > 0'}
       - {alert: Etcd, for: 1m, expr: 'capstan_etcd_silent + capstan_etcd_full > 0'}
       - {alert: Paused, for: 1d, expr: 'capstan_upkeep_paused > 0'}

@@ -39,6 +39,11 @@
 /* Things that no target lists. */
 #define KIND_UNLISTED 'u' /* a column that a file uses, without an object */
 #define KIND_PARENT 'P'   /* a directory that has entries */
+#define KIND_SILENT 'Z' /* a slice target */
+#define KIND_MISSING 'M' /* slice `b` of file `a` */
+#define KIND_UNREADABLE 'U' /* a coded file */
+/* An object of a slice target; n is 1 once a file has named it. */
+#define KIND_SLICE 'S'
 
 /* One record, with its text behind the texts' offset. */
 struct thing {
@@ -132,6 +137,8 @@ static int take_page(void *ctx, const union proto_rep *rep)
 
     while ((rc = proto_check_decode(&at, records->data + records->len,
                                     &record)) == 0) {
+        if (!members_has(&check->session->cluster->members, check->target))
+            record.kind = KIND_SLICE;
         rc = keep(check, check->target, &record);
         if (rc != 0)
             return rc;
@@ -169,6 +176,25 @@ static int collect_kind(struct check *check, uint8_t kind)
     return 0;
 }
 
+static int collect_slices(struct check *check)
+{
+    const struct cluster *cluster = check->session->cluster;
+    uint16_t *ids = NULL;
+    int rc = cli_find_slice_targets(check->session, &ids);
+
+    for (unsigned i = 0, next = 0; rc == 0 && i < cluster->nslice_targets; i++) {
+        check->target = cluster->slice_targets[i].id;
+        if (ids[next] == check->target) {
+            rc = collect_kind(check, PROTO_CHECK_OBJECT);
+            next++;
+        } else if (cluster->slice_targets[i].slice_state != SLICE_NEW) {
+            rc = keep(check, check->target, &(struct proto_check){.kind = KIND_SILENT, .a = check->target});
+        }
+    }
+    free(ids);
+    return rc;
+}
+
 /* Kinds are the first bytes of keys: see the on-disk format. */
 static int collect(struct check *check)
 {
@@ -185,7 +211,7 @@ static int collect(struct check *check)
         check->target = cluster->target_ids[i];
         rc = collect_kind(check, PROTO_CHECK_OBJECT);
     }
-    return rc;
+    return rc == 0 && check->session->cluster->nslice_targets > 0 ? collect_slices(check) : rc;
 }
 
 /*
@@ -334,6 +360,59 @@ static int find_lost_objects(struct check *check)
         check->nthings = kept;
     }
     free(calls);
+    return rc;
+}
+
+/*
+ * Coded files.
+ */
+
+/* Mark a slice as its file's. @return true if its target has it whole. */
+static bool own_slice(struct check *check, const struct capstan_slice *slice)
+{
+    size_t n;
+    const struct thing *found = find(check, KIND_SLICE, slice->object, &n);
+
+    for (; n > 0; n--, found++)
+        if (found->target == slice->target) {
+            check->things[found - check->things].n = 1;
+            return found->state == 0 && slice->state != CAPSTAN_SLICE_LOST;
+        }
+    return false;
+}
+
+static int take_coded(void *ctx, const struct capstan_ec_file *file)
+{
+    struct proto_check record = {.kind = KIND_UNREADABLE, .a = file->ino};
+    const struct capstan_slice *missing[CAPSTAN_EC_SLICES_MAX];
+    struct check *check = ctx;
+    unsigned count = 0;
+    size_t n;
+    int rc = 0;
+
+    for (unsigned i = 0; i < file->ndrafts; i++)
+        own_slice(check, &file->drafts[i]);
+    for (unsigned i = 0; i < file->nslices; i++)
+        if (!own_slice(check, &file->slices[i]))
+            missing[count++] = &file->slices[i];
+    if (count > CAPSTAN_EC_PARITY)
+        return keep(check, ino_target(file->ino), &record);
+    record.kind = KIND_MISSING;
+    for (unsigned i = 0; rc == 0 && i < count; i++) {
+        record.b = missing[i]->object;
+        if (find(check, KIND_SILENT, missing[i]->target, &n) == NULL)
+            rc = keep(check, missing[i]->target, &record);
+    }
+    return rc;
+}
+
+static int find_missing_slices(struct check *check)
+{
+    const struct cluster *cluster = check->session->cluster;
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && cluster->coding.last_id != 0 && i < cluster->ntargets; i++)
+        rc = capstan_ec_list(check->session, cluster->target_ids[i], CAPSTAN_EC_ALL, NULL, take_coded, check);
     return rc;
 }
 
@@ -537,6 +616,19 @@ static void judge_thing(struct check *check, const struct thing *thing,
     case KIND_UNLISTED:
         judge_object(check, thing);
         break;
+    case KIND_SLICE:
+        if (thing->n == 0 && thing->a != 0 && find(check, 'o', thing->a, &n) == NULL)
+            suspect(check, CAPSTAN_PROBLEM_STRAY_SLICE, thing, 0);
+        break;
+    case KIND_SILENT:
+        suspect(check, CAPSTAN_PROBLEM_SILENT, &(struct thing){.kind = KIND_SILENT, .target = thing->target, .text = thing->text}, 0);
+        break;
+    case KIND_MISSING:
+        suspect(check, CAPSTAN_PROBLEM_SLICE, thing, 0);
+        break;
+    case KIND_UNREADABLE:
+        suspect(check, CAPSTAN_PROBLEM_UNREADABLE, thing, 0);
+        break;
     case KIND_PARENT:
         suspect(check, CAPSTAN_PROBLEM_DIRECTORY, thing, 0);
         break;
@@ -553,6 +645,8 @@ static int compare(struct check *check)
 
     sort(check);
     rc = find_lost_objects(check);
+    if (rc == 0)
+        rc = find_missing_slices(check);
     if (rc == 0)
         rc = make_tallies(check, &tallies, &ntallies);
     if (rc != 0)
@@ -694,6 +788,8 @@ static int repair(struct check *check, const struct suspect *suspect)
         req.what = PROTO_REPAIR_LOCK;
         req.text = text_of(check, thing);
         break;
+    case CAPSTAN_PROBLEM_SLICE:
+        return capstan_ec_replace(check->session, thing->b, true);
     case CAPSTAN_PROBLEM_SEALING:
         return capstan_seal(check->session, thing->a);
     case CAPSTAN_PROBLEM_UNSEALED:

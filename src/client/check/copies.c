@@ -265,7 +265,7 @@ static uint64_t ask_version(struct capstan_session *session,
         calls[i].opcode = PROTO_OP_map;
         cli_call_start(session, &calls[i], deadline_ns);
     }
-    while (!is_over && clock_now(session->clock) <= deadline_ns) {
+    while (!is_over && clock_now(session->clock) < deadline_ns) {
         cli_turn(session, deadline_ns);
         is_over = true;
         for (size_t i = 0; i < count; i++) {
@@ -291,8 +291,10 @@ void cli_await_map(struct capstan_session *session)
     if (end_ns > cli_deadline(session))
         end_ns = cli_deadline(session);
     version = ask_version(session, end_ns);
+    if (session->cluster->version < version) /* it may have joined earlier */
+        rpc_ask_map(session->rpc);
     while (session->cluster->version < version &&
-           clock_now(session->clock) <= end_ns)
+           clock_now(session->clock) < end_ns)
         cli_turn(session, end_ns);
 }
 

@@ -10,6 +10,7 @@
  * at it until the deadline; the place is unchanged then.
  */
 #include "client/session/call.h"
+
 #include "proto/records.h"
 #include "proto/wire.h"
 
@@ -98,6 +99,41 @@ static void drop_removed(struct step *step)
     step->n = kept;
 }
 
+/* Order a damaged slice anew. @return its file if that has too few other slices
+ * or its home is silent, else 0. */
+static uint64_t replace_slice(struct capstan_session *session, uint64_t object, bool *is_owned_out)
+{
+    struct capstan_ec_file file;
+    int rc = capstan_ec_replace(session, object, true);
+
+    if (rc == 0)
+        rc = capstan_ec_stat(session, object, &file);
+    *is_owned_out = rc == 0;
+    if (rc != 0)
+        return rc == -ESTALE ? 0 : object;
+    return file.nmissing > CAPSTAN_EC_PARITY ? file.ino : 0;
+}
+
+/* Blocks of slices that will be rebuilt count as mended. */
+static void replace_slices(struct step *step)
+{
+    uint64_t asked = 0, ino = 0;
+    bool is_owned = false;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < step->n; i++) {
+        if (step->bad[i].ino != asked) {
+            asked = step->bad[i].ino;
+            ino = replace_slice(step->session, asked, &is_owned);
+        }
+        if (ino != 0)
+            step->bad[kept++] = (struct capstan_scrub_bad){ino, step->bad[i].offset};
+        else
+            step->session->scrub_mended += is_owned;
+    }
+    step->n = kept;
+}
+
 /* The target cannot tell: it counts the damage of removed files too. If it does
  * not hear this, it remembers until the next scrub. */
 static void tell_clean(struct capstan_session *session, uint16_t id)
@@ -138,7 +174,10 @@ int capstan_target_scrub(struct capstan_session *session, uint16_t id,
     rc = cli_call(session, &call, cli_deadline(session));
     if (rc != 0)
         return cli_call_fail(session, &call, "scrub");
-    drop_removed(&step);
+    if (members_has(&session->cluster->members, id))
+        drop_removed(&step);
+    else
+        replace_slices(&step);
     scrub->bad += step.n;
     if (scrub->is_done && scrub->bad == 0)
         tell_clean(session, id);

@@ -57,6 +57,13 @@ int cli_change_call(struct capstan_session *session, struct cli_call *call,
 /** Wait a moment for a newer map, if a server has one (check/copies.c). */
 void cli_await_map(struct capstan_session *session);
 
+/**
+ * Find the active and draining slice targets that answer within two seconds.
+ * @param ids_out  set on success; ascending, with a 0 behind. The caller frees it.
+ * @return 0 or -ENOMEM.
+ */
+int cli_find_slice_targets(struct capstan_session *session, uint16_t **ids_out);
+
 /** Keep a failed call's text: "<what>: <target>: <cause>". @return call->rc */
 int cli_call_fail(struct capstan_session *session, const struct cli_call *call,
                   const char *what);

@@ -7,6 +7,7 @@
  * numbers with one owner; then their objects, whose bytes go to the owner of
  * the run. Usage is stored, and all targets get the list of users at a limit.
  * An object without an inode is being removed, or is newer than the scan.
+ * Data slices count as their file; parity is free, as copies are.
  *
  * Possible failure modes are: a target that does not answer (while counting:
  * nothing changes; later: the others have the new list); limits that change
@@ -76,14 +77,14 @@ static int charge(struct table *usage, uint32_t uid, uint64_t bytes,
     return 0;
 }
 
-static int add_inode(struct scan *scan, uint64_t ino, uint32_t uid)
+static int add_number(struct scan *scan, uint64_t ino, uint32_t uid)
 {
     struct owned *run = scan->nruns > 0 ? &scan->runs[scan->nruns - 1] : NULL;
 
     if (run != NULL && run->uid == uid && run->first + run->count == ino &&
         run->count < UINT32_MAX) {
         run->count++;
-        return charge(&scan->usage, uid, 0, 1);
+        return 0;
     }
     if (scan->nruns == scan->room) {
         run = reallocarray(scan->runs, 2 * scan->room + 1024, sizeof(*run));
@@ -93,7 +94,25 @@ static int add_inode(struct scan *scan, uint64_t ino, uint32_t uid)
         scan->room = 2 * scan->room + 1024;
     }
     scan->runs[scan->nruns++] = (struct owned){ino, 1, uid};
-    return charge(&scan->usage, uid, 0, 1);
+    return 0;
+}
+
+static int add_inode(struct scan *scan, uint64_t ino, uint32_t uid)
+{
+    int rc = add_number(scan, ino, uid);
+
+    return rc != 0 ? rc : charge(&scan->usage, uid, 0, 1);
+}
+
+static int add_slices(void *ctx, const struct capstan_ec_file *file)
+{
+    int rc = 0;
+
+    for (unsigned i = 0;
+         rc == 0 && file->nlink > 0 && i + CAPSTAN_EC_PARITY < file->nslices;
+         i++)
+        rc = add_number(ctx, file->slices[i].object, file->uid);
+    return rc;
 }
 
 /*
@@ -133,12 +152,12 @@ static int take_page(void *ctx, const union proto_rep *rep)
 }
 
 static int collect(struct capstan_session *session, struct scan *scan,
-                   bool of_objects)
+                   bool of_objects, const uint16_t *ids, unsigned count)
 {
-    for (unsigned i = 0; i < session->cluster->ntargets; i++) {
+    for (unsigned i = 0; i < count; i++) {
         scan->place = (struct proto_req_usage){.of_objects = of_objects};
         for (scan->is_end = false; !scan->is_end;) {
-            struct cli_call call = {.target = session->cluster->target_ids[i],
+            struct cli_call call = {.target = ids[i],
                                     .opcode = PROTO_OP_usage,
                                     .req.usage = scan->place,
                                     .take = take_page,
@@ -149,6 +168,35 @@ static int collect(struct capstan_session *session, struct scan *scan,
         }
     }
     return 0;
+}
+
+static int collect_owners(struct capstan_session *session, struct scan *scan)
+{
+    const struct cluster *cluster = session->cluster;
+    int rc =
+        collect(session, scan, false, cluster->target_ids, cluster->ntargets);
+
+    for (unsigned i = 0; rc == 0 && session->cluster->coding.last_id != 0 &&
+                         i < cluster->ntargets;
+         i++)
+        rc = capstan_ec_list(session, cluster->target_ids[i], CAPSTAN_EC_ALL,
+                             NULL, add_slices, scan);
+    return rc;
+}
+
+/* Slices on a silent target count again when it is back, or they are rebuilt. */
+static int collect_bytes(struct capstan_session *session, struct scan *scan)
+{
+    uint16_t *ids = NULL;
+    int rc = collect(session, scan, true, session->cluster->target_ids,
+                     session->cluster->ntargets);
+
+    if (rc == 0 && session->cluster->nslice_targets > 0)
+        rc = cli_find_slice_targets(session, &ids);
+    for (unsigned i = 0; rc == 0 && ids != NULL && ids[i] != 0; i++)
+        rc = collect(session, scan, true, &ids[i], 1);
+    free(ids);
+    return rc;
 }
 
 static int read_table(struct capstan_session *session, uint32_t which,
@@ -277,11 +325,11 @@ int capstan_quota_scan(struct capstan_session *session)
     int rc = cli_enter(session);
 
     if (rc == 0)
-        rc = collect(session, &scan, false);
+        rc = collect_owners(session, &scan);
     if (rc == 0 && scan.nruns > 0)
         qsort(scan.runs, scan.nruns, sizeof(*scan.runs), compare_runs);
     if (rc == 0)
-        rc = collect(session, &scan, true);
+        rc = collect_bytes(session, &scan);
     if (rc == 0)
         rc = store_usage(session, &scan.usage);
     free(scan.runs);

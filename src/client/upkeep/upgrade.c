@@ -128,6 +128,7 @@ static void see_level(struct capstan_releases *releases, uint32_t level)
 static size_t see_target(struct capstan_releases *releases,
                          const struct question *questions)
 {
+    bool is_member = questions->copy->slice_state == SLICE_NONE;
     bool is_served = false, has_old = false;
     size_t n = cluster_copies(questions->copy);
 
@@ -144,20 +145,20 @@ static size_t see_target(struct capstan_releases *releases,
         } else {
             server->release = call->rep.release.release;
             server->level_max = call->rep.release.level_max;
-            if (call->rep.release.serves)
+            if (call->rep.release.serves && is_member)
                 see_level(releases, call->rep.release.level);
             is_served |= call->rep.release.serves != 0;
         }
     }
     if (!is_served && has_old)
         see_level(releases, LEVEL_0);
-    releases->nunserved += !is_served && !has_old;
+    releases->nunserved += !is_served && !has_old && is_member;
     return n;
 }
 
 /*
- * Send RELEASE to every copy.
- * @param questions  room for COPIES_MAX of each target.
+ * Send RELEASE to every copy, and to servers that have only slice targets.
+ * @param questions  room for COPIES_MAX of each target, and one of each server.
  * @return how many calls were started, or -ENOMEM.
  */
 static long start_all(struct capstan_session *session, unsigned flags,
@@ -184,6 +185,14 @@ static long start_all(struct capstan_session *session, unsigned flags,
                 .take_ctx = releases};
             cli_call_start(session, &questions[n++].call, deadline_ns);
         }
+    for (unsigned i = 0; i < cluster->servers_count; i++) {
+        copy = cluster_entry(&cluster->servers[i], 0);
+        if (copy == NULL || copy->slice_state == SLICE_NONE)
+            continue;
+        questions[n] = (struct question){
+            {.target = copy->id, .opcode = PROTO_OP_release}, copy};
+        cli_call_start(session, &questions[n++].call, deadline_ns);
+    }
     return n;
 }
 
@@ -193,8 +202,10 @@ static int ask_all(struct capstan_session *session, unsigned flags,
     uint64_t deadline_ns = flags & CAPSTAN_RELEASES_QUICK
                                ? clock_now(session->clock) + QUICK_NS
                                : cli_deadline(session);
-    struct question *questions = mem_calloc(
-        (size_t)session->cluster->ntargets * COPIES_MAX, sizeof(*questions));
+    struct question *questions =
+        mem_calloc((size_t)session->cluster->ntargets * COPIES_MAX +
+                       session->cluster->servers_count,
+                   sizeof(*questions));
     long n = questions == NULL
                  ? -ENOMEM
                  : start_all(session, flags, deadline_ns, questions, releases);

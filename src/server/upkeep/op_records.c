@@ -119,6 +119,11 @@ static void stored(struct names_op *op)
         if (!wire_get_u64(&in, &number) || !wire_get_u64(&in, &value))
             break;
         target_count_record(task->target, number, value);
+        for (unsigned i = 0;
+             number == PROTO_RECORD_CODED && i < PROTO_CODED_VALUES; i++) {
+            task->target->counters.value[COUNTER_coded_files + i] = value;
+            wire_get_u64(&in, &value);
+        }
         if (number == PROTO_RECORD_DAMAGE)
             damage_clear(task->target);
     }

@@ -263,11 +263,13 @@ typedef int visit_fn(const struct archive *archive,
 static int visit_all(const struct archive *archive, const struct cluster *map,
                      visit_fn *visit, void *ctx)
 {
+    const struct cluster_target *copy;
     int rc = 0;
 
-    for (unsigned i = 0; i < map->ntargets; i++)
-        for (const struct cluster_target *copy = map->targets[i];
-             rc == 0 && copy != NULL; copy = copy->next)
+    for (unsigned i = 0; i < map->servers_count; i++)
+        for (unsigned j = 0;
+             rc == 0 && (copy = cluster_entry(&map->servers[i], j)) != NULL;
+             j++)
             if (archive_has(archive, copy->server->name))
                 rc = visit(archive, copy, ctx);
     return rc;

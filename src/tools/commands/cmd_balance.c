@@ -8,6 +8,7 @@
 
 #include "tools/copies/balance.h"
 #include "tools/deploy/raise.h"
+#include "tools/ec/drain.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"
@@ -16,6 +17,7 @@ struct output {
     struct json json;
     unsigned moves;
     uint64_t bytes;
+    uint64_t slice_bytes;
     bool is_json, is_dry;
 };
 
@@ -110,9 +112,14 @@ static void print_end(struct output *out, const struct balance *balance, int rc)
     if (out->is_json) {
         json_close(&out->json, ']');
         json_number(&out->json, "handovers", balance->handovers);
+        json_number(&out->json, "slice_bytes", out->slice_bytes);
         json_bool(&out->json, "is_complete", rc == TOOL_OK);
         json_open(&out->json, "disks", '[');
     } else if (rc == TOOL_OK) {
+        progress_size(size, (double)out->slice_bytes);
+        if (out->slice_bytes > 0)
+            printf("%s of slices %s\n", size,
+                   out->is_dry ? "would move" : "have moved");
         progress_size(size, (double)out->bytes);
         printf("%u move%s of %s and %u handover%s %s\n", out->moves,
                out->moves == 1 ? "" : "s", size, balance->handovers,
@@ -140,6 +147,9 @@ static int run(struct balance *balance, struct output *out)
         json_open(&out->json, "moves", '[');
     }
     rc = balance_run(balance);
+    if (rc == TOOL_OK &&
+        ec_balance(balance->map, out->is_dry, &out->slice_bytes) != 0)
+        rc = TOOL_FAILED;
     print_end(out, balance, rc);
     plan_fini(&balance->plan);
     return rc;

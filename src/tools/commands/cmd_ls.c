@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "fs/side.h"
+#include "tools/ec/files.h"
 #include "tools/options.h"
 #include "tools/show.h"
 
@@ -187,16 +188,25 @@ static void print_stat(const char *path, const struct capstan_stat *stat_buf)
 static int stat_one(struct list *list, const char *path)
 {
     struct capstan_stat stat_buf;
+    struct capstan_ec_file coded;
+    bool is_coded;
 
     if (capstan_stat(list->session, path, &stat_buf) != 0) {
         tool_session_error(list->session, path);
         return TOOL_FAILED;
     }
+    is_coded = stat_buf.type == CAPSTAN_FILE && capstan_ec_stat(list->session, stat_buf.ino, &coded) == 0 && coded.state != CAPSTAN_EC_PLAIN;
     if (list->is_json) {
-        show_json(&list->json, path, &stat_buf);
+        json_open(&list->json, NULL, '{');
+        show_json_members(&list->json, path, &stat_buf);
+        if (is_coded)
+            ec_add_file(&list->json, &coded);
+        json_close(&list->json, '}');
         json_end(&list->json);
     } else {
         print_stat(path, &stat_buf);
+        if (is_coded)
+            ec_print_file(&coded);
         if (stat_buf.type == CAPSTAN_DIRECTORY)
             printf("  %-12s %u\n", "width",
                    capstan_dir_width(list->session, stat_buf.ino));

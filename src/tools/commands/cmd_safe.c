@@ -17,6 +17,7 @@
 #include "registry/etcd_admin.h"
 #include "tools/commands/safe.h"
 #include "tools/copies/map.h"
+#include "tools/ec/health.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/look.h"
@@ -247,6 +248,10 @@ static int run(struct question *question, bool is_handover, bool is_json)
     if (question->is_etcd_full && safety->count < SAFETY_REASONS_MAX)
         snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
                  COPIES_ETCD_FULL " -> " COPIES_ETCD_ROOM);
+    if (ec_judge_stop(question->session, &question->stop, false, safety) != 0) {
+        tool_error("safe-to-stop", "%s", strerror(ENOMEM));
+        return TOOL_FAILED;
+    }
     if (safety->count == 0 && is_handover && hand_over(question) != TOOL_OK)
         return TOOL_FAILED;
     if (question->moved > 0 && settle(question) == 0)
@@ -322,6 +327,9 @@ int safe_to_restart(struct capstan_session *session, const char *server,
 {
     struct question question = {.session = session, .stop = {&server, 1}};
     int rc = assess_restart(&question);
+
+    if (rc == 0)
+        rc = ec_judge_stop(session, &question.stop, true, &question.safety);
 
     if (rc != 0) {
         tool_error(server, "%s", capstan_strerror(rc));

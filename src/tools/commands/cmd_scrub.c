@@ -10,6 +10,7 @@
 
 #include <capstan/cluster.h>
 
+#include "tools/ec/targets.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"
@@ -27,6 +28,7 @@ struct options {
 
 struct totals {
     uint64_t objects, bytes, bad, mended, failed;
+    uint64_t missing; /* slices */
 };
 
 /* Sleep until so many bytes are due. */
@@ -93,16 +95,15 @@ static int scrub_target(struct capstan_session *session,
 }
 
 static void scrub_one(struct capstan_session *session,
-                      const struct options *options, size_t index,
+                      const struct options *options, uint16_t id,
                       struct json *json, struct progress *progress,
                       struct totals *totals)
 {
     struct capstan_scrub scrub = {0};
-    struct capstan_target target;
+    const struct capstan_target target = {.id = id};
     uint64_t mended = 0;
     int rc;
 
-    capstan_target_info(session, index, &target);
     if (json != NULL) {
         json_open(json, NULL, '{');
         json_number(json, "id", target.id);
@@ -129,9 +130,19 @@ static void scrub_one(struct capstan_session *session,
     }
 }
 
-static void scrub_all(struct capstan_session *session,
+/* Have missing slices rebuilt, which no target can know of. */
+static void audit(struct capstan_session *session, struct totals *totals)
+{
+    if (ec_audit_all(session, &totals->missing) == 0)
+        return;
+    tool_session_error(session, "scrub");
+    totals->failed++;
+}
+
+static void scrub_all(struct capstan_session *session, const struct cluster *map,
                       const struct options *options, struct totals *totals)
 {
+    uint16_t id;
     struct progress progress = {0};
     struct json json;
 
@@ -142,9 +153,10 @@ static void scrub_all(struct capstan_session *session,
         json_open(&json, NULL, '{');
         json_open(&json, "targets", '[');
     }
-    for (size_t i = 0; i < capstan_target_count(session); i++)
-        scrub_one(session, options, i, options->is_json ? &json : NULL,
-                  &progress, totals);
+    for (size_t i = 0; (id = ec_scrubbed_target(map, i)) != 0; i++)
+        scrub_one(session, options, id, options->is_json ? &json : NULL, &progress, totals);
+    if (map->nslice_targets > 0 && !tool_interrupted())
+        audit(session, totals);
     if (!options->is_quiet)
         progress_stop(&progress);
     if (options->is_json) {
@@ -153,6 +165,7 @@ static void scrub_all(struct capstan_session *session,
         json_number(&json, "bytes", totals->bytes);
         json_number(&json, "damaged", totals->bad);
         json_number(&json, "mended", totals->mended);
+        json_number(&json, "missing_slices", totals->missing);
         json_close(&json, '}');
         json_end(&json);
         return;
@@ -161,7 +174,9 @@ static void scrub_all(struct capstan_session *session,
            " damaged blocks",
            totals->objects, totals->bytes, totals->bad);
     if (totals->mended > 0)
-        printf(", %" PRIu64 " mended from other copies", totals->mended);
+        printf(", %" PRIu64 " mended from other copies%s", totals->mended, map->nslice_targets > 0 ? " or slices" : "");
+    if (totals->missing > 0)
+        printf(", %" PRIu64 " missing slices to be rebuilt", totals->missing);
     putchar('\n');
 }
 
@@ -191,6 +206,7 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
         OPTIONS_END};
     struct capstan_session *session;
     struct totals totals = {0};
+    struct cluster *map;
     int first, rc;
 
     rc = options_parse(command, rows, argc, argv, &first);
@@ -200,7 +216,13 @@ int cmd_scrub(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
-    scrub_all(session, &options, &totals);
+    map = ec_current_map(session);
+    if (map != NULL)
+        scrub_all(session, map, &options, &totals);
+    else
+        tool_error("scrub", "out of memory");
+    totals.failed += map == NULL;
+    cluster_destroy(&map);
     if (totals.failed == 0)
         note_end(session, &totals);
     capstan_session_close(&session);

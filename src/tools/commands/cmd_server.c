@@ -15,6 +15,7 @@
 #include "tools/deploy/cluster_file.h"
 #include "tools/deploy/raise.h"
 #include "tools/deploy/up.h"
+#include "tools/ec/drain.h"
 #include "tools/options.h"
 
 struct request {
@@ -60,6 +61,8 @@ static int remove_servers(const struct request *request, struct shared_map *map)
     const char *leaves[DEPLOY_HERE_MAX + 1] = {NULL};
     struct balance balance = {.map = map,
                               .leaves = leaves,
+                              .may_leave = ec_check_leaving,
+                              .drain = ec_drain,
                               .at_once = BALANCE_AT_ONCE,
                               .mib_s = (uint32_t)(request->rate >> 20)};
     int rc = TOOL_OK;

@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "tools/deploy/cluster_file.h"
+#include "tools/ec/health.h"
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/status/copies.h"
@@ -49,6 +50,8 @@ struct status {
     struct capstan_releases *releases;
     bool has_upkeep; /* the first target has told it */
     struct upkeep_state upkeep;
+    struct ec_targets slice_targets;
+    struct ec_health coding;
 };
 
 /* Not where a target is silent: that would take a second timeout. */
@@ -59,6 +62,23 @@ static void ask_for_fetches(struct status *status)
             return;
     if (capstan_tier_summary(status->session, &status->fetches) == 0)
         fetches_check(&status->fetches, &status->troubles);
+}
+
+/* Coded files are not counted where a home is silent, for the same reason. */
+static int ask_for_coding(struct status *status)
+{
+    int rc = ec_targets_ask(status->session, &status->slice_targets);
+    size_t answered = 0;
+
+    if (rc != 0)
+        return rc;
+    while (answered < status->count && status->answers[answered].rc == 0)
+        answered++;
+    status->coding = (struct ec_health){.targets = &status->slice_targets, .rc = -EHOSTDOWN};
+    if (answered == status->count)
+        ec_health_ask(status->session, &status->slice_targets, &status->coding);
+    ec_health_check(&status->coding, &status->troubles);
+    return 0;
 }
 
 /* One move of each target. */
@@ -97,7 +117,7 @@ static int status_open(struct status *status)
     status->answers = look_create(status->session, count);
     status->targets = calloc(count, sizeof(*status->targets));
     if (status->answers != NULL && status->targets != NULL &&
-        troubles_init(&status->troubles, count) == 0)
+        troubles_init(&status->troubles, count + EC_TROUBLES_MAX) == 0)
         rc = copies_ask(status->session, status->answers, count,
                         &status->copies);
     if (rc != 0)
@@ -111,6 +131,9 @@ static int status_open(struct status *status)
     }
     root = status->root[0] != '\0' ? status->root : NULL;
     health_check(status->targets, count, root, &status->troubles);
+    rc = ask_for_coding(status);
+    if (rc != 0)
+        return rc;
     check_file(status);
     check_moves(status);
     machines_check_clocks(status->targets, count, asked, &status->troubles);
@@ -135,6 +158,7 @@ static int status_open(struct status *status)
 static void status_close(struct status *status)
 {
     capstan_releases_free(&status->releases);
+    ec_targets_fini(&status->slice_targets);
     free(status->troubles.list);
     free(status->answers);
     free(status->copies);
@@ -373,6 +397,11 @@ static void print_json(const struct status *status)
     json_close(&json, ']');
     add_redundancy(&json, &status->redundancy);
     fetches_add(&json, &status->fetches);
+    if (status->slice_targets.map->coding.last_id != 0) {
+        json_open(&json, "erasure_coding", '{');
+        ec_health_add(&json, &status->coding);
+        json_close(&json, '}');
+    }
     releases_add_json(&json, status->releases);
     if (status->has_upkeep)
         upkeep_add_json(&json, &status->upkeep);
@@ -423,6 +452,10 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
     } else {
         print_overview(&status, since_ns);
         fetches_print(&status.fetches);
+        if (status.slice_targets.map->coding.last_id != 0) {
+            putchar('\n');
+            ec_health_print(&status.coding);
+        }
         if (status.has_upkeep) {
             putchar('\n');
             upkeep_print(&status.upkeep,

@@ -294,7 +294,11 @@ int balance_remove(struct balance *balance)
     struct shared_map *map = balance->map;
     int rc = mark_leaves(balance, true);
 
-    if (rc == 0 && balance_run(balance) != TOOL_OK) {
+    if (rc == 0 &&
+        ((balance->may_leave != NULL && balance->may_leave(map) != 0) ||
+         balance_run(balance) != TOOL_OK ||
+         (balance->drain != NULL &&
+          balance->drain(map, balance->leaves) != 0))) {
         rc = -1;
         if (!tool_interrupted())
             mark_leaves(balance, false);

@@ -32,6 +32,10 @@ struct balance {
     bool is_dry, is_quiet;
     balance_move_fn *tell; /* or NULL */
     void *ctx;
+    /* For the slices of servers that leave, before and after their copies move;
+     * or NULL. They return 0 or -1. */
+    int (*may_leave)(struct shared_map *map);
+    int (*drain)(struct shared_map *map, const char *const *leaves);
 
     struct plan plan; /* as it is at the end, or would be; for plan_fini() */
     bool has_silent;  /* a remaining server is silent: wait for it only once */

@@ -10,6 +10,8 @@
  */
 #include "tools/upkeep/upkeep.h"
 
+#include "tools/ec/targets.h"
+
 #include <capstan/cluster.h>
 #include <capstan/upgrade.h>
 
@@ -26,12 +28,16 @@
 #define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
 #define SESSION_TURNS 600 /* a session keeps every map that it has seen */
 #define LEVEL_SEC 600     /* between looks at the targets' levels */
+#define COUNT_SEC 60      /* between counts of the coded files */
 #define BAD_MAX 256
 
 struct keeper {
     struct capstan_session *session;
     struct upkeep_state state;
     struct absences absences;
+    struct slice_absences slice_absences;
+    struct cluster *map; /* the session's, as of this turn */
+    uint64_t slices_due_ns, count_due_ns;
     uint64_t looked, quota_tried, scrub_failed, level_tried; /* when */
     bool is_clear; /* there is no limit, and all targets were told */
     char said[CAPSTAN_ERROR_TEXT_MAX];
@@ -125,18 +131,19 @@ static int scrub_targets(struct keeper *keeper,
     struct capstan_record end[] = {
         {CAPSTAN_TABLE_STATE, UPKEEP_SCRUB_ENDED, {0}},
         {CAPSTAN_TABLE_STATE, UPKEEP_SCRUB_BEGAN, {began, false}}};
-    struct capstan_target target;
     bool is_done = true;
+    uint64_t missing;
+    uint16_t id;
 
-    for (size_t i = 0; i < capstan_target_count(keeper->session); i++) {
+    for (size_t i = 0; (id = ec_scrubbed_target(keeper->map, i)) != 0; i++) {
         struct capstan_record now = {CAPSTAN_TABLE_SCRUBBED, 0, {began}};
 
-        capstan_target_info(keeper->session, i, &target);
-        now.index = target.id;
+        now.index = id;
         for (size_t j = 0; j < nold; j++)
-            if (old[j].index == target.id && old[j].values[SCRUB_TIME] == began)
+            if (old[j].index == id && old[j].values[SCRUB_TIME] == began)
                 now = old[j];
         if (now.values[SCRUB_SHARD] != UINT64_MAX &&
+            !slices_is_away(&keeper->slice_absences, id) &&
             scrub_step(keeper, &now) != 0) {
             complain(keeper);
             keeper->scrub_failed = (uint64_t)time(NULL);
@@ -145,6 +152,9 @@ static int scrub_targets(struct keeper *keeper,
         for (size_t j = SCRUB_OBJECTS; j <= SCRUB_MENDED; j++)
             end[0].values[j] += now.values[j];
     }
+    if (is_done && keeper->map->nslice_targets > 0 &&
+        ec_audit_all(keeper->session, &missing) != 0)
+        complain(keeper);
     end[0].values[SCRUB_TIME] = (uint64_t)time(NULL);
     return is_done ? capstan_records_put(keeper->session, end, 2) : 0;
 }
@@ -200,6 +210,55 @@ static int keep_copies(struct keeper *keeper)
     return upkeep_put(keeper->session, UPKEEP_REPAIR_HELD, (uint64_t)hold);
 }
 
+/* Return when a job is due again, so that it takes a tenth of the time at most.
+ * It has begun at start_ns. */
+static uint64_t next_due(uint64_t start_ns, uint64_t seconds)
+{
+    uint64_t now = tool_now_ns();
+
+    return now + larger(seconds * NS_PER_SEC, SCAN_SHARE * (now - start_ns));
+}
+
+static int keep_slices(struct keeper *keeper)
+{
+    uint64_t after = keeper->state.values[UPKEEP_REPAIR_AFTER][0];
+    uint64_t now = tool_now_ns();
+    int rc;
+
+    if (keeper->state.values[UPKEEP_PAUSED][0] != 0 || after == UPKEEP_NEVER) {
+        slices_forget(&keeper->slice_absences);
+    } else if (now >= keeper->slices_due_ns) {
+        slices_look(keeper->session, &keeper->slice_absences, after);
+        keeper->slices_due_ns =
+            tool_now_ns() + (after < LOOK_SEC ? after : LOOK_SEC) * NS_PER_SEC;
+    }
+    now = tool_now_ns();
+    if (now < keeper->count_due_ns)
+        return 0;
+    rc = slices_count_files(keeper->session);
+    keeper->count_due_ns = next_due(now, after < COUNT_SEC ? after : COUNT_SEC);
+    return rc;
+}
+
+/* Parse the session's map, if that has changed. @return false: no memory. */
+static bool follow_map(struct keeper *keeper)
+{
+    uint64_t version;
+
+    capstan_session_map(keeper->session, &version);
+    if (keeper->map == NULL || keeper->map->version != version) {
+        cluster_destroy(&keeper->map);
+        keeper->map = shared_map_of_session(keeper->session);
+    }
+    return keeper->map != NULL;
+}
+
+static void forget_absences(struct keeper *keeper)
+{
+    repair_forget(&keeper->absences);
+    slices_forget(&keeper->slice_absences);
+}
+
 /* True if `server` is still the first target's primary; rereads the state. A
  * server that was cut off may not know yet that another one has taken over. */
 static bool is_in_charge(struct keeper *keeper, const char *server)
@@ -234,6 +293,8 @@ static void turn(struct keeper *keeper)
         complain(keeper);
     capstan_session_set_timeout(keeper->session,
                                 TIMEOUT_MS); /* moves set theirs */
+    if (keeper->map->coding.last_id != 0 && keep_slices(keeper) != 0)
+        complain(keeper);
     if (keep_quotas(keeper) != 0)
         complain(keeper);
     if (keep_level(keeper) != 0)
@@ -249,14 +310,15 @@ int keeper_run(const struct tool_place *place, const char *server)
 
     while (tool_session_open(place, &keeper.session) == TOOL_OK) {
         for (unsigned i = 0; i < SESSION_TURNS; i++) {
-            if (is_in_charge(&keeper, server))
+            if (is_in_charge(&keeper, server) && follow_map(&keeper))
                 turn(&keeper);
             else
-                repair_forget(&keeper.absences);
+                forget_absences(&keeper);
             sleep(1);
         }
         capstan_session_close(&keeper.session);
     }
-    repair_forget(&keeper.absences);
+    forget_absences(&keeper);
+    cluster_destroy(&keeper.map);
     return TOOL_FAILED;
 }

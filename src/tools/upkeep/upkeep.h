@@ -92,6 +92,22 @@ int repair_look(struct capstan_session *session, struct absences *absences,
                 uint64_t after);
 void repair_forget(struct absences *absences);
 
+/* Since when each slice target has not worked. */
+struct slice_absences {
+    uint64_t *since_ns; /* by id - SLICES_FIRST_ID; or NULL */
+};
+
+/** Look at all slice targets once, and mark or retire those that are lost. */
+void slices_look(struct capstan_session *session,
+                 struct slice_absences *absences, uint64_t after);
+void slices_forget(struct slice_absences *absences);
+
+/** True if the slice target did not work at the last look. */
+bool slices_is_away(const struct slice_absences *absences, uint16_t id);
+
+/** Count the coded files, and store that for the metrics. */
+int slices_count_files(struct capstan_session *session);
+
 /** Do the jobs while `server` serves the first target, until a signal comes. */
 int keeper_run(const struct tool_place *place, const char *server);
 

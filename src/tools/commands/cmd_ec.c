@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan ec enable | encode | decode | status: erasure coding (tools/ec).
+ */
+#include <string.h>
+
+#include "map/slices.h"
+#include "tools/ec/enable.h"
+#include "tools/ec/files.h"
+#include "tools/options.h"
+
+#define STATUS_TIMEOUT_SEC 10
+
+static int refuse(const char *object, const char *cause)
+{
+    tool_error(object, "%s", cause);
+    return TOOL_USAGE;
+}
+
+static int check(const struct ec_request *request, const char *verb,
+                 uint64_t data_slices)
+{
+    bool is_enable = strcmp(verb, "enable") == 0;
+    bool is_order = request->is_decode || strcmp(verb, "encode") == 0;
+
+    if (!is_enable && !is_order && strcmp(verb, "status") != 0)
+        return refuse(verb, "is none of enable, encode, decode and status");
+    if (is_enable && (request->npaths > 0 || request->is_recursive))
+        return refuse(verb, "is for the whole cluster, and takes no path");
+    if (is_order && request->npaths == 0)
+        return refuse(verb, "needs a path");
+    if (!is_enable && data_slices != 0)
+        return refuse("--data-slices", "is an option of enable");
+    if (!is_order && request->is_left)
+        return refuse("--no-wait", "is an option of encode and decode");
+    return TOOL_OK;
+}
+
+static int run_on_files(struct ec_request *request, bool is_status)
+{
+    int rc;
+
+    if (is_status && request->place.timeout_sec == 0)
+        request->place.timeout_sec = STATUS_TIMEOUT_SEC;
+    request->is_recursive |= is_status;
+    rc = tool_session_open(&request->place, &request->session);
+    if (rc != TOOL_OK)
+        return rc;
+    rc = is_status ? ec_show(request) : ec_order(request);
+    capstan_session_close(&request->session);
+    return rc;
+}
+
+int cmd_ec(const struct tool_command *command, int argc, char **argv)
+{
+    struct ec_request request = {.npaths = 0};
+    uint64_t data_slices = 0;
+    const struct option_row rows[] = {
+        {'r', "recursive", NULL, "all files below directories", OPTION_FLAG,
+         &request.is_recursive, 0, 0},
+        {0, "no-wait", NULL, "encode, decode: only give the orders",
+         OPTION_FLAG, &request.is_left, 0, 0},
+        {0, "data-slices", "N",
+         "enable: of each file (as hosts and disks allow, up to 8)",
+         OPTION_SIZE, &data_slices, SLICES_DATA_MIN, SLICES_DATA_MAX},
+        {0, "json", NULL, "print JSON", OPTION_FLAG, &request.is_json, 0, 0},
+        TOOL_PLACE_OPTIONS(&request.place),
+        OPTIONS_END};
+    int first, rc = options_parse(command, rows, argc, argv, &first);
+
+    if (rc != OPTIONS_RUN)
+        return rc;
+    request.paths = argv + first + 1;
+    request.npaths = argc - first - 1;
+    request.is_decode = strcmp(argv[first], "decode") == 0;
+    rc = check(&request, argv[first], data_slices);
+    if (rc != TOOL_OK)
+        return rc;
+    tool_catch_interrupts();
+    if (strcmp(argv[first], "enable") == 0)
+        rc = ec_enable(&request.place, (unsigned)data_slices, request.is_json);
+    else
+        rc = run_on_files(&request, strcmp(argv[first], "status") == 0);
+    tool_end_if_interrupted();
+    return rc;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * capstan ec enable: gives each disk without a slice target one, while programs
+ * run, and chooses the width of the files that are coded from then on.
+ *
+ * Threads  one.
+ * Failure  said on stderr. The command can be repeated.
+ */
+#ifndef CAPSTAN_TOOLS_EC_ENABLE_H
+#define CAPSTAN_TOOLS_EC_ENABLE_H
+
+#include "tools/tool.h"
+
+/** @param data_slices  0: as the hosts and disks allow.
+ *  @return the exit status. */
+int ec_enable(const struct tool_place *place, unsigned data_slices,
+              bool is_json);
+
+#endif

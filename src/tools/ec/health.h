@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * What `capstan status` and `capstan safe-to-stop` say of erasure coding.
+ *
+ * Threads  one.
+ * Failure  a silent target is no error; the result shows it.
+ */
+#ifndef CAPSTAN_TOOLS_EC_HEALTH_H
+#define CAPSTAN_TOOLS_EC_HEALTH_H
+
+#include "tools/ec/targets.h"
+#include "tools/json.h"
+#include "tools/status/health.h"
+#include "tools/status/safety.h"
+
+#define EC_TROUBLES_MAX 9
+
+struct ec_health {
+    const struct ec_targets *targets;
+    int rc; /* of the list of coded files; -EPERM for ordinary users */
+    struct capstan_ec_totals
+        totals;       /* slices on silent targets count as lost */
+    uint64_t crowded; /* files: ec_find_crowded() */
+    char failure[CAPSTAN_EC_FAILURE_MAX]; /* of some file, or "" */
+};
+
+/** Count the coded files of all homes. @param targets  borrowed. */
+void ec_health_ask(struct capstan_session *session,
+                   const struct ec_targets *targets,
+                   struct ec_health *health_out);
+
+/** Add at most EC_TROUBLES_MAX troubles. */
+void ec_health_check(const struct ec_health *health, struct troubles *troubles);
+
+/** Print the width and the totals; a table of the slice targets. */
+void ec_health_print(const struct ec_health *health);
+void ec_health_print_targets(const struct ec_health *health);
+
+/** Add all that to an open object. */
+void ec_health_add(struct json *json, const struct ec_health *health);
+
+/**
+ * Add a reason if coded files could not be read while these servers are stopped.
+ * @param is_restart  ignore files for which no wait would change that.
+ * @return 0 or -ENOMEM.
+ */
+int ec_judge_stop(struct capstan_session *session,
+                  const struct safety_stop *stop, bool is_restart,
+                  struct safety *safety);
+
+#endif
