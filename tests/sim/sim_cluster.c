@@ -177,6 +177,10 @@ static int server_turn(void *ctx)
         net_sim_rest(sim->fabric, NULL, NET_SIM_NEVER);
         return 0;
     }
+    if (server->is_hung) {
+        net_sim_rest(sim->fabric, NULL, sim->clock.now_ns + NS_PER_SEC);
+        return 0;
+    }
     if (sim->clock.now_ns < server->frozen_ns) {
         net_sim_rest(sim->fabric, NULL, server->frozen_ns);
         return 0;
@@ -459,7 +463,6 @@ static void change_map(struct sim_cluster *sim, const struct cluster_edit *edit)
     must(cluster_edit(sim->cluster, edit, 1, &yaml, text), text);
     must(cluster_parse(yaml, strlen(yaml), "sim", &next, text), text);
     free(yaml);
-    next->auth.kind = sim->cluster->auth.kind;
     next->before = sim->cluster;
     sim->cluster = next;
     for (unsigned i = 0; i < sim->nservers; i++)
@@ -652,6 +655,8 @@ static void make_map(struct sim_cluster *sim)
     FILE *out = open_memstream(&yaml, &len);
 
     must(out != NULL ? 0 : -ENOMEM, "map");
+    if (sim->config.knows_users)
+        fputs("auth: munge\n", out);
     fprintf(out, "cluster: 5eed\n%sdefaults:\n  stripe_size: %u\nservers:\n",
             has_registry(sim) ? "etcd: ['sim:2379']\n" : "",
             sim->config.stripe_size);
@@ -660,8 +665,6 @@ static void make_map(struct sim_cluster *sim)
     must(fclose(out), "map");
     must(cluster_parse(yaml, len, "sim", &sim->cluster, text), text);
     free(yaml);
-    if (sim->config.knows_users)
-        sim->cluster->auth.kind = AUTH_MUNGE;
 }
 
 static void make_client(struct sim_cluster *sim, unsigned index,

@@ -59,6 +59,7 @@ struct sim_server {
     uint64_t restored_from; /* the highest mark that it had before a restore */
     uint64_t restart_ns; /* while dead */
     uint64_t frozen_ns;  /* until then its process stands still */
+    bool is_hung;        /* it does so until this is cleared */
     bool is_failing;     /* its device: see sim_device_fault() */
     uint64_t leave_ns;   /* it is gone from the map, and ends then; 0: no */
     const struct cluster_target *place; /* that it had */

@@ -16,18 +16,13 @@ WRAP(state_refusal);
 WRAP(state_of);
 WRAP(cli_unsynced_lost);
 
-#define ANY 0xffu
+#define ANY TIER_FAULTS_ANY
+#define STEPS_MAX 32
 #define LATER_MAX 12 /* turns of the server */
 
 enum planted planted;
 
-/* Steps that are frequent are struck less often. */
-static const struct step {
-    const char *name;
-    uint16_t opcode;
-    uint8_t what;
-    unsigned per_mille;
-} steps[] = {
+static const struct fault_step tier_steps[] = {
     {"seal: home begins", PROTO_OP_tier_set, PROTO_TIER_BEGIN_SEAL, 200},
     {"seal: column", PROTO_OP_obj_state, PROTO_MARK_SEAL, 150},
     {"seal: home ends", PROTO_OP_tier_set, PROTO_TIER_END_SEAL, 250},
@@ -48,21 +43,24 @@ static const struct step {
     {"write", PROTO_OP_write, false, 5},
     {"read", PROTO_OP_read, ANY, 2},
 };
-#define STEPS (sizeof(steps) / sizeof(steps[0]))
+
+static const struct fault_step *steps = tier_steps;
+static size_t nsteps = sizeof(tier_steps) / sizeof(tier_steps[0]);
 
 enum fault { KILL, POWER, BLACKOUT, FAILOVER, CUT, STALL, FAULTS };
 
 static const char *const fault_names[FAULTS] = {"kill",     "power", "blackout",
                                                 "failover", "cut",   "stall"};
 
-static unsigned long struck[STEPS][FAULTS];
+static unsigned long struck[STEPS_MAX][FAULTS];
 
 static uint64_t cut_until_ns;
+static enum fault only = FAULTS;
 
 static struct {
     struct sim_cluster *sim; /* NULL: none strike */
     bool is_verbose;
-    const struct step *step; /* that is about to be struck, or NULL */
+    const struct fault_step *step; /* that is about to be struck, or NULL */
     const struct sim_server *server;
     unsigned client;
     unsigned turns;
@@ -91,6 +89,8 @@ static uint8_t what_of(const struct rpc_request *request)
         return request->body.obj_state.mark;
     case PROTO_OP_fetch_step:
         return request->body.fetch_step.what;
+    case PROTO_OP_ec_step:
+        return request->body.ec_step.what;
     case PROTO_OP_write:
     case PROTO_OP_obj_sync:
         return faults.is_mover[client_of(request)];
@@ -103,14 +103,15 @@ static void arm(const struct srv_target *target,
                 const struct rpc_request *request)
 {
     struct sim_cluster *sim = faults.sim;
-    const struct step *step = steps;
+    const struct fault_step *step = steps;
 
     faults.is_mover[client_of(request)] |=
-        request->opcode == PROTO_OP_fetch_wait;
-    while (step < steps + STEPS &&
+        request->opcode == PROTO_OP_fetch_wait ||
+        request->opcode == PROTO_OP_ec_look;
+    while (step < steps + nsteps &&
            (step->opcode != request->opcode || step->what != what_of(request)))
         step++;
-    if (step == steps + STEPS || draw(1000) >= step->per_mille)
+    if (step == steps + nsteps || draw(1000) >= step->per_mille)
         return;
     faults.step = step;
     faults.client = client_of(request);
@@ -134,6 +135,8 @@ static bool are_copies_whole(const struct sim_cluster *sim)
     for (unsigned i = 0; sim->config.ncopies > 1 && i < sim->nservers; i++) {
         const struct sim_server *server = &sim->servers[i];
 
+        if (server->id > SIM_TARGETS_MAX) /* a slice target */
+            continue;
         if (server->target == NULL || server->record->marks.is_stale ||
             !record_is_sound(&server->target->record) ||
             sim_view(sim, server->id).synced[server->copy] !=
@@ -181,16 +184,30 @@ static void watch(void *ctx, struct sim_server *server)
          (server != faults.server || faults.turns-- > 0)))
         return;
     do {
-        fault = planted == PLANTED_NO_EPOCHS ? POWER : (enum fault)draw(FAULTS);
+        fault = planted == PLANTED_NO_EPOCHS ? POWER
+                : only != FAULTS             ? only
+                                             : (enum fault)draw(FAULTS);
         machine = draw(4) > 0 ? faults.server->machine
                               : (unsigned)draw(sim->config.ntargets);
-    } while (!strike(sim, fault, machine));
+    } while (!strike(sim, fault, machine) && only == FAULTS);
     struck[faults.step - steps][fault]++;
     if (faults.is_verbose)
         printf("%.6f %s at \"%s\" of client %u, machine %u\n",
                (double)sim->clock.now_ns / NS_PER_SEC, fault_names[fault],
                faults.step->name, faults.client, machine + 1);
     faults.step = NULL;
+}
+
+void tier_faults_use(const struct fault_step *table, size_t count)
+{
+    assert(count <= STEPS_MAX);
+    steps = table;
+    nsteps = count;
+}
+
+void tier_faults_only(bool power, bool stalls)
+{
+    only = power ? POWER : stalls ? STALL : FAULTS;
 }
 
 void tier_faults_start(struct sim_cluster *sim, bool is_verbose)
@@ -213,7 +230,7 @@ void tier_faults_report(void)
     printf("%-24s", "faults at");
     for (unsigned k = 0; k < FAULTS; k++)
         printf("%9s", fault_names[k]);
-    for (unsigned i = 0; i < STEPS; i++) {
+    for (unsigned i = 0; i < nsteps; i++) {
         printf("\n%-24s", steps[i].name);
         for (unsigned k = 0; k < FAULTS; k++)
             printf("%9lu", struck[i][k]);
@@ -233,6 +250,7 @@ int __wrap_state_refusal(const struct sum_object *object,
     if ((planted == PLANTED_NO_SEAL && rc == -ERR_SEALED) ||
         (planted == PLANTED_NO_TURNS && io->verb == OBJ_WRITE &&
          io->turn > 0) ||
+        (planted == PLANTED_SLICE_HOLES && rc == -ERR_LOST) ||
         (planted == PLANTED_NO_ABSENT && rc == -ERR_ABSENT))
         return 0;
     return rc;
@@ -242,6 +260,8 @@ enum obj_state __wrap_state_of(const struct sum_object *object)
 {
     enum obj_state state = __real_state_of(object);
 
+    if (planted == PLANTED_SLICE_HOLES && object->is_slice && state == OBJ_OPEN)
+        return OBJ_SEALED;
     return planted == PLANTED_NO_ABSENT && state == OBJ_ABSENT ? OBJ_SEALED
                                                                : state;
 }

@@ -20,6 +20,7 @@
 #include "client/ec/worker.h"
 
 #include "base/rng.h"
+#include "client/files/file.h"
 #include "client/tier/tier.h"
 #include "map/slices.h"
 
@@ -31,12 +32,31 @@ static uint32_t data_slices(const struct ec_layout *layout)
     return (1u << layout->data_count) - 1;
 }
 
-/* Empty the columns of a coded file. */
+static int sync_columns(struct ec_claim *claim)
+{
+    struct capstan_file *file = NULL;
+    int rc = cli_open_found(claim->session, "copies", &claim->inode, &file);
+
+    if (rc == 0)
+        rc = capstan_file_sync(file);
+    capstan_file_close(&file);
+    return rc;
+}
+
+/* Empty the columns of a coded file, so that no loss of power fills them again. */
 static int release(struct ec_claim *claim)
 {
+    struct cli_columns columns = {0};
     int rc = cli_mark(claim->session, &claim->inode, PROTO_MARK_RELEASE,
                       CLI_ALL_COLUMNS, NULL);
 
+    if (rc == 0)
+        rc = sync_columns(claim);
+    if (rc == 0)
+        rc = cli_mark(claim->session, &claim->inode, PROTO_MARK_NOTHING,
+                      CLI_ALL_COLUMNS, &columns);
+    if (rc == 0 && columns.size > 0)
+        rc = cli_fail(claim->session, -EIO, "the copies still hold bytes");
     return rc != 0 ? rc : ec_claim_step(claim, PROTO_EC_RELEASED, NULL);
 }
 
@@ -74,8 +94,8 @@ static int transfer_slices(struct ec_claim *claim, struct ec_transfer *transfer)
     int rc;
 
     transfer->from = layout;
-    transfer->suspect =
-        claim->record.lost | ec_survey_silent(claim->worker, layout);
+    transfer->suspect = claim->record.lost;
+    transfer->dead = ec_survey_silent(claim->worker, layout);
     rc = ec_transfer_run(claim, transfer);
     if (rc == 0)
         transfer->damaged |=
@@ -307,11 +327,17 @@ static int decode(struct ec_claim *claim, enum proto_ec_step *end_out)
 
 int ec_job_run(struct ec_claim *claim, enum proto_ec_step *end_out)
 {
+    enum ec_job job = ec_job_of(&claim->record);
     int rc = ec_survey(claim->worker);
+    uint32_t silent;
 
     if (rc != 0)
         return rc;
-    switch (ec_job_of(&claim->record)) {
+    silent = ec_survey_silent(claim->worker, &claim->record.layout);
+    if ((job == EC_JOB_DECODE || job == EC_JOB_REPLACE) &&
+        __builtin_popcount(silent) > ERASURE_PARITY)
+        return ec_fail_lost(claim, silent);
+    switch (job) {
     case EC_JOB_ENCODE:
         return claim->record.order == EC_ORDER_RECODE ? recode(claim, end_out)
                                                       : encode(claim);

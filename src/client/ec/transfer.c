@@ -45,7 +45,6 @@ struct stream {
     struct ec_transfer *transfer;
     const struct ec_layout *shape; /* the layout of one side */
     uint64_t length;               /* of each slice */
-    uint32_t dead;                 /* slices whose targets did not answer */
     struct capstan_file *columns;
     struct capstan_file *sources[ERASURE_SLICES_MAX];
     struct capstan_file *drafts[ERASURE_SLICES_MAX];
@@ -135,7 +134,7 @@ static int open_files(struct stream *stream)
         if (transfer->from != NULL && transfer->from->slices[i].object != 0 &&
             open_slice(stream, &transfer->from->slices[i], false,
                        &stream->sources[i]) != 0)
-            stream->dead |= 1u << i;
+            stream->transfer->dead |= 1u << i;
         if (transfer->to != NULL && transfer->to->slices[i].object != 0)
             rc = open_slice(stream, &transfer->to->slices[i], true,
                             &stream->drafts[i]);
@@ -241,7 +240,7 @@ static uint32_t choose(const struct stream *stream, uint32_t asked,
                        uint32_t known)
 {
     const struct ec_transfer *transfer = stream->transfer;
-    uint32_t left = all_of(stream) & ~asked & ~stream->dead;
+    uint32_t left = all_of(stream) & ~asked & ~stream->transfer->dead;
     uint32_t sound = left & ~transfer->suspect, wanted = transfer->wanted;
     uint32_t set = fill_set(known, sound & wanted, stream->shape->data_count);
 
@@ -288,21 +287,19 @@ static uint32_t await_slices(struct stream *stream, struct chunk *chunk)
         else if (rc == -EIO || rc == -ERR_CORRUPT || rc == -ESTALE)
             stream->transfer->damaged |= 1u << i;
         else
-            stream->dead |= 1u << i;
+            stream->transfer->dead |= 1u << i;
     }
     stream->transfer->suspect |= stream->transfer->damaged;
     return known;
 }
 
-static int too_few(struct stream *stream, uint32_t known)
+int ec_fail_lost(struct ec_claim *claim, uint32_t slices)
 {
-    if (!stream->transfer->is_check)
-        snprintf(stream->session->error, sizeof(stream->session->error),
-                 "%u of the file's %u slices cannot be read, and it survives "
-                 "the loss of %u",
-                 count_of(all_of(stream) &
-                          (stream->dead | stream->transfer->damaged) & ~known),
-                 ec_slice_count(stream->shape), ERASURE_PARITY);
+    snprintf(claim->session->error, sizeof(claim->session->error),
+             "%u of the file's %u slices cannot be read, and it survives the "
+             "loss of %u",
+             count_of(slices), ec_slice_count(&claim->record.layout),
+             ERASURE_PARITY);
     return -EIO;
 }
 
@@ -348,11 +345,13 @@ static int finish_slices(struct stream *stream, struct chunk *chunk)
     if ((transfer->wanted & ~known) == 0)
         return 0;
     if (transfer->is_check)
-        return too_few(stream, known);
+        return -EIO; /* with the text of the read */
     if (count_of(known) >= stream->shape->data_count)
         return erasure_decode(&chunk->stripe, known, transfer->wanted & ~known);
-    return chunk->stripe.length > STRIPE_SIZE_MIN ? read_halves(stream, chunk)
-                                                  : too_few(stream, known);
+    if (chunk->stripe.length > STRIPE_SIZE_MIN)
+        return read_halves(stream, chunk);
+    return ec_fail_lost(stream->claim,
+                        (transfer->dead | transfer->damaged) & ~known);
 }
 
 /* Decode two data slices of a chunk without them, and compare. They change from

@@ -25,7 +25,10 @@
 #define IDLE_NS (250 * NS_PER_MS)
 #define RENEW_NS (5 * NS_PER_SEC)
 #define SURVEY_EVERY_NS (5 * NS_PER_SEC)
+#define SURVEY_STALE_NS (15 * NS_PER_SEC)
+#define SURVEY_DOUBT_NS NS_PER_SEC /* after a failure, it is stale so soon */
 #define SURVEY_WAIT_NS (3 * NS_PER_SEC)
+#define LOST_WAIT_NS (200 * NS_PER_MS) /* for a target that counts as lost */
 
 /*
  * The survey of slice targets.
@@ -36,12 +39,15 @@ static int take_free(void *ctx, const union proto_rep *rep)
     const struct proto_bytes *all = &rep->stats.counters;
     struct wire_in in = {all->data, all->data + all->len};
     uint64_t *free_bytes = ctx, value;
+    bool has_failed = false;
 
     for (unsigned i = 0; wire_get_u64(&in, &value); i++)
         if (i == COUNTER_space_free)
             *free_bytes = value + 1;
         else if (i == COUNTER_disk_failed && value != 0)
-            return -EIO;
+            has_failed = true;
+    if (has_failed)
+        *free_bytes = 1;
     return 0;
 }
 
@@ -76,7 +82,6 @@ static int prepare_survey(struct capstan_ec_worker *worker)
                               .is_done = true};
     worker->nstats = n;
     worker->surveyed = cluster;
-    worker->survey_ns = 0;
     return 0;
 }
 
@@ -87,26 +92,43 @@ static void drop_silent(struct capstan_ec_worker *worker)
             worker->free_bytes[i] = 0;
 }
 
-/* Only the first survey of a map, and one after a failure, is waited for. */
+static void await_survey(struct capstan_ec_worker *worker, uint64_t began_ns)
+{
+    for (unsigned i = 0; i < worker->nstats; i++) {
+        bool is_lost =
+            worker->surveyed->slice_targets[i].slice_state == SLICE_LOST;
+        uint64_t until_ns =
+            began_ns + (is_lost ? LOST_WAIT_NS : SURVEY_WAIT_NS);
+
+        while (!worker->stats[i].is_done &&
+               clock_now(worker->session->clock) < until_ns)
+            cli_turn(worker->session, until_ns);
+        if (!worker->stats[i].is_done)
+            worker->free_bytes[i] = 0;
+    }
+}
+
+/* A busy worker renews the survey in the background, and waits for none. */
 int ec_survey(struct capstan_ec_worker *worker)
 {
     struct capstan_session *session = worker->session;
-    uint64_t now = clock_now(session->clock);
+    uint64_t now = clock_now(session->clock), age_ns = now - worker->survey_ns;
     bool is_first = worker->surveyed != session->cluster;
+    bool waits = is_first || age_ns >= (worker->has_failed ? SURVEY_DOUBT_NS
+                                                           : SURVEY_STALE_NS);
     int rc = is_first ? prepare_survey(worker) : 0;
 
     drop_silent(worker);
-    if (rc != 0 || now < worker->survey_ns)
+    if (rc != 0 || (!waits && age_ns < SURVEY_EVERY_NS))
         return rc;
-    worker->survey_ns = now + SURVEY_EVERY_NS;
     for (unsigned i = 0; i < worker->nstats; i++)
-        if (worker->stats[i].is_done &&
-            worker->surveyed->slice_targets[i].slice_state != SLICE_LOST)
+        if (worker->stats[i].is_done)
             cli_call_start(session, &worker->stats[i], now + SURVEY_WAIT_NS);
-    if (is_first)
-        cli_calls_wait(session, worker->stats, worker->nstats,
-                       now + SURVEY_WAIT_NS, NULL);
+    if (waits)
+        await_survey(worker, now);
     drop_silent(worker);
+    worker->survey_ns = clock_now(session->clock);
+    worker->has_failed = false;
     return 0;
 }
 
@@ -274,7 +296,7 @@ static int fail(struct ec_claim *claim, int rc)
              claim->inode.ino, text);
     if (call.rc == -ESTALE)
         return -ESTALE;
-    claim->worker->surveyed = NULL;
+    claim->worker->has_failed = true;
     return rc == -ESTALE || rc == -EAGAIN ? -EIO : rc;
 }
 

@@ -26,11 +26,12 @@ struct capstan_ec_worker {
     uint8_t *buffers; /* two chunks of each slice, and two for a comparison */
 
     /* The slice targets of one map, by their index there. */
-    const struct cluster *surveyed; /* NULL: ask them all anew */
+    const struct cluster *surveyed; /* or NULL */
     struct cli_call *stats;
     uint64_t *free_bytes; /* 0: it does not answer */
     unsigned nstats;
-    uint64_t survey_ns; /* of the next questions */
+    uint64_t survey_ns; /* of the last questions */
+    bool has_failed;    /* a job has, since then */
 };
 
 /* A job that the worker has claimed. */
@@ -77,6 +78,7 @@ struct ec_transfer {
         *to;          /* `to`: the slices that have an object */
     uint32_t wanted;  /* slices to be read or computed */
     uint32_t suspect; /* slices of `from` that are read only as a last resort */
+    uint32_t dead;    /* slices of `from` whose targets do not answer */
     bool is_check;    /* read all wanted slices themselves, and write nothing */
 
     /* Results. */
@@ -89,6 +91,9 @@ struct ec_transfer {
 /** Send each slice of a layout a request that begins with its object. */
 int ec_call_slices(struct ec_claim *claim, const struct ec_layout *layout,
                    uint16_t opcode, const union proto_req *req);
+
+/** Set the session's text for a file that lacks these slices. @return -EIO. */
+int ec_fail_lost(struct ec_claim *claim, uint32_t slices);
 
 /** Run a transfer. A check of all slices also tests that they decode. */
 int ec_transfer_run(struct ec_claim *claim, struct ec_transfer *transfer);

@@ -220,6 +220,8 @@ static void extent_done(struct obj_io *io)
         job_fail(job, (int)io->result, NULL);
     else if (job->pieces.config.has_extents && (uint64_t)io->result < io->length)
         job_fail(job, -EAGAIN, NULL); /* READ tells holes from the end */
+    else if ((uint64_t)io->result < io->length && job->stat.state_out == OBJ_SEALED)
+        job_fail(job, -ESTALE, NULL); /* its file was removed meanwhile */
     else if (io->verb == OBJ_READ && (uint64_t)io->result < io->length)
         memset((char *)io->memory + io->result, 0,
                io->length - (size_t)io->result); /* cut short meanwhile */

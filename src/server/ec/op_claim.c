@@ -213,6 +213,7 @@ static int commit(struct names_task *task, const struct ec_layout *given)
         return rc;
     if (!inode_is_coded(&file->inode))
         make_coded(file);
+    record->failed_ns = 0;
     record->lost &= ~set;
     record->moving &= ~set;
     for (; set != 0; set &= set - 1) {
@@ -274,7 +275,7 @@ static void note_failure(struct names_task *task, struct ec_record *record)
         give_up(record, now_of(task));
 }
 
-/* The failure of an order that was given up stays until the next order. */
+/* The failure of an order that was given up stays until the next order or commit. */
 static void note_success(struct ec_record *record)
 {
     ec_end_claim(record);

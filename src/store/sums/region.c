@@ -98,9 +98,10 @@ static void take_no_header(struct sum_op *op, bool is_damaged)
     object->is_near = true; /* whatever was there is written anew */
     op->store->stats.headers_damaged += is_damaged;
     if (is_damaged)
-        log_warn("object %016llx: its sums have no valid header; all of it is "
-                 "summed again",
-                 (unsigned long long)object->ino);
+        log_warn("object %016llx: its sums have no valid header; %s",
+                 (unsigned long long)object->ino,
+                 object->is_slice ? "the slice counts as lost"
+                                  : "all of it is summed again");
     if (reach < object->size)
         reach = object->size;
     sums_regions_add(&object->dirty, 0, reach);
