@@ -7,6 +7,7 @@
 #   licence   each source file and script begins with its SPDX line
 #   words     no call that cannot know the size of what it writes (`banned`);
 #             tests may, for they run under AddressSanitizer
+#   programs  commands start other programs only through base/process.h
 #   map       only src/map opens the cluster file, searches a map's text, or
 #             spells its lines
 #   headers   each header compiles alone. The build shows it of one that a source
@@ -226,6 +227,12 @@ check_words() {
         report words
 }
 
+check_programs() {
+    sources -name '*.c' \( -path 'src/tools/*' -o -path 'src/fs/*' \) |
+        xargs grep -nE '(^|[^A-Za-z0-9_])(popen|posix_spawnp?|system|vfork) *[(][^0-9]' \
+            /dev/null | report programs
+}
+
 check_map() {
     sources -name '*.[ch]' \( -path 'src/*' -o -path 'adio/*' \) ! -path 'src/map/*' |
         xargs awk '
@@ -291,7 +298,7 @@ check_headers() {
 }
 
 violations=$(check_layers; check_vendors; check_licence; check_words
-    check_map; check_headers)
+    check_programs; check_map; check_headers)
 if [ -n "$violations" ]; then
     printf '%s\n' "$violations"
     exit 1

@@ -8,6 +8,8 @@
 
 #include "tests/base/unit.h"
 
+#include <fcntl.h>
+
 #include <stdarg.h>
 
 /* The rest of the program, as far as it is needed here. */
@@ -167,6 +169,45 @@ static void test_each_failure_has_its_remedy(void)
     agent_fini(&agent);
 }
 
+/* Ask for a job's hosts, with this script as scontrol; NULL: there is none. */
+static int ask_slurm(const char *script, unsigned *count_out)
+{
+    char directory[] = "/tmp/capstan-hosts-XXXXXX", path[PATH_MAX];
+    char *old_path = strdup(getenv("PATH"));
+    struct hosts hosts = {0};
+    int rc, fd;
+
+    CU_ASSERT_FATAL(old_path != NULL && mkdtemp(directory) != NULL);
+    snprintf(path, sizeof(path), "%s/scontrol", directory);
+    if (script != NULL && (fd = creat(path, 0700)) >= 0) {
+        dprintf(fd, "#!/bin/sh\n%s\n", script);
+        close(fd);
+    }
+    setenv("SLURM_JOB_ID", "7", 1);
+    setenv("SLURM_JOB_NUM_NODES", "2", 1);
+    setenv("PATH", directory, 1);
+    rc = hosts_of_job(&hosts);
+    setenv("PATH", old_path, 1);
+    unsetenv("SLURM_JOB_ID");
+    *count_out = hosts.count;
+    hosts_destroy(&hosts);
+    unlink(path);
+    rmdir(directory);
+    free(old_path);
+    return rc;
+}
+
+static void test_scontrol_names_the_hosts_of_a_job(void)
+{
+    unsigned count;
+
+    CU_ASSERT_EQUAL(ask_slurm("echo n1; echo n2", &count), 0);
+    CU_ASSERT_EQUAL(count, 2);
+    CU_ASSERT_EQUAL(ask_slurm("echo n1; exit 1", &count), -1);
+    CU_ASSERT_EQUAL(ask_slurm(":", &count), -1);
+    CU_ASSERT_EQUAL(ask_slurm(NULL, &count), -1);
+}
+
 /* Nothing of an agent outlives its deadline. */
 static void test_a_silent_agent_is_ended(void)
 {
@@ -192,6 +233,7 @@ int main(void)
         UNIT_TEST(test_the_record_is_read_back),
         UNIT_TEST(test_a_shell_reads_text_as_it_is),
         UNIT_TEST(test_each_failure_has_its_remedy),
+        UNIT_TEST(test_scontrol_names_the_hosts_of_a_job),
         UNIT_TEST(test_a_silent_agent_is_ended),
     };
 

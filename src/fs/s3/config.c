@@ -18,8 +18,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/process.h"
 #include "fs/s3/ini.h"
 
+#define PROCESS_BYTES_MAX (1u << 20)
 #define ATTEMPTS_MAX 100
 #define PROCESS_PAUSE_SEC 10 /* between runs that refusals cause */
 #define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
@@ -206,9 +208,11 @@ static const char *text_of(const json_t *json, const char *name)
 static int keys_of_process(struct s3_config *config, const char *command,
                            char *error)
 {
-    FILE *output = popen(command, "re");
-    json_t *json = output != NULL ? json_loadf(output, 0, NULL) : NULL;
-    int rc, status = output != NULL ? pclose(output) : -1;
+    const struct process shell = {.argv =
+                                      PROCESS_WORDS("/bin/sh", "-c", command)};
+    char *output;
+    int rc, status = process_read(&shell, PROCESS_BYTES_MAX, &output, NULL);
+    json_t *json = status == 0 ? json_loads(output, 0, NULL) : NULL;
     const char *id = text_of(json, "AccessKeyId");
     const char *end = text_of(json, "Expiration");
 
@@ -226,6 +230,7 @@ static int keys_of_process(struct s3_config *config, const char *command,
         config->renewal = (time(NULL) + config->expiry) / 2;
     }
     json_decref(json);
+    free(output);
     return rc;
 }
 

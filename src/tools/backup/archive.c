@@ -13,15 +13,14 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/process.h"
 #include "map/stored.h"
 #include "tools/backup/directories.h"
 #include "tools/tool.h"
@@ -42,24 +41,16 @@
  * @param in_fd,  out_fd or -1. */
 static int run_tar(const char *const *words, int in_fd, int out_fd)
 {
-    char *argv[WORDS_MAX + 2] = {strdupa("tar"), strdupa("--force-local")};
-    posix_spawn_file_actions_t actions;
-    int status = 1, rc;
-    pid_t pid;
+    const char *argv[WORDS_MAX + 2] = {"tar", "--force-local"};
+    struct process tar = {.argv = argv, .out = out_fd >= 0 ? out_fd : 0};
+    int status;
 
     for (unsigned i = 0; words[i] != NULL; i++)
-        argv[i + 2] = strdupa(words[i]);
-    posix_spawn_file_actions_init(&actions);
+        argv[i + 2] = words[i];
     if (in_fd >= 0 && lseek(in_fd, 0, SEEK_SET) == 0)
-        posix_spawn_file_actions_adddup2(&actions, in_fd, STDIN_FILENO);
-    if (out_fd >= 0)
-        posix_spawn_file_actions_adddup2(&actions, out_fd, STDOUT_FILENO);
-    rc = posix_spawnp(&pid, argv[0], &actions, NULL, argv, environ);
-    posix_spawn_file_actions_destroy(&actions);
-    if (rc != 0)
-        tool_error("tar", "%s", strerror(rc));
-    else
-        waitpid(pid, &status, 0);
+        tar.in = in_fd;
+    if ((status = process_run(&tar)) < 0)
+        tool_error("tar", "%s", strerror(-status));
     return status != 0 ? -1 : 0;
 }
 

@@ -15,11 +15,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/device.h"
 #include "base/err.h"
+#include "base/process.h"
 #include "tools/options.h"
 
 #define SIZE_MIN ((uint64_t)64 << 20)
@@ -113,36 +113,22 @@ static void extend_path(void)
     setenv("PATH", path, 1);
 }
 
-static void exec_mkfs(const struct file_system *type, const char *device)
+/* It opens the device exclusively itself. */
+static int run_mkfs(const struct file_system *type, const char *device)
 {
     const char *args[ARGS_MAX + 2];
     unsigned n = 0;
+    int status;
 
     for (; n < ARGS_MAX && type->mkfs[n] != NULL; n++)
         args[n] = type->mkfs[n];
     args[n++] = device;
     args[n] = NULL;
     extend_path();
-    execvp(args[0], (char *const *)args);
-    tool_error(args[0], "%m");
-    _exit(127);
-}
-
-/* It opens the device exclusively itself. */
-static int run_mkfs(const struct file_system *type, const char *device)
-{
-    int status;
-    pid_t pid;
-
-    fflush(stdout);
-    pid = fork();
-    if (pid == 0)
-        exec_mkfs(type, device);
-    if (pid < 0 || waitpid(pid, &status, 0) != pid) {
-        tool_error(type->mkfs[0], "%m");
-        return TOOL_FAILED;
-    }
-    if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
+    status = process_run(&(struct process){.argv = args});
+    if (status < 0)
+        tool_error(args[0], "%s", strerror(-status));
+    if (status == 0)
         return TOOL_OK;
     tool_error(device, "%s failed", type->mkfs[0]);
     return TOOL_FAILED;

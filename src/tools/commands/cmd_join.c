@@ -11,14 +11,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <pwd.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/process.h"
 #include "registry/entry.h"
 #include "tools/copies/balance.h"
 #include "tools/deploy/cluster_file.h"
@@ -176,10 +175,8 @@ static int add_server(const struct join *join)
  * only the system's file, under the host's name. */
 static int start_server(const struct join *join)
 {
-    char program[] = "systemctl", verb[] = "enable", now[] = "--now";
-    char unit[] = "capstan", *words[] = {program, verb, now, unit, NULL};
-    int status = 1;
-    pid_t pid;
+    const struct process systemctl = {
+        .argv = PROCESS_WORDS("systemctl", "enable", "--now", "capstan")};
 
     if (strcmp(join->file, SYSTEM_FILE) != 0 ||
         strcmp(join->server.server, join->name) != 0 ||
@@ -188,13 +185,11 @@ static int start_server(const struct join *join)
                join->file, join->server.server);
         return 0;
     }
-    fflush(stdout);
-    if (posix_spawnp(&pid, program, NULL, NULL, words, environ) == 0)
-        waitpid(pid, &status, 0);
-    if (status != 0)
-        tool_error(join->server.server, "is in the map, but does not start: "
-                                        "`journalctl -u capstan` tells why");
-    return status != 0 ? -1 : 0;
+    if (process_run(&systemctl) == 0)
+        return 0;
+    tool_error(join->server.server, "is in the map, but does not start: "
+                                    "`journalctl -u capstan` tells why");
+    return -1;
 }
 
 static int run(struct join *join)

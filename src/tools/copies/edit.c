@@ -12,14 +12,13 @@
 
 #include <inttypes.h>
 #include <limits.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/err.h"
+#include "base/process.h"
 #include "map/settings.h"
 #include "registry/etcd_admin.h"
 #include "tools/copies/survey.h"
@@ -39,19 +38,16 @@ struct edit {
 
 /* Run the editor through a shell, as git does: the variable may hold
  * options. */
-static int run_editor(char *path)
+static int run_editor(const char *path)
 {
-    char shell[] = "sh", option[] = "-c";
-    char script[] = "eval \"${VISUAL:-${EDITOR:-vi}}\" '\"$0\"'";
-    char *words[] = {shell, option, script, path, NULL};
-    int status = 1;
-    pid_t pid;
+    const char *script = "eval \"${VISUAL:-${EDITOR:-vi}}\" '\"$0\"'";
+    const struct process editor = {.argv =
+                                       PROCESS_WORDS("sh", "-c", script, path)};
 
-    if (posix_spawnp(&pid, shell, NULL, NULL, words, environ) == 0)
-        waitpid(pid, &status, 0);
-    if (status != 0)
-        tool_error("editor", "has failed; the map stays as it is");
-    return status != 0 ? -1 : 0;
+    if (process_run(&editor) == 0)
+        return 0;
+    tool_error("editor", "has failed; the map stays as it is");
+    return -1;
 }
 
 static int offer(const struct cluster *cluster, char path[PATH_MAX])

@@ -9,8 +9,6 @@
 #include "tools/datasets/filter_command.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,13 +17,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/process.h"
 #include "loader/format/tar.h"
 
 #define VARIABLE "CAPSTAN_SAMPLE"
-#define PIECE (1u << 16)
 #define FILES_MAX (1u << 20) /* of a sample */
-
-extern char **environ;
 
 /* Find the file of a sample that commands get.
  * @return false (printed): --field is needed to choose. */
@@ -73,81 +69,6 @@ static int make_input(const struct filter_file *file)
     return fd;
 }
 
-/* Make a command's environment: ours, and the sample's name.
- * @return a vector; the caller frees it and its first string. */
-static char **make_environment(const char *name)
-{
-    size_t count = 0;
-    char **all;
-
-    while (environ[count] != NULL)
-        count++;
-    all = calloc(count + 2, sizeof(*all));
-    if (all == NULL || asprintf(&all[0], VARIABLE "=%s", name) < 0) {
-        free(all);
-        return NULL;
-    }
-    for (size_t i = 0, at = 1; i < count; i++)
-        if (strncmp(environ[i], VARIABLE "=", sizeof(VARIABLE)) != 0)
-            all[at++] = environ[i];
-    return all;
-}
-
-/* Start a command.
- * @param output  -1: discard its output.
- * @return 0 or a positive errno. */
-static int start(const char *command, const char *name, int input, int output,
-                 pid_t *pid_out)
-{
-    char *argv[] = {"sh", "-c", (char *)(uintptr_t)command, NULL};
-    char **environment = make_environment(name);
-    posix_spawn_file_actions_t actions;
-    int rc = environment != NULL ? 0 : ENOMEM;
-
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, input, 0);
-    if (output >= 0)
-        posix_spawn_file_actions_adddup2(&actions, output, 1);
-    else
-        posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0);
-    if (rc == 0)
-        rc = posix_spawn(pid_out, "/bin/sh", &actions, NULL, argv, environment);
-    posix_spawn_file_actions_destroy(&actions);
-    if (environment != NULL)
-        free(environment[0]);
-    free(environment);
-    return rc;
-}
-
-/* Read up to EOF into new memory. @return 0 or a positive errno. */
-static int read_output(int fd, char **data_out, size_t *length_out)
-{
-    size_t length = 0, room = 0;
-    char *data = NULL;
-    ssize_t n = 1;
-
-    while (n != 0) {
-        if (room - length < PIECE) {
-            char *grown = realloc(data, room = room * 2 + 2 * PIECE);
-
-            if (grown == NULL || length > INDEX_SAMPLE_MAX) {
-                free(grown != NULL ? grown : data);
-                return grown != NULL ? EFBIG : ENOMEM;
-            }
-            data = grown;
-        }
-        n = read(fd, data + length, room - length);
-        if (n < 0 && errno != EINTR) {
-            free(data);
-            return EIO;
-        }
-        length += n > 0 ? (size_t)n : 0;
-    }
-    *data_out = data;
-    *length_out = length;
-    return 0;
-}
-
 /* Turn a command's wait status into a verdict.
  * @param refusal  the verdict for exit statuses 1 to 125. */
 static enum filter_verdict verdict_of_status(const char *command,
@@ -169,15 +90,32 @@ static enum filter_verdict verdict_of_status(const char *command,
     return FILTER_FAILS;
 }
 
-/* Wait for a child.
- * @return 0 or a positive errno, as when SIGCHLD is ignored and the status is
- * lost. */
-static int reap(pid_t pid, int *status_out)
+/* Run a command with a file as its input, and its name in the environment.
+ * @param data_out  NULL: discard the output.
+ * @return as process_read(). */
+static int run_shell(const char *command, const struct filter_file *file,
+                     char **data_out, size_t *length_out)
 {
-    while (waitpid(pid, status_out, 0) < 0)
-        if (errno != EINTR)
-            return errno;
-    return 0;
+    const char *variables[2] = {NULL};
+    const struct process shell = {.argv =
+                                      PROCESS_WORDS("/bin/sh", "-c", command),
+                                  .variables = variables,
+                                  .in = make_input(file),
+                                  .out = PROCESS_NULL};
+    int status = -ENOMEM;
+    char *name;
+
+    if (shell.in < 0)
+        return -errno;
+    if (asprintf(&name, VARIABLE "=%s", file->name) >= 0) {
+        variables[0] = name;
+        status = data_out != NULL ? process_read(&shell, INDEX_SAMPLE_MAX,
+                                                 data_out, length_out)
+                                  : process_run(&shell);
+        free(name);
+    }
+    close(shell.in);
+    return status;
 }
 
 /* Run a command on a file. With `is_map` its output replaces the file's
@@ -186,32 +124,12 @@ static enum filter_verdict run(const char *command, struct filter_file *file,
                                bool is_map)
 {
     enum filter_verdict verdict;
-    int ends[2] = {-1, -1}, input = make_input(file), rc = 0, status = 0, end;
     char *data = NULL;
     size_t length = 0;
-    pid_t pid;
+    int status = run_shell(command, file, is_map ? &data : NULL, &length);
 
-    if (input < 0 || (is_map && pipe2(ends, O_CLOEXEC) != 0))
-        rc = errno;
-    if (rc == 0)
-        rc = start(command, file->name, input, ends[1], &pid);
-    if (ends[1] >= 0)
-        close(ends[1]);
-    if (rc == 0) {
-        if (is_map)
-            rc = read_output(ends[0], &data, &length);
-        if (ends[0] >= 0)
-            close(ends[0]); /* it may have more to say, and ends then */
-        ends[0] = -1;
-        end = reap(pid, &status);
-        rc = rc != 0 ? rc : end;
-    }
-    if (ends[0] >= 0)
-        close(ends[0]);
-    if (input >= 0)
-        close(input);
-    if (rc != 0) {
-        tool_error(file->name, "`%s': %s", command, strerror(rc));
+    if (status < 0) {
+        tool_error(file->name, "`%s': %s", command, strerror(-status));
         return FILTER_FAILS;
     }
     verdict = verdict_of_status(command, file->name, status,

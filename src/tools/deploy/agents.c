@@ -11,7 +11,6 @@
 #include "tools/deploy/agents.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/process.h"
 #include "tools/progress.h"
 #include "tools/tool.h"
 
@@ -95,40 +95,29 @@ static const char *const step_variables[] = {
     "SLURM_TIMELIMIT", "SLURM_SRUN_MULTI", "SLURM_BCAST", "SLURM_REMOTE_CWD",
     "SLURM_LABELIO", "SLURM_UNBUFFEREDIO", "SLURM_STDINMODE",
     "SLURM_STDOUTMODE", "SLURM_STDERRMODE", "SRUN_INPUT", "SRUN_OUTPUT",
-    "SRUN_ERROR"};
+    "SRUN_ERROR", NULL};
 
-/* Execute the agent, in the child. It gets a session of its own, so that an
- * interrupt from the terminal reaches only us, and it can outlive us. */
-static void __attribute__((noreturn)) become(const struct agent *agent,
-                                             const char *command)
-{
-    setsid();
-    signal(SIGPIPE, SIG_DFL);
-    dup2(fileno(agent->script), STDIN_FILENO);
-    dup2(agent->said_fd, STDOUT_FILENO);
-    dup2(agent->said_fd, STDERR_FILENO);
-    close_range(3, ~0u, 0);
-    for (size_t i = 0; i < sizeof(step_variables) / sizeof(*step_variables);
-         i++)
-        unsetenv(step_variables[i]);
-    execl("/bin/sh", "sh", "-c", command, agent->host, "sh", NULL);
-    _exit(STATUS_NO_PROGRAM);
-}
-
+/* Start the agent. It is detached, so that an interrupt from the terminal
+ * reaches only us, and it can outlive us. */
 static int start(struct agent *agent, const char *command)
 {
+    const struct process shell = {
+        .argv = PROCESS_WORDS("/bin/sh", "-c", command, agent->host, "sh"),
+        .variables = step_variables,
+        .in = fileno(agent->script),
+        .out = agent->said_fd,
+        .err = agent->said_fd,
+        .is_detached = true};
+
     if (fflush(agent->script) != 0 ||
         lseek(fileno(agent->script), 0, SEEK_SET) != 0) {
         tool_error(agent->host, "no script for it: %m");
         return -1;
     }
-    agent->pid = fork();
-    if (agent->pid == 0)
-        become(agent, command);
-    if (agent->pid > 0)
+    if ((agent->pid = process_start(&shell)) > 0)
         return 0;
+    tool_error(agent->host, "no agent for it: %s", strerror(-agent->pid));
     agent->pid = 0;
-    tool_error(agent->host, "no agent for it: %m");
     return -1;
 }
 

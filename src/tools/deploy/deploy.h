@@ -24,6 +24,7 @@
 #define CAPSTAN_TOOLS_DEPLOY_DEPLOY_H
 
 #include "auth/auth.h"
+#include "base/process.h"
 #include "base/rdma.h"
 #include "map/cluster.h"
 
@@ -147,18 +148,12 @@ int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
 int deploy_stop(const char *root, const bool *servers, unsigned count,
                 uint64_t wait_sec);
 
-/* The command line, environment and directory of a process to start. */
-struct deploy_program {
-    char **words;          /* the first is its path */
-    char **environment;    /* NULL: ours */
-    const char *directory; /* NULL: ours */
-};
-
 /** Find, start or stop one process, or show its log, by its name: sN, etcdN or
- *  mover-N. As deploy_pid(), deploy_start() and deploy_stop(). */
+ *  mover-N. As deploy_pid(), deploy_start() and deploy_stop(). It runs detached,
+ *  and writes to its log. */
 pid_t deploy_process(const char *root, const char *name);
 pid_t deploy_process_start(const char *root, const char *name,
-                           const struct deploy_program *program);
+                           struct process process);
 int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec);
 void deploy_process_show_log(const char *root, const char *name);
 

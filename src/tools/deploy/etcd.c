@@ -235,7 +235,11 @@ static pid_t start(const char *root, const char *name, const char *program,
         is_replaced ? "--initial-cluster-state=existing"
                     : "--initial-cluster-state=new",
         NULL};
-    const char *const environment[] = {"ETCD_UNSUPPORTED_ARCH=arm64", NULL};
+    const struct process process = {
+        .argv = words,
+        .variables = PROCESS_WORDS("ETCD_UNSUPPORTED_ARCH=arm64"),
+        .has_bare_environment = true,
+        .directory = directory};
 
     tool_path(directory, "%s/%s", root, name);
     tool_path(data, "%s/%u", directory, etcd->port);
@@ -247,10 +251,7 @@ static pid_t start(const char *root, const char *name, const char *program,
         tool_error(directory, "cannot make directory: %m");
         return -1;
     }
-    return deploy_process_start(root, name,
-                                &(struct deploy_program){(char **)words,
-                                                         (char **)environment,
-                                                         directory});
+    return deploy_process_start(root, name, process);
 }
 
 int deploy_etcd_start(const char *root, unsigned member)

@@ -28,6 +28,7 @@
 #include <unistd.h>
 
 #include "base/own_cluster.h"
+#include "base/process.h"
 #include "tools/tool.h"
 
 #define BETWEEN ", \t\r\n"
@@ -128,16 +129,20 @@ int hosts_parse(const char *names, struct hosts *hosts)
 int hosts_of_job(struct hosts *hosts)
 {
     const char *nodes = getenv("SLURM_JOB_NUM_NODES");
-    char line[LINE_MAX_BYTES];
-    FILE *pipe;
-    int rc = 0;
+    const struct process scontrol = {
+        .argv = PROCESS_WORDS("scontrol", "show", "hostnames")};
+    char *names;
+    int rc;
 
     if (own_cluster_job() == NULL || nodes == NULL || atoi(nodes) < 2)
         return 1;
-    pipe = popen("exec scontrol show hostnames", "re");
-    while (rc == 0 && pipe != NULL && fgets(line, sizeof(line), pipe) != NULL)
-        rc = hosts_parse(line, hosts);
-    if (pipe != NULL && pclose(pipe) == 0 && rc == 0 && hosts->count > 0)
+    rc = process_read(&scontrol, SIZE_MAX, &names, NULL);
+    if (rc < 0)
+        tool_error("scontrol", "%s", strerror(-rc));
+    else if (rc == 0)
+        rc = *names != '\0' ? hosts_parse(names, hosts) : -1;
+    free(names);
+    if (rc == 0)
         return 0;
     tool_error("scontrol show hostnames",
                "does not name the job's hosts; --hosts may");

@@ -144,69 +144,24 @@ static int open_log(const char *root, const char *name)
     return fd;
 }
 
-#define SIGN_FD 3
-
-/* In the child: become the program, or say in its log why not. Either closes
- * sign_fd. */
-static void __attribute__((noreturn))
-become(const struct deploy_program *program, int log_fd, int sign_fd)
-{
-    int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    const char *file = program->words[0];
-    char path[PATH_MAX], cwd[PATH_MAX];
-
-    if (file[0] != '/' && getcwd(cwd, sizeof(cwd)) != NULL) {
-        tool_path(path, "%s/%s", cwd, file);
-        file = path;
-    }
-    setsid();
-    signal(SIGPIPE, SIG_DFL);
-    if (null_fd >= 0)
-        dup2(null_fd, STDIN_FILENO);
-    dup2(log_fd, STDOUT_FILENO);
-    dup2(log_fd, STDERR_FILENO);
-    if (sign_fd != SIGN_FD)
-        dup3(sign_fd, SIGN_FD, O_CLOEXEC);
-    close_range(SIGN_FD + 1, ~0u, 0);
-    if (program->directory == NULL || chdir(program->directory) == 0)
-        execve(file, program->words,
-               program->environment != NULL ? program->environment : environ);
-    dprintf(STDERR_FILENO, "capstan: %s: cannot start: %m\n",
-            program->words[0]);
-    _exit(127);
-}
-
-/* Until it has become the program, is_process() does not know it. */
-static pid_t fork_program(const struct deploy_program *program, int log_fd)
-{
-    int sign[2];
-    char byte;
-    pid_t pid;
-
-    if (pipe2(sign, O_CLOEXEC) != 0)
-        return -1;
-    pid = fork();
-    if (pid == 0)
-        become(program, log_fd, sign[1]);
-    close(sign[1]);
-    while (pid > 0 && read(sign[0], &byte, 1) < 0 && errno == EINTR)
-        continue;
-    close(sign[0]);
-    return pid;
-}
-
 pid_t deploy_process_start(const char *root, const char *name,
-                           const struct deploy_program *program)
+                           struct process process)
 {
-    int log_fd = open_log(root, name);
+    char path[PATH_MAX], cwd[PATH_MAX];
     pid_t pid;
 
-    if (log_fd < 0)
+    if (*process.argv[0] != '/' && getcwd(cwd, sizeof(cwd)) != NULL) {
+        tool_path(path, "%s/%s", cwd, process.argv[0]);
+        process.program = path;
+    }
+    process.in = PROCESS_NULL;
+    process.is_detached = true;
+    if ((process.out = process.err = open_log(root, name)) < 0)
         return -1;
-    pid = fork_program(program, log_fd);
-    close(log_fd);
+    pid = process_start(&process);
+    close(process.out);
     if (pid < 0) {
-        tool_error(program->words[0], "cannot start: %m");
+        tool_error(process.argv[0], "cannot start: %s", strerror(-pid));
         return -1;
     }
     if (write_pid(root, name, pid) != 0) {
@@ -219,17 +174,16 @@ pid_t deploy_process_start(const char *root, const char *name,
 
 pid_t deploy_start(const char *root, unsigned server, const char *program)
 {
-    char own[PATH_MAX], cluster[PATH_MAX], name[DEPLOY_NAME_MAX];
-    char cluster_word[] = "--cluster", name_word[] = "--name";
-    char ports_word[] = "--need-ports"; /* `up` can choose others */
-    char *words[] = {own,  cluster_word, cluster, name_word,
-                     name, ports_word,   NULL};
+    char cluster[PATH_MAX], name[DEPLOY_NAME_MAX];
+    /* --need-ports, since `up` can choose others */
+    const struct process process = {
+        .argv = PROCESS_WORDS(program, "--cluster", cluster, "--name", name,
+                              "--need-ports"),
+        .directory = root};
 
-    tool_path(own, "%s", program);
     tool_path(cluster, "%s/cluster.yaml", root);
     snprintf(name, sizeof(name), "s%u", server);
-    return deploy_process_start(
-        root, name, &(struct deploy_program){.words = words, .directory = root});
+    return deploy_process_start(root, name, process);
 }
 
 /* One that is to end. */

@@ -10,18 +10,17 @@
  */
 #include "tools/deploy/restart.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
-#include <spawn.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/process.h"
 #include "base/release.h"
 #include "tools/deploy/agents.h"
 #include "tools/deploy/hosts.h"
 #include "tools/tool.h"
 
+#define VERSION_BYTES_MAX 4096
 #define ANSWER_SEC 15 /* for a connection, beside what the server takes */
 
 static int find_program(const struct restart *restart, char *program)
@@ -37,31 +36,17 @@ static int find_program(const struct restart *restart, char *program)
 }
 
 /* The release that `PROGRAM --version` prints; 0: it is no capstan-server. */
-static uint32_t release_of(char *program)
+static uint32_t release_of(const char *program)
 {
-    char option[] = "--version", *words[] = {program, option, NULL},
-         said[64] = "";
+    const struct process server = {.argv = PROCESS_WORDS(program, "--version")};
     unsigned major, minor, patch;
-    posix_spawn_file_actions_t actions;
-    int ends[2];
-    pid_t pid = 0;
+    char *said;
+    bool is_server =
+        process_read(&server, VERSION_BYTES_MAX, &said, NULL) >= 0 &&
+        sscanf(said, "capstan-server %u.%u.%u", &major, &minor, &patch) == 3;
 
-    if (pipe2(ends, O_CLOEXEC) != 0)
-        return 0;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-    if (posix_spawn(&pid, program, &actions, NULL, words, environ) != 0)
-        pid = 0;
-    posix_spawn_file_actions_destroy(&actions);
-    close(ends[1]);
-    if (read(ends[0], said, sizeof(said) - 1) < 0)
-        said[0] = '\0';
-    close(ends[0]);
-    if (pid != 0)
-        waitpid(pid, NULL, 0);
-    return sscanf(said, "capstan-server %u.%u.%u", &major, &minor, &patch) == 3
-               ? major * 1000000 + minor * 1000 + patch
-               : 0;
+    free(said);
+    return is_server ? major * 1000000 + minor * 1000 + patch : 0;
 }
 
 static int check_program(const struct restart *restart, char *program)

@@ -148,16 +148,14 @@ static char **vector_of(const struct words *words)
 /* Start a mover from its record, whose settings replace this process's. */
 static int launch(const struct home *home, const struct words *record)
 {
-    struct deploy_program program = {.directory = home->root};
+    char **argv, **variables;
     struct words args = {.len = 0}, env = {.len = 0};
     const char *repository = "";
     char path[PATH_MAX] = "";
     pid_t pid = -1;
 
-    for (char **variable = environ; *variable != NULL; variable++)
-        add(&env, *variable);
     for (size_t i = 0; i < COUNT(settings); i++)
-        envz_remove(&env.text, &env.len, settings[i]);
+        add(&env, settings[i]);
     args.is_short = readlink("/proc/self/exe", path, sizeof(path) - 1) < 0;
     add(&args, path);
     add(&args, "mover");
@@ -169,13 +167,16 @@ static int launch(const struct home *home, const struct words *record)
     for (char *word = NULL; (word = next(record, word)) != NULL;
          repository = word)
         add(is_setting(word) ? &env : &args, word);
-    program.words = vector_of(&args);
-    program.environment = vector_of(&env);
-    if (!args.is_short && !env.is_short && program.words != NULL &&
-        program.environment != NULL)
-        pid = deploy_process_start(home->root, home->name, &program);
-    free(program.words);
-    free(program.environment);
+    argv = vector_of(&args);
+    variables = vector_of(&env);
+    if (!args.is_short && !env.is_short && argv != NULL && variables != NULL)
+        pid = deploy_process_start(
+            home->root, home->name,
+            (struct process){.argv = (const char *const *)argv,
+                             .variables = (const char *const *)variables,
+                             .directory = home->root});
+    free(argv);
+    free(variables);
     free(args.text);
     free(env.text);
     if (pid > 0 && wait_until_ready(home, pid) == 0)
