@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Two tables, each with one slot for several keys: what is overwritten is not
- * known any more, which costs a question and no more.
+ * Two tables of fixed size: what is overwritten is not known any more, which
+ * costs a question and no more. A directory has KEEP_WAYS slots to choose from,
+ * so that the few of one path do not push each other out.
  */
 #include "mount/keep.h"
 
@@ -26,20 +27,31 @@ static uint64_t now(void)
     return clock_now(clock_real());
 }
 
-static struct keep_slot *slot_of(struct keep *keep, uint64_t ino)
+/* Take the lock. @return the directory's slot, or else the oldest of its set. */
+static struct keep_slot *lock_slot(struct keep *keep, uint64_t ino)
 {
-    return &keep->slots[(ino + (ino >> 48) * TARGET_STEP) % KEEP_SLOTS];
+    uint64_t set = (ino + (ino >> 48) * TARGET_STEP) % (KEEP_SLOTS / KEEP_WAYS);
+    struct keep_slot *first = &keep->slots[set * KEEP_WAYS], *oldest = first;
+
+    pthread_mutex_lock(&keep->lock);
+    for (struct keep_slot *slot = first; slot < first + KEEP_WAYS; slot++) {
+        if (slot->ino == ino)
+            return slot;
+        if (slot->until_ns < oldest->until_ns)
+            oldest = slot;
+    }
+    return oldest;
 }
 
 bool keep_see(struct keep *keep, const struct capstan_stat *stat)
 {
-    struct keep_slot *slot = slot_of(keep, stat->ino);
+    struct keep_slot *slot;
     bool is_open = (stat->mode & SEARCH) == SEARCH;
     bool was_closed;
 
     if (stat->type != CAPSTAN_DIRECTORY)
         return false;
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, stat->ino);
     was_closed = slot->ino == stat->ino && !slot->is_open;
     if (slot->ino != stat->ino) {
         slot->parent = 0;
@@ -69,10 +81,10 @@ void keep_wait(struct keep *keep)
 
 bool keep_knows(struct keep *keep, uint64_t dir)
 {
-    struct keep_slot *slot = slot_of(keep, dir);
+    struct keep_slot *slot;
     bool is_known;
 
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, dir);
     is_known = slot->ino == dir && now() < slot->until_ns;
     pthread_mutex_unlock(&keep->lock);
     return is_known;
@@ -80,10 +92,10 @@ bool keep_knows(struct keep *keep, uint64_t dir)
 
 bool keep_is_open(struct keep *keep, uint64_t dir)
 {
-    struct keep_slot *slot = slot_of(keep, dir);
+    struct keep_slot *slot;
     bool is_open;
 
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, dir);
     is_open = slot->ino == dir && slot->is_open && now() < slot->until_ns;
     pthread_mutex_unlock(&keep->lock);
     return is_open;
@@ -92,12 +104,12 @@ bool keep_is_open(struct keep *keep, uint64_t dir)
 double keep_time(struct keep *keep, uint64_t dir,
                  const struct capstan_stat *stat)
 {
-    struct keep_slot *slot = slot_of(keep, dir);
+    struct keep_slot *slot;
     bool is_kept;
 
     if (stat->type != CAPSTAN_DIRECTORY)
         return 0;
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, dir);
     is_kept = slot->ino == dir && slot->is_open && now() < slot->until_ns;
     if (is_kept)
         keep->until_ns = now() + (uint64_t)(2 * KEEP_SEC * (double)NS_PER_SEC);
@@ -108,10 +120,10 @@ double keep_time(struct keep *keep, uint64_t dir,
 void keep_named(struct keep *keep, const struct capstan_stat *stat,
                 uint64_t parent, const char *name)
 {
-    struct keep_slot *slot = slot_of(keep, stat->ino);
+    struct keep_slot *slot;
 
     keep_see(keep, stat);
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, stat->ino);
     if (slot->ino == stat->ino) {
         slot->parent = parent;
         snprintf(slot->name, sizeof(slot->name), "%s", name);
@@ -122,10 +134,10 @@ void keep_named(struct keep *keep, const struct capstan_stat *stat,
 bool keep_name_of(struct keep *keep, uint64_t ino, uint64_t *parent_out,
                   char name_out[KEEP_NAME_ROOM])
 {
-    const struct keep_slot *slot = slot_of(keep, ino);
+    const struct keep_slot *slot;
     bool is_known;
 
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, ino);
     is_known = slot->ino == ino && slot->parent != 0;
     if (is_known) {
         *parent_out = slot->parent;
@@ -164,10 +176,10 @@ void keep_remove(struct keep *keep, uint64_t parent, const char *name)
 bool keep_removed(struct keep *keep, uint64_t ino,
                   struct capstan_stat *stat_out)
 {
-    struct keep_slot *slot = slot_of(keep, ino);
+    struct keep_slot *slot;
     bool is_removed;
 
-    pthread_mutex_lock(&keep->lock);
+    slot = lock_slot(keep, ino);
     is_removed = slot->ino == ino && slot->is_removed;
     if (is_removed)
         *stat_out = slot->stat;

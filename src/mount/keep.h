@@ -24,7 +24,8 @@
 #include <capstan/namespace.h>
 
 #define KEEP_SEC 0.1
-#define KEEP_SLOTS 1024u /* directories, by their number modulo this */
+#define KEEP_SLOTS 1024u /* directories */
+#define KEEP_WAYS 4u     /* slots that one of them may take */
 #define KEEP_NAME_ROOM 256u
 #define KEEP_THREADS 64u
 #define KEEP_TIMES 2u /* open(2) trusts what it kept once more */

@@ -54,12 +54,15 @@ static void test_whoever_may_not_search_closes_it(void)
     }
 }
 
-/* One that shares its slot with another: nothing is known, all is possible. */
+/* One that has lost its slot to others: nothing is known, all is possible. */
 static void test_what_was_overwritten_may_be_kept(void)
 {
     keep_init(&keep);
     see(DIR, 0755);
-    see(DIR + KEEP_SLOTS, 0755);
+    for (unsigned i = 1; i <= KEEP_WAYS; i++) {
+        CU_ASSERT_TRUE(keep_knows(&keep, DIR));
+        see(DIR + i * KEEP_SLOTS, 0755);
+    }
     CU_ASSERT_FALSE(keep_knows(&keep, DIR));
     CU_ASSERT_EQUAL(time_in(DIR, CAPSTAN_DIRECTORY), 0);
     CU_ASSERT_TRUE(see(DIR, 0700));
@@ -114,7 +117,8 @@ static void test_a_directory_that_we_removed_is_shown_as_it_was(void)
     CU_ASSERT_EQUAL(stat.mode, 0750);
     CU_ASSERT_EQUAL(stat.nlink, 0);
     CU_ASSERT_FALSE(keep_removed(&keep, DIR + 1, &stat));
-    see(DIR + KEEP_SLOTS, 0755); /* takes its place */
+    for (unsigned i = 1; i <= KEEP_WAYS; i++) /* the last takes its place */
+        see(DIR + i * KEEP_SLOTS, 0755);
     CU_ASSERT_FALSE(keep_removed(&keep, DIR, &stat));
     CU_ASSERT_FALSE(keep_removed(&keep, DIR + KEEP_SLOTS, &stat));
 }
