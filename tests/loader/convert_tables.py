@@ -118,7 +118,10 @@ def save(rng: random.Random, table: Any, name: str, is_parquet: bool) -> list[An
     if is_parquet:
         pq.write_table(table, name + ".parquet", rows,
                        compression=rng.choice(["none", "snappy", "zstd", "gzip"]))
-        return pq.ParquetFile(name + ".parquet").read().to_pylist()
+        # PyArrow cannot read several row groups at once if a dictionary is nested.
+        file = pq.ParquetFile(name + ".parquet")
+        return [row for group in range(file.num_row_groups)
+                for row in file.read_row_group(group).to_pylist()]
     new = rng.choice([pa.ipc.new_file, pa.ipc.new_stream])
     with new(name + ".arrow", table.schema) as writer:
         writer.write_table(table, rows)
