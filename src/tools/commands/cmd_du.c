@@ -13,6 +13,7 @@
 
 #include <uthash.h>
 
+#include "base/mem.h"
 #include "fs/listing.h"
 #include "fs/walk.h"
 #include "tools/json.h"
@@ -39,7 +40,7 @@ struct usage {
     bool is_json;
     uint64_t depth_shown;
     struct sum *sums; /* by depth: of the directories that are open */
-    unsigned nsums;
+    size_t nsums;
     struct sum total;
     struct seen *seen;
     struct json json;
@@ -110,16 +111,9 @@ static void add(struct sum *to, const struct sum *sum)
 /* A directory begins a sum of its own, at its depth. */
 static int begin(struct usage *usage, unsigned depth)
 {
-    if (depth >= usage->nsums) {
-        unsigned room = 2 * depth + 16;
-        struct sum *grown =
-            reallocarray(usage->sums, room, sizeof(*usage->sums));
-
-        if (grown == NULL)
-            return -1;
-        usage->sums = grown;
-        usage->nsums = room;
-    }
+    if (mem_reserve(&usage->sums, &usage->nsums, depth + 1,
+                    sizeof(*usage->sums)) != 0)
+        return -1;
     usage->sums[depth] = (struct sum){0, 0};
     return 0;
 }

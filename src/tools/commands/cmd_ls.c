@@ -94,31 +94,6 @@ static void print_title(struct list *list, const char *path)
     list->printed++;
 }
 
-/* Plain names cost a server no look at the files' objects. */
-static int read_directory(struct list *list, const char *path,
-                          struct listing *listing_out)
-{
-    struct capstan_dirent entry;
-    struct capstan_dir *dir;
-    int rc = capstan_dir_open(list->session, path, &dir), end = 0;
-
-    if (rc != 0)
-        return rc;
-    if (!list->is_long && !list->is_json)
-        capstan_dir_skip_sizes(dir);
-    *listing_out = (struct listing){.count = 0};
-    while (rc == 0 && (end = capstan_dir_read(dir, &entry)) == 0)
-        rc = listing_add(listing_out, &entry);
-    capstan_dir_close(&dir);
-    if (rc == 0 && end != -ENOENT)
-        rc = end;
-    if (rc == 0)
-        listing_sort(listing_out);
-    else
-        listing_fini(listing_out);
-    return rc;
-}
-
 /* The depth is bounded by the longest path that the cluster takes. */
 static int list_directory(struct list *list, const char *path)
 {
@@ -127,7 +102,9 @@ static int list_directory(struct list *list, const char *path)
     int rc;
 
     print_title(list, path);
-    if ((rc = read_directory(list, path, &listing)) != 0)
+    /* Plain names cost a server no look at the files' objects. */
+    rc = side_list(&side, path, list->is_long || list->is_json, &listing);
+    if (rc != 0)
         return side_fail(&side, path, rc);
     for (unsigned pass = 0; pass < 1u + list->is_recursive; pass++)
         for (size_t i = 0; i < listing.count; i++) {

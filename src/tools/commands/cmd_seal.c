@@ -6,16 +6,14 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <capstan/tier.h>
 
-#include "base/clock.h"
 #include "fs/walk.h"
 #include "tools/options.h"
+#include "tools/progress.h"
 #include "tools/trees/workers.h"
 
 #define JOBS 8
@@ -25,8 +23,7 @@ struct sealing {
     struct pool *pool;
     bool is_recursive;
     bool has_failed;
-    uint64_t shown_ns; /* of the last line of progress; 0: no terminal */
-    atomic_uint_fast64_t sealed;
+    struct progress progress;
     atomic_bool is_cut_off; /* a server does not answer */
 };
 
@@ -43,7 +40,7 @@ static int seal_file(void *ctx, struct capstan_session *session,
     int rc = all->is_cut_off ? -ECANCELED : capstan_seal(session, job->ino);
 
     if (rc == 0)
-        all->sealed++;
+        progress_add(&all->progress, 1);
     else if (rc != -ECANCELED)
         tool_session_error(session, job->path);
     if (rc == -ETIMEDOUT)
@@ -69,14 +66,6 @@ static int refuse(struct sealing *all, const char *path, const char *cause)
     return -1;
 }
 
-static void show_progress(struct sealing *all)
-{
-    if (all->shown_ns == 0 || tool_now_ns() - all->shown_ns < NS_PER_SEC)
-        return;
-    all->shown_ns = tool_now_ns();
-    fprintf(stderr, "%llu files\r", (unsigned long long)all->sealed);
-}
-
 static int on_entry(void *ctx, const struct walk_entry *entry)
 {
     size_t size = strlen(entry->path) + 1;
@@ -98,7 +87,6 @@ static int on_entry(void *ctx, const struct walk_entry *entry)
     job->ino = entry->stat->ino;
     memcpy(job->path, entry->path, size);
     pool_add(all->pool, job);
-    show_progress(all);
     return 0;
 }
 
@@ -123,8 +111,7 @@ static void seal_operand(struct sealing *all, const char *path)
 
 int cmd_seal(const struct tool_command *command, int argc, char **argv)
 {
-    struct sealing all = {.shown_ns =
-                              isatty(STDERR_FILENO) ? tool_now_ns() : 0};
+    struct sealing all = {.session = NULL};
     struct tool_place place = {0};
     uint64_t jobs = JOBS;
     const struct pool_ops ops = {
@@ -144,6 +131,7 @@ int cmd_seal(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     tool_catch_interrupts();
+    progress_start_count(&all.progress, "sealed");
     rc = pool_start(&ops, all.is_recursive ? (unsigned)jobs : 1, all.session,
                     &all.pool);
     if (rc == 0) {
@@ -152,8 +140,7 @@ int cmd_seal(const struct tool_command *command, int argc, char **argv)
             seal_operand(&all, tool_remote(argv[i]));
         rc = pool_end(&all.pool);
     }
-    if (all.shown_ns != 0)
-        fputs("\033[K", stderr);
+    progress_stop(&all.progress);
     capstan_session_close(&all.session);
     tool_end_if_interrupted();
     return rc != 0 || all.has_failed ? TOOL_FAILED : TOOL_OK;

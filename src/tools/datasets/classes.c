@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/mem.h"
 #include "fs/listing.h"
 #include "tools/datasets/excerpt.h"
 #include "tools/datasets/filetype.h"
@@ -21,24 +22,14 @@ struct names {
 
 static int add(struct names *names, const char *name, size_t length)
 {
-    if (names->count == names->room) {
-        size_t room = names->room == 0 ? 64 : names->room * 2;
-        char **grown = reallocarray(names->list, room, sizeof(*grown));
-
-        if (grown == NULL)
-            goto err_memory;
-        names->list = grown;
-        names->room = room;
+    if (mem_reserve(&names->list, &names->room, names->count + 1,
+                    sizeof(*names->list)) != 0 ||
+        (names->list[names->count] = strndup(name, length)) == NULL) {
+        tool_error(name, "%s", strerror(ENOMEM));
+        return -1;
     }
-    names->list[names->count] = strndup(name, length);
-    if (names->list[names->count] == NULL)
-        goto err_memory;
     names->count++;
     return 0;
-
-err_memory:
-    tool_error(name, "%s", strerror(ENOMEM));
-    return -1;
 }
 
 static void names_fini(struct names *names)

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "tools/tool.h"
 
 #define PIECE (1u << 20)
@@ -38,13 +39,8 @@ static int slurp(FILE *file, struct text *text)
     size_t room = 0, got;
 
     do {
-        if (room - text->length < PIECE + 1) {
-            char *grown = realloc(text->data, room = room * 2 + 2 * PIECE);
-
-            if (grown == NULL)
-                return ENOMEM;
-            text->data = grown;
-        }
+        if (mem_reserve(&text->data, &room, text->length + PIECE + 1, 1) != 0)
+            return ENOMEM;
         got = fread(text->data + text->length, 1, PIECE, file);
         text->length += got;
         if (!is_text(text, text->length - got))

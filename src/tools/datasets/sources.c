@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "fs/file.h"
 #include "fs/walk.h"
 #include "loader/format/tar.h"
@@ -79,15 +80,9 @@ static int add(struct sources *sources, const char *path, size_t root,
 {
     struct source *source;
 
-    if (sources->count == sources->room) {
-        size_t room = sources->room == 0 ? 1024 : sources->room * 2;
-        void *grown = reallocarray(sources->list, room, sizeof(*source));
-
-        if (grown == NULL)
-            return -1;
-        sources->list = grown;
-        sources->room = room;
-    }
+    if (mem_reserve(&sources->list, &sources->room, sources->count + 1,
+                    sizeof(*source)) != 0)
+        return -1;
     source = &sources->list[sources->count];
     *source = (struct source){.path = strdup(path)};
     if (source->path == NULL)
@@ -239,15 +234,19 @@ static int read_list(struct sources *sources, const char *from,
     return -1;
 }
 
+static int compare_keys(const struct source *a, const struct source *b)
+{
+    int order = memcmp(a->name, b->name, a->key < b->key ? a->key : b->key);
+
+    return order != 0 ? order : (a->key > b->key) - (a->key < b->key);
+}
+
 /* Compare by key, then by name, so that "a.x" and "a.y" stay together. */
 static int by_key(const void *left, const void *right)
 {
     const struct source *a = left, *b = right;
-    size_t common = a->key < b->key ? a->key : b->key;
-    int order = memcmp(a->name, b->name, common);
+    int order = compare_keys(a, b);
 
-    if (order == 0)
-        order = (a->key > b->key) - (a->key < b->key);
     return order != 0 ? order : strcmp(a->name, b->name);
 }
 
@@ -281,11 +280,8 @@ size_t sources_key_end(const struct sources *sources, size_t first)
 static int by_field(const void *left, const void *right)
 {
     const struct source *a = left, *b = right;
-    size_t common = a->key < b->key ? a->key : b->key;
-    int order = memcmp(a->name, b->name, common);
+    int order = compare_keys(a, b);
 
-    if (order == 0)
-        order = (a->key > b->key) - (a->key < b->key);
     if (order == 0)
         order = strcasecmp(a->name + a->key, b->name + b->key);
     return order != 0 ? order : strcmp(a->path, b->path);
