@@ -49,6 +49,17 @@ takes 1300 sync many capstan:/many-synced
 takes 100 sync many capstan:/many-synced
 takes 900 sync capstan:/many-synced many-synced
 takes 900 clone /many /many-cloned
+cap mv /many-cloned /many-moved # this waits out the leases from before the target's start
+# The rename that publishes a clone is never refused for a lease of the clone's own threads.
+mkdir -p few/a/b
+touch few/1 few/a/2 few/a/b/3
+cap put -r few /few
+for jobs in 1 8; do
+    before=$(counter busy)
+    cap clone -j $jobs few few-$jobs >/dev/null
+    [ "$(counter busy)" = "$before" ] || fail "clone -j $jobs has waited for a lease"
+    has_bytes /few-$jobs few
+done
 # With absent files, and any mount on this host, rm would look at each file first.
 takes 300 rm -r /many-copied
 takes 300 import --no-mover many /many-imported

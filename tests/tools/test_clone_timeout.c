@@ -66,6 +66,11 @@ void capstan_session_set_stop(struct capstan_session *session,
 {
 }
 
+void capstan_session_set_directory(struct capstan_session *session,
+                                   uint64_t ino)
+{
+}
+
 const char *capstan_session_error(const struct capstan_session *session)
 {
     return "timed out";

@@ -70,20 +70,17 @@ static void discard(const struct clone *clone, const char *path)
     removal_end(&removal);
 }
 
-static void discard_leftovers(const struct clone *clone)
+/* Discard an entry of DEST's directory if another clone to DEST has made it. */
+static int discard_leftover(void *ctx, const struct capstan_dirent *entry)
 {
-    struct capstan_dirent entry;
-    struct capstan_dir *dir;
+    const struct clone *clone = ctx;
     char path[PATH_MAX];
 
-    if (capstan_dir_open(clone->session, clone->parent, &dir) != 0)
-        return;
-    while (capstan_dir_read(dir, &entry) == 0)
-        if (strncmp(entry.name, clone->prefix, strlen(clone->prefix)) == 0) {
-            tool_path(path, "%s%s", clone->parent, entry.name);
-            discard(clone, path);
-        }
-    capstan_dir_close(&dir);
+    if (strncmp(entry->name, clone->prefix, strlen(clone->prefix)) == 0) {
+        tool_path(path, "%s%s", clone->parent, entry->name);
+        discard(clone, path);
+    }
+    return 0;
 }
 
 static void set_names(struct clone *clone, const char *destination)
@@ -134,7 +131,8 @@ static int build(struct clone *clone, const char *source, const char *temporary)
         return -1;
     /* Either way, a symbolic link is followed if it is the operand. */
     clone->opts.is_recursive = stat.type == CAPSTAN_DIRECTORY;
-    tool_path(from, "%s%s", source, clone->opts.is_recursive ? "/" : "");
+    tool_path(from, "%s%s%s", *source == '/' ? "" : "/", source,
+              clone->opts.is_recursive ? "/" : "");
     if (tree_open(&clone->opts, &tree) != TOOL_OK)
         return -1;
     tree_copy(tree, from, temporary);
@@ -181,7 +179,8 @@ int cmd_clone(const struct tool_command *command, int argc, char **argv)
         return rc;
     tool_catch_interrupts();
     set_names(&clone, tool_remote(argv[first + 1]));
-    discard_leftovers(&clone);
+    side_each(&(struct side){clone.session}, clone.parent, false,
+              discard_leftover, &clone);
     name_temporary(&clone, temporary);
     rc = build(&clone, tool_remote(argv[first]), temporary);
     if (rc != 0 && rc != -ETIMEDOUT) /* the removal would wait too */

@@ -15,19 +15,8 @@
 #include "fs/batch.h"
 #include "fs/directory.h"
 #include "tools/copy/copy.h"
-#include "tools/trees/workers.h"
 
 #define TREE_JOBS 4
-
-struct copy_jobs {
-    struct pool_ops ops;
-    const struct tree_options *opts;
-    struct progress *progress;
-    struct pool *pool;
-    struct origin_index *origins;
-    bool is_failed; /* beside what pool_end() tells */
-    atomic_bool *is_timed_out;
-};
 
 struct copy_job {
     struct copy copy;
@@ -109,8 +98,9 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
     uint64_t ino, dir, there;
     int rc;
 
-    if (*jobs->is_timed_out)
+    if (jobs->is_timed_out)
         return -1;
+    capstan_session_set_directory(session, jobs->top);
     rc = capstan_resolve(session, job->copy.from.key, 0, &ino);
     if (rc == 0)
         rc = capstan_seal(session, ino);
@@ -129,7 +119,7 @@ static int link_one(struct copy_jobs *jobs, struct capstan_session *session,
         capstan_resolve(session, job->copy.to, 0, &there) == 0 && there == ino)
         rc = 0;
     if (rc == -ETIMEDOUT)
-        *jobs->is_timed_out = true;
+        jobs->is_timed_out = true;
     if (rc != 0)
         return side_fail(&side, job->copy.from.key, rc);
     progress_add(jobs->progress, 1);
@@ -179,6 +169,7 @@ static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
 {
     struct batch batch;
 
+    capstan_session_set_directory(session, jobs->top);
     batch_begin(&batch, &(struct side){session});
     for (size_t i = 0; i < count; i++)
         batch_add(&batch, all[i]->copy.to)->stat.ino = all[i]->stat.ino;
@@ -193,7 +184,7 @@ static void link_batch(struct copy_jobs *jobs, struct capstan_session *session,
 
         while (first + 1 < count && !batch_has_timed_out(&batch, first))
             first++;
-        *jobs->is_timed_out = true;
+        jobs->is_timed_out = true;
         tool_error(all[first]->copy.from.key, "%s", batch.timeout);
     }
     batch_end(&batch);
@@ -230,7 +221,7 @@ static int work_many(void *ctx, struct capstan_session *session,
         all[i] = jobs_p[i];
     if (!opts->is_linked)
         copy_batch(thread_state, all, count);
-    else if (!*jobs->is_timed_out)
+    else if (!jobs->is_timed_out)
         link_batch(jobs, session, all, count);
     for (size_t i = 0; i < count; i++)
         if (all[i]->rc == -EAGAIN && all[i]->copy.bytes == NULL)
@@ -249,24 +240,12 @@ static unsigned count_of(const struct tree_options *opts)
     return opts->is_recursive ? TREE_JOBS : 1;
 }
 
-int copy_jobs_start(const struct tree_options *opts,
-                    struct capstan_session *session, struct progress *progress,
-                    atomic_bool *is_timed_out, struct origin_index *origins,
-                    struct copy_jobs **jobs_out)
+int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session)
 {
-    struct copy_jobs *jobs = calloc(1, sizeof(*jobs));
-    bool is_remote = opts->is_from_remote || opts->is_to_remote;
+    const struct tree_options *opts = jobs->opts;
 
-    if (jobs == NULL) {
-        tool_error("copy", "%s", strerror(ENOMEM));
-        return -1;
-    }
-    jobs->opts = opts;
-    jobs->is_timed_out = is_timed_out;
-    jobs->progress = progress;
-    jobs->origins = origins;
     jobs->ops = (struct pool_ops){
-        .place = is_remote ? &opts->place : NULL,
+        .place = session != NULL ? &opts->place : NULL,
         .ctx = jobs,
         .create_state = create_state,
         .destroy_state = destroy_state,
@@ -275,12 +254,7 @@ int copy_jobs_start(const struct tree_options *opts,
         .weigh = weigh,
         .work_many = work_many,
     };
-    if (pool_start(&jobs->ops, count_of(opts), session, &jobs->pool) != 0) {
-        free(jobs);
-        return -1;
-    }
-    *jobs_out = jobs;
-    return 0;
+    return pool_start(&jobs->ops, count_of(opts), session, &jobs->pool);
 }
 
 void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
@@ -311,14 +285,7 @@ void copy_jobs_wait(struct copy_jobs *jobs)
     jobs->is_failed |= pool_wait(jobs->pool) != 0;
 }
 
-int copy_jobs_end(struct copy_jobs **jobs_p)
+int copy_jobs_end(struct copy_jobs *jobs)
 {
-    struct copy_jobs *jobs = *jobs_p;
-    int rc = pool_end(&jobs->pool);
-
-    if (jobs->is_failed)
-        rc = -1;
-    free(jobs);
-    *jobs_p = NULL;
-    return rc;
+    return pool_end(&jobs->pool) != 0 || jobs->is_failed ? -1 : 0;
 }

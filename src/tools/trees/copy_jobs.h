@@ -13,23 +13,31 @@
 
 #include "tools/copy/origins.h"
 #include "tools/trees/tree.h"
+#include "tools/trees/workers.h"
 
-struct copy_jobs;
+/* The caller sets the fields above `is_timed_out`, and zeroes the rest. */
+struct copy_jobs {
+    const struct tree_options *opts;
+    struct progress *progress;
+    struct origin_index *origins; /* may be NULL */
+    /* A clone's top directory, at which relative paths begin; set before the
+     * first job. 0: there is none, and all paths are absolute. */
+    uint64_t top;
+    /* Set by a clone's first timeout, after which no more files are linked:
+     * each would wait again. */
+    atomic_bool is_timed_out;
+    struct pool_ops ops;
+    struct pool *pool;
+    bool is_failed; /* beside what pool_end() tells */
+};
 
 /**
  * Start the workers.
- * @param opts  borrowed.
  * @param session  borrowed: with one job at a time no thread is started, and
  * copy_jobs_add() copies through it. NULL if neither side is remote.
- * @param is_timed_out  borrowed: set by a clone's first timeout, and then no
- * more files are linked.
- * @param origins  borrowed; may be NULL.
  * @return 0 or -1.
  */
-int copy_jobs_start(const struct tree_options *opts,
-                    struct capstan_session *session, struct progress *progress,
-                    atomic_bool *is_timed_out, struct origin_index *origins,
-                    struct copy_jobs **jobs_out);
+int copy_jobs_start(struct copy_jobs *jobs, struct capstan_session *session);
 
 /** Queue a file for copying; blocks while the queue is full.
  *  @param stat_buf  of the file that is copied.
@@ -40,7 +48,7 @@ void copy_jobs_add(struct copy_jobs *jobs, const char *from, const char *to,
 /** Wait for the copies queued so far. */
 void copy_jobs_wait(struct copy_jobs *jobs);
 
-/** Wait for all copies, and free; *jobs_p becomes NULL. @return 0 or -1. */
-int copy_jobs_end(struct copy_jobs **jobs_p);
+/** Wait for all copies, and end the workers. @return 0 or -1. */
+int copy_jobs_end(struct copy_jobs *jobs);
 
 #endif

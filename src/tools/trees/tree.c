@@ -7,6 +7,9 @@
  * Possible failures: a directory that is copied into itself would never end, so
  * that is refused. A clone or a followed link may still lead into the copy: the
  * walk does not enter what it made.
+ *
+ * A clone is filled by paths that begin at its top directory. So no session
+ * takes a lease on that directory's name, which its rename would wait for.
  */
 #include "tools/trees/tree.h"
 
@@ -18,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "fs/file.h"
 #include "fs/walk.h"
 #include "tools/trees/copy_jobs.h"
@@ -41,7 +45,7 @@ struct tree {
     struct side from;
     struct side to;
     struct progress progress;
-    struct copy_jobs *jobs;
+    struct copy_jobs jobs;
     struct origin_index origins;
     struct origin_guard guard;
     void *destinations; /* for tsearch(3) */
@@ -52,7 +56,6 @@ struct tree {
     uint64_t outward_links;
     bool is_in_new; /* this copy has made the directory that it fills now */
     bool is_failed;
-    atomic_bool is_timed_out; /* a clone, which would wait again at each entry */
 };
 
 /* Say the failure of a call. @return 0 or -1. */
@@ -62,7 +65,7 @@ static int check(struct tree *tree, const struct side *side, const char *path,
     if (rc == 0)
         return 0;
     if (rc == -ETIMEDOUT && tree->wish->is_linked)
-        tree->is_timed_out = true;
+        tree->jobs.is_timed_out = true;
     tree->is_failed = true;
     return side_fail(side, path, rc);
 }
@@ -96,8 +99,10 @@ int tree_open(const struct tree_options *wish, struct tree **tree_out)
         progress_start_count(&tree->progress, "linked");
     else
         progress_start(&tree->progress, 0);
-    if (copy_jobs_start(wish, tree->session, &tree->progress,
-                        &tree->is_timed_out, tree->guard.index, &tree->jobs) != 0)
+    tree->jobs = (struct copy_jobs){.opts = wish,
+                                    .progress = &tree->progress,
+                                    .origins = tree->guard.index};
+    if (copy_jobs_start(&tree->jobs, tree->session) != 0)
         goto err_session;
     *tree_out = tree;
     return TOOL_OK;
@@ -124,24 +129,14 @@ int tree_look(struct tree *tree, const char *to, bool *is_directory_out)
 static void remember(struct tree *tree, const char *path,
                      const struct capstan_stat *stat_buf)
 {
-    if (tree->count == tree->room) {
-        size_t room = tree->room > 0 ? 2 * tree->room : 64;
-        void *grown =
-            reallocarray(tree->unsettled, room, sizeof(*tree->unsettled));
+    struct unsettled next = {NULL, *stat_buf};
 
-        if (grown == NULL) {
-            tree->is_failed = true;
-            return;
-        }
-        tree->unsettled = grown;
-        tree->room = room;
-    }
-    tree->unsettled[tree->count].path = strdup(path);
-    tree->unsettled[tree->count].stat = *stat_buf;
-    if (tree->unsettled[tree->count].path != NULL)
-        tree->count++;
+    if (mem_reserve(&tree->unsettled, &tree->room, tree->count + 1,
+                    sizeof(next)) == 0 &&
+        (next.path = strdup(path)) != NULL)
+        tree->unsettled[tree->count++] = next;
     else
-        tree->is_failed = true;
+        check(tree, &tree->to, path, -ENOMEM);
 }
 
 /* The directory is meant, also if its name is a symbolic link. */
@@ -165,7 +160,7 @@ static void settle(struct tree *tree)
 
         if (tree->wish->is_read_only)
             last->stat.mode &= ~0222u;
-        if (!tree->is_timed_out)
+        if (!tree->jobs.is_timed_out)
             rc = tree->wish->is_kept
                      ? side_set(&tree->to, last->path, &last->stat)
                      : side_chmod(&tree->to, last->path, last->stat.mode);
@@ -254,6 +249,11 @@ static int make(struct tree *tree, const struct walk_entry *entry, const char *t
         file_sweep(&tree->to, to);
     if (is_first)
         tree->made = made.ino;
+    if (is_first && tree->wish->is_linked) {
+        tree->to_top = ".";
+        tree->jobs.top = made.ino;
+        capstan_session_set_directory(tree->session, made.ino);
+    }
     made.mode &= ~(0700 & ~mode); /* the rights that the source does not have */
     if (is_limited || (is_new && is_kept))
         remember(tree, to, is_kept ? stat_buf : &made);
@@ -276,7 +276,7 @@ static int add_file(struct tree *tree, const struct walk_entry *entry,
         return make_anew(tree, entry, to);
     if (type == CAPSTAN_FILE && !tree->wish->is_linked)
         progress_more(&tree->progress, entry->stat->size);
-    copy_jobs_add(tree->jobs, entry->path, to, entry->stat,
+    copy_jobs_add(&tree->jobs, entry->path, to, entry->stat,
                   entry->depth > 0 && tree->is_in_new);
     return 0;
 }
@@ -367,7 +367,7 @@ static bool is_left_out(struct tree *tree, const struct walk_entry *entry)
     if (!tree->wish->is_merging || entry->depth > 0 ||
         (entry->stat->type == CAPSTAN_DIRECTORY && !tree->wish->is_recursive))
         return false;
-    copy_jobs_wait(tree->jobs); /* within merged directories the later file wins */
+    copy_jobs_wait(&tree->jobs); /* within merged directories the later file wins */
     to = destination_of(tree, entry);
     is_out = to == NULL || !may_merge(tree, entry, to);
     tree->is_failed |= to == NULL;
@@ -410,7 +410,7 @@ static void on_failure(void *ctx, const char *path, int code)
 
 static bool is_timed_out(void *ctx)
 {
-    return ((const struct tree *)ctx)->is_timed_out;
+    return ((const struct tree *)ctx)->jobs.is_timed_out;
 }
 
 static bool is_stream(const struct side *side, const char *path)
@@ -487,7 +487,7 @@ void tree_copy(struct tree *tree, const char *from, const char *to)
         return;
     }
     if (is_stream(&tree->to, to))
-        copy_jobs_add(tree->jobs, from, to, &stat_buf, false);
+        copy_jobs_add(&tree->jobs, from, to, &stat_buf, false);
     else if (walk_from(&walk, from, &stat_buf) != 0)
         tree->is_failed = true;
     if (tree->outward_links > 0)
@@ -503,7 +503,7 @@ int tree_close(struct tree **tree_p)
         tree->is_failed = true;
     settle(tree);
     progress_stop(&tree->progress);
-    rc = tree->is_timed_out ? -ETIMEDOUT : tree->is_failed ? -1 : 0;
+    rc = tree->jobs.is_timed_out ? -ETIMEDOUT : tree->is_failed ? -1 : 0;
     tdestroy(tree->destinations, free);
     origin_index_fini(&tree->origins);
     capstan_session_close(&tree->session);

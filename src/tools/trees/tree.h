@@ -41,7 +41,8 @@ struct tree;
 int tree_open(const struct tree_options *wish, struct tree **tree_out);
 
 /** Copy what is at `from` so that it is at `to`. With is_merging, it is left
- *  out if an earlier call has had that `to`, unless both are directories. */
+ *  out if an earlier call has had that `to`, unless both are directories.
+ *  With is_linked it is called once, and both paths begin with a slash. */
 void tree_copy(struct tree *tree, const char *from, const char *to);
 
 /** Is this path a directory, on the side that is copied to? @return 0, also where
