@@ -26,7 +26,7 @@ from pathlib import Path
 SHARDS = ["0", "1", "2", "deep/3", "deep/4"]
 THEIRS = -1  # as a step
 WAYS = [("sync", "here", "cluster"), ("sync", "cluster", "here"), ("sync", "cluster", "s3"),
-        ("sync", "s3", "cluster"), ("import", "here", "cluster")]
+        ("sync", "s3", "cluster"), ("import", "here", "cluster"), ("import", "s3", "cluster")]
 CAPSTAN, WORK = sys.argv[1], Path(sys.argv[2])
 Steps = dict[str, int]
 
@@ -183,6 +183,8 @@ def main() -> None:
         model = Model(way, int(sys.argv[3]))
         model.round("nothing")
         hazards = ["a failure", "a writer", "a command", "a kill"] * int(sys.argv[4])
+        if way[:2] == ("import", "s3"):  # it only lists, so no single object can fail
+            hazards = [hazard for hazard in hazards if hazard != "a failure"]
         for hazard in model.random.sample(hazards, len(hazards)):
             model.round(hazard)
 

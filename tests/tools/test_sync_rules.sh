@@ -124,6 +124,46 @@ cap unseal -r /labels
 syncs '0 4 0' capstan:/labels s3://bucket/labels
 ! grep -v list-type "$s3/log" || fail "unchanged files were read"
 
+# Another directory takes the name: by a rename, below the top, or through a link.
+for text in one two six ten; do
+    version $text
+    cap mkdir -p /v-$text/deep
+    cap cp -p labels/1 capstan:/v-$text/deep
+done
+exports() { # TEXT
+    cap sync capstan:/current current
+    [ "$(cat current/deep/1)" = "$1" ] || fail "the export has not got '$1'"
+    sleep 0.05
+}
+cap mv /v-one /current
+exports one
+cap rm -r /current
+cap mv /v-two /current
+exports two
+cap rm -r /current/deep
+cap mv /v-six/deep /current
+exports six
+cap rm -r /current
+ln -s v-ten link-ten
+cap cp -r link-ten capstan:/current
+exports ten
+before=$(counter bytes_sent)
+syncs '0 1 0' capstan:/current current
+[ "$(counter bytes_sent)" = "$before" ] || fail "an unchanged file was read again"
+
+# The source of an imported file that is in the cluster already
+imports '4 0 0' labels /fetched-labels
+holds 'ten ten' /fetched-labels/1 /fetched-labels/2
+sleep 0.05
+echo new >next && touch -r labels/1 next && mv next labels/1
+chmod 600 labels/2 labels/3
+syncs '1 3 0' labels capstan:/fetched-labels
+holds new /fetched-labels/1
+must_be absent /fetched-labels/3
+before=$(counter bytes_sent)
+syncs '0 4 0' labels capstan:/fetched-labels
+[ "$(counter bytes_sent)" = "$before" ] || fail "an unchanged import was read again"
+
 # --- an import replaces only what it has made --------------------------------------
 link_of() {
     rm -f link && cap cp -r "capstan:$1" link && readlink link

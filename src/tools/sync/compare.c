@@ -75,32 +75,78 @@ static int by_version(const void *a_p, const void *b_p)
     return (a->mtime_ns > b->mtime_ns) - (a->mtime_ns < b->mtime_ns);
 }
 
+static int64_t later(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns > b_ns ? a_ns : b_ns;
+}
+
+/* When an export's top may last have become another directory: by a rename, or
+ * as a symbolic link that was replaced. A rename sets a directory's ctime
+ * alone, while a change of its names sets its mtime too. */
+static int64_t top_renamed_ns(const struct fs *from)
+{
+    const struct side side = {from->session};
+    struct capstan_stat st;
+    int64_t link_ns = 0;
+
+    if (side_stat(&side, from->top, false, &st) != 0)
+        return 0;
+    if (st.type == CAPSTAN_SYMLINK) {
+        link_ns = st.ctime_ns;
+        side_stat(&side, from->top, true, &st);
+    }
+    return later(link_ns, st.ctime_ns != st.mtime_ns ? st.ctime_ns : 0);
+}
+
+/* When a file may last have got its key: by its own rename, or by that of a
+ * directory above it. */
+static int64_t renamed_ns(const struct inventory *source,
+                          const struct item *item, int64_t top_ns)
+{
+    int64_t latest_ns = later(top_ns, item->entry.ctime_ns);
+
+    while (item->parent < source->count) {
+        item = &source->items[item->parent];
+        if (item->entry.ctime_ns != item->entry.mtime_ns)
+            latest_ns = later(latest_ns, item->entry.ctime_ns);
+    }
+    return latest_ns;
+}
+
 /*
  * True if the source may have been renamed over a file of its size and time.
  * Unpacked files often have one time, and labels one size. A rename of one over
  * another shows only in its ctime, and in the name that has left the source.
  * Clocks may differ, so either sign counts, as far as it does not make every
  * later sync read the file: a comparison renews the ctime of the cluster's
- * file, and an export has its record.
+ * file, and an export has its record. Only an export heeds the directories
+ * above: outside, each `rsync -a` that adds a file would have all below be read.
  *
  * @param has_twin  only the destination has a file of this size and time.
+ * @param top_ns  as top_renamed_ns().
  */
 static bool may_be_renamed(const struct pass *pass, const struct item *item,
-                           bool has_twin)
+                           bool has_twin, int64_t top_ns)
 {
     const struct fs_entry *from = &item->entry, *to = &item->there->entry;
     const struct sync *sync = pass->sync;
 
     if (sync->to->ops->is_flat) /* its time is that of the upload */
-        return has_twin || from->ctime_ns > to->mtime_ns + SECOND;
+        return has_twin ||
+               renamed_ns(pass->source, item, top_ns) > to->mtime_ns + SECOND;
     if (sync->options.is_from_cluster)
-        return has_twin || from->ctime_ns > to->ctime_ns + TICK_NS;
+        return has_twin ||
+               renamed_ns(pass->source, item, top_ns) > to->ctime_ns + TICK_NS;
     return from->ctime_ns > to->ctime_ns - TICK_NS ||
            (has_twin && (pass->is_deleting || from->ctime_ns > to->atime_ns));
 }
 
 int compare_mark_renamed(struct pass *pass)
 {
+    const struct fs *from = pass->sync->from;
+    int64_t top_ns = from->session != NULL && pass->there.count > 0
+                         ? top_renamed_ns(from)
+                         : 0;
     struct file_version *left = NULL;
     size_t count = 0, room = 0;
 
@@ -128,7 +174,8 @@ int compare_mark_renamed(struct pass *pass)
         item->may_be_renamed = may_be_renamed(
             pass, item,
             count > 0 &&
-                bsearch(&own, left, count, sizeof(*left), by_version) != NULL);
+                bsearch(&own, left, count, sizeof(*left), by_version) != NULL,
+            top_ns);
     }
     free(left);
     return 0;
@@ -471,16 +518,28 @@ static int compare_alike(struct comparison *c, bool is_as_recorded)
                                                : settle_conflict(c, CHANGED);
 }
 
-static int compare_imported(struct comparison *c, enum origin_match match)
+/* True if an imported file has bytes in the cluster that its source may no
+ * longer have, although that has kept its size and time. */
+static bool may_be_outdated(const struct comparison *c,
+                            const struct capstan_tier_stat *tier)
 {
+    return !c->is_export && tier->state == CAPSTAN_SEALED &&
+           c->outside.ctime_ns > later(c->inside.ctime_ns, tier->fetched_ns);
+}
+
+static int compare_imported(struct comparison *c, enum origin_match match,
+                            const struct capstan_tier_stat *tier)
+{
+    bool is_doubted = may_be_outdated(c, tier);
     int rc = 1;
 
-    if (match == ORIGIN_SAME && c->is_verifying)
+    if (match == ORIGIN_SAME && (c->is_verifying || is_doubted))
         rc = compare_bytes(c);
     if (rc < 0)
         return -1;
     if (match == ORIGIN_SAME && rc > 0)
-        return leave_unchanged(c->sync, c->item);
+        return is_doubted ? record_agreement(c, false)
+                          : leave_unchanged(c->sync, c->item);
     if (!c->is_export || c->sync->options.is_overwriting)
         return copy(c->item, NULL);
     return skip(c->worker, c->item,
@@ -522,7 +581,7 @@ static int compare_files(struct comparison *c)
         return 0;
     }
     if (match != ORIGIN_OTHER)
-        return compare_imported(c, match);
+        return compare_imported(c, match, &tier);
     if (c->outside.key == NULL)
         return compare_missing(c);
     is_as_recorded = is_inside_as_recorded(c) && c->record.outside.etag != 0 &&
