@@ -48,14 +48,14 @@ src/tools/status   base map registry tools tools/copies tools/status capstan
 src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
 src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/check capstan
-src/tools/backup   base map registry tools tools/copies tools/backup capstan
+src/tools/save     base map registry tools tools/copies tools/save capstan
 src/tools/upkeep   base tools tools/copies tools/upkeep capstan
 src/tools/trees    base fs tools tools/copy tools/trees capstan
 src/tools/copy     base fs tools tools/copy capstan
 src/tools/datasets base fs loader/format tools tools/copy tools/datasets capstan
 src/tools/tier     base fs tools tools/status tools/deploy tools/copy tools/trees tools/tier capstan
 src/tools/sync     base fs tools tools/deploy tools/copy tools/trees tools/datasets tools/tier tools/sync capstan
-src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/backup tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
+src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/save tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/mount      base posix mount capstan
 src/preload    base posix preload capstan

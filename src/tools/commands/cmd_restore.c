@@ -26,9 +26,9 @@
 #include "map/run_mark.h"
 #include "map/settings.h"
 #include "map/stored.h"
-#include "tools/backup/archive.h"
-#include "tools/backup/directories.h"
-#include "tools/backup/incarnation.h"
+#include "tools/save/archive.h"
+#include "tools/save/directories.h"
+#include "tools/save/incarnation.h"
 #include "tools/options.h"
 
 #define WORDS_MAX 1024

@@ -10,8 +10,8 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "tools/backup/archive.h"
-#include "tools/backup/directories.h"
+#include "tools/save/archive.h"
+#include "tools/save/directories.h"
 #include "tools/options.h"
 
 static int save(const struct cluster *map, const char *path, bool is_forced)

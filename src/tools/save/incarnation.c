@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/backup/incarnation.h"
+#include "tools/save/incarnation.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -10,7 +10,7 @@
 
 #include "base/hash.h"
 #include "registry/etcd_admin.h"
-#include "tools/backup/directories.h"
+#include "tools/save/directories.h"
 #include "tools/tool.h"
 
 #define VIEWS_ASKED 64

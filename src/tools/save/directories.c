@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "tools/backup/directories.h"
+#include "tools/save/directories.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,7 +7,7 @@
  * (tar says why); an unpacking that is interrupted (directories are incomplete:
  * the command is given again).
  */
-#include "tools/backup/archive.h"
+#include "tools/save/archive.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,7 +22,7 @@
 
 #include "base/process.h"
 #include "map/stored.h"
-#include "tools/backup/directories.h"
+#include "tools/save/directories.h"
 #include "tools/tool.h"
 
 #define MAP_MEMBER "capstan-map"
