@@ -55,7 +55,8 @@ src/tools/copy     base fs tools tools/copy capstan
 src/tools/datasets base fs loader/format tools tools/copy tools/datasets capstan
 src/tools/tier     base fs tools tools/status tools/deploy tools/copy tools/trees tools/tier capstan
 src/tools/sync     base fs tools tools/deploy tools/copy tools/trees tools/datasets tools/tier tools/sync capstan
-src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/save tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
+src/tools/backup   base fs tools tools/copy tools/trees tools/tier tools/upkeep tools/backup capstan
+src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/save tools/backup tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/mount      base posix mount capstan
 src/preload    base posix preload capstan

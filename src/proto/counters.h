@@ -125,7 +125,10 @@
       "when upkeep last ended a scrub, since 1970; first target")             \
     X(disk_failed, "state", "1: the last probe of the serving copy's disk failed") \
     X(file_ignored, "state",                                                   \
-      "1: the server's cluster file has settings that the map has not")
+      "1: the server's cluster file has settings that the map has not")        \
+    X(backup_begun, "s",                                                       \
+      "when the last complete backup began, since 1970; first target")         \
+    X(tree_backup_begun, "s", "the same for a backup of some trees")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -161,6 +164,8 @@
     X(etcd_full)                                                               \
     X(users_over_quota)                                                        \
     X(upkeep_paused)                                                           \
+    X(backup_begun)                                                            \
+    X(tree_backup_begun)                                                       \
     X(scrub_ended)                                                             \
     X(disk_failed)                                                             \
     X(file_ignored)

@@ -219,12 +219,14 @@ static int open_names(struct srv_target *target,
                                     {.number = PROTO_RECORD_PAUSED},
                                     {.number = PROTO_RECORD_SCRUB_ENDED},
                                     {.number = PROTO_RECORD_REPAIR_RATE},
-                                    {.number = PROTO_RECORD_LOSS}};
+                                    {.number = PROTO_RECORD_LOSS},
+                                    {.number = PROTO_RECORD_BACKUP},
+                                    {.number = PROTO_RECORD_BACKUP_TREES}};
     const struct names_wanted loss = loss_record(target);
     struct names_upkeep upkeep = {.users = target->quota.users,
                                   .room = sizeof(target->quota.users),
                                   .wanted = wanted,
-                                  .nwanted = 5};
+                                  .nwanted = sizeof(wanted) / sizeof(*wanted)};
     struct names_seed seed;
     struct names_exec_config config = {
         .kv = target->config.names,
@@ -273,7 +275,7 @@ static int open_names(struct srv_target *target,
     target->incarnation = restore.incarnation;
     mounts_init(target, upkeep.has_leases);
     damage_load(&target->damage, wanted[0].values);
-    for (unsigned i = 1; i <= 3; i++)
+    for (size_t i = 0; i < upkeep.nwanted; i++)
         target_count_record(target, wanted[i].number, wanted[i].values[0]);
     rc = loss_create(target, &wanted[4], &target->loss);
     if (rc != 0)

@@ -30,6 +30,8 @@ static const struct tool_command commands[] = {
      2, cmd_server},
     {"join", "[ETCD]", "write this host's cluster file, or make the host a server",
      0, 1, cmd_join},
+    {"backup", "REPOSITORY [PATH...]",
+     "back files up while programs run, or restore them", 1, -1, cmd_backup},
     {"save", "FILE", "write this host's part of a backup of the stopped cluster",
      1, 1, cmd_save},
     {"restore", "[FILE]", "put this host's part of a backup back", 0, 1,

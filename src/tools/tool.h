@@ -20,7 +20,7 @@ enum tool_exit {
     TOOL_OK = 0,
     TOOL_FAILED = 1,
     TOOL_USAGE = 2,
-    TOOL_PARTLY = 3, /* up: the cluster serves, but some hosts are missing */
+    TOOL_PARTLY = 3, /* up: some hosts are missing; backup: files changed */
 };
 
 struct tool_command {
@@ -44,6 +44,7 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv);
 int cmd_scrub(const struct tool_command *command, int argc, char **argv);
 int cmd_join(const struct tool_command *command, int argc, char **argv);
 int cmd_restore(const struct tool_command *command, int argc, char **argv);
+int cmd_backup(const struct tool_command *command, int argc, char **argv);
 int cmd_save(const struct tool_command *command, int argc, char **argv);
 int cmd_secret(const struct tool_command *command, int argc, char **argv);
 int cmd_server(const struct tool_command *command, int argc, char **argv);

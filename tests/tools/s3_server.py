@@ -14,7 +14,8 @@ It checks signatures and bodies. Files in DIR steer it:
     rules     words that make it another kind of bucket: `lock` (Object Lock), `cold`
               (GLACIER), `unlisted` (no right to list), `virtual` (only BUCKET.localhost),
               `pays` (requester pays), `kms` (demands the key "k"), `plain` (no
-              conditional writes), `bare` (their ETags have no quotes, as Ceph's), `expired-USER`
+              conditional writes), `bare` (their ETags have no quotes, as Ceph's), `expired-USER`,
+              `once` (no object is replaced)
 """
 import base64
 import hashlib
@@ -126,6 +127,7 @@ class Handler(BaseHTTPRequestHandler):
                  ("aws:kms", "k"), 403, "AccessDenied"),
                 ("unlisted", method in ("GET", "HEAD") and not there, 403, "AccessDenied"),
                 ("lock", method == "PUT" and not header("content-md5"), 400, "InvalidRequest"),
+                ("once", is_last and there and not header("if-none-match"), 403, "AccessDenied"),
                 ("cold", method == "GET" and there, 403, "InvalidObjectState"),
                 ("plain", is_last and (header("if-match") or header("if-none-match")),
                  501, "NotImplemented"),

@@ -11,6 +11,7 @@
 #   with NAME=VALUE COMMAND...    run it with this variable
 #   without_privileges            from now on modes bind $capstan, also for user 0
 #   s3_up                         start s3_server.py in $s3; sets AWS's variables
+#   seaweedfs_up                  start it from $conda_prefix, after loopback_only
 #   faults LINE...                its next faults; those before must have struck
 #   s3_round_trip URL             what any S3 server must do with a tree
 
@@ -116,6 +117,21 @@ s3_up() {
     read -r port secure_port <"$s3/ports"
     export AWS_ENDPOINT_URL="http://127.0.0.1:$port"
     export AWS_ACCESS_KEY_ID=user AWS_SECRET_ACCESS_KEY=the-secret
+}
+
+seaweedfs_up() {
+    weed=$conda_prefix/bin/weed
+    mkdir "$work/weed"
+    cd "$work/weed" || exit
+    echo '{"identities": [{"name": "user", "actions": ["Admin", "Read", "Write", "List"],
+        "credentials": [{"accessKey": "user", "secretKey": "the-secret"}]}]}' >identities.json
+    "$weed" server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false \
+        -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=200MiB \
+        -filer.localSocket="$work/filer.sock" -s3 -s3.localSocket="$work/s3.sock" \
+        -s3.port.iceberg=0 -s3.config=identities.json >"$work/weed.log" 2>&1 &
+    server=$!
+    trap 'kill -9 "$server" 2>/dev/null && wait "$server" || :; sync_end' EXIT
+    export AWS_ENDPOINT_URL=http://127.0.0.1:8333 AWS_ACCESS_KEY_ID=user
 }
 
 # Leaves 11 files in $work/tree, capstan:/tree and the URL; `big` has two parts.

@@ -12,18 +12,7 @@ loopback_only "$@"
 . "$top_srcdir/tests/cluster/lib.sh"
 . "$top_srcdir/tests/tools/tier_lib.sh"
 
-weed=$conda_prefix/bin/weed
-mkdir "$work/weed"
-cd "$work/weed"
-echo '{"identities": [{"name": "user", "actions": ["Admin", "Read", "Write", "List"],
-    "credentials": [{"accessKey": "user", "secretKey": "the-secret"}]}]}' >identities.json
-"$weed" server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false \
-    -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=200MiB \
-    -filer.localSocket="$work/filer.sock" -s3 -s3.localSocket="$work/s3.sock" \
-    -s3.port.iceberg=0 -s3.config=identities.json >"$work/weed.log" 2>&1 &
-server=$!
-trap 'kill -9 "$server" 2>/dev/null && wait "$server" || :; sync_end' EXIT
-export AWS_ENDPOINT_URL=http://127.0.0.1:8333 AWS_ACCESS_KEY_ID=user
+seaweedfs_up
 cluster_up
 
 is_ready() {

@@ -11,5 +11,6 @@ groups:
       - {alert: Disk, expr: 'capstan_disk_failed > 0'}
       - {alert: Etcd, for: 1m, expr: 'capstan_etcd_silent + capstan_etcd_full > 0'}
       - {alert: Paused, for: 1d, expr: 'capstan_upkeep_paused > 0'}
+      - {alert: Backup, expr: 'time() - (max(capstan_backup_begun) > 0) > 2 * 86400'}
       - alert: Slow
         expr: histogram_quantile(0.99, rate(capstan_read_duration_seconds_bucket[5m])) > 1

@@ -34,6 +34,10 @@ void target_count_record(struct srv_target *target, uint64_t number,
         target->repair_rate = value;
     if (number == PROTO_RECORD_SCRUB_ENDED)
         target->counters.value[COUNTER_scrub_ended] = value;
+    if (number == PROTO_RECORD_BACKUP)
+        target->counters.value[COUNTER_backup_begun] = value;
+    if (number == PROTO_RECORD_BACKUP_TREES)
+        target->counters.value[COUNTER_tree_backup_begun] = value;
 }
 
 static bool may_see(const struct rpc_request *request, uint64_t number)

@@ -122,6 +122,8 @@ static int move(struct ring *ring)
     ring->moved++;
     if (copier->is_summing)
         fs_sum_chunk(&ring->copy->crc, slot->offset, slot->bytes, slot->length);
+    if (copier->filter != NULL && (rc = copier->filter(copier->ctx, slot)) != 0)
+        return rc == FS_SKIP ? 0 : blame(copier, copier->from, rc);
     return blame(copier, copier->to,
                  copier->to->ops->write(copier->to, &ring->copy->out, slot));
 }

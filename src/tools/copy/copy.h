@@ -50,6 +50,10 @@ struct copier {
     bool is_forced; /* replace whatever has the name */
     /** Called last before a name is replaced or removed; may be NULL. */
     void (*announce)(void *ctx, const struct copy *copy);
+    /** Called for each chunk before it is written; may be NULL.
+     *  @return 0; FS_SKIP to leave it out, and then it must lower the offsets
+     *  of the later ones; or a code that fails the copy. */
+    int (*filter)(void *ctx, struct fs_io *chunk);
     void *ctx;
     struct fs *failed;
     char *buffers;

@@ -9,8 +9,8 @@
  * Threads  one.
  * Failure  said on stderr; -1.
  */
-#ifndef CAPSTAN_TOOLS_BACKUP_ARCHIVE_H
-#define CAPSTAN_TOOLS_BACKUP_ARCHIVE_H
+#ifndef CAPSTAN_TOOLS_SAVE_ARCHIVE_H
+#define CAPSTAN_TOOLS_SAVE_ARCHIVE_H
 
 #include "map/cluster.h"
 

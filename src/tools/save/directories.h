@@ -6,8 +6,8 @@
  * Threads  one.
  * Failure  said on stderr.
  */
-#ifndef CAPSTAN_TOOLS_BACKUP_DIRECTORIES_H
-#define CAPSTAN_TOOLS_BACKUP_DIRECTORIES_H
+#ifndef CAPSTAN_TOOLS_SAVE_DIRECTORIES_H
+#define CAPSTAN_TOOLS_SAVE_DIRECTORIES_H
 
 #include "map/cluster.h"
 

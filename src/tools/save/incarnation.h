@@ -6,8 +6,8 @@
  * Threads  one.
  * Failure  said on stderr; -1.
  */
-#ifndef CAPSTAN_TOOLS_BACKUP_INCARNATION_H
-#define CAPSTAN_TOOLS_BACKUP_INCARNATION_H
+#ifndef CAPSTAN_TOOLS_SAVE_INCARNATION_H
+#define CAPSTAN_TOOLS_SAVE_INCARNATION_H
 
 #include "tools/copies/map.h"
 

@@ -115,7 +115,7 @@ static bool serve_next(struct pool *pool, struct capstan_session *session,
     if (!is_able || tool_interrupted())
         for (size_t i = 0; i < count; i++)
             ops->drop(ops->ctx, jobs[i]);
-    else if (count == 1)
+    else if (count == 1 && ops->work != NULL)
         rc = ops->work(ops->ctx, session, thread_state, jobs[0]);
     else
         rc = ops->work_many(ops->ctx, session, thread_state, jobs, count);

@@ -24,7 +24,8 @@ struct pool_ops {
     int (*create_state)(void *ctx, struct capstan_session *session,
                         void **state_out);
     void (*destroy_state)(void *thread_state);
-    /** Do a job, and free it. @return 0 or -1 (printed). */
+    /** Do a job, and free it; NULL: work_many() does single jobs too.
+     *  @return 0 or -1 (printed). */
     int (*work)(void *ctx, struct capstan_session *session, void *thread_state,
                 void *job);
     /** Free a job that is not done: the command was interrupted, or the thread

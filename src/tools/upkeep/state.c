@@ -12,6 +12,8 @@
 #include <string.h>
 #include <time.h>
 
+static_assert(UPKEEP_BACKUP == 16 && UPKEEP_BACKUP_TREES == 17,
+              "servers read these: proto/records.h");
 static_assert(UPKEEP_PAUSED == 2 && UPKEEP_SCRUB_ENDED == 8 &&
                   UPKEEP_REPAIR_RATE == 10,
               "servers read these: proto/records.h");
@@ -105,12 +107,30 @@ static void print_scrub(const struct upkeep_state *state)
     putchar('\n');
 }
 
+static void print_backup(const char *what, const uint64_t *values)
+{
+    uint64_t now = (uint64_t)time(NULL), begun = values[BACKUP_VALUE_TIME];
+    char date[32], size[16];
+
+    if (begun == 0)
+        return;
+    progress_size(size, (double)values[BACKUP_VALUE_BYTES]);
+    printf("%s: %.1f hours old (%s): %" PRIu64 " files, %s", what,
+           now > begun ? (double)(now - begun) / 3600 : 0,
+           upkeep_date(begun, date), values[BACKUP_VALUE_FILES], size);
+    if (values[BACKUP_VALUE_CHANGING] > 0)
+        printf("; %" PRIu64 " kept changing", values[BACKUP_VALUE_CHANGING]);
+    putchar('\n');
+}
+
 void upkeep_print(const struct upkeep_state *state, bool has_copies)
 {
     uint64_t after = state->values[UPKEEP_REPAIR_AFTER][0];
     char text[32];
 
     print_scrub(state);
+    print_backup("backup", state->values[UPKEEP_BACKUP]);
+    print_backup("backup of trees", state->values[UPKEEP_BACKUP_TREES]);
     if (state->values[UPKEEP_PAUSED][0] != 0)
         printf("upkeep: PAUSED since %s: no scrub, and lost copies stay lost; "
                "capstan upkeep resume\n",
@@ -131,6 +151,21 @@ static void add_number(struct json *json, const char *key, uint64_t value)
         json_null(json, key);
     else
         json_number(json, key, value);
+}
+
+static void add_backup(struct json *json, const char *key,
+                       const uint64_t *values)
+{
+    if (values[BACKUP_VALUE_TIME] == 0) {
+        json_null(json, key);
+        return;
+    }
+    json_open(json, key, '{');
+    json_number(json, "begun", values[BACKUP_VALUE_TIME]);
+    json_number(json, "files", values[BACKUP_VALUE_FILES]);
+    json_number(json, "bytes", values[BACKUP_VALUE_BYTES]);
+    json_number(json, "changing", values[BACKUP_VALUE_CHANGING]);
+    json_close(json, '}');
 }
 
 void upkeep_add_json(struct json *json, const struct upkeep_state *state)
@@ -156,5 +191,7 @@ void upkeep_add_json(struct json *json, const struct upkeep_state *state)
     json_number(json, "scrub_bytes", ended[SCRUB_BYTES]);
     json_number(json, "scrub_damaged", ended[SCRUB_DAMAGED]);
     json_number(json, "scrub_mended", ended[SCRUB_MENDED]);
+    add_backup(json, "backup", values[UPKEEP_BACKUP]);
+    add_backup(json, "backup_of_trees", values[UPKEEP_BACKUP_TREES]);
     json_close(json, '}');
 }

@@ -33,7 +33,18 @@ enum upkeep_record {
     UPKEEP_SCRUB_ENDED, /* by enum scrub_value */
     UPKEEP_REPAIR_HELD, /* enum repair_hold */
     UPKEEP_REPAIR_RATE, /* of each fill; 0: no limit */
+    /* The last complete backups, by enum backup_value: */
+    UPKEEP_BACKUP = 16,     /* of the whole cluster */
+    UPKEEP_BACKUP_TREES,    /* of some of its trees */
+    UPKEEP_BACKUP_IDENTITY, /* by which repositories know the cluster */
     UPKEEP_RECORDS
+};
+
+enum backup_value {
+    BACKUP_VALUE_TIME, /* its start */
+    BACKUP_VALUE_FILES,
+    BACKUP_VALUE_BYTES,
+    BACKUP_VALUE_CHANGING,
 };
 
 /* The values of a scrub record. In CAPSTAN_TABLE_SCRUBBED, the time is the

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Restores a run: directories, files, further hard links, the attributes of the
+ * directories, and last the quotas.
+ *
+ * Every step names a directory by its inode and follows no symbolic link, so
+ * users who change the destination meanwhile cannot redirect it. A new
+ * directory is private, with the mode UNFINISHED, until all is done. That mode
+ * also tells the next restore which directories a killed one has made; any
+ * other directory keeps its attributes.
+ */
+#include "tools/backup/restore.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+#include <capstan/inode.h>
+
+#define UNFINISHED 01700u
+
+static bool is_unfinished(const struct capstan_stat *st)
+{
+    return (st->mode & 05777) == UNFINISHED && st->uid == geteuid();
+}
+
+/* Remove the temporary files of a killed restore. @return true if the directory
+ * is empty. */
+static bool sweep(struct capstan_session *session, uint64_t ino)
+{
+    struct capstan_dirent found;
+    struct capstan_dir *dir;
+    bool is_empty = true;
+    int rc = capstan_inode_dir_open(session, ino, &dir);
+
+    if (rc != 0)
+        return false;
+    while ((rc = capstan_dir_read(dir, &found)) == 0) {
+        if (fs_is_temporary(found.name) &&
+            capstan_inode_stat(session, found.stat.ino, &found.stat) == 0 &&
+            fs_is_abandoned(&(struct fs_entry){
+                .key = found.name, .mtime_ns = found.stat.ctime_ns}))
+            capstan_unlink_at(session, ino, found.name);
+        is_empty = false;
+    }
+    capstan_dir_close(&dir);
+    return is_empty && rc == -ENOENT;
+}
+
+/* Find or make the directory that stands for an entry.
+ * @param entry  NULL: it must exist. @return 0, or -1 (reported). */
+static int enter(struct backup *backup, uint64_t parent, const char *path,
+                 const struct entry *entry, struct capstan_stat *st)
+{
+    struct capstan_session *session = backup->session;
+    const char *name = basename(path);
+    int made = -EEXIST,
+        rc = capstan_lookup_at(session, parent, name, CAPSTAN_LOOKUP_QUICK, st);
+
+    if (rc == -ENOENT && entry != NULL) {
+        capstan_session_set_directory(session, parent);
+        rc = made =
+            capstan_mkdir_for(session, name, UNFINISHED | CAPSTAN_MODE_EXACT,
+                              entry->stat.size, 0);
+        if (made == 0 || made == -EEXIST)
+            rc = capstan_lookup_at(session, parent, name, CAPSTAN_LOOKUP_QUICK,
+                                   st);
+    }
+    if (rc != 0)
+        backup_fail(backup, session, path, rc);
+    else if (st->type != CAPSTAN_DIRECTORY)
+        backup_report(backup, BACKUP_FAILED, path,
+                      "not restored: a file or symbolic link has this name; "
+                      "remove it, or restore elsewhere with --to");
+    else if (made != 0 && entry != NULL)
+        sweep(session, st->ino);
+    return rc == 0 && st->type == CAPSTAN_DIRECTORY ? 0 : -1;
+}
+
+/* Find the directory that stands for the root. The root of an empty cluster
+ * gets its attributes at once, too: after a kill it is no longer empty. */
+static int enter_top(struct backup *backup, const struct entry *root,
+                     struct capstan_stat *st, bool *is_new_out)
+{
+    const char *to = backup->options.to != NULL ? backup->options.to : "/";
+    char path[PATH_MAX] = "/";
+    int rc = capstan_inode_stat(backup->session, CAPSTAN_ROOT, st);
+
+    if (rc == 0 && to[1] == '\0' && sweep(backup->session, CAPSTAN_ROOT) &&
+        (geteuid() == 0 || geteuid() == st->uid)) {
+        *is_new_out = true;
+        rc = restore_attributes(backup->session, root, CAPSTAN_ROOT);
+    }
+    if (rc != 0)
+        backup_fail(backup, backup->session, "/", rc);
+    while (rc == 0 && strcmp(path, to) != 0) {
+        const char *end = strchrnul(to + strlen(path) + 1, '/');
+
+        tool_path(path, "%.*s", (int)(end - to), to);
+        rc = enter(backup, st->ino, path, *end == '\0' ? root : NULL, st);
+    }
+    return rc == 0 ? 0 : backup_stop(backup, "nothing was restored");
+}
+
+/* Make the directories. The `object` of each item becomes the inode that is to
+ * get its attributes, or stays 0. */
+static void make_directories(struct restore *restore)
+{
+    const struct selection *selection = &restore->selection;
+    struct backup *backup = selection->backup;
+
+    for (size_t i = 0;
+         i < selection->directories.count && !backup_is_stopped(backup); i++) {
+        struct item *item = &selection->directories.list[i];
+        struct entry *entry = selection_entry(selection, item);
+        struct capstan_stat st;
+        bool is_new = false;
+        uint64_t parent;
+
+        if (entry == NULL)
+            return;
+        parent = hashmap_get(&restore->directories, entry->parent);
+        if (entry->parent == 0
+                ? enter_top(backup, entry, &st, &is_new) == 0
+                : parent != 0 &&
+                      enter(backup, parent, entry->path, entry, &st) == 0) {
+            item->object = is_new || is_unfinished(&st) ? st.ino : 0;
+            backup_check_local(backup, hashmap_put(&restore->directories,
+                                                   entry->stat.ino, st.ino));
+        }
+        free(entry);
+    }
+}
+
+/* The deepest come first, since a mode may deny access. */
+static void finish_directories(const struct selection *selection)
+{
+    struct backup *backup = selection->backup;
+
+    for (size_t i = selection->directories.count;
+         i-- > 0 && !backup_is_stopped(backup);) {
+        const struct item *item = &selection->directories.list[i];
+        struct entry *entry =
+            item->object != 0 ? selection_entry(selection, item) : NULL;
+        int rc = entry != NULL
+                     ? restore_attributes(backup->session, entry, item->object)
+                     : 0;
+
+        if (rc != 0)
+            backup_fail(backup, backup->session, entry->path, rc);
+        free(entry);
+    }
+}
+
+static void make_files(struct restore *restore)
+{
+    const struct selection *selection = &restore->selection;
+    const struct items *steps[] = {&selection->files, &selection->links};
+    const struct pool_ops ops = restore_ops(restore);
+    struct backup *backup = selection->backup;
+    struct pool *pool = NULL;
+    int rc = pool_start(&ops, (unsigned)backup->options.jobs, backup->session,
+                        &pool);
+
+    for (size_t step = 0; rc == 0 && step < 2; step++) {
+        for (size_t i = 0; i < steps[step]->count && !backup_is_stopped(backup);
+             i++)
+            pool_add(pool, &steps[step]->list[i]);
+        rc = pool_wait(pool);
+    }
+    if (pool != NULL)
+        pool_end(&pool);
+    if (rc != 0)
+        backup_stop(backup, "stopped; the same command continues");
+}
+
+/* Set the limits of the users who have none. */
+static void set_quotas(struct backup *backup, const struct run_head *head)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < head->nquotas; i++) {
+        const struct capstan_record *quota = &head->quotas[i];
+        struct capstan_record *old = NULL;
+        size_t count = 0;
+
+        rc = capstan_records_get(backup->session, CAPSTAN_TABLE_LIMITS,
+                                 quota->index, &old, &count);
+        if (rc == 0 && (count == 0 || backup->options.is_overwriting))
+            rc = capstan_quota_set(backup->session, quota->index,
+                                   quota->values[0], quota->values[1]);
+        else if (rc == 0 &&
+                 memcmp(old->values, quota->values, sizeof(old->values)) != 0)
+            backup_report(backup, BACKUP_FAILED, "",
+                          "the quota of user %" PRIu32 ": not restored: the "
+                          "user has another; --overwrite replaces it",
+                          quota->index);
+        free(old);
+    }
+    if (rc == 0 && head->nquotas > 0)
+        rc = capstan_quota_scan(backup->session);
+    if (rc != 0)
+        backup_fail(backup, backup->session, "quotas", rc);
+}
+
+static void restore_run(struct backup *backup, struct run *run)
+{
+    const struct backup_options *options = &backup->options;
+    struct restore restore = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    int rc = selection_load(&restore.selection, backup, run);
+
+    if (backup_check(backup, backup->repo, rc) == 0 &&
+        selection_check(&restore.selection) == 0) {
+        make_directories(&restore);
+        make_files(&restore);
+        finish_directories(&restore.selection);
+    }
+    if (!backup_is_stopped(backup) && options->to == NULL &&
+        (options->npaths == 0 || options->paths[0][1] == '\0'))
+        set_quotas(backup, &run->head);
+    if (!backup_is_stopped(backup) && run->head.failed > 0)
+        backup_report(backup, BACKUP_CHANGING, run->name,
+                      "is incomplete: %" PRIu64 " files or directories could "
+                      "not be backed up",
+                      run->head.failed);
+    if (backup->counts[BACKUP_ABSENT] > 0)
+        tool_error("absent files",
+                   "their bytes are only at their origins: "
+                   "`capstan mover --background REPOSITORY` fetches them");
+    selection_fini(&restore.selection);
+    hashmap_fini(&restore.directories);
+    hashmap_fini(&restore.linked);
+}
+
+void backup_restore(struct backup *backup)
+{
+    struct runs runs = {.count = 0};
+    struct run *run;
+
+    if (runs_list(backup, false, &runs) == 0 &&
+        (run = selection_choose(backup, &runs)) != NULL)
+        restore_run(backup, run);
+    runs_fini(&runs);
+}

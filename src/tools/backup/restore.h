@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Between restore.c, which makes the directories, and restore_files.c, which
+ * fills them.
+ *
+ * Threads  a pool, from restore_ops(); restore_attributes() any.
+ * Failure  as backup.h.
+ */
+#ifndef CAPSTAN_TOOLS_BACKUP_RESTORE_H
+#define CAPSTAN_TOOLS_BACKUP_RESTORE_H
+
+#include "tools/backup/reader.h"
+#include "tools/trees/workers.h"
+
+/* The tables map inodes of the run to those of the cluster. */
+struct restore {
+    struct selection selection;
+    struct hashmap directories; /* not changed while the pool works */
+    pthread_mutex_t lock;       /* over the rest */
+    struct hashmap linked;      /* files that have several names */
+};
+
+/** Give an inode the entry's attributes, owner, mode, times, seal and origin.
+ *  Users who may not give files away keep them, without setuid and setgid.
+ *  @return 0, or a code of the library. */
+int restore_attributes(struct capstan_session *session,
+                       const struct entry *entry, uint64_t ino);
+
+/** The callbacks of a pool whose jobs are the selection's files and links. */
+struct pool_ops restore_ops(struct restore *restore);
+
+#endif

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * Turns the names that a scan has found into entries of the manifest, and
+ * copies the bytes that the repository lacks.
+ *
+ * Units    bytes.
+ * Threads  a pool, from upload_ops(); upload_describe() any.
+ * Failure  as backup.h.
+ */
+#ifndef CAPSTAN_TOOLS_BACKUP_UPLOAD_H
+#define CAPSTAN_TOOLS_BACKUP_UPLOAD_H
+
+#include "tools/backup/manifest.h"
+#include "tools/trees/workers.h"
+
+/* A name, as it was seen. */
+struct upload {
+    struct capstan_stat stat;
+    uint64_t parent;
+    uint64_t seen_ns; /* by tool_now_ns() */
+    bool may_be_sealed, lacks_xattrs;
+    struct entry *known; /* from manifest_by_ino() */
+    struct entry *entry; /* from upload_describe() */
+    char path[];
+};
+
+/** Make a job, which assumes nothing about seal and attributes.
+ *  @return NULL on failure. */
+struct upload *upload_create(struct backup_manifest *manifest, const char *path,
+                             uint64_t parent, const struct capstan_stat *st);
+void upload_destroy(struct upload *upload);
+
+/** The bytes that have to be read, as far as `known` tells. */
+uint64_t upload_weight(const struct upload *upload);
+
+/** Ask for link target, seal, origin and attributes, and set `entry`.
+ *  @return 0, or a code of the library. */
+int upload_describe(struct capstan_session *session, struct upload *upload);
+
+/** The callbacks of a pool whose jobs come from upload_create(). */
+struct pool_ops upload_ops(struct backup_manifest *manifest);
+
+#endif

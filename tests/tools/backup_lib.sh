@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# shellcheck shell=sh disable=SC2154
+# What the tests of `capstan backup` share, besides sync_lib.sh. To be sourced after
+# tests/posix/lib.sh.
+#
+#   counts STATUS 'KEY=VALUE...' ARG...   backup --json ends so; sets $run
+#   inside COMMAND...         run it with the cluster at /capstan
+#   new_cluster ARG...        destroy the cluster, and start another
+#   backup_model REPOSITORY   see backup_model.py
+. "$top_srcdir/tests/tools/sync_lib.sh"
+
+counts() {
+    status=$1 wanted=$2 rc=0
+    shift 2
+    timeout 300 "$capstan" backup --json "$@" >"$work/json" 2>"$work/said" || rc=$?
+    [ "$rc" = "$status" ] || fail "backup $* ended with $rc: $(cat "$work/said")"
+    for pair in $wanted; do
+        grep -Eq "^  \"${pair%=*}\": ${pair#*=},?\$" "$work/json" ||
+            fail "backup $*: not $pair: $(cat "$work/json")"
+    done
+    # shellcheck disable=SC2034
+    run=$(sed -n 's/^  "run": "\(.*\)",/\1/p' "$work/json")
+}
+
+inside() {
+    preloaded "$@" || fail "$*"
+}
+
+new_cluster() {
+    cap down --root "$root" --purge
+    unset CAPSTAN_CLUSTER
+    cluster_up "$@"
+}
+
+backup_model() {
+    inside python3 -B "$top_srcdir/tests/tools/backup_model.py" load "$capstan" "$1" "$work"
+    new_cluster --servers 3 --targets 1
+    python3 -B "$top_srcdir/tests/tools/backup_model.py" check "$capstan" "$1" "$work" ||
+        fail "the model"
+}
