@@ -44,7 +44,7 @@ src/server/copies/record base map proto registry store server/copies/record
 src/server/copies/names  base meta server server/copies/names
 src/client     base auth map net proto registry rpc client capstan
 src/tools      base tools capstan
-src/tools/status   base map registry tools tools/copies tools/status capstan
+src/tools/status   base map registry tools tools/copies tools/upkeep tools/status capstan
 src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
 src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/check capstan

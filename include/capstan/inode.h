@@ -181,7 +181,7 @@ int capstan_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
 struct capstan_statfs {
     uint64_t total_bytes; /* of all targets that answer; what they share
                              counts once */
-    uint64_t free_bytes;
+    uint64_t free_bytes;  /* with what the trash holds */
     unsigned targets;
     unsigned silent; /* targets that do not answer */
 };

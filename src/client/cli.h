@@ -25,6 +25,7 @@
 #include <capstan/namespace.h>
 #include <capstan/session.h>
 #include <capstan/tier.h>
+#include <capstan/trash.h>
 #include <capstan/unsynced.h>
 #include <capstan/upkeep.h>
 #pragma GCC visibility pop

@@ -287,17 +287,31 @@ static int check_space(struct capstan_session *session,
     return 0;
 }
 
+/* What the trash of a target's files takes in all copies. It yields to writes. */
+static uint64_t trash_of(const struct question *question)
+{
+    const uint64_t *value = question->values.value;
+
+    if (question->values.count <= COUNTER_trash_bytes)
+        return 0;
+    return value[COUNTER_trash_bytes] *
+           (value[COUNTER_copies_in_sync] > 1 ? value[COUNTER_copies_in_sync] : 1);
+}
+
 static void add_space(const struct question **told, size_t n,
                       struct capstan_statfs *statfs)
 {
     qsort(told, n, sizeof(*told), by_file_system);
     for (size_t i = 0; i < n; i++) {
+        statfs->free_bytes += trash_of(told[i]);
         if (i > 0 && file_system_of(told[i]) != 0 &&
             by_file_system(&told[i - 1], &told[i]) == 0)
             continue;
         statfs->total_bytes += told[i]->values.value[COUNTER_space_total];
         statfs->free_bytes += told[i]->values.value[COUNTER_space_free];
     }
+    if (statfs->free_bytes > statfs->total_bytes)
+        statfs->free_bytes = statfs->total_bytes;
     statfs->targets = (uint32_t)n;
 }
 

@@ -176,11 +176,18 @@ typedef bool names_origin_fn(void *ctx, uint64_t ino,
 int names_origins(struct names *names, uint64_t after, names_origin_fn *each,
                   void *ctx);
 
+/** Which removal of a name the trash keeps (names_trash.h). */
+struct names_removal {
+    uint64_t dir; /* 0: none */
+    uint64_t removed_ns;
+};
+
 /** How a name of an inode goes. */
 struct names_gone {
     uint64_t now_ns;
     bool is_held; /* somebody has the file open: keep it for a while */
     bool is_replaced; /* by a rename: keep the inode as long as its orphan */
+    struct names_removal trash;
 };
 
 /**
@@ -199,6 +206,11 @@ int names_unlink(struct names *names, const struct name *name,
 int names_inode_unlink(struct names *names, uint64_t ino,
                        const struct names_gone *gone,
                        struct inode *inode_out);
+
+/** The inode of a directory that has lost its name goes, perhaps into the
+ *  trash. */
+int names_dir_end(struct names *names, uint64_t ino,
+                  const struct names_removal *trash);
 
 /* Extended attributes; which of them an inode may have is for the caller. */
 #define NAMES_XATTR_MAX 4096  /* bytes of a value */
@@ -227,8 +239,16 @@ int names_xattr_set(struct names *names, uint64_t ino,
 int names_xattr_remove(struct names *names, uint64_t ino, const char *text,
                        size_t text_len, uint64_t now_ns);
 
-/** Is there such an inode, with a name? @return 0 or as names_inode_get(), but
- *  for -ESTALE. */
+/** All of them in one string: each name with its NUL, u16 length, and value.
+ *  @return 0, -ERANGE. */
+int names_xattr_pack(struct names *names, uint64_t ino, void *bytes,
+                     size_t room, size_t *len_out);
+/** Give them to a new inode whose `special` says so. @return 0, -EINVAL. */
+int names_xattr_unpack(struct names *names, uint64_t ino, const void *bytes,
+                       size_t len);
+
+/** Is there such an inode, with a name or in the trash? @return 0 or as
+ *  names_inode_get(), but for -ESTALE. */
 int names_is_linked(struct names *names, uint64_t ino, bool *is_linked_out);
 
 /** Visit orphans, objects that some target may still hold, whose number is
@@ -304,6 +324,7 @@ enum names_intent_flags {
     NAMES_IS_EXCHANGE = 2,
     NAMES_IS_HELD = 4,    /* the victim, by `holder` */
     NAMES_IS_LOCKING = 8, /* the lock on renames of directories */
+    NAMES_IS_TRASH = 16, /* the victim goes there; a LINK comes from there */
 };
 
 struct names_intent {
@@ -318,6 +339,7 @@ struct names_intent {
     enum inode_type victim_type;
     uint64_t now_ns;
     uint64_t holder; /* client */
+    struct names_removal trash; /* with NAMES_IS_TRASH */
 };
 
 /** Issue an id, keep the intent and lock its name.
@@ -394,6 +416,8 @@ struct names_settle_step {
     uint64_t now_ns;
     bool is_held; /* DROP: these two as in struct names_gone */
     bool is_replaced;
+    struct names_removal trash; /* that ADD uses up, and the others leave */
+    enum inode_type type;       /* that such an ADD expects */
 };
 
 /** @return 0; ADD: -ESTALE (gone), -EPERM (a directory), -EMLINK. */

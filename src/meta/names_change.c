@@ -17,6 +17,7 @@
 #include "meta/names_private.h"
 
 #include "base/err.h"
+#include "meta/names_trash.h"
 
 #define TRIM_AT_ONCE 64
 
@@ -170,12 +171,18 @@ static int trim_settled(struct names *names, uint64_t floor)
 static int settle_drop(struct names *names,
                        const struct names_settle_step *step)
 {
-    struct names_gone gone = {step->now_ns, step->is_held, step->is_replaced};
+    struct names_gone gone = {step->now_ns, step->is_held, step->is_replaced,
+                              step->trash};
+    struct names_trash_state trash = {.keep_s = 0};
     struct inode inode;
-    int rc = names_inode_get(names, step->ino, &inode);
+    int rc = gone.trash.dir != 0 ? names_trash_state(names, &trash) : 0;
 
+    if (trash.keep_s == 0) /* nothing would expire it here */
+        gone.trash.dir = 0;
+    if (rc == 0)
+        rc = names_inode_get(names, step->ino, &inode);
     if (rc == 0 && inode.type == INODE_DIR)
-        return names_inode_forget(names, step->ino);
+        return names_dir_end(names, step->ino, &gone.trash);
     if (rc == 0)
         rc = names_inode_unlink(names, step->ino, &gone, NULL);
     return rc == -ESTALE ? 0 : rc;
@@ -201,6 +208,9 @@ static int settle_once(struct names *names,
                        const struct names_settle_step *step,
                        enum names_settle done)
 {
+    if (step->what == NAMES_ADD && done == 0 && step->trash.dir != 0)
+        return names_trash_link(names, step->ino, step->type, &step->trash,
+                                step->now_ns);
     if (step->what == NAMES_ADD)
         return done == 0
                    ? names_inode_link(names, step->ino, step->now_ns)

@@ -296,6 +296,7 @@ void names_undone(struct names *names)
     names->nchecks = 0;
     memset(names->trimmed, 0, sizeof(names->trimmed));
     names->intents_next = names->settled_next = 0;
+    memset(names->queue_from, 0, sizeof(names->queue_from));
 }
 
 void names_committed(struct names *names)

@@ -9,12 +9,14 @@
  * A file that is held (open somewhere) when its last name goes keeps its inode,
  * with no names, and a mark beside the orphan; both go when the orphan does.
  * A file that a rename replaced keeps its inode too, but gets no mark.
+ * An inode that the trash keeps ends only with its last trash record.
  *
  * Possible failure modes are those of names.c.
  */
 #include "meta/names_private.h"
 
 #include "base/err.h"
+#include "meta/names_trash.h"
 
 #include <string.h>
 
@@ -48,7 +50,9 @@ int names_is_linked(struct names *names, uint64_t ino, bool *is_linked_out)
     if (rc != 0 && rc != -ESTALE)
         return rc;
     *is_linked_out = inode.nlink > 0;
-    return 0;
+    return rc == 0 && inode.nlink == 0
+               ? names_is_trashed(names, ino, is_linked_out)
+               : 0;
 }
 
 int names_inode_write(struct names *names, const struct inode *inode)
@@ -129,42 +133,69 @@ int names_inode_link(struct names *names, uint64_t ino, uint64_t now_ns)
     return names_inode_write(names, &inode);
 }
 
-static int put_orphan(struct names *names, const struct inode *inode,
-                      bool is_held)
+int names_inode_end(struct names *names, const struct inode *inode,
+                    bool keeps_inode)
 {
     struct names_key orphan = names_key_number(NAMES_ORPHAN, inode->ino);
-    struct names_key held = names_key_number(NAMES_HELD, inode->ino);
     unsigned char value[NAMES_LAYOUT_MAX];
-    int rc = names_put(names, &orphan, value,
-                       names_layout_encode(&inode->layout, value));
+    int rc;
 
-    if (rc == 0 && is_held)
-        rc = names_put(names, &held, "", 0);
-    return rc;
+    if (inode->type != INODE_FILE)
+        return names_inode_forget(names, inode->ino);
+    rc = names_put(names, &orphan, value,
+                   names_layout_encode(&inode->layout, value));
+    if (rc != 0)
+        return rc;
+    return keeps_inode ? names_inode_write(names, inode)
+                       : names_inode_forget(names, inode->ino);
 }
 
 int names_inode_unlink(struct names *names, uint64_t ino,
                        const struct names_gone *gone, struct inode *inode_out)
 {
-    bool is_kept = gone->is_held || gone->is_replaced;
+    struct names_key held = names_key_number(NAMES_HELD, ino);
+    bool is_trashed = false;
     struct inode inode;
     int rc = names_inode_get(names, ino, &inode);
 
     if (rc != 0)
         return rc;
-    if (inode.nlink > 0)
+    if (inode.nlink > 0) {
         inode.nlink--;
+        is_trashed = gone->trash.dir != 0;
+    }
     inode.ctime_ns = gone->now_ns;
-    if (inode.type != INODE_FILE)
-        is_kept = false;
-    else if (inode.nlink == 0)
-        rc = put_orphan(names, &inode, gone->is_held);
+    if (is_trashed)
+        rc = names_trash_put(names, &inode, &gone->trash);
+    else if (inode.nlink == 0) /* an earlier name may be there */
+        rc = names_is_trashed(names, ino, &is_trashed);
+    if (rc == 0 && inode.nlink == 0 && inode.type == INODE_FILE &&
+        gone->is_held)
+        rc = names_put(names, &held, "", 0);
     if (rc == 0)
-        rc = inode.nlink > 0 || is_kept ? names_inode_write(names, &inode)
-                                        : names_inode_forget(names, ino);
+        rc = inode.nlink > 0 || is_trashed
+                 ? names_inode_write(names, &inode)
+                 : names_inode_end(names, &inode,
+                                   gone->is_held || gone->is_replaced);
     if (rc == 0 && inode_out != NULL)
         *inode_out = inode;
     return rc;
+}
+
+int names_dir_end(struct names *names, uint64_t ino,
+                  const struct names_removal *trash)
+{
+    struct names_key key = names_key_number(NAMES_INODE, ino);
+    struct inode inode;
+    int rc;
+
+    if (trash->dir == 0)
+        return names_inode_forget(names, ino);
+    rc = names_inode_get(names, ino, &inode);
+    if (rc != 0)
+        return rc == -ESTALE ? 0 : rc;
+    rc = names_trash_put(names, &inode, trash);
+    return rc == 0 ? names_del(names, &key) : rc;
 }
 
 /*
@@ -178,7 +209,7 @@ struct orphans {
     int rc;
 };
 
-static bool is_held(struct names *names, uint64_t ino)
+bool names_is_held(struct names *names, uint64_t ino)
 {
     struct names_key key = names_key_number(NAMES_HELD, ino);
     unsigned char value[1];
@@ -200,7 +231,7 @@ static bool visit_orphan(void *ctx, const void *key, size_t key_len,
     }
     ino = names_key_number_at(key, 1);
     return orphans->each(orphans->ctx, ino, &layout,
-                         is_held(orphans->names, ino));
+                         names_is_held(orphans->names, ino));
 }
 
 int names_orphans(struct names *names, uint64_t after, names_orphan_fn *each,

@@ -15,7 +15,7 @@
 #include "meta/names_bytes.h"
 
 #define INTENT_VERSION 1
-#define INTENT_MAX (3 + 2 * (8 + 2 + NAME_LEN_MAX) + 4 * 8 + 2)
+#define INTENT_MAX (3 + 2 * (8 + 2 + NAME_LEN_MAX) + 6 * 8 + 2)
 
 static void put_name(struct writer *writer, const struct name *name)
 {
@@ -39,6 +39,10 @@ static size_t encode(const struct names_intent *intent,
     put(&writer, intent->victim_type, 1);
     put(&writer, intent->now_ns, 8);
     put(&writer, intent->holder, 8);
+    if (intent->flags & NAMES_IS_TRASH) {
+        put(&writer, intent->trash.dir, 8);
+        put(&writer, intent->trash.removed_ns, 8);
+    }
     return (size_t)(writer.at - value);
 }
 
@@ -65,6 +69,11 @@ static int decode(const void *value, size_t len, char texts[2][NAME_LEN_MAX],
     intent_out->victim_type = (enum inode_type)take(&reader, 1);
     intent_out->now_ns = take(&reader, 8);
     intent_out->holder = take(&reader, 8);
+    intent_out->trash = (struct names_removal){0, 0};
+    if (intent_out->flags & NAMES_IS_TRASH) {
+        intent_out->trash.dir = take(&reader, 8);
+        intent_out->trash.removed_ns = take(&reader, 8);
+    }
     if (finish(&reader) != 0 || version != INTENT_VERSION ||
         intent_out->kind < NAMES_RMDIR || intent_out->kind > NAMES_UNLINK)
         return -EIO;

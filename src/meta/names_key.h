@@ -36,6 +36,11 @@ enum names_kind {
     NAMES_OVER_QUOTA = 'q', /* these two: names_upkeep.h */
     NAMES_UPKEEP = 'w',
     NAMES_POSITION = 'b', /* names_position.h */
+    NAMES_NOTE = 'N',     /* these five: names_trash.h */
+    NAMES_TRASH_RECORD = 'R',
+    NAMES_TRASH_SIZE = 'B',
+    NAMES_TRASH_STATE = 'T',
+    NAMES_TRASH_QUEUE = 'W', /* to 'Z' */
 };
 
 struct names_key {

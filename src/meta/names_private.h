@@ -37,6 +37,8 @@ struct names {
     uint64_t intents_from;
     uint64_t settled_from[NAMES_COORDINATORS]; /* of the target in its id */
     uint64_t intents_next, settled_next; /* the same after a commit; 0: as it is */
+    uint64_t queue_from[4]; /* likewise, times in the queues of the trash */
+    uint64_t removed_ns;    /* of the last name that went there */
 };
 
 static inline uint64_t *names_settled_from(struct names *names, uint64_t id)
@@ -65,6 +67,21 @@ int names_dir_put(struct names *names, uint64_t dir_ino,
 
 /** Write an inode, there or not. */
 int names_inode_write(struct names *names, const struct inode *inode);
+
+/** End an inode that has no name: a file leaves an orphan.
+ *  @param keeps_inode  of a file, for as long as that orphan. */
+int names_inode_end(struct names *names, const struct inode *inode,
+                    bool keeps_inode);
+
+/** Did a client have the file open when its last name went? */
+bool names_is_held(struct names *names, uint64_t ino);
+
+/** Store the trash record of an inode that has just lost a name. */
+int names_trash_put(struct names *names, const struct inode *inode,
+                    const struct names_removal *removal);
+
+/** Take a file out of the trash's totals, if it is in them. */
+int names_trash_uncount(struct names *names, uint64_t ino);
 
 /** Remove all extended attributes of an inode. */
 int names_xattr_forget(struct names *names, uint64_t ino);

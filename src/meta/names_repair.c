@@ -85,7 +85,9 @@ int names_repair_nlink(struct names *names, uint64_t ino, uint32_t nlink,
     if (rc != 0 || inode.nlink == nlink || inode.type == INODE_DIR)
         return rc;
     inode.nlink = nlink == 0 ? 1 : nlink;
-    rc = names_inode_write(names, &inode);
+    rc = names_trash_uncount(names, ino);
+    if (rc == 0)
+        rc = names_inode_write(names, &inode);
     return rc == 0 && nlink == 0 ? names_inode_unlink(names, ino, &gone, NULL)
                                  : rc;
 }

@@ -11,6 +11,8 @@
  */
 #include "meta/names_private.h"
 
+#include "meta/names_bytes.h"
+
 #include <errno.h>
 #include <string.h>
 
@@ -164,6 +166,58 @@ int names_xattr_remove(struct names *names, uint64_t ino, const char *text,
     if (rc == 0)
         rc = names_del(names, &key);
     return rc == 0 ? touch(names, &inode, now_ns) : rc;
+}
+
+static bool pack(void *ctx, const void *key, size_t key_len, const void *value,
+                 size_t value_len)
+{
+    struct list *list = ctx;
+    struct writer writer;
+
+    if (!note(list, key, key_len, value, value_len) ||
+        (size_t)(list->end - list->at) < 2 + value_len) {
+        list->is_full = true;
+        return false;
+    }
+    writer.at = (unsigned char *)list->at;
+    put_text(&writer, value_len > 0 ? value : "", value_len);
+    list->at = (char *)writer.at;
+    return true;
+}
+
+int names_xattr_pack(struct names *names, uint64_t ino, void *bytes,
+                     size_t room, size_t *len_out)
+{
+    struct names_key prefix = names_key_number(NAMES_XATTR, ino);
+    struct list list = {.at = bytes, .end = (char *)bytes + room};
+    int rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
+                     prefix.len, pack, &list);
+
+    *len_out = (size_t)(list.at - (char *)bytes);
+    return rc == 0 && list.is_full ? -ERANGE : rc;
+}
+
+int names_xattr_unpack(struct names *names, uint64_t ino, const void *bytes,
+                       size_t len)
+{
+    struct reader reader = reader_of(bytes, len);
+    char value[NAMES_XATTR_MAX];
+    int rc = 0;
+
+    while (rc == 0 && reader.at < reader.end) {
+        const char *text = (const char *)reader.at;
+        size_t left = (size_t)(reader.end - reader.at);
+        size_t text_len = strnlen(text, left);
+        struct names_key key;
+
+        if (text_len == left || text_len > NAME_LEN_MAX)
+            return -EINVAL;
+        key = key_of(ino, text, text_len);
+        reader.at += text_len + 1;
+        len = take_text(&reader, value, sizeof(value));
+        rc = reader.has_failed ? -EINVAL : names_put(names, &key, value, len);
+    }
+    return rc;
 }
 
 struct drop {

@@ -128,7 +128,13 @@
       "1: the server's cluster file has settings that the map has not")        \
     X(backup_begun, "s",                                                       \
       "when the last complete backup began, since 1970; first target")         \
-    X(tree_backup_begun, "s", "the same for a backup of some trees")
+    X(tree_backup_begun, "s", "the same for a backup of some trees")           \
+    X(trash_seconds, "s", "how long the trash keeps names; 0: it is off")      \
+    X(trash_files, "files", "removed files that only the trash keeps")         \
+    X(trash_bytes, "bytes", "what they take on all their columns, in one copy")\
+    X(trash_oldest, "s", "the oldest removal in the trash, since 1970")        \
+    X(trash_evicted, "s",                                                      \
+      "the last removal that the trash gave up early for room, since 1970")
 
 /* Those that also fall; all others grow, from the server's start on. */
 #define COUNTERS_GAUGES(X)                                                     \
@@ -168,7 +174,12 @@
     X(tree_backup_begun)                                                       \
     X(scrub_ended)                                                             \
     X(disk_failed)                                                             \
-    X(file_ignored)
+    X(file_ignored)                                                            \
+    X(trash_seconds)                                                           \
+    X(trash_files)                                                             \
+    X(trash_bytes)                                                             \
+    X(trash_oldest)                                                            \
+    X(trash_evicted)
 
 enum counter_index {
 #define X(name, unit, prose) COUNTER_##name,

@@ -28,7 +28,8 @@
     X(15, bundles)      /* takes several messages as one: rpc/bundle.c */      \
     X(18, unchecked)    /* answers GATHER_UNCHECKED */                         \
     X(21, verify)       /* answers VERIFY and LIST_COLUMNS */                  \
-    X(26, level_2)      /* knows the formats of that level */
+    X(26, level_2)      /* knows the formats of that level */                  \
+    X(27, trash)        /* answers the messages of the trash */
 
 enum proto_feature {
 #define X(number, name) PROTO_FEATURE_##name = number,

@@ -97,7 +97,16 @@
     X(145, obj_version, PROTO_NEEDS(versions))                                 \
     X(165, gather_unchecked, PROTO_NEEDS(unchecked))                           \
     X(170, verify, PROTO_NEEDS(verify))                                        \
-    X(171, list_columns, PROTO_NEEDS(verify))
+    X(171, list_columns, PROTO_NEEDS(verify))                                  \
+    X(180, trash_state, PROTO_NEEDS(trash))                                    \
+    X(181, trash_list, PROTO_NEEDS(trash))                                     \
+    X(182, trash_stat, PROTO_NEEDS(trash))                                     \
+    X(183, trash_purge, PROTO_NEEDS(trash))                                    \
+    X(184, trash_evict, PROTO_NEEDS(trash))                                    \
+    X(185, undelete, PROTO_ONCE | PROTO_NEEDS(trash))                          \
+    X(186, undelete_dir, PROTO_ONCE | PROTO_NEEDS(trash))                      \
+    X(187, trash_settle, PROTO_ONCE | PROTO_NEEDS(trash))                      \
+    X(188, obj_usage, PROTO_NEEDS(trash))
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -472,6 +481,31 @@
 #define PROTO_REQ_mkdir_wide(U8, U16, U32, U64, INODE, BYTES)                  \
     PROTO_REQ_mkdir(U8, U16, U32, U64, INODE, BYTES) U16(width)
 
+/* The trash. A removal is known by its inode, its directory and its time. */
+#define PROTO_REQ_trash_state(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(serial) /* the setting is stored if this is higher; 0: only ask */     \
+    U64(keep_s) U8(is_on)
+#define PROTO_REQ_trash_list(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(dir) U64(after_ns) BYTES(text, 255) /* only this name; empty: all */
+#define PROTO_REQ_trash_stat(U8, U16, U32, U64, INODE, BYTES)                  \
+    U64(ino) U64(dir) U64(removed_ns) U8(wants_xattrs) U8(wants_pass)
+#define PROTO_REQ_trash_purge(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(ino) U64(dir) U64(removed_ns)                                          \
+    U8(as_owner) /* with the inode's pass, for a sticky directory */
+/* Between targets: drop the oldest files up to a time, of about so many bytes. */
+#define PROTO_REQ_trash_evict(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(until_ns) U64(bytes)
+/* At the owner of the new name. */
+#define PROTO_REQ_undelete(U8, U16, U32, U64, INODE, BYTES)                    \
+    U64(parent) BYTES(text, 255)                                               \
+    PROTO_REQ_trash_purge(U8, U16, U32, U64, INODE, BYTES) U8(type)
+#define PROTO_REQ_undelete_dir PROTO_REQ_undelete
+/* As inode_settle, for a name that goes into the trash or comes out of it. */
+#define PROTO_REQ_trash_settle(U8, U16, U32, U64, INODE, BYTES)                \
+    PROTO_REQ_inode_settle(U8, U16, U32, U64, INODE, BYTES)                    \
+    U64(dir) U64(removed_ns) U8(type)
+#define PROTO_REQ_obj_usage(U8, U16, U32, U64, INODE, BYTES) U64(ino)
+
 /* Replies; the status is in the header, a text may follow on failure. */
 #define PROTO_REP_hello(U8, U16, U32, U64, INODE, BYTES)                       \
     U64(session) U32(window) U16(target)
@@ -670,6 +704,24 @@
     U8(outcome) /* enum proto_locks_outcome */                                 \
     BYTES(conflict, PROTO_LOCK_SIZE)
 #define PROTO_REP_keep_open(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_trash_state PROTO_REQ_trash_state
+#define PROTO_REP_trash_list(U8, U16, U32, U64, INODE, BYTES)                  \
+    U8(is_end) U64(after_ns)                                                   \
+    U64(changed_ns) /* of the directory here, before the first of these went */\
+    BYTES(entries, PROTO_INLINE_MAX) /* proto/trash.h */
+#define PROTO_REP_trash_stat(U8, U16, U32, U64, INODE, BYTES)                  \
+    INODE(inode) U64(size) U8(flags) /* as in an entry of trash_list */        \
+    BYTES(xattrs, PROTO_TRASH_XATTRS_MAX) /* names_xattr_pack() */
+#define PROTO_REP_trash_purge(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_trash_evict(U8, U16, U32, U64, INODE, BYTES)                 \
+    U64(next_ns) /* the time at which its next batch would end; 0: none */     \
+    U64(bytes)   /* in its trash */                                            \
+    U8(is_pending) /* it is measuring or freeing files */
+#define PROTO_REP_undelete(U8, U16, U32, U64, INODE, BYTES) U8(unused)
+#define PROTO_REP_undelete_dir PROTO_REP_mkdir
+#define PROTO_REP_trash_settle PROTO_REP_inode_settle
+#define PROTO_REP_obj_usage(U8, U16, U32, U64, INODE, BYTES)                   \
+    U64(size) U64(bytes) /* allocated */
 #define PROTO_REP_raise_level(U8, U16, U32, U64, INODE, BYTES) U8(unused)
 #define PROTO_REP_mkdir_wide(U8, U16, U32, U64, INODE, BYTES) INODE(inode)
 #endif

@@ -46,6 +46,8 @@
 #define PROTO_CRED_MAX (9u + 4u * CRED_GROUPS_MAX)
 #define PROTO_XATTR_MAX 4096u
 #define PROTO_XATTRS_MAX 8192u
+#define PROTO_TRASH_XATTRS_MAX (2 * PROTO_XATTRS_MAX) /* with their lengths */
+#define PROTO_TRASH_SECONDS_MAX (36500 * UINT64_C(86400))
 #define PROTO_HOLDS_MAX 512u
 #define PROTO_KEEP_OPEN_MAX 4096u
 #define PROTO_LOCKS_MAX 2048u /* of one mount on one file */

@@ -82,6 +82,28 @@ static enum needs_kind add_hold(struct list *list,
     return NEEDS_PASSES;
 }
 
+/* Add a directory whose removed names are used, or that gets one back. Its
+ * owner needs no right to write, since they could change its mode. */
+static struct need *add_trash(struct list *list, uint64_t dir, unsigned all)
+{
+    struct need *need = add(list, dir, all | PASS_EXEC);
+
+    need->any = PASS_WRITE | PASS_OWNS;
+    return need;
+}
+
+/* Add the needs of taking a name out of the trash: those of removing it. */
+static void add_untrash(struct list *list, uint64_t dir, uint64_t ino,
+                        bool as_owner)
+{
+    struct need *need = add_trash(list, dir, PASS_READ);
+
+    need->is_removal = true;
+    need->removed = ino != PROTO_INO_NONE ? ino : 0;
+    if (as_owner)
+        add(list, ino, 0);
+}
+
 static enum needs_kind fill(unsigned opcode, const union proto_req *req,
                             struct list *list)
 {
@@ -212,6 +234,26 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
             req->file_locks.locks.len == 0)
             return NEEDS_NOTHING;
         add(list, req->file_locks.ino, 0)->any = MOVES_DATA;
+        break;
+    case PROTO_OP_trash_state:
+        return req->trash_state.serial == 0 ? NEEDS_NOTHING : NEEDS_TRUST;
+    case PROTO_OP_trash_list:
+        add_trash(list, req->trash_list.dir, PASS_READ);
+        break;
+    case PROTO_OP_trash_stat:
+        if (req->trash_stat.wants_xattrs)
+            return NEEDS_TRUST;
+        add_trash(list, req->trash_stat.dir, PASS_READ);
+        break;
+    case PROTO_OP_trash_purge:
+        add_untrash(list, req->trash_purge.dir, req->trash_purge.ino,
+                    req->trash_purge.as_owner);
+        break;
+    case PROTO_OP_undelete:
+    case PROTO_OP_undelete_dir: /* which is alike */
+        add_trash(list, req->undelete.parent, 0);
+        add_untrash(list, req->undelete.dir, req->undelete.ino,
+                    req->undelete.as_owner);
         break;
     case PROTO_OP_hold:
         return add_hold(list, &req->hold);

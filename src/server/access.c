@@ -416,8 +416,13 @@ unsigned access_issue(void *ctx, const struct rpc_request *request,
     case PROTO_OP_tier_get:
     case PROTO_OP_tier_set:
     case PROTO_OP_fetch_claim:
+    case PROTO_OP_undelete_dir:
     case PROTO_OP_make: /* replies begin alike */
         add_inode(access, request, &rep->make.inode, 0);
+        break;
+    case PROTO_OP_trash_stat:
+        if (req->trash_stat.wants_pass)
+            add_inode(access, request, &rep->trash_stat.inode, 0);
         break;
     case PROTO_OP_setattr:
         add_inode(access, request, &rep->setattr.inode, 0);

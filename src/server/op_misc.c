@@ -20,6 +20,7 @@
 #include "server/server.h"
 #include "server/target.h"
 #include "server/tier/fetch_queue.h"
+#include "server/trash/trash.h"
 #include "server/witness.h"
 
 #include <assert.h>
@@ -86,6 +87,15 @@ static op_fn *const handlers[] = {
     [PROTO_OP_entry_lock_for] = op_part,
     [PROTO_OP_entry_settle] = op_part,
     [PROTO_OP_inode_settle] = op_part,
+    [PROTO_OP_trash_settle] = op_part,
+    [PROTO_OP_trash_state] = op_trash_state,
+    [PROTO_OP_trash_list] = op_trash_list,
+    [PROTO_OP_trash_stat] = op_trash_stat,
+    [PROTO_OP_trash_purge] = op_trash_purge,
+    [PROTO_OP_trash_evict] = op_trash_evict,
+    [PROTO_OP_undelete] = op_undelete,
+    [PROTO_OP_undelete_dir] = op_undelete_dir,
+    [PROTO_OP_obj_usage] = op_obj_usage,
     [PROTO_OP_record_get] = op_record_get,
     [PROTO_OP_record_put] = op_record_put,
     [PROTO_OP_over_quota] = op_over_quota,

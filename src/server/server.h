@@ -58,6 +58,7 @@ struct verify;
 struct loss;
 struct fetch_queue;
 struct witness;
+struct trash;
 
 struct srv_target {
     struct srv_target_config config;
@@ -111,6 +112,8 @@ struct srv_target {
     struct orphans *orphans;
     struct check_page *check_page;
     struct reaper *reaper;
+    struct trash *trash;
+    uint64_t trash_due_ns; /* of trash_poll() */
     struct scrub_task *scrub;
     struct verify *verify; /* NULL until the first VERIFY */
     unsigned verify_steps; /* that are running */
@@ -149,6 +152,7 @@ op_fn op_lookup, op_getattr, op_setattr, op_create, op_mkdir, op_make,
     op_dir_state;                                            /* op_names.c */
 op_fn op_use_columns;                                        /* op_columns.c */
 op_fn op_unlink, op_rmdir, op_link, op_rename;               /* op_change.c */
+op_fn op_undelete;
 op_fn op_part;                                               /* change_part.c */
 op_fn op_xattr_get, op_xattr_set;                            /* op_xattr.c */
 op_fn op_check, op_repair;                                   /* op_check.c */

@@ -36,6 +36,7 @@
 #include "server/names/reaper.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
+#include "server/trash/trash.h"
 #include "server/witness.h"
 #include "store/packs/packs.h"
 #include "store/sums/sums.h"
@@ -307,6 +308,8 @@ static int make_tasks(struct srv_target *target)
     if (rc == 0)
         rc = reaper_create(target, &target->reaper);
     if (rc == 0)
+        rc = trash_create(target);
+    if (rc == 0)
         rc = check_page_init(target);
     if (rc == 0)
         rc = orphans_create(clock_now(target->clock),
@@ -548,6 +551,7 @@ static void close_parts(struct srv_target *target)
     adopt_destroy(&target->adopt);
     witness_destroy(&target->witness);
     reaper_destroy(&target->reaper);
+    trash_destroy(&target->trash);
     scrub_destroy(target);
     verify_destroy(&target->verify);
     loss_destroy(&target->loss);
@@ -663,6 +667,8 @@ static int poll_timers(struct srv_target *target)
     n += verify_poll(target->verify, now) + loss_poll(target->loss, now);
     n += unreached_poll(target, now);
     n += reaper_poll(target->reaper, now);
+    if (now >= target->trash_due_ns)
+        n += trash_poll(target, now);
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
     n += mounts_poll(&target->mounts, now);
@@ -752,6 +758,8 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, witness_next_timer(target->witness));
     next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
+    if (target->trash_due_ns < next)
+        next = target->trash_due_ns;
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));
     next = least(next, fetch_queue_next_timer(target->fetch_queue));

@@ -96,6 +96,8 @@ static const struct tool_command commands[] = {
     {"mount", "DIR", "show the cluster as a directory", 1, 1, cmd_mount},
     {"umount", "DIR", "end a mount", 1, 1, cmd_umount},
     {"rm", "PATH...", "remove files and directories", 0, -1, cmd_rm},
+    {"undelete", "PATH...", "restore removed files from the trash", 1, -1,
+     cmd_undelete},
     {"fsck", "", "check the namespace; --repair puts it right", 0, 0, cmd_fsck},
 };
 

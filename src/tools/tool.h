@@ -78,6 +78,7 @@ int cmd_umount(const struct tool_command *command, int argc, char **argv);
 int cmd_find(const struct tool_command *command, int argc, char **argv);
 int cmd_du(const struct tool_command *command, int argc, char **argv);
 int cmd_rm(const struct tool_command *command, int argc, char **argv);
+int cmd_undelete(const struct tool_command *command, int argc, char **argv);
 int cmd_fsck(const struct tool_command *command, int argc, char **argv);
 
 /* How a client subcommand was told to find the cluster. */

@@ -376,7 +376,9 @@ bool sim_is_idle(const struct sim_cluster *sim)
 
 void sim_make_device(struct sim_cluster *sim, struct sim_device *device_out)
 {
-    must(obj_mem_disk_create(1ull << 32, &device_out->disk), "disk");
+    uint64_t bytes = sim->config.disk_bytes;
+
+    must(obj_mem_disk_create(bytes != 0 ? bytes : 1ull << 32, &device_out->disk), "disk");
     obj_mem_disk_clock(device_out->disk, &sim->clock.clock);
     must(kv_mem_disk_create(&device_out->names), "names");
     device_out->record = calloc(1, sizeof(*device_out->record));

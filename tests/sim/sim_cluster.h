@@ -86,6 +86,7 @@ struct sim_config {
     unsigned late_percent; /* of requests to the registry, and of its answers */
     bool is_buffered;      /* as net_sim_config has it */
     bool pins_memory;      /* the same */
+    uint64_t disk_bytes;   /* of each device; 0: 4 GiB */
     size_t register_max;   /* the same */
 };
 

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "meta/names_key.h"
 #include "meta/names_record.h"
+#include "meta/names_trash.h"
 #include "server/check/page.h"
 #include "server/names/reaper.h"
 #include "server/names/task.h"
@@ -110,6 +111,22 @@ static int take_lock(const void *key, size_t key_len, const void *value,
     return names_u64_decode(value, value_len, &record->b);
 }
 
+/* A nameless inode in the trash is listed with an orphan, so that the fsck of
+ * any release leaves it alone. */
+static int add_trashed(struct check_page *page, struct proto_check record)
+{
+    bool is_trashed = false;
+
+    if (record.kind != NAMES_INODE || record.n > 0 ||
+        names_is_trashed(page->names, record.a, &is_trashed) != 0 ||
+        !is_trashed)
+        return 0;
+    record.kind = NAMES_ORPHAN;
+    record.state = 0;
+    return proto_check_encode(&record, &page->at,
+                              page->bytes + sizeof(page->bytes));
+}
+
 static bool add_record(void *ctx, const void *key, size_t key_len,
                        const void *value, size_t value_len)
 {
@@ -118,6 +135,8 @@ static bool add_record(void *ctx, const void *key, size_t key_len,
         .kind = *(const uint8_t *)key,
         .a = key_len >= 9 ? names_key_number_at(key, 1) : 0,
     };
+    uint8_t *start = page->at;
+    bool is_pair;
     int rc = 0;
 
     if (record.kind == NAMES_ENTRY)
@@ -132,10 +151,14 @@ static bool add_record(void *ctx, const void *key, size_t key_len,
         record.state = PROTO_CHECK_DAMAGED;
     record.key.data = key;
     record.key.len = (uint32_t)key_len;
-    if (proto_check_encode(&record, &page->at,
-                           page->bytes + sizeof(page->bytes)) != 0)
+    rc = add_trashed(page, record);
+    is_pair = page->at != start;
+    if (rc != 0 || proto_check_encode(&record, &page->at,
+                                      page->bytes + sizeof(page->bytes)) != 0) {
+        page->at = start;
         return false;
-    page->count++;
+    }
+    page->count += 1 + is_pair;
     return true;
 }
 
@@ -149,6 +172,7 @@ static void run_check(struct names_op *op, struct names *names)
 
     page->at = page->bytes;
     page->count = 0;
+    page->names = names;
     op->rc = names_walk(names, (enum names_kind)req->kind, req->after.data,
                         req->after.len, add_record, page, &is_end);
     rep->is_end = is_end;

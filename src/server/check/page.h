@@ -21,6 +21,7 @@ struct check_place {
 struct check_page {
     bool is_busy;
     struct srv_target *target;
+    struct names *names; /* while records are listed */
     uint8_t *at;
     uint32_t count;
     uint8_t bytes[PROTO_ENTRIES_MAX];

@@ -26,6 +26,7 @@
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
+#include "server/trash/trash.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -331,8 +332,8 @@ static void allocated(struct obj_io *io)
     struct object_task *task = (struct object_task *)io;
 
     if (io->result == -ENOSPC && !task->target->is_closing)
-        io->result = fetch_queue_ask_room(task->target->fetch_queue,
-                                          io->length + io->length / SUMS_SHARE);
+        io->result = trash_ask_room(task->target,
+                                    io->length + io->length / SUMS_SHARE);
     if (io->result < 0 || task->size == 0 || task->target->is_closing)
         plain_done(io);
     else

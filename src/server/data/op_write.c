@@ -15,7 +15,7 @@
 #include "base/err.h"
 #include "server/data/data.h"
 #include "server/server.h"
-#include "server/tier/fetch_queue.h"
+#include "server/trash/trash.h"
 
 #include <endian.h>
 #include <string.h>
@@ -50,7 +50,7 @@ static void answer(struct job *job)
                   job->is_inline ? job->bytes : 0);
     }
     if (job->rc == -ENOSPC)
-        job->rc = fetch_queue_ask_room(job->target->fetch_queue, job->bytes);
+        job->rc = trash_ask_room(job->target, job->bytes);
     srv_reply(job->request, job->rc, &rep, job->text);
 }
 

@@ -44,7 +44,7 @@ struct change_ask {
         struct proto_req_getattr getattr;
         struct proto_req_entry_lock_for entry_lock;
         struct proto_req_entry_settle entry_settle;
-        struct proto_req_inode_settle inode_settle;
+        struct proto_req_trash_settle inode_settle;
     } req;
     struct inode inode; /* WALK: the answer */
 };
@@ -61,6 +61,7 @@ struct change_task {
     unsigned rename_flags;
     uint64_t holder; /* the caller, whose own leases on entries need no wait */
     bool is_mount;   /* and it is a mount with such leases */
+    uint32_t user;   /* on whose behalf */
     uint64_t floor;
     uint64_t wanted; /* that name or new name stands for: `only', `victim' */
     uint64_t orphan; /* a file that lost its last name here */

@@ -252,9 +252,14 @@ static void ask_inode(struct change_task *task, uint64_t ino,
                       enum names_settle what, uint64_t parent)
 {
     const struct names_intent *intent = &task->intent;
-    struct change_ask *ask = new_ask(task, PROTO_OP_inode_settle);
+    bool is_trash = (intent->flags & NAMES_IS_TRASH) && what != NAMES_MOVE;
+    struct change_ask *ask =
+        new_ask(task, is_trash ? PROTO_OP_trash_settle : PROTO_OP_inode_settle);
 
-    ask->req.inode_settle = (struct proto_req_inode_settle){
+    ask->req.inode_settle = (struct proto_req_trash_settle){
+        .dir = intent->trash.dir,
+        .removed_ns = intent->trash.removed_ns,
+        .type = (uint8_t)intent->type,
         .ino = ino,
         .what = (uint8_t)what,
         .id = intent->id,

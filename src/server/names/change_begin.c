@@ -11,6 +11,7 @@
  * locked for another change ("busy, later"), a directory that is being removed.
  */
 #include "base/err.h"
+#include "meta/names_trash.h"
 #include "server/names/change.h"
 #include "server/names/entry_leases.h"
 
@@ -66,6 +67,34 @@ static int recall(const struct change_task *task, const struct name *name,
     return entry_leases_recall(task->target->entry_leases, &binding);
 }
 
+/* Decide whether the victim goes into the trash. */
+static int choose_trash(struct change_task *task, struct names *names)
+{
+    struct names_intent *intent = &task->intent;
+    bool is_on = false;
+    int rc = names_trash_stamp(names, &intent->now_ns, &is_on);
+
+    intent->flags &= ~(unsigned)NAMES_IS_TRASH;
+    intent->flags |= is_on ? NAMES_IS_TRASH : 0;
+    intent->trash =
+        (struct names_removal){is_on ? intent->name.parent : 0, intent->now_ns};
+    return rc;
+}
+
+/* Note the victim's name for the trash, just before its entry goes. */
+static int note_victim(const struct change_task *task, struct names *names)
+{
+    const struct names_intent *intent = &task->intent;
+    struct names_note note = {.name = intent->name,
+                              .removed_ns = intent->trash.removed_ns,
+                              .ino = intent->victim,
+                              .type = intent->victim_type,
+                              .is_replaced = intent->kind == NAMES_RENAME,
+                              .user = task->user};
+
+    return intent->flags & NAMES_IS_TRASH ? names_note_put(names, &note) : 0;
+}
+
 /*
  * unlink
  */
@@ -101,16 +130,26 @@ static int begin_unlink(struct change_task *task, struct names *names)
         rc = change_check_wanted(task, inode.ino);
     if (rc == 0 && inode.type != INODE_DIR)
         rc = recall(task, &intent->name, inode.ino, inode.type);
+    if (rc == 0)
+        rc = inode.type == INODE_DIR ? -EISDIR
+                                     : names_lock_check(names, &intent->name);
+    if (rc == 0)
+        rc = choose_trash(task, names);
     if (rc != 0)
         return rc;
     intent->victim = inode.ino;
     intent->victim_type = inode.type;
     task->rep.unlink.ino = inode.ino;
-    if (inode.type != INODE_DIR && !names_is_home(names, inode.ino))
+    gone.trash = intent->trash;
+    rc = note_victim(task, names);
+    if (rc == 0 && !names_is_home(names, inode.ino))
         return unlink_away(task, names, &gone);
-    rc = names_unlink(names, &intent->name, &gone, &inode);
-    if (rc != 0)
+    if (rc == 0)
+        rc = names_unlink(names, &intent->name, &gone, &inode);
+    if (rc != 0) {
+        task->op.is_broken = (intent->flags & NAMES_IS_TRASH) != 0;
         return rc;
+    }
     if (inode.type == INODE_FILE && inode.nlink == 0)
         task->orphan = inode.ino;
     return finish_at_once(task, names, 0);
@@ -127,11 +166,13 @@ static int remove_alone(struct change_task *task, struct names *names)
 
     if (rc != 0)
         return rc;
-    rc = names_rmdir(names, &intent->name, intent->now_ns);
+    rc = note_victim(task, names);
+    if (rc == 0)
+        rc = names_rmdir(names, &intent->name, intent->now_ns);
     if (rc == 0)
         rc = names_bury(names, intent->victim);
     if (rc == 0)
-        rc = names_inode_forget(names, intent->victim);
+        rc = names_dir_end(names, intent->victim, &intent->trash);
     return finish_at_once(task, names, rc);
 }
 
@@ -147,6 +188,8 @@ static int begin_rmdir(struct change_task *task, struct names *names)
         rc = change_check_wanted(task, inode.ino);
     if (rc == 0)
         rc = names_lock_check(names, &intent->name);
+    if (rc == 0)
+        rc = choose_trash(task, names);
     if (rc != 0)
         return rc;
     intent->victim = inode.ino;
@@ -174,7 +217,8 @@ static int begin_link(struct change_task *task, struct names *names)
         rc = names_dir_check(names, intent->name.parent);
     if (rc != 0)
         return rc;
-    if (!names_is_home(names, intent->ino))
+    /* An undelete must be durable before the client removes its note. */
+    if (!names_is_home(names, intent->ino) || (intent->flags & NAMES_IS_TRASH))
         return begin_intent(task, names);
     rc = names_inode_link(names, intent->ino, intent->now_ns);
     if (rc != 0)
@@ -245,7 +289,8 @@ static int settle_local(struct change_task *task, struct names *names)
     const struct names_intent *intent = &task->intent;
     struct names_gone gone = {.now_ns = intent->now_ns,
                               .is_held = (intent->flags & NAMES_IS_HELD) != 0,
-                              .is_replaced = true};
+                              .is_replaced = true,
+                              .trash = intent->trash};
     struct names_settle_step step = {.what = NAMES_MOVE,
                                      .ino = intent->ino,
                                      .parent = intent->name.parent,
@@ -286,7 +331,10 @@ static int move_to(const struct change_task *task, struct names *names)
 {
     const struct names_intent *intent = &task->intent;
     struct entry_binding binding = {&intent->name, intent->ino, task->holder};
+    int rc = note_victim(task, names); /* no directory with a victim is frozen */
 
+    if (rc != 0)
+        return rc;
     if (task->is_mount)
         entry_leases_carry(task->target->entry_leases, &binding, intent->type);
     return names_rename_to(names, intent);
@@ -343,6 +391,8 @@ static int begin_rename(struct change_task *task, struct names *names)
         return finish_at_once(task, names, 0);
     }
     rc = recall_for_rename(task);
+    if (rc == 0 && task->rep.rename.victim != 0)
+        rc = choose_trash(task, names);
     if (rc != 0)
         return rc;
     if (is_local(task, names))
@@ -386,10 +436,12 @@ static int commit_rename(struct change_task *task, struct names *names)
 int change_commit(struct change_task *task, struct names *names)
 {
     const struct names_intent *intent = &task->intent;
+    int rc;
 
     switch (intent->kind) {
     case NAMES_RMDIR:
-        return names_rmdir(names, &intent->name, intent->now_ns);
+        rc = note_victim(task, names);
+        return rc != 0 ? rc : names_rmdir(names, &intent->name, intent->now_ns);
     case NAMES_LINK:
         return names_link(names, &intent->name, intent->ino, intent->type,
                           intent->now_ns);

@@ -51,9 +51,11 @@ static int settle_entry(struct srv_target *target, struct names *names,
                              req->now_ns);
 }
 
-static int settle_inode(struct names *names,
-                        const struct proto_req_inode_settle *req)
+/* INODE_SETTLE, or TRASH_SETTLE, which begins alike. */
+static int settle_inode(struct names *names, uint16_t opcode,
+                        const union proto_req *body)
 {
+    const struct proto_req_inode_settle *req = &body->inode_settle;
     struct names_settle_step step = {
         .what = (enum names_settle)req->what,
         .ino = req->ino,
@@ -67,6 +69,11 @@ static int settle_inode(struct names *names,
 
     if (req->what < NAMES_ADD || req->what > NAMES_MOVE)
         return -EINVAL;
+    if (opcode == PROTO_OP_trash_settle) {
+        step.trash = (struct names_removal){body->trash_settle.dir,
+                                            body->trash_settle.removed_ns};
+        step.type = body->trash_settle.type;
+    }
     return names_settle(names, &step);
 }
 
@@ -86,17 +93,22 @@ int change_part(struct srv_target *target, struct names *names, uint16_t opcode,
     case PROTO_OP_entry_settle:
         return settle_entry(target, names, &req->entry_settle);
     case PROTO_OP_inode_settle:
-        return settle_inode(names, &req->inode_settle);
+    case PROTO_OP_trash_settle:
+        return settle_inode(names, opcode, req);
     default:
         return -ENOTSUP;
     }
 }
 
+static bool settles_inode(uint16_t opcode)
+{
+    return opcode == PROTO_OP_inode_settle || opcode == PROTO_OP_trash_settle;
+}
+
 void change_part_done(struct srv_target *target, uint16_t opcode,
                       const union proto_req *req)
 {
-    if (opcode != PROTO_OP_inode_settle ||
-        req->inode_settle.what != NAMES_DROP)
+    if (!settles_inode(opcode) || req->inode_settle.what != NAMES_DROP)
         return;
     if (req->inode_settle.holder != 0)
         orphans_add(target->orphans, req->inode_settle.ino,
@@ -142,6 +154,7 @@ static bool is_ours(const struct srv_target *target,
     case PROTO_OP_thaw:
         return owns_directory(target, body->thaw.dir);
     case PROTO_OP_inode_settle:
+    case PROTO_OP_trash_settle:
         return is_home(target, body->inode_settle.ino);
     default:
         name = name_of(body->entry_lock.parent, &body->entry_lock.text);
@@ -172,8 +185,7 @@ void op_part(struct srv_target *target, struct rpc_request *request)
         .wants_sync = true};
     const union proto_req *body = &request->body;
 
-    if (request->opcode == PROTO_OP_inode_settle &&
-        mounts_are_present(&target->mounts))
+    if (settles_inode(request->opcode) && mounts_are_present(&target->mounts))
         request->body.inode_settle.is_replaced = true; /* for a grace period */
     if (is_ours(target, request) &&
         take_term(target, body->thaw.leader, body->thaw.term))

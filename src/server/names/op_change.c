@@ -389,6 +389,7 @@ static void start(struct srv_target *target, struct rpc_request *request,
     task->request = request;
     task->rename_flags = rename_flags;
     task->wanted = wanted;
+    task->user = user_of(request);
     task->holder = request->holder;
     task->is_mount = request->holder != request->client;
     task->keeps_victim =
@@ -436,6 +437,25 @@ void op_link(struct srv_target *target, struct rpc_request *request)
         req->type > INODE_TYPE_MAX)
         rpc_reply(request, req->type == INODE_DIR ? -EPERM : -EINVAL, NULL,
                   NULL);
+    else
+        start(target, request, &intent, 0, 0);
+}
+
+/* A link that uses up a trash record. */
+void op_undelete(struct srv_target *target, struct rpc_request *request)
+{
+    const struct proto_req_undelete *req = &request->body.undelete;
+    struct names_intent intent = {
+        .kind = NAMES_LINK,
+        .flags = NAMES_IS_TRASH,
+        .name = name_of(req->parent, &req->text),
+        .ino = req->ino,
+        .type = req->type,
+        .trash = {req->dir, req->removed_ns},
+    };
+
+    if (req->ino == 0 || req->dir == 0 || target->level < LEVEL_2)
+        rpc_reply(request, -ESTALE, NULL, NULL);
     else
         start(target, request, &intent, 0, 0);
 }

@@ -24,7 +24,7 @@
 #include "server/names/entry_leases.h"
 #include "server/names/task.h"
 #include "server/server.h"
-#include "server/tier/fetch_queue.h"
+#include "server/trash/trash.h"
 
 #include <assert.h>
 #include <stddef.h>
@@ -76,7 +76,7 @@ static void answer(struct names_task *task, int rc)
     if (rc == 0 && !target->is_closing && names_task_frees_columns(task))
         return;
     if (rc == -ENOSPC && !target->is_closing && space_is_low(&target->space))
-        rc = fetch_queue_ask_room(target->fetch_queue, RECORD_BYTES);
+        rc = trash_ask_room(target, RECORD_BYTES);
     if (!target->is_closing)
         srv_reply(task->request, rc, &task->rep, task->text);
     task->next = target->names_free;

@@ -40,6 +40,17 @@ static bool takes_space(const struct rpc_request *request)
 int quota_admit(const struct quota *quota, const struct rpc_request *request,
                 uint32_t uid, char *text)
 {
+    bool is_undelete = request->opcode == PROTO_OP_undelete ||
+                       request->opcode == PROTO_OP_undelete_dir;
+
+    if (is_undelete &&
+        quota_is_over(quota, uid, PROTO_OVER_BYTES | PROTO_OVER_FILES)) {
+        snprintf(text, PROTO_TEXT_MAX,
+                 "user %u has reached a limit that `capstan quota` shows: "
+                 "remove other files first",
+                 uid);
+        return -EDQUOT;
+    }
     if (!takes_space(request) || !quota_is_over(quota, uid, PROTO_OVER_BYTES))
         return 0;
     snprintf(text, PROTO_TEXT_MAX,

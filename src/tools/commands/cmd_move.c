@@ -15,6 +15,7 @@
 #include "tools/json.h"
 #include "tools/options.h"
 #include "tools/progress.h"
+#include "tools/status/trash.h"
 
 /* @return 0, also where there is nothing, or -1 (said). */
 static int look(struct capstan_session *session, const char *path,
@@ -142,7 +143,8 @@ int cmd_mv(const struct tool_command *command, int argc, char **argv)
     return rc;
 }
 
-static void print_space(const struct capstan_statfs *space, bool is_json)
+static void print_space(const struct capstan_statfs *space,
+                        const struct trash_summary *trash, bool is_json)
 {
     uint64_t used = space->total_bytes - space->free_bytes;
     char total[16], left[16];
@@ -153,6 +155,8 @@ static void print_space(const struct capstan_statfs *space, bool is_json)
         progress_size(left, (double)space->free_bytes);
         printf("%s, %s free, %u targets, %u of them silent\n", total, left,
                space->targets, space->silent);
+        if (trash->seconds != 0 || trash->since != 0)
+            trash_print(trash);
         return;
     }
     json_init(&json, stdout);
@@ -162,6 +166,7 @@ static void print_space(const struct capstan_statfs *space, bool is_json)
     json_number(&json, "free_bytes", space->free_bytes);
     json_number(&json, "targets", space->targets);
     json_number(&json, "silent", space->silent);
+    trash_add_json(&json, trash);
     json_close(&json, '}');
     json_end(&json);
 }
@@ -185,7 +190,9 @@ int cmd_df(const struct tool_command *command, int argc, char **argv)
     if (rc != TOOL_OK)
         return rc;
     if (capstan_statfs(session, &space) == 0) {
-        print_space(&space, is_json);
+        struct trash_summary trash = trash_ask(session);
+
+        print_space(&space, &trash, is_json);
     } else {
         tool_session_error(session, "df");
         rc = TOOL_FAILED;

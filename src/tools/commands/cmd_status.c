@@ -29,6 +29,7 @@
 #include "tools/status/misplaced.h"
 #include "tools/status/overview.h"
 #include "tools/status/releases.h"
+#include "tools/status/trash.h"
 #include "tools/upkeep/upkeep.h"
 
 #define TIMEOUT_SEC_DEFAULT 5
@@ -49,6 +50,7 @@ struct status {
     struct capstan_releases *releases;
     bool has_upkeep; /* the first target has told it */
     struct upkeep_state upkeep;
+    struct trash_summary trash;
 };
 
 /* Not where a target is silent: that would take a second timeout. */
@@ -125,6 +127,7 @@ static int status_open(struct status *status)
     redundancy_assess(status->answers, status->copies, count, root,
                      &status->redundancy);
     ask_for_fetches(status);
+    status->trash = trash_summarize(status->answers, count);
     status->has_upkeep = status->answers[0].rc == 0 &&
                          upkeep_read(status->session, &status->upkeep) == 0;
     return capstan_releases_ask(status->session,
@@ -376,6 +379,7 @@ static void print_json(const struct status *status)
     releases_add_json(&json, status->releases);
     if (status->has_upkeep)
         upkeep_add_json(&json, &status->upkeep);
+    trash_add_json(&json, &status->trash);
     json_bool(&json, "is_well", troubles->faults == 0);
     json_open(&json, "troubles", '[');
     for (size_t i = 0; i < troubles->count; i++) {
@@ -427,6 +431,7 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
             putchar('\n');
             upkeep_print(&status.upkeep,
                          status.redundancy.state != REDUNDANCY_NONE);
+            trash_print(&status.trash);
         }
         if (status.releases->has_level)
             putchar('\n');

@@ -7,6 +7,9 @@
 #include "tools/progress.h"
 #include "tools/upkeep/upkeep.h"
 
+#include <capstan/trash.h>
+
+#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -55,7 +58,7 @@ static int gather(struct changes *changes, const char *order,
     return TOOL_OK;
 }
 
-static void show(const struct upkeep_state *state, bool is_json)
+static void show(const struct upkeep_state *state, uint64_t trash, bool is_json)
 {
     char repair[32], scrub[32], quota[32], rate[16];
     struct json json;
@@ -64,6 +67,9 @@ static void show(const struct upkeep_state *state, bool is_json)
         json_init(&json, stdout);
         json_open(&json, NULL, '{');
         upkeep_add_json(&json, state);
+        json_open(&json, "trash", '{');
+        json_number(&json, "keeps_seconds", trash);
+        json_close(&json, '}');
         json_close(&json, '}');
         json_end(&json);
         return;
@@ -77,6 +83,10 @@ static void show(const struct upkeep_state *state, bool is_json)
     progress_size(rate, (double)state->values[UPKEEP_REPAIR_RATE][0]);
     if (state->values[UPKEEP_REPAIR_RATE][0] != 0)
         printf("repair: at most %s a second for each copy\n", rate);
+    if (trash != 0)
+        printf("trash: keeps %s\n", upkeep_duration(trash, repair));
+    else
+        puts("trash: off");
     upkeep_print(state, state->values[UPKEEP_REPAIR_HELD][0] != REPAIR_FREE);
 }
 
@@ -94,10 +104,23 @@ static int run(const struct tool_place *place, const char *server,
     return keeper_run(place, server);
 }
 
+/* Store the trash's setting if it is given, and else read it. Servers of 0.4
+ * have no trash. */
+static int set_trash(struct capstan_session *session, uint64_t *seconds_inout)
+{
+    int rc;
+
+    if (*seconds_inout != NOT_GIVEN)
+        return capstan_trash_set(session, *seconds_inout);
+    *seconds_inout = 0;
+    rc = capstan_trash_get(session, seconds_inout);
+    return rc == -ENOTSUP ? 0 : rc;
+}
+
 int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
 {
     struct tool_place place = {.cluster = NULL};
-    uint64_t given[UPKEEP_RECORDS];
+    uint64_t given[UPKEEP_RECORDS], trash = NOT_GIVEN;
     bool is_json = false;
     const struct option_row rows[] = {
         {0, "repair-after", "AGE",
@@ -111,6 +134,8 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
          &given[UPKEEP_SCRUB_RATE], SCRUB_RATE_MIN, SCRUB_RATE_MAX},
         {0, "quota-every", "AGE", "between scans, while a limit is set",
          OPTION_AGE, &given[UPKEEP_QUOTA_EVERY], 0, OPTION_AGE_MAX},
+        {0, "trash", "AGE", "keep removed files so long; 0: no trash",
+         OPTION_AGE, &trash, 0, OPTION_AGE_MAX},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
@@ -135,13 +160,15 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
         rc = tool_session_open(&place, &session);
     if (rc != TOOL_OK)
         return rc;
-    if (changes.count > 0)
+    if (changes.count > 0 || trash != NOT_GIVEN)
         add(&changes, CAPSTAN_STATE_BEGUN, 1);
-    rc = capstan_records_put(session, changes.records, changes.count);
+    rc = set_trash(session, &trash);
+    if (rc == 0)
+        rc = capstan_records_put(session, changes.records, changes.count);
     if (rc == 0)
         rc = upkeep_read(session, &state);
     if (rc == 0)
-        show(&state, is_json);
+        show(&state, trash, is_json);
     else
         tool_session_error(session, "upkeep");
     capstan_session_close(&session);

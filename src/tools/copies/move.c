@@ -173,6 +173,10 @@ static bool choose_server(struct moves *moves, struct move *move,
         }
         disk = choose_disk(moves, move);
     }
+    if (disk == NULL && moves->map->session != NULL) {
+        plan_take_trash(&moves->plan, survey_trash(moves->map->session));
+        disk = choose_disk(moves, move);
+    }
     if (disk != NULL) {
         move->to = disk->server->name;
         move->disk = disk->directory;

@@ -214,6 +214,23 @@ void plan_settle(struct plan *plan)
     }
 }
 
+void plan_take_trash(struct plan *plan, uint64_t bytes)
+{
+    struct plan_target *end = plan->targets + plan->cluster->ntargets;
+    double all = 1, share;
+
+    for (const struct plan_target *at = plan->targets; at < end; at++)
+        all += (double)at->bytes;
+    share = (double)bytes < all ? (double)bytes / all : 1;
+    for (const struct plan_target *at = plan->targets; at < end; at++)
+        for (const struct plan_copy *copy = at->copies;
+             copy < at->copies + COPIES_MAX; copy++)
+            for (unsigned i = 0; copy->home != NULL && i < plan->ndisks; i++)
+                if (is_same_device(plan, &plan->disks[i], copy->home))
+                    plan->disks[i].room +=
+                        (uint64_t)((double)copy->bytes * share);
+}
+
 /*
  * One copy.
  */

@@ -78,6 +78,10 @@ void plan_take_host(struct plan *plan, unsigned server, uint64_t machine);
  *  counts as gone. */
 void plan_settle(struct plan *plan);
 
+/** Count the cluster's trash as room, since it yields when a disk fills. It is
+ *  taken to be the same share of every copy. Call it after plan_settle(). */
+void plan_take_trash(struct plan *plan, uint64_t bytes);
+
 /** The size of a target of the map. */
 uint64_t plan_bytes(const struct plan *plan, uint16_t target);
 

@@ -3,7 +3,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
+
+#include <capstan/cluster.h>
+#include <capstan/trash.h>
 
 #include "tools/tool.h"
 
@@ -99,6 +103,28 @@ int survey_take(struct shared_map *map, const char *const *leaves,
     }
     plan_settle(plan);
     return rc < 0 || tool_interrupted() ? -1 : 0;
+}
+
+uint64_t survey_trash(struct capstan_session *session)
+{
+    struct capstan_counter counters[CAPSTAN_COUNTERS_MAX];
+    struct capstan_target target;
+    uint64_t bytes = 0, seconds = 0;
+
+    if (capstan_trash_get(session, &seconds) != 0 || seconds == 0)
+        return 0;
+    for (size_t i = 0; i < capstan_target_count(session); i++) {
+        size_t count = 0;
+
+        capstan_target_info(session, i, &target);
+        if (capstan_target_counters(session, target.id, counters,
+                                    CAPSTAN_COUNTERS_MAX, &count) != 0)
+            continue;
+        for (size_t k = 0; k < count; k++)
+            if (strcmp(counters[k].name, "trash_bytes") == 0)
+                bytes += counters[k].value;
+    }
+    return bytes;
 }
 
 struct plan_server survey_one(struct shared_map *map,

@@ -26,6 +26,9 @@
 int survey_take(struct shared_map *map, const char *const *leaves,
                 uint64_t wait_ns, struct plan *plan);
 
+/** Ask the targets how many bytes the trash holds, if it is on. Silent ones count nothing. */
+uint64_t survey_trash(struct capstan_session *session);
+
 /** Ask one server of that map about its disks. It has SURVEY_NS to answer. */
 struct plan_server survey_one(struct shared_map *map,
                               const struct cluster_server *server);

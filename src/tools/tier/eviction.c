@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "tools/status/look.h"
+#include "tools/status/trash.h"
 
 /* What a target refuses to use (server/data/space.h), or a third of it. */
 #define RESERVE ((uint64_t)64 << 20)
@@ -93,6 +94,8 @@ static int measure_devices(struct capstan_session *session, struct devices *all)
     *all = (struct devices){.free = UINT64_MAX / 4};
     for (size_t i = 0; rc == 0 && i < count; i++)
         see_target(answers, count, i, all);
+    if (rc == 0) /* it yields to fetches */
+        all->free += trash_summarize(answers, count).bytes;
     free(answers);
     return rc;
 }

@@ -11,6 +11,7 @@
 #include "tools/upkeep/upkeep.h"
 
 #include <capstan/cluster.h>
+#include <capstan/trash.h>
 #include <capstan/upgrade.h>
 
 #include <inttypes.h>
@@ -26,6 +27,7 @@
 #define SCAN_SHARE 10     /* those scans take a tenth of the time at most */
 #define SESSION_TURNS 600 /* a session keeps every map that it has seen */
 #define LEVEL_SEC 600     /* between looks at the targets' levels */
+#define TRASH_SEC 60      /* between looks at their setting of the trash */
 #define BAD_MAX 256
 
 struct keeper {
@@ -33,6 +35,7 @@ struct keeper {
     struct upkeep_state state;
     struct absences absences;
     uint64_t looked, quota_tried, scrub_failed, level_tried; /* when */
+    uint64_t trash_tried;
     bool is_clear; /* there is no limit, and all targets were told */
     char said[CAPSTAN_ERROR_TEXT_MAX];
 };
@@ -225,6 +228,15 @@ static int keep_level(struct keeper *keeper)
     return capstan_upgrade_resume(keeper->session);
 }
 
+/* Give the trash's setting to targets that have missed it, or are new. */
+static int keep_trash(struct keeper *keeper)
+{
+    if (!has_passed(keeper->trash_tried, TRASH_SEC))
+        return 0;
+    keeper->trash_tried = (uint64_t)time(NULL);
+    return capstan_trash_resume(keeper->session);
+}
+
 static void turn(struct keeper *keeper)
 {
     if (keeper->state.values[CAPSTAN_STATE_BEGUN][0] == 0 &&
@@ -237,6 +249,8 @@ static void turn(struct keeper *keeper)
     if (keep_quotas(keeper) != 0)
         complain(keeper);
     if (keep_level(keeper) != 0)
+        complain(keeper);
+    if (keep_trash(keeper) != 0)
         complain(keeper);
     if (keeper->state.values[UPKEEP_PAUSED][0] == 0 &&
         keep_scrubbing(keeper) != 0)

@@ -81,7 +81,9 @@ static const char *hold_text(const struct upkeep_state *state)
         return "no other server has room; capstan server add";
     case REPAIR_DAMAGE:
         return "one is kept, since it may have damaged files whole; start its "
-               "server, or remove the files that capstan scrub names";
+               "server, or remove the files that capstan scrub names, also "
+               "from "
+               "the trash";
     default:
         return NULL;
     }

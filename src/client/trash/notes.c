@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The happy path: the targets that hold the directory's entries are asked side
+ * by side, each page after page. Then the homes of inodes that are kept
+ * elsewhere complete their notes, and those of names that have come back are
+ * dropped.
+ */
+#include "client/trash/notes.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define FRESH_NS (10 * NS_PER_SEC)
+
+static void stat_init(const struct capstan_session *session, uint64_t dir,
+                      uint64_t ino, uint64_t removed_ns, struct cli_call *call)
+{
+    *call = (struct cli_call){
+        .target = cli_home(session, ino),
+        .opcode = PROTO_OP_trash_stat,
+        .req.trash_stat = {.ino = ino, .dir = dir, .removed_ns = removed_ns}};
+}
+
+int cli_trash_stat(struct capstan_session *session, uint64_t dir, uint64_t ino,
+                   uint64_t removed_ns, struct inode *inode_out)
+{
+    struct cli_call call;
+
+    stat_init(session, dir, ino, removed_ns, &call);
+    call.req.trash_stat.wants_pass = true;
+    if (cli_call(session, &call, cli_deadline(session)) == -ENOENT)
+        call.rc = -ESTALE;
+    if (call.rc != 0)
+        return cli_call_fail(session, &call, "trash");
+    *inode_out = call.rep.trash_stat.inode;
+    return 0;
+}
+
+int cli_trash_dir_refresh(struct capstan_session *session,
+                          struct cli_trash_dir *dir)
+{
+    uint64_t now = clock_now(session->clock);
+    int rc;
+
+    if (now < dir->fresh_until_ns)
+        return 0;
+    if (dir->removed_ns == 0) {
+        cli_attrs_forget(session->dirs, dir->ino);
+        rc = cli_dir_attrs(session, dir->ino, cli_deadline(session), "trash",
+                           &dir->inode);
+    } else {
+        rc = cli_trash_dir_refresh(session, dir->parent);
+        if (rc == 0)
+            rc = cli_trash_stat(session, dir->parent->ino, dir->ino,
+                                dir->removed_ns, &dir->inode);
+    }
+    if (rc == 0)
+        dir->fresh_until_ns = now + FRESH_NS;
+    return rc;
+}
+
+/* Make room for `need` items of this size. */
+static int grow(void **memory, size_t *room, size_t need, size_t size)
+{
+    void *grown;
+
+    if (need <= *room)
+        return 0;
+    grown = reallocarray(*memory, need + need / 2, size);
+    if (grown == NULL)
+        return -ENOMEM;
+    *memory = grown;
+    *room = need + need / 2;
+    return 0;
+}
+
+static int add(struct cli_notes *notes, const struct proto_trash_entry *entry)
+{
+    size_t at = notes->texts_len;
+
+    if (grow((void **)&notes->all, &notes->room, notes->count + 1,
+             sizeof(*notes->all)) != 0 ||
+        grow((void **)&notes->texts, &notes->texts_room, at + entry->len + 1,
+             1) != 0)
+        return -ENOMEM;
+    notes->all[notes->count++] = (struct cli_note){
+        entry->ino,  entry->removed_ns, entry->size, at,
+        entry->user, entry->owner,      entry->type, entry->flags};
+    memcpy(notes->texts + at, entry->text, entry->len);
+    notes->texts[at + entry->len] = '\0';
+    notes->texts_len += entry->len + 1u;
+    return 0;
+}
+
+static int take_page(void *ctx, const union proto_rep *rep)
+{
+    const struct proto_bytes *entries = &rep->trash_list.entries;
+    struct wire_in in = {entries->data, entries->data + entries->len};
+    struct proto_trash_entry entry;
+    int rc = 0;
+
+    while (rc == 0 && in.at < in.end)
+        rc = proto_trash_get(&in, &entry) ? add(ctx, &entry) : -ERR_PROTOCOL;
+    return rc;
+}
+
+/* Repeat the prepared calls until each has had its last page. */
+static int read_pages(struct capstan_session *session,
+                      struct cli_trash_dir *dir, struct cli_call *calls,
+                      unsigned count, struct cli_notes *notes)
+{
+    for (bool is_first = true; count > 0; is_first = false) {
+        int rc = cli_trash_dir_refresh(session, dir);
+        uint64_t deadline = cli_deadline(session);
+        struct cli_call *failed;
+        unsigned left = 0;
+
+        if (rc != 0)
+            return rc;
+        for (unsigned i = 0; i < count; i++)
+            cli_call_start(session, &calls[i], deadline);
+        if (cli_calls_wait(session, calls, count, deadline, &failed) != 0)
+            return cli_call_fail(session, failed, "trash");
+        for (unsigned i = 0; i < count; i++) {
+            struct proto_rep_trash_list rep = calls[i].rep.trash_list;
+
+            if (is_first && rep.changed_ns > notes->changed_ns)
+                notes->changed_ns = rep.changed_ns;
+            calls[i].req.trash_list.after_ns = rep.after_ns;
+            if (!rep.is_end)
+                calls[left++] = calls[i];
+        }
+        count = left;
+    }
+    return 0;
+}
+
+static int read_targets(struct capstan_session *session,
+                        struct cli_trash_dir *dir, const char *name,
+                        uint64_t since_ns, struct cli_call *calls,
+                        struct cli_notes *notes)
+{
+    struct fanout fanout = cluster_fanout(session->cluster, dir->ino);
+    struct cli_call call = {.opcode = PROTO_OP_trash_list,
+                            .req.trash_list = {dir->ino, since_ns, {NULL, 0}},
+                            .take = take_page,
+                            .take_ctx = notes};
+    unsigned count = 0;
+    int rc = 0;
+
+    if (name != NULL) {
+        call.target = capstan_name_target(session, dir->ino, name);
+        call.req.trash_list.text =
+            (struct proto_bytes){(const uint8_t *)name, (uint32_t)strlen(name)};
+        calls[0] = call;
+        return read_pages(session, dir, calls, 1, notes);
+    }
+    for (unsigned i = 0; rc == 0 && i < fanout.count; i++) {
+        call.target = fanout_target(&fanout, i);
+        calls[count++] = call;
+        if (count == CLI_TRASH_CALLS || i + 1 == fanout.count) {
+            rc = read_pages(session, dir, calls, count, notes);
+            count = 0;
+        }
+    }
+    return rc;
+}
+
+/* Complete a note from its home's answer. One whose name has come back stays
+ * marked as away. */
+static int take_stat(struct capstan_session *session,
+                     const struct cli_call *call)
+{
+    const struct proto_rep_trash_stat *rep = &call->rep.trash_stat;
+    struct cli_note *note = call->take_ctx;
+
+    if (call->rc == -ENOENT)
+        return 0;
+    if (call->rc != 0 && call->rc != -ESTALE)
+        return cli_call_fail(session, call, "trash");
+    note->flags &= PROTO_TRASH_REPLACED;
+    note->flags |= call->rc == 0 ? rep->flags : PROTO_TRASH_GONE;
+    note->size = rep->size;
+    note->owner = rep->inode.uid;
+    return 0;
+}
+
+static int ask_homes(struct capstan_session *session, struct cli_trash_dir *dir,
+                     struct cli_call *calls, struct cli_notes *notes)
+{
+    size_t at = 0;
+    int rc = 0;
+
+    while (rc == 0 && at < notes->count) {
+        uint64_t deadline;
+        unsigned count = 0;
+
+        rc = cli_trash_dir_refresh(session, dir);
+        deadline = cli_deadline(session);
+        for (; rc == 0 && at < notes->count && count < CLI_TRASH_CALLS; at++) {
+            struct cli_note *note = &notes->all[at];
+
+            if (!(note->flags & PROTO_TRASH_AWAY))
+                continue;
+            stat_init(session, dir->ino, note->ino, note->removed_ns,
+                      &calls[count]);
+            calls[count].take_ctx = note;
+            cli_call_start(session, &calls[count++], deadline);
+        }
+        cli_calls_wait(session, calls, count, deadline, NULL);
+        for (unsigned i = 0; rc == 0 && i < count; i++)
+            rc = take_stat(session, &calls[i]);
+    }
+    return rc;
+}
+
+static int by_name(const void *a, const void *b, void *texts)
+{
+    const struct cli_note *x = a, *y = b;
+    int order = strcmp((char *)texts + x->text, (char *)texts + y->text);
+
+    return order != 0 ? order
+                      : (x->removed_ns < y->removed_ns) -
+                            (x->removed_ns > y->removed_ns);
+}
+
+static void sort(struct cli_notes *notes)
+{
+    if (notes->count > 0)
+        qsort_r(notes->all, notes->count, sizeof(*notes->all), by_name,
+                notes->texts);
+}
+
+int cli_notes_read(struct capstan_session *session, struct cli_trash_dir *dir,
+                   const char *name, uint64_t since_ns, struct cli_call *calls,
+                   struct cli_notes *notes)
+{
+    int rc = read_targets(session, dir, name, since_ns, calls, notes);
+    size_t kept = 0;
+
+    if (rc == 0)
+        rc = ask_homes(session, dir, calls, notes);
+    for (size_t i = 0; rc == 0 && i < notes->count; i++)
+        if (!(notes->all[i].flags & PROTO_TRASH_AWAY))
+            notes->all[kept++] = notes->all[i];
+    notes->count = kept;
+    sort(notes);
+    return rc;
+}
+
+int cli_notes_read_subdirs(struct capstan_session *session, uint64_t dir,
+                           struct cli_notes *notes)
+{
+    struct capstan_dirent found;
+    struct capstan_dir *listing;
+    int rc = capstan_inode_dir_open(session, dir, &listing);
+
+    if (rc != 0)
+        return rc;
+    capstan_dir_skip_sizes(listing);
+    while (rc == 0 && (rc = capstan_dir_read(listing, &found)) == 0)
+        if (found.stat.type == CAPSTAN_DIRECTORY)
+            rc = add(notes, &(struct proto_trash_entry){
+                                .ino = found.stat.ino,
+                                .type = INODE_DIR,
+                                .len = (uint8_t)strlen(found.name),
+                                .text = found.name});
+    capstan_dir_close(&listing);
+    sort(notes);
+    if (rc == -ENOMEM)
+        return cli_fail(session, rc, "trash");
+    return rc == -ENOENT ? 0 : rc;
+}
+
+void cli_notes_fini(struct cli_notes *notes)
+{
+    free(notes->all);
+    free(notes->texts);
+}

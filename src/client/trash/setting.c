@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The trash's setting. Every target stores it with a serial number, and keeps
+ * the higher one. The first target gets it first, so its setting is the
+ * cluster's.
+ *
+ * Possible failure modes are: a target that does not answer (the others get the
+ * setting, and upkeep gives it to that one later).
+ */
+#include "client/session/call.h"
+
+static int ask(struct capstan_session *session, unsigned index,
+               const struct proto_req_trash_state *req,
+               struct proto_req_trash_state *stored_out)
+{
+    struct cli_call call = {.target = session->cluster->target_ids[index],
+                            .opcode = PROTO_OP_trash_state,
+                            .req.trash_state = *req};
+    const struct proto_rep_trash_state *rep = &call.rep.trash_state;
+    int rc = cli_call(session, &call, cli_deadline(session));
+
+    if (rc == -ENOTSUP)
+        return cli_fail_said(session, rc, "it needs `capstan upgrade finish`",
+                             "trash");
+    if (rc != 0)
+        return cli_call_fail(session, &call, "trash");
+    *stored_out =
+        (struct proto_req_trash_state){rep->serial, rep->keep_s, rep->is_on};
+    return 0;
+}
+
+static int read_first(struct capstan_session *session,
+                      struct proto_req_trash_state *stored_out)
+{
+    int rc = cli_enter(session);
+
+    *stored_out = (struct proto_req_trash_state){.serial = 0};
+    return rc != 0 ? rc : ask(session, 0, stored_out, stored_out);
+}
+
+/* Send the setting to the other targets, even after one has failed. */
+static int tell_others(struct capstan_session *session,
+                       const struct proto_req_trash_state *setting)
+{
+    struct proto_req_trash_state stored;
+    int rc = 0;
+
+    for (unsigned i = 1; i < session->cluster->ntargets; i++) {
+        int last = ask(session, i, setting, &stored);
+
+        rc = last != 0 ? last : rc;
+    }
+    return rc;
+}
+
+int capstan_trash_set(struct capstan_session *session, uint64_t seconds)
+{
+    uint64_t now_ns = clock_wall(session->clock);
+    struct proto_req_trash_state setting;
+    int rc = read_first(session, &setting);
+
+    if (rc != 0 || (seconds == 0 && setting.serial == 0))
+        return rc;
+    /* A time also outdoes what a first target that was restored has lost. */
+    setting.serial = setting.serial < now_ns ? now_ns : setting.serial + 1;
+    setting.keep_s = seconds != 0 ? seconds : setting.keep_s;
+    setting.is_on = seconds != 0;
+    rc = ask(session, 0, &setting, &setting);
+    return rc != 0 ? rc : tell_others(session, &setting);
+}
+
+int capstan_trash_get(struct capstan_session *session, uint64_t *seconds_out)
+{
+    struct proto_req_trash_state setting;
+    int rc = read_first(session, &setting);
+
+    if (rc == 0)
+        *seconds_out = setting.is_on ? setting.keep_s : 0;
+    return rc;
+}
+
+int capstan_trash_resume(struct capstan_session *session)
+{
+    struct proto_req_trash_state setting;
+    int rc = read_first(session, &setting);
+
+    if (rc == -ENOTSUP || (rc == 0 && setting.serial == 0))
+        return 0;
+    return rc != 0 ? rc : tell_others(session, &setting);
+}

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * The state that the files of the trash share.
+ *
+ * Units, threads and failure as trash.h. A run() on the names thread uses only
+ * the part that its operation belongs to.
+ */
+#ifndef CAPSTAN_SERVER_TRASH_PRIVATE_H
+#define CAPSTAN_SERVER_TRASH_PRIVATE_H
+
+#include "meta/names_trash.h"
+#include "server/names/task.h"
+#include "server/trash/trash.h"
+
+#define TRASH_LOOK_NS NS_PER_SEC
+#define TRASH_BATCH 256u /* records that one transaction drops */
+#define TRASH_GAUGES 32u /* files that are measured side by side */
+
+/* Records of one queue that go together, and the files that end with them. */
+struct trash_batch {
+    bool has_mounts; /* as the reactor saw it */
+    unsigned count;
+    struct names_queued items[TRASH_BATCH];
+    struct names_dropped dropped[TRASH_BATCH];
+};
+
+/* One file that is being measured, column after column. */
+struct trash_gauge {
+    struct obj_io io; /* first */
+    struct rpc_call call;
+    struct proto_req_obj_usage req;
+    struct trash *trash;
+    struct names_queued record;
+    struct inode inode; /* without columns if it needs no measuring */
+    unsigned column;
+    uint64_t size, bytes;
+};
+
+/* The look that measures and expires (expiry.c). */
+struct trash_look {
+    struct names_op op; /* first */
+    uint64_t due_ns;    /* UINT64_MAX while it runs, or if there is no trash */
+    bool is_running;
+    bool is_kicked;
+    struct names_trash_state state;
+    uint64_t oldest_ns; /* removal time; 0: the trash is empty */
+    bool has_failed;    /* for some item */
+    unsigned turn;      /* of the queue that expires first */
+    enum names_queue_kind queue;
+    struct trash_batch expired;
+    struct trash_gauge gauges[TRASH_GAUGES];
+    unsigned ngauges, nwaiting;
+};
+
+/* The answer to TRASH_EVICT (expiry.c). */
+struct trash_eviction {
+    uint64_t freeing_bytes; /* of orphans that the reaper may not have freed */
+    uint64_t last_ino;      /* the last of them; 0: none */
+    uint64_t until_ns;      /* nobody waits longer for it */
+    /* Of the request that is running: */
+    bool is_running;
+    uint64_t awaited_bytes, awaited_ino; /* those two at its start */
+    bool is_freed;                       /* that orphan is gone */
+    struct trash_batch batch;
+};
+
+/* The rounds of TRASH_EVICT that a full disk sends (pressure.c). */
+struct trash_pressure {
+    uint64_t due_ns; /* UINT64_MAX during a round */
+    struct proto_req_trash_evict req;
+    struct rpc_call *calls; /* one for each target */
+    unsigned nwaiting;
+    /* From the answers: */
+    uint64_t until_ns;   /* for the next round; 0: no home has files */
+    uint64_t room_bytes; /* in the trash of all homes */
+    bool is_pending;     /* some home is measuring or freeing files */
+    /* Of requests that lack room: */
+    uint64_t asked_until_ns; /* some may be waiting until then */
+    uint64_t asked_bytes;    /* the smallest since the round began; 0: none */
+    bool is_for_requests;    /* the round began while they waited */
+    bool is_known;           /* such a round has ended, with this result: */
+    uint64_t known_bytes;    /* the most room that the trash could give */
+    bool may_grow;           /* that is not final */
+};
+
+/* A directory that is being made anew (op_undelete_dir.c). */
+struct trash_remake {
+    struct rpc_request *request; /* NULL: none */
+    struct rpc_call call;
+    struct proto_req_trash_stat req;
+    int rc; /* of that call */
+    struct inode inode;
+    uint32_t xattrs_len;
+    uint8_t xattrs[PROTO_TRASH_XATTRS_MAX];
+};
+
+struct trash {
+    struct trash_look look; /* first */
+    struct srv_target *target;
+    uint64_t started_ns; /* by the wall clock */
+    bool is_used;        /* the trash is on, or has been */
+    struct trash_eviction eviction;
+    struct trash_pressure pressure;
+    struct trash_remake remake;
+    bool is_sending_xattrs;
+    uint8_t xattrs[PROTO_TRASH_XATTRS_MAX]; /* of a reply to TRASH_STAT */
+};
+
+/** Set target->trash_due_ns from the parts' timers. */
+void trash_schedule(struct trash *trash);
+
+/** Find the files to measure, on the names thread. */
+int trash_measure_find(struct trash_look *look, struct names *names);
+/** Ask their columns, and then call trash_look_store(). */
+void trash_measure_start(struct trash *trash);
+void trash_look_store(struct trash *trash);
+
+/** Start a round if the disk is too full, or requests wait for room. */
+void trash_pressure_look(struct trash *trash, uint64_t now);
+
+#endif

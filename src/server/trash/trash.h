@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/*
+ * A target's part in the trash (meta/names_trash.h). It answers the requests,
+ * measures and expires what it keeps, and asks all homes for their oldest files
+ * while its disk is more than 90 % full.
+ *
+ * All of that runs from one timer, target->trash_due_ns, which stays unset
+ * until the trash has been turned on.
+ *
+ * Units    bytes, nanoseconds.
+ * Threads  the target's reactor.
+ * Failure  background work that fails is tried again a second later.
+ */
+#ifndef CAPSTAN_SERVER_TRASH_TRASH_H
+#define CAPSTAN_SERVER_TRASH_TRASH_H
+
+#include "server/server.h"
+
+/** Create target->trash. @return 0 or -ENOMEM. */
+int trash_create(struct srv_target *target);
+void trash_destroy(struct trash **trash_p);
+
+/** Do what is due at target->trash_due_ns. @return things done. */
+int trash_poll(struct srv_target *target, uint64_t now);
+
+/**
+ * Ask the trash, and then the movers, for room that a request lacks.
+ * @return -ERR_BUSY (room may come: repeat the request) or -ENOSPC.
+ */
+int trash_ask_room(struct srv_target *target, uint64_t bytes);
+
+op_fn op_trash_state, op_trash_purge, op_trash_evict; /* expiry.c */
+op_fn op_trash_list, op_trash_stat;                   /* op_list.c */
+op_fn op_undelete_dir;                                /* op_undelete_dir.c */
+op_fn op_obj_usage;                                   /* measure.c */
+
+#endif
