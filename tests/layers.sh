@@ -7,6 +7,7 @@
 #   licence   each source file and script begins with its SPDX line
 #   words     no call that cannot know the size of what it writes (`banned`);
 #             tests may, for they run under AddressSanitizer
+#   programs  commands start other programs only through base/process.h
 #   map       only src/map opens the cluster file, searches a map's text, or
 #             spells its lines
 #   headers   each header compiles alone. The build shows it of one that a source
@@ -43,11 +44,11 @@ src/server/copies/record base map proto registry store server/copies/record
 src/server/copies/names  base meta server server/copies/names
 src/client     base auth map net proto registry rpc client capstan
 src/tools      base tools capstan
-src/tools/status   base map registry tools tools/copies tools/status capstan
+src/tools/status   base map registry tools tools/copies tools/upkeep tools/status capstan
 src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
 src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/check capstan
-src/tools/backup   base map registry tools tools/copies tools/backup capstan
+src/tools/save     base map registry tools tools/copies tools/save capstan
 src/tools/ec       base fs map tools tools/copies tools/status tools/deploy tools/trees tools/ec capstan
 src/tools/upkeep   base tools tools/copies tools/status tools/ec tools/upkeep capstan
 src/tools/trees    base fs tools tools/copy tools/trees capstan
@@ -55,7 +56,8 @@ src/tools/copy     base fs tools tools/copy capstan
 src/tools/datasets base fs loader/format tools tools/copy tools/datasets capstan
 src/tools/tier     base fs tools tools/status tools/deploy tools/copy tools/trees tools/tier capstan
 src/tools/sync     base fs tools tools/deploy tools/copy tools/trees tools/datasets tools/tier tools/sync capstan
-src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/backup tools/ec tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
+src/tools/backup   base fs tools tools/copy tools/trees tools/tier tools/upkeep tools/backup capstan
+src/tools/commands base auth map registry fs loader/format tools tools/status tools/copies tools/deploy tools/check tools/save tools/backup tools/ec tools/upkeep tools/copy tools/trees tools/datasets tools/tier tools/sync tools/commands capstan
 src/posix      base posix capstan
 src/mount      base posix mount capstan
 src/preload    base posix preload capstan
@@ -227,6 +229,12 @@ check_words() {
         report words
 }
 
+check_programs() {
+    sources -name '*.c' \( -path 'src/tools/*' -o -path 'src/fs/*' \) |
+        xargs grep -nE '(^|[^A-Za-z0-9_])(popen|posix_spawnp?|system|vfork) *[(][^0-9]' \
+            /dev/null | report programs
+}
+
 check_map() {
     sources -name '*.[ch]' \( -path 'src/*' -o -path 'adio/*' \) ! -path 'src/map/*' |
         xargs awk '
@@ -292,7 +300,7 @@ check_headers() {
 }
 
 violations=$(check_layers; check_vendors; check_licence; check_words
-    check_map; check_headers)
+    check_programs; check_map; check_headers)
 if [ -n "$violations" ]; then
     printf '%s\n' "$violations"
     exit 1

@@ -297,6 +297,7 @@ void names_undone(struct names *names)
     memset(names->ec_due_ns, 0, sizeof(names->ec_due_ns));
     memset(names->trimmed, 0, sizeof(names->trimmed));
     names->intents_next = names->settled_next = 0;
+    memset(names->queue_from, 0, sizeof(names->queue_from));
 }
 
 void names_committed(struct names *names)

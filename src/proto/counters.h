@@ -125,7 +125,16 @@
       "when upkeep last ended a scrub, since 1970; first target")             \
     X(disk_failed, "state", "1: the last probe of the serving copy's disk failed") \
     X(file_ignored, "state",                                                   \
-      "1: the server's cluster file has settings that the map has not")             \
+      "1: the server's cluster file has settings that the map has not")        \
+    X(backup_begun, "s",                                                       \
+      "when the last complete backup began, since 1970; first target")         \
+    X(tree_backup_begun, "s", "the same for a backup of some trees")           \
+    X(trash_seconds, "s", "how long the trash keeps names; 0: it is off")      \
+    X(trash_files, "files", "removed files that only the trash keeps")         \
+    X(trash_bytes, "bytes", "what they take on all their columns, in one copy")\
+    X(trash_oldest, "s", "the oldest removal in the trash, since 1970")        \
+    X(trash_evicted, "s",                                                      \
+      "the last removal that the trash gave up early for room, since 1970") \
     X(coded_files, "files", "coded files at upkeep's last count; first target") \
     X(slice_bytes, "bytes", "what their slices take") \
     X(coded_degraded, "files", "those that lack one or two slices") \
@@ -165,9 +174,16 @@
     X(etcd_full)                                                               \
     X(users_over_quota)                                                        \
     X(upkeep_paused)                                                           \
+    X(backup_begun)                                                            \
+    X(tree_backup_begun)                                                       \
     X(scrub_ended)                                                             \
     X(disk_failed)                                                             \
-    X(file_ignored) \
+    X(file_ignored)                                                            \
+    X(trash_seconds)                                                           \
+    X(trash_files)                                                             \
+    X(trash_bytes)                                                             \
+    X(trash_oldest)                                                            \
+    X(trash_evicted) \
     X(coded_files) \
     X(slice_bytes) \
     X(coded_degraded) \

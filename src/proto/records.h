@@ -26,6 +26,8 @@
  */
 #define PROTO_RECORD_PAUSED 2u
 #define PROTO_RECORD_SCRUB_ENDED 8u
+#define PROTO_RECORD_BACKUP 16u
+#define PROTO_RECORD_BACKUP_TREES 17u
 /* Its values are the counters from COUNTER_coded_files on. */
 #define PROTO_RECORD_CODED ((uint64_t)0x636f6465u << 32)
 #define PROTO_CODED_VALUES 4

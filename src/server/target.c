@@ -37,6 +37,7 @@
 #include "server/names/reaper.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
+#include "server/trash/trash.h"
 #include "server/witness.h"
 #include "store/packs/packs.h"
 #include "store/sums/sums.h"
@@ -224,12 +225,14 @@ static int open_names(struct srv_target *target,
                                     {.number = PROTO_RECORD_PAUSED},
                                     {.number = PROTO_RECORD_SCRUB_ENDED},
                                     {.number = PROTO_RECORD_REPAIR_RATE},
-                                    {.number = PROTO_RECORD_LOSS}};
+                                    {.number = PROTO_RECORD_LOSS},
+                                    {.number = PROTO_RECORD_BACKUP},
+                                    {.number = PROTO_RECORD_BACKUP_TREES}};
     const struct names_wanted loss = loss_record(target);
     struct names_upkeep upkeep = {.users = target->quota.users,
                                   .room = sizeof(target->quota.users),
                                   .wanted = wanted,
-                                  .nwanted = 5};
+                                  .nwanted = sizeof(wanted) / sizeof(*wanted)};
     struct names_seed seed;
     struct names_exec_config config = {
         .kv = target->config.names,
@@ -278,7 +281,7 @@ static int open_names(struct srv_target *target,
     target->incarnation = restore.incarnation;
     mounts_init(target, upkeep.has_leases);
     damage_load(&target->damage, wanted[0].values);
-    for (unsigned i = 1; i <= 3; i++)
+    for (size_t i = 0; i < upkeep.nwanted; i++)
         target_count_record(target, wanted[i].number, wanted[i].values[0]);
     rc = loss_create(target, &wanted[4], &target->loss);
     if (rc != 0)
@@ -309,6 +312,8 @@ static int make_tasks(struct srv_target *target)
                                 &target->fetch_queue);
     if (rc == 0)
         rc = reaper_create(target, &target->reaper);
+    if (rc == 0)
+        rc = trash_create(target);
     if (rc == 0)
         rc = check_page_init(target);
     if (rc == 0)
@@ -551,6 +556,7 @@ static void close_parts(struct srv_target *target)
     adopt_destroy(&target->adopt);
     witness_destroy(&target->witness);
     reaper_destroy(&target->reaper);
+    trash_destroy(&target->trash);
     scrub_destroy(target);
     verify_destroy(&target->verify);
     loss_destroy(&target->loss);
@@ -666,6 +672,8 @@ static int poll_timers(struct srv_target *target)
     n += verify_poll(target->verify, now) + loss_poll(target->loss, now);
     n += unreached_poll(target, now);
     n += reaper_poll(target->reaper, now);
+    if (now >= target->trash_due_ns)
+        n += trash_poll(target, now);
     n += changes_poll(target, now);
     n += locks_poll(target->locks, now);
     n += mounts_poll(&target->mounts, now);
@@ -755,6 +763,8 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, witness_next_timer(target->witness));
     next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
+    if (target->trash_due_ns < next)
+        next = target->trash_due_ns;
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));
     next = least(next, fetch_queue_next_timer(target->fetch_queue));
