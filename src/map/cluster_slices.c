@@ -223,11 +223,9 @@ int cluster_check_slices(const struct cluster_source *source,
 char *cluster_text_for_etcd(const char *text)
 {
     const char *guard = strstr(text, "\n" NOTE_SLICES) != NULL ? GUARD : "";
-    char *value = mem_calloc(strlen(text) + strlen(guard) + 1, 1);
+    char *value;
 
-    if (value != NULL)
-        strcpy(stpcpy(value, text), guard);
-    return value;
+    return asprintf(&value, "%s%s", text, guard) >= 0 ? value : NULL;
 }
 
 size_t cluster_unguarded_len(const char *yaml, size_t len)

@@ -45,7 +45,7 @@ stop_server() {
     at_last has_ended "$pid"
 }
 has_ended() {
-    ! ps -o stat= -p "$1" | grep -qv Z
+    case $(ps -o stat= -p "$1") in '' | Z*) ;; *) false ;; esac
 }
 
 mkdir "$work/d"

@@ -4,8 +4,8 @@
  * gets a new slice target for each disk that has none. Each becomes active once
  * it answers, and the width follows from the active ones.
  *
- * Possible failure modes are: too few hosts or disks, or a server that does not
- * answer (the map stays as it is); a new slice target does not start (it is
+ * Possible failure modes are: too few hosts or disks (the map stays as it is);
+ * a server does not answer (it is left out, for it may be the one to replace); a new slice target does not start (it is
  * retired, and its disk gets another one, on another port).
  */
 #include "tools/ec/enable.h"
@@ -27,7 +27,7 @@
 #include "tools/ec/targets.h"
 #include "tools/json.h"
 
-#define REPORT_NS (30 * NS_PER_SEC)
+#define REPORT_NS (10 * NS_PER_SEC)
 #define START_NS (30 * NS_PER_SEC)
 #define ASK_MS 3000
 #define PAUSE_NS 200000000
@@ -125,20 +125,21 @@ static unsigned host_number(const struct enable *enable,
 static int survey(struct enable *enable)
 {
     const struct plan *plan = &enable->plan;
+    bool is_first = plan->cluster == NULL;
 
     if (shared_map_read(&enable->map) != 0 ||
-        survey_take(&enable->map, NULL, REPORT_NS, &enable->plan) != 0)
+        survey_take(&enable->map, NULL, is_first ? REPORT_NS : SURVEY_NS,
+                    &enable->plan) != 0)
         return -1;
     enable->is_one_machine = true;
     for (unsigned i = 0; i < plan->cluster->servers_count; i++) {
         const struct cluster_server *server = &plan->cluster->servers[i];
 
         enable->is_one_machine &= plan->hosts[i] == plan->hosts[0];
-        if (plan->servers[i].has_answered || server->is_leaving)
-            continue;
-        tool_error(server->name, "the server does not answer: start it, or "
-                                 "take it away by `capstan server remove`");
-        return -1;
+        if (!plan->servers[i].has_answered && !server->is_leaving && is_first)
+            tool_error(
+                server->name,
+                "the server does not answer, and gets no slice target now");
     }
     return 0;
 }
@@ -176,6 +177,7 @@ static unsigned list_edits(const struct enable *enable,
         const struct cluster_target *old = &plan->cluster->slice_targets[i];
 
         if (old->slice_state <= SLICE_ACTIVE && !old->server->is_leaving &&
+            plan->servers[old->server - plan->cluster->servers].has_answered &&
             !ec_target_works(targets, old->id))
             edits[count++] = (struct cluster_edit){
                 .kind = CLUSTER_EDIT_SLICE_STATE,
@@ -355,7 +357,7 @@ static int run(struct enable *enable)
     }
     if (rc != 0 || set_width(enable) != 0)
         return -1;
-    return survey(enable); /* all servers have that map then */
+    return survey(enable); /* the servers have that map then */
 }
 
 /*
