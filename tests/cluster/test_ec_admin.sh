@@ -54,12 +54,12 @@ for name in a b c; do
 done
 echo small >"$work/d/small"
 
-# A cluster that is too small is refused, and one without etcd gets it.
+# A cluster that is too small is refused.
 cluster_up --servers 3 --targets 1
 gives 0 "" put -r "$work/d" /
 gives 1 "capstan ec enable" ec encode -r /d
 gives 1 "too small: 2+2 slices need 4 servers" ec enable
-must_hold "it['slice_targets'] == []" ec status
+if grep -q '^etcd:' "$root/cluster.yaml"; then fail "a refusal has started etcd"; fi
 gives 2 "needs a path" ec encode
 gives 2 "none of enable" ec disable
 gives 0 "" server add s4
@@ -86,6 +86,11 @@ must_hold "4500000 <= it['users'][0]['bytes'] < 4700000" quota show
 if [ -n "$old" ]; then
     says needs_release_0_5 "$old" server remove s4 || fail "0.4: $(cat "$work/said")"
     "$old" get /d/small - | cmp - "$work/d/small" || fail "0.4 does not read"
+    "$old" top >/dev/null 2>&1 </dev/null &
+    background=$!
+    at_last says "runs release 0.4" ask ec enable
+    kill "$background"
+    background=
     must_hold "[t['state'] for t in it['slice_targets']] == ['up'] * 4" ec status
 fi
 
@@ -142,6 +147,7 @@ gives 1 "cannot be read" status
 gives 0 "" down --root "$root"
 gives 1 "does not hold target 400" save "$work/backup"
 for directory in $away; do mv "$directory.away" "$directory"; done
+gives 0 "" target add --total 4
 cluster_up
 is_intact
 gives 0 "" down --root "$root"

@@ -144,6 +144,15 @@ static int survey(struct enable *enable)
     return 0;
 }
 
+/* Order new slice targets by host, whichever server has answered first. */
+static int compare_hosts(const void *left, const void *right)
+{
+    const struct cluster_edit *a = left, *b = right;
+
+    return a->host != b->host ? (a->host > b->host) - (a->host < b->host)
+                              : strcmp(a->disk, b->disk);
+}
+
 /*
  * List the edits that give disks their slice targets. One that does not work on
  * a server that answers is lost: its disk may have been replaced.
@@ -173,6 +182,7 @@ static unsigned list_edits(const struct enable *enable,
                        "--directory DIR` names a place on it",
                        disk->server->name);
     }
+    qsort(edits, count, sizeof(*edits), compare_hosts);
     for (unsigned i = 0; i < plan->cluster->nslice_targets; i++) {
         const struct cluster_target *old = &plan->cluster->slice_targets[i];
 
@@ -422,19 +432,42 @@ static void print_json(const struct enable *enable)
     json_end(&json);
 }
 
-/* Give a cluster of `capstan up` the etcd that it lacks. */
-static int start_etcd(const char *file)
+/* True if the directories that a map names could be disks enough. */
+static bool may_suffice(const struct cluster *map, unsigned data_slices)
 {
-    static struct deploy_shape shape;
+    unsigned pairs = 0;
+
+    for (unsigned i = 0; i < map->servers_count; i++)
+        pairs += map->servers[i].disks_count > 1;
+    return slices_choose_width(map->servers_count, pairs, data_slices)
+               .data_slices != 0;
+}
+
+/* Give a cluster of `capstan up` the etcd that it lacks, unless it is too small. */
+static int start_etcd(struct enable *enable, const char *file)
+{
+    struct cluster *map;
+    bool has_etcd, suffices;
     char root[PATH_MAX];
     int out, rc;
 
     if (!deploy_root_of_file(file, root))
         return TOOL_OK;
-    if (deploy_shape_read(root, &shape) != 0)
+    map = deploy_map_load(root);
+    if (map == NULL)
         return TOOL_FAILED;
-    if (shape.etcd_count > 0)
+    has_etcd = map->etcd_count > 0;
+    suffices = may_suffice(map, enable->data_slices);
+    enable->is_one_machine =
+        strcmp(map->servers[0].node,
+               map->servers[map->servers_count - 1].node) == 0;
+    cluster_destroy(&map);
+    if (has_etcd)
         return TOOL_OK;
+    if (!suffices) {
+        refuse_size(enable);
+        return TOOL_FAILED;
+    }
     out = dup(STDOUT_FILENO); /* what `up` says is no part of the report */
     dup2(STDERR_FILENO, STDOUT_FILENO);
     rc = up_command(
@@ -454,7 +487,7 @@ int ec_enable(const struct tool_place *place, unsigned data_slices,
     int rc;
 
     tool_cluster_file(place, file);
-    rc = start_etcd(file);
+    rc = start_etcd(&enable, file);
     if (rc == TOOL_OK)
         rc = tool_session_open(place, &session);
     if (rc != TOOL_OK)
