@@ -11,8 +11,8 @@
  * Possible failure modes are:
  *
  * - Three slices have failed. They may have been rebuilt elsewhere, or the file
- *   may have copies again, so the home is asked and the read is tried anew.
- *   After ROUNDS_MAX such rounds it fails.
+ *   may have copies again, or their damage may lie in different pieces. So the
+ *   home is asked, and one piece is tried alone. After ROUNDS_MAX such rounds the read fails.
  *
  * - Some of the three are only silent. The read waits for their probes, or for
  *   a new record, until the session's timeout.
@@ -29,7 +29,7 @@
 #define ROUNDS_MAX 3u
 #define PAUSE_MIN_NS NS_PER_MS
 #define PAUSE_MAX_NS (100 * NS_PER_MS)
-#define ASK_AGAIN_NS NS_PER_SEC /* while a read waits for silent slices */
+#define RETRY_NS NS_PER_SEC /* while a read waits for silent slices */
 
 void coded_read_address(struct io_part *part)
 {
@@ -157,17 +157,19 @@ static enum io_state take_failure(struct capstan_request *request, uint64_t now)
     uint32_t avoided = coded_file_avoided(request->file, read->attempt.failed);
     uint64_t pause_ns = (now - read->moved_ns) / 8 + PAUSE_MIN_NS;
 
-    if (!coded_may_lose(avoided) && read->attempt.failed != 0 &&
-        read->rounds < ROUNDS_MAX) {
-        read->rounds++;
+    if (!coded_may_lose(read->attempt.failed)) {
+        if (read->rounds++ == ROUNDS_MAX)
+            return fail_lost(request, avoided);
         read->attempt.failed = 0;
         return ask_home(request);
     }
-    if (!coded_may_lose(read->attempt.failed))
-        return fail_lost(request, avoided);
-    if (!coded_may_lose(avoided))
-        coded_file_ask(request->file, ASK_AGAIN_NS);
-    else if (request->session->bytes_read != request->moved_seen)
+    if (!coded_may_lose(avoided) && now >= read->retry_ns) {
+        read->retry_ns = now + RETRY_NS;
+        read->attempt.failed = 0;
+        coded_file_ask(request->file, RETRY_NS);
+    }
+    if (coded_may_lose(avoided) &&
+        request->session->bytes_read != request->moved_seen)
         read->moved_ns = now; /* it waits for the buffers of other reads */
     request->moved_seen = request->session->bytes_read;
     if (now - read->moved_ns <= request->session->timeout_ns) {
@@ -189,15 +191,14 @@ static enum io_state take_gather(struct capstan_request *request, uint64_t now)
 
     read->npieces = 0;
     for (size_t i = 0; i < before; i++)
-        if (read->gather->is_single[i])
+        if (i >= read->gather->npieces || read->gather->is_single[i])
             read->pieces[read->npieces++] = read->pieces[i];
     cli_gather_stop(&read->gather);
     if (read->npieces == before)
         return take_failure(request, now);
     read->moved_ns = now;
-    read->rounds = 0;
-    if (read->npieces == 0)
-        read->attempt.failed = 0;
+    if (read->npieces == 0 || read->rounds > 0)
+        read->attempt.failed = read->rounds = 0;
     return IO_CODED;
 }
 
@@ -218,8 +219,8 @@ static enum io_state start_gather(struct capstan_request *request, uint64_t now)
     if (read->npieces == 0)
         return IO_DONE;
     read->attempt.waited_ns = now - read->moved_ns;
-    if (cli_gather_attempt(read->pieces, read->npieces, &read->attempt,
-                           &read->gather) != 0)
+    if (cli_gather_attempt(read->pieces, read->rounds > 0 ? 1 : read->npieces,
+                           &read->attempt, &read->gather) != 0)
         return fail_memory(request);
     return IO_CODED;
 }

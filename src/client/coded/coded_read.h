@@ -23,7 +23,8 @@ struct coded_read {
     unsigned rounds;      /* of asking the home, since the last progress */
     uint64_t awaited_ask; /* by coded_file.asks; 0: none */
     uint64_t moved_ns;    /* the last progress */
-    uint64_t pause_ns;    /* the end of a pause; UINT64_MAX: none */
+    uint64_t retry_ns; /* when failed slices get another try, while it waits */
+    uint64_t pause_ns; /* the end of a pause; UINT64_MAX: none */
 };
 
 /**

@@ -14,14 +14,14 @@
 struct capstan_file {
     struct capstan_session *session;
     struct capstan_file *prev, *next; /* of the session */
-    unsigned flags;                   /* enum capstan_open_flags */
+    uint16_t flags;                   /* enum capstan_open_flags */
+    uint16_t ahead_len;
     bool is_dirty;                    /* written and not yet synced */
     bool is_announced; /* it has set OWN_XATTR_WRITING */
     bool is_set_id; /* a write takes set-user-id and set-group-id away */
     uint32_t turn;  /* of the fetch that writes it, or 0 */
     unsigned active;                  /* requests under way */
     uint8_t *ahead; /* the whole file, as it was when it was opened; or NULL */
-    uint32_t ahead_len;
     uint64_t ahead_until_ns;
     struct cli_readahead *readahead; /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */
