@@ -233,6 +233,9 @@ static double iread_rate(const struct job *job)
                       MPI_INFO_NULL, &files[i]);
         MPI_File_get_size(files[i], &bytes); /* all are alike */
     }
+    for (int i = 0; i < job->batch; i++) /* the clock waits for connections */
+        MPI_File_read_at(files[i % nfiles], 0, buffer, size, MPI_BYTE,
+                         MPI_STATUS_IGNORE);
     took = -MPI_Wtime();
     for (; MPI_Wtime() + took < job->seconds || reads < job->batch; reads++) {
         long i = reads % job->batch;
@@ -280,6 +283,6 @@ int main(int count, char **words)
                       : iread_rate(&job);
     MPI_Allreduce(MPI_IN_PLACE, &rate, 1, MPI_DOUBLE, MPI_SUM, MPI_COMM_WORLD);
     if (rank == 0)
-        printf("%.0f\n", rate);
+        printf("%.2f\n", rate);
     return MPI_Finalize();
 }
