@@ -96,3 +96,6 @@ echo "--- two servers are gone"
 kill -9 "$(server_pid s2)" "$(server_pid s5)"
 read_by_tools
 read_by_programs
+cap backup "$work/backup" /data
+cap backup --restore --to /restored "$work/backup"
+"$capstan" get /restored/data/big - | cmp - "$source/big" || fail "the backup"
