@@ -171,9 +171,15 @@ is_intact
 gives 0 "server s5 is removed" server remove s5
 must_hold "len(it['slice_targets']) == 4 and it['degraded_files'] == 0" ec status
 is_intact
+gives 0 "" upkeep --trash 1d
+gives 0 "" put "$work/d/a" /gone
+gives 0 "" ec encode /gone
+gives 0 "" rm /gone
 must_hold "it['queued']['files'] == 4" ec decode -r --no-wait /d
 gives 0 "4 files (4.3 MiB) have copies" ec decode -r /d
-must_hold "it['coded_files'] == 0" ec status
+gives 1 "those in the trash" server remove s4
+gives 0 "" undelete --purge /gone
+at_last holds "it['coded_files'] == 0" ask ec status
 is_intact
 gives 0 "too few disks are left" server remove s4
 gives 1 "not enabled" ec encode -r /d

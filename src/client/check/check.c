@@ -396,7 +396,7 @@ static int take_coded(void *ctx, const struct capstan_ec_file *file)
         if (!own_slice(check, &file->slices[i]))
             missing[count++] = &file->slices[i];
     if (count > CAPSTAN_EC_PARITY)
-        return keep(check, ino_target(file->ino), &record);
+        return file->nlink > 0 ? keep(check, ino_target(file->ino), &record) : 0;
     record.kind = KIND_MISSING;
     for (unsigned i = 0; rc == 0 && i < count; i++) {
         record.b = missing[i]->object;

@@ -34,7 +34,7 @@ struct tally {
     unsigned widest;
     uint64_t failed; /* whole files whose last job has failed */
     bool is_worked;  /* a worker is at a file, and has not failed before */
-    char failure[CAPSTAN_EC_FAILURE_MAX + 32];
+    char failure[CAPSTAN_EC_FAILURE_MAX + 48];
 };
 
 static void count_slice(struct tally *tally, const struct capstan_slice *slice,
@@ -66,7 +66,8 @@ static int count_file(void *ctx, const struct capstan_ec_file *file)
     tally->is_worked |= file->is_claimed && file->failure[0] == '\0';
     if (file->failure[0] != '\0')
         snprintf(tally->failure, sizeof(tally->failure),
-                 "inode %016" PRIx64 ": %s", file->ino, file->failure);
+                 "inode %016" PRIx64 "%s: %s", file->ino,
+                 file->nlink == 0 ? " (removed)" : "", file->failure);
     return 0;
 }
 
@@ -213,7 +214,8 @@ int ec_check_leaving(struct shared_map *map)
         return 0;
     tool_error("too few disks would be left",
                "coded files have %u slices, at most %u on a host. Add a server "
-               "and run `capstan ec enable`, or `capstan ec decode` the files",
+               "and run `capstan ec enable`, or `capstan ec decode` the files, "
+               "and `capstan undelete --purge` those in the trash",
                tally.widest, allowed_per_host(tally.map, tally.widest));
     return -1;
 }

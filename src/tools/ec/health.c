@@ -25,7 +25,7 @@ static int count_file(void *ctx, const struct capstan_ec_file *file)
     unsigned missing = ec_count_missing(count->health->targets, file);
 
     count->degraded += missing > 0 && missing <= CAPSTAN_EC_PARITY;
-    count->lost += missing > CAPSTAN_EC_PARITY;
+    count->lost += missing > CAPSTAN_EC_PARITY && file->nlink > 0;
     count->health->crowded +=
         ec_find_crowded(count->health->targets->map, file) >= 0;
     if (file->failure[0] != '\0')
