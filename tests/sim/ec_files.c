@@ -168,12 +168,7 @@ static uint64_t scrub_target(struct capstan_session *session, uint16_t id)
                 capstan_target_scrub(session, id, 1 << 26, &scrub, bad,
                                      LIST_MAX, &n),
                 "scrub");
-        for (size_t i = 0; i < n; i++) {
-            int rc = capstan_ec_replace(session, bad[i].ino, true);
-
-            ec_must(session, rc == -ESTALE ? 0 : rc, "replace");
-            found += rc == 0 && (i == 0 || bad[i].ino != bad[i - 1].ino);
-        }
+        found += n + capstan_scrub_mended(session);
     }
     return found;
 }

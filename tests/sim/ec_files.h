@@ -56,7 +56,7 @@ struct capstan_ec_file ec_stat(const struct ec_file *file);
 struct capstan_ec_totals ec_totals(void);
 
 /** Scrub the active slice targets and audit the homes, as upkeep does.
- *  @return how many slices were ordered replaced. */
+ *  @return how many blocks were damaged, and slices missing. */
 uint64_t ec_scrub(void);
 
 /** Check that a file has either copies, or all slices with the bytes that

@@ -326,6 +326,22 @@ static bool may_retire(uint16_t id)
     return id >= SLICES_FIRST_ID + sim.config.ntargets;
 }
 
+/* Flip bits at random. One slice gets a wrong byte and a damaged header, after
+ * which other objects would be summed anew. */
+static void rot(struct sim_server *server)
+{
+    struct capstan_ec_file stat;
+
+    for (unsigned i = 0; i < 4; i++)
+        obj_mem_disk_flip(server->disk, rng_next(&rng));
+    if (capstan_ec_stat(sim.clients[EC_ROOT], live[draw(LIVE)]->file.ino, &stat) != 0)
+        stat.nslices = 0;
+    for (unsigned i = 0; i < stat.nslices; i++)
+        for (uint8_t part = 0; part < 2; part++)
+            obj_mem_disk_flip_at(server->disk, stat.slices[i].object, part, 10, 1);
+    sim_kill(&sim, server->machine); /* sums in memory would hide it */
+}
+
 static void strike(struct sim_server *server, enum accident accident)
 {
     if (is_verbose)
@@ -339,10 +355,8 @@ static void strike(struct sim_server *server, enum accident accident)
         obj_mem_disk_copy(disk_of(server)->backup, server->disk) != 0)
         ec_fail("no memory");
     disk_of(server)->has_strays |= accident == RESTORED;
-    for (unsigned i = 0; accident == ROTS && i < 6; i++)
-        obj_mem_disk_flip(server->disk, rng_next(&rng));
-    if (accident == ROTS) /* sums in memory would hide it from the scrub */
-        sim_kill(&sim, server->machine);
+    if (accident == ROTS)
+        rot(server);
     if (accident == DIES || accident == RETURNS) {
         server->is_hung = true;
         rest(20000);

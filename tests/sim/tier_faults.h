@@ -19,7 +19,7 @@ enum planted {
     PLANTED_NO_ABSENT, /* absent objects are read as if they were sealed */
     PLANTED_NO_EPOCHS, /* a mover does not notice that a column lost power */
     PLANTED_COUNT,
-    PLANTED_SLICE_HOLES, /* for test_ec.c: a slice that is gone has zeros */
+    PLANTED_SLICE_HOLES, /* for test_ec.c: slices need no seal */
 };
 
 extern enum planted planted;

@@ -181,6 +181,18 @@ static void put(struct entry *entry, enum slot slot, const uint8_t *bytes)
     entry->has[slot] = true;
 }
 
+/* True if an answer was overtaken by one that has brought a later turn. */
+static bool is_overtaken(const struct entry *entry, const struct pass *pass)
+{
+    struct pass last;
+
+    if (!entry->has[LAST] || pass->type != INODE_FILE)
+        return false;
+    pass_peek(entry->pass[LAST], &last);
+    return last.rights == pass->rights && pass_turn(&last) > pass_turn(pass) &&
+           last.made_s >= pass->made_s;
+}
+
 static void keep(struct passes *passes, const uint8_t *bytes)
 {
     struct entry *entry;
@@ -191,7 +203,7 @@ static void keep(struct passes *passes, const uint8_t *bytes)
     if (entry == NULL)
         return;
     /* That an inode was reached is less than what is known of it. */
-    if (pass.rights != 0 || !entry->has[LAST])
+    if ((pass.rights != 0 || !entry->has[LAST]) && !is_overtaken(entry, &pass))
         put(entry, LAST, bytes);
     if (pass.type != INODE_DIR && (pass.rights & PASS_READ))
         put(entry, READER, bytes);

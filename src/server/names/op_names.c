@@ -19,7 +19,6 @@
  */
 #include "base/err.h"
 #include "base/mem.h"
-#include "meta/names_ec.h"
 #include "server/access.h"
 #include "server/data/data.h"
 #include "server/names/entry_leases.h"
@@ -419,15 +418,9 @@ static void run_is_linked(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
     bool is_linked = false;
-    uint64_t ino;
 
     op->rc =
         names_is_linked(names, task->request->body.is_linked.ino, &is_linked);
-    if (op->rc == 0 && !is_linked) { /* it may be the number of a slice */
-        op->rc = names_ec_owner(names, task->request->body.is_linked.ino, &ino);
-        is_linked = op->rc == 0;
-        op->rc = op->rc == -ENOENT ? 0 : op->rc;
-    }
     task->rep.is_linked.is_linked = is_linked;
 }
 
