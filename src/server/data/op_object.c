@@ -23,7 +23,6 @@
 #include "base/err.h"
 #include "base/mem.h"
 #include "base/rng.h"
-#include "map/slices.h"
 #include "server/data/data.h"
 #include "server/server.h"
 #include "server/tier/fetch_queue.h"
@@ -132,27 +131,12 @@ void op_obj_version(struct srv_target *target, struct rpc_request *request)
     rpc_reply(request, 0, &rep, NULL);
 }
 
-/* A slice that came back after a loss of power would have no orphan, and stay. */
-static void slice_destroyed(struct obj_io *io)
-{
-    struct object_task *task = (struct object_task *)io;
-
-    if (io->result < 0 || task->target->is_closing) {
-        plain_done(io);
-        return;
-    }
-    *io = (struct obj_io){.verb = OBJ_SYNC, .ino = io->ino, .done = plain_done};
-    obj_submit(task->target->objects, io);
-}
-
 void op_obj_destroy(struct srv_target *target, struct rpc_request *request)
 {
     struct object_task *task =
         task_take(target, request, OBJ_DESTROY,
                   request->body.obj_destroy.ino, plain_done);
 
-    if (slices_target(target->config.cluster, target->config.target) != NULL)
-        task->io.done = slice_destroyed;
     obj_submit(target->objects, &task->io);
 }
 

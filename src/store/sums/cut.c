@@ -204,6 +204,15 @@ static void destroyed(struct sum_op *op)
     op_end(op, 0);
 }
 
+/* A slice that came back after a loss of power would have no orphan, and stay.
+ * So would the writes of a stalled worker, if its header came back. */
+static void sync_removal(struct sum_op *op)
+{
+    op->step = destroyed;
+    store_submit(op->store, op_transfer(op, OBJ_SYNC, 0));
+    store_submit(op->store, op_transfer(op, OBJ_SYNC, 1));
+}
+
 void destroy_start(struct sum_op *op)
 {
     struct sum_object *object = op->object;
@@ -212,7 +221,7 @@ void destroy_start(struct sum_op *op)
 
     object->writes++;
     units_drop(op->store, object, 0);
-    op->step = destroyed;
+    op->step = op->store->config.is_for_slices ? sync_removal : destroyed;
     store_submit(op->store, op_transfer(op, OBJ_DESTROY, 0));
     if (has_sums)
         store_submit(op->store, op_transfer(op, OBJ_DESTROY, 1));
