@@ -11,7 +11,7 @@
 
 #define EC_MISTAKES(X)                                                         \
     X(SAME_NUMBERS, "1: each claim writes the same objects")                   \
-    X(HOLES, "2: a slice is read without its seal")                         \
+    X(HOLES, "2: a slice is read without its seal")                            \
     X(NO_ORPHANS, "3: dropped slices get no orphans")                          \
     X(NO_READ_BACK, "4: slices are committed unread")                          \
     X(NO_CLAIMS, "4: the home takes the steps of any worker")                  \

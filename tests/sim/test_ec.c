@@ -2,7 +2,7 @@
 /*
  * Erasure coding under faults at every step (tier_faults.h). Side by side: two
  * workers that often stall beyond their leases, two owners that encode, decode,
- * clone and remove the same files, two readers that keep all files open, and an
+ * clone, remove and undelete the same files, two readers that keep all files open, and an
  * old client.
  *
  * In each round, up to two disks die, are emptied, rot, drain, or go back to an
@@ -18,6 +18,8 @@
 #include "sim/ec_planted.h"
 #include "sim/tier_faults.h"
 
+#include <capstan/trash.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +34,7 @@
 #define LIVE 4
 #define FILES 16 /* in all */
 #define USER 10
+#define TRASH_S 86400
 #define ANY TIER_FAULTS_ANY
 #define PATIENCE_NS (3 * 3600 * NS_PER_SEC)
 
@@ -68,7 +71,9 @@ static const char *const accident_names[ACCIDENTS] = {
 
 struct file {
     struct ec_file file;
-    bool is_removed; /* a removal has begun */
+    bool is_removed; /* a removal for good has begun */
+    bool is_trashed; /* its name may be in the trash */
+    unsigned ntrashings;
 };
 
 struct disk {
@@ -80,8 +85,9 @@ static struct rng rng;
 static struct file files[FILES], *live[LIVE];
 static struct disk disks[SIM_PLACES_MAX];
 static unsigned nfiles, nbusy;
-static bool is_verbose, is_paused, is_ending, may_workers_end;
-static unsigned long nreads, njobs, nfailed, nlost_claims, accidents[ACCIDENTS];
+static bool has_trash, is_verbose, is_paused, is_ending, may_workers_end;
+static unsigned long nundeleted, nreads, njobs, nfailed, nlost_claims,
+    accidents[ACCIDENTS];
 
 static uint64_t draw(uint64_t below)
 {
@@ -148,6 +154,48 @@ static void may_fail(struct capstan_session *session, int rc, const char *what)
         ec_must(session, rc, what);
 }
 
+static bool see_entry(void *ctx, const struct capstan_trash_entry *entry)
+{
+    (void)ctx;
+    (void)entry;
+    return true;
+}
+
+static int walk_trash(struct capstan_session *session, const char *name,
+                      enum capstan_trash_action action)
+{
+    const struct capstan_trash_options options = {.action = action,
+                                                  .each = see_entry};
+    char path[32];
+
+    snprintf(path, sizeof(path), "/%s", name);
+    return capstan_trash_walk(session, path, &options);
+}
+
+/* Take the file's names away for a while, in which it is rebuilt as ever. */
+static void trash_file(struct capstan_session *session, struct file *file,
+                       const char *clone)
+{
+    uint64_t ino;
+
+    file->is_trashed = true;
+    file->ntrashings++;
+    may_fail(session, capstan_unlink(session, clone), "unlink");
+    may_fail(session, capstan_unlink(session, file->file.name), "unlink");
+    rest(30000);
+    do { /* a loss of power may undo either step */
+        may_fail(session,
+                 walk_trash(session, file->file.name, CAPSTAN_TRASH_RESTORE),
+                 "undelete");
+        sim_run(&sim, 3 * NS_PER_SEC);
+        rest(1);
+    } while (capstan_resolve(session, file->file.name, 0, &ino) != 0);
+    if (ino != file->file.ino)
+        ec_fail("%s has come back as another file", file->file.name);
+    nundeleted++;
+    file->is_trashed = false;
+}
+
 static void unlink_both(struct capstan_session *session, const char *name)
 {
     char clone[24];
@@ -155,12 +203,22 @@ static void unlink_both(struct capstan_session *session, const char *name)
     snprintf(clone, sizeof(clone), "%s-v", name);
     may_fail(session, capstan_unlink(session, clone), "unlink");
     may_fail(session, capstan_unlink(session, name), "unlink");
+    if (has_trash && draw(2) == 0) {
+        may_fail(session, walk_trash(session, clone, CAPSTAN_TRASH_PURGE),
+                 "purge");
+        may_fail(session, walk_trash(session, name, CAPSTAN_TRASH_PURGE),
+                 "purge");
+    }
 }
 
 static void replace_file(struct capstan_session *session, unsigned index)
 {
     struct file *made = make_file(session), *old = live[index];
 
+    while (old->is_trashed) {
+        rest(1000);
+        old = live[index];
+    }
     live[index] = made;
     old->is_removed = true;
     unlink_both(session, old->file.name);
@@ -168,8 +226,9 @@ static void replace_file(struct capstan_session *session, unsigned index)
 
 static void change_file(struct capstan_session *session)
 {
-    unsigned index = (unsigned)draw(LIVE), lot = (unsigned)draw(20);
-    const struct file *file = live[index];
+    unsigned index = (unsigned)draw(LIVE),
+             lot = (unsigned)draw(has_trash ? 22 : 20);
+    struct file *file = live[index];
     char clone[24];
     int rc = 0;
 
@@ -183,8 +242,10 @@ static void change_file(struct capstan_session *session)
                  "link");
     else if (lot < 19)
         may_fail(session, capstan_unlink(session, clone), "unlink");
-    else if (nfiles < FILES)
+    else if (lot == 19 && nfiles < FILES)
         replace_file(session, index);
+    else if (lot > 19 && !file->is_trashed)
+        trash_file(session, file, clone);
     ec_must(session, file->is_removed ? 0 : rc, "order");
 }
 
@@ -251,11 +312,13 @@ static void read_somehow(struct capstan_session *session,
 static struct capstan_file *open_file(struct capstan_session *session,
                                       const struct file *file)
 {
+    unsigned ntrashings = file->ntrashings - file->is_trashed;
     struct capstan_file *open = NULL;
     int rc = capstan_file_open(session, file->file.name, CAPSTAN_OPEN_READ,
                                NULL, &open);
 
-    ec_must(session, file->is_removed ? 0 : rc, "open");
+    if (!file->is_removed && ntrashings == file->ntrashings)
+        ec_must(session, rc, "open");
     return open;
 }
 
@@ -334,11 +397,13 @@ static void rot(struct sim_server *server)
 
     for (unsigned i = 0; i < 4; i++)
         obj_mem_disk_flip(server->disk, rng_next(&rng));
-    if (capstan_ec_stat(sim.clients[EC_ROOT], live[draw(LIVE)]->file.ino, &stat) != 0)
+    if (capstan_ec_stat(sim.clients[EC_ROOT], live[draw(LIVE)]->file.ino,
+                        &stat) != 0)
         stat.nslices = 0;
     for (unsigned i = 0; i < stat.nslices; i++)
         for (uint8_t part = 0; part < 2; part++)
-            obj_mem_disk_flip_at(server->disk, stat.slices[i].object, part, 10, 1);
+            obj_mem_disk_flip_at(server->disk, stat.slices[i].object, part, 10,
+                                 1);
     sim_kill(&sim, server->machine); /* sums in memory would hide it */
 }
 
@@ -474,6 +539,9 @@ static void start(uint64_t seed)
     for (unsigned i = OWNER; i < SIM_CLIENTS_MAX; i++)
         sim_client_be(&sim, i, USER, USER);
     sim_enable_coding(&sim, config.ntargets - 2, 2);
+    has_trash = rng_chance(&rng, 50);
+    ec_must(session, capstan_trash_set(session, has_trash ? TRASH_S : 0),
+            "trash");
     sim_run(&sim, 2 * NS_PER_SEC);
     ec_planted_reset();
     is_ending = may_workers_end = false;
@@ -502,8 +570,11 @@ static void encode_all(void)
 
 static void remove_all(void)
 {
+    struct capstan_session *session = sim.clients[EC_ROOT];
+
     for (unsigned i = 0; i < nfiles; i++)
         unlink_both(sim.clients[OWNER], files[i].file.name);
+    ec_must(session, capstan_trash_set(session, 1), "trash");
     sim_run(&sim, 60 * NS_PER_SEC);
     if (ec_totals().files > 0)
         ec_fail("removed files still have slices");
@@ -586,9 +657,9 @@ int main(int argc, char **argv)
     tier_faults_report();
     for (unsigned i = 0; i < ACCIDENTS; i++)
         printf("%lu disks %s; ", accidents[i], accident_names[i]);
-    printf(
-        "\n%lu reads, all right; %lu jobs done, %lu failed, %lu claims lost\n",
-        nreads, njobs, nfailed, nlost_claims);
+    printf("\n%lu reads, all right; %lu files undeleted; %lu jobs done, %lu "
+           "failed, %lu claims lost\n",
+           nreads, nundeleted, njobs, nfailed, nlost_claims);
 #define X(name, text) find_planted(EC_##name, text);
     if (argc == 1 || count == 0) {
         EC_MISTAKES(X)

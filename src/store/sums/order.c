@@ -267,7 +267,9 @@ static bool make_ready(struct sum_op *op)
     }
     if (state_refusal(object, op->user) != 0)
         return true;
-    if (verb == OBJ_MARK)
+    /* A slice is summed again before its seal, because it never is afterwards. */
+    if (verb == OBJ_MARK &&
+        !(object->is_slice && op->user->mark == OBJ_END_FETCH))
         return object->task == NULL;
     range_of(op, &from, &to);
     while ((stale = sums_regions_find(&object->stale, from, to)) >= 0) {
@@ -277,6 +279,8 @@ static bool make_ready(struct sum_op *op)
             resum_start(op, (unsigned)stale);
         return false;
     }
+    if (verb == OBJ_MARK)
+        return object->task == NULL;
     if (verb == OBJ_READ || op->user->is_repair ||
         (!object->is_foreign && !sums_regions_lack(&object->dirty, from, to)))
         return verb != OBJ_TRUNCATE || object->task == NULL;
