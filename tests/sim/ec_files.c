@@ -106,7 +106,7 @@ int ec_await_copies(struct capstan_session *session, uint64_t ino)
 {
     struct cli_call call = {.target = ino_target(ino),
                             .opcode = PROTO_OP_want,
-                            .req.want = {ino, true}};
+                            .req.want = {ino, true, 0}};
     uint64_t began_ns = sim.clock.now_ns;
 
     while (cli_call(session, &call, cli_deadline(session)) == 0) {

@@ -160,8 +160,9 @@ static void test_slices_of_a_large_file_take_at_most_1_3_times_its_size(void)
 
 static void test_a_record_that_is_cut_or_out_of_range_is_refused(void)
 {
-    struct ec_record record = {.layout = {2, 4096, {{1}, {2}, {3}, {4}}},
-                               .lost = 8};
+    struct ec_record record = {
+        .layout = {2, 4096, {{1, 0, 1}, {2, 0, 2}, {3, 0, 3}, {4, 0, 4}}},
+        .lost = 8};
     uint8_t bytes[EC_RECORD_MAX];
     uint32_t len = ec_record_encode(&record, bytes);
 

@@ -210,12 +210,13 @@ static int probe(struct capstan_session *session, struct capstan_ec_file *file,
     for (unsigned i = 0; i < file->nslices; i++) {
         uint16_t id = file->slices[i].target;
 
-        calls[i] = (struct cli_call){
-            .target = id,
-            .opcode = PROTO_OP_obj_state,
-            .req.obj_state = {file->slices[i].object, PROTO_MARK_NOTHING},
-            .is_done = true,
-            .rc = -ETIMEDOUT};
+        calls[i] =
+            (struct cli_call){.target = id,
+                              .opcode = PROTO_OP_obj_state,
+                              .req.obj_state = {.ino = file->slices[i].object,
+                                                .mark = PROTO_MARK_NOTHING},
+                              .is_done = true,
+                              .rc = -ETIMEDOUT};
         if (file->slices[i].state != CAPSTAN_SLICE_LOST &&
             !(silent->bits[id / 8] >> id % 8 & 1))
             cli_call_start(session, &calls[i], deadline);

@@ -235,11 +235,12 @@ static int take_file(void *ctx, const union proto_rep *rep)
 static struct cli_call step_call(const struct ec_claim *claim,
                                  enum proto_ec_step what)
 {
-    return (struct cli_call){
-        .target = ino_target(claim->inode.ino),
-        .opcode = PROTO_OP_ec_step,
-        .req.ec_step = {claim->inode.ino, claim->number, (uint8_t)what},
-        .is_done = true};
+    return (struct cli_call){.target = ino_target(claim->inode.ino),
+                             .opcode = PROTO_OP_ec_step,
+                             .req.ec_step = {.ino = claim->inode.ino,
+                                             .claim = claim->number,
+                                             .what = (uint8_t)what},
+                             .is_done = true};
 }
 
 int ec_claim_step(struct ec_claim *claim, enum proto_ec_step what,
