@@ -77,7 +77,7 @@ refuses 1 'has no finished run' backup --restore repo
 with TMPDIR=/nowhere refuses 1 '$TMPDIR' backup repo
 export TMPDIR="$work"
 
-# --- only what has changed is copied ----------------------------------------------------
+# --- only what has changed is copied, also after targets were added ---------------------
 mkdir source
 echo far >source/absent
 echo near >source/present
@@ -89,6 +89,10 @@ cap quota set 1234 --bytes 1G --files 77
 counts 0 'absent=1 bytes=76747032 failed=0' repo
 first=$run
 [ "$(kib repo)" -lt 23000 ] || fail "holes or hard links take room: $(kib repo) KiB"
+cap down --root "$root"
+cap target add --root "$root" --total 6
+cluster_up
+[ "$(counter backup_begun)" -gt 0 ] || fail "a restart has lost the backup's time"
 counts 0 'copied=0 bytes=0 unchanged=21' repo
 cap chmod 600 /t/sparse /t/many/4
 cap mv /t/many /t/moved
@@ -204,16 +208,15 @@ cap mkdir -p /e/m/b/z /e/m/b/escaping
 cap put good /e/m/b/escaping/file
 counts 0 copied=1 s3://bucket/e /e
 cap put good /e/m/0
-cap put good /e/m/b/z/0
 held 'PUT.*objects' -j 1 s3://bucket/e /e
 for pass in 1 2 3 4; do
     inside mv /capstan/e/m/b/escaping /capstan/e
+    cap put good /e/m/b/z/$pass
     faults 'PUT.*objects hold'
     rm "$s3/held"
     soon "pass $pass" test -e "$s3/held"
     inside mv /capstan/e/escaping /capstan/e/m/b
     cap put good /e/m/$pass
-    cap put good /e/m/b/z/$pass
     [ $pass != 4 ] || break
     faults 'PUT.*objects hold'
     rm "$s3/held"
