@@ -81,7 +81,7 @@ static int read_size(const struct option_row *row, const char *text)
     static const uint64_t sizes[] = {1 << 10, 1 << 10,    1 << 20,
                                      1 << 30, 1ull << 40, 1ull << 50};
     static const uint64_t ages[] = {1, 60, 3600, 86400};
-    const char *units = row->kind == OPTION_AGE ? "smhd" : "kKMGTP";
+    const char *units = row->kind == OPTION_SIZE ? "kKMGTP" : "smhd";
     char *end;
     const char *unit, *digits;
     uint64_t value, part, factor = 1;
@@ -94,13 +94,17 @@ static int read_size(const struct option_row *row, const char *text)
     end += decimals > 0 ? decimals + 1 : 0;
     unit = *end != '\0' ? strchr(units, *end) : NULL;
     if (unit != NULL) {
-        factor = (row->kind == OPTION_AGE ? ages : sizes)[unit - units];
+        factor = (row->kind == OPTION_SIZE ? sizes : ages)[unit - units];
         end++;
     }
     if (*text < '0' || *text > '9' || *end != '\0' ||
         (decimals > 0 && unit == NULL)) {
         fprintf(stderr, "capstan: --%s: '%s' is not a number%s\n", row->name,
                 text, decimals > 0 && *end == '\0' ? " without a fraction" : "");
+        return TOOL_USAGE;
+    }
+    if (row->kind == OPTION_AGE_WITH_UNIT && unit == NULL && value != 0) {
+        tool_error(text, "--%s needs a unit: s, m, h or d", row->name);
         return TOOL_USAGE;
     }
     part = fraction_of(factor, digits, decimals);
@@ -129,6 +133,7 @@ static int apply(const struct option_row *row, const char *text)
         return OPTIONS_RUN;
     case OPTION_SIZE:
     case OPTION_AGE:
+    case OPTION_AGE_WITH_UNIT:
         return read_size(row, text);
     case OPTION_EACH: {
         struct option_each *each = row->value;

@@ -22,6 +22,7 @@ enum option_kind {
     OPTION_TEXT, /* value: const char ** */
     OPTION_SIZE, /* value: uint64_t *, within min .. max */
     OPTION_AGE,  /* the same */
+    OPTION_AGE_WITH_UNIT, /* the same; only 0 needs no unit */
     OPTION_EACH  /* value: struct option_each *; may be given many times */
 };
 

@@ -109,6 +109,15 @@ const char *tool_remote(const char *path)
     return *path != '\0' ? path : "/";
 }
 
+bool tool_check_absolute(const char *path)
+{
+    if (strchr(path, '/') != NULL && *tool_remote(path) == '/')
+        return true;
+    tool_error(*path != '\0' ? path : "a path is empty",
+               "give the whole path from the cluster's root, beginning with /");
+    return false;
+}
+
 static void on_interrupt(int signal)
 {
     interrupted = signal;

@@ -131,6 +131,10 @@ void tool_cluster_file(const struct tool_place *place, char *path);
 /** Strip "capstan:" from a remote path. Borrows it. */
 const char *tool_remote(const char *path);
 
+/** Check that a remote path begins with a slash, so that "." on a mount, or an
+ *  empty variable, is not taken for the root. @return false (printed) if not. */
+bool tool_check_absolute(const char *path);
+
 /** Has SIGINT, SIGTERM or SIGHUP come? The second one kills. */
 bool tool_interrupted(void);
 

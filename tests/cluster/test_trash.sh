@@ -37,6 +37,12 @@ gives 0 "trash: keeps 3d" upkeep --trash 3d
 refused "only one of" "$capstan" undelete --list --purge /runs
 refused "is no ID" "$capstan" undelete --id 12x /runs
 refused "a path is empty" "$capstan" undelete --purge ""
+for path in . runs capstan:; do
+    refused "beginning with /" "$capstan" undelete --purge $path
+    refused "beginning with /" "$capstan" undelete --to $path /runs
+done
+refused "needs a unit" "$capstan" upkeep --trash 3
+gives 0 "trash: keeps 3d" upkeep
 refused "does not exist, and the trash has nothing" "$capstan" undelete /runs/never
 refused "/no: No such file" "$capstan" undelete --to /no/where /runs
 
@@ -58,13 +64,18 @@ holds "[(n['path'][7:], n['size'], n['is_replaced'], n['removed_by']) for n in i
 typed $one "3 restored" "$(example doc/trash.md "Restoring" 1)"
 typed $one "" 'cmp "$data" runs/7/log; grep -x 3 runs/7/ckpt; touch runs/7/more'
 exec 6<&-
-typed $one "has nothing of it" 'capstan undelete /runs/7'
+typed $one "--list shows any other versions" 'capstan undelete /runs/7'
 refused "restore it elsewhere with --to" as_user $one "$capstan" undelete /runs/7/ckpt
 id=$(as_user $one "$capstan" undelete --list /runs/7/ckpt | awk 'END { print $6 }')
 typed $one "1 restored" "$(example doc/trash.md "Versions" 1 | sed "s/--id [0-9a-f]*/--id $id/")"
 typed $one "" 'grep -x 1 runs/old/ckpt'
 typed $one "purged" "$(example doc/trash.md "Space" 1)"
 holds "it['names'] == []" "$capstan" undelete --list / || fail "not purged: $(cat "$work/said")"
+
+# Removed names move with their directory.
+typed $one "" 'mkdir runs/a; echo kept >runs/a/file; rm runs/a/file; mv runs/a runs/b'
+refused "present names of renamed directories" "$capstan" undelete /runs/a/file
+typed $one "kept" 'capstan undelete /runs/b/file; cat runs/b/file'
 
 # A link that a user has put in the way leads root nowhere.
 typed $one "" 'mkdir runs/8; cp "$data" runs/8/passwd; rm -r runs/8; ln -s / runs/8'

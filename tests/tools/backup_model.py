@@ -144,8 +144,8 @@ def capstan(*words: object) -> bytes:
 def check_run(run: str, history: History, ends: list[float]) -> None:
     start = calendar.timegm(time.strptime(run[:15], "%Y%m%dT%H%M%S")) + float(run[15:25])
     end = min(one for one in ends if one > start)
-    result = json.loads(capstan("backup", "--restore", "--json", "--manifest", run, "--to", run,
-                                REPOSITORY))
+    result = json.loads(capstan("backup", "--restore", "--json", "--manifest", run,
+                                "--to", f"/{run}", REPOSITORY))
     named = {os.path.basename(problem["path"]) for problem in result["problems"]}
     capstan("get", "-r", run, WORK)
     found = [path for path in pathlib.Path(WORK, run).rglob("f*") if not path.suffix]

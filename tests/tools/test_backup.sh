@@ -63,6 +63,10 @@ for name in s3:/bucket capstan:/x remote:x; do
 done
 refuses 2 "has '..'" backup typo /t/../t
 refuses 2 'is empty' backup typo ''
+for path in . t capstan:; do
+    refuses 2 'beginning with /' backup --restore --overwrite repo $path
+    refuses 2 'beginning with /' backup --restore --to $path repo
+done
 refuses 2 'only with --restore' backup --to /x typo
 refuses 2 'only one of' backup --restore --verify typo
 refuses 2 'either --keep or --manifest' backup --prune typo
@@ -284,7 +288,7 @@ counts 0 copied=2 small /k
 for object in small/objects/*/*; do flip "$object" 1; done
 counts 1 'verified=0 failed=2' --verify small
 said '/k/3: small/objects'
-said 'if you remove it'
+said 'move it away'
 counts 1 'restored=0 failed=2' --restore --to /damaged small
 [ -z "$(cap ls /damaged/k)" ] || fail "damaged files were restored"
 rm small/objects/*/*
@@ -296,7 +300,8 @@ counts 1 failed=1 --verify --manifest last small
 counts 0 copied=1 small /k
 flip "small/runs/$run/1" 10
 counts 1 failed=1 --verify --manifest last small
-refuses 1 'is damaged' backup --restore --to /none small
+refuses 1 '--manifest picks another' backup --restore --to /none small
+cap backup --restore --manifest "$good" --to /other small /k/4
 refuses 1 "--prune --manifest $run" backup --prune --keep 1 small
 [ -e "small/runs/$good/manifest" ] || fail "a damaged run has displaced an older one"
 cap backup --prune --manifest "$run" small
@@ -308,3 +313,15 @@ counts 0 'copied=2' --keep 1 small /k
 said 'its files are copied again'
 lists small complete
 counts 0 verified=2 --verify small
+
+# An object that is put back still gives older runs its sound files.
+counts 0 copied=9 -j 1 packed /pack
+first=$run
+object=$(echo packed/objects/*/*)
+flip "$object" 1
+mv "$object" away
+counts 0 copied=9 packed /pack
+mv away "$object"
+counts 0 copied=0 packed /pack
+counts 0 verified=9 --verify --manifest last packed
+counts 1 'restored=8 failed=1' --restore --manifest "$first" --to /sound packed

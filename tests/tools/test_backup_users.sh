@@ -31,7 +31,7 @@ for round in first second; do
 done
 [ "$(mine --list | grep -c incomplete)" = 2 ] || fail "$(mine --list)"
 refused 'is incomplete' mine --restore --manifest last --to /home/back
-grep -q '3 restored.* 0 failed' "$work/said" || fail "$(cat "$work/said")"
+grep -q '3 restored.* 1 changing, 0 failed' "$work/said" || fail "$(cat "$work/said")"
 gives 0 'own/closed/file' get /home/back/t/own/closed/file -
 gives 0 '"mode": "0500"' stat --json /home/back/t/own/closed
 gives 0 '"mode": "0755"' stat --json /home/back/t/shared
@@ -41,3 +41,17 @@ refused 'Permission denied' mine --restore --manifest last --to /back
 # Root's repository is closed to others.
 gives 0 '8 copied' backup "$work/all"
 refused 'Permission denied' as_user $one "$capstan" backup --list "$work/all"
+
+# A full repository names the way out, which needs no room.
+mkdir "$work/disk"
+# shellcheck disable=SC2016
+unshare -m sh -exc 'capstan=$1 work=$2
+    mount -t tmpfs -o size=8m capstan-test "$work/disk"
+    renew() { "$capstan" put "$work/tree/own/large" /t/own/large; }
+    for run in 1 2; do renew; "$capstan" backup "$work/disk" /t/own; done
+    renew
+    "$capstan" backup --keep 1 "$work/disk" /t/own 2>&1 | grep -e "--prune --keep N"
+    ! cat /dev/zero >"$work/disk/rest"
+    "$capstan" backup --prune --keep 1 "$work/disk"
+    rm "$work/disk/rest"
+    "$capstan" backup "$work/disk" /t/own' sh "$capstan" "$work" || fail "a full repository"

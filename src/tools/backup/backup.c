@@ -73,7 +73,11 @@ int backup_stop(struct backup *backup, const char *format, ...)
 
 int backup_check(struct backup *backup, const struct fs *repo, int rc)
 {
-    return rc == 0 ? 0 : backup_stop(backup, "%s", repo->error);
+    const char *remedy = rc == -ENOSPC || rc == -EDQUOT
+                             ? "; --prune --keep N removes old runs"
+                             : "";
+
+    return rc == 0 ? 0 : backup_stop(backup, "%s%s", repo->error, remedy);
 }
 
 int backup_check_local(struct backup *backup, int rc)

@@ -225,9 +225,10 @@ void reader_fini(struct reader *reader)
 
 static int damaged(struct reader *reader)
 {
-    return fs_fail(reader->repo, -EBADMSG, reader->key,
-                   "is damaged; if you remove it, the next backup copies its "
-                   "files again");
+    return fs_fail(
+        reader->repo, -EBADMSG, reader->key,
+        "is damaged; move it away during the next backup, which then "
+        "copies its files again");
 }
 
 static int open_object(struct reader *reader, uint64_t object)

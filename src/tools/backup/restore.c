@@ -209,6 +209,9 @@ static void restore_run(struct backup *backup, struct run *run)
     struct restore restore = {.lock = PTHREAD_MUTEX_INITIALIZER};
     int rc = selection_load(&restore.selection, backup, run);
 
+    if (rc == -EBADMSG)
+        backup_stop(backup, "%s; --manifest picks another run",
+                    backup->repo->error);
     if (backup_check(backup, backup->repo, rc) == 0 &&
         selection_check(&restore.selection) == 0) {
         make_directories(&restore);
@@ -218,11 +221,14 @@ static void restore_run(struct backup *backup, struct run *run)
     if (!backup_is_stopped(backup) && options->to == NULL &&
         (options->npaths == 0 || options->paths[0][1] == '\0'))
         set_quotas(backup, &run->head);
-    if (!backup_is_stopped(backup) && run->head.failed > 0)
+    if (!backup_is_stopped(backup) && run->head.failed > 0) {
         backup_report(backup, BACKUP_CHANGING, run->name,
                       "is incomplete: %" PRIu64 " files or directories could "
                       "not be backed up",
                       run->head.failed);
+        /* This line counts only if no file was named. */
+        backup->counts[BACKUP_CHANGING] -= backup->counts[BACKUP_CHANGING] > 1;
+    }
     if (backup->counts[BACKUP_ABSENT] > 0)
         tool_error("absent files",
                    "their bytes are only at their origins: "

@@ -40,23 +40,26 @@ static int usage(const char *object, const char *cause)
     return TOOL_USAGE;
 }
 
-/* Make a path of the cluster absolute, without empty names and ".".
+/* Copy a path of the cluster without empty names and ".".
  * @return it, to be freed; NULL on failure (printed). */
 static char *normalize(const char *typed)
 {
     const char *name = tool_remote(typed);
-    char *path = malloc(strlen(name) + 2), *end = path;
+    char *path, *end;
 
+    if (!tool_check_absolute(typed))
+        return NULL;
+    end = path = malloc(strlen(name) + 2);
     for (size_t len; path != NULL && *name != '\0';
          name += len + (name[len] == '/'))
         if ((len = strcspn(name, "/")) > 1 || (len == 1 && *name != '.'))
             end = mempcpy(stpcpy(end, "/"), name, len);
     if (path != NULL)
         stpcpy(end, end == path ? "/" : "");
-    if (path != NULL && *typed != '\0' && strlen(path) < PATH_MAX &&
+    if (path != NULL && strlen(path) < PATH_MAX &&
         (path[1] == '\0' || fs_key_is_valid(path + 1)))
         return path;
-    tool_error(typed, "is empty, too long, or has '..'");
+    tool_error(typed, "is too long, or has '..'");
     free(path);
     return NULL;
 }

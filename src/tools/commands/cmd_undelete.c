@@ -127,6 +127,27 @@ static bool take_entry(void *ctx, const struct capstan_trash_entry *entry)
     return !tool_interrupted();
 }
 
+/* A restore passes over older versions, so only a listing shows all. */
+static void say_nothing_found(const struct capstan_trash_options *options,
+                              const char *path, bool is_missing, bool is_off)
+{
+    bool is_restore = options->action == CAPSTAN_TRASH_RESTORE;
+    const char *hint =
+        is_missing
+            ? "; paths begin at the cluster's root, and have the present "
+              "names of renamed directories"
+        : is_restore ? "; --list shows any other versions"
+                     : "";
+
+    tool_error(path, "%sthe trash has nothing %s%s%s%s%s",
+               is_missing ? "it does not exist, and " : "",
+               is_restore && !is_missing ? "to restore" : "of it",
+               options->ino != 0 ? " with that ID" : "",
+               options->since_ns != 0 ? " from that time" : "",
+               geteuid() != 0 ? " that you may see" : "",
+               is_off ? "; the trash is off" : hint);
+}
+
 /* @return true if all went well. */
 static bool walk(struct capstan_session *session, struct undelete *undelete,
                  const char *path)
@@ -142,13 +163,7 @@ static bool walk(struct capstan_session *session, struct undelete *undelete,
              strstr(capstan_session_error(session), path) == NULL)
         tool_session_error(session, "--to");
     else if (is_empty && capstan_trash_get(session, &seconds) == 0)
-        tool_error(path, "%sthe trash has nothing of it%s%s%s",
-                   rc != 0 ? "it does not exist, and " : "",
-                   undelete->options.ino != 0 ? " with that ID" : "",
-                   undelete->options.since_ns != 0 ? " from that time" : "",
-                   seconds == 0     ? "; the trash is off"
-                   : geteuid() != 0 ? " that you may see"
-                                    : "");
+        say_nothing_found(&undelete->options, path, rc != 0, seconds == 0);
     return rc == 0 && !(is_empty && undelete->options.ino != 0);
 }
 
@@ -248,13 +263,11 @@ int cmd_undelete(const struct tool_command *command, int argc, char **argv)
         tool_error("--id", "'%s' is no ID that --list shows", id);
         return TOOL_USAGE;
     }
-    /* An empty variable in a script must not stand for the root. */
     for (int i = first; i < argc; i++)
-        if (argv[i][0] == '\0' ||
-            (options->to != NULL && options->to[0] == '\0')) {
-            tool_error("undelete", "a path is empty");
+        if (!tool_check_absolute(argv[i]))
             return TOOL_USAGE;
-        }
+    if (options->to != NULL && !tool_check_absolute(options->to))
+        return TOOL_USAGE;
     if (is_list || is_purge)
         options->action = is_list ? CAPSTAN_TRASH_LIST : CAPSTAN_TRASH_PURGE;
     if (options->to != NULL)

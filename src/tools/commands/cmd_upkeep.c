@@ -135,7 +135,7 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
         {0, "quota-every", "AGE", "between scans, while a limit is set",
          OPTION_AGE, &given[UPKEEP_QUOTA_EVERY], 0, OPTION_AGE_MAX},
         {0, "trash", "AGE", "keep removed files so long; 0: no trash",
-         OPTION_AGE, &trash, 0, OPTION_AGE_MAX},
+         OPTION_AGE_WITH_UNIT, &trash, 0, OPTION_AGE_MAX},
         {0, "json", NULL, "print JSON", OPTION_FLAG, &is_json, 0, 0},
         TOOL_PLACE_OPTIONS(&place),
         OPTIONS_END};
