@@ -6,6 +6,7 @@
 # shellcheck source=tests/lib/example.sh
 . "$top_srcdir/tests/lib/example.sh"
 need_fuse
+[ "$(df --output=pcent "$work" | tr -dc 0-9)" -lt 88 ] || skip "no trash stays on a disk this full"
 
 end_all() {
     umount -l "$root/s1/t1"

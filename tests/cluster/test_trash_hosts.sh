@@ -7,6 +7,7 @@
 . "$top_srcdir/tests/cluster/upkeep.sh"
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 need_fuse
+[ "$(df --output=pcent "$work" | tr -dc 0-9)" -lt 88 ] || skip "no trash stays on a disk this full"
 
 root="$HOSTS_STATE/disk/root"
 old=$(tool old)

@@ -6,7 +6,7 @@
  * The happy path: once a second a look reads the state and the heads of the
  * queues. If there is work, new files are measured, and one transaction stores
  * their sizes and drops a batch of expired records. The next look then follows
- * at once. A file whose last record goes becomes an orphan for the reaper,
+ * soon. A file whose last record goes becomes an orphan for the reaper,
  * which keeps it while it is open.
  *
  * Possible failure modes are: a damaged record (it is logged and stays, and the
@@ -20,6 +20,7 @@
 #include "server/names/replaced.h"
 #include "server/trash/private.h"
 
+#define GATHER_NS (50 * NS_PER_MS) /* after a batch that was not full */
 #define FREEING_NS (REPLACED_GRACE_NS + 5 * NS_PER_SEC)
 
 int trash_create(struct srv_target *target)
@@ -179,14 +180,18 @@ static void run_look(struct names_op *op, struct names *names)
         op->rc = trash_measure_find(look, names);
 }
 
-static void end_look(struct trash *trash, bool has_more)
+static void end_look(struct trash *trash, bool has_worked)
 {
     struct trash_look *look = &trash->look;
+    bool is_full =
+        look->ngauges == TRASH_GAUGES || look->expired.count == TRASH_BATCH;
     uint64_t now = clock_now(trash->target->clock);
 
     look->is_running = false;
-    if (has_more || look->is_kicked)
+    if ((has_worked && is_full) || look->is_kicked)
         look->due_ns = now;
+    else if (has_worked)
+        look->due_ns = now + GATHER_NS;
     else if (trash->is_used || look->op.rc != 0)
         look->due_ns = now + TRASH_LOOK_NS;
     trash_schedule(trash);
@@ -387,12 +392,10 @@ static void purged(struct names_op *op)
     struct names_task *task = (struct names_task *)op;
     const struct proto_req_trash_purge *req = &task->request->body.trash_purge;
 
-    if (op->rc == 0 && !task->target->is_closing) {
+    if (op->rc == 0 && !task->target->is_closing)
         reap(task->target->trash,
              &(struct names_queued){req->ino, req->removed_ns},
              &((struct purge *)task->data)->dropped);
-        kick(task->target->trash);
-    }
     names_task_finish(op);
 }
 

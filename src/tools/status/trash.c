@@ -33,8 +33,9 @@ struct trash_summary trash_summarize(const struct capstan_answer *answers,
         if (look_value(at, "trash_evicted") > evicted)
             evicted = look_value(at, "trash_evicted");
     }
-    trash.is_cut = evicted + trash.seconds > (uint64_t)time(NULL) ||
-                   (trash.since != 0 && evicted >= trash.since);
+    trash.is_cut =
+        (evicted != 0 && evicted + trash.seconds > (uint64_t)time(NULL)) ||
+        (trash.since != 0 && evicted >= trash.since);
     if (trash.is_cut)
         trash.since = evicted;
     return trash;
