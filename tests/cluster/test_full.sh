@@ -101,6 +101,18 @@ for i in $(seq 0 $((n - 1))); do
 done
 echo "$n files on copies with less room"
 
+# The trash gives way to the same files again.
+gives 0 "" upkeep --trash 1d
+for i in $(seq 0 $((n - 1))); do
+    timeout 60 "$capstan" rm /f$i || fail "rm into the trash"
+done
+for i in $(seq 0 $((n - 2))); do
+    timeout 60 "$capstan" put "$work/data" /g$i || fail "the trash holds the room of file $i"
+done
+"$capstan" status --json >"$work/status" || :
+[ "$(grep -o '"copies_in_sync": 2' "$work/status" | wc -l)" = 2 ] ||
+    fail "a copy was lost to the trash: $(cat "$work/status")"
+
 # Something else fills the device of a copy that is away. It is named when it is back,
 # and moving the copy, as `status` advises, ends the trouble.
 "$capstan" down --root "$root" >/dev/null || fail "down"

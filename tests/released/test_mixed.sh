@@ -10,7 +10,9 @@ gives 0 "" check --root "$root"
 gives 0 "" mkdir --root "$root" --names 100000 /wide
 
 echo "--- the way back, with a stop"
+gives 1 "capstan upgrade finish" upkeep --root "$root" --trash 3d
 gives 0 "capstan upgrade finish" upgrade --root "$root" servers
+gives 1 "capstan upgrade finish" upkeep --root "$root" --trash 3d
 gives 0 "" put --root "$root" "$work"/tree/* /wide
 gives 0 "" down --root "$root"
 gives 0 "" target add --root "$root" --total 11 --wait 100

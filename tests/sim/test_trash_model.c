@@ -8,6 +8,8 @@
  * stay much longer. Every file in the tree has its bytes. In the end, when all
  * has expired, nothing is left on any device.
  *
+ * A second test crashes a machine at each turn of one removal and undelete.
+ *
  *     test_trash_model [SEED [COUNT]]
  */
 #include "sim/trash_fixture.h"
@@ -208,8 +210,9 @@ static void step_link(void)
 {
     char from[32], to[32];
 
-    if (capstan_link(run.session, draw_file(from), draw_file(to)) == 0)
-        run.gained = ino_of(to);
+    for (unsigned i = 0; i < 8 && run.gained == 0; i++)
+        if (capstan_link(run.session, draw_file(from), draw_file(to)) == 0)
+            run.gained = ino_of(to);
 }
 
 static void step_remove(void)
@@ -335,24 +338,29 @@ static void free_strays(void)
            "fsck");
 }
 
-static bool run_seed(uint64_t seed)
+static void begin(uint64_t seed, unsigned ncopies, unsigned kill_ms)
 {
     memset(&run, 0, sizeof(run));
     rng_init(&run.rng, seed);
     sim_init(&run.sim, &(struct sim_config){.seed = seed,
                                             .ntargets = TARGETS,
-                                            .ncopies = 1 + seed % 2,
+                                            .ncopies = ncopies,
                                             .nclients = 1,
                                             .stripe_size = STRIPE,
                                             .duplicate_percent = 2,
                                             .reorder_percent = 5,
-                                            .kill_ms = seed % 3 ? 0 : 9000,
+                                            .kill_ms = kill_ms,
                                             .timeout_ms = 120000});
     run.session = run.sim.clients[0];
-    run.loses_power = seed % 4 != 0;
     run.sim.watch = crash_in_time;
     sim_run(&run.sim, KEEP_NS + LATE_NS); /* the clock begins near 0 */
     step_switch();
+}
+
+static bool run_seed(uint64_t seed)
+{
+    begin(seed, 1 + seed % 2, seed % 3 ? 0 : 9000);
+    run.loses_power = seed % 4 != 0;
     for (run.step = 0; run.step < STEPS && !run.has_failed; run.step++)
         take_step();
     run.sim.config.kill_ms = 0;
@@ -379,10 +387,68 @@ static void test_a_file_is_whole_or_gone_and_no_space_is_lost(void)
               (nrestored > 0 && npurged > 0 && nexpired > 0 && ncuts > 0));
 }
 
+static const char *const small_tree[] = {"/r/f0", "/r/a/f0", "/r/a/f1"};
+
+static void make_small_tree(void)
+{
+    capstan_mkdir(run.session, "/r", 0755);
+    capstan_mkdir(run.session, "/r/a", 0755);
+    put_numbered(run.session, small_tree[0], 1, 3 * STRIPE);
+    put_numbered(run.session, "/new", 2, 10);
+    capstan_rename(run.session, "/new", small_tree[1], 0);
+    capstan_link(run.session, small_tree[1], small_tree[2]);
+}
+
+/* Remove and restore a tree, with a crash at one turn. A removal that is not
+ * durable yet may be undone, so servers are only killed during it.
+ * @return false if that turn never came. */
+static bool crash_at(uint64_t seed, unsigned turn)
+{
+    bool has_come;
+
+    begin(seed, 1, 0);
+    make_small_tree();
+    run.step = run.cut_in = turn;
+    expect(remove_tree(run.session, "/r") == 0, "removal");
+    turn = run.cut_in;
+    run.cut_in = 0;
+    sim_run(&run.sim, SETTLE_NS);
+    run.cut_in = turn;
+    run.loses_power = true;
+    run.walked.options.action = CAPSTAN_TRASH_RESTORE;
+    trash_walk_into(run.session, "/r", &run.walked);
+    has_come = run.cut_in == 0;
+    run.cut_in = 0;
+    sim_run(&run.sim, SETTLE_NS);
+    expect(trash_walk_into(run.session, "/r", &run.walked) == 0 &&
+               run.walked.failed == 0,
+           "the second undelete");
+    for (unsigned i = 0; i < 3; i++)
+        expect(number_of(run.session, small_tree[i], NULL) == (i > 0 ? 2 : 1),
+               "%s has not come back", small_tree[i]);
+    expect(check_cluster(&run.sim).problems == 0, "fsck");
+    sim_fini(&run.sim);
+    CU_ASSERT(!run.has_failed);
+    return has_come;
+}
+
+static void test_a_tree_comes_back_after_a_crash_at_any_turn(void)
+{
+    for (uint64_t seed = first_seed; seed <= first_seed + nseeds / 12; seed++) {
+        unsigned turn = 1;
+
+        while (crash_at(seed * 1000 + turn, turn))
+            turn++;
+        printf("%u turns ... ", turn);
+        CU_ASSERT(turn > 50);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct unit_test tests[] = {
-        UNIT_TEST(test_a_file_is_whole_or_gone_and_no_space_is_lost)};
+        UNIT_TEST(test_a_file_is_whole_or_gone_and_no_space_is_lost),
+        UNIT_TEST(test_a_tree_comes_back_after_a_crash_at_any_turn)};
 
     nseeds = getenv("CAPSTAN_TEST_SHORT") != NULL ? 12 : 100;
     first_seed = argc > 1 ? strtoull(argv[1], NULL, 10) : first_seed;

@@ -58,6 +58,9 @@ static uint64_t excess(struct srv_target *target, const struct disk *disk)
         floor = reserve;
     if (disk->left < floor)
         return floor - disk->left + disk->total / EXTRA_PART;
+    if (!space_take(&target->space, 0, clock_now(target->clock)) &&
+        space_code(&target->space) == -ENOSPC)
+        return reserve; /* another copy's disk is full */
     return disk->lacks_inodes ? disk->total / EXTRA_PART : 0;
 }
 
@@ -135,7 +138,7 @@ void trash_pressure_look(struct trash *trash, uint64_t now)
     /* An allocation that can never fit must not empty the trash. */
     if (asked != 0 && pressure->is_known && asked <= pressure->known_bytes) {
         asked -= asked > disk.left ? disk.left : 0;
-        asked += disk.total / EXTRA_PART;
+        asked += space_reserve(&trash->target->space);
         bytes = asked > bytes ? asked : bytes;
     }
     if (bytes != 0 || pressure->is_for_requests) {
