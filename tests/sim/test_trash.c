@@ -404,6 +404,7 @@ static void test_an_absent_file_comes_back_with_its_origin(void)
     static const struct capstan_origin origin = {.repository = "r", .key = "k"};
     static const struct capstan_import import = {0600, 3 * STRIPE, 0, &origin};
     static const struct capstan_claim all = {.ahead_bytes = UINT64_MAX};
+    static const char bytes[3 * STRIPE] = "far";
     struct capstan_fetch_info info;
     struct capstan_fetch *fetch;
     struct capstan_stat file;
@@ -419,7 +420,7 @@ static void test_an_absent_file_comes_back_with_its_origin(void)
     OK(capstan_want(alice, file.ino, 0));
     CU_ASSERT_EQUAL_FATAL(capstan_fetch_claim(alice, &all, &fetch, &info), 0);
     CU_ASSERT_STRING_EQUAL(info.origin.key, "k");
-    OK(capstan_fetch_write(fetch, &walked, 3 * STRIPE));
+    OK(capstan_fetch_write(fetch, bytes, sizeof(bytes)));
     OK(capstan_fetch_end(&fetch, NULL));
     finish();
 }

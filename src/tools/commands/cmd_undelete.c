@@ -148,6 +148,16 @@ static void say_nothing_found(const struct capstan_trash_options *options,
                is_off ? "; the trash is off" : hint);
 }
 
+/* True if the walk has failed because the path itself is nowhere. */
+static bool is_nowhere(const struct capstan_session *session, int rc,
+                       const char *path)
+{
+    const char *text = capstan_session_error(session);
+    size_t len = strlen(path);
+
+    return rc == -ENOENT && strncmp(text, path, len) == 0 && text[len] == ':';
+}
+
 /* @return true if all went well. */
 static bool walk(struct capstan_session *session, struct undelete *undelete,
                  const char *path)
@@ -157,11 +167,10 @@ static bool walk(struct capstan_session *session, struct undelete *undelete,
     bool is_empty = undelete->done + undelete->left == before;
 
     progress_clear(&undelete->progress);
-    if (rc != 0 && rc != -ENOENT && rc != -ECANCELED)
-        tool_session_error(session, path);
-    else if (rc == -ENOENT &&
-             strstr(capstan_session_error(session), path) == NULL)
-        tool_session_error(session, "--to");
+    if (rc == -ECANCELED)
+        return false;
+    if (rc != 0 && !is_nowhere(session, rc, path))
+        tool_session_error(session, undelete->options.to != NULL ? "" : path);
     else if (is_empty && capstan_trash_get(session, &seconds) == 0)
         say_nothing_found(&undelete->options, path, rc != 0, seconds == 0);
     return rc == 0 && !(is_empty && undelete->options.ino != 0);
