@@ -63,6 +63,10 @@ for name in s3:/bucket capstan:/x remote:x; do
 done
 refuses 2 "has '..'" backup typo /t/../t
 refuses 2 'is empty' backup typo ''
+for path in . t capstan:; do
+    refuses 2 'beginning with /' backup --restore --overwrite repo $path
+    refuses 2 'beginning with /' backup --restore --to $path repo
+done
 refuses 2 'only with --restore' backup --to /x typo
 refuses 2 'only one of' backup --restore --verify typo
 refuses 2 'either --keep or --manifest' backup --prune typo
@@ -77,7 +81,7 @@ refuses 1 'has no finished run' backup --restore repo
 with TMPDIR=/nowhere refuses 1 '$TMPDIR' backup repo
 export TMPDIR="$work"
 
-# --- only what has changed is copied ----------------------------------------------------
+# --- only what has changed is copied, also after targets were added ---------------------
 mkdir source
 echo far >source/absent
 echo near >source/present
@@ -89,6 +93,10 @@ cap quota set 1234 --bytes 1G --files 77
 counts 0 'absent=1 bytes=76747032 failed=0' repo
 first=$run
 [ "$(kib repo)" -lt 23000 ] || fail "holes or hard links take room: $(kib repo) KiB"
+cap down --root "$root"
+cap target add --root "$root" --total 6
+cluster_up
+[ "$(counter backup_begun)" -gt 0 ] || fail "a restart has lost the backup's time"
 counts 0 'copied=0 bytes=0 unchanged=21' repo
 cap chmod 600 /t/sparse /t/many/4
 cap mv /t/many /t/moved
@@ -204,16 +212,15 @@ cap mkdir -p /e/m/b/z /e/m/b/escaping
 cap put good /e/m/b/escaping/file
 counts 0 copied=1 s3://bucket/e /e
 cap put good /e/m/0
-cap put good /e/m/b/z/0
 held 'PUT.*objects' -j 1 s3://bucket/e /e
 for pass in 1 2 3 4; do
     inside mv /capstan/e/m/b/escaping /capstan/e
+    cap put good /e/m/b/z/$pass
     faults 'PUT.*objects hold'
     rm "$s3/held"
     soon "pass $pass" test -e "$s3/held"
     inside mv /capstan/e/escaping /capstan/e/m/b
     cap put good /e/m/$pass
-    cap put good /e/m/b/z/$pass
     [ $pass != 4 ] || break
     faults 'PUT.*objects hold'
     rm "$s3/held"
@@ -281,7 +288,7 @@ counts 0 copied=2 small /k
 for object in small/objects/*/*; do flip "$object" 1; done
 counts 1 'verified=0 failed=2' --verify small
 said '/k/3: small/objects'
-said 'if you remove it'
+said 'move it away'
 counts 1 'restored=0 failed=2' --restore --to /damaged small
 [ -z "$(cap ls /damaged/k)" ] || fail "damaged files were restored"
 rm small/objects/*/*
@@ -293,7 +300,8 @@ counts 1 failed=1 --verify --manifest last small
 counts 0 copied=1 small /k
 flip "small/runs/$run/1" 10
 counts 1 failed=1 --verify --manifest last small
-refuses 1 'is damaged' backup --restore --to /none small
+refuses 1 '--manifest picks another' backup --restore --to /none small
+cap backup --restore --manifest "$good" --to /other small /k/4
 refuses 1 "--prune --manifest $run" backup --prune --keep 1 small
 [ -e "small/runs/$good/manifest" ] || fail "a damaged run has displaced an older one"
 cap backup --prune --manifest "$run" small
@@ -305,3 +313,15 @@ counts 0 'copied=2' --keep 1 small /k
 said 'its files are copied again'
 lists small complete
 counts 0 verified=2 --verify small
+
+# An object that is put back still gives older runs its sound files.
+counts 0 copied=9 -j 1 packed /pack
+first=$run
+object=$(echo packed/objects/*/*)
+flip "$object" 1
+mv "$object" away
+counts 0 copied=9 packed /pack
+mv away "$object"
+counts 0 copied=0 packed /pack
+counts 0 verified=9 --verify --manifest last packed
+counts 1 'restored=8 failed=1' --restore --manifest "$first" --to /sound packed
