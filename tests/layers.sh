@@ -47,7 +47,7 @@ src/tools      base tools capstan
 src/tools/status   base map registry tools tools/copies tools/upkeep tools/status capstan
 src/tools/copies   base auth map registry tools tools/copies capstan
 src/tools/deploy   base auth map registry tools tools/copies tools/status tools/deploy capstan
-src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/check capstan
+src/tools/check    base map net registry tools tools/copies tools/status tools/deploy tools/ec tools/check capstan
 src/tools/save     base map registry tools tools/copies tools/save capstan
 src/tools/ec       base fs map tools tools/copies tools/status tools/deploy tools/trees tools/ec capstan
 src/tools/upkeep   base tools tools/copies tools/status tools/ec tools/upkeep capstan

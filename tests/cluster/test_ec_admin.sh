@@ -98,7 +98,9 @@ fi
 gives 1 "too few disks would be left" server remove s4
 gives 0 "" server add s5
 gives 0 "servers without a slice target: s5" status
-must_hold "it['added'] == 1" ec enable --data-slices 2
+gives 0 "ec enable --data-slices 2" ec enable
+grep -q "1 of them new" "$work/said" || fail "s5 has no slice target"
+must_hold "it['data_slices'] == 2" ec enable --data-slices 2
 gives 0 "of slices have moved" balance
 holds "any(s['target'] == 40005 for f in it['files'] for s in f['slices'])" \
     ask ec status /d/a /d/b /d/c || fail "the new disk has no slice"
@@ -112,6 +114,7 @@ printf damage | dd of="$damaged" bs=1 seek=70000 conv=notrunc 2>/dev/null
 gives 0 "1 mended" scrub
 at_last is_whole
 at_last test ! -e "$damaged"
+gives 0 "" upkeep pause
 missing=$(file_of_slice 1)
 stop_server "$(field_of_slice server 1)"
 mv "$missing" "${missing%????}ffff"
@@ -122,8 +125,38 @@ grep -q stray-slice "$work/said" && [ -e "${missing%????}ffff" ] || fail "the st
 at_last is_whole
 is_intact
 
-# A disk dies. Upkeep has its slices rebuilt, and a new disk gets a slice target.
+# A slice target returns without a slice, as from a backup. Upkeep notices.
 gives 0 "" upkeep --repair-after 2s
+gives 0 "" upkeep resume
+missing=$(file_of_slice 2)
+object=$(value "it['slices'][2]['object']" stat /d/a)
+stop_server "$(field_of_slice server 2)"
+rm "$missing"
+cluster_up
+at_last holds "it['slices'][2]['object'] != $object" ask stat /d/a
+at_last is_whole
+
+# Two slice targets have each other's directory.
+gives 0 "" upkeep pause
+one=$(field_of_slice directory 0) other=$(field_of_slice directory 1)
+swap() {
+    gives 0 "" down --root "$root"
+    mv "$one" "$one.away" && mv "$other" "$one" && mv "$one.away" "$other"
+    cluster_up
+}
+swap
+gives 1 "$one belongs to target ${other##*-}" check
+swap
+
+# The trash does not take a coded file for an absent one.
+gives 0 "" upkeep --trash 1d
+gives 0 "" rm /d/b
+gives 0 "1 restored" undelete /d/b
+if grep -q absent "$work/said"; then fail "undelete: $(cat "$work/said")"; fi
+gives 0 "" upkeep --trash 0
+is_intact
+
+# A disk dies. Upkeep has its slices rebuilt, and a new disk gets a slice target.
 gives 0 "" upkeep pause
 rm -r "$(field_of_slice directory 0)"
 gives 1 "disk fails" status
@@ -176,7 +209,7 @@ gives 0 "" put "$work/d/a" /gone
 gives 0 "" ec encode /gone
 gives 0 "" rm /gone
 must_hold "it['queued']['files'] == 4" ec decode -r --no-wait /d
-gives 0 "4 files (4.3 MiB) have copies" ec decode -r /d
+gives 0 "4 files (4.3 MiB) decoded" ec decode -r /d
 gives 1 "those in the trash" server remove s4
 gives 0 "" undelete --purge /gone
 at_last holds "it['coded_files'] == 0" ask ec status

@@ -38,7 +38,7 @@ static void describe(const struct names_trashed *trashed,
     if (inode->type != INODE_FILE || trashed->is_measured ||
         inode_is_sealed(inode))
         entry->flags |= PROTO_TRASH_SIZED;
-    if (inode->state == INODE_ABSENT)
+    if (inode->state == INODE_ABSENT && !inode_is_coded(inode))
         entry->flags |= PROTO_TRASH_ABSENT;
 }
 

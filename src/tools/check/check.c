@@ -23,6 +23,7 @@
 #include "base/release.h"
 #include "map/stored.h"
 #include "tools/deploy/cluster_file.h"
+#include "tools/ec/health.h"
 #include "tools/status/copies.h"
 #include "tools/status/health.h"
 #include "tools/status/look.h"
@@ -192,6 +193,7 @@ static void check_health(const struct look *look)
 {
     struct health_target *asked = calloc(look->check->targets, sizeof(*asked));
     bool is_ups = deploy_is_cluster_file(look->check->file);
+    struct ec_targets slices = {0};
     struct troubles troubles;
     char root[PATH_MAX];
     size_t n = 0;
@@ -204,8 +206,13 @@ static void check_health(const struct look *look)
     tool_path(root, "%s", look->check->file);
     if (is_ups)
         *strrchr(root, '/') = '\0';
-    if (troubles_init(&troubles, n) == 0)
+    if (troubles_init(&troubles, n + EC_TROUBLES_MAX) == 0) {
         health_check(asked, n, is_ups ? root : NULL, &troubles);
+        if (look->check->running > 0 &&
+            ec_targets_ask(look->session, &slices) == 0)
+            ec_health_check_targets(&slices, &troubles);
+    }
+    ec_targets_fini(&slices);
     for (size_t i = 0; i < troubles.count; i++)
         if (troubles.list[i].is_fault)
             check_add(look->check, troubles.list[i].remedy, "%s",

@@ -39,6 +39,7 @@ struct enable {
     struct plan plan;
     struct capstan_releases *releases;
     unsigned data_slices; /* as given */
+    unsigned old_slices;  /* the width before; 0: none */
     unsigned added;
     bool is_one_machine; /* then each server counts as a host */
 };
@@ -253,6 +254,7 @@ static int set_width(struct enable *enable)
 
         if (edit.coding.data_slices == 0)
             return refuse_size(enable);
+        enable->old_slices = now->data_slices;
         if (edit.coding.data_slices != now->data_slices ||
             edit.coding.per_host != now->per_host)
             rc = shared_map_change(map, &edit, 1);
@@ -395,6 +397,11 @@ static void print_text(const struct enable *enable)
            enable->added);
     printf("coded files take %.2f times their size: %s\n",
            (double)(k + SLICES_PARITY) / k, ec_width_text(&map->coding, width));
+    if (enable->data_slices == 0 && enable->old_slices != 0 &&
+        enable->old_slices < k)
+        printf("the code was narrower: `capstan ec enable --data-slices %u` "
+               "goes back to it, and leaves disks to spare\n",
+               enable->old_slices);
     if (enable->is_one_machine)
         puts("all servers run on one machine, so each counts as a host");
     if (copies <= SLICES_PARITY)

@@ -5,7 +5,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "map/stored.h"
 #include "tools/progress.h"
+#include "tools/status/copies.h"
 #include "tools/status/look.h"
 
 #define NAMES_MAX 400
@@ -72,6 +74,39 @@ static void add_trouble(struct troubles *troubles, bool is_fault,
     snprintf(trouble->remedy, sizeof(trouble->remedy), "%s", remedy);
 }
 
+/* Return the other target whose directory is in the place of a silent slice
+ * target of this host, or 0. */
+static uint16_t find_intruder(const struct ec_targets *targets, unsigned index)
+{
+    const struct cluster_target *target = &targets->map->slice_targets[index];
+    int rc = targets->answers[index].rc;
+    struct stored_owner owner = {0};
+
+    if (rc != 0 && rc != -ENXIO && cluster_is_own_node(target->server->node))
+        stored_owner(target->directory, &owner);
+    return owner.cluster != 0 && owner.target != target->id ? owner.target : 0;
+}
+
+static void check_misplaced(const struct ec_targets *targets,
+                            struct troubles *troubles)
+{
+    char text[NAMES_MAX] = "";
+
+    for (unsigned i = 0; i < targets->map->nslice_targets; i++) {
+        const struct cluster_target *target = &targets->map->slice_targets[i];
+        uint16_t intruder = find_intruder(targets, i);
+        size_t len = strlen(text);
+
+        if (intruder != 0)
+            snprintf(text + len, sizeof(text) - len,
+                     "%sserver %s" COPIES_MISPLACED "%s belongs to target %u",
+                     len > 0 ? "; " : "", target->server->name,
+                     target->directory, intruder);
+    }
+    if (text[0] != '\0')
+        add_trouble(troubles, true, text, COPIES_PUT_BACK);
+}
+
 /* Report the slice targets whose health is in a range. */
 static void check_targets(const struct ec_targets *targets, enum health worst,
                           enum health best, const char *remedy,
@@ -85,13 +120,32 @@ static void check_targets(const struct ec_targets *targets, enum health worst,
         size_t len = strlen(text);
 
         if (health >= worst && health <= best &&
-            target->slice_state != SLICE_NEW)
+            target->slice_state != SLICE_NEW && find_intruder(targets, i) == 0)
             snprintf(text + len, sizeof(text) - len, "%s %u (%s): %s",
                      len > 0 ? "," : "slice target", target->id,
                      target->server->name, state_of(targets, i));
     }
     if (text[0] != '\0')
         add_trouble(troubles, true, text, remedy);
+}
+
+void ec_health_check_targets(const struct ec_targets *targets,
+                             struct troubles *troubles)
+{
+    check_misplaced(targets, troubles);
+    check_targets(
+        targets, HEALTH_DOWN, HEALTH_DISK,
+        "start the server, and mount the disk; otherwise upkeep has the slices "
+        "rebuilt on other disks. After replacing a disk: capstan ec enable",
+        troubles);
+    check_targets(targets, HEALTH_FULL, HEALTH_FULL,
+                  "remove files, or grow: capstan server add, capstan ec "
+                  "enable, capstan balance",
+                  troubles);
+    check_targets(targets, HEALTH_DAMAGED, HEALTH_SUMS,
+                  "capstan scrub has the slices rebuilt; look at the device's "
+                  "health (smartctl)",
+                  troubles);
 }
 
 /* True if the server has a slice target, or shares its host's with others. */
@@ -155,19 +209,7 @@ void ec_health_check(const struct ec_health *health, struct troubles *troubles)
         add_trouble(troubles, true, text,
                     "start the servers and mount the disks that are away; "
                     "capstan fsck names the files");
-    check_targets(
-        health->targets, HEALTH_DOWN, HEALTH_DISK,
-        "start the server, and mount the disk; otherwise upkeep has the slices "
-        "rebuilt on other disks. After replacing a disk: capstan ec enable",
-        troubles);
-    check_targets(health->targets, HEALTH_FULL, HEALTH_FULL,
-                  "remove files, or grow: capstan server add, capstan ec "
-                  "enable, capstan balance",
-                  troubles);
-    check_targets(health->targets, HEALTH_DAMAGED, HEALTH_SUMS,
-                  "capstan scrub has the slices rebuilt; look at the device's "
-                  "health (smartctl)",
-                  troubles);
+    ec_health_check_targets(health->targets, troubles);
     snprintf(text, sizeof(text),
              "coded files that lack one or two slices: %" PRIu64,
              totals->degraded);

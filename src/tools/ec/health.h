@@ -13,7 +13,7 @@
 #include "tools/status/health.h"
 #include "tools/status/safety.h"
 
-#define EC_TROUBLES_MAX 9
+#define EC_TROUBLES_MAX 10
 
 struct ec_health {
     const struct ec_targets *targets;
@@ -31,6 +31,10 @@ void ec_health_ask(struct capstan_session *session,
 
 /** Add at most EC_TROUBLES_MAX troubles. */
 void ec_health_check(const struct ec_health *health, struct troubles *troubles);
+
+/** Add only those of the slice targets. */
+void ec_health_check_targets(const struct ec_targets *targets,
+                             struct troubles *troubles);
 
 /** Print the width and the totals; a table of the slice targets. */
 void ec_health_print(const struct ec_health *health);

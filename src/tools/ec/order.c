@@ -213,9 +213,9 @@ static void print_outcomes(const struct ordering *all)
 {
     static const char *const keys[] = {"done", "queued", "skipped_small",
                                        "skipped_absent", "failed"};
-    const char *const words[] = {
-        all->request->is_decode ? "have copies" : "coded", "queued",
-        "skipped: below 1 MiB", "skipped: absent", "failed"};
+    const char *const words[] = {all->request->is_decode ? "decoded" : "coded",
+                                 "queued", "skipped: below 1 MiB",
+                                 "skipped: absent", "failed"};
     struct json json;
     char size[16];
 

@@ -140,7 +140,7 @@ static void print_sums(const struct showing *all)
 
     for (unsigned i = 0; i < KINDS; i++) {
         progress_size(size, (double)all->bytes[i]);
-        if (all->files[i] > 0 || i == CODED)
+        if (all->files[i] > 0 || (i == CODED && all->coded_bytes == 0))
             printf("%" PRIu64 " file%s (%s) %s\n", all->files[i],
                    all->files[i] == 1 ? "" : "s", size, kinds[i].words);
     }

@@ -39,7 +39,7 @@ struct keeper {
     struct absences absences;
     struct slice_absences slice_absences;
     struct cluster *map; /* the session's, as of this turn */
-    uint64_t slices_due_ns, count_due_ns;
+    uint64_t slices_due_ns, count_due_ns, audited_ns;
     uint64_t looked, quota_tried, scrub_failed, level_tried; /* when */
     uint64_t trash_tried;
     bool is_clear; /* there is no limit, and all targets were told */
@@ -226,9 +226,10 @@ static int keep_slices(struct keeper *keeper)
 {
     uint64_t after = keeper->state.values[UPKEEP_REPAIR_AFTER][0];
     uint64_t now = tool_now_ns();
+    bool is_paused = keeper->state.values[UPKEEP_PAUSED][0] != 0;
     int rc;
 
-    if (keeper->state.values[UPKEEP_PAUSED][0] != 0 || after == UPKEEP_NEVER) {
+    if (is_paused || after == UPKEEP_NEVER) {
         slices_forget(&keeper->slice_absences);
     } else if (now >= keeper->slices_due_ns) {
         slices_look(keeper->session, &keeper->slice_absences, after);
@@ -238,7 +239,8 @@ static int keep_slices(struct keeper *keeper)
     now = tool_now_ns();
     if (now < keeper->count_due_ns)
         return 0;
-    rc = slices_count_files(keeper->session);
+    rc = slices_count_files(keeper->session,
+                            is_paused ? NULL : &keeper->audited_ns);
     keeper->count_due_ns = next_due(now, after < COUNT_SEC ? after : COUNT_SEC);
     return rc;
 }

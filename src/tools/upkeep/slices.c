@@ -12,6 +12,7 @@
  */
 #include "tools/upkeep/upkeep.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "tools/copies/survey.h"
@@ -42,12 +43,42 @@ bool slices_is_away(const struct slice_absences *absences, uint16_t id)
            absences->since_ns[id - SLICES_FIRST_ID] != 0;
 }
 
-int slices_count_files(struct capstan_session *session)
+/* Look for missing slices if a slice target has started since the last look. Its
+ * directory may be of an earlier time, which the target cannot know. */
+static int audit_after_starts(struct capstan_session *session,
+                              const struct ec_targets *targets,
+                              uint64_t asked_ns, uint64_t *audited_ns)
 {
+    uint64_t age_ns =
+        *audited_ns != 0 ? tool_now_ns() - *audited_ns : UINT64_MAX;
+    uint64_t missing;
+    bool has_started = false;
+    int rc;
+
+    for (unsigned i = 0; i < targets->map->nslice_targets; i++)
+        has_started |= targets->answers[i].rc == 0 &&
+                       look_value(&targets->answers[i], "uptime_ns") < age_ns;
+    if (!has_started)
+        return 0;
+    rc = ec_audit_all(session, &missing);
+    if (rc == 0)
+        *audited_ns = asked_ns;
+    if (missing > 0)
+        tool_error("upkeep",
+                   "slices that are missing, and are rebuilt: %" PRIu64,
+                   missing);
+    return rc;
+}
+
+int slices_count_files(struct capstan_session *session, uint64_t *audited_ns)
+{
+    uint64_t asked_ns = tool_now_ns();
     struct ec_targets targets;
     struct ec_health health;
     int rc = ec_targets_ask(session, &targets);
 
+    if (rc == 0 && audited_ns != NULL)
+        rc = audit_after_starts(session, &targets, asked_ns, audited_ns);
     if (rc == 0) {
         ec_health_ask(session, &targets, &health);
         rc = health.rc;

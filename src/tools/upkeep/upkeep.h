@@ -116,8 +116,10 @@ void slices_forget(struct slice_absences *absences);
 /** True if the slice target did not work at the last look. */
 bool slices_is_away(const struct slice_absences *absences, uint16_t id);
 
-/** Count the coded files, and store that for the metrics. */
-int slices_count_files(struct capstan_session *session);
+/** Count the coded files, and store that for the metrics.
+ *  @param audited_ns  when missing slices were last looked for; 0: never. If a slice
+ *                     target has started since, that is done first. NULL: it is not. */
+int slices_count_files(struct capstan_session *session, uint64_t *audited_ns);
 
 /** Do the jobs while `server` serves the first target, until a signal comes. */
 int keeper_run(const struct tool_place *place, const char *server);
