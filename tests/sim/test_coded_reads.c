@@ -430,6 +430,24 @@ static void test_every_slice_may_be_damaged_in_another_row(void)
     stop();
 }
 
+static void test_every_slice_may_be_damaged_in_another_block_of_a_row(void)
+{
+    start(3, (struct sim_config){.stripe_size = 8 * 4096});
+    for (unsigned silent = 0; silent < 2; silent++) {
+        make_file(2 * k * 8 * 4096);
+        encode();
+        for (unsigned i = 0; i < k + 2; i++)
+            CU_ASSERT(obj_mem_disk_flip_at(server_of(i)->disk,
+                                           coded.slices[i].object, 0,
+                                           i * 4096 + below(4096), 1));
+        if (silent)
+            lose(below(k + 2), SILENT);
+        check_all();
+        thaw();
+    }
+    stop();
+}
+
 static void replace_slices(unsigned first, unsigned count)
 {
     for (unsigned i = first; i < first + count; i++) {
@@ -562,6 +580,7 @@ int main(void)
         UNIT_TEST(test_targets_slower_than_the_patience_still_serve),
         UNIT_TEST(test_damage_elsewhere_in_a_slice_stops_no_read),
         UNIT_TEST(test_every_slice_may_be_damaged_in_another_row),
+        UNIT_TEST(test_every_slice_may_be_damaged_in_another_block_of_a_row),
         UNIT_TEST(test_an_open_reader_follows_every_change),
         UNIT_TEST(test_many_reads_decode_in_bounded_memory),
         UNIT_TEST(test_no_memory_gives_an_error_or_the_bytes),

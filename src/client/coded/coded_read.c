@@ -11,8 +11,9 @@
  * Possible failure modes are:
  *
  * - Three slices have failed. They may have been rebuilt elsewhere, or the file
- *   may have copies again, or their damage may lie in different pieces. So the
- *   home is asked, and one piece is tried alone. After ROUNDS_MAX such rounds the read fails.
+ *   may have copies again, or their damage may lie in different blocks. So the
+ *   home is asked, and one piece is tried alone and halved, down to a block.
+ *   After ROUNDS_MAX such rounds the read fails.
  *
  * - Some of the three are only silent. The read waits for their probes, or for
  *   a new record, until the session's timeout.
@@ -23,9 +24,11 @@
 #include "client/coded/silent.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define BATCH_BYTES (32u << 20)
 #define BATCH_PIECES 1024u
+#define HALVES_MAX 16u /* more pieces, from halving the first */
 #define ROUNDS_MAX 3u
 #define PAUSE_MIN_NS NS_PER_MS
 #define PAUSE_MAX_NS (100 * NS_PER_MS)
@@ -150,6 +153,24 @@ static void fill_batch(struct capstan_request *request)
     }
 }
 
+/* Cut the first piece in two. @return false if it lies in one block. */
+static bool halve(struct coded_read *read)
+{
+    struct capstan_piece *pieces = read->pieces;
+    uint64_t first = pieces->offset / STRIPE_SIZE_MIN;
+    uint64_t last = (pieces->offset + pieces->length - 1) / STRIPE_SIZE_MIN;
+    size_t length = (first + last + 1) / 2 * STRIPE_SIZE_MIN - pieces->offset;
+
+    if (first == last || read->npieces == BATCH_PIECES + HALVES_MAX)
+        return false;
+    memmove(pieces + 1, pieces, read->npieces++ * sizeof(*pieces));
+    pieces[0].length = length;
+    pieces[1].offset += length;
+    pieces[1].length -= length;
+    pieces[1].memory = (char *)pieces[1].memory + length;
+    return true;
+}
+
 /* Decide how to go on after a gather that has brought nothing. */
 static enum io_state take_failure(struct capstan_request *request, uint64_t now)
 {
@@ -157,7 +178,14 @@ static enum io_state take_failure(struct capstan_request *request, uint64_t now)
     uint32_t avoided = coded_file_avoided(request->file, read->attempt.failed);
     uint64_t pause_ns = (now - read->moved_ns) / 8 + PAUSE_MIN_NS;
 
-    if (!coded_may_lose(read->attempt.failed)) {
+    if (!coded_may_lose(avoided) && read->attempt.failed != 0 &&
+        read->rounds > 0 && halve(read)) {
+        read->attempt.failed = 0;
+        return IO_CODED;
+    }
+    if (!coded_may_lose(read->attempt.failed) ||
+        (!coded_may_lose(avoided) && read->attempt.failed != 0 &&
+         read->rounds == 0)) {
         if (read->rounds++ == ROUNDS_MAX)
             return fail_lost(request, avoided);
         read->attempt.failed = 0;
@@ -210,7 +238,8 @@ static enum io_state start_gather(struct capstan_request *request, uint64_t now)
         io_request_unplan(request);
         request->portion.count = 0;
         read->moved_ns = now;
-        read->pieces = mem_grow(NULL, BATCH_PIECES, sizeof(*read->pieces));
+        read->pieces =
+            mem_grow(NULL, BATCH_PIECES + HALVES_MAX, sizeof(*read->pieces));
         if (read->pieces == NULL)
             return fail_memory(request);
     }
