@@ -257,7 +257,6 @@ struct rpc {
 };
 
 /* slice_links.c */
-void link_init(struct rpc *rpc, struct rpc_link *link, const struct cluster_target *target, uint64_t place);
 /** @return NULL unless the address is a slice target's that was called. */
 struct rpc_link *slice_link_find(const struct rpc *rpc, uint64_t address);
 /** @return a new link, or else the one in LINK_GONE. */
@@ -319,9 +318,22 @@ void bundle_drop(struct rpc_message **owner);
 void inbound_get(void *buffer);
 void inbound_put(struct rpc *rpc, void *buffer);
 
-/* link.c */
+/* link_table.c */
 int links_init(struct rpc *rpc);
 void links_fini(struct rpc *rpc);
+void link_init(struct rpc *rpc, struct rpc_link *link,
+               const struct cluster_target *target, uint64_t place);
+/** @param address  a target, and above its 16 bits a copy's place.
+ *  @return its link, or NULL. */
+struct rpc_link *link_find(const struct rpc *rpc, uint64_t address);
+
+static inline bool link_has_feature(const struct rpc_link *link,
+                                    unsigned feature)
+{
+    return (link->features >> feature & 1) != 0;
+}
+
+/* link.c */
 void link_receive(struct rpc *rpc, const struct proto_header *header, int rc,
                   const uint8_t *body);
 /** The net lost the connection to this link's peer. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The calling side: one link a target.
+ * The calling side: the calls of a link (link_table.c has the links).
  *
  * The happy path: the first call opens an idle link (link_open.c); calls are
  * sent while their number is below the floor + RPC_WINDOW, the others wait in
@@ -22,136 +22,15 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "base/mem.h"
-#include "base/rng.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <utlist.h>
 
-void link_init(struct rpc *rpc, struct rpc_link *link,
-                      const struct cluster_target *target, uint64_t place)
-{
-    link->rpc = rpc;
-    link->target = target;
-    link->address = target->id | place << 16;
-    link->client = rpc->config.client ^ place << 56; /* a session of its own */
-    link->peer = NET_PEER_NONE;
-    link->next_number = 1;
-    /* An answer to HELLO does not say whose it is, and one for an earlier caller
-     * at this address may still come. */
-    link->hello_number = rng_mix(link->client) >> 1;
-    link->hello_first = link->hello_number + 1;
-}
-
-int links_init(struct rpc *rpc)
-{
-    const struct cluster *cluster = rpc->config.cluster;
-
-    rpc->nlinks = cluster->ntargets;
-    rpc->links = mem_calloc(rpc->nlinks + 1, sizeof(*rpc->links));
-    if (rpc->links == NULL)
-        return -ENOMEM;
-    link_init(rpc, &rpc->links[rpc->nlinks], cluster->targets[0], 0);
-    rpc->links[rpc->nlinks].state = LINK_GONE;
-    for (unsigned i = 0; i < rpc->nlinks; i++) {
-        link_init(rpc, &rpc->links[i], cluster->targets[i], 0);
-        if (cluster->targets[i]->next != NULL)
-            rpc->links[i].first = cluster->targets[i];
-    }
-    return rpc->config.target != 0 ? rpc_reach_copies(rpc, rpc->config.target)
-                                   : 0;
-}
-
-void links_fini(struct rpc *rpc)
-{
-    for (unsigned i = 0; rpc->links != NULL && i < rpc->nlinks; i++)
-        free(rpc->links[i].fixed);
-    free(rpc->links);
-    slice_links_fini(rpc);
-}
-
 void rpc_timer_at(struct rpc *rpc, uint64_t when_ns)
 {
     if (when_ns < rpc->next_timer_ns)
         rpc->next_timer_ns = when_ns;
-}
-
-static struct rpc_link *copy_link(struct rpc_link *link, uint64_t place)
-{
-    if (place == 0)
-        return link;
-    if (link->fixed == NULL || place > COPIES_MAX ||
-        link->fixed[place - 1].rpc == NULL)
-        return NULL;
-    return &link->fixed[place - 1];
-}
-
-static struct rpc_link *find_link(const struct rpc *rpc, uint64_t address)
-{
-    const struct cluster *cluster = rpc->config.cluster;
-    unsigned low = 0, high = cluster->ntargets;
-    uint16_t target = (uint16_t)address;
-    unsigned middle;
-
-    while (low < high) {
-        middle = (low + high) / 2;
-        if (cluster->target_ids[middle] == target)
-            return copy_link(&rpc->links[middle], address >> 16);
-        if (cluster->target_ids[middle] < target)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return slice_link_find(rpc, address);
-}
-
-/* Those that there are now. One whose copy is gone stays: calls may use it. */
-static void fix_links(struct rpc_link *link, const struct cluster_target *copy)
-{
-    struct rpc_link *fixed;
-
-    for (; copy != NULL; copy = copy->next) {
-        fixed = &link->fixed[copy->copy];
-        if (fixed->rpc == NULL)
-            link_init(link->rpc, fixed, copy, copy->copy + 1u);
-        else
-            link_turn(fixed, copy);
-    }
-}
-
-int rpc_reach_copies(struct rpc *rpc, uint16_t target)
-{
-    struct rpc_link *link = find_link(rpc, target);
-
-    if (link == NULL || link->fixed != NULL || link->target->slice_state != SLICE_NONE)
-        return 0;
-    link->fixed = mem_calloc(COPIES_MAX, sizeof(*link->fixed));
-    if (link->fixed == NULL)
-        return -ENOMEM;
-    fix_links(link, cluster_target(rpc->config.cluster, target));
-    return 0;
-}
-
-static void follow(struct rpc_link *link, const struct cluster *next)
-{
-    const struct cluster_target *first = cluster_target(next, link->target->id);
-    const struct cluster_target *same =
-        cluster_copy(next, first->id, link->target->copy);
-
-    link->first = first->next != NULL ? first : NULL;
-    link_turn(link, same != NULL ? same : first);
-    if (link->fixed != NULL)
-        fix_links(link, first);
-}
-
-void rpc_follow(struct rpc *rpc, const struct cluster *next)
-{
-    rpc->config.cluster = next;
-    rpc->map.has_followed = true;
-    for (unsigned i = 0; i < rpc->nlinks; i++)
-        follow(&rpc->links[i], next);
-    slice_links_follow(rpc);
 }
 
 static struct rpc_call **slot_of(const struct rpc_call *call)
@@ -254,11 +133,6 @@ static uint64_t resend_wait(const struct rpc_call *call)
     return RPC_RESEND_NS << (silent < 3 ? silent : 3);
 }
 
-static bool has_feature(const struct rpc_link *link, unsigned feature)
-{
-    return (link->features >> feature & 1) != 0;
-}
-
 /* Offered bytes follow their request at once, so that one goes alone. */
 static void post(struct rpc_link *link, const struct rpc_call *call,
                  struct rpc_message *message, bool has_more)
@@ -274,7 +148,7 @@ static void post(struct rpc_link *link, const struct rpc_call *call,
     }
     bundle_send(&link->bundle, message, link->peer,
                 has_more && rpc->config.serve == NULL &&
-                    has_feature(link, PROTO_FEATURE_bundles));
+                    link_has_feature(link, PROTO_FEATURE_bundles));
 }
 
 /* @return 0, -EAGAIN (no message free: later), or why it can never be sent. */
@@ -654,7 +528,7 @@ static bool is_too_new(const struct rpc_link *link, const struct rpc_call *call)
 {
     unsigned feature = proto_op_flags(call->opcode) >> PROTO_NEEDS_SHIFT;
 
-    return feature != 0 && !has_feature(link, feature);
+    return feature != 0 && !link_has_feature(link, feature);
 }
 
 static void call_answered(struct rpc_link *link,
@@ -700,7 +574,7 @@ static void call_answered(struct rpc_link *link,
 void link_receive(struct rpc *rpc, const struct proto_header *header, int rc,
                   const uint8_t *body)
 {
-    struct rpc_link *link = find_link(rpc, header->target);
+    struct rpc_link *link = link_find(rpc, header->target);
 
     if (link == NULL)
         return;
@@ -717,7 +591,7 @@ void link_receive(struct rpc *rpc, const struct proto_header *header, int rc,
 void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
 {
     struct rpc_link *link =
-        find_link(rpc, call->target | (uint64_t)call->place << 16);
+        link_find(rpc, call->target | (uint64_t)call->place << 16);
 
     if (link == NULL) {
         assert(call->place == 0);
@@ -744,64 +618,6 @@ void rpc_call_start(struct rpc *rpc, struct rpc_call *call)
     if (link->state == LINK_READY && rpc->unsent == NULL &&
         may_leave(link, call) && may_go(call, window_end(link)))
         send_call(link, call, rpc->is_bursting || call->has_more);
-}
-
-const struct cluster_target *rpc_reached(const struct rpc *rpc, uint16_t target)
-{
-    const struct rpc_link *link = find_link(rpc, target);
-
-    return link != NULL && (link->state == LINK_READY || link->is_resting)
-               ? link->target
-               : NULL;
-}
-
-bool rpc_has_feature(const struct rpc *rpc, uint16_t target, unsigned place,
-                     enum proto_feature feature)
-{
-    const struct rpc_link *link =
-        find_link(rpc, target | (uint64_t)place << 16);
-
-    return link != NULL && has_feature(link, feature);
-}
-
-static bool is_unreached(const struct rpc_link *link, uint64_t now)
-{
-    return link->failing_ns != 0 &&
-           now >= link->failing_ns + RPC_UNREACHED_NS &&
-           now < link->tried_ns + RPC_UNREACHED_NS;
-}
-
-bool rpc_is_unreached(const struct rpc *rpc, uint16_t target, unsigned place)
-{
-    const struct rpc_link *link =
-        find_link(rpc, target | (uint64_t)place << 16);
-
-    return link != NULL && is_unreached(link, clock_now(rpc->config.clock));
-}
-
-uint16_t rpc_next_unreached(const struct rpc *rpc, uint16_t after)
-{
-    uint64_t now = clock_now(rpc->config.clock);
-    uint16_t first = 0, id;
-
-    for (unsigned i = 0; i < rpc->nlinks; i++) {
-        id = rpc->config.cluster->target_ids[i];
-        if (!is_unreached(&rpc->links[i], now))
-            continue;
-        if (id > after)
-            return id;
-        first = first != 0 ? first : id;
-    }
-    return first;
-}
-
-size_t rpc_eager_max(const struct rpc *rpc, uint16_t target)
-{
-    const struct rpc_link *link = find_link(rpc, target);
-
-    if (link == NULL || link->peer == NET_PEER_NONE)
-        return 0;
-    return net_eager_max(rpc->config.net, link->peer);
 }
 
 void rpc_call_cancel(struct rpc *rpc, struct rpc_call *call)
