@@ -12,6 +12,7 @@
 # Servers are stopped, by pid, and the directory removed when the script ends.
 CAPSTAN_TEST_PREFIX=capstan:/
 . "$top_srcdir/tests/mpi/lib.sh"
+. "$top_srcdir/tests/lib/soon.sh"
 
 capstan=$top_builddir/src/tools/capstan
 [ -x "$capstan" ] && [ -x "$top_builddir/src/server/capstan-server" ] ||

@@ -8,7 +8,7 @@
 #   admin HOST STATUS WORDS LINE   the user types the line there; as `on'
 #   follow PAGE HEADING N [SED]    the user types that block, each line on the hosts that its
 #                                  comment names, or else on all servers
-#   soon HOST WORDS LINE           at last the line says the words; without words, it succeeds
+#   soon_on HOST WORDS LINE        at last the line says the words; without words, it succeeds
 #   has FILE LOCAL                 h3 reads these bytes
 . "$top_srcdir/tests/cluster/hosts.sh"
 # shellcheck source=tests/lib/example.sh
@@ -122,17 +122,13 @@ each() {
     for name in $servers; do admin "$name" 0 "" "$1"; done
 }
 
-soon() {
-    deadline=$(($(date +%s) + 120))
-    while :; do
-        # shellcheck disable=SC2086
-        if "$hosts" run "$1" $user sh -ec "$3" >"$work/said" 2>&1 </dev/null && [ -z "$2" ]; then
-            return
-        fi
-        if [ -n "$2" ] && grep -qF -- "$2" "$work/said"; then return; fi
-        [ "$(date +%s)" -lt $deadline ] || fail "$3 does not come to '$2': $(cat "$work/said")"
-        sleep 0.2
-    done
+# shellcheck disable=SC2086
+soon_on() {
+    if [ -z "$2" ]; then
+        soon "$hosts" run "$1" $user sh -ec "$3" </dev/null
+    else
+        soon_says "$2" "$hosts" run "$1" $user sh -ec "$3" </dev/null
+    fi
 }
 
 site_install() {
@@ -147,7 +143,7 @@ site_install() {
     case ${1-} in *etcd*) admin "$members" 0 "" "sudo systemctl start etcd" ;; esac
     each "sudo install -d -o capstan /srv/capstan /srv/capstan/1 /srv/capstan/2"
     each "sudo systemctl start capstan"
-    soon h1 "" "capstan status --json"
+    soon_on h1 "" "capstan status --json"
     admin h1 0 "" "sudo capstan chown user /"
 }
 
@@ -205,7 +201,7 @@ for fd in files:
     except OSError as error:
         print(errno.errorcode[error.errno])' >"$work/forgotten" 2>&1 </dev/null &
     forgotten=$!
-    soon h3 "" "grep open '$work/forgotten'"
+    soon_on h3 "" "grep open '$work/forgotten'"
 }
 
 check_forgotten() {

@@ -12,16 +12,14 @@ PATH=$PATH:/usr/sbin:/sbin
 need etcd etcdctl ip
 ip link set lo up || skip "no loopback interface"
 
-# soon STATUS WORDS ARG...
-soon() {
+# answers STATUS WORDS ARG...: true if the command ends so
+answers() {
     wanted=$1 words=$2
     shift 2
-    for _ in $(seq 300); do
-        "$capstan" "$@" >"$work/said" 2>&1
-        [ $? = "$wanted" ] && grep -F -- "$words" "$work/said" && return
-        sleep 0.3
-    done
-    fail "$* does not say '$words': $(cat "$work/said")"
+    "$capstan" "$@" >"$work/answer" 2>&1
+    got=$?
+    cat "$work/answer"
+    [ $got = "$wanted" ] && grep -qF -- "$words" "$work/answer"
 }
 
 mkdir "$work/bin"
@@ -41,14 +39,14 @@ for _ in $(seq 300); do
         >"$work/said" 2>&1 || break
 done
 grep "space exceeded" "$work/said" || fail "etcd does not fill: $(cat "$work/said")"
-soon 1 "etcd is full" status
-soon 1 "A full etcd" safe-to-stop s1
+soon answers 1 "etcd is full" status
+soon answers 1 "A full etcd" safe-to-stop s1
 
 cat "$top_srcdir"/doc/*.md | sed -n '/^#* A full etcd/,/alarm disarm/s/^    //p' |
     sed "/apt install/d; s/sudo //; s/192.0.2.1:2379/$place/
          s,--etcd-password,& $root/secret," >"$work/remedy"
 grep "alarm disarm" "$work/remedy" || fail "the manual has no such commands"
 PATH=$(dirname "$capstan"):$PATH sh -ex "$work/remedy" || fail "the remedy"
-soon 0 "safe to stop" safe-to-stop s1
+soon answers 0 "safe to stop" safe-to-stop s1
 kill -9 "$(server_pid s1)"
 "$capstan" get /data - | cmp - "$work/data" || fail "no copy takes over"

@@ -5,15 +5,6 @@
 command -v etcd >/dev/null || skip "no etcd (Debian: apt install etcd-server)"
 server=$top_builddir/src/server/capstan-server
 
-# soon COMMAND...: it succeeds within two minutes
-soon() {
-    deadline=$(($(date +%s) + 120))
-    until "$@" >"$work/said" 2>&1; do
-        [ "$(date +%s)" -lt $deadline ] || fail "$*: $(cat "$work/said")"
-        sleep 0.5
-    done
-}
-
 # etcd_map [FILE]: print the map that etcd has, or put this one there
 etcd_map() {
     python3 - "$root/cluster.yaml" "$@" <<'END'

@@ -99,17 +99,6 @@ run 0 "" "$capstan" target handover 1 s3
 run 0 "" "$capstan" target handover 1 s4
 "$capstan" status | grep "^ *1  *s4 " || fail "status does not name s4"
 
-# soon WORDS COMMAND...: it says them at last
-soon() {
-    words=$1
-    shift
-    for attempt in $(seq 300); do
-        "$@" 2>&1 | grep -- "$words" && return 0
-        sleep 0.1
-    done
-    fail "$* does not say '$words' ($attempt looks)"
-}
-
 # A copy that cannot be opened keeps its server from nothing else, and joins when it can:
 # its directory cannot be made, or its port is taken.
 cat >"$work/start" <<END
@@ -120,8 +109,8 @@ until "$capstan" target show 4 | grep "^  s1 .*in sync"; do sleep 0.1; done
 END
 run 0 "" "$capstan" target add-copy 1 --server s1 --directory "$root/none/copy" --no-wait
 cluster_up
-soon "cannot make $root/none/copy for a copy: No such file" cat "$root/s1.log"
-soon "degraded: 1 target, server s1" "$capstan" status
+soon_says "cannot make $root/none/copy for a copy: No such file" cat "$root/s1.log"
+soon_says "degraded: 1 target, server s1" "$capstan" status
 run 1 "target 1 .*a copy is lost" "$capstan" check
 port=$("$capstan" target map | grep -B 3 "none/copy" | sed -n "s/^ *service: [\"']*\([0-9]*\).*/\1/p")
 kill -9 "$(server_pid s1)"

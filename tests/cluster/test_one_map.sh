@@ -43,14 +43,6 @@ stop() {
 }
 trap 'stop s1 s2 s3 s4 etcd; end' EXIT
 
-soon() {
-    deadline=$(($(date +%s) + 120))
-    until "$@" >"$work/said" 2>&1; do
-        [ "$(date +%s)" -lt $deadline ] || fail "$*: $(cat "$work/said")"
-        sleep 0.3
-    done
-}
-
 # ready SERVER...: they have said so, as `systemctl start` waits for it
 ready() {
     for name; do soon grep "ready:" "$work/$name.out"; done

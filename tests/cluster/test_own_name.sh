@@ -19,14 +19,6 @@ hostname own && mount --bind "$work/hosts" /etc/hosts || skip "/etc/hosts cannot
 pids=
 trap 'kill $pids; wait; rm -rf "$work"' EXIT
 
-soon() {
-    deadline=$(($(date +%s) + 120))
-    until "$@" >"$work/said" 2>&1; do
-        [ "$(date +%s)" -lt $deadline ] || fail "$*: $(cat "$work/said")"
-        sleep 0.2
-    done
-}
-
 mkdir -p "$root/s1" "$root/s2"
 cat >"$work/earlier.yaml" <<END
 cluster: 7d3c1a57

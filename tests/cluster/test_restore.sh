@@ -34,23 +34,11 @@ start() {
         "$top_builddir/src/server/capstan-server" --name "$1" >>"$root/$1.log" 2>&1 &
     fi
     echo $! >"$work/$1.pid"
-    [ "$1" != etcd ] || soon "" python3 -c '
+    [ "$1" != etcd ] || soon python3 -c '
 import http.client, sys
 to = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]))
 to.request("POST", "/v3/kv/range", "{\"key\":\"YQ==\"}")
 sys.exit(to.getresponse().status >= 500)' "$port"
-}
-
-# soon WORDS COMMAND...: at last it says them; without words, it succeeds
-soon() {
-    words=$1
-    shift
-    for attempt in $(seq 100); do
-        if "$@" >"$work/said" 2>&1 && [ -z "$words" ]; then return; fi
-        if [ -n "$words" ] && grep -qF -- "$words" "$work/said"; then return; fi
-        sleep 0.3
-    done
-    fail "$* does not come to '$words' ($attempt looks): $(cat "$work/said")"
 }
 
 has() {
@@ -105,7 +93,7 @@ new_ports "$CAPSTAN_CLUSTER"
 start etcd
 capstan secret --etcd "127.0.0.1:$port" || fail "etcd is not locked"
 systemctl start capstan
-soon "" "$capstan" status
+soon "$capstan" status
 "$capstan" put "$work/old" /a || fail put
 for n in 1 2 3; do # the map in etcd alone knows of these
     echo 'service: "1"' >"$work/port"
@@ -113,14 +101,14 @@ for n in 1 2 3; do # the map in etcd alone knows of these
     "$capstan" target add-copy $n --server s$((n % 3 + 1)) --directory "$top/srv/capstan/c$n" \
         --port "$(tr -dc 0-9 <"$work/port")" --no-wait || fail add-copy
 done
-soon "redundancy: full" "$capstan" status
+soon_says "redundancy: full" "$capstan" status
 
 # --- the whole cluster ---------------------------------------------------------------
 follow 1
-soon "" "$capstan" status
+soon "$capstan" status
 "$capstan" put "$work/new" /a && "$capstan" put "$work/new" /later || fail put
 follow 2
-soon "redundancy: full" "$capstan" status
+soon_says "redundancy: full" "$capstan" status
 has /a "$work/old"
 ! "$capstan" ls /later 2>/dev/null || fail "a file that is younger than the backup"
 "$capstan" fsck && "$capstan" scrub -q || fail "the restored cluster is damaged"
@@ -137,7 +125,7 @@ rm -rf "$top/srv/capstan/1" "$top/srv/capstan/c3"
 tar -xPf "$work/s1.tar"
 start s1
 for file in a b c; do has /$file "$work/new"; done
-soon "" "$capstan" status
+soon "$capstan" status
 grep -q "srv/capstan/1 was put back to an earlier state" "$root/s1.log" || fail "s1 does not say so"
 "$capstan" scrub -q | grep "0 damaged blocks$" || fail "the copies differ"
 echo "ok: a restored server"
@@ -154,9 +142,9 @@ lost=$(find "$top/srv/capstan/2/objects" -type f -size +100k -printf '%T@ %p\n' 
 [ -n "$lost" ] && rm "$lost" || fail "target 2 has no object"
 start s3
 start s2
-soon "" "$capstan" status
+soon "$capstan" status
 for file in a b c; do has /$file "$work/old"; done
-soon "" "$capstan" status
+soon "$capstan" status
 [ -s "$lost" ] || fail "the object is not restored"
 echo "ok: a lost object"
 
@@ -169,16 +157,16 @@ rm "$lost" "$top/srv/capstan/c2/copies"
 rm -f "$lost.sum" # a small object has none
 start s3
 start s2
-soon "" "$capstan" status
-soon "" test -s "$lost"
-soon "" "$capstan" status
+soon "$capstan" status
+soon test -s "$lost"
+soon "$capstan" status
 stop s2
 rm "$lost"
 start s2
-soon "" "$capstan" status
-soon "target 2: missing: inode" "$capstan" fsck
+soon "$capstan" status
+soon_says "target 2: missing: inode" "$capstan" fsck
 "$capstan" scrub -q || fail scrub
-soon "" "$capstan" status
+soon "$capstan" status
 "$capstan" fsck && [ -s "$lost" ] || fail "scrub does not restore the object"
 for file in a b c; do has /$file "$work/old"; done
 echo "ok: a full comparison, and fsck"
@@ -187,33 +175,33 @@ echo "ok: a full comparison, and fsck"
 for n in 1 2 3; do wc -l <"$root/s$n.log" >"$work/s$n.lines"; done
 stop etcd KILL
 for n in 1 2 3; do # this etcd would be back sooner than any real one
-    soon "map may be out of date" tail -n "+$(($(cat "$work/s$n.lines") + 1))" "$root/s$n.log"
+    soon_says "map may be out of date" tail -n "+$(($(cat "$work/s$n.lines") + 1))" "$root/s$n.log"
 done
 rm -rf "$top/var/lib/etcd/capstan"
 start etcd
-soon "capstan secret --etcd 127.0.0.1:$port" "$capstan" status
+soon_says "capstan secret --etcd 127.0.0.1:$port" "$capstan" status
 grep -q "redundancy: degraded.*no takeover without etcd" "$work/said" || fail "$(cat "$work/said")"
 has /a "$work/old"
 capstan secret --etcd "127.0.0.1:$port" || fail "etcd is not locked"
-soon "" "$capstan" status
+soon "$capstan" status
 # Once status is content, any server may be lost: the views are back in etcd.
 for n in 1 2 3; do
     grep -q "target $n: etcd has lost its view, and gets it again" "$root"/s?.log ||
         fail "status is content while etcd lacks the view of target $n"
 done
-soon "" "$capstan" target map
+soon "$capstan" target map
 echo "ok: an empty etcd"
 
 # --- a copy takes over, and is lost before the other one is back ----------------------
 stop s1 KILL
 left=$(date +%s)
-soon "s2           serves" "$capstan" target show 1
-soon "s1           away" "$capstan" target show 1
+soon_says "s2           serves" "$capstan" target show 1
+soon_says "s1           away" "$capstan" target show 1
 for file in a b c; do has /$file "$work/old"; done
 stop s2 KILL
 away=$(($(date +%s) - left - 1))
 start s1
-soon "capstan target promote --force 1" "$capstan" status
+soon_says "capstan target promote --force 1" "$capstan" status
 "$capstan" target promote --force 1 >"$work/said" || fail "promote"
 grep "furthest of those that answer: .*server s2 does not answer" "$work/said" &&
     [ "$(sed -n 's/.*heard the lost copy \([0-9]*\) s ago.*/\1/p' "$work/said")" -ge $away ] ||
@@ -222,21 +210,21 @@ echo "ok: promote"
 
 # --- the only copy of a target that has moved is put back, and then emptied -----------
 start s2
-soon "redundancy: full" "$capstan" status
+soon_says "redundancy: full" "$capstan" status
 "$capstan" target remove-copy 3 --copy s3 --force || fail remove-copy
 stop s1
 tar -cPf "$work/c3.tar" "$top/srv/capstan/c3"
 start s1
-soon "" "$capstan" status
+soon "$capstan" status
 for file in d e f; do "$capstan" put "$work/new" /$file || fail put; done
 for put_back in "tar -xPf $work/c3.tar" :; do
     stop s1
     rm -rf "$top/srv/capstan/c3"/*
     $put_back
     start s1
-    soon "its only copy" "$capstan" status
+    soon_says "its only copy" "$capstan" status
     "$capstan" target promote --force 3 | grep "its only copy" || fail "promote after '$put_back'"
-    soon "" "$capstan" status
+    soon "$capstan" status
     [ "$put_back" = : ] || for file in a b c; do has /$file "$work/old"; done
 done
 "$capstan" put "$work/new" /g || fail put
@@ -247,19 +235,19 @@ echo "ok: an only copy"
 "$capstan" target handover 2 s2 >/dev/null || fail "handover 2 s2"
 mv "$top/srv/capstan/c2" "$work/removed"
 rm "$work/removed/target"
-soon "" test -e "$top/srv/capstan/c2/target"
-soon "redundancy: full" "$capstan" status
+soon test -e "$top/srv/capstan/c2/target"
+soon_says "redundancy: full" "$capstan" status
 stop s2
 stop s3
 rm -rf "$top/srv/capstan/2"/* "$top/srv/capstan/c2"/*
 start s2
 start s3
 for n in 2 3; do
-    soon "" sh -c "'$capstan' target show 2 | grep -E ' s$n +(waits|empty|stale|not in sync)'"
+    soon sh -c "'$capstan' target show 2 | grep -E ' s$n +(waits|empty|stale|not in sync)'"
 done
-soon "capstan target promote --force 2" "$capstan" status
+soon_says "capstan target promote --force 2" "$capstan" status
 "$capstan" target promote --force 2 | grep "all its copies are empty" || fail "promote"
-soon "" "$capstan" status
+soon "$capstan" status
 "$capstan" put "$work/new" /h || fail put
 has /h "$work/new"
 echo "ok: all copies lost"

@@ -9,7 +9,7 @@ site_install "etcd: [\"$net.3:2379\"]\n"
 admin h1 0 "" "sudo install -d -o capstan /mnt/nvme1/capstan"
 admin h1 0 "" "sudo capstan target add-copy 2 --server h1 --directory /mnt/nvme1/capstan/2 --no-wait"
 admin h1 0 "" "sudo capstan target add-copy 1 --server h2 --no-wait"
-soon h3 "" "capstan status --json"
+soon_on h3 "" "capstan status --json"
 admin h3 0 "" "capstan put old /a"
 
 echo "--- users"
@@ -21,14 +21,14 @@ admin h2 1 "sets auth, but the cluster's map counts" "sudo systemctl restart cap
 follow doc/deploy.md Users 3
 admin h3 1 "'auth: munge'" "capstan rm /a"
 copy_file h1 $file h3
-soon h1 "" "sudo capstan status --json"
+soon_on h1 "" "sudo capstan status --json"
 admin h3 1 "" "capstan chown root /a"
 admin h3 0 "" "capstan mkdir /mine"
 
 echo "--- backup"
 admin h1 1 "its server runs" "sudo capstan save /mnt/backup/capstan.tar"
 follow doc/operations.md "Backup and restore" 1
-soon h1 "" "sudo capstan status --json"
+soon_on h1 "" "sudo capstan status --json"
 admin h3 0 "" "capstan put new /later"
 abandoned=$(inode_of /later) || exit 1
 start_forgotten
@@ -46,7 +46,7 @@ has /later new
 
 echo "--- restore"
 follow doc/operations.md "Backup and restore" 2
-soon h1 "" "sudo capstan status --json"
+soon_on h1 "" "sudo capstan status --json"
 admin h3 1 "" "capstan stat /later"
 admin h3 0 "" "capstan put new /later"
 [ $(($(inode_of /later) - abandoned)) -ge $((1 << 35)) ] || fail "inode numbers have not jumped"

@@ -14,12 +14,12 @@ follow doc/deploy.md Users 1
 edit_as_printed
 copy_file h1 /etc/capstan/secret h2
 follow doc/deploy.md Users 2
-soon h3 '"auth": "munge"' "capstan status --json"
+soon_on h3 '"auth": "munge"' "capstan status --json"
 follow doc/operations.md "Backup and restore" 1
-soon h3 "" "capstan status --json"
+soon_on h3 "" "capstan status --json"
 start_forgotten
 follow doc/operations.md "Backup and restore" 2 /etcd/d
-soon h3 "" "capstan status --json"
+soon_on h3 "" "capstan status --json"
 check_forgotten
 has /a old
 admin h3 0 "" "capstan put new /later"
@@ -43,13 +43,13 @@ echo "--- one server of two"
 admin h1 0 "" "sudo capstan restore $archive"
 for _ in 1 2 3; do # restarts do not wear the objection down
     each "sudo systemctl restart capstan"
-    soon h3 "/srv/capstan/1 is of an earlier time than target" "capstan status"
-    soon h3 "/srv/capstan/2 is of an earlier time than target" "capstan status"
+    soon_on h3 "/srv/capstan/1 is of an earlier time than target" "capstan status"
+    soon_on h3 "/srv/capstan/2 is of an earlier time than target" "capstan status"
 done
 for id in 1 3; do admin h1 0 "" "sudo capstan target promote --force $id"; done
-soon h3 "" "capstan status --json"
+soon_on h3 "" "capstan status --json"
 each "sudo systemctl restart capstan"
-soon h3 "" "capstan status --json"
+soon_on h3 "" "capstan status --json"
 follow doc/operations.md "Backup and restore" 2 /etcd/d
 has /a old
 
@@ -80,6 +80,6 @@ admin h4 1 "give --etcd" "sudo capstan restore $archive"
 follow doc/operations.md "Backup and restore" 3
 each "sudo systemctl start capstan"
 copy_file h4 $file h3
-soon h3 "" "capstan status --json"
+soon_on h3 "" "capstan status --json"
 has /a old
 admin h4 0 " 0 problems" "sudo capstan fsck"

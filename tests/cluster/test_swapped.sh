@@ -17,14 +17,6 @@ tells() {
     ! grep "promote\|is lost\|are lost" "$work/said" || fail "the advice misleads"
 }
 
-soon() {
-    deadline=$(($(date +%s) + 120))
-    until "$@" >"$work/said" 2>&1; do
-        [ "$(date +%s)" -lt $deadline ] || fail "$*: $(cat "$work/said")"
-        sleep 0.2
-    done
-}
-
 has_data() {
     "$capstan" get /data - | cmp - "$work/data" || fail "other bytes"
 }

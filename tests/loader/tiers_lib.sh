@@ -19,15 +19,6 @@ cap() {
     timeout 300 "$capstan" "$@" || fail "$*"
 }
 
-soon() {
-    tries=0
-    until "$@"; do
-        tries=$((tries + 1))
-        [ $tries -lt 4000 ] || fail "in vain: $*"
-        sleep 0.05
-    done
-}
-
 tiers_up() {
     find_python json || skip "$python_lacks"
     cluster_up --servers 2 --stripe-size 16384

@@ -5,7 +5,6 @@
 #   cap ARG...                    capstan succeeds
 #   refuses STATUS WORDS ARG...   capstan ends so, and says this
 #   syncs COUNTS ARG...           sync succeeds with "COPIED UNCHANGED DELETED"
-#   soon WHAT COMMAND...          wait until it succeeds
 #   watch ARG...                  start sync --watch; sets $watcher
 #   same DIR DIR                  names, bytes and files' times are equal
 #   with NAME=VALUE COMMAND...    run it with this variable
@@ -52,16 +51,6 @@ syncs() {
     counts=$(awk -F '[":, ]+' '$2 ~ /^(copied|unchanged|deleted)$/ {
         printf "%s%s", space, $3; space = " " }' "$work/json")
     [ "$counts" = "$wanted" ] || fail "sync $*: '$counts', not '$wanted'"
-}
-
-soon() {
-    what=$1 tries=0
-    shift
-    until "$@"; do
-        tries=$((tries + 1))
-        [ $tries -lt 2000 ] || fail "in vain: $what"
-        sleep 0.1
-    done
 }
 
 watch() {
@@ -113,7 +102,7 @@ s3_up() {
     cat "$s3/key.pem" "$s3/ca.pem" >"$s3/cert.pem"
     python3 "$top_srcdir/tests/tools/s3_server.py" "$s3" &
     background=$!
-    soon 'the server' test -s "$s3/ports"
+    soon test -s "$s3/ports"
     read -r port secure_port <"$s3/ports"
     export AWS_ENDPOINT_URL="http://127.0.0.1:$port"
     export AWS_ACCESS_KEY_ID=user AWS_SECRET_ACCESS_KEY=the-secret

@@ -32,7 +32,7 @@ held() {
     shift
     "$capstan" backup --json "$@" >held.json 2>held.said &
     watcher=$!
-    soon 'the request' test -e "$s3/held"
+    soon test -e "$s3/held"
 }
 
 # ends STATUS: let it go on
@@ -187,7 +187,7 @@ faults 'PUT.*partNumber=1 hold'
 "$capstan" backup -j 1 s3://bucket/c /c >said 2>&1 &
 watcher=$!
 for attempt in 1 2 3 4 5 6; do
-    soon "attempt $attempt" test -e "$s3/held"
+    soon test -e "$s3/held"
     inside sh -c 'echo >>/capstan/c/hot; echo >>/capstan/c/done/new'
     [ $attempt != 4 ] || inside sh -c 'cd /capstan/c && mv later/below/moving . &&
         mv later later.1 && mkdir later && echo second >later/file'
@@ -218,13 +218,13 @@ for pass in 1 2 3 4; do
     cap put good /e/m/b/z/$pass
     faults 'PUT.*objects hold'
     rm "$s3/held"
-    soon "pass $pass" test -e "$s3/held"
+    soon test -e "$s3/held"
     inside mv /capstan/e/escaping /capstan/e/m/b
     cap put good /e/m/$pass
     [ $pass != 4 ] || break
     faults 'PUT.*objects hold'
     rm "$s3/held"
-    soon "the next pass" test -e "$s3/held"
+    soon test -e "$s3/held"
 done
 ends 1
 said '/e/m/b/escaping: kept being renamed'

@@ -21,7 +21,7 @@ is_ready() {
     AWS_MAX_ATTEMPTS=1 "$capstan" backup s3://typo/x 2>&1 | grep -q NoSuchBucket
 }
 
-soon seaweedfs is_ready
+soon is_ready
 printf 's3.bucket.create -name %s\n' bucket 'locked -withLock' |
     timeout 300 "$weed" shell -master=127.0.0.1:9333
 backup_model 's3://bucket/back up'

@@ -69,7 +69,7 @@ rules cold
 refuses 1 'is in cold storage' tier release /unsealed
 refuses 0 '1 unchanged' tier archive --to s3://bucket/raced /unsealed
 cap mover --background --release-after 1 s3://bucket/raced
-soon 'a mover that keeps it' grep -q 'kept.*cold storage' "$root"/mover-*.log
+soon grep -q 'kept.*cold storage' "$root"/mover-*.log
 must_be present /unsealed
 cap mover --background --jobs 4 s3://bucket/raced
 cap tier release --force /unsealed
@@ -86,8 +86,8 @@ cap tier release /unsealed
 faults 'GET.*/unsealed\. hold'
 "$capstan" get /unsealed copy &
 reader=$!
-soon 'the request' test -e "$s3/held"
-soon 'a warning' sh -c "'$capstan' status 2>&1 | grep -q 'does not answer'"
+soon test -e "$s3/held"
+soon sh -c "'$capstan' status 2>&1 | grep -q 'does not answer'"
 kill $reader
 if wait $reader; then fail "a signal has not ended the read"; fi
 must_be queued /unsealed
@@ -108,7 +108,7 @@ refuses 1 'new keys' get /unsealed -
 faults 'list-type hold'
 imports '2 0 0' --no-mover s3://bucket/kms /renewed &
 importer=$!
-soon 'the listing' test -e "$s3/held"
+soon test -e "$s3/held"
 printf '[default]\naws_access_key_id = guest\naws_secret_access_key = guest-secret
 aws_session_token = the-token\n' >.aws/credentials
 rm "$s3/held"

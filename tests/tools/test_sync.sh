@@ -111,7 +111,7 @@ cap put "$tree/a/b/f1" /run/first
 refuses 1 'the export has not finished' down --purge --root "$root"
 
 watch --delete capstan:/run "$work/saved"
-soon 'an export in the background' test -f "$work/saved/first"
+soon test -f "$work/saved/first"
 cap put "$tree/a/big" /run/last
 cap rm /run/first
 cap down --purge --root "$root"

@@ -63,7 +63,7 @@ timeout 300 radosgw-admin user create --uid user --display-name user --access-ke
 start radosgw
 
 export AWS_ENDPOINT_URL=http://127.0.0.1:7480 AWS_ACCESS_KEY_ID=user AWS_SECRET_ACCESS_KEY=the-secret
-soon 'the gateway' curl -sf -o /dev/null -X PUT --aws-sigv4 aws:amz:us-east-1:s3 \
+soon curl -sf -o /dev/null -X PUT --aws-sigv4 aws:amz:us-east-1:s3 \
     -u user:the-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$AWS_ENDPOINT_URL/bucket"
 cluster_up
 with AWS_SECRET_ACCESS_KEY=wrong refuses 1 '403 SignatureDoesNotMatch' sync s3://bucket capstan:/x

@@ -101,7 +101,7 @@ watch capstan:/run run
 exec 4>$mnt/run/metrics.jsonl
 echo row >&4
 checkpoint 2
-soon 'a checkpoint beside a log' has_text 2 run/latest
+soon has_text 2 run/latest
 has_text 1 run/metrics.jsonl || fail "half a table has replaced a whole one"
 
 # A writer pauses. When a file that seems old is out, all before it was seen.
@@ -109,20 +109,20 @@ exec 3>$mnt/run/paused/last.ckpt
 printf half >&3
 touch -d 2001-02-03 sentinel
 cap cp -p sentinel capstan:/run
-soon 'a look at the open file' test -e run/sentinel
+soon test -e run/sentinel
 has_text 1 run/paused/last.ckpt || fail "half a file has replaced a whole one"
 refuses 1 'has not closed it' sync capstan:/run/paused run/paused
 echo ' and the rest' >&3
 exec 3>&-
 echo 2 >$mnt/run/latest
-soon 'the closed file' has_text 'half and the rest' run/paused/last.ckpt
+soon has_text 'half and the rest' run/paused/last.ckpt
 
 # A log of any other name is known after a minute.
 if [ -z "${CAPSTAN_TEST_SHORT-}" ]; then
     exec 5>$mnt/run/state.h5
     echo row >&5
     checkpoint 3
-    soon 'a checkpoint beside an open file' has_text 3 run/latest
+    soon has_text 3 run/latest
     exec 5>&-
 fi
 

@@ -82,8 +82,8 @@ others=$watcher
 trap 'kill -9 $others 2>/dev/null || :; sync_end' EXIT
 watch capstan:/job s3://bucket/job
 first=$watcher
-soon 'the first checkpoint' has_changed 'last/model last/optimizer last/state'
-soon 'the first marker' has_text 1 dcp/.metadata
+soon has_changed 'last/model last/optimizer last/state'
+soon has_text 1 dcp/.metadata
 : >"$s3/log"
 
 # A file that seems old, and so waits for nothing: when it is out, all before it was seen.
@@ -96,7 +96,7 @@ sentinel() { # NAME
 watch capstan:/busy busy
 others="$others $watcher"
 write 0 /busy/last.ckpt /busy/table
-soon 'the first table' has_text 0 busy/table
+soon has_text 0 busy/table
 (
     trap - EXIT
     for step in $(seq 1000); do
@@ -118,13 +118,13 @@ cap put big /next/model
 write 2 /next/optimizer /next/state
 cap mv /job/last /old
 cap mv /next /job/last
-soon 'the second checkpoint' has_changed '-last/state last/model last/optimizer last/state'
-soon 'a look at /dcp' test -e dcp/sentinel-dcp
+soon has_changed '-last/state last/model last/optimizer last/state'
+soon test -e dcp/sentinel-dcp
 has_text 1 dcp/shard || fail "a new shard stands under the old marker"
 write 2 /dcp/.metadata
-soon 'the second marker' has_text 2 dcp/.metadata
+soon has_text 2 dcp/.metadata
 has_text 2 dcp/shard || fail "the marker came before its shard"
-soon 'a file beside a restless one' has_text 9 busy/last.ckpt
+soon has_text 9 busy/last.ckpt
 : >rested
 wait "$writer"
 

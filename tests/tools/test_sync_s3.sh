@@ -84,7 +84,7 @@ syncs '1 10 0' "$url" capstan:/changed
 faults 'partNumber=1 hold'
 (
     trap - EXIT
-    soon 'the first part' test -e "$s3/held"
+    soon test -e "$s3/held"
     head -c 9000001 /dev/zero | "$capstan" put - /tree/big
     rm "$s3/held"
 ) &
@@ -98,7 +98,7 @@ syncs '1 10 0' capstan:/tree s3://bucket/changed
 faults 'partNumber=2 hold'
 "$capstan" sync capstan:/tree s3://bucket/stopped &
 stopped=$!
-soon 'the second part' test -e "$s3/held"
+soon test -e "$s3/held"
 kill "$stopped"
 if wait "$stopped"; then fail "a stopped sync has succeeded"; fi
 rm "$s3/held"

@@ -21,7 +21,7 @@ is_ready() {
 
 # Without an identity it would accept everybody.
 export AWS_SECRET_ACCESS_KEY=wrong
-soon seaweedfs is_ready
+soon is_ready
 echo 's3.bucket.create -name bucket' | timeout 300 "$weed" shell -master=127.0.0.1:9333
 refuses 1 '403 SignatureDoesNotMatch' sync s3://bucket capstan:/x
 refuses 1 '403 AccessDenied' sync --anonymous s3://bucket capstan:/x

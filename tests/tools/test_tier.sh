@@ -119,10 +119,10 @@ fi
 cap mover --background --release-after 1 "$repo"
 refuses 0 '1 fetched' tier fetch /data/big
 reads '/data/a b/é+1' "$repo/a b/é+1"
-soon 'a release by age' is absent '/data/a b/é+1'
+soon is absent '/data/a b/é+1'
 must_be unread /data/big
 reads /data/big "$repo/big"
-soon 'a release after the read' is absent /data/big
+soon is absent /data/big
 cap mover --stop "$repo"
 refuses 1 'has no mover' mover --stop "$repo"
 
@@ -229,7 +229,7 @@ damage flip "$stored" 9000000
 damage mv "$work/other" "$stored"
 flip "$stored" 0
 cap mover --background --release-after 1 "$work/archive"
-soon 'a mover that finds damage' grep -q 'kept: .*other bytes' "$root"/mover-*.log
+soon grep -q 'kept: .*other bytes' "$root"/mover-*.log
 cap mover --background --jobs 32 "$work/archive"
 must_be present /run/big
 flip "$stored" 0
@@ -242,9 +242,9 @@ flip "$stored" 9000000
 reads /run/renamed "$repo/big"
 
 cap mover --background --archive /run --archive-after 1 --release-after 1 "$work/archive"
-soon 'an archive by age' is absent /run/small
+soon is absent /run/small
 reads /run/small "$repo/small"
-soon 'a manifest of the mover' grep -rq '^run/small' "$work"/archive/*/.capstan-archive
+soon grep -rq '^run/small' "$work"/archive/*/.capstan-archive
 
 cap fsck
 cap scrub --quiet

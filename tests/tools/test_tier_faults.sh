@@ -20,7 +20,7 @@ read_held() {
     faults 'big:bytes=8 hold'
     reads /cold/big "$work/source/big" &
     reader=$!
-    soon 'the second range' test -e "$s3/held"
+    soon test -e "$s3/held"
 }
 
 is_well() {
@@ -37,7 +37,7 @@ reads /cold/small "$work/source/small"
 # Servers count reads in memory, and a restart must not make the file unread.
 cap down --root "$root"
 cluster_up
-soon 'copies in sync' is_well
+soon is_well
 must_be present /cold/small
 
 # --- killed, with and without another one -----------------------------------------
@@ -53,7 +53,7 @@ reads /cold/big "$work/source/big"
 read_held
 "$capstan" mover $url 2>"$work/second.log" &
 watcher=$!
-soon 'the second mover' grep -q serves "$work/second.log"
+soon grep -q serves "$work/second.log"
 kill -9 "$(mover_pid)"
 rm "$s3/held"
 wait $reader || fail "the second mover has not taken over"
@@ -71,7 +71,7 @@ for server in s1 s2; do
     cap tier release /cold
     reads /cold/big "$work/source/big"
     cluster_up
-    soon 'copies in sync' is_well
+    soon is_well
 done
 
 # --- the repository does not answer -------------------------------------------------

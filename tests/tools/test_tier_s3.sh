@@ -14,9 +14,9 @@ s3_tiers $url
 faults 'big:bytes=8 hold'
 reads /cold/big "$work/source/big" &
 reader=$!
-soon 'the second range' test -e "$s3/held"
+soon test -e "$s3/held"
 reads '/cold/a b/é+1' "$work/source/a b/é+1"
-soon 'a reader in the status' sh -c "'$capstan' status | grep -q 'under way, readers wait'"
+soon sh -c "'$capstan' status | grep -q 'under way, readers wait'"
 with AWS_MAX_ATTEMPTS=2 cap mover --background $url
 rm "$s3/held"
 wait $reader || fail "a reader has not outlasted its mover"
@@ -39,8 +39,8 @@ imports '100 0 0' $url-many /many
 faults 'GET.*-many/150 hold'
 refuses 0 '100 fetched' tier fetch /many &
 fetcher=$!
-soon 'a small file that stands still' test -e "$s3/held"
-soon 'the other small files' sh -c "[ \$('$capstan' tier status /many | grep -c ^unread) -ge 99 ]"
+soon test -e "$s3/held"
+soon sh -c "[ \$('$capstan' tier status /many | grep -c ^unread) -ge 99 ]"
 must_be queued /many/150
 rm "$s3/held"
 wait $fetcher || fail "tier fetch has miscounted"
