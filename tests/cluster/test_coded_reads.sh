@@ -93,9 +93,20 @@ for tool in $old_tools; do
 done
 
 echo "--- two servers are gone"
-kill -9 "$(server_pid s2)" "$(server_pid s5)"
-read_by_tools
+# Both have a data slice of the large file.
+servers=$("$capstan" stat --json /data/big | "$python" -c '
+import json, subprocess, sys
+status = json.loads(subprocess.check_output([sys.argv[1], "ec", "status", "--json"]))
+servers = {target["id"]: target["server"] for target in status["slice_targets"]}
+print(*(servers[one["target"]] for one in json.load(sys.stdin)["slices"][1:3]))' "$capstan")
+for server in $servers; do
+    kill -9 "$(server_pid "$server")"
+done
+read_by_tools &
+background=$!
 read_by_programs
+wait $background || exit 1
+background=
 cap backup "$work/backup" /data
 cap backup --restore --to /restored "$work/backup"
 "$capstan" get /restored/data/big - | cmp - "$source/big" || fail "the backup"
