@@ -148,9 +148,10 @@ swap
 gives 1 "$one belongs to target ${other##*-}" check
 swap
 
-# The trash does not take a coded file for an absent one.
+# The trash counts a coded file's slices, and does not take it for an absent one.
 gives 0 "" upkeep --trash 1d
 gives 0 "" rm /d/b
+at_last says " MiB in 1 file" ask df
 gives 0 "1 restored" undelete /d/b
 if grep -q absent "$work/said"; then fail "undelete: $(cat "$work/said")"; fi
 gives 0 "" upkeep --trash 0

@@ -4,7 +4,8 @@
  * a file, and a removal must not wait for its columns.
  *
  * The happy path: the oldest unmeasured files are read from their queue. Each
- * asks its used columns in turn: the first one here, the others by OBJ_USAGE.
+ * asks its used columns in turn: the first one here, the others by OBJ_USAGE. A
+ * coded file asks its slices.
  *
  * Possible failure modes are: a column that fails or is silent (it counts
  * nothing, so the trash seems smaller than it is).
@@ -23,10 +24,15 @@ int trash_measure_find(struct trash_look *look, struct names *names)
                             &look->ngauges);
     for (unsigned i = 0; i < look->ngauges; i++) {
         struct trash_gauge *gauge = &look->gauges[i];
+        struct ec_record coded;
 
         gauge->record = records[i];
         if (names_inode_get(names, records[i].number, &gauge->inode) != 0)
             gauge->inode = (struct inode){.layout.width = 0};
+        gauge->slices.data_count = 0;
+        if (inode_is_coded(&gauge->inode) &&
+            names_ec_get(names, records[i].number, &coded) == 0)
+            gauge->slices = coded.layout;
     }
     return rc;
 }
@@ -66,13 +72,51 @@ static void there_done(struct rpc_call *call, int rc,
         add_column(call->ctx, rep->obj_usage.size, rep->obj_usage.bytes);
 }
 
+/* The trash's bytes are those of one copy, and slices have no others. */
+static void slice_done(struct rpc_call *call, int rc,
+                       const union proto_rep *rep)
+{
+    struct trash_gauge *gauge = call->ctx;
+    const struct srv_target *target = gauge->trash->target;
+
+    if (target->is_closing)
+        return;
+    if (rc == 0)
+        gauge->bytes +=
+            rep->obj_usage.bytes / cluster_lasting_copies(cluster_target(
+                                       target->cluster, target->config.target));
+    gauge->column++;
+    ask_column(gauge);
+}
+
+static void ask_target(struct trash_gauge *gauge, uint16_t id)
+{
+    struct srv_target *target = gauge->trash->target;
+
+    gauge->call = (struct rpc_call){
+        .target = id,
+        .opcode = PROTO_OP_obj_usage,
+        .req = (const union proto_req *)&gauge->req,
+        .deadline_ns = clock_now(target->clock) + CALL_TIMEOUT_NS,
+        .done = gauge->slices.data_count != 0 ? slice_done : there_done,
+        .ctx = gauge};
+    rpc_call_start(target->rpc, &gauge->call);
+}
+
 static void ask_column(struct trash_gauge *gauge)
 {
     struct srv_target *target = gauge->trash->target;
     const struct layout *layout = &gauge->inode.layout;
+    bool is_coded = gauge->slices.data_count != 0;
     uint16_t id;
 
-    if (layout->width == 0 || gauge->column >= layout_used(layout)) {
+    if (is_coded && gauge->column < ec_slice_count(&gauge->slices)) {
+        gauge->req.ino = gauge->slices.slices[gauge->column].object;
+        ask_target(gauge, gauge->slices.slices[gauge->column].target);
+        return;
+    }
+    if (is_coded || layout->width == 0 ||
+        gauge->column >= layout_used(layout)) {
         if (--gauge->trash->look.nwaiting == 0)
             trash_look_store(gauge->trash);
         return;
@@ -85,14 +129,7 @@ static void ask_column(struct trash_gauge *gauge)
     } else if (cluster_target(target->cluster, id) == NULL) {
         add_column(gauge, 0, 0);
     } else {
-        gauge->call = (struct rpc_call){
-            .target = id,
-            .opcode = PROTO_OP_obj_usage,
-            .req = (const union proto_req *)&gauge->req,
-            .deadline_ns = clock_now(target->clock) + CALL_TIMEOUT_NS,
-            .done = there_done,
-            .ctx = gauge};
-        rpc_call_start(target->rpc, &gauge->call);
+        ask_target(gauge, id);
     }
 }
 

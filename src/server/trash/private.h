@@ -8,6 +8,7 @@
 #ifndef CAPSTAN_SERVER_TRASH_PRIVATE_H
 #define CAPSTAN_SERVER_TRASH_PRIVATE_H
 
+#include "meta/names_ec.h"
 #include "meta/names_trash.h"
 #include "server/names/task.h"
 #include "server/trash/trash.h"
@@ -31,7 +32,8 @@ struct trash_gauge {
     struct proto_req_obj_usage req;
     struct trash *trash;
     struct names_queued record;
-    struct inode inode; /* without columns if it needs no measuring */
+    struct inode inode;      /* without columns if it needs no measuring */
+    struct ec_layout slices; /* of a coded file; they stand for its columns */
     unsigned column;
     uint64_t size, bytes;
 };
