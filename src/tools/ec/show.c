@@ -207,7 +207,7 @@ int ec_show(const struct ec_request *request)
     struct showing all = {.request = request};
     int rc = TOOL_FAILED;
 
-    if (capstan_session_ask_map(request->session) != 0 ||
+    if (ec_ask_map(request->session) != 0 ||
         ec_targets_ask(request->session, &all.targets) != 0) {
         tool_session_error(request->session, "ec");
     } else {

@@ -7,10 +7,26 @@
 
 #include "tools/status/look.h"
 
+/* A session takes a server's map even if that is older than its file. But a
+ * command may have written the file a moment before the servers follow. */
+int ec_ask_map(struct capstan_session *session)
+{
+    struct cluster *ours = shared_map_of_session(session);
+    int rc = capstan_session_ask_map(session);
+    uint64_t version;
+
+    capstan_session_map(session, &version);
+    if (rc == 0 && ours != NULL && ours->coding.last_id != 0 &&
+        version < ours->version)
+        rc = capstan_session_set_map(session, ours->text);
+    cluster_destroy(&ours);
+    return rc;
+}
+
 struct cluster *ec_current_map(struct capstan_session *session)
 {
     if (capstan_session_etcd(session, 0) != NULL)
-        capstan_session_ask_map(session); /* the next call tells of silence */
+        ec_ask_map(session); /* the next call tells of silence */
     return shared_map_of_session(session);
 }
 

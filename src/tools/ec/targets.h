@@ -21,6 +21,9 @@ struct ec_targets {
     struct capstan_answer *answers; /* by index in map->slice_targets */
 };
 
+/** Ask the servers for a newer map. @return as capstan_session_ask_map(). */
+int ec_ask_map(struct capstan_session *session);
+
 /** Parse the session's map, after asking the servers for a newer one.
  *  @return NULL: no memory. The caller owns it. */
 struct cluster *ec_current_map(struct capstan_session *session);
