@@ -116,8 +116,8 @@ static bool take_arrived(struct leases *leases, uint64_t until_ns)
     pthread_mutex_unlock(&leases->lock);
     if (arrived != NULL)
         need_session(leases);
-    DL_FOREACH_SAFE(arrived, request, next)
-    locked_add(&leases->locked, request);
+    DL_FOREACH_SAFE (arrived, request, next)
+        locked_add(&leases->locked, request);
     return end_ns == 0 ||
            (leases->locked.files != NULL && clock_now(clock_real()) < end_ns);
 }

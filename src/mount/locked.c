@@ -136,8 +136,8 @@ static void wake_waiters(struct locked_file *file)
 {
     struct lock_request *request;
 
-    DL_FOREACH(file->queue, request)
-    request->retry_ns = 0;
+    DL_FOREACH (file->queue, request)
+        request->retry_ns = 0;
 }
 
 /* Apply a request to the table.
@@ -348,10 +348,10 @@ static const struct lock_request *waiter_of(const struct locked_files *all,
 
     for (const struct locked_file *file = all->files; file != NULL;
          file = file->hh.next)
-        DL_FOREACH(file->queue, request)
-    if (request->waits_for_owner && request->lock.owner == owner &&
-        request->retry_ns != 0)
-        return request;
+        DL_FOREACH (file->queue, request)
+            if (request->waits_for_owner && request->lock.owner == owner &&
+                request->retry_ns != 0)
+                return request;
     return NULL;
 }
 
@@ -421,8 +421,7 @@ static void serve_without_home(struct locked_file *file)
         file->current = NULL;
         finish(request, file->how == CAPSTAN_LOCKS_KEEP ? 0 : -EINTR);
     }
-    DL_FOREACH_SAFE(file->queue, request, next)
-    {
+    DL_FOREACH_SAFE (file->queue, request, next) {
         int rc = -EINTR;
 
         if (is_release(request))
@@ -506,8 +505,7 @@ uint64_t locked_step(struct locked_files *all, bool *has_calls_out)
     struct locked_file *file, *next;
     uint64_t at = now(), next_ns = UINT64_MAX;
 
-    HASH_ITER(hh, all->files, file, next)
-    {
+    HASH_ITER (hh, all->files, file, next) {
         next_ns = least(next_ns, step_file(all, file, at));
         if (file->call != NULL)
             *has_calls_out = true;
@@ -548,13 +546,12 @@ void locked_fini(struct locked_files *all)
     struct lock_request *request, *next_request;
     struct locked_file *file, *next;
 
-    HASH_ITER(hh, all->files, file, next)
-    {
+    HASH_ITER (hh, all->files, file, next) {
         capstan_lease_call_cancel(&file->call);
         if (file->current != NULL)
             finish(file->current, -EIO);
-        DL_FOREACH_SAFE(file->queue, request, next_request)
-        finish(request, -EIO);
+        DL_FOREACH_SAFE (file->queue, request, next_request)
+            finish(request, -EIO);
         file_free(all, file);
     }
 }

@@ -126,8 +126,8 @@ void pages_destroy(struct pages **pages_p)
 
     if (pages == NULL)
         return;
-    HASH_ITER(hh, pages->nodes, node, next)
-    drop(pages, node);
+    HASH_ITER (hh, pages->nodes, node, next)
+        drop(pages, node);
     free(pages);
     *pages_p = NULL;
 }

@@ -634,13 +634,12 @@ void behind_destroy(struct behind **behind_p)
     pthread_cond_signal(&behind->due);
     pthread_mutex_unlock(&behind->lock);
     pthread_join(behind->timer, NULL);
-    HASH_ITER(hh, behind->files, file, next_file)
-    {
+    HASH_ITER (hh, behind->files, file, next_file) {
         HASH_DEL(behind->files, file);
         buffer_free(file->filling);
         free(file);
     }
-    LL_FOREACH_SAFE(behind->spares, buffer, next)
-    buffer_free(buffer);
+    LL_FOREACH_SAFE (behind->spares, buffer, next)
+        buffer_free(buffer);
     free(behind);
 }

@@ -152,8 +152,7 @@ static unsigned start_all(struct read_queue *queue, struct queued_read *arrived)
     unsigned ended = 0;
 
     capstan_session_plug(queue->session);
-    DL_FOREACH_SAFE(arrived, read, next)
-    {
+    DL_FOREACH_SAFE (arrived, read, next) {
         int rc = start_read(queue, read);
 
         read->file->users++;
@@ -171,8 +170,7 @@ static unsigned end_finished(struct read_queue *queue)
     struct queued_read *read, *next;
     unsigned ended = 0;
 
-    DL_FOREACH_SAFE(queue->reads, read, next)
-    {
+    DL_FOREACH_SAFE (queue->reads, read, next) {
         uint64_t bytes = 0;
         int rc;
 
@@ -193,8 +191,7 @@ static void tell_waiting(struct read_queue *queue)
     if (now < queue->waiting_ns)
         return;
     queue->waiting_ns = now + WAITING_NS;
-    DL_FOREACH(queue->reads, read)
-    {
+    DL_FOREACH (queue->reads, read) {
         if (read->waiting != NULL)
             read->waiting(read);
     }
@@ -325,8 +322,8 @@ void read_queue_stop(struct read_queue **queue_p)
     unlock_and_wake(queue);
     pthread_join(queue->thread, NULL);
     capstan_session_close(&queue->session); /* with its files and requests */
-    DL_FOREACH_SAFE(queue->reads, read, next)
-    read->done(read, -EIO);
+    DL_FOREACH_SAFE (queue->reads, read, next)
+        read->done(read, -EIO);
     while (queue->files != NULL)
         file_free(queue, queue->files);
     close(queue->wake_fd);

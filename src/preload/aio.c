@@ -295,8 +295,7 @@ static void move_requests(aio_context_t context, struct aio_request **from,
 {
     struct aio_request *request, *next;
 
-    DL_FOREACH_SAFE(*from, request, next)
-    {
+    DL_FOREACH_SAFE (*from, request, next) {
         if (request->context != context)
             continue;
         DL_DELETE(*from, request);
@@ -320,7 +319,7 @@ long px_aio_destroy(aio_context_t context)
     move_requests(context, &aio.posted, &left);
     pthread_mutex_unlock(&aio.lock);
     rc = px_code(px_real()->syscall(SYS_io_destroy, context));
-    DL_FOREACH_SAFE(left, request, next)
-    request_free(request);
+    DL_FOREACH_SAFE (left, request, next)
+        request_free(request);
     return rc;
 }

@@ -29,7 +29,7 @@
     X(18, unchecked)    /* answers GATHER_UNCHECKED */                         \
     X(21, verify)       /* answers VERIFY and LIST_COLUMNS */                  \
     X(26, level_2)      /* knows the formats of that level */                  \
-    X(27, trash)        /* answers the messages of the trash */ \
+    X(27, trash)        /* answers the messages of the trash */                \
     X(28, ec)           /* knows coded files, and reads their slices */
 
 enum proto_feature {

@@ -455,8 +455,8 @@ static void etcd_close(struct registry *registry)
     pthread_mutex_unlock(&self->mutex);
     eventfd_write(self->stop_fd, 1);
     pthread_join(self->thread, NULL);
-    LL_FOREACH(self->ended, op)
-    free(op->driver);
+    LL_FOREACH (self->ended, op)
+        free(op->driver);
     http_destroy(self->http);
     close(self->stop_fd);
     pthread_cond_destroy(&self->is_given);

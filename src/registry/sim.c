@@ -147,9 +147,9 @@ static struct entry *find(const struct registry_world *world, const char *key)
 {
     struct entry *entry;
 
-    LL_FOREACH(world->entries, entry)
-    if (strcmp(entry->key, key) == 0)
-        return entry;
+    LL_FOREACH (world->entries, entry)
+        if (strcmp(entry->key, key) == 0)
+            return entry;
     return NULL;
 }
 
@@ -165,9 +165,9 @@ bool registry_world_is_quiet(const struct registry_world *world)
 {
     const struct letter *letter;
 
-    DL_FOREACH(world->letters, letter)
-    if (letter->verb == REGISTRY_PUT && !letter->is_answer)
-        return false;
+    DL_FOREACH (world->letters, letter)
+        if (letter->verb == REGISTRY_PUT && !letter->is_answer)
+            return false;
     return true;
 }
 
@@ -273,12 +273,13 @@ static void move_letters(struct registry_world *world)
     uint64_t now = clock_now(world->clock);
     struct letter *letter, *next;
 
-    DL_FOREACH_SAFE(world->letters, letter, next)
-    if (letter->due_ns <= now && (!is_reached(world, letter) ||
-                                  (letter->is_answer && letter->op == NULL)))
-        drop(world, letter);
-    else if (letter->due_ns <= now && !letter->is_answer)
-        take_effect(world, letter);
+    DL_FOREACH_SAFE (world->letters, letter, next)
+        if (letter->due_ns <= now &&
+            (!is_reached(world, letter) ||
+             (letter->is_answer && letter->op == NULL)))
+            drop(world, letter);
+        else if (letter->due_ns <= now && !letter->is_answer)
+            take_effect(world, letter);
 }
 
 /*
@@ -307,9 +308,9 @@ static void forget(struct registry_world *world, const struct registry_op *op)
 {
     struct letter *letter;
 
-    DL_FOREACH(world->letters, letter)
-    if (letter->op == op)
-        letter->op = NULL;
+    DL_FOREACH (world->letters, letter)
+        if (letter->op == op)
+            letter->op = NULL;
 }
 
 static void sim_close(struct registry *registry)
@@ -317,8 +318,8 @@ static void sim_close(struct registry *registry)
     struct sim_registry *self = self_of(registry);
     struct registry_op *op;
 
-    LL_FOREACH(self->ops, op)
-    forget(self->world, op);
+    LL_FOREACH (self->ops, op)
+        forget(self->world, op);
     free(self);
 }
 
@@ -354,8 +355,7 @@ static int give_up(struct sim_registry *self)
     struct registry_op *op, *next;
     int n = 0;
 
-    LL_FOREACH_SAFE(self->ops, op, next)
-    {
+    LL_FOREACH_SAFE (self->ops, op, next) {
         if (op->due_ns > now)
             continue;
         forget(self->world, op);
@@ -372,10 +372,11 @@ static struct letter *find_answer(const struct sim_registry *self)
 {
     struct letter *letter;
 
-    DL_FOREACH(self->world->letters, letter)
-    if (letter->is_answer && letter->op != NULL && letter->op->driver == self &&
-        letter->due_ns <= clock_now(self->world->clock))
-        return letter;
+    DL_FOREACH (self->world->letters, letter)
+        if (letter->is_answer && letter->op != NULL &&
+            letter->op->driver == self &&
+            letter->due_ns <= clock_now(self->world->clock))
+            return letter;
     return NULL;
 }
 
@@ -400,13 +401,14 @@ static uint64_t sim_next_timer(const struct registry *registry)
     const struct letter *letter;
     uint64_t next = UINT64_MAX;
 
-    LL_FOREACH(self->ops, op)
-    if (op->due_ns < next)
-        next = op->due_ns;
-    DL_FOREACH(self->world->letters, letter)
-    if (letter->due_ns < next && !(letter->is_answer && letter->op != NULL &&
-                                   letter->op->driver != self))
-        next = letter->due_ns;
+    LL_FOREACH (self->ops, op)
+        if (op->due_ns < next)
+            next = op->due_ns;
+    DL_FOREACH (self->world->letters, letter)
+        if (letter->due_ns < next &&
+            !(letter->is_answer && letter->op != NULL &&
+              letter->op->driver != self))
+            next = letter->due_ns;
     return next == UINT64_MAX
                ? next
                : next + clock_now(self->clock) - clock_now(self->world->clock);

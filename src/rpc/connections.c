@@ -36,8 +36,7 @@ void links_retire(struct rpc *rpc)
 {
     struct rpc_link *link, *next;
 
-    DL_FOREACH_SAFE(rpc->busy, link, next)
-    {
+    DL_FOREACH_SAFE (rpc->busy, link, next) {
         if (link->calls != NULL)
             continue;
         if (link->state == LINK_QUEUED)
@@ -94,10 +93,10 @@ void rpc_leave(struct rpc *rpc)
 {
     struct rpc_link *link;
 
-    DL_FOREACH(rpc->busy, link)
-    say_goodbye(link);
-    DL_FOREACH(rpc->idle, link)
-    say_goodbye(link);
+    DL_FOREACH (rpc->busy, link)
+        say_goodbye(link);
+    DL_FOREACH (rpc->idle, link)
+        say_goodbye(link);
 }
 
 /*

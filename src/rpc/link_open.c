@@ -97,8 +97,8 @@ static void note_cause(struct rpc_link *link, const char *text, size_t len)
 {
     struct rpc_call *call;
 
-    DL_FOREACH(link->calls, call)
-    snprintf(call->text, sizeof(call->text), "%.*s", (int)len, text);
+    DL_FOREACH (link->calls, call)
+        snprintf(call->text, sizeof(call->text), "%.*s", (int)len, text);
 }
 
 /* The time at which this process first joined a server; 0 if it has not. */

@@ -99,6 +99,6 @@ void silent_free(struct capstan_session *session)
 {
     struct silent_target *silent, *next;
 
-    LL_FOREACH_SAFE(session->silent, silent, next)
-    free(silent);
+    LL_FOREACH_SAFE (session->silent, silent, next)
+        free(silent);
 }

@@ -184,9 +184,9 @@ int cli_gathers_pump(struct capstan_session *session)
     struct capstan_gather *gather;
     int moved = 0;
 
-    DL_FOREACH(session->gathers, gather)
-    if (!gather->is_done)
-        moved += pump(gather);
+    DL_FOREACH (session->gathers, gather)
+        if (!gather->is_done)
+            moved += pump(gather);
     return moved;
 }
 
@@ -205,8 +205,7 @@ void cli_gathers_abandon(struct capstan_session *session)
     struct capstan_gather *gather, *next;
     uint64_t ignored;
 
-    DL_FOREACH_SAFE(session->gathers, gather, next)
-    {
+    DL_FOREACH_SAFE (session->gathers, gather, next) {
         if (gather->attempt != NULL) /* its request ends it */
             continue;
         if (cli_is_ours(session))

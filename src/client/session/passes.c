@@ -99,8 +99,8 @@ void passes_put(struct passes **passes_p)
         for (at = &tables; *at != passes; at = &(*at)->next)
             ;
         *at = passes->next;
-        HASH_ITER(hh, passes->entries, entry, next)
-        drop(passes, entry);
+        HASH_ITER (hh, passes->entries, entry, next)
+            drop(passes, entry);
         free(passes);
     }
     unlock();

@@ -91,8 +91,7 @@ int cli_fetches_pump(struct capstan_session *session)
 {
     struct capstan_fetch *fetch;
 
-    DL_FOREACH(session->fetches, fetch)
-    {
+    DL_FOREACH (session->fetches, fetch) {
         if (clock_now(session->clock) < fetch->renew_ns)
             continue;
         fetch->renew_ns = clock_now(session->clock) + RENEW_NS;
@@ -108,9 +107,9 @@ uint64_t cli_fetches_next_timer(const struct capstan_session *session)
     const struct capstan_fetch *fetch;
     uint64_t next = UINT64_MAX;
 
-    DL_FOREACH(session->fetches, fetch)
-    if (fetch->renew_ns < next)
-        next = fetch->renew_ns;
+    DL_FOREACH (session->fetches, fetch)
+        if (fetch->renew_ns < next)
+            next = fetch->renew_ns;
     return next;
 }
 
@@ -118,8 +117,8 @@ void cli_fetches_abandon(struct capstan_session *session)
 {
     struct capstan_fetch *fetch, *next;
 
-    DL_FOREACH_SAFE(session->fetches, fetch, next)
-    free(fetch);
+    DL_FOREACH_SAFE (session->fetches, fetch, next)
+        free(fetch);
     free(session->asks);
 }
 

@@ -337,8 +337,7 @@ int local_peers_retry(struct local_net *net)
     struct local_peer *peer, *next;
     int ngone = 0, n;
 
-    DL_FOREACH_SAFE(net->waiting, peer, next)
-    {
+    DL_FOREACH_SAFE (net->waiting, peer, next) {
         local_peer_look(net, peer->id);
         n = retry(net, peer);
         ngone += n;

@@ -231,8 +231,7 @@ int ofi_peers_retry(struct ofi_net *net)
     struct ofi_peer *peer, *next;
     int ntaken = 0, n;
 
-    DL_FOREACH_SAFE(net->waiting, peer, next)
-    {
+    DL_FOREACH_SAFE (net->waiting, peer, next) {
         if (now_ns < peer->next_try_ns)
             continue;
         n = offer(net, peer);

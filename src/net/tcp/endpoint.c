@@ -253,8 +253,8 @@ static void tcp_close(struct net *base)
     struct net_mr *mr, *next;
     struct tcp_out *out;
 
-    HASH_ITER(hh, net->mrs, mr, next)
-    tcp_mr_dereg(base, mr);
+    HASH_ITER (hh, net->mrs, mr, next)
+        tcp_mr_dereg(base, mr);
     tcp_flush_due(net);
     while (net->links != NULL)
         tcp_link_fail(net, net->links, ECANCELED);

@@ -276,8 +276,7 @@ void tcp_peers_connect(struct tcp_net *net)
     uint64_t now_ns = clock_now(net->clock);
     struct tcp_peer *peer, *next;
 
-    DL_FOREACH_SAFE(net->waiting, peer, next)
-    {
+    DL_FOREACH_SAFE (net->waiting, peer, next) {
         if (peer->link != NULL && peer->link->is_up) {
             send_line(net, peer);
         } else if (is_hopeless(net, peer)) {

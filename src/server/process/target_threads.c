@@ -333,11 +333,11 @@ static struct target_thread *find(const struct host *host,
 {
     struct target_thread *thread;
 
-    LL_FOREACH(host->threads, thread)
-    if (!thread->is_gone && thread->self->id == self->id &&
-        thread->self->copy == self->copy &&
-        cluster_is_same_place(thread->self, self))
-        return thread;
+    LL_FOREACH (host->threads, thread)
+        if (!thread->is_gone && thread->self->id == self->id &&
+            thread->self->copy == self->copy &&
+            cluster_is_same_place(thread->self, self))
+            return thread;
     return NULL;
 }
 
@@ -384,11 +384,11 @@ static void tell_metrics(struct host *host)
     if (host->sources == NULL)
         return;
     n = 0;
-    LL_FOREACH(host->threads, thread)
-    if (!thread->is_gone && atomic_load(&thread->state) == THREAD_WORKS &&
-        !has_source(host, n, thread->self->id))
-        host->sources[n++] =
-            (struct metrics_source){thread->self->id, thread->target};
+    LL_FOREACH (host->threads, thread)
+        if (!thread->is_gone && atomic_load(&thread->state) == THREAD_WORKS &&
+            !has_source(host, n, thread->self->id))
+            host->sources[n++] =
+                (struct metrics_source){thread->self->id, thread->target};
     host->metrics = metrics_start(server, host->sources, n);
 }
 
@@ -413,12 +413,12 @@ static int find_worst(const struct host *host)
     bool has_any = false;
     int worst = 0;
 
-    LL_FOREACH(host->threads, thread)
-    has_any |= thread->rc == 0;
-    LL_FOREACH(host->threads, thread)
-    if (thread->rc != 0 && worst != -EADDRINUSE &&
-        !can_wait(host, thread, has_any))
-        worst = thread->rc;
+    LL_FOREACH (host->threads, thread)
+        has_any |= thread->rc == 0;
+    LL_FOREACH (host->threads, thread)
+        if (thread->rc != 0 && worst != -EADDRINUSE &&
+            !can_wait(host, thread, has_any))
+            worst = thread->rc;
     return worst;
 }
 
@@ -429,11 +429,11 @@ int target_threads_start(struct host *host)
     unsigned n = 0;
 
     host->run = rng_mix(clock_wall(clock_real())) | 1;
-    LL_FOREACH(host->threads, thread)
-    if (rc == 0) {
-        rc = start(thread);
-        n += rc == 0;
-    }
+    LL_FOREACH (host->threads, thread)
+        if (rc == 0) {
+            rc = start(thread);
+            n += rc == 0;
+        }
     while (n > 0)
         n -= sem_wait(&host->reports) == 0;
     if (rc == 0)
@@ -455,8 +455,7 @@ void target_threads_follow(struct host *host, struct cluster *next)
     next->before = host->cluster;
     host->cluster = next;
     host->has_slices = next->nslice_targets > 0;
-    LL_FOREACH(host->threads, thread)
-    {
+    LL_FOREACH (host->threads, thread) {
         self = cluster_copy(next, thread->self->id, thread->self->copy);
         if (!thread->is_gone && self != NULL &&
             strcmp(self->server->name, host->name) == 0 &&
@@ -537,15 +536,14 @@ bool target_threads_tend(struct host *host)
     struct target_thread *thread, *next;
     bool is_settled = true, has_news = false;
 
-    LL_FOREACH(host->threads, thread)
-    {
+    LL_FOREACH (host->threads, thread) {
         bool works = atomic_load(&thread->state) == THREAD_WORKS;
 
         has_news |= works && !thread->has_worked;
         thread->has_worked = works;
     }
-    LL_FOREACH_SAFE(host->threads, thread, next)
-    is_settled &= tend(host, thread, now);
+    LL_FOREACH_SAFE (host->threads, thread, next)
+        is_settled &= tend(host, thread, now);
     if (is_settled && !host->is_settled)
         tell_metrics(host);
     host->is_settled = is_settled;
@@ -556,9 +554,9 @@ bool target_threads_use(const struct host *host, const char *directory)
 {
     const struct target_thread *thread;
 
-    LL_FOREACH(host->threads, thread)
-    if (strcmp(thread->self->directory, directory) == 0)
-        return true;
+    LL_FOREACH (host->threads, thread)
+        if (strcmp(thread->self->directory, directory) == 0)
+            return true;
     return false;
 }
 
@@ -568,10 +566,9 @@ void target_threads_stop(struct host *host)
 
     metrics_stop(&host->metrics);
     free(host->sources);
-    LL_FOREACH(host->threads, thread)
-    tell_to_end(thread);
-    LL_FOREACH_SAFE(host->threads, thread, next)
-    {
+    LL_FOREACH (host->threads, thread)
+        tell_to_end(thread);
+    LL_FOREACH_SAFE (host->threads, thread, next) {
         finish(thread);
         free(thread);
     }

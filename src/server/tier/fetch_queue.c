@@ -412,15 +412,15 @@ static void sweep(struct fetch_queue *queue, uint64_t now)
 {
     struct fetch *fetch, *next;
 
-    DL_FOREACH_SAFE(queue->lists[FETCH_CLAIMED], fetch, next)
-    if (now >= fetch->until_ns)
-        fetch_queue_put_back(queue, fetch);
-    DL_FOREACH_SAFE(queue->lists[FETCH_AWAITED], fetch, next)
-    if (!fetch_is_awaited(queue, fetch))
-        move(queue, fetch, FETCH_AHEAD);
-    DL_FOREACH_SAFE(queue->lists[FETCH_FAILED], fetch, next)
-    if (now >= fetch->until_ns)
-        fetch_queue_remove(queue, fetch, false);
+    DL_FOREACH_SAFE (queue->lists[FETCH_CLAIMED], fetch, next)
+        if (now >= fetch->until_ns)
+            fetch_queue_put_back(queue, fetch);
+    DL_FOREACH_SAFE (queue->lists[FETCH_AWAITED], fetch, next)
+        if (!fetch_is_awaited(queue, fetch))
+            move(queue, fetch, FETCH_AHEAD);
+    DL_FOREACH_SAFE (queue->lists[FETCH_FAILED], fetch, next)
+        if (now >= fetch->until_ns)
+            fetch_queue_remove(queue, fetch, false);
     while ((fetch = queue->lists[FETCH_AHEAD]) != NULL &&
            is_abandoned(queue, fetch, now))
         fetch_queue_remove(queue, fetch, false);

@@ -587,8 +587,7 @@ void forward_drop(struct obj_store *store, struct peer *peer)
     struct forwarder *self = store_of(store);
     struct relay *change, *next;
 
-    DL_FOREACH_SAFE(self->changes, change, next)
-    {
+    DL_FOREACH_SAFE (self->changes, change, next) {
         dirty_map_remove(&peer->nearly, change->hold.lane);
         cancel(self, change, peer->self->copy);
     }
@@ -604,8 +603,8 @@ void forward_abandon(struct obj_store *store)
     if (self->copies == NULL)
         return;
     for (unsigned i = 0; i < COPIES_MAX; i++)
-        DL_FOREACH_SAFE(self->changes, change, next)
-    cancel(self, change, i);
+        DL_FOREACH_SAFE (self->changes, change, next)
+            cancel(self, change, i);
 }
 
 struct sums_others forward_others(struct obj_store *store)

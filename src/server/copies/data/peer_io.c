@@ -264,8 +264,8 @@ void peer_io_stop(struct peer_io *peer_io)
     struct peer_read *read;
 
     peer_io->is_stopped = true;
-    DL_FOREACH(peer_io->reads, read)
-    rpc_call_cancel(peer_io->target->rpc, &read->call);
+    DL_FOREACH (peer_io->reads, read)
+        rpc_call_cancel(peer_io->target->rpc, &read->call);
 }
 
 static bool may_wait(const struct peer_io *peer_io)
