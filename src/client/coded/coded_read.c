@@ -221,6 +221,8 @@ static enum io_state take_gather(struct capstan_request *request, uint64_t now)
     for (size_t i = 0; i < before; i++)
         if (i >= read->gather->npieces || read->gather->is_single[i])
             read->pieces[read->npieces++] = read->pieces[i];
+    if (read->gather->nmessages > 0) /* its own bytes are no progress */
+        request->moved_seen = request->session->bytes_read;
     cli_gather_stop(&read->gather);
     if (read->npieces == before)
         return take_failure(request, now);
