@@ -28,7 +28,7 @@ objects_kib() {
 }
 code_and_decode() {
     gives 0 "coded" ec encode "$1"
-    gives 0 "copies" ec decode "$1"
+    gives 0 "decoded" ec decode "$1"
 }
 has_new_slices() {
     [ -n "$(find "$root" -path '*/slices*/objects/*' -type f -size +1M -newer "$work/now")" ]
