@@ -25,8 +25,11 @@
     X(v##_all, 2)                                                              \
     X(v##_all_begin, 2)                                                        \
     X(i##v, 2)                                                                 \
-    X(i##v##_all, 2) X(v##_shared, 2) X(i##v##_shared, 2) X(v##_ordered, 2)    \
-        X(v##_ordered_begin, 2)
+    X(i##v##_all, 2)                                                           \
+    X(v##_shared, 2)                                                           \
+    X(i##v##_shared, 2)                                                        \
+    X(v##_ordered, 2)                                                          \
+    X(v##_ordered_begin, 2)
 #define COUNT_CALLS(X) COUNT_CALLS_OF(X, read) COUNT_CALLS_OF(X, write)
 
 /* The other calls and their handlers: for both shells, then for the library. */
@@ -44,13 +47,14 @@
     X(set_view, set_view)                                                      \
     X(get_view, face_get_view)                                                 \
     X(sync, face_sync)                                                         \
-    X(seek, face_seek) X(get_position, face_get_position)                      \
-        X(get_byte_offset, face_get_byte_offset)                               \
-            X(seek_shared, face_seek_shared)                                   \
-                X(get_position_shared, face_get_position_shared)               \
-                    X(get_type_extent, face_get_type_extent)                   \
-                        X(set_atomicity, face_set_atomicity)                   \
-                            X(get_atomicity, face_get_atomicity)
+    X(seek, face_seek)                                                         \
+    X(get_position, face_get_position)                                         \
+    X(get_byte_offset, face_get_byte_offset)                                   \
+    X(seek_shared, face_seek_shared)                                           \
+    X(get_position_shared, face_get_position_shared)                           \
+    X(get_type_extent, face_get_type_extent)                                   \
+    X(set_atomicity, face_set_atomicity)                                       \
+    X(get_atomicity, face_get_atomicity)
 #define FILE_CALLS(X)                                                          \
     CORE_CALLS(X)                                                              \
     X(set_info, set_info)                                                      \
@@ -77,17 +81,30 @@
     X(File_c2f, 0)                                                             \
     X(File_f2c, 0)                                                             \
     X(Error_string, 0)                                                         \
-    X(Finalize, 0) X(Wait, 0) X(Waitall, 0) X(Waitany, 0) X(Waitsome, 0)       \
-        X(Test, 0) X(Testall, 0) X(Testany, 0) X(Testsome, 0)                  \
-            X(Request_get_status, 0) X(Iprobe, 0) X(File_toint, 0)             \
-                X(File_fromint, 0) X(Request_get_status_all, 0)                \
-                    X(Request_get_status_any, 0) X(Request_get_status_some, 0) \
-                        X(Session_init, 1) X(Session_finalize, 1)
+    X(Finalize, 0)                                                             \
+    X(Wait, 0)                                                                 \
+    X(Waitall, 0)                                                              \
+    X(Waitany, 0)                                                              \
+    X(Waitsome, 0)                                                             \
+    X(Test, 0)                                                                 \
+    X(Testall, 0)                                                              \
+    X(Testany, 0)                                                              \
+    X(Testsome, 0)                                                             \
+    X(Request_get_status, 0)                                                   \
+    X(Iprobe, 0)                                                               \
+    X(File_toint, 0)                                                           \
+    X(File_fromint, 0)                                                         \
+    X(Request_get_status_all, 0)                                               \
+    X(Request_get_status_any, 0)                                               \
+    X(Request_get_status_some, 0)                                              \
+    X(Session_init, 1)                                                         \
+    X(Session_finalize, 1)
 
 /* The same by their whole names, for functions of MPICH alone. Its bindings for C++
  * and Fortran make error handlers with these. */
 #define MPICH_CALLS(X)                                                         \
-    X(MPIX_File_create_errhandler_x, 1) X(MPII_Errhandler_set_cxx, 0)
+    X(MPIX_File_create_errhandler_x, 1)                                        \
+    X(MPII_Errhandler_set_cxx, 0)
 
 enum call {
 #define X(name, count) CALL_File_##name, CALL_File_##name##_c,

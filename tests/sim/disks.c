@@ -606,7 +606,7 @@ void disks_play(struct player *p, struct nemesis *nemesis, uint64_t seed)
 bool disks_report(void)
 {
 #define X(name, text) text,
-    static const char *const texts[] = {EVENTS(X)};
+    static const char *const texts[] = { EVENTS(X) };
 #undef X
     bool has_all = true;
 

@@ -14,7 +14,12 @@
 #define DIGITS "0123456789abcdef"
 
 /* The fields of a line, in their order: texts, then numbers with their base. */
-#define TEXTS(X) X(path) X(text) X(repository) X(key) X(version)
+#define TEXTS(X)                                                               \
+    X(path)                                                                    \
+    X(text)                                                                    \
+    X(repository)                                                              \
+    X(key)                                                                     \
+    X(version)
 #define NUMBERS(X)                                                             \
     X(stat.type, 10)                                                           \
     X(stat.mode, 8)                                                            \

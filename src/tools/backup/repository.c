@@ -17,7 +17,12 @@
 #define END_LEN 15
 #define TEXT_MAX (64u << 20)
 #define HEAD_NUMBERS(X)                                                        \
-    X(cluster) X(parts) X(files) X(bytes) X(changing) X(failed)
+    X(cluster)                                                                 \
+    X(parts)                                                                   \
+    X(files)                                                                   \
+    X(bytes)                                                                   \
+    X(changing)                                                                \
+    X(failed)
 
 static const char readme[] =
     "This is a repository of `capstan backup`. Its option --list shows the "
