@@ -104,7 +104,8 @@ static int read_size(const struct option_row *row, const char *text)
         return TOOL_USAGE;
     }
     if (row->kind == OPTION_AGE_WITH_UNIT && unit == NULL && value != 0) {
-        tool_error(text, "--%s needs a unit: s, m, h or d", row->name);
+        fprintf(stderr, "capstan: --%s: '%s' needs a unit: s, m, h or d\n",
+                row->name, text);
         return TOOL_USAGE;
     }
     part = fraction_of(factor, digits, decimals);
