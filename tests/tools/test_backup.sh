@@ -184,7 +184,7 @@ head -c 9000000 /dev/urandom | cap put - /c/done/new
 cap cp capstan:/c/done/new capstan:/c/hot
 # Each attempt at a file sends a first part, and meanwhile the files change.
 faults 'PUT.*partNumber=1 hold'
-"$capstan" backup -j 1 s3://bucket/c /c >said 2>&1 &
+"$capstan" backup -j 1 s3://bucket/c /c >held.said 2>&1 &
 watcher=$!
 for attempt in 1 2 3 4 5 6; do
     soon test -e "$s3/held"
@@ -196,6 +196,7 @@ for attempt in 1 2 3 4 5 6; do
 done
 rc=0
 wait "$watcher" || rc=$?
+cp held.said said
 [ $rc = 3 ] || fail "status $rc: $(cat said)"
 said '/c/hot: kept changing; this run has the version of an earlier one'
 said '/c/done/new: kept changing; this run has no version'
