@@ -18,7 +18,7 @@ Graph = dict[str, set[str]]
 INCLUDE = re.compile(r'^\s*#\s*include\s*[<"]([^>"]+)', re.M)
 ROOTS = ("src", "adio", "include")
 # They define functions of the C library or of MPI, for programs that they are loaded into.
-PRELOAD = ("src/posix/preload", "src/mpiio/library/dispatch")
+PRELOAD = ("src/preload/", "src/mpiio/library/dispatch")
 # These rooms count as one folder: a primary's peers, forwarding, fills and
 # election drive each other. layers.sh keeps the other rooms below them.
 ONE_FOLDER = {f"src/server/copies/{room}": "src/server/copies"

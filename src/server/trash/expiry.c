@@ -48,13 +48,6 @@ void trash_destroy(struct trash **trash_p)
     *trash_p = NULL;
 }
 
-void trash_schedule(struct trash *trash)
-{
-    trash->target->trash_due_ns = trash->look.due_ns < trash->pressure.due_ns
-                                      ? trash->look.due_ns
-                                      : trash->pressure.due_ns;
-}
-
 /* Begin the next look as soon as possible. */
 static void kick(struct trash *trash)
 {

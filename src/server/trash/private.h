@@ -109,7 +109,12 @@ struct trash {
 };
 
 /** Set target->trash_due_ns from the parts' timers. */
-void trash_schedule(struct trash *trash);
+static inline void trash_schedule(struct trash *trash)
+{
+    trash->target->trash_due_ns = trash->look.due_ns < trash->pressure.due_ns
+                                      ? trash->look.due_ns
+                                      : trash->pressure.due_ns;
+}
 
 /** Find the files to measure, on the names thread. */
 int trash_measure_find(struct trash_look *look, struct names *names);
