@@ -133,8 +133,8 @@ struct capstan_session {
     bool no_readahead;
     unsigned nwindows;     /* memory for what is read ahead: readahead.c */
     union spare *spare_windows; /* of it, in no use */
-    struct silent_target *silent; /* client/coded/silent.h */
-    size_t source_bytes;          /* client/coded/coded_gather.h */
+    struct silent_target *silent; /* client/io/silent.h */
+    size_t source_bytes;          /* client/io/coded_gather.h */
 };
 
 /**

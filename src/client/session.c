@@ -15,7 +15,7 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "client/coded/silent.h"
+#include "client/io/silent.h"
 #include "client/files/file.h"
 #include "client/files/lock.h"
 #include "client/files/orphans.h"

@@ -4,8 +4,8 @@
  * so. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "client/coded/coded_gather.h"
-#include "client/coded/silent.h"
+#include "client/io/coded_gather.h"
+#include "client/io/silent.h"
 #include "sim/sim_cluster.h"
 #include "tests/base/unit.h"
 

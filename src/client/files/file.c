@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "base/own_xattrs.h"
-#include "client/coded/coded_file.h"
+#include "client/io/coded_file.h"
 #include "client/files/lock.h"
 #include "client/files/names.h"
 #include "client/files/orphans.h"

@@ -15,7 +15,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "client/coded/coded_gather.h"
+#include "client/io/coded_gather.h"
 #include "client/io/open_file.h"
 
 #include <stdio.h>

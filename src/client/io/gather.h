@@ -36,7 +36,7 @@
 enum gather_kind {
     GATHER_SUMMED,
     GATHER_PLAIN,
-    GATHER_SOURCE, /* of a decoding: client/coded/coded_gather.h */
+    GATHER_SOURCE, /* of a decoding: client/io/coded_gather.h */
 };
 
 /* The part of a piece that lies in one stripe. */

@@ -14,8 +14,8 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "client/coded/coded_gather.h"
-#include "client/coded/silent.h"
+#include "client/io/coded_gather.h"
+#include "client/io/silent.h"
 #include "client/session/passes.h"
 
 #include <endian.h>

@@ -8,8 +8,8 @@
 #include "client/io/gather.h"
 
 #include "base/mem.h"
-#include "client/coded/coded_file.h"
-#include "client/coded/coded_gather.h"
+#include "client/io/coded_file.h"
+#include "client/io/coded_gather.h"
 #include "client/io/open_file.h"
 #include "client/session/passes.h"
 

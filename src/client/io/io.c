@@ -34,7 +34,7 @@
 #include "client/io/io.h"
 
 #include "base/mem.h"
-#include "client/coded/coded_read.h"
+#include "client/io/coded_read.h"
 #include "client/io/absent.h"
 #include "client/io/open_file.h"
 #include "client/io/readahead.h"

@@ -75,7 +75,7 @@ enum io_state {
     IO_RUN,    /* parts go out and come back */
     IO_SIZE,   /* bytes were missing: asks for record and size */
     IO_WANT,   /* the file is absent: waits for a mover */
-    IO_CODED,  /* the file is coded: client/coded/coded_read.h */
+    IO_CODED,  /* the file is coded: client/io/coded_read.h */
     IO_DONE,
 };
 

@@ -27,7 +27,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
-#include "client/coded/coded_read.h"
+#include "client/io/coded_read.h"
 #include "client/io/open_file.h"
 #include "client/io/unsynced.h"
 

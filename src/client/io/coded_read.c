@@ -18,10 +18,10 @@
  * - Some of the three are only silent. The read waits for their probes, or for
  *   a new record, until the session's timeout.
  */
-#include "client/coded/coded_read.h"
+#include "client/io/coded_read.h"
 
 #include "base/mem.h"
-#include "client/coded/silent.h"
+#include "client/io/silent.h"
 
 #include <stdlib.h>
 #include <string.h>

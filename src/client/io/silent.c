@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "client/coded/silent.h"
+#include "client/io/silent.h"
 
 #include "base/log.h"
 #include "base/mem.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "client/coded/coded_file.h"
+#include "client/io/coded_file.h"
 
 #include "base/mem.h"
-#include "client/coded/silent.h"
+#include "client/io/silent.h"
 #include "client/paths/lookup.h"
 #include "client/session/passes.h"
 #include "map/slices.h"

@@ -9,8 +9,8 @@
 #ifndef CAPSTAN_CLIENT_CODED_READ_H
 #define CAPSTAN_CLIENT_CODED_READ_H
 
-#include "client/coded/coded_file.h"
-#include "client/coded/coded_gather.h"
+#include "client/io/coded_file.h"
+#include "client/io/coded_gather.h"
 
 struct coded_read {
     struct ec_layout

@@ -8,8 +8,8 @@
  * Threads  the session's owner.
  * Failure  without memory a target is not remembered, and is waited for again.
  */
-#ifndef CAPSTAN_CLIENT_CODED_SILENT_H
-#define CAPSTAN_CLIENT_CODED_SILENT_H
+#ifndef CAPSTAN_CLIENT_IO_SILENT_H
+#define CAPSTAN_CLIENT_IO_SILENT_H
 
 #include "client/cli.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "client/coded/coded_gather.h"
+#include "client/io/coded_gather.h"
 
 #include "base/mem.h"
-#include "client/coded/coded_file.h"
+#include "client/io/coded_file.h"
 
 #include <stdlib.h>
 
