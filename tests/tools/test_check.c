@@ -49,6 +49,23 @@ int capstan_cluster_copies(struct capstan_session *session,
     return 0;
 }
 
+/* It has no slice targets. */
+int ec_targets_ask(struct capstan_session *session,
+                   struct ec_targets *targets_out)
+{
+    *targets_out = (struct ec_targets){0};
+    return 0;
+}
+
+void ec_health_check_targets(const struct ec_targets *targets,
+                             struct troubles *troubles)
+{
+}
+
+void ec_targets_fini(struct ec_targets *targets)
+{
+}
+
 uint64_t capstan_session_cluster_id(const struct capstan_session *session)
 {
     (void)session;
