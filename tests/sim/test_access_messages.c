@@ -181,7 +181,7 @@ static bool is_of_own_files(uint16_t opcode)
 static void send_all(uint32_t user, int code, int or_code)
 {
 #define X(value, name, flags) value,
-    static const uint16_t opcodes[] = {PROTO_MSGS(X)};
+    static const uint16_t opcodes[] = { PROTO_MSGS(X) };
 #undef X
     union proto_req req;
     int rc;
