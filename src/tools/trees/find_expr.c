@@ -22,6 +22,12 @@
 
 enum node_kind { NODE_TEST, NODE_NOT, NODE_AND, NODE_OR };
 
+/* What a test looks at. */
+enum subject {
+    NOTHING, NAME, INAME, PATH, TYPE, SIZE, EMPTY,
+    DAYS, MINUTES, UID, GID, LINKS, INUM
+};
+
 /* A number as find takes it: more than, less than or exactly. */
 struct bound {
     char sign; /* '+', '-' or 0 */
@@ -43,21 +49,13 @@ struct test {
     const char *name;
     const char *argument; /* NULL: none */
     const char *help;
-    /* Read the argument. @return 0 or -1. */
+    /* Read the argument; NULL: any will do. @return 0 or -1. */
     int (*read)(struct find_expr *expr, struct find_node *node);
-    bool (*matches)(const struct find_expr *expr, const struct find_node *node,
-                    const struct walk_entry *entry);
+    enum subject subject;
     bool is_whole_needed; /* of attributes that a listing may not have */
 };
 
 /* --- arguments ------------------------------------------------------------ */
-
-static int read_any(struct find_expr *expr, struct find_node *node)
-{
-    (void)expr;
-    (void)node;
-    return 0;
-}
 
 static int read_number(const char *text, uint64_t *value_out, char **end_out)
 {
@@ -71,7 +69,6 @@ static int read_bound(struct find_expr *expr, struct find_node *node)
     const char *text = node->text;
     char *end;
 
-    (void)expr;
     node->bound.unit = 1;
     if (*text == '+' || *text == '-')
         node->bound.sign = *text++;
@@ -103,7 +100,6 @@ static int read_size(struct find_expr *expr, struct find_node *node)
     const char *text = node->text, *unit = letters;
     char *end;
 
-    (void)expr;
     if (*text == '+' || *text == '-')
         node->bound.sign = *text++;
     if (read_number(text, &node->bound.value, &end) != 0)
@@ -118,7 +114,6 @@ static int read_size(struct find_expr *expr, struct find_node *node)
 
 static int read_type(struct find_expr *expr, struct find_node *node)
 {
-    (void)expr;
     return strlen(node->text) == 1 && strchr("fdlpscb", node->text[0]) != NULL
                ? 0
                : -1;
@@ -148,7 +143,6 @@ static int read_depth_min(struct find_expr *expr, struct find_node *node)
 
 static int read_print0(struct find_expr *expr, struct find_node *node)
 {
-    (void)node;
     expr->is_print0 = true;
     return 0;
 }
@@ -162,154 +156,80 @@ static bool is_within(const struct bound *bound, uint64_t value)
     return bound->sign == '-' ? value < bound->value : value == bound->value;
 }
 
-static bool match_all(const struct find_expr *expr,
-                      const struct find_node *node,
-                      const struct walk_entry *entry)
+static uint64_t age_sec(const struct find_expr *expr,
+                        const struct capstan_stat *st)
 {
-    (void)expr;
-    (void)node;
-    (void)entry;
-    return true;
+    int64_t now = (int64_t)expr->now_ns, then = st->mtime_ns;
+
+    return now > then ? ((uint64_t)now - (uint64_t)then) / NS_PER_SEC : 0;
 }
 
-static bool match_name(const struct find_expr *expr,
-                       const struct find_node *node,
-                       const struct walk_entry *entry)
-{
-    (void)expr;
-    return fnmatch(node->text, entry->name, 0) == 0;
-}
-
-static bool match_iname(const struct find_expr *expr,
-                        const struct find_node *node,
-                        const struct walk_entry *entry)
-{
-    (void)expr;
-    return fnmatch(node->text, entry->name, FNM_CASEFOLD) == 0;
-}
-
-static bool match_path(const struct find_expr *expr,
-                       const struct find_node *node,
-                       const struct walk_entry *entry)
-{
-    (void)expr;
-    return fnmatch(node->text, entry->path, 0) == 0;
-}
-
-static bool match_type(const struct find_expr *expr,
-                       const struct find_node *node,
-                       const struct walk_entry *entry)
+static bool passes(const struct find_expr *expr, const struct find_node *node,
+                   const struct walk_entry *entry)
 {
     static const char letters[] = {
         [CAPSTAN_FILE] = 'f',    [CAPSTAN_DIRECTORY] = 'd',
         [CAPSTAN_SYMLINK] = 'l', [CAPSTAN_FIFO] = 'p',
         [CAPSTAN_SOCKET] = 's',  [CAPSTAN_CHAR] = 'c',
         [CAPSTAN_BLOCK] = 'b'};
+    const struct capstan_stat *st = entry->stat;
+    const struct bound *bound = &node->bound;
 
-    (void)expr;
-    return letters[entry->stat->type] == node->text[0];
-}
-
-/* A size is counted in begun units. */
-static bool match_size(const struct find_expr *expr,
-                       const struct find_node *node,
-                       const struct walk_entry *entry)
-{
-    uint64_t size = entry->stat->size, unit = node->bound.unit;
-
-    (void)expr;
-    return is_within(&node->bound, size / unit + (size % unit != 0));
-}
-
-static bool match_empty(const struct find_expr *expr,
-                        const struct find_node *node,
-                        const struct walk_entry *entry)
-{
-    (void)expr;
-    (void)node;
-    return entry->stat->type == CAPSTAN_FILE && entry->stat->size == 0;
-}
-
-static bool is_of_age(const struct find_expr *expr, const struct bound *bound,
-                      const struct walk_entry *entry, uint64_t unit_sec)
-{
-    int64_t now = (int64_t)expr->now_ns, then = entry->stat->mtime_ns;
-    uint64_t age = now > then ? (uint64_t)now - (uint64_t)then : 0;
-
-    return is_within(bound, age / NS_PER_SEC / unit_sec);
-}
-
-static bool match_mtime(const struct find_expr *expr,
-                        const struct find_node *node,
-                        const struct walk_entry *entry)
-{
-    return is_of_age(expr, &node->bound, entry, 86400);
-}
-
-static bool match_mmin(const struct find_expr *expr,
-                       const struct find_node *node,
-                       const struct walk_entry *entry)
-{
-    return is_of_age(expr, &node->bound, entry, 60);
-}
-
-static bool match_uid(const struct find_expr *expr,
-                      const struct find_node *node,
-                      const struct walk_entry *entry)
-{
-    (void)expr;
-    return is_within(&node->bound, entry->stat->uid);
-}
-
-static bool match_gid(const struct find_expr *expr,
-                      const struct find_node *node,
-                      const struct walk_entry *entry)
-{
-    (void)expr;
-    return is_within(&node->bound, entry->stat->gid);
-}
-
-static bool match_links(const struct find_expr *expr,
-                        const struct find_node *node,
-                        const struct walk_entry *entry)
-{
-    (void)expr;
-    return is_within(&node->bound, entry->stat->nlink);
-}
-
-static bool match_inum(const struct find_expr *expr,
-                       const struct find_node *node,
-                       const struct walk_entry *entry)
-{
-    (void)expr;
-    return is_within(&node->bound, entry->stat->ino);
+    switch (node->test->subject) {
+    case NOTHING:
+        break;
+    case NAME:
+        return fnmatch(node->text, entry->name, 0) == 0;
+    case INAME:
+        return fnmatch(node->text, entry->name, FNM_CASEFOLD) == 0;
+    case PATH:
+        return fnmatch(node->text, entry->path, 0) == 0;
+    case TYPE:
+        return letters[st->type] == node->text[0];
+    case SIZE: /* in begun units */
+        return is_within(bound, st->size / bound->unit +
+                                    (st->size % bound->unit != 0));
+    case EMPTY:
+        return st->type == CAPSTAN_FILE && st->size == 0;
+    case DAYS:
+        return is_within(bound, age_sec(expr, st) / 86400);
+    case MINUTES:
+        return is_within(bound, age_sec(expr, st) / 60);
+    case UID:
+        return is_within(bound, st->uid);
+    case GID:
+        return is_within(bound, st->gid);
+    case LINKS:
+        return is_within(bound, st->nlink);
+    case INUM:
+        return is_within(bound, st->ino);
+    }
+    return true;
 }
 
 static const struct test known[] = {
-    {"-name", "PATTERN", "the last name, as the shell matches", read_any,
-     match_name, false},
-    {"-iname", "PATTERN", "the same, large and small letters alike", read_any,
-     match_iname, false},
-    {"-path", "PATTERN", "the whole path", read_any, match_path, false},
-    {"-type", "LETTER", "f, d, l, p, s, c or b", read_type, match_type, false},
+    {"-name", "PATTERN", "the last name, as the shell matches", NULL, NAME,
+     false},
+    {"-iname", "PATTERN", "the same, large and small letters alike", NULL,
+     INAME, false},
+    {"-path", "PATTERN", "the whole path", NULL, PATH, false},
+    {"-type", "LETTER", "f, d, l, p, s, c or b", read_type, TYPE, false},
     {"-size", "[+-]N[ckMG]", "in begun units; without one: of 512 bytes",
-     read_size, match_size, true},
-    {"-empty", NULL, "a file of no bytes", read_any, match_empty, true},
-    {"-mtime", "[+-]N", "days since it was written", read_bound, match_mtime,
+     read_size, SIZE, true},
+    {"-empty", NULL, "a file of no bytes", NULL, EMPTY, true},
+    {"-mtime", "[+-]N", "days since it was written", read_bound, DAYS, true},
+    {"-mmin", "[+-]N", "minutes since it was written", read_bound, MINUTES,
      true},
-    {"-mmin", "[+-]N", "minutes since it was written", read_bound, match_mmin,
-     true},
-    {"-uid", "[+-]N", "owner", read_bound, match_uid, true},
-    {"-gid", "[+-]N", "group", read_bound, match_gid, true},
-    {"-links", "[+-]N", "how many names it has", read_bound, match_links, true},
+    {"-uid", "[+-]N", "owner", read_bound, UID, true},
+    {"-gid", "[+-]N", "group", read_bound, GID, true},
+    {"-links", "[+-]N", "how many names it has", read_bound, LINKS, true},
     {"-inum", "[+-]N", "inode number; 0xN, as `capstan scrub` has it",
-     read_inum, match_inum, false},
-    {"-maxdepth", "N", "look no deeper", read_depth_max, match_all, false},
-    {"-mindepth", "N", "pass over what is less deep", read_depth_min, match_all,
+     read_inum, INUM, false},
+    {"-maxdepth", "N", "look no deeper", read_depth_max, NOTHING, false},
+    {"-mindepth", "N", "pass over what is less deep", read_depth_min, NOTHING,
      false},
-    {"-print", NULL, "as it is done anyway", read_any, match_all, false},
-    {"-print0", NULL, "end each path with a NUL", read_print0, match_all,
-     false},
+    {"-print", NULL, "as it is done anyway", NULL, NOTHING, false},
+    {"-print0", NULL, "end each path with a NUL", read_print0, NOTHING, false},
 };
 #define TESTS (sizeof(known) / sizeof(known[0]))
 
@@ -378,7 +298,8 @@ static int parse_test(struct parser *parser)
         parser->at++;
         parser->expr->nodes[made].text = word(parser);
     }
-    if (test->read(parser->expr, &parser->expr->nodes[made]) != 0)
+    if (test->read != NULL &&
+        test->read(parser->expr, &parser->expr->nodes[made]) != 0)
         return wrong(parser, "is no argument for this test");
     parser->at++;
     return made;
@@ -481,7 +402,7 @@ static bool holds(const struct find_expr *expr, int index,
 
     switch (node->kind) {
     case NODE_TEST:
-        return node->test->matches(expr, node, entry);
+        return passes(expr, node, entry);
     case NODE_NOT:
         return !holds(expr, node->left, entry);
     case NODE_AND:

@@ -7,6 +7,7 @@
 #include "tools/trees/mode.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <string.h>
 
 #define ALL 07777u
@@ -20,41 +21,13 @@ struct state {
     bool is_directory;
 };
 
-/* The bits of a class, its set-id bit included. */
-static uint32_t class_bits(char letter)
-{
-    switch (letter) {
-    case 'u':
-        return 04700;
-    case 'g':
-        return 02070;
-    case 'o':
-        return 01007;
-    case 'a':
-        return ALL;
-    default:
-        return 0;
-    }
-}
+/* By letter, the bits of a class, its set-id bit included; 0: no class. */
+static const uint16_t class_bits[UCHAR_MAX + 1] = {
+    ['u'] = 04700, ['g'] = 02070, ['o'] = 01007, ['a'] = ALL};
 
-/* The bits of a permission, for all classes; 0: the letter is none. */
-static uint32_t permission(char letter)
-{
-    switch (letter) {
-    case 'r':
-        return 0444;
-    case 'w':
-        return 0222;
-    case 'x':
-        return 0111;
-    case 's':
-        return SET_ID;
-    case 't':
-        return STICKY;
-    default:
-        return 0;
-    }
-}
+/* By letter, the bits of a permission for all classes; 0: no permission. */
+static const uint16_t permission_bits[UCHAR_MAX + 1] = {
+    ['r'] = 0444, ['w'] = 0222, ['x'] = 0111, ['s'] = SET_ID, ['t'] = STICKY};
 
 /* The bits of X: x, for a directory or if any class has x. */
 static uint32_t conditional(const struct state *state)
@@ -72,17 +45,18 @@ static uint32_t copied(char letter, uint32_t mode)
 
 static uint32_t permissions(const char **at, const struct state *state)
 {
-    uint32_t bits = 0, one;
+    uint32_t bits = 0;
 
     if (**at != '\0' && strchr("ugo", **at) != NULL)
         return copied(*(*at)++, state->mode);
-    for (; **at == 'X' || (one = permission(**at)) != 0; (*at)++)
-        bits |= **at == 'X' ? conditional(state) : one;
+    for (; **at == 'X' || permission_bits[(uint8_t)**at] != 0; (*at)++)
+        bits |=
+            **at == 'X' ? conditional(state) : permission_bits[(uint8_t)**at];
     return bits;
 }
 
-/* What an action applies to. Without a class "=" takes away what the umask
- * keeps it from giving. */
+/* The bits that an action applies to. Without a class, "=" also clears the bits
+ * that the umask keeps it from setting. */
 struct classes {
     uint32_t given;
     uint32_t taken;
@@ -107,8 +81,8 @@ static int clause(const char **at, struct state *state)
     struct classes classes = {0, 0};
     char operator;
 
-    while (class_bits(**at) != 0)
-        classes.given |= class_bits(*(*at)++);
+    for (; class_bits[(uint8_t)**at] != 0; (*at)++)
+        classes.given |= class_bits[(uint8_t)**at];
     classes.taken = classes.given;
     if (classes.given == 0)
         classes = (struct classes){ALL & ~state->mask, ALL};

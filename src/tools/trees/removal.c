@@ -152,7 +152,6 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
 {
     struct job *job = job_p;
 
-    (void)thread_state;
     return end_job(ctx, session, job, remove_entry(ctx, session, job->path));
 }
 
