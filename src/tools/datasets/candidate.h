@@ -25,7 +25,6 @@ struct candidate {
 struct candidates {
     struct candidate *list;
     size_t count;
-    bool is_named; /* names say which are data */
 };
 
 /** Read a candidate's first bytes, once.

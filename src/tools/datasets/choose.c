@@ -64,10 +64,9 @@ int candidate_look(const struct place *place, struct candidate *candidate)
 /* True for files that are never data: hidden files, and our index's own. */
 static bool is_ours(const struct dataset *dataset, const char *name)
 {
-    const char *slash = strrchr(name, '/');
     size_t length = strlen(dataset->index);
 
-    name = slash != NULL ? slash + 1 : name;
+    name = basename(name);
     return *name == '.' || dataset_is_part(name) ||
            (strncmp(name, dataset->index, length) == 0 &&
             (name[length] == '\0' ||
@@ -151,12 +150,12 @@ static int find_format(struct dataset *dataset, const struct place *place,
 static int mark_by_format(const struct dataset *dataset,
                           const struct place *place, struct candidates *all)
 {
-    bool has_format = (int)dataset->format != 0;
+    bool has_format = (int)dataset->format != 0, is_named = false;
     size_t looks = 0;
     int rc = 0;
 
     for (size_t i = 0; has_format && i < all->count; i++)
-        all->is_named |= all->list[i].named == dataset->format;
+        is_named |= all->list[i].named == dataset->format;
     for (size_t i = 0; rc == 0 && i < all->count; i++) {
         struct candidate *candidate = &all->list[i];
 
@@ -167,7 +166,7 @@ static int mark_by_format(const struct dataset *dataset,
                            candidate->named == dataset->format);
         if (candidate->is_data)
             continue;
-        if (!has_format || (all->is_named && !dataset->has_operands)) {
+        if (!has_format || (is_named && !dataset->has_operands)) {
             if (looks++ < LOOKS_MAX) /* to say why it is left out */
                 candidate_look(place, candidate);
             continue;
@@ -344,49 +343,38 @@ static int take(struct dataset *dataset, struct candidates *all)
     return 0;
 }
 
-static size_t count_data(const struct candidates *all)
-{
-    size_t count = 0;
+/* What a list of candidates contains. */
+struct census {
+    size_t data;
+    bool has_data_at_top, has_directory, has_jsonl;
+};
 
-    for (size_t i = 0; i < all->count; i++)
-        count += all->list[i].is_data;
-    return count;
-}
-
-static bool has_directory(const struct candidates *all)
+static struct census census_of(const struct candidates *all)
 {
-    for (size_t i = 0; i < all->count; i++)
-        if (all->list[i].entry.is_directory)
-            return true;
-    return false;
-}
+    struct census census = {.data = 0};
 
-static bool has_data_at_top(const struct candidates *all)
-{
-    for (size_t i = 0; i < all->count; i++)
-        if (all->list[i].is_data &&
-            strchr(all->list[i].entry.name, '/') == NULL)
-            return true;
-    return false;
-}
+    for (size_t i = 0; i < all->count; i++) {
+        const struct candidate *candidate = &all->list[i];
 
-static bool has_jsonl(const struct candidates *all)
-{
-    for (size_t i = 0; i < all->count; i++)
-        if (all->list[i].named == INDEX_JSONL ||
-            all->list[i].content.format == INDEX_JSONL)
-            return true;
-    return false;
+        census.data += candidate->is_data;
+        census.has_data_at_top |=
+            candidate->is_data && strchr(candidate->entry.name, '/') == NULL;
+        census.has_directory |= candidate->entry.is_directory;
+        census.has_jsonl |= candidate->named == INDEX_JSONL ||
+                            candidate->content.format == INDEX_JSONL;
+    }
+    return census;
 }
 
 /* True if the subdirectories have to be searched for data. */
 static bool may_be_deep(const struct dataset *dataset,
                         const struct candidates *top)
 {
-    size_t count = count_data(top);
+    struct census census = census_of(top);
 
-    return has_directory(top) && (count == 0 || (dataset->format == INDEX_RAW &&
-                                                 count <= STRAYS_MAX));
+    return census.has_directory &&
+           (census.data == 0 ||
+            (dataset->format == INDEX_RAW && census.data <= STRAYS_MAX));
 }
 
 /* Take JSON Lines as the data when no other format was found, preferably those
@@ -396,9 +384,9 @@ static int fall_back(struct dataset *dataset, const struct place *place,
                      struct candidates *top, struct candidates *deep,
                      struct candidates **chosen_out)
 {
-    struct candidates *all = has_jsonl(top) ? top : deep;
+    struct candidates *all = census_of(top).has_jsonl ? top : deep;
 
-    if (!has_jsonl(all))
+    if (!census_of(all).has_jsonl)
         return 0;
     dataset->format = INDEX_JSONL;
     *chosen_out = all;
@@ -417,7 +405,7 @@ int choose_files(struct dataset *dataset, char **names, size_t count)
     rc = choose(dataset, &place, names, count, false, &top);
     if (rc == 0 && may_be_deep(dataset, &top)) {
         rc = choose(dataset, &place, names, count, true, &deep);
-        if (count_data(&top) == 0 || !has_data_at_top(&deep))
+        if (census_of(&top).data == 0 || !census_of(&deep).has_data_at_top)
             chosen = &deep;
     }
     if (rc == 0 && (int)dataset->format == 0)

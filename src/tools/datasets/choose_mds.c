@@ -47,10 +47,8 @@ struct survey {
 
 static bool is_manifest(const struct candidate *candidate)
 {
-    const char *name = candidate->entry.name, *slash = strrchr(name, '/');
-
     return !candidate->entry.is_directory &&
-           strcmp(slash != NULL ? slash + 1 : name, MANIFEST) == 0;
+           strcmp(basename(candidate->entry.name), MANIFEST) == 0;
 }
 
 /* The length of a manifest's directory, with the slash. */
@@ -181,24 +179,20 @@ static int take_manifest(struct survey *survey, const char *manifest)
     return rc != 0 ? -1 : 0;
 }
 
-static int by_name(const void *left, const void *right)
-{
-    return strcmp(((const struct place_entry *)left)->name,
-                  ((const struct place_entry *)right)->name);
-}
-
 static bool has(const struct place_entries *sorted, char *name)
 {
     const struct place_entry key = {.name = name};
 
-    return sorted->count > 0 && bsearch(&key, sorted->list, sorted->count,
-                                        sizeof(key), by_name) != NULL;
+    return sorted->count > 0 &&
+           bsearch(&key, sorted->list, sorted->count, sizeof(key),
+                   place_entry_compare) != NULL;
 }
 
 static void sort(struct place_entries *entries)
 {
     if (entries->count > 0)
-        qsort(entries->list, entries->count, sizeof(*entries->list), by_name);
+        qsort(entries->list, entries->count, sizeof(*entries->list),
+              place_entry_compare);
 }
 
 /* True if another manifest is in the directory of a name, or above it. */

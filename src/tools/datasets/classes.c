@@ -150,13 +150,6 @@ static int find_used(const struct classes_tree *tree, struct names *used,
     return rc;
 }
 
-static const char *base_of(const char *name)
-{
-    const char *slash = strrchr(name, '/');
-
-    return slash != NULL ? slash + 1 : name;
-}
-
 /* True if a directory has no samples: only readmes, hidden files and at most
  * one other stray. */
 static bool is_empty(const struct place *place, const char *directory)
@@ -166,7 +159,7 @@ static bool is_empty(const struct place *place, const char *directory)
     size_t strays = 0;
 
     for (size_t i = 0; is_it && i < entries.count; i++) {
-        const char *name = base_of(entries.list[i].name);
+        const char *name = basename(entries.list[i].name);
         enum filetype type = filetype_of(name);
 
         if (*name != '.' && !sources_is_system(name) && type != FILETYPE_README)
@@ -200,7 +193,7 @@ static int add_unused(const struct classes_tree *tree, const struct names *used,
     int rc = place_list(tree->place, tree->directory, false, &entries);
 
     for (size_t i = 0; rc == 0 && i < entries.count; i++) {
-        const char *path = entries.list[i].name, *name = base_of(path);
+        const char *path = entries.list[i].name, *name = basename(path);
 
         if (!entries.list[i].is_directory || has(used, name) ||
             sources_is_system(name) || strchr(name, '\n') != NULL ||
@@ -223,10 +216,9 @@ static int take_listed(void *context, char *name, size_t line)
 {
     size_t length = strlen(name);
 
-    (void)line;
     if (length > 1 && name[length - 1] == '/')
         name[length - 1] = '\0';
-    return add(context, base_of(name), strlen(base_of(name)));
+    return add(context, basename(name), strlen(basename(name)));
 }
 
 /* Read the classes from a list, in its order, and check that none is

@@ -141,15 +141,12 @@ static int make_part(struct dataset *dataset, const struct place *place,
 static int do_file(struct dataset *dataset, const struct place *place,
                    struct dataset_file *file)
 {
-    if (find_part(dataset, place, file)) {
-        dataset_progress(dataset, file->bytes);
-        pthread_mutex_lock(&dataset->lock);
-        dataset->skipped++;
-        pthread_mutex_unlock(&dataset->lock);
-    } else if (make_part(dataset, place, file) != 0) {
-        return -1;
-    }
-    file->is_done = true;
+    if (!find_part(dataset, place, file))
+        return make_part(dataset, place, file);
+    dataset_progress(dataset, file->bytes);
+    pthread_mutex_lock(&dataset->lock);
+    dataset->skipped++;
+    pthread_mutex_unlock(&dataset->lock);
     return 0;
 }
 

@@ -33,7 +33,6 @@ struct dataset_file {
     const struct place_entry
         *members; /* its data files; none: that of its name */
     size_t nmembers;
-    bool is_done;
     struct index part;
 };
 

@@ -28,16 +28,9 @@ static bool is_among(const char *words, const char *word, size_t length)
     return false;
 }
 
-static const char *base_of(const char *name)
-{
-    const char *slash = strrchr(name, '/');
-
-    return slash != NULL ? slash + 1 : name;
-}
-
 const char *filetype_extension(const char *name)
 {
-    const char *dot = strrchr(base_of(name), '.');
+    const char *dot = strrchr(basename(name), '.');
 
     return dot != NULL ? dot + 1 : "";
 }
@@ -49,7 +42,7 @@ bool filetype_is_picture(const char *extension, size_t length)
 
 enum filetype filetype_of(const char *name)
 {
-    const char *base = base_of(name), *extension = filetype_extension(base);
+    const char *base = basename(name), *extension = filetype_extension(base);
     size_t length = strlen(extension);
     bool is_text;
 

@@ -75,8 +75,7 @@ static struct data_file *find(const struct data_files *files, const char *name)
 static struct data_file *find_labels(const struct data_files *files,
                                      const char *name)
 {
-    const char *slash = strrchr(name, '/');
-    const char *base = slash != NULL ? slash + 1 : name;
+    const char *base = basename(name);
     char labels[NAME_SIZE];
 
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)

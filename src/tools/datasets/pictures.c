@@ -90,12 +90,8 @@ static void find_fields(struct sources *sources, struct use *uses)
         keys += count_pictures(files, end - first) > 0;
         if (!is_in_doubt(files, end - first))
             continue;
-        for (size_t i = 0; i < end - first; i++) {
-            const char *slash = strrchr(files[i].name, '/');
-
-            uses[count++] = (struct use){
-                &files[i], slash != NULL ? slash + 1 : files[i].name};
-        }
+        for (size_t i = 0; i < end - first; i++)
+            uses[count++] = (struct use){&files[i], basename(files[i].name)};
     }
     qsort(uses, count, sizeof(*uses), by_field);
     for (size_t first = 0; first < count; first = end) {

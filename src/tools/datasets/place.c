@@ -385,7 +385,7 @@ static int list_entry(void *ctx, const struct walk_entry *found)
     return lister->is_deep ? 0 : -1;
 }
 
-static int by_name(const void *left, const void *right)
+int place_entry_compare(const void *left, const void *right)
 {
     const struct place_entry *a = left, *b = right;
 
@@ -413,7 +413,7 @@ int place_list(const struct place *place, const char *directory, bool is_deep,
     free(top);
     if (entries->count > first)
         qsort(entries->list + first, entries->count - first,
-              sizeof(*entries->list), by_name);
+              sizeof(*entries->list), place_entry_compare);
     return lister.rc;
 }
 

@@ -118,6 +118,9 @@ int place_list(const struct place *place, const char *directory, bool is_deep,
 int place_entries_add(struct place_entries *entries, const char *name,
                       const struct place_entry *entry);
 
+/** Compare two entries by name, for qsort(3). */
+int place_entry_compare(const void *left, const void *right);
+
 void place_entries_fini(struct place_entries *entries);
 
 #endif

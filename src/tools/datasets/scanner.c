@@ -26,7 +26,7 @@
 /* A data file that is scanned. */
 struct job {
     struct dataset *dataset;
-    const struct scanner *scanner;
+    struct scanner *scanner;
     const struct place *place;
     const char *name;
     const char *labels; /* the file that has them, or NULL */
@@ -41,14 +41,13 @@ struct job {
 /* Find the samples of a tar file, and collect its counts for the report. */
 static int scan_tar(struct job *job)
 {
-    struct scanner *scanner = job->dataset->context;
     struct group_counts counts;
     struct group_keys keys = {.list = NULL};
     int rc = group_scan(&job->source, job->part, &counts, &keys, &job->at);
 
     if (rc == 0) {
         pthread_mutex_lock(&job->dataset->lock);
-        rc = told_add(&scanner->told, &counts, &keys);
+        rc = told_add(&job->scanner->told, &counts, &keys);
         pthread_mutex_unlock(&job->dataset->lock);
     }
     free(keys.list);
@@ -186,9 +185,7 @@ static int scan_npy(struct job *job)
     }
     job->type = npy.type;
     if (npy.is_fortran) {
-        struct scanner *scanner = job->dataset->context;
-
-        __atomic_add_fetch(&scanner->told.fortran, 1, __ATOMIC_RELAXED);
+        __atomic_add_fetch(&job->scanner->told.fortran, 1, __ATOMIC_RELAXED);
         return npy_scan_fortran(&job->source, &npy, job->part);
     }
     return scan_records(&job->source,

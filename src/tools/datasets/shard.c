@@ -321,18 +321,9 @@ static int check_row(void *context, const struct index_row *row)
     return 0;
 }
 
-static int read_again(void *context, uint64_t offset, void *buffer,
-                      size_t length)
-{
-    struct check *check = context;
-
-    return place_read(check->in, offset, buffer, length) != 0 ? -EIO : 0;
-}
-
 static int check_scan(struct check *check, enum index_format format)
 {
-    struct scan_source source = {
-        .read = read_again, .context = check, .size = check->in->size};
+    struct scan_source source = place_source(check->in);
     uint64_t at = 0;
     int rc = scan_file(&source, format, 0, check_row, check, &at);
 
@@ -343,14 +334,12 @@ static int check_sums(struct check *check, struct shard *shard)
 {
     for (uint64_t i = 0; i < check->part->nrows; i++) {
         const struct index_row *row = &check->part->rows[i];
-        char *buffer;
 
         if (have_buffer(shard, row->length) != 0)
             return -ENOMEM;
-        buffer = shard->buffer;
-        if (place_read(check->in, row->offset, buffer, row->length) != 0)
+        if (place_read(check->in, row->offset, shard->buffer, row->length) != 0)
             return -EIO;
-        if (crc32c(0, buffer, row->length) != row->crc32c)
+        if (crc32c(0, shard->buffer, row->length) != row->crc32c)
             return -EILSEQ;
     }
     return 0;
