@@ -113,11 +113,12 @@ bool fs_key_is_valid(const char *key)
     }
 }
 
-static const char *last_name(const char *key)
+int fs_key_compare(const char *a, const char *b)
 {
-    const char *slash = strrchr(key, '/');
-
-    return slash != NULL ? slash + 1 : key;
+    for (; *a == *b && *a != '\0'; a++)
+        b++;
+    return (*a == '/' ? 1 : 2 * (unsigned char)*a) -
+           (*b == '/' ? 1 : 2 * (unsigned char)*b);
 }
 
 /* Skip to the end of the CLUSTER in an archive's path. Objects are named
@@ -152,7 +153,7 @@ static uint32_t host_number(void)
 static bool parse_temporary(const char *key, uint32_t *host_out,
                             unsigned *pid_out)
 {
-    const char *name = last_name(key);
+    const char *name = basename(key);
     int end = 0;
 
     return sscanf(name, FS_TEMPORARY "%8" SCNx32 "-%9u-%*[0-9a-f]%n", host_out,
@@ -226,22 +227,12 @@ int fs_temporary_beside(const char *path, char *temporary)
 {
     if (snprintf(temporary, PATH_MAX,
                  "%.*s" FS_TEMPORARY "%08" PRIx32 "-%d-%x%" PRIx64,
-                 (int)(last_name(path) - path), path, host_number(),
+                 (int)(basename(path) - path), path, host_number(),
                  (int)getpid(), (unsigned)gettid(),
                  clock_wall(clock_real())) < PATH_MAX)
         return 0;
     *temporary = '\0';
     return -ENAMETOOLONG;
-}
-
-int fs_temporary_path(struct fs *repo, const char *key, char *path)
-{
-    char whole[PATH_MAX];
-
-    *path = '\0';
-    if (fs_path(repo, key, whole) == 0 && fs_temporary_beside(whole, path) == 0)
-        return 0;
-    return fs_fail(repo, -ENAMETOOLONG, key, "%s", strerror(ENAMETOOLONG));
 }
 
 bool fs_is_same_version(const struct fs_entry *a, const struct fs_entry *b)

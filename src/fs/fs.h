@@ -202,6 +202,9 @@ int fs_verify(struct fs *repo, struct fs_entry *entry, uint64_t size,
 
 bool fs_key_is_valid(const char *key);
 
+/** Compare keys as strcmp(3) does, but with the slash before all other bytes. */
+int fs_key_compare(const char *a, const char *b);
+
 /** True if the path names an object or a manifest of an archive. Pass TOP/KEY
  *  if the top may lie inside an archive. */
 bool fs_key_is_archive(const char *path);
@@ -230,10 +233,6 @@ int fs_fail_changed(struct fs *repo, const char *key);
  *  @param path  PATH_MAX bytes.
  *  @return 0 or -ENAMETOOLONG. */
 int fs_path(struct fs *repo, const char *key, char *path);
-
-/** Make a temporary name in the directory of `key`. As fs_path(); "" on
- *  failure. */
-int fs_temporary_path(struct fs *repo, const char *key, char *path);
 
 /** Make a temporary name in the directory of any path.
  *  @return 0 or -ENAMETOOLONG. */

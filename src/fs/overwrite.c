@@ -178,7 +178,7 @@ static bool is_mount_point(const struct old_file *old)
            (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
-/* @return why a rename cannot replace it, or NULL. */
+/* Say why a rename cannot replace the file; NULL: it can. */
 static const char *obstacle(const struct old_file *old, uint64_t size)
 {
     if (old->stat.type == CAPSTAN_BLOCK)

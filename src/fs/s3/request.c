@@ -118,7 +118,6 @@ static bool is_stopped(const struct attempt *attempt)
 static int on_progress(void *ctx, curl_off_t down_total, curl_off_t down,
                        curl_off_t up_total, curl_off_t up)
 {
-    (void)down_total, (void)down, (void)up_total, (void)up;
     return is_stopped(ctx);
 }
 
@@ -424,8 +423,8 @@ static int send_once(struct attempt *attempt)
         return -EACCES;
     add_headers(attempt);
     code = attempt->is_short_of_memory ? CURLE_OUT_OF_MEMORY : perform(attempt);
-    attempt->curl->easy_reset(
-        connection->easy); /* it points into the attempt */
+    /* The handle points into the attempt. */
+    attempt->curl->easy_reset(connection->easy);
     attempt->curl->slist_free_all(attempt->list);
     attempt->list = NULL;
     attempt->nheaders = 0;

@@ -109,7 +109,7 @@ static bool lies_in_cluster(const char *top)
     return false;
 }
 
-/* @return what a path of the destination belongs to, or NULL. */
+/* Say whether a path belongs to an archive or to a cluster; NULL: neither. */
 static const char *owner_of(const struct pass *pass, const char *path)
 {
     const char *name = basename(path);

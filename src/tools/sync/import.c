@@ -139,8 +139,11 @@ static int make_file(struct sync *sync, struct arrival *file)
     int rc;
 
     if (fs_path(file->to, item->entry.key, path) != 0 ||
-        fs_temporary_path(file->to, item->entry.key, temporary) != 0)
+        fs_temporary_beside(path, temporary) != 0) {
+        fs_fail(file->to, -ENAMETOOLONG, item->entry.key, "%s",
+                strerror(ENAMETOOLONG));
         return sync_fail(sync, file->to);
+    }
     rc = item->there == NULL && item->entry.type == FS_FILE
              ? make_name(file, path)
              : replace(file, temporary, path);

@@ -42,19 +42,9 @@ static int add(void *ctx, const struct fs_entry *entry)
     return rc;
 }
 
-/* A slash sorts before all other characters. */
-static int rank(char c)
-{
-    return c == '\0' ? 0 : c == '/' ? 1 : (unsigned char)c + 1;
-}
-
 static int compare_key(const void *key, const void *item)
 {
-    const char *a = key, *b = ((const struct item *)item)->entry.key;
-
-    for (; *a == *b && *a != '\0'; a++)
-        b++;
-    return rank(*a) - rank(*b);
+    return fs_key_compare(key, ((const struct item *)item)->entry.key);
 }
 
 /* Compare items by key. S3 may have a directory and a file of one name: the
@@ -72,7 +62,7 @@ static bool is_below(const struct item *item, const struct item *directory)
     size_t len = strlen(directory->entry.key);
 
     return strncmp(item->entry.key, directory->entry.key, len) == 0 &&
-           rank(item->entry.key[len]) <= 1;
+           (item->entry.key[len] == '\0' || item->entry.key[len] == '/');
 }
 
 size_t inventory_above(const struct inventory *all, size_t directory)

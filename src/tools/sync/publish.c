@@ -28,12 +28,10 @@
 
 #define NONE SIZE_MAX
 #define STAGED_MAX 4096 /* files that wait for a marker's removal */
-#define STAGED_BYTES_MAX                                                       \
-    (256 << 20) /* of those that wait in memory, for S3   \
-                                      */
-#define PATIENCE                                                               \
-    5 /* --watch: failures after which a file holds only markers  \
-                    */
+/* The bytes of those that wait in memory, for S3. */
+#define STAGED_BYTES_MAX (256 << 20)
+/* With --watch, the failures after which a file holds back only markers. */
+#define PATIENCE 5
 
 struct step {
     struct queue *queue;

@@ -111,7 +111,7 @@ static void survey_lost(struct survey *survey, const char *key)
         survey->signs[directory].has_lost_marker = true;
 }
 
-/* @return why a rewritten file has to wait even in the last pass, or NULL. */
+/* Say why a rewritten file waits even in the last pass; NULL: it does not. */
 static const char *find_obstacle(const struct survey *survey,
                                  const struct item *item)
 {

@@ -311,7 +311,6 @@ static int work(void *ctx, struct capstan_session *session, void *thread_state,
 
 static void drop(void *ctx, void *job)
 {
-    (void)ctx;
     free(job);
 }
 

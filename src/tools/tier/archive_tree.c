@@ -62,20 +62,11 @@ static void sort(void *items, size_t count, size_t size,
         qsort(items, count, size, compare);
 }
 
-/* A slash sorts before all other characters. */
-static int compare_paths(const char *a, const char *b)
-{
-    for (; *a == *b && *a != '\0'; a++)
-        b++;
-    return (*a == '/' ? 1 : 2 * (unsigned char)*a) -
-           (*b == '/' ? 1 : 2 * (unsigned char)*b);
-}
-
 static int by_key(const void *a_p, const void *b_p)
 {
     const struct fs_entry *a = a_p, *b = b_p;
 
-    return compare_paths(a->key, b->key);
+    return fs_key_compare(a->key, b->key);
 }
 
 static int by_number(const void *a_p, const void *b_p)
@@ -223,18 +214,11 @@ static int read_manifest(struct archive_listing *listing, struct fs_entry entry)
     return 0;
 }
 
-static const char *last_name(const char *key)
-{
-    const char *slash = strrchr(key, '/');
-
-    return slash != NULL ? slash + 1 : key;
-}
-
 static int by_last_name(const void *a_p, const void *b_p)
 {
     const struct fs_entry *a = a_p, *b = b_p;
 
-    return strcmp(last_name(a->key), last_name(b->key));
+    return strcmp(basename(a->key), basename(b->key));
 }
 
 /* The index of the last manifest whose name begins as `only` does; nmanifests
@@ -242,10 +226,10 @@ static int by_last_name(const void *a_p, const void *b_p)
 static size_t choose(const struct archive_tree *tree,
                      const struct fs_entry *all)
 {
-    const char *start = strcmp(tree->only, "last") ? last_name(tree->only) : "";
+    const char *start = strcmp(tree->only, "last") ? basename(tree->only) : "";
 
     for (size_t i = tree->nmanifests; i-- > 0;)
-        if (strncmp(last_name(all[i].key), start, strlen(start)) == 0)
+        if (strncmp(basename(all[i].key), start, strlen(start)) == 0)
             return i;
     return tree->nmanifests;
 }
@@ -340,7 +324,7 @@ static int add_unnamed(struct archive_listing *listing)
 static int by_path_and_rank(const void *a_p, const void *b_p)
 {
     const struct archive_name *a = a_p, *b = b_p;
-    int order = compare_paths(a->entry.path, b->entry.path);
+    int order = fs_key_compare(a->entry.path, b->entry.path);
 
     if (order != 0 || a->rank != b->rank)
         return order != 0 ? order : a->rank > b->rank ? -1 : 1;
@@ -352,7 +336,7 @@ static int by_path_and_rank(const void *a_p, const void *b_p)
 /* True if the path's parent is `directory` or above it; paths come sorted. */
 static bool follows(const char *path, const char *directory)
 {
-    size_t len = (size_t)(last_name(path) - path);
+    size_t len = (size_t)(basename(path) - path);
 
     return len == 0 || (strncmp(path, directory, len - 1) == 0 &&
                         strchr("/", directory[len - 1]) != NULL);
@@ -528,7 +512,7 @@ struct archive_name *archive_tree_find(const struct archive_tree *tree,
     for (size_t high = tree->count; low < high;) {
         size_t middle = low + (high - low) / 2;
 
-        if (compare_paths(tree->names[middle].entry.path, path) < 0)
+        if (fs_key_compare(tree->names[middle].entry.path, path) < 0)
             low = middle + 1;
         else
             high = middle;

@@ -343,7 +343,6 @@ int background_start(const struct tool_place *place, const char *repository,
 
 static int stop_at_first(void *ctx, const struct capstan_tier_entry *entry)
 {
-    (void)ctx;
     return entry->size > 0;
 }
 

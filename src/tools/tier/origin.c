@@ -118,11 +118,6 @@ void origin_keep_import(struct capstan_origin *archived,
                  IMPORT_MARK, import);
 }
 
-bool origin_is_followed(const struct capstan_origin *origin)
-{
-    return !origin->is_archive && *origin->version == 'L';
-}
-
 bool origin_is_import(const struct capstan_origin *origin)
 {
     return *origin->repository != '\0' &&
@@ -151,13 +146,14 @@ void origin_etag(const struct capstan_origin *archived, char *etag_out)
 int origin_find(struct fs *repo, const struct capstan_origin *origin,
                 uint64_t size, bool is_asking, struct fs_entry *entry)
 {
+    bool is_followed = !origin->is_archive && *origin->version == 'L';
     char version[CAPSTAN_VERSION_MAX];
     int rc;
 
     *entry = (struct fs_entry){.key = origin->key,
                                .text = origin->version,
                                .type = FS_FILE,
-                               .is_followed = origin_is_followed(origin),
+                               .is_followed = is_followed,
                                .size = size};
     if (!fs_key_is_valid(origin->key))
         return fs_fail(repo, -EINVAL, origin->key, "leaves the repository");

@@ -54,9 +54,6 @@ int origin_of(struct fs *repo, const struct fs_entry *entry,
 void origin_keep_import(struct capstan_origin *archived,
                         const struct capstan_origin *old);
 
-/** True if the file was imported from a directory through a symbolic link. */
-bool origin_is_followed(const struct capstan_origin *origin);
-
 /** True if the file was imported, whether it was archived since or not. */
 bool origin_is_import(const struct capstan_origin *origin);
 
