@@ -335,7 +335,7 @@ struct round {
     uint64_t bytes; /* that are ordered to move */
 };
 
-/* @return the sum of the surpluses that are worth moves. */
+/* Compute each target's surplus. @return the sum of those worth moves. */
 static double find_surplus(struct round *round,
                            const struct ec_targets *targets)
 {
@@ -450,7 +450,7 @@ static int move_slice(void *ctx, const struct capstan_ec_file *file)
     return rc == -ESTALE ? 0 : rc;
 }
 
-/* Homes give up a move after some tries, and keep its failure. */
+/* Wait for the moves. Homes give one up after some tries, and keep the cause. */
 static int await_moves(struct shared_map *map, uint64_t failed_before)
 {
     struct tally tally = {0};

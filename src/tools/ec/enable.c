@@ -5,8 +5,9 @@
  * it answers, and the width follows from the active ones.
  *
  * Possible failure modes are: too few hosts or disks (the map stays as it is);
- * a server does not answer (it is left out, for it may be the one to replace); a new slice target does not start (it is
- * retired, and its disk gets another one, on another port).
+ * a server does not answer (it is left out, for it may be the one to replace);
+ * a new slice target does not start (it is retired, and its disk gets another
+ * one, on another port).
  */
 #include "tools/ec/enable.h"
 
@@ -266,7 +267,8 @@ static int set_width(struct enable *enable)
  * New slice targets.
  */
 
-/* @return 0; 1: another command has changed the map; -1. */
+/* Add the new slice targets to the map.
+ * @return 0; 1: another command has changed the map; -1. */
 static int add_targets(struct enable *enable, unsigned round)
 {
     const struct plan *plan = &enable->plan;
@@ -325,7 +327,7 @@ static int activate(struct enable *enable)
     return rc < 0 ? -1 : waiting + rc;
 }
 
-/* @return as activate(), once START_NS have passed. */
+/* Repeat activate() for START_NS at most. @return its last result. */
 static int await_targets(struct enable *enable)
 {
     uint64_t until_ns = tool_now_ns() + START_NS;

@@ -7,8 +7,8 @@
 
 #include "tools/status/look.h"
 
-/* A session takes a server's map even if that is older than its file. But a
- * command may have written the file a moment before the servers follow. */
+/* Take the servers' map, unless ours is newer: a command may have written the
+ * file a moment before the servers follow. */
 int ec_ask_map(struct capstan_session *session)
 {
     struct cluster *ours = shared_map_of_session(session);
