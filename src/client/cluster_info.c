@@ -12,12 +12,11 @@
 
 #include "base/mem.h"
 #include "proto/counters.h"
+#include "proto/wire.h"
 
 #include <assert.h>
-#include <endian.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #define SLICES_NS (2 * NS_PER_SEC) /* coded files do without a silent target */
 
@@ -118,17 +117,12 @@ struct values {
 static int take_values(void *ctx, const union proto_rep *rep)
 {
     const struct proto_bytes *bytes = &rep->stats.counters;
+    struct wire_in in = {bytes->data, bytes->data + bytes->len};
     struct values *values = ctx;
-    uint64_t value;
-    size_t i;
 
-    values->count = bytes->len / sizeof(value);
-    if (values->count > COUNTER_COUNT)
-        values->count = COUNTER_COUNT;
-    for (i = 0; i < values->count; i++) {
-        memcpy(&value, bytes->data + i * sizeof(value), sizeof(value));
-        values->value[i] = le64toh(value);
-    }
+    while (values->count < COUNTER_COUNT &&
+           wire_get_u64(&in, &values->value[values->count]))
+        values->count++;
     return 0;
 }
 
@@ -180,19 +174,15 @@ struct question {
     struct values values;
 };
 
-/* @param npatient  targets, the first ones, that have more than SLICES_NS.
- * @return one for each target; the caller frees them. NULL: no memory. */
-static struct question *ask_all(struct capstan_session *session,
-                                const uint16_t *ids, size_t n, size_t npatient)
+/* Ask the targets that the questions' calls name, and wait for all.
+ * @param npatient  targets, the first ones, that have more than SLICES_NS. */
+static void ask_all(struct capstan_session *session, struct question *questions,
+                    size_t n, size_t npatient)
 {
     uint64_t deadline_ns = cli_deadline(session);
     uint64_t soon_ns = clock_now(session->clock) + SLICES_NS;
-    struct question *questions = mem_calloc(n + 1, sizeof(*questions));
 
-    if (questions == NULL)
-        return NULL;
     for (size_t i = 0; i < n; i++) {
-        questions[i].call.target = ids[i];
         questions[i].call.opcode = PROTO_OP_stats;
         questions[i].call.take = take_values;
         questions[i].call.take_ctx = &questions[i].values;
@@ -200,20 +190,6 @@ static struct question *ask_all(struct capstan_session *session,
     }
     for (size_t i = 0; i < n; i++)
         cli_calls_wait(session, &questions[i].call, 1, deadline_ns, NULL);
-    return questions;
-}
-
-static int check_ids(struct capstan_session *session,
-                     const struct capstan_answer *answers, size_t n,
-                     uint16_t *ids_out)
-{
-    for (size_t i = 0; i < n; i++) {
-        ids_out[i] = answers[i].target;
-        if (cluster_target(session->cluster, ids_out[i]) == NULL)
-            return cli_fail(session, -EINVAL, "target %u: not in the cluster",
-                            ids_out[i]);
-    }
-    return 0;
 }
 
 static void take_answer(struct capstan_session *session,
@@ -238,44 +214,43 @@ static void take_answer(struct capstan_session *session,
 int capstan_cluster_counters(struct capstan_session *session,
                              struct capstan_answer *answers, size_t count)
 {
-    struct question *questions = NULL;
-    uint16_t *ids;
+    struct question *questions;
     int rc = cli_enter(session);
 
     if (rc != 0 || count == 0)
         return rc;
-    ids = mem_calloc(count, sizeof(*ids));
-    if (ids == NULL)
+    for (size_t i = 0; i < count; i++)
+        if (cluster_target(session->cluster, answers[i].target) == NULL)
+            return cli_fail(session, -EINVAL, "target %u: not in the cluster",
+                            answers[i].target);
+    questions = mem_calloc(count, sizeof(*questions));
+    if (questions == NULL)
         return cli_fail(session, -ENOMEM, "counters");
-    rc = check_ids(session, answers, count, ids);
-    if (rc == 0)
-        questions = ask_all(session, ids, count, count);
-    if (rc == 0 && questions == NULL)
-        rc = cli_fail(session, -ENOMEM, "counters");
-    for (size_t i = 0; questions != NULL && i < count; i++)
+    for (size_t i = 0; i < count; i++)
+        questions[i].call.target = answers[i].target;
+    ask_all(session, questions, count, count);
+    for (size_t i = 0; i < count; i++)
         take_answer(session, &questions[i], &answers[i]);
     free(questions);
-    free(ids);
-    return rc;
+    return 0;
 }
 
 /* Ask the first `nmembers` members, and the slice targets that are in use.
- * @return as ask_all(). */
+ * @return one for each target; the caller frees them. NULL: no memory. */
 static struct question *ask_with_slice_targets(struct capstan_session *session, size_t nmembers, size_t *n_out)
 {
     const struct cluster *cluster = session->cluster;
-    uint16_t *ids = mem_calloc(nmembers + cluster->nslice_targets + 1, sizeof(*ids));
-    struct question *questions;
+    struct question *questions = mem_calloc(nmembers + cluster->nslice_targets + 1, sizeof(*questions));
 
-    if (ids == NULL)
+    if (questions == NULL)
         return NULL;
-    memcpy(ids, cluster->target_ids, nmembers * sizeof(*ids));
+    for (size_t i = 0; i < nmembers; i++)
+        questions[i].call.target = cluster->target_ids[i];
     *n_out = nmembers;
     for (unsigned i = 0; i < cluster->nslice_targets; i++)
         if (cluster->slice_targets[i].slice_state == SLICE_ACTIVE || cluster->slice_targets[i].slice_state == SLICE_DRAINING)
-            ids[(*n_out)++] = cluster->slice_targets[i].id;
-    questions = ask_all(session, ids, *n_out, nmembers);
-    free(ids);
+            questions[(*n_out)++].call.target = cluster->slice_targets[i].id;
+    ask_all(session, questions, *n_out, nmembers);
     return questions;
 }
 

@@ -271,24 +271,20 @@ int capstan_session_open(const struct capstan_options *options,
     env_check();
     rc = cluster_load(options != NULL ? options->cluster_file : NULL,
                       &config.cluster, text);
-    if (rc == 0) {
+    if (rc == 0)
         rc = read_secret(config.cluster, &secret, &config.secret, text);
-        if (rc != 0)
-            cluster_destroy(&config.cluster);
-    }
     if (rc == 0) {
         config.seek = cli_seek_create(options != NULL ? options->cluster_file : NULL,
                                       config.secret);
         rc = config.seek != NULL ? cli_session_create(&config, session_out, text)
                                  : -ENOMEM;
-        if (rc != 0) {
-            cli_seek_destroy(&config.seek, true);
-            cluster_destroy(&config.cluster);
-        }
     }
-    if (rc != 0)
-        snprintf(open_error, sizeof(open_error), "%s",
-                 text[0] != '\0' ? text : err_text(rc));
+    if (rc == 0)
+        return 0;
+    cli_seek_destroy(&config.seek, true);
+    cluster_destroy(&config.cluster);
+    snprintf(open_error, sizeof(open_error), "%s",
+             text[0] != '\0' ? text : err_text(rc));
     return rc;
 }
 

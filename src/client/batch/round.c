@@ -159,9 +159,7 @@ int batch_ask_home(struct batch *batch, struct batch_slot *slot, uint64_t ino,
 {
     slot->call = (struct cli_call){.target = cli_home(batch->session, ino),
                                    .opcode = opcode};
-    return cluster_target(batch->session->cluster, slot->call.target) != NULL
-               ? 0
-               : -ESTALE;
+    return cli_has_home(batch->session, ino) ? 0 : -ESTALE;
 }
 
 /*

@@ -86,34 +86,17 @@ struct check {
  * Collecting.
  */
 
-static int grow(void **memory, size_t *room, size_t need, size_t size)
-{
-    size_t more = *room == 0 ? 1024 : *room;
-    void *grown;
-
-    if (need <= *room)
-        return 0;
-    while (more < need)
-        more *= 2;
-    grown = realloc(*memory, more * size);
-    if (grown == NULL)
-        return -ENOMEM;
-    *memory = grown;
-    *room = more;
-    return 0;
-}
-
 static int keep(struct check *check, uint16_t target,
                 const struct proto_check *record)
 {
     size_t len = record->text.len;
     struct thing *thing;
-    int rc = grow((void **)&check->things, &check->room, check->nthings + 1,
-                  sizeof(*check->things));
+    int rc = mem_reserve(&check->things, &check->room, check->nthings + 1,
+                         sizeof(*check->things));
 
     if (rc == 0)
-        rc = grow((void **)&check->texts, &check->texts_room,
-                  check->texts_len + len + 1, 1);
+        rc = mem_reserve(&check->texts, &check->texts_room,
+                         check->texts_len + len + 1, 1);
     if (rc != 0)
         return rc;
     thing = &check->things[check->nthings++];
@@ -258,6 +241,13 @@ static const struct thing *find(const struct check *check, uint8_t kind,
     return *n_out > 0 ? &check->things[low] : NULL;
 }
 
+static bool has(const struct check *check, uint8_t kind, uint64_t number)
+{
+    size_t n;
+
+    return find(check, kind, number, &n) != NULL;
+}
+
 static void sort(struct check *check)
 {
     if (check->nthings > 0)
@@ -387,7 +377,6 @@ static int take_coded(void *ctx, const struct capstan_ec_file *file)
     const struct capstan_slice *missing[CAPSTAN_EC_SLICES_MAX];
     struct check *check = ctx;
     unsigned count = 0;
-    size_t n;
     int rc = 0;
 
     for (unsigned i = 0; i < file->ndrafts; i++)
@@ -400,7 +389,7 @@ static int take_coded(void *ctx, const struct capstan_ec_file *file)
     record.kind = KIND_MISSING;
     for (unsigned i = 0; rc == 0 && i < count; i++) {
         record.b = missing[i]->object;
-        if (find(check, KIND_SILENT, missing[i]->target, &n) == NULL)
+        if (!has(check, KIND_SILENT, missing[i]->target))
             rc = keep(check, missing[i]->target, &record);
     }
     return rc;
@@ -424,8 +413,8 @@ static void suspect(struct check *check, enum capstan_problem_kind kind,
                     const struct thing *thing, uint64_t wanted)
 {
     if (check->rc == 0)
-        check->rc = grow((void **)&check->suspects, &check->suspects_room,
-                         check->nsuspects + 1, sizeof(*check->suspects));
+        check->rc = mem_reserve(&check->suspects, &check->suspects_room,
+                                check->nsuspects + 1, sizeof(*check->suspects));
     if (check->rc == 0)
         check->suspects[check->nsuspects++] =
             (struct suspect){kind, *thing, wanted};
@@ -433,11 +422,8 @@ static void suspect(struct check *check, enum capstan_problem_kind kind,
 
 static void judge_entry(struct check *check, const struct thing *entry)
 {
-    size_t n;
-
     check->counts.entries++;
-    if (find(check, 'a', entry->b, &n) == NULL &&
-        find(check, KIND_PARENT, entry->b, &n) == NULL)
+    if (!has(check, 'a', entry->b) && !has(check, KIND_PARENT, entry->b))
         suspect(check, CAPSTAN_PROBLEM_DANGLING, entry, 0);
 }
 
@@ -456,7 +442,7 @@ static void judge_sealed(struct check *check, const struct thing *inode)
 
 static void judge_inode(struct check *check, const struct thing *inode)
 {
-    size_t names, orphans;
+    size_t names;
     const struct thing *entry = find(check, 'e', inode->a, &names);
 
     check->counts.inodes++;
@@ -466,8 +452,7 @@ static void judge_inode(struct check *check, const struct thing *inode)
         judge_sealed(check, inode);
     if (inode->a == INO_ROOT)
         return;
-    find(check, 'o', inode->a, &orphans);
-    if (names == 0 && orphans == 0)
+    if (names == 0 && !has(check, 'o', inode->a))
         suspect(check, CAPSTAN_PROBLEM_LOST, inode, 0);
     else if (inode->type == INODE_DIR && names > 1)
         suspect(check, CAPSTAN_PROBLEM_DOUBLE, inode, names);
@@ -528,15 +513,13 @@ static int make_tallies(const struct check *check, struct tally **tallies_out,
 static int find_lost_directories(struct check *check, const struct tally *tallies,
                                  size_t ntallies)
 {
-    const struct cluster *cluster = check->session->cluster;
-    size_t n;
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < ntallies; i++) {
         uint64_t dir = tallies[i].dir;
 
-        if ((i == 0 || dir != tallies[i - 1].dir) && find(check, 'a', dir, &n) == NULL)
-            rc = keep(check, ino_home(dir, cluster->target_ids),
+        if ((i == 0 || dir != tallies[i - 1].dir) && !has(check, 'a', dir))
+            rc = keep(check, cli_home(check->session, dir),
                       &(struct proto_check){
                           .kind = KIND_PARENT, .type = INODE_DIR, .a = dir});
     }
@@ -551,11 +534,10 @@ static void judge_dir(struct check *check, const struct thing *dir,
                                         sizeof(*tallies), tally_order);
     uint64_t entries = tally != NULL ? tally->entries : 0;
     uint64_t subdirs = tally != NULL ? tally->subdirs : 0;
-    size_t n;
 
     if (dir->b != entries || dir->n != (uint32_t)subdirs)
         suspect(check, CAPSTAN_PROBLEM_COUNTS, dir, entries);
-    if (dir->type != 0 && find(check, 'a', dir->a, &n) != NULL)
+    if (dir->type != 0 && has(check, 'a', dir->a))
         suspect(check, CAPSTAN_PROBLEM_FROZEN, dir, 0);
 }
 
@@ -563,30 +545,24 @@ static void judge_dir(struct check *check, const struct thing *dir,
  * meanwhile have an orphan, or are gone. */
 static void judge_object(struct check *check, const struct thing *object)
 {
-    size_t n;
-
     if (object->state == PROTO_CHECK_SUMS)
         suspect(check, CAPSTAN_PROBLEM_SUMS, object, 0);
     else if (object->state == PROTO_CHECK_FORMAT)
         suspect(check, CAPSTAN_PROBLEM_FORMAT, object, 0);
     else if (object->state == PROTO_CHECK_MISSING)
         suspect(check, CAPSTAN_PROBLEM_MISSING, object, 0);
-    else if (object->state == PROTO_CHECK_SHORT &&
-             find(check, 'e', object->a, &n) != NULL)
+    else if (object->state == PROTO_CHECK_SHORT && has(check, 'e', object->a))
         suspect(check, CAPSTAN_PROBLEM_INCOMPLETE, object, 0);
     if (object->a == 0) /* the list of boots */
         return;
-    if (object->kind == PROTO_CHECK_OBJECT &&
-        find(check, 'a', object->a, &n) == NULL &&
-        find(check, 'o', object->a, &n) == NULL)
+    if (object->kind == PROTO_CHECK_OBJECT && !has(check, 'a', object->a) &&
+        !has(check, 'o', object->a))
         suspect(check, CAPSTAN_PROBLEM_STRAY, object, 0);
 }
 
 static void judge_thing(struct check *check, const struct thing *thing,
                         const struct tally *tallies, size_t ntallies)
 {
-    size_t n;
-
     if (thing->state == PROTO_CHECK_DAMAGED) {
         suspect(check, CAPSTAN_PROBLEM_DAMAGED, thing, 0);
         return;
@@ -605,11 +581,11 @@ static void judge_thing(struct check *check, const struct thing *thing,
         suspect(check, CAPSTAN_PROBLEM_UNSETTLED, thing, 0);
         break;
     case 'p':
-        if (find(check, 'm', thing->b, &n) == NULL)
+        if (!has(check, 'm', thing->b))
             suspect(check, CAPSTAN_PROBLEM_LOCKED, thing, 0);
         break;
     case 'o': /* one that is held open has its inode */
-        if (find(check, 'a', thing->a, &n) == NULL)
+        if (!has(check, 'a', thing->a))
             suspect(check, CAPSTAN_PROBLEM_ORPHAN, thing, 0);
         break;
     case PROTO_CHECK_OBJECT:
@@ -617,7 +593,7 @@ static void judge_thing(struct check *check, const struct thing *thing,
         judge_object(check, thing);
         break;
     case KIND_SLICE:
-        if (thing->n == 0 && thing->a != 0 && find(check, 'o', thing->a, &n) == NULL)
+        if (thing->n == 0 && thing->a != 0 && !has(check, 'o', thing->a))
             suspect(check, CAPSTAN_PROBLEM_STRAY_SLICE, thing, 0);
         break;
     case KIND_SILENT:
@@ -637,12 +613,15 @@ static void judge_thing(struct check *check, const struct thing *thing,
     }
 }
 
+/* One pass: collect the records, and list the suspects among them. */
 static int compare(struct check *check)
 {
     struct tally *tallies;
     size_t ntallies;
-    int rc;
+    int rc = collect(check);
 
+    if (rc != 0)
+        return rc;
     sort(check);
     rc = find_lost_objects(check);
     if (rc == 0)
@@ -669,13 +648,10 @@ static int compare(struct check *check)
 static int send_repair(struct check *check, uint16_t target,
                        const struct proto_req_repair *req)
 {
-    struct capstan_session *session = check->session;
     struct cli_call call = {
         .target = target, .opcode = PROTO_OP_repair, .req.repair = *req};
 
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "repair");
-    return 0;
+    return cli_ask(check->session, &call, "repair");
 }
 
 static struct proto_bytes text_of(const struct check *check,
@@ -741,16 +717,13 @@ static int revive_directory(struct check *check, const struct thing *dir)
 
 static int free_stray(struct check *check, const struct thing *object)
 {
-    struct capstan_session *session = check->session;
     struct cli_call call = {.target = object->target,
                             .opcode = PROTO_OP_obj_destroy,
                             .req.obj_destroy.ino = object->a};
 
     if (!(check->flags & CAPSTAN_CHECK_FREE_STRAY))
         return -ENOTSUP;
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "repair");
-    return 0;
+    return cli_ask(check->session, &call, "repair");
 }
 
 /* @return 0: it is right now; else it is not. */
@@ -883,9 +856,9 @@ static void find_path(const struct check *check, const struct thing *thing,
     if (thing->kind == 'e' || thing->kind == 'p')
         prepend(told, check->texts + thing->text);
     else if (thing->kind == 'm' || thing->kind == 'o' ||
-             (find(check, 'a', ino, &n) == NULL && find(check, 'e', ino, &n) == NULL &&
+             (!has(check, 'a', ino) && !has(check, 'e', ino) &&
               thing->kind != KIND_PARENT) ||
-             find(check, 'o', ino, &n) != NULL)
+             has(check, 'o', ino))
         return;
     while (ino != INO_ROOT && (thing = find(check, 'e', ino, &n)) != NULL) {
         if (!prepend(told, check->texts + thing->text))
@@ -939,9 +912,7 @@ static int look_again(struct check *check)
 
     keep_suspects(check);
     wait_a_little(check->session);
-    rc = collect(check);
-    if (rc == 0)
-        rc = compare(check);
+    rc = compare(check);
     for (size_t i = 0; rc == 0 && i < check->nsuspects; i++)
         if (was_before(check, &check->suspects[i]))
             check->suspects[kept++] = check->suspects[i];
@@ -961,10 +932,8 @@ static bool may_settle(const struct check *check)
 
 static int run(struct check *check)
 {
-    int rc = collect(check);
+    int rc = compare(check);
 
-    if (rc == 0)
-        rc = compare(check);
     if (rc == 0 && check->nsuspects > 0)
         rc = look_again(check);
     for (unsigned n = 2; rc == 0 && n < PASSES_MAX && may_settle(check); n++)

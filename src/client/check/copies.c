@@ -29,7 +29,7 @@
 
 static_assert(CAPSTAN_COPIES_MAX == COPIES_MAX, "room for all copies");
 
-/* One copy, and what it says of the others. */
+/* One copy, and its report on the others. */
 struct asked {
     struct cli_call call;
     const struct cluster_target *self; /* NULL: there is none */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-#include "client/cli.h"
+/*
+ * The calls of capstan/map.h: read, fetch, edit and adopt the cluster's map.
+ */
 #include "client/session/call.h"
 
 #pragma GCC visibility push(default)

@@ -14,9 +14,6 @@
 #include "proto/records.h"
 #include "proto/wire.h"
 
-#include <endian.h>
-#include <string.h>
-
 #define BAD_MAX (PROTO_SCRUB_BAD_MAX / 16)
 
 struct step {
@@ -26,22 +23,14 @@ struct step {
     size_t n;
 };
 
-static uint64_t number_at(const struct proto_bytes *bytes, size_t index)
-{
-    uint64_t value;
-
-    memcpy(&value, bytes->data + index * sizeof(value), sizeof(value));
-    return le64toh(value);
-}
-
 static void take_bad(struct step *step, const struct proto_bytes *bad)
 {
-    size_t i;
+    struct wire_in in = {bad->data, bad->data + bad->len};
+    uint64_t ino, offset;
 
-    for (i = 0; i < bad->len / 16 && i < BAD_MAX; i++)
-        step->bad[i] = (struct capstan_scrub_bad){number_at(bad, 2 * i),
-                                                  number_at(bad, 2 * i + 1)};
-    step->n = i;
+    step->n = 0;
+    while (step->n < BAD_MAX && wire_get_u64(&in, &ino) && wire_get_u64(&in, &offset))
+        step->bad[step->n++] = (struct capstan_scrub_bad){ino, offset};
 }
 
 static int take(void *ctx, const union proto_rep *rep)
@@ -59,26 +48,19 @@ static int take(void *ctx, const union proto_rep *rep)
     return 0;
 }
 
-static int take_is_linked(void *ctx, const union proto_rep *rep)
-{
-    *(bool *)ctx = rep->is_linked.is_linked != 0;
-    return 0;
-}
-
 /* @return false if the file's home cannot tell. */
 static bool ask_home(struct capstan_session *session, uint64_t ino,
                      bool *is_linked_out)
 {
-    struct cli_call call = {
-        .target = ino_home(ino, session->cluster->target_ids),
-        .opcode = PROTO_OP_is_linked,
-        .req.is_linked.ino = ino,
-        .take = take_is_linked,
-        .take_ctx = is_linked_out,
-    };
+    struct cli_call call = {.target = cli_home(session, ino),
+                            .opcode = PROTO_OP_is_linked,
+                            .req.is_linked.ino = ino};
 
-    return cluster_target(session->cluster, call.target) != NULL &&
-           cli_call(session, &call, cli_deadline(session)) == 0;
+    if (!cli_has_home(session, ino) ||
+        cli_call(session, &call, cli_deadline(session)) != 0)
+        return false;
+    *is_linked_out = call.rep.is_linked.is_linked != 0;
+    return true;
 }
 
 /* After one home has failed none is asked: each might take a timeout. */

@@ -74,9 +74,6 @@ static int compare(struct capstan_file *file, uint64_t offset,
     return rc;
 }
 
-typedef int step_fn(struct capstan_file *file, uint64_t *offset,
-                    const void *memory, size_t length);
-
 static int add(struct capstan_file *file, uint64_t *offset, const void *memory,
                size_t length)
 {
@@ -93,39 +90,27 @@ int capstan_file_append_locked(struct capstan_file *file, const void *memory,
     return add(file, &offset, memory, length);
 }
 
-static int look_again(struct capstan_file *file, uint64_t *offset,
-                      const void *memory, size_t length)
-{
-    return compare(file, *offset, memory, length);
-}
-
-/* @param was_locked_out  set if the step has succeeded: till its end? */
-static int locked(struct capstan_file *file, step_fn *step, uint64_t *offset,
-                  const void *memory, size_t length, bool *was_locked_out)
-{
-    struct capstan_lock *lock;
-    int rc = capstan_file_lock_appends(file, &lock), unlocked;
-
-    if (rc != 0)
-        return rc;
-    rc = step(file, offset, memory, length);
-    unlocked = capstan_lock_end(&lock);
-    *was_locked_out = unlocked == 0;
-    return rc != 0 || unlocked == -ESTALE ? rc : unlocked;
-}
-
 int capstan_file_append(struct capstan_file *file, const void *memory,
                         size_t length, uint64_t *end_out)
 {
-    bool was_locked = false;
+    struct capstan_lock *lock;
+    bool is_written = false;
     uint64_t size = 0;
-    int rc;
+    int rc, unlocked;
 
     if (!(file->flags & CAPSTAN_OPEN_WRITE))
         return cli_fail(file->session, -EBADF, "append to %s", file->path);
-    rc = locked(file, add, &size, memory, length, &was_locked);
-    while (rc == 0 && !was_locked)
-        rc = locked(file, look_again, &size, memory, length, &was_locked);
+    do {
+        rc = capstan_file_lock_appends(file, &lock);
+        if (rc != 0)
+            return rc;
+        rc = is_written ? compare(file, size, memory, length)
+                        : add(file, &size, memory, length);
+        is_written = true;
+        unlocked = capstan_lock_end(&lock);
+    } while (rc == 0 && unlocked == -ESTALE); /* the lock was lost meanwhile */
+    if (rc == 0)
+        rc = unlocked;
     if (rc == 0 && end_out != NULL)
         *end_out = size + length;
     return rc;

@@ -17,34 +17,23 @@
 
 #include "client/files/file.h"
 
-#include <string.h>
-
 #define SETS_MTIME (CHANGE_MTIME | CHANGE_MTIME_NOW)
 
-static void call_init(const struct capstan_session *session, uint64_t ino,
-                      const struct capstan_change *change, unsigned valid,
-                      uint64_t object_ns, struct cli_call *call)
+void cli_setattr_init(const struct capstan_session *session, uint64_t ino,
+                      const struct capstan_change *change, struct cli_call *call)
 {
-    memset(call, 0, sizeof(*call));
-    call->target = cli_home(session, ino);
-    call->opcode = PROTO_OP_setattr;
+    *call = (struct cli_call){.target = cli_home(session, ino),
+                              .opcode = PROTO_OP_setattr};
     call->req.setattr = (struct proto_req_setattr){
         .ino = ino,
-        .valid = valid,
+        .valid = change->valid,
         .mode = change->mode,
         .uid = change->uid,
         .gid = change->gid,
         .atime_ns = (uint64_t)change->atime_ns,
         .mtime_ns = (uint64_t)change->mtime_ns,
-        .object_ns = object_ns,
         .cred = cli_cred(session),
     };
-}
-
-void cli_setattr_init(const struct capstan_session *session, uint64_t ino,
-                      const struct capstan_change *change, struct cli_call *call)
-{
-    call_init(session, ino, change, change->valid, 0, call);
 }
 
 static int send(struct capstan_session *session, struct cli_call *call,
@@ -76,8 +65,9 @@ static int outlive_columns(struct capstan_session *session,
 
     if (rc != 0)
         return rc;
-    call_init(session, found->inode.ino, change, change->valid & SETS_MTIME,
-              size.object_ns, &call);
+    cli_setattr_init(session, found->inode.ino, change, &call);
+    call.req.setattr.valid &= SETS_MTIME;
+    call.req.setattr.object_ns = size.object_ns;
     return send(session, &call, deadline_ns, what, found);
 }
 
@@ -155,7 +145,7 @@ int cli_setattr(struct capstan_session *session, uint64_t ino,
 
     if (rc != 0)
         return rc;
-    call_init(session, ino, change, change->valid, 0, &call);
+    cli_setattr_init(session, ino, change, &call);
     rc = send(session, &call, deadline_ns, what, found);
     return rc == 0 ? follow_up(session, change, deadline_ns, what, found) : rc;
 }

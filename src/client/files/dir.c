@@ -100,10 +100,8 @@ int capstan_dir_open(struct capstan_session *session, const char *path,
                      struct capstan_dir **dir_out)
 {
     struct open_args args = {.path = path};
-    int rc = cli_enter(session);
+    int rc = cli_path_act(session, "list", path, open_name, &args);
 
-    if (rc == 0)
-        rc = cli_path_act(session, "list", path, open_name, &args);
     return rc == 0 ? dir_new(session, path, &args.found.inode, dir_out) : rc;
 }
 
@@ -246,9 +244,7 @@ static int next_page(struct capstan_dir *dir)
     };
 
     renew_pass(dir);
-    if (cli_call(dir->session, &call, cli_deadline(dir->session)) == 0)
-        return 0;
-    return cli_call_fail(dir->session, &call, dir->path);
+    return cli_ask(dir->session, &call, dir->path);
 }
 
 static void next_target(struct capstan_dir *dir)

@@ -52,15 +52,11 @@ int cli_check_rename(struct capstan_session *session, unsigned flags)
  * Looking.
  */
 
-struct look {
-    struct cli_found found;
-};
-
 static int look_name(struct capstan_session *session,
                      const struct cli_name *name, uint64_t deadline_ns,
                      void *ctx)
 {
-    struct cli_found *found = &((struct look *)ctx)->found;
+    struct cli_found *found = ctx;
     char what[NAME_LEN_MAX + 1];
 
     memcpy(what, name->text, name->len);
@@ -70,13 +66,16 @@ static int look_name(struct capstan_session *session,
 }
 
 static int look_up(struct capstan_session *session, uint64_t dir,
-                   const char *name, struct look *look)
+                   const char *name, struct cli_found *found)
 {
     struct inode inode;
     int rc;
 
     if (strcmp(name, "..") != 0 && strcmp(name, ".") != 0)
-        return cli_name_act(session, "lookup", dir, name, look_name, look);
+        return cli_name_act(session, "lookup", dir, name, look_name, found);
+    rc = cli_enter(session);
+    if (rc != 0)
+        return rc;
     /* Others may have moved it. A mount only lists the number that it gets. */
     if (name[1] == '.' && session->mount_lease_ms == 0)
         cli_attrs_forget(session->dirs, dir);
@@ -84,24 +83,21 @@ static int look_up(struct capstan_session *session, uint64_t dir,
     if (rc != 0)
         return rc;
     return cli_getattr(session, name[1] == '.' ? inode.parent : dir,
-                       cli_deadline(session), name, &look->found);
+                       cli_deadline(session), name, found);
 }
 
 static int look_at(struct capstan_session *session, uint64_t dir,
                    const char *name, unsigned flags,
-                   struct capstan_stat *stat_out, struct look *look)
+                   struct capstan_stat *stat_out, struct cli_found *found)
 {
-    int rc = cli_enter(session);
+    int rc = look_up(session, dir, name, found);
 
-    if (rc == 0)
-        rc = look_up(session, dir, name, look);
-    session->mount_leased_ns = rc == 0 ? look->found.leased_ns : 0;
+    session->mount_leased_ns = rc == 0 ? found->leased_ns : 0;
     if (rc != 0)
-        return look->found.is_dir_gone ? -ESTALE : rc;
+        return found->is_dir_gone ? -ESTALE : rc;
     if (!(flags & CAPSTAN_LOOKUP_QUICK))
-        return cli_stat_full(session, &look->found, cli_deadline(session), name,
-                             stat_out);
-    cli_stat_quick(stat_out, &look->found);
+        return cli_stat_full(session, found, cli_deadline(session), name, stat_out);
+    cli_stat_quick(stat_out, found);
     return 0;
 }
 
@@ -109,9 +105,9 @@ int capstan_lookup_at(struct capstan_session *session, uint64_t dir,
                       const char *name, unsigned flags,
                       struct capstan_stat *stat_out)
 {
-    struct look look = {.found = {.want = 0}};
+    struct cli_found found = {.want = 0};
 
-    return look_at(session, dir, name, flags, stat_out, &look);
+    return look_at(session, dir, name, flags, stat_out, &found);
 }
 
 int capstan_lookup_opened(struct capstan_session *session, uint64_t dir,
@@ -119,12 +115,12 @@ int capstan_lookup_opened(struct capstan_session *session, uint64_t dir,
                           struct capstan_stat *stat_out,
                           struct capstan_opened **opened_out)
 {
-    struct look look = {.found = {.want = 0}};
-    int rc = look_at(session, dir, name, flags, stat_out, &look);
+    struct cli_found found = {.want = 0};
+    int rc = look_at(session, dir, name, flags, stat_out, &found);
 
     *opened_out = NULL;
-    if (rc == 0 && look.found.inode.type == INODE_FILE)
-        rc = cli_opened(&look.found.inode, opened_out);
+    if (rc == 0 && found.inode.type == INODE_FILE)
+        rc = cli_opened(&found.inode, opened_out);
     return rc;
 }
 
@@ -194,11 +190,7 @@ int capstan_inode_readlink(struct capstan_session *session, uint64_t ino,
 static int make_at(struct capstan_session *session, const char *verb,
                    uint64_t dir, struct cli_make *make)
 {
-    int rc = cli_enter(session);
-
-    return rc != 0 ? rc
-                   : cli_name_act(session, verb, dir, make->what,
-                                  cli_make_name, make);
+    return cli_name_act(session, verb, dir, make->what, cli_make_name, make);
 }
 
 int capstan_mkdir_at(struct capstan_session *session, uint64_t dir,
@@ -245,33 +237,24 @@ int capstan_link_at(struct capstan_session *session, uint64_t ino, uint64_t dir,
                     const char *name, struct capstan_stat *stat_out)
 {
     struct cli_link link = {name, ino, stat_out};
-    int rc = cli_enter(session);
 
-    return rc != 0
-               ? rc
-               : cli_name_act(session, "link", dir, name, cli_link_name, &link);
+    return cli_name_act(session, "link", dir, name, cli_link_name, &link);
 }
 
 int capstan_unlink_at(struct capstan_session *session, uint64_t dir,
                       const char *name)
 {
     struct cli_remove remove = {name, false};
-    int rc = cli_enter(session);
 
-    return rc != 0 ? rc
-                   : cli_name_act(session, "unlink", dir, name,
-                                  cli_remove_name, &remove);
+    return cli_name_act(session, "unlink", dir, name, cli_remove_name, &remove);
 }
 
 int capstan_rmdir_at(struct capstan_session *session, uint64_t dir,
                      const char *name)
 {
     struct cli_remove remove = {name, true};
-    int rc = cli_enter(session);
 
-    return rc != 0 ? rc
-                   : cli_name_act(session, "rmdir", dir, name, cli_remove_name,
-                                  &remove);
+    return cli_name_act(session, "rmdir", dir, name, cli_remove_name, &remove);
 }
 
 uint16_t capstan_name_target(const struct capstan_session *session, uint64_t dir,

@@ -121,11 +121,6 @@ static int take_outcome(void *ctx, const union proto_rep *rep)
     }
 }
 
-static bool has_home(const struct capstan_session *session, uint64_t ino)
-{
-    return cluster_target(session->cluster, cli_home(session, ino)) != NULL;
-}
-
 int capstan_locks_start(struct capstan_session *session,
                         const struct capstan_locks *locks,
                         struct capstan_lease_call **call_out)
@@ -140,7 +135,7 @@ int capstan_locks_start(struct capstan_session *session,
     if (locks->count > CAPSTAN_LOCKS_MAX)
         return cli_fail(session, -ENOLCK, "more than %u locks on one file",
                         CAPSTAN_LOCKS_MAX);
-    if (!has_home(session, locks->ino))
+    if (!cli_has_home(session, locks->ino))
         return cli_fail(session, -ESTALE, "locks");
     call = call_create(session, len);
     if (call == NULL || !make_calls(call, 1))
@@ -210,7 +205,7 @@ int capstan_keep_open_start(struct capstan_session *session,
     if (call == NULL)
         return cli_fail(session, -ENOMEM, "open files");
     for (size_t i = 0; i < count; i++)
-        if (has_home(session, inos[i]))
+        if (cli_has_home(session, inos[i]))
             call->bytes[kept++] = inos[i];
     qsort(call->bytes, kept, sizeof(*inos), compare_inos);
     for (size_t at = 0; at < kept; nbatches++)

@@ -170,7 +170,7 @@ int cli_make_name(struct capstan_session *session, const struct cli_name *name,
     rc = cli_may_insert(session, name, deadline_ns, make->what, &dir);
     if (rc == 0)
         rc = make_call(session, make, name, &dir, deadline_ns);
-    cli_dirs_forget(session->dirs, name->parent, name->text, name->len);
+    forget(session, name);
     return rc;
 }
 

@@ -41,10 +41,7 @@ static int look_name(struct capstan_session *session,
 static int look_up(struct capstan_session *session, const char *verb,
                    struct look *look)
 {
-    int rc = cli_enter(session);
-
-    return rc != 0 ? rc
-                   : cli_path_act(session, verb, look->path, look_name, look);
+    return cli_path_act(session, verb, look->path, look_name, look);
 }
 
 /*
@@ -87,7 +84,7 @@ int capstan_resolve(struct capstan_session *session, const char *path,
 }
 
 struct resolve {
-    uint64_t dir;
+    uint64_t *dir;
     char *name;
 };
 
@@ -97,9 +94,7 @@ static int resolve_name(struct capstan_session *session,
 {
     struct resolve *resolve = ctx;
 
-    (void)session;
-    (void)deadline_ns;
-    resolve->dir = name->parent;
+    *resolve->dir = name->parent;
     memcpy(resolve->name, name->text, name->len);
     resolve->name[name->len] = '\0';
     return 0;
@@ -108,17 +103,9 @@ static int resolve_name(struct capstan_session *session,
 int capstan_resolve_parent(struct capstan_session *session, const char *path,
                            uint64_t *dir_out, char *name_out)
 {
-    char room[NAME_LEN_MAX + 1];
-    struct resolve resolve = {.name = room};
-    int rc = cli_enter(session);
+    struct resolve resolve = {dir_out, name_out};
 
-    if (rc == 0)
-        rc = cli_path_act(session, "resolve", path, resolve_name, &resolve);
-    if (rc != 0)
-        return rc;
-    *dir_out = resolve.dir;
-    memcpy(name_out, room, strlen(room) + 1);
-    return 0;
+    return cli_path_act(session, "resolve", path, resolve_name, &resolve);
 }
 
 int capstan_access(struct capstan_session *session, const char *path,
@@ -164,11 +151,7 @@ int capstan_readlink(struct capstan_session *session, const char *path,
 static int make_path(struct capstan_session *session, const char *verb,
                      struct cli_make *make)
 {
-    int rc = cli_enter(session);
-
-    return rc != 0
-               ? rc
-               : cli_path_act(session, verb, make->what, cli_make_name, make);
+    return cli_path_act(session, verb, make->what, cli_make_name, make);
 }
 
 int capstan_mkdir(struct capstan_session *session, const char *path,
@@ -216,28 +199,18 @@ int capstan_mknod(struct capstan_session *session, const char *path,
     return rc != 0 ? rc : make_path(session, "mknod", &make);
 }
 
-static int remove_path(struct capstan_session *session, const char *verb,
-                       struct cli_remove *remove)
-{
-    int rc = cli_enter(session);
-
-    return rc != 0 ? rc
-                   : cli_path_act(session, verb, remove->what, cli_remove_name,
-                                  remove);
-}
-
 int capstan_rmdir(struct capstan_session *session, const char *path)
 {
     struct cli_remove remove = {path, true};
 
-    return remove_path(session, "rmdir", &remove);
+    return cli_path_act(session, "rmdir", path, cli_remove_name, &remove);
 }
 
 int capstan_unlink(struct capstan_session *session, const char *path)
 {
     struct cli_remove remove = {path, false};
 
-    return remove_path(session, "unlink", &remove);
+    return cli_path_act(session, "unlink", path, cli_remove_name, &remove);
 }
 
 int capstan_link(struct capstan_session *session, const char *from,
@@ -259,8 +232,6 @@ int capstan_rename(struct capstan_session *session, const char *from,
         .what = from, .from_path = from, .flags = flags};
     int rc = cli_check_rename(session, flags);
 
-    if (rc == 0)
-        rc = cli_enter(session);
     if (rc != 0)
         return rc;
     rc = cli_path_act(session, "rename", to, cli_rename_name, &rename);

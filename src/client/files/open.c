@@ -376,39 +376,39 @@ int capstan_inode_open(struct capstan_session *session, uint64_t ino,
     return cli_stat_full(session, &args.found, deadline, "open", stat_out);
 }
 
-int cli_open_found(struct capstan_session *session, const char *path,
-                   const struct inode *inode, struct capstan_file **file_out)
+/* Open a file whose inode is known, without a call.
+ * @param turn  of the fetch that may write it; or 0. */
+static int open_known(struct capstan_session *session, const char *path,
+                      const struct inode *inode, unsigned flags, uint32_t turn,
+                      struct capstan_file **file_out)
 {
-    struct open_args args = {.layout = NULL};
-    int rc = prepare(session, path, CAPSTAN_OPEN_READ, &args);
+    struct open_args args = {.found.inode = *inode};
+    int rc = prepare(session, path, flags, &args);
 
     if (rc != 0)
         return rc;
-    args.found.inode = *inode;
+    args.file->turn = turn;
     return finish(session, &args, judge(session, &args), file_out);
+}
+
+int cli_open_found(struct capstan_session *session, const char *path,
+                   const struct inode *inode, struct capstan_file **file_out)
+{
+    return open_known(session, path, inode, CAPSTAN_OPEN_READ, 0, file_out);
 }
 
 int cli_open_created(struct capstan_session *session, const char *path,
                      const struct inode *inode, struct capstan_file **file_out)
 {
-    struct open_args args = {.found.inode = *inode};
-    int rc =
-        prepare(session, path, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &args);
-
-    return rc != 0 ? rc : finish(session, &args, judge(session, &args), file_out);
+    return open_known(session, path, inode,
+                      CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, 0, file_out);
 }
 
 int cli_open_fetched(struct capstan_session *session, const char *path,
                      const struct inode *inode, struct capstan_file **file_out)
 {
-    struct open_args args = {.found.inode = *inode};
-    int rc =
-        prepare(session, path, CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, &args);
-
-    if (rc != 0)
-        return rc;
-    args.file->turn = inode->turn;
-    return finish(session, &args, judge(session, &args), file_out);
+    return open_known(session, path, inode,
+                      CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC, inode->turn, file_out);
 }
 
 struct capstan_opened {
@@ -449,14 +449,6 @@ int capstan_opened_open(struct capstan_session *session,
                         const struct capstan_opened *opened, unsigned flags,
                         struct capstan_file **file_out)
 {
-    struct open_args args = {.layout = NULL};
-    int rc = prepare(
-        session, "inode",
-        flags & (CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC),
-        &args);
-
-    if (rc != 0)
-        return rc;
-    args.found.inode = opened->inode;
-    return finish(session, &args, judge(session, &args), file_out);
+    flags &= CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_NOSYNC;
+    return open_known(session, "inode", &opened->inode, flags, 0, file_out);
 }

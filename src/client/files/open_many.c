@@ -54,7 +54,7 @@ static void ask_home(const struct round *round, struct cli_call *call)
     struct capstan_session *session = round->session;
     uint64_t ino = call->rep.lookup.inode.ino;
 
-    if (cluster_target(session->cluster, cli_home(session, ino)) == NULL) {
+    if (!cli_has_home(session, ino)) {
         call->rc = -ESTALE;
         return;
     }

@@ -93,7 +93,7 @@ void cli_hold_begin(struct capstan_session *session, uint64_t ino,
 {
     struct cli_hold *hold;
 
-    if (cluster_target(session->cluster, cli_home(session, ino)) == NULL)
+    if (!cli_has_home(session, ino))
         return;
     if (!is_open(session, ino)) {
         drop(session, ino, deadline_ns);
@@ -214,11 +214,7 @@ void cli_holds_abandon(struct capstan_session *session, bool is_ours)
         wait_for_drops(session, END_NS);
     DL_FOREACH_SAFE(session->holds, hold, next)
     {
-        if (is_ours) {
-            hold_free(session, hold);
-        } else {
-            DL_DELETE(session->holds, hold);
-            free(hold);
-        }
+        hold->is_asking &= is_ours; /* a child leaves its parent's calls alone */
+        hold_free(session, hold);
     }
 }

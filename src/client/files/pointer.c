@@ -10,34 +10,31 @@
 #include "client/files/file.h"
 #include "client/session/call.h"
 
-#include <string.h>
+static int ask(struct capstan_file *file, struct cli_call *call)
+{
+    int rc = cli_enter(file->session);
+
+    call->target = file->inode.layout.targets[0];
+    return rc != 0 ? rc : cli_ask(file->session, call, file->path);
+}
 
 static int step(struct capstan_file *file,
                 const struct capstan_pointer *pointer, bool is_set,
                 int64_t value, int64_t *before_out)
 {
-    struct capstan_session *session = file->session;
-    struct proto_req_counter_step *req;
-    struct cli_call call;
-    int rc = cli_enter(session);
+    struct cli_call call = {.opcode = PROTO_OP_counter_step,
+                            .req.counter_step = {.ino = file->inode.ino,
+                                                 .handle = pointer->handle,
+                                                 .generation = pointer->generation,
+                                                 .start = (uint64_t)pointer->start,
+                                                 .value = (uint64_t)value,
+                                                 .is_set = is_set,
+                                                 .age_ns = pointer->age_ns}};
+    int rc = ask(file, &call);
 
-    if (rc != 0)
-        return rc;
-    memset(&call, 0, sizeof(call));
-    call.target = file->inode.layout.targets[0];
-    call.opcode = PROTO_OP_counter_step;
-    req = &call.req.counter_step;
-    req->ino = file->inode.ino;
-    req->handle = pointer->handle;
-    req->generation = pointer->generation;
-    req->start = (uint64_t)pointer->start;
-    req->value = (uint64_t)value;
-    req->is_set = is_set;
-    req->age_ns = pointer->age_ns;
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, file->path);
-    *before_out = (int64_t)call.rep.counter_step.before;
-    return 0;
+    if (rc == 0)
+        *before_out = (int64_t)call.rep.counter_step.before;
+    return rc;
 }
 
 int capstan_file_pointer_add(struct capstan_file *file,
@@ -57,18 +54,9 @@ int capstan_file_pointer_set(struct capstan_file *file,
 int capstan_file_pointer_drop(struct capstan_file *file,
                               const struct capstan_pointer *pointer)
 {
-    struct capstan_session *session = file->session;
-    struct cli_call call;
-    int rc = cli_enter(session);
+    struct cli_call call = {
+        .opcode = PROTO_OP_counter_drop,
+        .req.counter_drop = {.ino = file->inode.ino, .handle = pointer->handle}};
 
-    if (rc != 0)
-        return rc;
-    memset(&call, 0, sizeof(call));
-    call.target = file->inode.layout.targets[0];
-    call.opcode = PROTO_OP_counter_drop;
-    call.req.counter_drop.ino = file->inode.ino;
-    call.req.counter_drop.handle = pointer->handle;
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, file->path);
-    return 0;
+    return ask(file, &call);
 }

@@ -91,11 +91,5 @@ int capstan_inode_used(struct capstan_session *session, uint64_t ino)
     struct cli_call call = cli_want_call(session, ino);
     int rc = cli_enter(session);
 
-    if (rc != 0)
-        return rc;
-    if (cluster_target(session->cluster, call.target) == NULL)
-        return cli_fail(session, -ESTALE, "use of a file");
-    return cli_call(session, &call, cli_deadline(session)) == 0
-               ? 0
-               : cli_call_fail(session, &call, "use of a file");
+    return rc != 0 ? rc : cli_ask_home(session, ino, &call, "use of a file");
 }

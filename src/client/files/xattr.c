@@ -52,17 +52,6 @@ static int check_name(struct capstan_session *session, const char *name)
                : 0;
 }
 
-static int call_home(struct capstan_session *session, struct cli_call *call,
-                     uint64_t ino)
-{
-    call->target = cli_home(session, ino);
-    if (cluster_target(session->cluster, call->target) == NULL)
-        return cli_fail(session, -ESTALE, "xattr");
-    if (cli_call(session, call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, call, "xattr");
-    return 0;
-}
-
 static int get(struct capstan_session *session, uint64_t ino, const char *name,
                void *bytes, size_t size, size_t *len_out)
 {
@@ -75,7 +64,7 @@ static int get(struct capstan_session *session, uint64_t ino, const char *name,
         .take = take,
         .take_ctx = &room,
     };
-    int rc = call_home(session, &call, ino);
+    int rc = cli_ask_home(session, ino, &call, "xattr");
 
     if (rc == 0)
         *len_out = room.len;
@@ -116,7 +105,7 @@ static int set(struct capstan_session *session, const char *name,
     req->name.len = (uint32_t)strlen(name);
     req->cred = cli_cred(session);
     cli_attrs_forget(session->dirs, req->ino); /* they tell whether it has any */
-    return call_home(session, call, req->ino);
+    return cli_ask_home(session, req->ino, call, "xattr");
 }
 
 int capstan_xattr_set(struct capstan_session *session, uint64_t ino,
@@ -223,7 +212,7 @@ int cli_inherit_xattrs(struct capstan_session *session, uint64_t from_ino,
     int rc = cli_enter(session);
 
     if (rc == 0)
-        rc = call_home(session, &call, from_ino);
+        rc = cli_ask_home(session, from_ino, &call, "xattr");
     if (rc == 0 && old.has_xattrs)
         rc = copy_all(session, from_ino, to_ino, is_touched);
     if (rc != 0)

@@ -22,7 +22,6 @@ struct entry {
     UT_hash_handle hh;
     struct cli_dir dir;
     uint64_t until_ns;
-    size_t key_len;
     char bytes[]; /* the key, then the link's text */
 };
 

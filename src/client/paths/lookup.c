@@ -18,9 +18,18 @@
 #define STICKY 01000u
 #define OLD_SERVER_NS (10 * NS_PER_SEC) /* between tries at one without leases */
 
-static int take_found(struct capstan_session *session, struct cli_found *found,
-                      const struct proto_rep_getattr *rep)
+struct take_args {
+    struct capstan_session *session;
+    struct cli_found *found;
+};
+
+/* The replies of LOOKUP and GETATTR are alike. */
+static int take_reply(void *ctx, const union proto_rep *reply)
 {
+    const struct take_args *args = ctx;
+    struct capstan_session *session = args->session;
+    struct cli_found *found = args->found;
+    const struct proto_rep_getattr *rep = &reply->getattr;
     const struct proto_bytes *data = &rep->data;
 
     found->inode = rep->inode;
@@ -38,19 +47,6 @@ static int take_found(struct capstan_session *session, struct cli_found *found,
         found->data_len = data->len;
     }
     return 0;
-}
-
-struct take_args {
-    struct capstan_session *session;
-    struct cli_found *found;
-};
-
-/* The replies of LOOKUP and GETATTR are alike. */
-static int take_reply(void *ctx, const union proto_rep *rep)
-{
-    struct take_args *args = ctx;
-
-    return take_found(args->session, args->found, &rep->getattr);
 }
 
 int cli_getattr(struct capstan_session *session, uint64_t ino,

@@ -83,11 +83,4 @@ static inline struct proto_bytes cli_text(const struct cli_name *name)
                                 (uint32_t)name->len};
 }
 
-/** The target that keeps an inode. */
-static inline uint16_t cli_home(const struct capstan_session *session,
-                                uint64_t ino)
-{
-    return ino_home(ino, session->cluster->target_ids);
-}
-
 #endif

@@ -291,8 +291,10 @@ int cli_path_act(struct capstan_session *session, const char *verb,
                         .deadline_ns = cli_deadline(session),
                         .what = text};
     bool is_second = false;
-    int rc;
+    int rc = cli_enter(session);
 
+    if (rc != 0)
+        return rc;
     for (;;) {
         rc = act_once(&walk, text, act, ctx);
         if (may_be_stale(rc) && walk.is_cached && !is_second)
@@ -341,8 +343,10 @@ int cli_name_act(struct capstan_session *session, const char *verb,
 {
     struct cli_name name = {.parent = dir, .text = text, .len = strlen(text)};
     uint64_t deadline = cli_deadline(session);
-    int rc;
+    int rc = cli_enter(session);
 
+    if (rc != 0)
+        return rc;
     if (name.len > NAME_LEN_MAX)
         return cli_fail(session, -ENAMETOOLONG, "%s %.64s", verb, text);
     if (name.len == 0 || is_dots(text, name.len) ||

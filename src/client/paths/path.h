@@ -41,9 +41,10 @@ typedef int cli_name_fn(struct capstan_session *session,
                         void *ctx);
 
 /**
- * Resolve a path, then act on its name. Acts again after another walk if the
- * first went through the cache and ended in -ENOENT, -ENOTDIR or -ESTALE, and
- * again and again until the session's timeout while a name is being changed.
+ * Enter the session (cli_enter), resolve a path, then act on its name. Acts
+ * again after another walk if the first went through the cache and ended in
+ * -ENOENT, -ENOTDIR or -ESTALE, and again and again until the session's timeout
+ * while a name is being changed.
  *
  * @param verb  for the text of a failure, "stat".
  * @return what act returned, or the walk's failure; the text is set.
@@ -56,8 +57,8 @@ int cli_path_parent(struct capstan_session *session, const char *text,
                     uint64_t deadline_ns, char room[NAME_LEN_MAX + 1],
                     struct cli_name *name_out);
 
-/** Act on a name in a directory that is given by number; as cli_path_act()
- *  while the name is being changed. @return CLI_LINK never. */
+/** Act on a name in a directory that is given by number; enters the session and
+ *  waits out a change of the name as cli_path_act(). @return CLI_LINK never. */
 int cli_name_act(struct capstan_session *session, const char *verb,
                  uint64_t dir, const char *text, cli_name_fn *act, void *ctx);
 

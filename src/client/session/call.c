@@ -105,3 +105,20 @@ int cli_call_fail(struct capstan_session *session, const struct cli_call *call,
     return cli_fail_said(session, call->rc, call->rpc.text, "%s: %s", what,
                          cli_target_text(session, call->target, target));
 }
+
+int cli_ask(struct capstan_session *session, struct cli_call *call,
+            const char *what)
+{
+    if (cli_call(session, call, cli_deadline(session)) != 0)
+        return cli_call_fail(session, call, what);
+    return 0;
+}
+
+int cli_ask_home(struct capstan_session *session, uint64_t ino,
+                 struct cli_call *call, const char *what)
+{
+    call->target = cli_home(session, ino);
+    if (!cli_has_home(session, ino))
+        return cli_fail(session, -ESTALE, "%s", what);
+    return cli_ask(session, call, what);
+}

@@ -12,6 +12,8 @@
 
 #include "client/cli.h"
 
+#include "base/inode.h"
+
 /** See a successful reply while its byte fields live. @return 0 or the code
  *  that the call shall end with. */
 typedef int cli_take_fn(void *ctx, const union proto_rep *rep);
@@ -67,5 +69,28 @@ int cli_find_slice_targets(struct capstan_session *session, uint16_t **ids_out);
 /** Keep a failed call's text: "<what>: <target>: <cause>". @return call->rc */
 int cli_call_fail(struct capstan_session *session, const struct cli_call *call,
                   const char *what);
+
+/** Make one call within the session's timeout; if it fails, keep its text as
+ *  cli_call_fail() does. @return its code. */
+int cli_ask(struct capstan_session *session, struct cli_call *call,
+            const char *what);
+
+/** The same at an inode's home. @return -ESTALE if the cluster has none. */
+int cli_ask_home(struct capstan_session *session, uint64_t ino,
+                 struct cli_call *call, const char *what);
+
+/** The target that keeps an inode. */
+static inline uint16_t cli_home(const struct capstan_session *session,
+                                uint64_t ino)
+{
+    return ino_home(ino, session->cluster->target_ids);
+}
+
+/** True if that target is in the cluster; else there is no such inode. */
+static inline bool cli_has_home(const struct capstan_session *session,
+                                uint64_t ino)
+{
+    return cluster_target(session->cluster, cli_home(session, ino)) != NULL;
+}
 
 #endif

@@ -31,8 +31,7 @@
 #include <utlist.h>
 
 #define RENEW_NS (2 * NS_PER_SEC)
-#define LAGGARD_NS                                                             \
-    (100 * NS_PER_MS) /* a target is waited for, once one answers */
+#define LAGGARD_NS (100 * NS_PER_MS) /* for other targets, once one answers */
 
 static_assert(CAPSTAN_FETCH_LEASE_MS * NS_PER_MS == PROTO_FETCH_LEASE_NS &&
                   CAPSTAN_FAILURE_MAX == PROTO_TEXT_MAX,
@@ -156,12 +155,9 @@ struct cli_call cli_fetch_last_call(struct capstan_fetch *fetch,
 static int last_step(struct capstan_fetch *fetch, enum proto_fetch what,
                      const char *text)
 {
-    struct capstan_session *session = fetch->session;
     struct cli_call call = cli_fetch_last_call(fetch, what, text);
 
-    if (cli_call(session, &call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, &call, "end of a fetch");
-    return 0;
+    return cli_ask(fetch->session, &call, "end of a fetch");
 }
 
 /*
@@ -275,7 +271,7 @@ static bool is_more_urgent(const struct proto_rep_fetch_wait *a,
     return a->work != b->work ? a->work > b->work : a->age_ns > b->age_ns;
 }
 
-/* What the targets have answered so far. */
+/* The targets' answers so far. */
 struct answers {
     unsigned ndone;
     const struct cli_call *best; /* most urgent answer so far, or NULL */

@@ -49,11 +49,9 @@ enum capstan_state capstan_file_state(const struct capstan_file *file)
  * Origins.
  */
 
-int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin_out,
+int cli_origin_take(const struct proto_bytes *bytes, struct origin *origin,
                     struct capstan_origin *public_out)
 {
-    struct origin *origin = origin_out;
-
     if (origin_decode(bytes->data, bytes->len, origin) != 0)
         return -ERR_PROTOCOL;
     memcpy(public_out->repository, origin->repository,
@@ -161,14 +159,7 @@ static int call_home(struct capstan_session *session, uint64_t ino,
 {
     int rc = cli_enter(session);
 
-    if (rc != 0)
-        return rc;
-    call->target = cli_home(session, ino);
-    if (cluster_target(session->cluster, call->target) == NULL)
-        return cli_fail(session, -ESTALE, "%s", what);
-    if (cli_call(session, call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, call, what);
-    return 0;
+    return rc != 0 ? rc : cli_ask_home(session, ino, call, what);
 }
 
 /* Send TIER_SET to the file's home. @param inode_out  may be NULL. */
@@ -375,11 +366,10 @@ int capstan_import_at(struct capstan_session *session, uint64_t dir,
                            .uid = session->cred.uid,
                            .size = import->size,
                            .mtime_ns = (uint64_t)import->mtime_ns},
-                          NULL};
+                          stat_out};
     uint8_t bytes[ORIGIN_MAX];
     int rc = cli_enter(session);
 
-    args.stat_out = stat_out;
     if (rc == 0 && import->size > INT64_MAX)
         rc = cli_fail(session, -EFBIG, "import %s", name);
     if (rc == 0)

@@ -15,6 +15,7 @@
  */
 #include "client/session/call.h"
 
+#include "base/mem.h"
 #include "proto/records.h"
 #include "proto/wire.h"
 
@@ -80,21 +81,17 @@ static int charge(struct table *usage, uint32_t uid, uint64_t bytes,
 static int add_number(struct scan *scan, uint64_t ino, uint32_t uid)
 {
     struct owned *run = scan->nruns > 0 ? &scan->runs[scan->nruns - 1] : NULL;
+    int rc;
 
     if (run != NULL && run->uid == uid && run->first + run->count == ino &&
         run->count < UINT32_MAX) {
         run->count++;
         return 0;
     }
-    if (scan->nruns == scan->room) {
-        run = reallocarray(scan->runs, 2 * scan->room + 1024, sizeof(*run));
-        if (run == NULL)
-            return -ENOMEM;
-        scan->runs = run;
-        scan->room = 2 * scan->room + 1024;
-    }
-    scan->runs[scan->nruns++] = (struct owned){ino, 1, uid};
-    return 0;
+    rc = mem_reserve(&scan->runs, &scan->room, scan->nruns + 1, sizeof(*run));
+    if (rc == 0)
+        scan->runs[scan->nruns++] = (struct owned){ino, 1, uid};
+    return rc;
 }
 
 static int add_inode(struct scan *scan, uint64_t ino, uint32_t uid)
@@ -184,7 +181,8 @@ static int collect_owners(struct capstan_session *session, struct scan *scan)
     return rc;
 }
 
-/* Slices on a silent target count again when it is back, or they are rebuilt. */
+/* Charge all objects to their owners. Slices on a silent target count again when
+ * it is back, or they are rebuilt. */
 static int collect_bytes(struct capstan_session *session, struct scan *scan)
 {
     uint16_t *ids = NULL;

@@ -52,9 +52,7 @@ static int take_page(void *ctx, const union proto_rep *rep)
 static int ask(struct capstan_session *session, struct cli_call *call)
 {
     call->target = session->cluster->target_ids[0];
-    if (cli_call(session, call, cli_deadline(session)) != 0)
-        return cli_call_fail(session, call, "quotas and upkeep");
-    return 0;
+    return cli_ask(session, call, "quotas and upkeep");
 }
 
 int capstan_records_get(struct capstan_session *session, uint32_t table,

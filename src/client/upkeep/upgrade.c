@@ -290,9 +290,7 @@ static int raise_target(struct capstan_session *session, uint16_t id,
                             .opcode = PROTO_OP_raise_level,
                             .req.raise_level.level = level};
 
-    if (cli_call(session, &call, cli_deadline(session)) == 0)
-        return 0;
-    return cli_call_fail(session, &call, "raise the level");
+    return cli_ask(session, &call, "raise the level");
 }
 
 static int raise_all(struct capstan_session *session, uint32_t level)
