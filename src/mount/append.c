@@ -15,13 +15,9 @@
 
 #include <capstan/mount.h>
 
-#include <time.h>
-
 #define IDLE_NS NS_PER_SEC
 #define HOLD_BYTES_MAX ((uint64_t)64 << 20)
-#define SLACK_BYTES                                                            \
-    (64u << 10) /* a request ends early at unaligned buffers   \
-                                 */
+#define SLACK_BYTES (64u << 10) /* a request ends early at unaligned buffers */
 
 void appends_init(struct appends *appends)
 {
@@ -99,12 +95,7 @@ int append_write(struct appends *appends, struct capstan_file *file,
  */
 static void wait_a_while(struct appends *appends)
 {
-    struct timespec until;
-
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until = clock_timespec(clock_stamp(&until) + (int64_t)IDLE_NS / 10);
-    pthread_cond_clockwait(&appends->changed, &appends->lock, CLOCK_MONOTONIC,
-                           &until);
+    cond_wait_for(&appends->changed, &appends->lock, IDLE_NS / 10);
     pthread_mutex_unlock(&appends->lock);
     capstan_session_progress(crew_self()->session);
     pthread_mutex_lock(&appends->lock);

@@ -22,9 +22,7 @@
 
 #include <capstan/file.h>
 
-#define APPEND_HOLDS_MAX                                                       \
-    8u /* half of the crew; further appends may be split  \
-                             */
+#define APPEND_HOLDS_MAX 8u /* half of the crew; further appends may be split */
 
 struct appends {
     size_t request_max;   /* the kernel's largest write request */

@@ -21,8 +21,9 @@ int channel_mount(struct fuse_session *fuse, const char *point)
     return direct_mmap_negotiate(fuse);
 }
 
-void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn)
+void channel_want(void *ctx, struct fuse_conn_info *conn)
 {
+    struct fuse_fs *fs = ctx;
     unsigned want = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_PARALLEL_DIROPS |
                     FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_ASYNC_DIO |
                     FUSE_CAP_HANDLE_KILLPRIV;

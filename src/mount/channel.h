@@ -13,8 +13,8 @@
 /** Mount. @return 0 or -1. */
 int channel_mount(struct fuse_session *fuse, const char *point);
 
-/** What the mount wants of the kernel: for the operation `init`. */
-void channel_want(struct fuse_fs *fs, struct fuse_conn_info *conn);
+/** What the mount wants of the kernel: the operation `init`. */
+void channel_want(void *ctx, struct fuse_conn_info *conn);
 
 /** Before an opening for the page cache is answered: the kernel is to read
  *  further ahead. Only root may tell it so. */

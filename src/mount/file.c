@@ -14,6 +14,7 @@
 #include "mount/open.h"
 #include "mount/read.h"
 #include "mount/set_id.h"
+#include "posix/attr.h"
 #include "posix/read_queue.h"
 
 #include "base/log.h"
@@ -42,18 +43,6 @@ static int usable_file(struct open_file *open_file, struct capstan_file **file_o
     return rc != 0 ? rc : opens_file(open_file, file_out);
 }
 
-static unsigned access_of(int flags)
-{
-    switch (flags & O_ACCMODE) {
-    case O_WRONLY:
-        return CAPSTAN_OPEN_WRITE;
-    case O_RDWR:
-        return CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE;
-    default:
-        return CAPSTAN_OPEN_READ;
-    }
-}
-
 /* @param was_open  the kernel has taken the answer to its opening. */
 static void end_open(struct fuse_fs *fs, struct open_file *file, bool was_open)
 {
@@ -70,7 +59,7 @@ static int keep(fuse_req_t req, struct capstan_file *file,
 {
     struct fuse_fs *fs = fs_of(req);
     struct open_file *open_file;
-    int rc = opens_add(fs->opens, file, stat->ino, access_of(info->flags),
+    int rc = opens_add(fs->opens, file, stat->ino, attr_access(info->flags),
                        &open_file);
 
     if (rc != 0)
@@ -175,7 +164,7 @@ static bool reply_open(fuse_req_t req, const struct fuse_file_info *info)
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *info)
 {
     static const struct capstan_change to_nothing = {.valid = CAPSTAN_SET_SIZE};
-    unsigned flags = access_of(info->flags) | CAPSTAN_OPEN_NOSYNC;
+    unsigned flags = attr_access(info->flags) | CAPSTAN_OPEN_NOSYNC;
     bool is_cut = (info->flags & O_TRUNC) != 0, is_announced = false;
     struct capstan_session *session;
     int rc = 0;
@@ -210,7 +199,7 @@ static void op_create(fuse_req_t req, fuse_ino_t dir, const char *name,
                       mode_t mode, struct fuse_file_info *info)
 {
     unsigned flags =
-        access_of(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
+        attr_access(info->flags) | CAPSTAN_OPEN_NOSYNC | CAPSTAN_OPEN_CREATE;
     struct capstan_layout layout = {.mode = fs_mode(mode)};
     struct fuse_fs *fs = fs_of(req);
     uint64_t mark = behind_mark(fs->behind);
@@ -429,7 +418,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
     int rc = (mode & ~FALLOC_FL_KEEP_SIZE) != 0 ? -EOPNOTSUPP
                                                 : usable_file(open_file, &file);
 
-    atomic_fetch_add(&fs_of(req)->changes, 1);
+    fs_changed(fs_of(req));
     if (rc == 0) {
         begin_write(req, open_file);
         rc = capstan_file_allocate(file, (uint64_t)offset, (uint64_t)length,

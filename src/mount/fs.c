@@ -99,7 +99,7 @@ void fs_directory_changed(fuse_req_t req)
 
 struct capstan_session *fs_enter_change(fuse_req_t req)
 {
-    atomic_fetch_add(&fs_of(req)->changes, 1);
+    fs_changed(fs_of(req));
     return fs_enter(req);
 }
 
@@ -204,12 +204,6 @@ void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
     if (needs_lease(stat))
         entry.entry_timeout = leased_time(fs, dir, stat, lease_ns);
     fuse_reply_entry(req, &entry);
-}
-
-void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
-                    const struct capstan_stat *stat)
-{
-    fs_reply_leased(req, rc, dir, stat, 0);
 }
 
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat)

@@ -115,11 +115,8 @@ int fs_make_result(fuse_req_t req, uint64_t dir, int rc);
 /** Answer with 0 or an error of the library. */
 void fs_reply(fuse_req_t req, int rc);
 
-/** Answer with a node, found or made in `dir`. */
-void fs_reply_entry(fuse_req_t req, int rc, uint64_t dir,
-                    const struct capstan_stat *stat);
-/** The same after a lookup, whose lease has `lease_ns` left. The kernel keeps
- *  the entry of a directory or a symbolic link no longer than that. */
+/** Answer with a node, found or made in `dir`. The kernel keeps the entry of a
+ *  directory or a symbolic link for at most `lease_ns`, the rest of its lease. */
 void fs_reply_leased(fuse_req_t req, int rc, uint64_t dir,
                      const struct capstan_stat *stat, uint64_t lease_ns);
 void fs_reply_attr(fuse_req_t req, int rc, const struct capstan_stat *stat);

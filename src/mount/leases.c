@@ -78,24 +78,13 @@ static void name_open_files(struct leases *leases, uint64_t now)
     free(inos);
 }
 
-/*
- * Wait for a change until `until_ns`, with the lock held. The time is
- * converted, since our clock also counts while the machine is suspended, and a
- * condition variable cannot wait by it.
- */
+/* Wait for a change until `until_ns`, with the lock held. */
 static void sleep_until(struct leases *leases, uint64_t until_ns)
 {
-    uint64_t now = clock_now(clock_real()), ns;
-    struct timespec until;
+    uint64_t now = clock_now(clock_real());
 
-    if (until_ns <= now)
-        return;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    ns = (uint64_t)until.tv_nsec + (until_ns - now);
-    until.tv_sec += (time_t)(ns / NS_PER_SEC);
-    until.tv_nsec = (long)(ns % NS_PER_SEC);
-    pthread_cond_clockwait(&leases->changed, &leases->lock, CLOCK_MONOTONIC,
-                           &until);
+    if (until_ns > now)
+        cond_wait_for(&leases->changed, &leases->lock, until_ns - now);
 }
 
 /*

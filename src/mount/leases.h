@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The thread that keeps what a mount holds at the servers, over a session of its
- * own: locks, and files that have been open for a while. It answers requests for
- * locks itself, so a program that waits for one occupies no thread of the crew.
+ * The thread that renews a mount's leases on locks and on long-open files, over a
+ * session of its own. It answers requests for locks itself, so a program that
+ * waits for one occupies no thread of the crew.
  *
  * Threads  leases_submit() any of the crew's; leases_grant() the thread of leases;
  *          the rest the main thread.

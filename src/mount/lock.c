@@ -28,7 +28,7 @@ static atomic_uint *users_of(struct fuse_fs *fs, uint64_t ino)
     return &fs->lock_users[hash_ino(ino) % FS_LOCK_SLOTS];
 }
 
-/* @return NULL without memory. */
+/* Get the file's lock user, or create it. @return NULL without memory. */
 static struct lock_user *need_user(struct fuse_fs *fs, struct open_file *file)
 {
     struct lock_user *user = atomic_load(&file->lock_user), *other = NULL;
@@ -53,9 +53,9 @@ static void hand_over(void *ctx)
     leases_submit(fs_of(request->req)->leases, request);
 }
 
-/* Buffered writes go first, and changed pages of mappings, which the kernel
- * writes when it drops them: the next holder must find them. An exclusive lock
- * is also given up by asking for a shared one. */
+/* Hand a request to the thread of leases. Buffered writes go first, and changed
+ * pages of mappings, which the kernel writes when it drops them: the next holder
+ * must find them. An exclusive lock is also given up by asking for a shared one. */
 static void submit(const struct lock_request *filled,
                    const struct fuse_file_info *info)
 {
@@ -93,7 +93,7 @@ static void change_lock(struct lock_request *request,
         submit(request, info);
 }
 
-/* The kernel has made the range absolute, and its length positive. */
+/* Convert a lock whose range the kernel has made absolute and positive. */
 static struct held_lock lock_of(const struct flock *lock)
 {
     return (struct held_lock){

@@ -51,17 +51,13 @@ struct wish {
     bool is_umount;
     char point[PATH_MAX];
     char device[POINT_DEVICE_MAX]; /* of the mount */
+    sigset_t signals;              /* that end it */
 };
 
 static int fail(const char *object, const char *cause)
 {
     fprintf(stderr, "capstan: %s: %s\n", object, cause);
     return EXIT_FAILURE;
-}
-
-static void on_init(void *ctx, struct fuse_conn_info *conn)
-{
-    channel_want(ctx, conn);
 }
 
 /* Do not mount what would then only hang. */
@@ -85,16 +81,11 @@ static int check_cluster(const struct capstan_options *options)
 static void *watch_signals(void *ctx)
 {
     const struct wish *wish = ctx;
-    sigset_t set;
     int number;
 
-    sigemptyset(&set);
-    sigaddset(&set, SIGINT);
-    sigaddset(&set, SIGTERM);
-    sigaddset(&set, SIGHUP);
-    if (sigwait(&set, &number) == 0)
+    if (sigwait(&wish->signals, &number) == 0)
         point_clear_own(wish->point, wish->device);
-    if (sigwait(&set, &number) == 0)
+    if (sigwait(&wish->signals, &number) == 0)
         _exit(EXIT_FAILURE);
     return NULL;
 }
@@ -102,15 +93,14 @@ static void *watch_signals(void *ctx)
 static int start_watch(struct wish *wish)
 {
     pthread_t thread;
-    sigset_t set;
     int rc;
 
-    sigemptyset(&set);
-    sigaddset(&set, SIGINT);
-    sigaddset(&set, SIGTERM);
-    sigaddset(&set, SIGHUP);
+    sigemptyset(&wish->signals);
+    sigaddset(&wish->signals, SIGINT);
+    sigaddset(&wish->signals, SIGTERM);
+    sigaddset(&wish->signals, SIGHUP);
     signal(SIGPIPE, SIG_IGN);
-    pthread_sigmask(SIG_BLOCK, &set, NULL);
+    pthread_sigmask(SIG_BLOCK, &wish->signals, NULL);
     rc = pthread_create(&thread, NULL, watch_signals, wish);
     if (rc == 0)
         pthread_detach(thread);
@@ -148,7 +138,7 @@ static struct fuse_session *new_session(const struct wish *wish,
     char *fsname = NULL, *options = NULL, *escaped = NULL;
 
     fs_ops(&ops);
-    ops.init = on_init;
+    ops.init = channel_want;
     if (asprintf(&fsname, "fsname=" MOUNTINFO_SOURCE "%s", wish->cluster) < 0 ||
         fuse_opt_add_opt_escaped(&escaped, fsname) != 0 ||
         asprintf(&options, "%s,subtype=capstan,max_read=%u%s%s%s", escaped,

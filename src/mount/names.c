@@ -113,7 +113,7 @@ static void reply_made(fuse_req_t req, int rc, uint64_t dir,
                        const struct capstan_stat *stat)
 {
     fs_changed(fs_of(req));
-    fs_reply_entry(req, fs_make_result(req, dir, rc), dir, stat);
+    fs_reply_leased(req, fs_make_result(req, dir, rc), dir, stat, 0);
 }
 
 static void op_mkdir(fuse_req_t req, fuse_ino_t dir, const char *name,

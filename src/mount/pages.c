@@ -36,7 +36,7 @@
 #define STAT_NS (NS_PER_SEC / 100) /* an opening's attributes serve so long */
 #define USE_NS NS_PER_SEC          /* between two notes to movers, for a file */
 
-/* What an opening has seen, for the GETATTR that follows. */
+/* An opening's attributes, for the GETATTR that follows. */
 struct seen_stat {
     uint64_t until_ns;
     uint64_t changes; /* of the mount, before it asked */
@@ -71,7 +71,7 @@ static uint64_t now(void)
 }
 
 /*
- * Nodes. All with the lock.
+ * Nodes. The lock guards them.
  */
 
 static struct pages_node *find(struct pages *pages, uint64_t ino)
@@ -80,6 +80,13 @@ static struct pages_node *find(struct pages *pages, uint64_t ino)
 
     HASH_FIND(hh, pages->nodes, &ino, sizeof(ino), node);
     return node;
+}
+
+/* Take the lock. @return the inode's node, or NULL. */
+static struct pages_node *lock_node(struct pages *pages, uint64_t ino)
+{
+    pthread_mutex_lock(&pages->lock);
+    return find(pages, ino);
 }
 
 static struct pages_node *need(struct pages *pages, uint64_t ino)
@@ -140,10 +147,8 @@ void pages_destroy(struct pages **pages_p)
 static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
     struct pages *pages = fs_of(req)->pages;
-    struct pages_node *node;
+    struct pages_node *node = lock_node(pages, ino);
 
-    pthread_mutex_lock(&pages->lock);
-    node = find(pages, ino);
     if (node != NULL && node->opens == 0)
         drop(pages, node);
     else if (node != NULL) /* or its RELEASE is still being served */
@@ -196,7 +201,7 @@ static bool is_direct(const struct fuse_fs *fs, const struct pages_node *node,
            (node->direct_writers > 0 || (node->opens == 0 && only_writes));
 }
 
-/* With the lock: count the opening, and choose its way. */
+/* Count the opening, and choose between cached and direct I/O. The lock is held. */
 static void join(const struct fuse_fs *fs, struct pages_node *node,
                  struct opening *opening)
 {
@@ -343,7 +348,6 @@ static void before_first_page(struct pages *pages, struct open_file *file)
     pthread_mutex_unlock(&pages->lock);
 }
 
-/* Skip reads that bypass the page cache; only those have a lock owner. */
 void pages_read(fuse_req_t req, struct open_file *file,
                 const struct fuse_file_info *info)
 {
@@ -351,7 +355,7 @@ void pages_read(fuse_req_t req, struct open_file *file,
     struct pages_node *node = file->pages.node;
     bool is_first;
 
-    if (info->lock_owner != 0)
+    if (info->lock_owner != 0) /* the read bypasses the page cache */
         return;
     pthread_mutex_lock(&pages->lock);
     commit(&file->pages);
@@ -391,11 +395,9 @@ void pages_close(struct fuse_fs *fs, struct open_file *file, bool was_open)
 bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
                      struct capstan_stat *stat_out)
 {
-    struct pages_node *node;
+    struct pages_node *node = lock_node(fs->pages, ino);
     bool is_good = false;
 
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
     if (node != NULL && node->seen != NULL) {
         is_good =
             now() < node->seen->until_ns && node->seen->changes == fs->changes;
@@ -408,10 +410,8 @@ bool pages_take_stat(struct fuse_fs *fs, uint64_t ino,
 
 void pages_spoil(struct fuse_fs *fs, uint64_t ino)
 {
-    struct pages_node *node;
+    struct pages_node *node = lock_node(fs->pages, ino);
 
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
     if (node != NULL) {
         node->version = CAPSTAN_VERSION_UNKNOWN;
         node->spoils++;
@@ -450,11 +450,9 @@ static void *drop_thread(void *job)
 /* Counts a drop. @return false: the kernel keeps nothing that can change. */
 static bool begin_drop(struct fuse_fs *fs, uint64_t ino)
 {
-    struct pages_node *node;
+    struct pages_node *node = lock_node(fs->pages, ino);
     bool is_needed;
 
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
     is_needed = node != NULL && node->version != CAPSTAN_VERSION_SEALED &&
                 (node->has_pages || fs->has_pages || fs->cache_sec > 0);
     if (node != NULL)
@@ -496,12 +494,9 @@ void pages_await_drops(struct pages *pages)
 
 bool pages_may_be_dirty(struct fuse_fs *fs, uint64_t ino)
 {
-    const struct pages_node *node;
-    bool may_be;
+    const struct pages_node *node = lock_node(fs->pages, ino);
+    bool may_be = node != NULL && node->has_pages && node->updaters > 0;
 
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
-    may_be = node != NULL && node->has_pages && node->updaters > 0;
     pthread_mutex_unlock(&fs->pages->lock);
     return may_be;
 }
@@ -520,11 +515,9 @@ bool pages_are_bypassed(struct fuse_fs *fs, const struct open_file *file)
 
 enum pages_lack pages_lack(struct fuse_fs *fs, uint64_t ino)
 {
-    const struct pages_node *node;
+    const struct pages_node *node = lock_node(fs->pages, ino);
     enum pages_lack lack;
 
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
     lack = node != NULL && now() < node->lack_ns ? node->lack
                                                  : PAGES_LACKS_NOTHING;
     pthread_mutex_unlock(&fs->pages->lock);
@@ -538,8 +531,7 @@ void pages_set_lack(struct fuse_fs *fs, uint64_t ino, enum pages_lack lack)
 
     if (!fs->is_close_to_open)
         return;
-    pthread_mutex_lock(&fs->pages->lock);
-    node = find(fs->pages, ino);
+    node = lock_node(fs->pages, ino);
     if (node != NULL) {
         node->lack = lack;
         node->lack_ns = now() + keep_ns;

@@ -58,8 +58,7 @@ static int name_by_parent(const char *directory, char *path)
     return rc;
 }
 
-/* @param device  POINT_DEVICE_MAX bytes: of the mount. */
-static bool is_capstan_mount(const char *path, char *device)
+bool point_device(const char *path, char *device)
 {
     struct mountinfo *mount = malloc(sizeof(*mount));
     bool is_one = mount != NULL && mountinfo_find(path, mount) &&
@@ -76,9 +75,9 @@ static bool is_capstan_mount(const char *path, char *device)
  * symbolic link to the mount point is followed. */
 static bool find_mount(const char *directory, char *path, char *device)
 {
-    if (name_by_parent(directory, path) == 0 && is_capstan_mount(path, device))
+    if (name_by_parent(directory, path) == 0 && point_device(path, device))
         return true;
-    return realpath(directory, path) != NULL && is_capstan_mount(path, device);
+    return realpath(directory, path) != NULL && point_device(path, device);
 }
 
 static bool is_dead(const char *path)
@@ -151,14 +150,9 @@ int point_clear_own(const char *path, const char *device)
 {
     char now[POINT_DEVICE_MAX];
 
-    return is_capstan_mount(path, now) && strcmp(now, device) == 0
+    return point_device(path, now) && strcmp(now, device) == 0
                ? take_away(path, true)
                : 0;
-}
-
-bool point_device(const char *path, char *device)
-{
-    return is_capstan_mount(path, device);
 }
 
 /* Until one ends: others of this name serve copies of earlier mounts. */

@@ -16,8 +16,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define PROCS_DAEMONS_MAX                                                      \
-    8 /* of one mount point: there is one, but for copies */
+#define PROCS_DAEMONS_MAX 8 /* of one mount point: one, but for copies */
 #define PROCS_TEXT_MAX 256
 
 /**

@@ -84,6 +84,15 @@ struct crew_member *crew_self(void)
     return self;
 }
 
+void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns)
+{
+    struct timespec until;
+
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    until = clock_timespec(clock_stamp(&until) + (int64_t)ns);
+    pthread_cond_clockwait(cond, lock, CLOCK_MONOTONIC, &until);
+}
+
 void crew_close_later(struct crew *crew, unsigned index,
                       struct capstan_file *file)
 {
@@ -421,9 +430,8 @@ int crew_start(struct fuse_session *fuse, const struct capstan_options *options,
                                                               : -errno;
     if (rc == 0)
         rc = catch_wake();
-    if (rc != 0)
-        goto err_session;
-    rc = open_session(&crew->members[0]);
+    if (rc == 0)
+        rc = open_session(&crew->members[0]);
     if (rc != 0)
         goto err_session;
     rc = start_member(crew);

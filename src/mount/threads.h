@@ -15,6 +15,7 @@
 #ifndef CAPSTAN_MOUNT_THREADS_H
 #define CAPSTAN_MOUNT_THREADS_H
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -64,5 +65,10 @@ void crew_busy(void);
  */
 void crew_close_later(struct crew *crew, unsigned index,
                       struct capstan_file *file);
+
+/** Wait on a condition for at most `ns`; for any thread of the mount. The time is
+ * relative, since our clock also counts while the machine is suspended, and a
+ * condition variable cannot wait by it. */
+void cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t ns);
 
 #endif

@@ -515,7 +515,7 @@ int behind_error(const struct open_file *writer)
  * The timer.
  */
 
-/* Find the file due first. Here and in sleep_for() the table's lock is held. */
+/* Find the file due first. The table's lock is held. */
 static struct behind_file *first_due(struct behind *behind)
 {
     struct behind_file *file, *first = NULL;
@@ -525,17 +525,6 @@ static struct behind_file *first_due(struct behind *behind)
             (first == NULL || file->due_ns < first->due_ns))
             first = file;
     return first;
-}
-
-static void sleep_for(struct behind *behind, uint64_t ns)
-{
-    struct timespec until;
-
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    ns += (uint64_t)until.tv_nsec;
-    until.tv_sec += (time_t)(ns / NS_PER_SEC);
-    until.tv_nsec = (long)(ns % NS_PER_SEC);
-    pthread_cond_timedwait(&behind->due, &behind->lock, &until);
 }
 
 /*
@@ -556,7 +545,7 @@ static struct behind_file *await_due(struct behind *behind)
             break;
         behind->is_idle = file == NULL;
         if (file != NULL)
-            sleep_for(behind, file->due_ns - now_ns);
+            cond_wait_for(&behind->due, &behind->lock, file->due_ns - now_ns);
         else
             pthread_cond_wait(&behind->due, &behind->lock);
     }
@@ -578,7 +567,7 @@ static bool need_session(struct behind *behind, struct behind_file *file)
     pthread_mutex_lock(&behind->lock);
     if (!behind->is_ending) {
         file->due_ns = now();
-        sleep_for(behind, RETRY_NS);
+        cond_wait_for(&behind->due, &behind->lock, RETRY_NS);
     }
     pthread_mutex_unlock(&behind->lock);
     return false;
@@ -603,17 +592,13 @@ struct behind *behind_create(struct fuse_fs *fs,
                              const struct capstan_options *options)
 {
     struct behind *behind = mem_calloc(1, sizeof(*behind));
-    pthread_condattr_t monotonic;
 
     if (behind == NULL)
         return NULL;
     behind->fs = fs;
     behind->options = options;
     pthread_mutex_init(&behind->lock, NULL);
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&behind->due, &monotonic);
-    pthread_condattr_destroy(&monotonic);
+    pthread_cond_init(&behind->due, NULL);
     if (pthread_create(&behind->timer, NULL, run_timer, behind) == 0)
         return behind;
     free(behind);

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 
+#include <fcntl.h>
 #include <string.h>
 
 #define SECTOR 512u     /* of st_blocks */
@@ -40,6 +41,18 @@ enum capstan_type attr_type_of(mode_t mode)
         if (types[i].theirs == (mode & S_IFMT))
             return types[i].ours;
     return CAPSTAN_FILE;
+}
+
+unsigned attr_access(int flags)
+{
+    switch (flags & O_ACCMODE) {
+    case O_WRONLY:
+        return CAPSTAN_OPEN_WRITE;
+    case O_RDWR:
+        return CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE;
+    default:
+        return CAPSTAN_OPEN_READ;
+    }
 }
 
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat)

@@ -21,6 +21,9 @@ mode_t attr_type(enum capstan_type type);
 /** The other way round; CAPSTAN_FILE for no bits at all, as mknod(2) has it. */
 enum capstan_type attr_type_of(mode_t mode);
 
+/** CAPSTAN_OPEN_READ and CAPSTAN_OPEN_WRITE, from the flags of open(2). */
+unsigned attr_access(int flags);
+
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat);
 
 void attr_statvfs_set(struct statvfs *out, const struct capstan_statfs *space);

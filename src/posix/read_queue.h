@@ -40,8 +40,8 @@ struct queued_read {
 /* Callbacks in the queue's thread. Either may be NULL. */
 struct read_queue_hooks {
     void (*thread_started)(void);
-    void (*batch_done)(
-        void); /* after the `done` of reads that ended together */
+    /** Runs after the `done` of reads that ended together. */
+    void (*batch_done)(void);
 };
 
 /**

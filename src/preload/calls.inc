@@ -246,7 +246,6 @@ HAND(long, syscall, (long number, ...))
  */
 HAND(int, open, (const char *path, int flags, ...))
 HAND(int, openat, (int dir, const char *path, int flags, ...))
-HAND(int, creat, (const char *path, mode_t mode))
 HAND(int, dup, (int fd))
 HAND(int, dup2, (int fd, int new_fd))
 HAND(int, dup3, (int fd, int new_fd, int flags))
@@ -268,10 +267,6 @@ HAND(void, rewinddir, (DIR * dir))
 HAND(long, telldir, (DIR * dir))
 HAND(void, seekdir, (DIR * dir, long cookie))
 HAND(int, dirfd, (DIR * dir))
-HAND(int, scandirat,
-     (int dir, const char *path, struct dirent ***list_out,
-      int (*filter)(const struct dirent *),
-      int (*compare)(const struct dirent **, const struct dirent **)))
 
 /* --- streams: stdio.c ----------------------------------------------
  */

@@ -32,8 +32,8 @@ static struct {
     char pass[CAPSTAN_PASS_MAX]; /* for servers, after exec */
     char name[PX_PATH_MAX];      /* with the prefix */
     uint64_t known_ns;           /* when the name was true; 0: it may not be */
-    pid_t left_by;       /* a child of vfork, whose parent has not; or 0 */
-    uint64_t left_began; /* when it did: its number may come again */
+    pid_t left_by;               /* a child of vfork that has left it; or 0 */
+    uint64_t left_began;         /* when it did: its number may come again */
 } cwd;
 
 /* Return this process's start time in ticks since boot; 0 if unknown. */

@@ -88,20 +88,16 @@ PX_EXPORT DIR *opendir(const char *path)
     return dir;
 }
 
-static void set_entry(struct dirent *out, const char *name, uint64_t ino,
-                      uint64_t cookie, mode_t type)
+static void add(struct stream *stream, const char *name, uint64_t ino,
+                uint64_t cookie, mode_t type)
 {
+    struct dirent *out = &stream->entries[stream->count++];
+
     out->d_ino = ino;
     out->d_off = (off_t)cookie;
     out->d_reclen = sizeof(*out);
     out->d_type = (unsigned char)IFTODT(type);
     snprintf(out->d_name, sizeof(out->d_name), "%s", name);
-}
-
-static void add(struct stream *stream, const char *name, uint64_t ino,
-                uint64_t cookie, mode_t type)
-{
-    set_entry(&stream->entries[stream->count++], name, ino, cookie, type);
 }
 
 static long fetch_listed(struct stream *stream, struct capstan_session *session)

@@ -108,36 +108,42 @@ struct px_open *px_get(int fd)
     return open;
 }
 
-/* The last user is gone: so is the file. */
-static int end(struct px_open *open)
+/* Close the file in the session, if it is open there. @return 0 or a code. */
+static int close_file(struct px_open *open)
 {
     struct capstan_session *session;
-    struct capstan_opened *opened = open->opened;
-    int rc = 0;
+    int rc;
 
-    capstan_opened_free(&opened);
-    read_queue_close(open->queued);
-    if (open->file != NULL && px_enter(&session) == 0) {
-        rc = capstan_file_close(&open->file);
-        px_leave();
-    }
-    free(open);
+    if (open->file == NULL)
+        return 0;
+    rc = px_enter(&session);
+    if (rc != 0)
+        return rc;
+    rc = capstan_file_close(&open->file);
+    px_leave();
     return rc;
 }
 
-static int drop(struct px_open *open)
+/* The last user is gone: so is the file. */
+static void end(struct px_open *open)
+{
+    struct capstan_opened *opened = open->opened;
+
+    capstan_opened_free(&opened);
+    read_queue_close(open->queued);
+    close_file(open);
+    free(open);
+}
+
+void px_put(struct px_open *open)
 {
     bool is_last;
 
     pthread_mutex_lock(&table.lock);
     is_last = --open->users == 0;
     pthread_mutex_unlock(&table.lock);
-    return is_last ? end(open) : 0;
-}
-
-void px_put(struct px_open *open)
-{
-    drop(open);
+    if (is_last)
+        end(open);
 }
 
 bool px_is_borrowed(void)
@@ -146,7 +152,7 @@ bool px_is_borrowed(void)
 }
 
 /* Put a file, whose user the number becomes, into the table. */
-static int set(int fd, struct px_open *open)
+static void set(int fd, struct px_open *open)
 {
     struct px_open *before;
 
@@ -155,7 +161,8 @@ static int set(int fd, struct px_open *open)
     if (open != NULL && fd > table.top)
         table.top = fd;
     pthread_mutex_unlock(&table.lock);
-    return before != NULL ? drop(before) : 0;
+    if (before != NULL)
+        px_put(before);
 }
 
 /* Opens the memory file anew, under the same number, with Linux's access mode 3.
@@ -236,20 +243,13 @@ void px_fds_closed(unsigned first, unsigned last)
 /* A close that tells whether all was made durable. */
 long px_close(int fd, struct px_open *open)
 {
-    struct capstan_session *session;
     bool is_last;
-    int rc = 0;
+    int rc;
 
     pthread_mutex_lock(&table.lock);
     is_last = open->users == 2; /* the number, and this call */
     pthread_mutex_unlock(&table.lock);
-    if (is_last && open->file != NULL) {
-        rc = px_enter(&session);
-        if (rc == 0) {
-            rc = capstan_file_close(&open->file);
-            px_leave();
-        }
-    }
+    rc = is_last ? close_file(open) : 0;
     set(fd, NULL);
     px_real()->close(fd);
     return rc;
@@ -286,14 +286,10 @@ void px_close_files(void)
         return;
     for (int fd = 0; fd <= table.top; fd++) {
         struct px_open *open = px_get(fd);
-        struct capstan_session *session;
 
         if (open == NULL)
             continue;
-        if (open->file != NULL && px_enter(&session) == 0) {
-            capstan_file_close(&open->file);
-            px_leave();
-        }
+        close_file(open);
         px_put(open);
     }
 }

@@ -15,6 +15,7 @@
 #include "base/env.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "posix/attr.h"
 #include "preload/real.h"
 
 #include <capstan/tier.h>
@@ -29,18 +30,6 @@
 #define COPY_BUFFER (1u << 20)
 #define FETCH_POLL_US 1000
 
-static unsigned access_of(int flags)
-{
-    switch (flags & O_ACCMODE) {
-    case O_WRONLY:
-        return CAPSTAN_OPEN_WRITE;
-    case O_RDWR:
-        return CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE;
-    default:
-        return CAPSTAN_OPEN_READ;
-    }
-}
-
 /* As with capstan mount --lazy. */
 static bool is_lazy(void)
 {
@@ -49,7 +38,7 @@ static bool is_lazy(void)
 
 static unsigned open_flags(int flags)
 {
-    unsigned ours = access_of(flags);
+    unsigned ours = attr_access(flags);
 
     if (flags & O_TRUNC) /* a write, whatever the descriptor is for */
         ours |= CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE | CAPSTAN_OPEN_ANNOUNCE;
@@ -161,7 +150,7 @@ int px_open(struct px_way *way, int flags, mode_t mode)
     if (rc == 0) {
         rc = open_any(session, way->path, open, mode);
         if (rc == 0)
-            capstan_pass_tell(session, open->ino, access_of(open->flags),
+            capstan_pass_tell(session, open->ino, attr_access(open->flags),
                               open->pass);
         px_leave();
     }
@@ -179,7 +168,7 @@ static int open_again(struct capstan_session *session, struct px_open *open)
     int rc;
 
     capstan_session_set_cred(session, &cred);
-    rc = capstan_inode_open(session, open->ino, access_of(open->flags),
+    rc = capstan_inode_open(session, open->ino, attr_access(open->flags),
                             &open->file, NULL);
     capstan_session_set_cred(session, NULL);
     if (rc == 0)
@@ -187,8 +176,9 @@ static int open_again(struct capstan_session *session, struct px_open *open)
     return rc;
 }
 
-int px_file(struct capstan_session *session, struct px_open *open,
-            struct capstan_file **file_out)
+/* The file in the session that the caller has entered. */
+static int px_file(struct capstan_session *session, struct px_open *open,
+                   struct capstan_file **file_out)
 {
     int rc = 0;
 
@@ -202,31 +192,19 @@ int px_file(struct capstan_session *session, struct px_open *open,
     return rc;
 }
 
-/* Read one piece after the other until one is short. */
-static long read_pieces(struct capstan_file *file, const struct iovec *iov,
-                        int count, uint64_t at)
+int px_enter_file(struct px_open *open, struct capstan_file **file_out)
 {
-    long sum = 0;
+    struct capstan_session *session;
+    int rc = px_enter(&session);
 
-    for (int i = 0; i < count; i++) {
-        size_t len = iov[i].iov_len < PX_IO_MAX ? iov[i].iov_len : PX_IO_MAX;
-        size_t done = 0;
-        int rc = 0;
-
-        if (len > 0)
-            rc = capstan_file_read(file, at + (uint64_t)sum, iov[i].iov_base,
-                                   len, &done);
-        if (rc != 0)
-            return sum > 0 ? sum : rc;
-        sum += (long)done;
-        if (done < iov[i].iov_len)
-            break;
-    }
-    return sum;
+    if (rc == 0 && (rc = px_file(session, open, file_out)) != 0)
+        px_leave();
+    return rc;
 }
 
-static long write_pieces(struct capstan_file *file, const struct iovec *iov,
-                         int count, uint64_t at)
+/* Read or write one piece after the other until one is short. */
+static long move_pieces(struct capstan_file *file, const struct iovec *iov,
+                        int count, uint64_t at, bool is_write)
 {
     long sum = 0;
 
@@ -235,9 +213,12 @@ static long write_pieces(struct capstan_file *file, const struct iovec *iov,
         size_t done = 0;
         int rc = 0;
 
-        if (len > 0)
+        if (len > 0 && is_write)
             rc = capstan_file_write(file, at + (uint64_t)sum, iov[i].iov_base,
                                     len, &done);
+        else if (len > 0)
+            rc = capstan_file_read(file, at + (uint64_t)sum, iov[i].iov_base,
+                                   len, &done);
         if (rc != 0)
             return sum > 0 ? sum : rc;
         sum += (long)done;
@@ -325,7 +306,7 @@ static long transfer_once(int fd, struct px_open *open, const struct iovec *iov,
     if (rc == 0 && is_append)
         rc = append_pieces(file, iov, count, &end);
     else if (rc == 0)
-        rc = (is_write ? write_pieces : read_pieces)(file, iov, count, (uint64_t)at);
+        rc = move_pieces(file, iov, count, (uint64_t)at, is_write);
     if (is_write)
         rc = sync_if_asked(open, rc);
     capstan_session_set_nowait(session, false);
@@ -487,15 +468,12 @@ long px_pwrite(struct px_open *open, const void *data, size_t len, off_t offset)
 
 static long size_of(struct px_open *open, uint64_t *size_out)
 {
-    struct capstan_session *session;
     struct capstan_file *file;
-    long rc = px_enter(&session);
+    long rc = px_enter_file(open, &file);
 
     if (rc != 0)
         return rc;
-    rc = px_file(session, open, &file);
-    if (rc == 0)
-        rc = capstan_file_size(file, size_out);
+    rc = capstan_file_size(file, size_out);
     px_leave();
     return rc;
 }
@@ -544,18 +522,15 @@ long px_fsync(struct px_open *open)
 
 long px_ftruncate(struct px_open *open, off_t size)
 {
-    struct capstan_session *session;
     struct capstan_file *file;
     long rc;
 
     if (size < 0 || open->is_directory || (open->flags & O_ACCMODE) == O_RDONLY)
         return -EINVAL;
-    rc = px_enter(&session);
+    rc = px_enter_file(open, &file);
     if (rc != 0)
         return rc;
-    rc = px_file(session, open, &file);
-    if (rc == 0)
-        rc = capstan_file_truncate(file, (uint64_t)size);
+    rc = capstan_file_truncate(file, (uint64_t)size);
     px_leave();
     return rc;
 }
@@ -563,7 +538,6 @@ long px_ftruncate(struct px_open *open, off_t size)
 long px_fallocate(struct px_open *open, int mode, off_t at, off_t len)
 {
     unsigned flags = mode != 0 ? CAPSTAN_ALLOCATE_KEEP_SIZE : 0;
-    struct capstan_session *session;
     struct capstan_file *file;
     long rc;
 
@@ -573,12 +547,10 @@ long px_fallocate(struct px_open *open, int mode, off_t at, off_t len)
         return -EINVAL;
     if ((open->flags & O_ACCMODE) == O_RDONLY)
         return -EBADF;
-    rc = px_enter(&session);
+    rc = px_enter_file(open, &file);
     if (rc != 0)
         return rc;
-    rc = px_file(session, open, &file);
-    if (rc == 0)
-        rc = capstan_file_allocate(file, (uint64_t)at, (uint64_t)len, flags);
+    rc = capstan_file_allocate(file, (uint64_t)at, (uint64_t)len, flags);
     px_leave();
     return rc;
 }

@@ -301,8 +301,8 @@ long px_readlink(struct px_way *way, char *text, size_t room)
     return rc != 0 ? rc : (long)len;
 }
 
-long px_change(struct px_way *way, struct px_open *open,
-               const struct capstan_change *change)
+static long px_change(struct px_way *way, struct px_open *open,
+                      const struct capstan_change *change)
 {
     struct capstan_session *session;
     long rc;

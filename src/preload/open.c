@@ -204,31 +204,29 @@ PX_EXPORT char *mkdtemp(char *pattern)
     return NULL;
 }
 
-PX_EXPORT int dup(int fd)
+/* Enter the result of dup(2) into the table. @return copy. */
+static int copied(int fd, int copy)
 {
-    int copy = px_real()->dup(fd);
-
     if (copy >= 0 && !px_is_inside() && !px_is_borrowed())
         px_fd_copied(fd, copy);
     return copy;
 }
 
+PX_EXPORT int dup(int fd)
+{
+    return copied(fd, px_real()->dup(fd));
+}
+
 PX_EXPORT int dup3(int fd, int new_fd, int flags)
 {
-    int copy = px_real()->dup3(fd, new_fd, flags);
-
-    if (copy >= 0 && !px_is_inside() && !px_is_borrowed())
-        px_fd_copied(fd, copy);
-    return copy;
+    return copied(fd, px_real()->dup3(fd, new_fd, flags));
 }
 
 PX_EXPORT int dup2(int fd, int new_fd)
 {
     int copy = px_real()->dup2(fd, new_fd);
 
-    if (copy >= 0 && fd != new_fd && !px_is_inside() && !px_is_borrowed())
-        px_fd_copied(fd, copy);
-    return copy;
+    return fd != new_fd ? copied(fd, copy) : copy;
 }
 
 /* The access mode and O_APPEND of a file of ours are in the table. */
@@ -260,7 +258,6 @@ PX_EXPORT int fcntl(int fd, int command, ...)
 {
     va_list args;
     void *argument;
-    int rc;
 
     va_start(args, command);
     argument = va_arg(args, void *);
@@ -270,10 +267,7 @@ PX_EXPORT int fcntl(int fd, int command, ...)
     switch (command) {
     case F_DUPFD:
     case F_DUPFD_CLOEXEC:
-        rc = px_real()->fcntl(fd, command, argument);
-        if (rc >= 0 && !px_is_borrowed())
-            px_fd_copied(fd, rc);
-        return rc;
+        return copied(fd, px_real()->fcntl(fd, command, argument));
     case F_GETFD:
     case F_SETFD:
         return px_real()->fcntl(fd, command, argument);

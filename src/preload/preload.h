@@ -245,9 +245,8 @@ void px_stdio_follow(int fd);
 
 int px_open(struct px_way *way, int flags, mode_t mode);
 
-/** The file in the session that the caller has entered. */
-int px_file(struct capstan_session *session, struct px_open *open,
-            struct capstan_file **file_out);
+/** As px_enter(), and get the file in the session. */
+int px_enter_file(struct px_open *open, struct capstan_file **file_out);
 
 /** In a child of fork: the threads that were reading are gone. */
 void px_forget_readers(void);
@@ -325,8 +324,6 @@ long px_unlink(struct px_way *way);
 long px_unlinkat(struct px_way *way, int flags);
 long px_symlink(const char *text, struct px_way *way);
 long px_readlink(struct px_way *way, char *text, size_t room);
-long px_change(struct px_way *way, struct px_open *open,
-               const struct capstan_change *change);
 long px_chmod(struct px_way *way, struct px_open *open, mode_t mode);
 long px_chown(struct px_way *way, struct px_open *open, uid_t uid, gid_t gid);
 long px_times(struct px_way *way, struct px_open *open,

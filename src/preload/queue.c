@@ -45,26 +45,17 @@ static bool need_queue(void)
     return queue != NULL;
 }
 
-/* Opens a file that was inherited, or opened before a fork. */
-static void open_in_session(struct px_open *open)
-{
-    struct capstan_session *session;
-    struct capstan_file *file;
-
-    if (px_enter(&session) != 0)
-        return;
-    px_file(session, open, &file);
-    px_leave();
-}
-
 struct queued_file *px_queued_file(struct px_open *open)
 {
+    struct capstan_file *file;
+
     if (px_is_borrowed())
         return NULL;
     if (open->queued != NULL)
         return open->queued;
-    if (open->opened == NULL)
-        open_in_session(open);
+    /* A file that was inherited, or opened before a fork, is opened first. */
+    if (open->opened == NULL && px_enter_file(open, &file) == 0)
+        px_leave();
     px_set_inside(true);
     pthread_mutex_lock(&lock);
     if (open->queued == NULL && open->opened != NULL && need_queue())
