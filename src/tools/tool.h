@@ -113,6 +113,11 @@ struct tool_place {
 void tool_error(const char *object, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/** Call tool_error(), and evaluate to -1, TOOL_FAILED or TOOL_USAGE. */
+#define tool_fail(...) (tool_error(__VA_ARGS__), -1)
+#define tool_fail_command(...) (tool_error(__VA_ARGS__), TOOL_FAILED)
+#define tool_fail_usage(...) (tool_error(__VA_ARGS__), TOOL_USAGE)
+
 /** Print why the last call on `object` (a path) failed. */
 void tool_session_error(const struct capstan_session *session,
                         const char *object);

@@ -50,13 +50,11 @@ static int find_provider(struct run *run)
     run->provider = run->options->provider;
     if (run->provider != NULL && !wants_all(run->options))
         return 0;
-    if (cluster_load(run->options->file, &run->cluster, text) != 0) {
-        tool_error("--fabric",
-                   "%s; without a cluster, give --provider and the "
-                   "names of the hosts",
-                   text);
-        return -1;
-    }
+    if (cluster_load(run->options->file, &run->cluster, text) != 0)
+        return tool_fail("--fabric",
+                         "%s; without a cluster, give --provider and the "
+                         "names of the hosts",
+                         text);
     if (run->provider == NULL)
         run->provider = run->cluster->rdma_provider != NULL
                             ? run->cluster->rdma_provider

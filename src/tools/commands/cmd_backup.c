@@ -34,12 +34,6 @@ static const struct {
     [CREATE] = {backup_create, "copied", SHOWS_COPIES},
 };
 
-static int usage(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 /* Copy a path of the cluster without empty names and ".".
  * @return it, to be freed; NULL on failure (printed). */
 static char *normalize(const char *typed)
@@ -75,23 +69,24 @@ static int check_options(const struct backup_options *options, enum mode mode)
     size_t scheme = strcspn(name, ":/");
 
     if (mode != RESTORE && (options->to != NULL || options->is_overwriting))
-        return usage(options->to ? "--to" : "--overwrite",
-                     "only with --restore");
+        return tool_fail_usage(options->to ? "--to" : "--overwrite",
+                               "only with --restore");
     if (mode != CREATE && mode != PRUNE && options->keep != 0)
-        return usage("--keep", "only for a backup, or with --prune");
+        return tool_fail_usage("--keep", "only for a backup, or with --prune");
     if (options->manifest != NULL &&
         (mode == CREATE || *options->manifest == 0))
-        return usage("--manifest", "takes the name of a run, for --restore, "
-                                   "--list, --verify or --prune");
+        return tool_fail_usage("--manifest",
+                               "takes the name of a run, for --restore, "
+                               "--list, --verify or --prune");
     if (mode == PRUNE && ((options->keep != 0) == (options->manifest != NULL) ||
                           options->npaths > 0))
-        return usage("--prune",
-                     "takes either --keep or --manifest, and no paths");
+        return tool_fail_usage(
+            "--prune", "takes either --keep or --manifest, and no paths");
     if (name[scheme] == ':' && strncmp(name, FS_S3, strlen(FS_S3)) != 0 &&
         access(name, F_OK) != 0)
-        return usage(name,
-                     "neither a directory nor s3://BUCKET/PREFIX; write ./ "
-                     "before a directory of this name");
+        return tool_fail_usage(
+            name, "neither a directory nor s3://BUCKET/PREFIX; write ./ "
+                  "before a directory of this name");
     return OPTIONS_RUN;
 }
 
@@ -242,7 +237,8 @@ int cmd_backup(const struct tool_command *command, int argc, char **argv)
     if ((is_given[LIST] || is_given[RESTORE]) + is_given[VERIFY] +
             is_given[PRUNE] >
         1)
-        return usage("backup", "only one of --restore, --list, --verify and "
+        return tool_fail_usage("backup",
+                               "only one of --restore, --list, --verify and "
                                "--prune");
     while (!is_given[mode])
         mode++;

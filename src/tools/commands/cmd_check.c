@@ -190,18 +190,12 @@ int cmd_check(const struct tool_command *command, int argc, char **argv)
     rc = options_parse(command, rows, argc, argv, &first);
     if (rc != OPTIONS_RUN)
         return rc;
-    if (opts.place.cluster != NULL && opts.place.root != NULL) {
-        tool_error("--cluster", "not together with --root");
-        return TOOL_USAGE;
-    }
-    if (opts.agent != NULL && opts.hosts == NULL) {
-        tool_error("--agent", "is for --hosts");
-        return TOOL_USAGE;
-    }
-    if (opts.provider != NULL && !opts.is_fabric) {
-        tool_error("--provider", "is for --fabric");
-        return TOOL_USAGE;
-    }
+    if (opts.place.cluster != NULL && opts.place.root != NULL)
+        return tool_fail_usage("--cluster", "not together with --root");
+    if (opts.agent != NULL && opts.hosts == NULL)
+        return tool_fail_usage("--agent", "is for --hosts");
+    if (opts.provider != NULL && !opts.is_fabric)
+        return tool_fail_usage("--provider", "is for --fabric");
     if (opts.is_fabric)
         return run_fabric(&opts);
     if (opts.place.timeout_sec < TIMEOUT_SEC_MIN)

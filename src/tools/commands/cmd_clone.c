@@ -105,10 +105,8 @@ static int check(const struct clone *clone, const char *source,
     struct capstan_stat there;
     int rc = capstan_lstat(clone->session, clone->destination, &there);
 
-    if (rc == 0) {
-        tool_error(clone->destination, "%s", strerror(EEXIST));
-        return -1;
-    }
+    if (rc == 0)
+        return tool_fail(clone->destination, "%s", strerror(EEXIST));
     if (rc != -ENOENT)
         return side_fail(&side, clone->destination, rc);
     if ((rc = capstan_access(clone->session, clone->parent, W_OK | X_OK)) != 0)

@@ -11,12 +11,6 @@
 
 #define STATUS_TIMEOUT_SEC 10
 
-static int refuse(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 static int check(const struct ec_request *request, const char *verb,
                  uint64_t data_slices)
 {
@@ -24,15 +18,18 @@ static int check(const struct ec_request *request, const char *verb,
     bool is_order = request->is_decode || strcmp(verb, "encode") == 0;
 
     if (!is_enable && !is_order && strcmp(verb, "status") != 0)
-        return refuse(verb, "is none of enable, encode, decode and status");
+        return tool_fail_usage(verb,
+                               "is none of enable, encode, decode and status");
     if (is_enable && (request->npaths > 0 || request->is_recursive))
-        return refuse(verb, "is for the whole cluster, and takes no path");
+        return tool_fail_usage(verb,
+                               "is for the whole cluster, and takes no path");
     if (is_order && request->npaths == 0)
-        return refuse(verb, "needs a path");
+        return tool_fail_usage(verb, "needs a path");
     if (!is_enable && data_slices != 0)
-        return refuse("--data-slices", "is an option of enable");
+        return tool_fail_usage("--data-slices", "is an option of enable");
     if (!is_order && request->is_left)
-        return refuse("--no-wait", "is an option of encode and decode");
+        return tool_fail_usage("--no-wait",
+                               "is an option of encode and decode");
     return TOOL_OK;
 }
 

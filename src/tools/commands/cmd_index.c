@@ -124,9 +124,8 @@ static int take_format(const struct wish *wish, struct dataset *dataset)
         (wish->record > 0 || wish->type != NULL || scanner->header > 0))
         return refuse("--record-size, --type, --header-size",
                       "go with --format records");
-    if (scanner->tokens > 0 &&
-        ((int)dataset->format != 0 && dataset->format != INDEX_RECORDS &&
-         dataset->format != INDEX_NPY && dataset->format != INDEX_MEGATRON))
+    if (scanner->tokens > 0 && (int)dataset->format != 0 &&
+        !has_tokens(dataset->format))
         return refuse("--tokens",
                       "goes with formats npy, megatron and records");
     return 0;

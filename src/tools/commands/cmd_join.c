@@ -58,10 +58,8 @@ static int find_password(const struct join *join,
 
     if (access(join->secret, F_OK) != 0 && errno == ENOENT)
         return 0;
-    if (auth_secret_read(join->secret, &secret, text) != 0) {
-        tool_error("secret", "%s", text);
-        return -1;
-    }
+    if (auth_secret_read(join->secret, &secret, text) != 0)
+        return tool_fail("secret", "%s", text);
     auth_etcd_password(&secret, password);
     config->user = ETCD_USER;
     config->password = password;
@@ -146,11 +144,9 @@ static int make_room(const struct join *join)
     if (deploy_directory_make(join->server.directory) != 0)
         return -1;
     for (size_t i = 0; user != NULL && i < 2; i++)
-        if (chown(paths[i], user->pw_uid, (gid_t)-1) != 0 && errno != ENOENT) {
-            tool_error(paths[i],
-                       "cannot be given to user " SERVICE_USER ": %m");
-            return -1;
-        }
+        if (chown(paths[i], user->pw_uid, (gid_t)-1) != 0 && errno != ENOENT)
+            return tool_fail(paths[i],
+                             "cannot be given to user " SERVICE_USER ": %m");
     return 0;
 }
 
@@ -187,9 +183,8 @@ static int start_server(const struct join *join)
     }
     if (process_run(&systemctl) == 0)
         return 0;
-    tool_error(join->server.server, "is in the map, but does not start: "
-                                    "`journalctl -u capstan` tells why");
-    return -1;
+    return tool_fail(join->server.server, "is in the map, but does not start: "
+                                          "`journalctl -u capstan` tells why");
 }
 
 static int run(struct join *join)

@@ -122,10 +122,8 @@ int cmd_chmod(const struct tool_command *command, int argc, char **argv)
     if (rc != OPTIONS_RUN)
         return rc;
     owner.mode = argv[first];
-    if (mode_change(owner.mode, 0, false, 0, &unused) != 0) {
-        tool_error(owner.mode, "not a mode, such as 750 or g+w");
-        return TOOL_USAGE;
-    }
+    if (mode_change(owner.mode, 0, false, 0, &unused) != 0)
+        return tool_fail_usage(owner.mode, "not a mode, such as 750 or g+w");
     return change_all(&owner, &place, argv + first + 1);
 }
 
@@ -191,10 +189,8 @@ static int parse_owner(const char *text, struct capstan_change *change)
     if (colon[1] != '\0')
         return find_group(colon + 1, change);
     entry = *user != '\0' ? getpwuid(change->uid) : NULL;
-    if (entry == NULL) {
-        tool_error(text, "no group, nor a user that has one");
-        return -1;
-    }
+    if (entry == NULL)
+        return tool_fail(text, "no group, nor a user that has one");
     change->valid |= CAPSTAN_SET_GID;
     change->gid = entry->pw_gid;
     return 0;

@@ -108,10 +108,8 @@ static int take_file(const struct part *part, const char *name,
     unlink(next); /* of a run that was killed */
     fd = open(next, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     file = fd >= 0 ? fdopen(fd, "w") : NULL;
-    if (file == NULL) {
-        tool_error(next, "%m");
-        return -1;
-    }
+    if (file == NULL)
+        return tool_fail(next, "%m");
     is_whole = write_digits(file, digits);
     if (fclose(file) == 0 && is_whole && rename(next, path) == 0)
         return 0;
@@ -179,16 +177,15 @@ static int compare_cluster(const struct part *part)
         return rc;
     if (rc > 0 && !deploy_has_servers(part->root))
         return 0;
-    if (rc > 0) {
-        tool_error(part->root, "holds data of servers, but no cluster file; "
-                               "choose another --root");
-        return -1;
-    }
-    tool_error(part->root,
-               "holds another cluster (%" PRIx64 "); choose another --root, or "
-               "end it there by `capstan down --purge`",
-               shape.cluster_id);
-    return -1;
+    if (rc > 0)
+        return tool_fail(part->root,
+                         "holds data of servers, but no cluster file; "
+                         "choose another --root");
+    return tool_fail(part->root,
+                     "holds another cluster (%" PRIx64
+                     "); choose another --root, or "
+                     "end it there by `capstan down --purge`",
+                     shape.cluster_id);
 }
 
 /* True if our record of the hosts is newer than the caller's. The caller may be
@@ -365,8 +362,7 @@ static int start_part(struct part *part)
                                  (unsigned)part->targets) != 0) ||
         deploy_copies_make(part->root, &part->shape, (unsigned)part->first,
                            (unsigned)part->servers) != 0 ||
-        deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                            program) != 0)
+        deploy_find_server(program) != 0)
         return TOOL_FAILED;
     rc = start_etcd(part);
     if (rc == 0 && !part->is_etcd_only)
@@ -576,11 +572,9 @@ int cmd_part(const struct tool_command *command, int argc, char **argv)
         part.cluster_id = strtoull(part.cluster_text, NULL, 16);
     if (part.root == NULL || part.root[0] != '/' || part.cluster_id == 0 ||
         part.first == 0 || part.servers == 0 || part.targets == 0 ||
-        part.first + part.servers - 1 > DEPLOY_SERVERS_MAX) {
-        tool_error("part",
-                   "is for `capstan up`, `down` and `check` on several hosts");
-        return TOOL_USAGE;
-    }
+        part.first + part.servers - 1 > DEPLOY_SERVERS_MAX)
+        return tool_fail_usage(
+            "part", "is for `capstan up`, `down` and `check` on several hosts");
     tool_catch_interrupts();
     part.deadline_ns = tool_now_ns() + part.wait_sec * 1000000000u;
     return run(&part);

@@ -149,12 +149,6 @@ static int show(struct capstan_session *session, uint32_t uid, bool is_json)
     return rc;
 }
 
-static int refuse(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 static int check(const char *order, const char *name, bool has_limits,
                  uint32_t *uid_out)
 {
@@ -163,18 +157,19 @@ static int check(const char *order, const char *name, bool has_limits,
 
     if (is_set || strcmp(order, "remove") == 0) {
         if (name == NULL)
-            return refuse(order, "which user?");
+            return tool_fail_usage(order, "which user?");
     } else if (strcmp(order, "show") != 0 && strcmp(order, "scan") != 0) {
-        return refuse(order, "not one of show, scan, set and remove");
+        return tool_fail_usage(order, "not one of show, scan, set and remove");
     }
     if (is_set != has_limits)
-        return refuse(order, is_set ? "needs --bytes or --files"
-                                    : "takes neither --bytes nor --files");
+        return tool_fail_usage(order,
+                               is_set ? "needs --bytes or --files"
+                                      : "takes neither --bytes nor --files");
     if (user != NULL)
         *uid_out = user->pw_uid;
     else if (name != NULL &&
              !env_parse_number(name, 0, UINT32_MAX - 1, uid_out))
-        return refuse(name, "no such user on this host");
+        return tool_fail_usage(name, "no such user on this host");
     return TOOL_OK;
 }
 

@@ -56,10 +56,8 @@ static int take_word(struct option_each *each, const char *name,
 {
     struct words *words = (struct words *)each;
 
-    if (words->count == WORDS_MAX) {
-        tool_error(name, "is given more than %u times", WORDS_MAX);
-        return -1;
-    }
+    if (words->count == WORDS_MAX)
+        return tool_fail(name, "is given more than %u times", WORDS_MAX);
     words->list[words->count++] = text;
     return 0;
 }
@@ -119,11 +117,9 @@ static int take_node(struct cluster_editor *editor, const struct cluster *saved,
     tool_path(text, "%s", word);
     server = cluster_server(saved, strsep(&rest, "="));
     node = strsep(&rest, ",");
-    if (server == NULL || node == NULL || *node == '\0') {
-        tool_error(word,
-                   "--node takes SERVER=ADDRESS, of a server of the backup");
-        return -1;
-    }
+    if (server == NULL || node == NULL || *node == '\0')
+        return tool_fail(
+            word, "--node takes SERVER=ADDRESS, of a server of the backup");
     set_node(editor, server->name, node, rest != NULL ? rest : server->rdma);
     return 0;
 }
@@ -185,10 +181,8 @@ static int find_backup(struct restore *restore, const char *path)
     char error[CLUSTER_TEXT_MAX];
     int rc = cluster_load(restore->name, &restore->file, error);
 
-    if (rc != 0 && (path == NULL || rc != -ENOENT)) {
-        tool_error("restore", "%s", error);
-        return -1;
-    }
+    if (rc != 0 && (path == NULL || rc != -ENOENT))
+        return tool_fail("restore", "%s", error);
     if (restore->file != NULL)
         restore->stored = directories_find_map(restore->file, restore->name);
     if (path == NULL)
@@ -197,9 +191,8 @@ static int find_backup(struct restore *restore, const char *path)
         return -1;
     if (restore->file == NULL || restore->file->id == restore->archive.map->id)
         return adapt(restore, restore->archive.map);
-    tool_error(restore->name,
-               "is of another cluster than %s: move it away first", path);
-    return -1;
+    return tool_fail(restore->name,
+                     "is of another cluster than %s: move it away first", path);
 }
 
 /* Refuse directories without a stored map if they show that a target has had
@@ -218,13 +211,12 @@ static int check_has_map(const struct restore *restore)
             tool_path(path, "%s/copies", copy->directory);
             if (access(path, F_OK) != 0)
                 continue;
-            tool_error(
+            return tool_fail(
                 copy->directory,
                 "has no map, and %s may lack copies that commands have "
                 "made. Put the map of that time there, as `capstan target "
                 "map` printed it, and give --force",
                 restore->name);
-            return -1;
         }
     return 0;
 }
@@ -283,10 +275,8 @@ static int mark_server(const struct restore *restore,
     for (unsigned i = 0; (copy = cluster_entry(server, i)) != NULL; i++) {
         int rc = run_mark_restored(copy->directory, (uint64_t)time(NULL));
 
-        if (rc != 0 && rc != -ENOENT) {
-            tool_error(copy->directory, "%s", err_text(rc));
-            return -1;
-        }
+        if (rc != 0 && rc != -ENOENT)
+            return tool_fail(copy->directory, "%s", err_text(rc));
     }
     return 0;
 }
@@ -302,8 +292,7 @@ static int store_server(struct restore *restore, const char *server)
     now->before = NULL;
     if (rc == 0)
         return incarnation_note_server(&restore->incarnation, server);
-    tool_error("restore", "%s", error);
-    return -1;
+    return tool_fail("restore", "%s", error);
 }
 
 static unsigned count_ours(const struct restore *restore)
@@ -361,12 +350,10 @@ static int run(struct restore *restore, const char *path)
     if (find_backup(restore, path) != 0 || check(restore) != 0)
         return -1;
     if (count_ours(restore) == 0 && restore->incarnation.now == NULL &&
-        path == NULL) {
-        tool_error(restore->name,
-                   "no copy that the map names lies on this host: "
-                   "put the backup back, or begin on another server");
-        return -1;
-    }
+        path == NULL)
+        return tool_fail(restore->name,
+                         "no copy that the map names lies on this host: "
+                         "put the backup back, or begin on another server");
     if (path != NULL &&
         (archive_unpack(&restore->archive, restore->stored) != 0 ||
          directories_check(restore->backup, true) < 0))

@@ -232,26 +232,20 @@ static int run(struct question *question, bool is_handover, bool is_json)
     int rc = ask_copies(question);
 
     for (size_t i = 0; rc == 0 && i < question->stop.count; i++)
-        if (!is_server(question, question->stop.servers[i])) {
-            tool_error(question->stop.servers[i],
-                       "no server of the cluster has that name");
-            return TOOL_USAGE;
-        }
+        if (!is_server(question, question->stop.servers[i]))
+            return tool_fail_usage(question->stop.servers[i],
+                                   "no server of the cluster has that name");
     if (rc == 0)
         rc = ask_etcd(question);
-    if (rc != 0) {
-        tool_error("safe-to-stop", "%s", capstan_strerror(rc));
-        return TOOL_FAILED;
-    }
+    if (rc != 0)
+        return tool_fail_command("safe-to-stop", "%s", capstan_strerror(rc));
     safety_assess(&question->stop, question->list, question->count,
                   question->members, question->nmembers, safety);
     if (question->is_etcd_full && safety->count < SAFETY_REASONS_MAX)
         snprintf(safety->reasons[safety->count++], COPIES_TEXT_MAX,
                  COPIES_ETCD_FULL " -> " COPIES_ETCD_ROOM);
-    if (ec_judge_stop(question->session, &question->stop, false, safety) != 0) {
-        tool_error("safe-to-stop", "%s", strerror(ENOMEM));
-        return TOOL_FAILED;
-    }
+    if (ec_judge_stop(question->session, &question->stop, false, safety) != 0)
+        return tool_fail_command("safe-to-stop", "%s", strerror(ENOMEM));
     if (safety->count == 0 && is_handover && hand_over(question) != TOOL_OK)
         return TOOL_FAILED;
     if (question->moved > 0 && settle(question) == 0)

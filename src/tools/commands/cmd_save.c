@@ -24,11 +24,9 @@ static int save(const struct cluster *map, const char *path, bool is_forced)
     servers = directories_check(map, is_forced);
     if (servers < 0 || archive_write(path, map) != 0)
         return -1;
-    if (directories_check_unused(map) != 0) {
-        tool_error(path,
-                   "is of no use: a server was started while it was written");
-        return -1;
-    }
+    if (directories_check_unused(map) != 0)
+        return tool_fail(
+            path, "is of no use: a server was started while it was written");
     if (servers == 0)
         printf("%s has only the map: no copy lies on this host\n", path);
     for (unsigned i = 0; i < map->servers_count; i++)
@@ -54,10 +52,8 @@ int cmd_save(const struct tool_command *command, int argc, char **argv)
     if (rc != OPTIONS_RUN)
         return rc;
     tool_cluster_file(&place, name);
-    if (cluster_load(name, &file, error) != 0) {
-        tool_error("save", "%s", error);
-        return TOOL_FAILED;
-    }
+    if (cluster_load(name, &file, error) != 0)
+        return tool_fail_command("save", "%s", error);
     stored = directories_find_map(file, name);
     rc = save(stored != NULL ? stored : file, argv[first], is_forced);
     cluster_destroy(&stored);

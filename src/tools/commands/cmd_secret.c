@@ -24,17 +24,14 @@ static int lock(const char *place, const char *name)
     struct auth_secret secret;
     int rc = auth_secret_read(name, &secret, text);
 
-    if (rc != 0) {
-        tool_error("--etcd", "%s", text);
-        return TOOL_FAILED;
-    }
+    if (rc != 0)
+        return tool_fail_command("--etcd", "%s", text);
     auth_etcd_password(&secret, password);
     rc = etcd_lock(place, password, LOCK_MS, text);
-    if (rc != 0) {
-        tool_error(place, "cannot lock this etcd: %s%s", text,
-                   rc == -EACCES ? "; another secret has locked it" : "");
-        return TOOL_FAILED;
-    }
+    if (rc != 0)
+        return tool_fail_command(
+            place, "cannot lock this etcd: %s%s", text,
+            rc == -EACCES ? "; another secret has locked it" : "");
     printf("etcd %s lets in nobody but servers that have %s\n", place, name);
     return TOOL_OK;
 }
@@ -44,10 +41,8 @@ static int print_password(const char *name)
     char text[AUTH_TEXT_MAX], password[AUTH_PASSWORD_SIZE];
     struct auth_secret secret;
 
-    if (auth_secret_read(name, &secret, text) != 0) {
-        tool_error("--etcd-password", "%s", text);
-        return TOOL_FAILED;
-    }
+    if (auth_secret_read(name, &secret, text) != 0)
+        return tool_fail_command("--etcd-password", "%s", text);
     auth_etcd_password(&secret, password);
     puts(password);
     return TOOL_OK;
@@ -76,14 +71,10 @@ int cmd_secret(const struct tool_command *command, int argc, char **argv)
     if (is_password)
         return print_password(name);
     rc = auth_secret_make(name);
-    if (rc == -EEXIST) {
-        tool_error(name, "is there already, and stays as it is");
-        return TOOL_FAILED;
-    }
-    if (rc != 0) {
-        tool_error(name, "cannot make it: %s", err_text(rc));
-        return TOOL_FAILED;
-    }
+    if (rc == -EEXIST)
+        return tool_fail_command(name, "is there already, and stays as it is");
+    if (rc != 0)
+        return tool_fail_command(name, "cannot make it: %s", err_text(rc));
     printf("%s: made; copy it to all servers, for their user alone; in the "
            "cluster file, or with etcd by `capstan target edit`:\n"
            "auth: munge\n"

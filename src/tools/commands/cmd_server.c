@@ -108,11 +108,10 @@ static int add_server(const struct request *request, struct shared_map *map)
         cluster_server(map->cluster, server->server);
     bool is_new = old == NULL;
 
-    if (is_new && request->options.root != NULL) {
-        tool_error(server->server, "the cluster has no such server; a new host "
-                                   "is added without --directory");
-        return TOOL_FAILED;
-    }
+    if (is_new && request->options.root != NULL)
+        return tool_fail_command(server->server,
+                                 "the cluster has no such server; a new host "
+                                 "is added without --directory");
     if (balance_add(map, server) != TOOL_OK)
         return TOOL_FAILED;
     if (!is_new &&
@@ -174,28 +173,23 @@ static int run_with_up(struct request *request)
     return rc == TOOL_OK && request->is_removal ? up_command(options) : rc;
 }
 
-static int refuse(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 static int check(const struct request *request, const char *verb)
 {
     const struct cluster_edit *server = &request->server;
     bool has_address = server->node != NULL || server->rdma != NULL;
 
     if (!request->is_removal && strcmp(verb, "add") != 0)
-        return refuse(verb, "neither add nor remove");
+        return tool_fail_usage(verb, "neither add nor remove");
     if (request->is_removal && has_address)
-        return refuse(verb, "takes a server by its name alone");
+        return tool_fail_usage(verb, "takes a server by its name alone");
     if (request->options.root != NULL && has_address)
-        return refuse(verb, "`capstan up` finds the addresses of its hosts");
+        return tool_fail_usage(verb,
+                               "`capstan up` finds the addresses of its hosts");
     if (server->directory != NULL
             ? server->directory[0] != '/'
             : !request->is_removal && request->options.root == NULL)
-        return refuse("--directory",
-                      "must say where copies are to lie, from /");
+        return tool_fail_usage("--directory",
+                               "must say where copies are to lie, from /");
     return TOOL_OK;
 }
 

@@ -21,12 +21,6 @@ static bool is_cluster(const char *name)
     return strncmp(name, "capstan:", 8) == 0;
 }
 
-static int usage(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 /* True for a name that looks like a mistyped URL: Python's pathlib makes
  * "s3:/b" of one, and "remote:b" is rclone's form. The latter is taken as a
  * directory if it exists. */
@@ -46,26 +40,28 @@ static int check_options(struct sync_options *options, const char *share)
 
     options->is_from_cluster = is_cluster(options->source);
     if (options->is_from_cluster == is_cluster(options->destination))
-        return usage("sync", "exactly one side must begin with 'capstan:'");
+        return tool_fail_usage("sync",
+                               "exactly one side must begin with 'capstan:'");
     if (options->is_updating && options->is_overwriting)
-        return usage("--update", "not together with --overwrite");
+        return tool_fail_usage("--update", "not together with --overwrite");
     if (options->is_watching && !options->is_from_cluster)
-        return usage("--watch",
-                     "only exports: SOURCE must begin with 'capstan:'");
+        return tool_fail_usage(
+            "--watch", "only exports: SOURCE must begin with 'capstan:'");
     if (options->is_watching && (options->is_dry || options->hosts != NULL))
-        return usage("--watch", "not together with --dry-run or --hosts");
+        return tool_fail_usage("--watch",
+                               "not together with --dry-run or --hosts");
     if (options->agent != NULL && options->hosts == NULL)
-        return usage("--agent", "only together with --hosts");
+        return tool_fail_usage("--agent", "only together with --hosts");
     if (share != NULL &&
         (sscanf(share, "%9u/%9u", &options->share, &options->shares) != 2 ||
          options->share >= options->shares))
-        return usage("--share", "must be I/N, with I below N");
+        return tool_fail_usage("--share", "must be I/N, with I below N");
     outside = options->is_from_cluster ? options->destination : options->source;
     if (!is_mistyped(outside))
         return OPTIONS_RUN;
-    tool_error(outside, "neither a directory nor s3://BUCKET/PREFIX; write ./ "
-                        "before a directory of this name");
-    return TOOL_FAILED;
+    return tool_fail_command(
+        outside, "neither a directory nor s3://BUCKET/PREFIX; write ./ "
+                 "before a directory of this name");
 }
 
 static void print_summary(struct sync *sync, bool is_complete)

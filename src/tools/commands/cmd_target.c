@@ -146,30 +146,25 @@ static int check_change(uint16_t id, const struct capstan_copy *leader,
     char object[32];
 
     snprintf(object, sizeof(object), "target %u", id);
-    if (copy == NULL) {
-        tool_error(object, "no other copy answers, or holds anything");
-        return TOOL_FAILED;
-    }
-    if (is_promotion && leader != NULL) {
-        tool_error(object,
-                   "the copy on server %s serves it: `capstan target handover "
-                   "%u` moves it without a loss",
-                   leader->server, id);
-        return TOOL_FAILED;
-    }
-    if (!is_promotion && leader == NULL) {
-        tool_error(object, "no copy serves it: see `capstan target show %u`",
-                   id);
-        return TOOL_FAILED;
-    }
-    if (is_promotion && !copy->is_synced && !is_forced) {
-        tool_error(object,
-                   "the copy on server %s was not in sync when it last heard: "
-                   "what was written since is lost with the other. --force "
-                   "promotes it all the same",
-                   copy->server);
-        return TOOL_FAILED;
-    }
+    if (copy == NULL)
+        return tool_fail_command(object,
+                                 "no other copy answers, or holds anything");
+    if (is_promotion && leader != NULL)
+        return tool_fail_command(
+            object,
+            "the copy on server %s serves it: `capstan target handover "
+            "%u` moves it without a loss",
+            leader->server, id);
+    if (!is_promotion && leader == NULL)
+        return tool_fail_command(
+            object, "no copy serves it: see `capstan target show %u`", id);
+    if (is_promotion && !copy->is_synced && !is_forced)
+        return tool_fail_command(
+            object,
+            "the copy on server %s was not in sync when it last heard: "
+            "what was written since is lost with the other. --force "
+            "promotes it all the same",
+            copy->server);
     return TOOL_OK;
 }
 
@@ -314,25 +309,20 @@ static int run(struct capstan_session *session, char **operands, int count,
         copies_keep_file(session, options->file);
         return rc;
     }
-    if (count < 2) {
-        tool_error(operands[0], "of which target?");
-        return TOOL_USAGE;
-    }
+    if (count < 2)
+        return tool_fail_usage(operands[0], "of which target?");
     id = strtoul(operands[1], &end, 10);
-    if (*end != '\0' || id == 0 || id > UINT16_MAX) {
-        tool_error(operands[1], "not the id of a target");
-        return TOOL_USAGE;
-    }
+    if (*end != '\0' || id == 0 || id > UINT16_MAX)
+        return tool_fail_usage(operands[1], "not the id of a target");
     if (strcmp(operands[0], "show") == 0 && server == NULL)
         return show(session, (uint16_t)id, options);
     if (strcmp(operands[0], "handover") == 0)
         return change(session, (uint16_t)id, server, false, options);
     if (strcmp(operands[0], "promote") == 0)
         return change(session, (uint16_t)id, server, true, options);
-    tool_error(operands[0],
-               "none of show, handover, promote, replace, "
-               "add-copy, remove-copy, drain, cancel, map, edit and add");
-    return TOOL_USAGE;
+    return tool_fail_usage(
+        operands[0], "none of show, handover, promote, replace, "
+                     "add-copy, remove-copy, drain, cancel, map, edit and add");
 }
 
 int cmd_target(const struct tool_command *command, int argc, char **argv)

@@ -14,12 +14,12 @@
 #include <capstan/cluster.h>
 
 #include "base/err.h"
-#include "base/mem.h"
 #include "map/stored.h"
 #include "tools/copies/survey.h"
 #include "tools/deploy/cluster_file.h"
 #include "tools/deploy/up.h"
 #include "tools/options.h"
+#include "tools/status/look.h"
 
 #define TOTAL_MAX 4096
 #define SILENCE_SEC 3
@@ -28,13 +28,8 @@
 static int check_stopped(struct capstan_session *session, bool is_of_up)
 {
     size_t count = capstan_target_count(session), at = 0;
-    struct capstan_answer *answers = mem_calloc(count, sizeof(*answers));
-    struct capstan_target target;
+    struct capstan_answer *answers = look_create(session, count);
 
-    for (size_t i = 0; answers != NULL && i < count; i++) {
-        capstan_target_info(session, i, &target);
-        answers[i].target = target.id;
-    }
     if (answers == NULL ||
         capstan_cluster_counters(session, answers, count) != 0) {
         tool_error("target add", "out of memory");
@@ -180,10 +175,9 @@ int cmd_target_add(int argc, char **argv)
 
     if (rc != OPTIONS_RUN)
         return rc;
-    if (total == 0) {
-        tool_error("target add", "--total must say how many there are to be");
-        return TOOL_USAGE;
-    }
+    if (total == 0)
+        return tool_fail_usage("target add",
+                               "--total must say how many there are to be");
     options.growth.total = (unsigned)total;
     find_file(&place, file);
     options.root = deploy_root_of_file(file, root) ? root : NULL;

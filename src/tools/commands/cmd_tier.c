@@ -22,12 +22,6 @@ static const struct {
                [TIER_UNPIN] = {"unpin", "unpinned"},
                [TIER_STATUS] = {"status", "count"}};
 
-static int usage(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 static void print_summary(const struct tier_task *task, struct json *json,
                           bool is_complete)
 {
@@ -113,17 +107,16 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
         return rc;
     while (strcmp(actions[task.action].name, argv[first]) != 0)
         if (task.action++ == TIER_STATUS)
-            return usage(
+            return tool_fail_usage(
                 argv[first],
                 "not one of archive, release, fetch, pin, unpin and status");
     if ((to != NULL) != (task.action == TIER_ARCHIVE))
-        return usage("--to", "archive needs it, and only archive");
+        return tool_fail_usage("--to", "archive needs it, and only archive");
     /* It is not made: it may be a file system that is not mounted. */
     if (to != NULL && strchr(to, ':') == NULL && access(to, F_OK) != 0 &&
-        errno == ENOENT) {
-        tool_error(to, "%m; mount it, or make it with `mkdir -p`");
-        return TOOL_FAILED;
-    }
+        errno == ENOENT)
+        return tool_fail_command(to,
+                                 "%m; mount it, or make it with `mkdir -p`");
     if (to != NULL && (origin_repository(to, repository) != 0 ||
                        background_check(&task.place, repository) != 0))
         return TOOL_FAILED;

@@ -127,7 +127,8 @@ static bool take_entry(void *ctx, const struct capstan_trash_entry *entry)
     return !tool_interrupted();
 }
 
-/* A restore passes over older versions, so only a listing shows all. */
+/* Report that the trash has nothing for a path. A restore passes over older
+ * versions, so only a listing shows all. */
 static void say_nothing_found(const struct capstan_trash_options *options,
                               const char *path, bool is_missing, bool is_off)
 {
@@ -158,7 +159,7 @@ static bool is_nowhere(const struct capstan_session *session, int rc,
     return rc == -ENOENT && strncmp(text, path, len) == 0 && text[len] == ':';
 }
 
-/* @return true if all went well. */
+/* Apply the action at and below one path. @return true if all went well. */
 static bool walk(struct capstan_session *session, struct undelete *undelete,
                  const char *path)
 {
@@ -264,14 +265,11 @@ int cmd_undelete(const struct tool_command *command, int argc, char **argv)
 
     if (rc != OPTIONS_RUN)
         return rc;
-    if (is_list + is_purge + (options->to != NULL) > 1) {
-        tool_error("undelete", "give only one of --list, --purge and --to");
-        return TOOL_USAGE;
-    }
-    if (id != NULL && !parse_id(id, &options->ino)) {
-        tool_error("--id", "'%s' is no ID that --list shows", id);
-        return TOOL_USAGE;
-    }
+    if (is_list + is_purge + (options->to != NULL) > 1)
+        return tool_fail_usage("undelete",
+                               "give only one of --list, --purge and --to");
+    if (id != NULL && !parse_id(id, &options->ino))
+        return tool_fail_usage("--id", "'%s' is no ID that --list shows", id);
     for (int i = first; i < argc; i++)
         if (!tool_check_absolute(argv[i]))
             return TOOL_USAGE;

@@ -112,8 +112,7 @@ static int run(struct up *up, const struct up_options *options)
         return TOOL_FAILED;
     n = up_count_alive(up, alive);
     if (n < deploy_count(&up->shape) &&
-        deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                            up->program) != 0)
+        deploy_find_server(up->program) != 0)
         return TOOL_FAILED;
     if (up_start(up) != 0)
         return TOOL_FAILED;

@@ -80,11 +80,9 @@ static int show(const struct upgrade *upgrade)
 
 static int finish(const struct upgrade *upgrade)
 {
-    if (capstan_upgrade_finish(upgrade->session) != 0) {
-        tool_error("upgrade finish", "%s",
-                   capstan_session_error(upgrade->session));
-        return TOOL_FAILED;
-    }
+    if (capstan_upgrade_finish(upgrade->session) != 0)
+        return tool_fail_command("upgrade finish", "%s",
+                                 capstan_session_error(upgrade->session));
     if (upgrade->is_json)
         return show(upgrade);
     puts("The upgrade is finished: servers of the previous release cannot come "
@@ -195,13 +193,11 @@ static int wait_until(const struct upgrade *upgrade, look_fn *look,
     while ((rc = look(upgrade->session, server, why, sizeof(why))) > 0) {
         uint64_t seconds = (tool_now_ns() - begun_ns) / 1000000000u;
 
-        if (tool_interrupted() || seconds >= upgrade->wait_sec) {
-            tool_error(server,
-                       "%s; give the command again when `capstan "
-                       "status` is well",
-                       why);
-            return -1;
-        }
+        if (tool_interrupted() || seconds >= upgrade->wait_sec)
+            return tool_fail(server,
+                             "%s; give the command again when `capstan "
+                             "status` is well",
+                             why);
         if (seconds >= 3 && strcmp(why, said) != 0) {
             fprintf(stderr, "%s: waiting: %s\n", server, why);
             memcpy(said, why, sizeof(said));
@@ -271,10 +267,8 @@ static int check_names(const struct deploy_shape *shape, char **names)
 
     for (; *names != NULL; names++)
         if (sscanf(*names, "s%u%c", &number, &rest) != 1 || number == 0 ||
-            !deploy_has(shape, number)) {
-            tool_error(*names, "the cluster has no such server");
-            return -1;
-        }
+            !deploy_has(shape, number))
+            return tool_fail(*names, "the cluster has no such server");
     return 0;
 }
 
@@ -327,13 +321,12 @@ static int servers(struct upgrade *upgrade, char **names)
     struct capstan_releases *releases;
     int rc, lock_fd;
 
-    if (upgrade->root[0] == '\0') {
-        tool_error("upgrade servers",
-                   "`capstan up` has not made this cluster: for each server in "
-                   "turn, run `capstan safe-to-stop --handover SERVER` and "
-                   "restart it");
-        return TOOL_FAILED;
-    }
+    if (upgrade->root[0] == '\0')
+        return tool_fail_command(
+            "upgrade servers",
+            "`capstan up` has not made this cluster: for each server in "
+            "turn, run `capstan safe-to-stop --handover SERVER` and "
+            "restart it");
     lock_fd = deploy_lock(upgrade->root, RESTART_SEC);
     if (lock_fd < 0)
         return TOOL_FAILED;
@@ -374,11 +367,10 @@ int cmd_upgrade(const struct tool_command *command, int argc, char **argv)
         return rc;
     is_servers = first < argc && strcmp(argv[first], "servers") == 0;
     if (!is_servers && (upgrade.program != NULL || first + 1 < argc ||
-                        (first < argc && strcmp(argv[first], "finish") != 0))) {
-        tool_error("upgrade", "takes `servers [--program FILE] [SERVER...]`, "
-                              "`finish` or nothing");
-        return TOOL_USAGE;
-    }
+                        (first < argc && strcmp(argv[first], "finish") != 0)))
+        return tool_fail_usage("upgrade",
+                               "takes `servers [--program FILE] [SERVER...]`, "
+                               "`finish` or nothing");
     rc = tool_session_open(&upgrade.place, &upgrade.session);
     if (rc != TOOL_OK)
         return rc;

@@ -45,16 +45,13 @@ static int gather(struct changes *changes, const char *order,
                 given[i] != 0 || i == UPKEEP_REPAIR_RATE ? given[i]
                                                          : UPKEEP_NEVER);
     if (given[UPKEEP_REPAIR_RATE] != 0 &&
-        given[UPKEEP_REPAIR_RATE] < SCRUB_RATE_MIN) {
-        tool_error("--repair-rate", "at least 256K, or 0 for no limit");
-        return TOOL_USAGE;
-    }
+        given[UPKEEP_REPAIR_RATE] < SCRUB_RATE_MIN)
+        return tool_fail_usage("--repair-rate",
+                               "at least 256K, or 0 for no limit");
     if (order == NULL)
         return TOOL_OK;
-    if (strcmp(order, "pause") != 0 && strcmp(order, "resume") != 0) {
-        tool_error(order, "neither pause nor resume");
-        return TOOL_USAGE;
-    }
+    if (strcmp(order, "pause") != 0 && strcmp(order, "resume") != 0)
+        return tool_fail_usage(order, "neither pause nor resume");
     add(changes, UPKEEP_PAUSED, order[0] == 'p' ? (uint64_t)time(NULL) : 0);
     return TOOL_OK;
 }
@@ -96,10 +93,8 @@ static void show(const struct upkeep_state *state, uint64_t trash, bool is_json)
 static int run(const struct tool_place *place, const char *server,
                const char *pid, bool is_coder)
 {
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != atoi(pid)) {
-        tool_error("run", "only a server starts this");
-        return TOOL_USAGE;
-    }
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != atoi(pid))
+        return tool_fail_usage("run", "only a server starts this");
     if (getpriority(PRIO_PROCESS, 0) < 0)
         setpriority(PRIO_PROCESS, 0, 0);
     return is_coder ? coder_run(place, server) : keeper_run(place, server);
@@ -154,10 +149,8 @@ int cmd_upkeep(const struct tool_command *command, int argc, char **argv)
         (strcmp(argv[first], "run") == 0 || strcmp(argv[first], "code") == 0))
         return run(&place, argv[first + 1], argv[first + 2],
                    *argv[first] == 'c');
-    if (argc - first > 1) {
-        tool_error(argv[first + 1], "one operand too many");
-        return TOOL_USAGE;
-    }
+    if (argc - first > 1)
+        return tool_fail_usage(argv[first + 1], "one operand too many");
     rc = gather(&changes, argv[first], given);
     if (rc == TOOL_OK)
         rc = tool_session_open(&place, &session);

@@ -57,15 +57,13 @@ static int list_planned(struct balance *balance, struct moves *moves)
     const struct cluster *cluster = balance->plan.cluster;
     uint16_t homeless = plan_balance(&balance->plan);
 
-    if (homeless != 0) {
-        tool_error(
+    if (homeless != 0)
+        return tool_fail(
             "no other server has room",
             "target %u needs %llu MiB on one without a copy of it; "
             "`capstan server add` gives the cluster more",
             homeless,
             (unsigned long long)(plan_bytes(&balance->plan, homeless) >> 20));
-        return -1;
-    }
     for (unsigned i = 0; i < cluster->ntargets; i++)
         for (const struct cluster_target *old = cluster->targets[i];
              old != NULL; old = old->next) {
@@ -326,10 +324,9 @@ static int add(struct shared_map *map, struct cluster_edit edit)
     if (server == NULL && edit.node == NULL)
         edit.node = edit.server;
     if (server != NULL && edit.node != NULL &&
-        strcmp(edit.node, server->node) != 0) {
-        tool_error(edit.server, "there is such a server, on %s", server->node);
-        return -1;
-    }
+        strcmp(edit.node, server->node) != 0)
+        return tool_fail(edit.server, "there is such a server, on %s",
+                         server->node);
     for (unsigned i = server != NULL && server->is_disk_implied;
          server != NULL && i < server->disks_count; i++)
         if (strcmp(server->disks[i], edit.directory) == 0)

@@ -46,8 +46,7 @@ static int run_editor(const char *path)
 
     if (process_run(&editor) == 0)
         return 0;
-    tool_error("editor", "has failed; the map stays as it is");
-    return -1;
+    return tool_fail("editor", "has failed; the map stays as it is");
 }
 
 static int offer(const struct cluster *cluster, char path[PATH_MAX])
@@ -58,10 +57,8 @@ static int offer(const struct cluster *cluster, char path[PATH_MAX])
     tool_path(path, "%s/capstan-XXXXXX.yaml",
               directory != NULL && *directory != '\0' ? directory : "/tmp");
     fd = mkstemps(path, strlen(".yaml"));
-    if (fd < 0) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (fd < 0)
+        return tool_fail(path, "%m");
     close(fd);
     rc = cluster_save(path, cluster->text);
     if (rc != 0)
@@ -84,12 +81,10 @@ static int open_etcd(struct edit *edit, const struct cluster *file)
     struct cluster as_etcd_is = *file;
     char text[ETCD_TEXT_MAX];
 
-    if (file->etcd_count == 0) {
-        tool_error(edit->name,
-                   "names no etcd, so it is the map: edit it on all "
-                   "hosts, and restart the servers");
-        return -1;
-    }
+    if (file->etcd_count == 0)
+        return tool_fail(edit->name,
+                         "names no etcd, so it is the map: edit it on all "
+                         "hosts, and restart the servers");
     for (unsigned i = 0; edit->member == NULL && i < file->etcd_count; i++)
         if (etcd_look(file->etcd[i], LOOK_MS, &edit->is_open, text) == 0)
             edit->member = file->etcd[i];
@@ -107,12 +102,10 @@ static int read_map(struct edit *edit, struct capstan_session *session,
         shared_map_get(map, edit->name, &map->cluster) != 0)
         return -1;
     if (map->cluster != NULL && edit->is_open &&
-        map->cluster->auth.kind != AUTH_NONE) {
-        tool_error("etcd",
-                   "lets everybody in: `capstan secret --etcd %s` locks it",
-                   edit->member);
-        return -1;
-    }
+        map->cluster->auth.kind != AUTH_NONE)
+        return tool_fail(
+            "etcd", "lets everybody in: `capstan secret --etcd %s` locks it",
+            edit->member);
     map->session = session;
     return map->cluster != NULL ||
                    (shared_map_read(map) == 0 && shared_map_is_known(map))
@@ -275,16 +268,14 @@ static int check_secret(const struct edit *edit, const struct cluster *next,
 
     if (next->auth.secret == NULL)
         return 0;
-    if (auth_secret_read(next->auth.secret, &secret, text) != 0) {
-        tool_error("secret", "%s; `capstan secret` makes one", text);
-        return -1;
-    }
+    if (auth_secret_read(next->auth.secret, &secret, text) != 0)
+        return tool_fail("secret", "%s; `capstan secret` makes one", text);
     auth_etcd_password(&secret, password);
     if (edit->map.password[0] == '\0' ||
         strcmp(edit->map.password, password) == 0)
         return 0;
-    tool_error(next->auth.secret, "is not the secret that has locked etcd");
-    return -1;
+    return tool_fail(next->auth.secret,
+                     "is not the secret that has locked etcd");
 }
 
 static int set_lock(const struct edit *edit, const struct cluster *next,
@@ -298,10 +289,9 @@ static int set_lock(const struct edit *edit, const struct cluster *next,
              ? etcd_unlock(edit->member, edit->map.password, LOCK_MS, text)
              : etcd_lock(edit->member, password, LOCK_MS, text)) == 0)
         return 0;
-    tool_error(edit->member, "%s. The map is changed, and etcd needs `%s`",
-               text,
-               is_to_open ? "etcdctl auth disable" : "capstan secret --etcd");
-    return -1;
+    return tool_fail(
+        edit->member, "%s. The map is changed, and etcd needs `%s`", text,
+        is_to_open ? "etcdctl auth disable" : "capstan secret --etcd");
 }
 
 static void tell(const struct edit *edit, const struct cluster *next)

@@ -25,10 +25,8 @@ static int read_password(struct shared_map *map, const char *file)
 
     if (file == NULL)
         return 0;
-    if (auth_secret_read(file, &secret, text) != 0) {
-        tool_error("secret", "%s; etcd lets in only who knows it", text);
-        return -1;
-    }
+    if (auth_secret_read(file, &secret, text) != 0)
+        return tool_fail("secret", "%s; etcd lets in only who knows it", text);
     auth_etcd_password(&secret, map->password);
     return 0;
 }
@@ -47,12 +45,11 @@ static int open_registry(struct shared_map *map, uint64_t cluster,
     struct registry_config config = {.clock = clock_real(), .cluster = cluster};
     int rc;
 
-    if (map->nplaces == 0) {
-        tool_error("etcd", "the cluster file names none; copies and moves need "
-                           "it: `capstan server add` starts one for a cluster "
-                           "of `capstan up`, else see doc/deploy.md");
-        return -1;
-    }
+    if (map->nplaces == 0)
+        return tool_fail("etcd",
+                         "the cluster file names none; copies and moves need "
+                         "it: `capstan server add` starts one for a cluster "
+                         "of `capstan up`, else see doc/deploy.md");
     if (read_password(map, secret) != 0)
         return -1;
     config.places = (const char *const *)map->places;
@@ -142,11 +139,8 @@ static int follow_session(struct shared_map *map)
 
     if (map->cluster != NULL && strcmp(map->cluster->text, text) == 0)
         return 0;
-    if (cluster_parse(text, strlen(text), "the cluster map", &next, error) !=
-        0) {
-        tool_error("map", "%s", error);
-        return -1;
-    }
+    if (cluster_parse(text, strlen(text), "the cluster map", &next, error) != 0)
+        return tool_fail("map", "%s", error);
     next->before = map->cluster;
     map->cluster = next;
     return 0;
@@ -290,10 +284,8 @@ int shared_map_change(struct shared_map *map, const struct cluster_edit *edits,
         return rc;
     if (!shared_map_is_known(map))
         return -1;
-    if (cluster_edit(map->cluster, edits, (unsigned)count, &text, error) != 0) {
-        tool_error("map", "%s", error);
-        return -1;
-    }
+    if (cluster_edit(map->cluster, edits, (unsigned)count, &text, error) != 0)
+        return tool_fail("map", "%s", error);
     rc = put(map, &op, text);
     if (rc == 0 && capstan_session_set_map(map->session, text) != 0) {
         tool_session_error(map->session, "target");

@@ -34,16 +34,14 @@
 #define PORT_SKIPS                                                             \
     16u /* after a copy that did not start: its port may be taken */
 
-static void __attribute__((format(printf, 4, 5))) say(const struct moves *moves,
-                                                      struct progress *progress,
-                                                      const struct move *move,
-                                                      const char *format, ...)
+static void __attribute__((format(printf, 3, 4)))
+say(const struct moves *moves, const struct move *move, const char *format, ...)
 {
     va_list args;
 
     if (moves->is_quiet)
         return;
-    progress_clear(progress);
+    progress_clear(moves->progress);
     printf("target %u: ", move->target);
     va_start(args, format);
     vprintf(format, args);
@@ -284,8 +282,7 @@ static bool may_take_part(const struct capstan_copy *copy)
  * `old`. Otherwise the move waits, or has failed. */
 static bool is_checked(const struct moves *moves, struct move *move,
                        const struct copy_status *status,
-                       const struct capstan_copy *old,
-                       struct progress *progress)
+                       const struct capstan_copy *old)
 {
     struct capstan_session *session = moves->map->session;
     const struct capstan_copy *next =
@@ -298,7 +295,7 @@ static bool is_checked(const struct moves *moves, struct move *move,
     if (move->check_ns == 0) {
         move->check_ns = tool_now_ns();
         if (!moves->is_left)
-            say(moves, progress, move, "its copies are checked");
+            say(moves, move, "its copies are checked");
     }
     rc = capstan_target_verify(
         session, move->target, old->copy,
@@ -330,8 +327,7 @@ static bool is_checked(const struct moves *moves, struct move *move,
 
 /* Hand the target over to another copy. @return true when that one serves. */
 static bool hand_over(const struct moves *moves, struct move *move,
-                      const struct copy_status *status,
-                      struct progress *progress)
+                      const struct copy_status *status)
 {
     struct capstan_session *session = moves->map->session;
     const struct capstan_copy *heir =
@@ -356,8 +352,7 @@ static bool hand_over(const struct moves *moves, struct move *move,
         wait_for(move, true, "it is to be handed over to server %s: %.200s",
                  heir->server, capstan_session_error(session));
     else
-        say(moves, progress, move, "the copy on server %s serves it now",
-            heir->server);
+        say(moves, move, "the copy on server %s serves it now", heir->server);
     return rc == 0;
 }
 
@@ -381,8 +376,7 @@ static bool discards(const struct moves *moves, const struct move *move,
  * copy there. */
 static void let_go(struct moves *moves, struct move *move,
                    const struct copy_status *status,
-                   const struct capstan_copy *old, const char *to,
-                   struct progress *progress)
+                   const struct capstan_copy *old, const char *to)
 {
     const struct cluster_edit edits[] = {
         {.target = move->target,
@@ -398,13 +392,13 @@ static void let_go(struct moves *moves, struct move *move,
 
     if ((copy_is_synced(old) || move->check_ns != 0 ||
          (to == NULL && !move->is_removal)) &&
-        !is_checked(moves, move, status, old, progress))
+        !is_checked(moves, move, status, old))
         return;
-    if (old == status->leader && !hand_over(moves, move, status, progress))
+    if (old == status->leader && !hand_over(moves, move, status))
         return;
     if (!edit(moves, move, edits, to != NULL ? 2 : 1))
         return;
-    say(moves, progress, move,
+    say(moves, move,
         edits[0].discards
             ? "server %s deletes %s"
             : "server %s has no copy any more; %s there can be deleted",
@@ -415,8 +409,7 @@ static void let_go(struct moves *moves, struct move *move,
         wait_for(move, false, "the copy on server %s begins", to);
 }
 
-static void add(struct moves *moves, struct move *move, const char *to,
-                struct progress *progress)
+static void add(struct moves *moves, struct move *move, const char *to)
 {
     const struct cluster_edit one = {.target = move->target,
                                      .server = to,
@@ -436,14 +429,13 @@ static void add(struct moves *moves, struct move *move, const char *to,
     }
     if (!edit(moves, move, &one, 1))
         return;
-    say(moves, progress, move, "server %s gets a copy", to);
+    say(moves, move, "server %s gets a copy", to);
     wait_for(move, false, "the copy on server %s begins", to);
 }
 
 static void step_removal(struct moves *moves, struct move *move,
                          const struct copy_status *status,
-                         const struct capstan_copy *old,
-                         struct progress *progress)
+                         const struct capstan_copy *old)
 {
     if (status->count == 1)
         fail(move, "it has no other copy");
@@ -455,28 +447,25 @@ static void step_removal(struct moves *moves, struct move *move,
              "the one on server %s all the same",
              status->nsynced - 1, status->nsynced, old->server);
     else
-        let_go(moves, move, status, old, NULL, progress);
+        let_go(moves, move, status, old, NULL);
 }
 
 /* End the move once this copy is in sync: it is the new one, which this or an
  * earlier run of the command has added. */
 static void end_filled(const struct moves *moves, struct move *move,
                        const struct copy_status *status,
-                       const struct capstan_copy *copy,
-                       struct progress *progress)
+                       const struct capstan_copy *copy)
 {
     if (!is_filled(move, status, copy))
         return;
     move->state = MOVE_ENDED;
-    say(moves, progress, move, "the copy on server %s is in sync",
-        copy->server);
+    say(moves, move, "the copy on server %s is in sync", copy->server);
 }
 
 /* Begin a replacement that has no new copy yet. */
 static void begin_replacement(struct moves *moves, struct move *move,
                               const struct copy_status *status,
-                              const struct capstan_copy *old,
-                              struct progress *progress)
+                              const struct capstan_copy *old)
 {
     bool is_same, is_full = status->count == CAPSTAN_COPIES_MAX;
     const struct capstan_copy *there =
@@ -497,24 +486,23 @@ static void begin_replacement(struct moves *moves, struct move *move,
              to);
     else if (is_same && move->directory != NULL &&
              strcmp(move->directory, old->directory) == 0)
-        end_filled(moves, move, status, old, progress);
+        end_filled(moves, move, status, old);
     else if (!is_same && copy_status_on(status, to) != NULL)
         fail(move, "server %s has another copy of it already", to);
     else if (copy_is_synced(old) ? is_full && moves->is_forced
                                  : is_full || (!move->discards && old->rc != 0))
-        let_go(moves, move, status, old, to, progress);
+        let_go(moves, move, status, old, to);
     else if (is_full)
         fail(move,
              "it cannot have more copies, so a copy in sync would go "
              "before the new one is filled; --force does it all the same");
     else
-        add(moves, move, to, progress);
+        add(moves, move, to);
 }
 
 /* Remove a new copy that does not answer, and try another server or port. */
 static void turn_elsewhere(struct moves *moves, struct move *move,
-                           const struct capstan_copy *next,
-                           struct progress *progress)
+                           const struct capstan_copy *next)
 {
     const struct cluster_edit undo = {.target = move->target,
                                       .is_removal = true,
@@ -523,7 +511,7 @@ static void turn_elsewhere(struct moves *moves, struct move *move,
 
     if (!edit(moves, move, &undo, 1))
         return;
-    say(moves, progress, move, "server %s does not answer, and gets no copy",
+    say(moves, move, "server %s does not answer, and gets no copy",
         next->server);
     if (moves->is_planned && move->navoids > 0) {
         fail(move,
@@ -549,7 +537,7 @@ static bool may_give_up(const struct copy_status *status,
 
 static void give_up(struct moves *moves, struct move *move,
                     const struct copy_status *status,
-                    const struct capstan_copy *next, struct progress *progress)
+                    const struct capstan_copy *next)
 {
     const struct cluster_edit undo = {.target = move->target,
                                       .is_removal = true,
@@ -557,12 +545,11 @@ static void give_up(struct moves *moves, struct move *move,
                                       .discards = true};
 
     if ((copy_is_synced(next) || move->check_ns != 0) &&
-        !is_checked(moves, move, status, next, progress))
+        !is_checked(moves, move, status, next))
         return;
     if (!edit(moves, move, &undo, 1))
         return;
-    say(moves, progress, move, "its move to server %s is given up",
-        next->server);
+    say(moves, move, "its move to server %s is given up", next->server);
     move->state = MOVE_ENDED;
 }
 
@@ -591,8 +578,7 @@ static bool change_rate(struct moves *moves, struct move *move,
 
 static void step_replacement(struct moves *moves, struct move *move,
                              const struct copy_status *status,
-                             const struct capstan_copy *old,
-                             struct progress *progress)
+                             const struct capstan_copy *old)
 {
     const struct capstan_copy *next =
         copy_status_replacement(status, old->copy);
@@ -604,20 +590,19 @@ static void step_replacement(struct moves *moves, struct move *move,
     else if (next != NULL &&
              (moves->is_cancel || is_leaving(moves, next->server)) &&
              may_give_up(status, old, next))
-        give_up(moves, move, status, next, progress);
+        give_up(moves, move, status, next);
     else if (next == NULL)
-        begin_replacement(moves, move, status, old, progress);
+        begin_replacement(moves, move, status, old);
     else if (next->rc != 0 && !copy_is_synced(next) && move->is_free &&
              move->navoids < MOVE_AVOIDS_MAX && move->since_ns != 0 &&
              tool_now_ns() - move->since_ns > AWAY_NS)
-        turn_elsewhere(moves, move, next, progress);
+        turn_elsewhere(moves, move, next);
     else if (!change_rate(moves, move, next) && is_filled(move, status, next))
-        let_go(moves, move, status, old, NULL, progress);
+        let_go(moves, move, status, old, NULL);
 }
 
 static void step_addition(struct moves *moves, struct move *move,
-                          const struct copy_status *status,
-                          struct progress *progress)
+                          const struct copy_status *status)
 {
     const struct capstan_copy *copy;
 
@@ -631,15 +616,14 @@ static void step_addition(struct moves *moves, struct move *move,
              move->to != NULL)
         fail(move, "it has no copy %u", move->from);
     else if (copy == NULL && move->to != NULL)
-        add(moves, move, move->to, progress);
+        add(moves, move, move->to);
     else if (copy == NULL)
         move->state = MOVE_ENDED;
     else
-        end_filled(moves, move, status, copy, progress);
+        end_filled(moves, move, status, copy);
 }
 
-static void step(struct moves *moves, struct move *move,
-                 struct progress *progress)
+static void step(struct moves *moves, struct move *move)
 {
     const struct capstan_copy *old;
     struct copy_status status;
@@ -650,14 +634,14 @@ static void step(struct moves *moves, struct move *move,
     }
     old = copy_status_find(&status, move->from);
     if (old != NULL && move->is_removal)
-        step_removal(moves, move, &status, old, progress);
+        step_removal(moves, move, &status, old);
     else if (old != NULL)
-        step_replacement(moves, move, &status, old, progress);
+        step_replacement(moves, move, &status, old);
     else if (move->is_removal) {
         move->state = MOVE_ENDED;
-        say(moves, progress, move, "that copy is gone");
+        say(moves, move, "that copy is gone");
     } else
-        step_addition(moves, move, &status, progress);
+        step_addition(moves, move, &status);
 }
 
 /*
@@ -673,25 +657,23 @@ static unsigned count_in(const struct moves *moves, enum move_state state)
     return n;
 }
 
-static void show_progress(const struct moves *moves, struct progress *progress)
+static void show_progress(const struct moves *moves)
 {
-    uint64_t done = 0;
+    uint64_t done = 0, shown = moves->progress->done;
 
     for (unsigned i = 0; i < moves->count; i++)
         done += moves->list[i].state <= MOVE_WAITS
                     ? PARTS - moves->list[i].lacking
                     : PARTS;
-    progress_add(progress, done > progress->done ? done - progress->done : 0);
+    progress_add(moves->progress, done > shown ? done - shown : 0);
 }
 
-static void say_waits(const struct moves *moves, struct progress *progress,
-                      const char *why)
+static void say_waits(const struct moves *moves, const char *why)
 {
     for (unsigned i = 0; i < moves->count; i++)
         if (moves->list[i].state == MOVE_WAITS)
-            say(moves, progress, &moves->list[i], "%s",
-                moves->list[i].waits_for);
-    progress_clear(progress);
+            say(moves, &moves->list[i], "%s", moves->list[i].waits_for);
+    progress_clear(moves->progress);
     if (!moves->is_quiet)
         puts(why);
 }
@@ -708,13 +690,12 @@ static bool is_due(const struct moves *moves, const struct move *move)
 }
 
 /* True when all moves have ended or failed, or after an interrupt. */
-static bool is_over(const struct moves *moves, struct progress *progress)
+static bool is_over(const struct moves *moves)
 {
     if (count_in(moves, MOVE_BEGINS) + count_in(moves, MOVE_WAITS) == 0)
         return true;
     if (tool_interrupted()) {
-        say_waits(moves, progress,
-                  "interrupted; the same command goes on from here");
+        say_waits(moves, "interrupted; the same command goes on from here");
         return true;
     }
     return false;
@@ -723,39 +704,42 @@ static bool is_over(const struct moves *moves, struct progress *progress)
 static int run(struct moves *moves)
 {
     const struct timespec pause = {0, TURN_NS};
-    struct progress progress;
     struct move *move;
 
     capstan_session_set_timeout(moves->map->session, LOOK_MS);
     for (unsigned i = 0; i < moves->count; i++)
         moves->list[i].lacking = PARTS;
-    progress_start_count(&progress, "of 1000 parts copied");
-    progress.total = (uint64_t)PARTS * moves->count;
-    while (!is_over(moves, &progress)) {
+    progress_start_count(moves->progress, "of 1000 parts copied");
+    moves->progress->total = (uint64_t)PARTS * moves->count;
+    while (!is_over(moves)) {
         if (shared_map_read(moves->map) != 0)
             return TOOL_FAILED;
         for (unsigned i = 0; i < moves->count && !tool_interrupted(); i++) {
             move = &moves->list[i];
             if (is_due(moves, move))
-                step(moves, move, &progress);
+                step(moves, move);
         }
-        show_progress(moves, &progress);
+        show_progress(moves);
         if (moves->is_left && count_in(moves, MOVE_WAITS) > 0) {
-            say_waits(moves, &progress,
+            say_waits(moves,
                       "the same command does what is left, and waits for it");
             return TOOL_OK;
         }
         if (count_in(moves, MOVE_WAITS) > 0)
             nanosleep(&pause, NULL);
     }
-    progress_stop(&progress);
+    progress_stop(moves->progress);
     return count_in(moves, MOVE_ENDED) == moves->count ? TOOL_OK : TOOL_FAILED;
 }
 
 int moves_run(struct moves *moves)
 {
-    int rc = run(moves);
+    struct progress progress;
+    int rc;
 
+    moves->progress = &progress;
+    rc = run(moves);
+    moves->progress = NULL;
     plan_fini(&moves->plan);
     return rc;
 }

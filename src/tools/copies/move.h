@@ -70,8 +70,9 @@ struct moves {
     unsigned at_once;    /* moves under way, one of a target; 0: all */
     uint32_t fill_mib_s; /* of each replacement; 0: no limit */
 
-    struct plan
-        plan; /* for choices of servers; moves_run() makes and ends it */
+    /* moves_run() makes and ends these: */
+    struct plan plan; /* for choices of servers */
+    struct progress *progress;
 };
 
 /** Carry out all moves. @return TOOL_OK, or TOOL_FAILED: some did not end. */

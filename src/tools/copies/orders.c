@@ -18,12 +18,6 @@
 typedef int order_fn(struct moves *moves, const char *operand,
                      const struct order *order);
 
-static int refuse(const char *object, const char *cause)
-{
-    tool_error(object, "%s", cause);
-    return TOOL_USAGE;
-}
-
 /* Set up a single move for the target that the operand names. */
 static int begin(struct moves *moves, const char *operand,
                  const struct order *order)
@@ -32,11 +26,9 @@ static int begin(struct moves *moves, const char *operand,
     unsigned long id = strtoul(operand, &end, 10);
 
     if (*end != '\0' || id == 0 || id > UINT16_MAX)
-        return refuse(operand, "not the id of a target");
-    if (capstan_copy_count(moves->map->session, (uint16_t)id) == 0) {
-        tool_error(operand, "there is no such target");
-        return TOOL_FAILED;
-    }
+        return tool_fail_usage(operand, "not the id of a target");
+    if (capstan_copy_count(moves->map->session, (uint16_t)id) == 0)
+        return tool_fail_command(operand, "there is no such target");
     moves->list = mem_calloc(1, sizeof(*moves->list));
     if (moves->list == NULL)
         return TOOL_FAILED;
@@ -60,7 +52,7 @@ static int find_copy(struct moves *moves, const char *name)
     char *end;
 
     if (name == NULL)
-        return refuse("--copy", "which one?");
+        return tool_fail_usage("--copy", "which one?");
     for (size_t i = 0;
          capstan_copy_place(session, move->target, i, &place) == 0; i++)
         if (strcmp(place.server, name) == 0) {
@@ -75,14 +67,14 @@ static int find_copy(struct moves *moves, const char *name)
     for (size_t i = 0; capstan_session_server(session, i) != NULL; i++)
         if (strcmp(capstan_session_server(session, i), name) == 0)
             return TOOL_OK;
-    return refuse(name, "neither the number of a copy nor a server");
+    return tool_fail_usage(name, "neither the number of a copy nor a server");
 }
 
 static int replace(struct moves *moves, const char *operand,
                    const struct order *order)
 {
     int rc = order->server == NULL
-                 ? refuse("--server", "which one gets the new copy?")
+                 ? tool_fail_usage("--server", "which one gets the new copy?")
                  : begin(moves, operand, order);
 
     return rc == TOOL_OK ? find_copy(moves, order->copy) : rc;
@@ -92,7 +84,7 @@ static int add_copy(struct moves *moves, const char *operand,
                     const struct order *order)
 {
     return order->server == NULL
-               ? refuse("--server", "which one gets the copy?")
+               ? tool_fail_usage("--server", "which one gets the copy?")
                : begin(moves, operand, order);
 }
 
@@ -120,7 +112,7 @@ static int drain(struct moves *moves, const char *operand,
            strcmp(capstan_session_server(session, i), operand) != 0)
         i++;
     if (capstan_session_server(session, i) == NULL)
-        return refuse(operand, "there is no such server");
+        return tool_fail_usage(operand, "there is no such server");
     moves->leaves = capstan_session_server(session, i);
     moves->list = mem_calloc(n, sizeof(*moves->list));
     if (moves->list == NULL)
@@ -277,7 +269,7 @@ int order_run(struct capstan_session *session, char **operands, int count,
     int rc = TOOL_FAILED;
 
     if (count - 1 < orders[at].least || count - 1 > orders[at].most)
-        return refuse(operands[0], orders[at].takes);
+        return tool_fail_usage(operands[0], "%s", orders[at].takes);
     if (strcmp(operands[0], "edit") == 0)
         return edit_run(session, order->file, operand);
     tool_catch_interrupts();

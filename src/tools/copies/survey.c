@@ -83,10 +83,8 @@ int survey_take(struct shared_map *map, const char *const *leaves,
     int rc = 1;
 
     plan_fini(plan);
-    if (plan_init(plan, cluster) != 0) {
-        tool_error("plan", "out of memory");
-        return -1;
-    }
+    if (plan_init(plan, cluster) != 0)
+        return tool_fail("plan", "out of memory");
     cluster_hosts(cluster, plan->hosts);
     for (; leaves != NULL && *leaves != NULL; leaves++) {
         const struct cluster_server *server = cluster_server(cluster, *leaves);
@@ -103,6 +101,17 @@ int survey_take(struct shared_map *map, const char *const *leaves,
     }
     plan_settle(plan);
     return rc < 0 || tool_interrupted() ? -1 : 0;
+}
+
+bool survey_finds(struct shared_map *map, struct plan *plan, const char *name)
+{
+    const struct cluster_server *server;
+
+    if (plan->cluster == NULL)
+        survey_take(map, NULL, SURVEY_NS, plan);
+    server = plan->servers != NULL ? cluster_server(plan->cluster, name) : NULL;
+    return server != NULL &&
+           plan->servers[server - plan->cluster->servers].has_answered;
 }
 
 uint64_t survey_trash(struct capstan_session *session)

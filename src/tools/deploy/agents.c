@@ -110,10 +110,8 @@ static int start(struct agent *agent, const char *command)
         .is_detached = true};
 
     if (fflush(agent->script) != 0 ||
-        lseek(fileno(agent->script), 0, SEEK_SET) != 0) {
-        tool_error(agent->host, "no script for it: %m");
-        return -1;
-    }
+        lseek(fileno(agent->script), 0, SEEK_SET) != 0)
+        return tool_fail(agent->host, "no script for it: %m");
     if ((agent->pid = process_start(&shell)) > 0)
         return 0;
     tool_error(agent->host, "no agent for it: %s", strerror(-agent->pid));

@@ -109,17 +109,13 @@ static int read_record(const char *root, struct deploy_shape *shape)
     rc = cluster_deployment_load(path, &record, error);
     if (rc == -ENOENT)
         return 1;
-    if (rc != 0) {
-        tool_error("map", "%s", error);
-        return -1;
-    }
+    if (rc != 0)
+        return tool_fail("map", "%s", error);
     if (record.cluster == 0 || record.servers < 1 ||
         record.servers > servers_max(root) || record.targets < 1 ||
         record.targets > DEPLOY_TARGETS_MAX || record.copies < 1 ||
-        record.copies > DEPLOY_COPIES_MAX) {
-        tool_error(path, "line 1: not a file that `capstan up` wrote");
-        return -1;
-    }
+        record.copies > DEPLOY_COPIES_MAX)
+        return tool_fail(path, "line 1: not a file that `capstan up` wrote");
     *shape = (struct deploy_shape){
         .cluster_id = record.cluster,
         .servers = record.servers,
@@ -325,7 +321,8 @@ static void edit_etcd(struct cluster_editor *editor, const char *root,
                                                 .deployment = &record});
 }
 
-/* With verbs as the provider, the card's address is the node. */
+/* Set a server's addresses. With verbs as the provider, the card's address is
+ * the node. */
 void deploy_server_address(const struct deploy_shape *shape, unsigned server,
                            struct cluster_edit *edit)
 {
@@ -346,9 +343,8 @@ static int find_ports(const char *root, unsigned count,
 {
     if (count <= PORTS_MAX - ETCD_PORTS)
         return ports_find(ports, count + ETCD_PORTS);
-    tool_error(root, "more than %d targets and copies on a machine",
-               PORTS_MAX - ETCD_PORTS);
-    return -1;
+    return tool_fail(root, "more than %d targets and copies on a machine",
+                     PORTS_MAX - ETCD_PORTS);
 }
 
 /* Add a server's target or copy `n` to the map, with its directory and port. */

@@ -22,10 +22,9 @@ int deploy_copies_check(const struct deploy_shape *shape)
 {
     if (shape->copies <= groups(shape))
         return 0;
-    tool_error("--copies", "%u copies need as many %s; there %s %u",
-               shape->copies, shape->hosts != NULL ? "hosts" : "servers",
-               groups(shape) == 1 ? "is" : "are", groups(shape));
-    return -1;
+    return tool_fail("--copies", "%u copies need as many %s; there %s %u",
+                     shape->copies, shape->hosts != NULL ? "hosts" : "servers",
+                     groups(shape) == 1 ? "is" : "are", groups(shape));
 }
 
 unsigned deploy_target_id(const struct deploy_shape *shape, unsigned server,
@@ -36,8 +35,8 @@ unsigned deploy_target_id(const struct deploy_shape *shape, unsigned server,
                : (server - 1) * shape->targets + n;
 }
 
-/* Copy k of the i-th target of a group lies 1 + (i + k - 1) groups further,
- * which differs for each k. */
+/* Find the target of a copy. Copy k of the i-th target of a group lies
+ * 1 + (i + k - 1) groups further, which differs for each k. */
 unsigned deploy_copy_target(const struct deploy_shape *shape, unsigned server,
                             unsigned n)
 {

@@ -137,9 +137,12 @@ pid_t deploy_pid(const char *root, unsigned server);
 /** Start a server. @return its process, or -1. */
 pid_t deploy_start(const char *root, unsigned server, const char *program);
 
-/** Wait until a server that this process has started says that it is ready.
- *  @param pid  becomes 0 if it has ended.
+/** Check that a server that this process has started has not ended.
+ *  @param pid  becomes 0 if it has.
  *  @return 0; 1: its address is in use; -1. */
+int deploy_check_child(const char *root, const char *name, pid_t *pid);
+
+/** Wait until such a server says that it is ready. @return likewise. */
 int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
                       uint64_t deadline_ns);
 
@@ -157,15 +160,16 @@ pid_t deploy_process_start(const char *root, const char *name,
 int deploy_process_stop(const char *root, const char *name, uint64_t wait_sec);
 void deploy_process_show_log(const char *root, const char *name);
 
+/** True if the beginning of that log has these words. */
+bool deploy_process_has_said(const char *root, const char *name,
+                             const char *words);
+
 /** Make this cluster the user's default, by a symlink. A cluster file of the
  *  user's own stays, with a message. */
 void deploy_default_set(const char *root);
 
 /** Remove the symlinks that make this cluster the default. */
 void deploy_default_drop(const char *root);
-
-/** Print the end of a server's log on stderr. */
-void deploy_show_log(const char *root, unsigned server);
 
 /**
  * Find one of our own programs: what an environment variable names, beside this
@@ -177,6 +181,9 @@ void deploy_show_log(const char *root, unsigned server);
  */
 int deploy_find_program(const char *name, const char *variable,
                         const char *directory, char *path);
+
+/** The same for capstan-server. */
+int deploy_find_server(char *path);
 
 /** Find a program in PATH. @param path  PATH_MAX bytes. */
 bool deploy_search_path(const char *name, char *path);

@@ -20,7 +20,6 @@
 #define TAKEN_WORDS "address already in use"
 #define FORGOTTEN_WORDS "has already been bootstrapped"
 #define REMOVED_WORDS "permanently removed from the cluster"
-#define LOG_HEAD 65536
 #define ASK_MS 2000
 #define STOP_SEC 1 /* before SIGKILL */
 #define URL_MAX 96
@@ -159,10 +158,10 @@ int deploy_etcd_find(char *path)
 {
     if (deploy_search_path("etcd", path))
         return 0;
-    tool_error("etcd",
-               "not found in PATH: servers agree on copies and moves by it; on "
-               "Debian: apt install " PACKAGE);
-    return -1;
+    return tool_fail(
+        "etcd",
+        "not found in PATH: servers agree on copies and moves by it; on "
+        "Debian: apt install " PACKAGE);
 }
 
 bool deploy_etcd_runs(const char *root, unsigned member)
@@ -247,10 +246,8 @@ static pid_t start(const char *root, const char *name, const char *program,
              etcd->places[deploy_etcd_index(etcd, member)]);
     print_peer(peer, etcd, member);
     print_all(all, etcd);
-    if (mkdir(directory, 0700) != 0 && errno != EEXIST) {
-        tool_error(directory, "cannot make directory: %m");
-        return -1;
-    }
+    if (mkdir(directory, 0700) != 0 && errno != EEXIST)
+        return tool_fail(directory, "cannot make directory: %m");
     return deploy_process_start(root, name, process);
 }
 
@@ -263,30 +260,12 @@ int deploy_etcd_start(const char *root, unsigned member)
     if (deploy_process(root, name) != 0)
         return 1;
     deploy_etcd_read(root, &etcd);
-    if (deploy_etcd_index(&etcd, member) == etcd.members) {
-        tool_error(root, "cluster.yaml names no etcd for this host");
-        return -1;
-    }
+    if (deploy_etcd_index(&etcd, member) == etcd.members)
+        return tool_fail(root, "cluster.yaml names no etcd for this host");
     return deploy_etcd_find(program) == 0 &&
                    start(root, name, program, &etcd, member, false) > 0
                ? 0
                : -1;
-}
-
-/* True if the beginning of an ended member's log has these words. */
-static bool has_said(const char *root, const char *name, const char *words)
-{
-    char path[PATH_MAX], head[LOG_HEAD + 1];
-    FILE *file;
-    size_t len;
-
-    tool_path(path, "%s/%s.log", root, name);
-    file = fopen(path, "re");
-    len = file != NULL ? fread(head, 1, LOG_HEAD, file) : 0;
-    if (file != NULL)
-        fclose(file);
-    head[len] = '\0';
-    return strstr(head, words) != NULL;
 }
 
 static int read_password(const char *root, const char *name,
@@ -414,13 +393,12 @@ int deploy_etcd_rejoin(const char *root, unsigned member, enum auth_kind auth,
     deploy_etcd_read(root, &etcd);
     try_ns = (etcd.members - 1) * ASK_MS * NS_PER_MS; /* at most */
     while (replace_member(root, name, member, &etcd, auth, text) != 0) {
-        if (tool_interrupted() || tool_now_ns() + try_ns >= deadline_ns) {
-            tool_error(name,
-                       "has lost its data, and joins anew only while the other "
-                       "members of etcd serve: %s",
-                       text);
-            return -1;
-        }
+        if (tool_interrupted() || tool_now_ns() + try_ns >= deadline_ns)
+            return tool_fail(
+                name,
+                "has lost its data, and joins anew only while the other "
+                "members of etcd serve: %s",
+                text);
         nanosleep(&pause, NULL);
     }
     return 0;
@@ -432,10 +410,10 @@ static int take_end(const char *root, const char *name, unsigned member,
                     const struct deploy_etcd *etcd, enum auth_kind auth,
                     char text[AUTH_TEXT_MAX])
 {
-    if (has_said(root, name, TAKEN_WORDS))
+    if (deploy_process_has_said(root, name, TAKEN_WORDS))
         return 1;
-    if (has_said(root, name, FORGOTTEN_WORDS) ||
-        has_said(root, name, REMOVED_WORDS)) {
+    if (deploy_process_has_said(root, name, FORGOTTEN_WORDS) ||
+        deploy_process_has_said(root, name, REMOVED_WORDS)) {
         replace_member(root, name, member, etcd, auth, text);
         return 0;
     }
@@ -468,10 +446,8 @@ int deploy_etcd_wait(const char *root, unsigned member, enum auth_kind auth,
             if (rc != 0)
                 return rc;
         }
-        if (tool_interrupted() || tool_now_ns() >= deadline_ns) {
-            tool_error(place, "etcd does not serve: %s", text);
-            return -1;
-        }
+        if (tool_interrupted() || tool_now_ns() >= deadline_ns)
+            return tool_fail(place, "etcd does not serve: %s", text);
         nanosleep(&pause, NULL);
     }
     if (member != 0 && auth != AUTH_NONE)

@@ -89,21 +89,16 @@ static int add_host(struct hosts *hosts, const char *name, size_t len)
     char text[HOSTS_NAME_MAX];
 
     snprintf(text, sizeof(text), "%.*s", (int)len, name);
-    if (!is_name(name, len)) {
-        tool_error("--hosts", "'%s' is not the name of a host", text);
-        return -1;
-    }
-    if (hosts_find(hosts, text) != HOSTS_NONE) {
-        tool_error("--hosts", "%s is named twice", text);
-        return -1;
-    }
+    if (!is_name(name, len))
+        return tool_fail("--hosts", "'%s' is not the name of a host", text);
+    if (hosts_find(hosts, text) != HOSTS_NONE)
+        return tool_fail("--hosts", "%s is named twice", text);
     list = hosts->count < HOSTS_MAX
                ? realloc(hosts->list, (hosts->count + 1) * sizeof(*list))
                : NULL;
-    if (list == NULL) {
-        tool_error("--hosts", "more than %u hosts, or no memory", HOSTS_MAX);
-        return -1;
-    }
+    if (list == NULL)
+        return tool_fail("--hosts", "more than %u hosts, or no memory",
+                         HOSTS_MAX);
     hosts->list = list;
     list[hosts->count] = (struct hosts_host){.skipped = hosts->skipped};
     snprintf(list[hosts->count++].name, HOSTS_NAME_MAX, "%s", text);
@@ -122,8 +117,7 @@ int hosts_parse(const char *names, struct hosts *hosts)
     }
     if (hosts->count > 0)
         return 0;
-    tool_error("--hosts", "names no host");
-    return -1;
+    return tool_fail("--hosts", "names no host");
 }
 
 int hosts_of_job(struct hosts *hosts)
@@ -144,9 +138,8 @@ int hosts_of_job(struct hosts *hosts)
     free(names);
     if (rc == 0)
         return 0;
-    tool_error("scontrol show hostnames",
-               "does not name the job's hosts; --hosts may");
-    return -1;
+    return tool_fail("scontrol show hostnames",
+                     "does not name the job's hosts; --hosts may");
 }
 
 /* Parse one line of the record. @return false: it is unknown or invalid. */
@@ -207,10 +200,8 @@ int hosts_write(const char *root, const struct hosts *hosts)
     tool_path(path, "%s/hosts", root);
     tool_path(next, "%s/hosts.new", root);
     file = fopen(next, "we");
-    if (file == NULL) {
-        tool_error(next, "%m");
-        return -1;
-    }
+    if (file == NULL)
+        return tool_fail(next, "%m");
     fprintf(file, "each %u\nroot %s\n", hosts->each, hosts->root);
     if (hosts->agent[0] != '\0')
         fprintf(file, "agent %s\n", hosts->agent);
@@ -338,11 +329,10 @@ static int check_addresses(const struct hosts *hosts)
 {
     for (unsigned i = 0; i < hosts->count; i++)
         for (unsigned j = 0; j < i; j++)
-            if (strcmp(hosts->list[i].address, hosts->list[j].address) == 0) {
-                tool_error(hosts->list[i].name, "is %s by another name (%s)",
-                           hosts->list[j].name, hosts->list[j].address);
-                return -1;
-            }
+            if (strcmp(hosts->list[i].address, hosts->list[j].address) == 0)
+                return tool_fail(hosts->list[i].name,
+                                 "is %s by another name (%s)",
+                                 hosts->list[j].name, hosts->list[j].address);
     return 0;
 }
 
@@ -357,18 +347,15 @@ int hosts_find_addresses(struct hosts *hosts)
         rc = look_up(&hosts->list[i], false);
         if (rc < 0)
             return -1;
-        if (rc > 0 && own != NULL) {
-            tool_error(hosts->list[i].name, "is this machine, as %s is",
-                       own->name);
-            return -1;
-        }
+        if (rc > 0 && own != NULL)
+            return tool_fail(hosts->list[i].name, "is this machine, as %s is",
+                             own->name);
         if (rc > 0)
             own = &hosts->list[i];
     }
-    if (own != NULL && find_own(hosts, own) != 0) {
-        tool_error(own->name, "has no address that other hosts can reach");
-        return -1;
-    }
+    if (own != NULL && find_own(hosts, own) != 0)
+        return tool_fail(own->name,
+                         "has no address that other hosts can reach");
     return check_addresses(hosts);
 }
 

@@ -26,6 +26,7 @@
 #include "tools/deploy/cluster_file.h"
 #include "tools/deploy/copies.h"
 #include "tools/deploy/etcd.h"
+#include "tools/deploy/job_env.h"
 #include "tools/tool.h"
 
 #define SSH "ssh -o BatchMode=yes -o ConnectTimeout=10"
@@ -50,23 +51,14 @@ const char *hosts_agent(const struct hosts *hosts)
 void hosts_write_program(FILE *script, const char *command)
 {
     char own[PATH_MAX], path[PATH_MAX];
-    size_t len;
 
-    deploy_program_directory(own);
-    len = strlen(own);
-    if (len > 6 && strcmp(own + len - 6, "/.libs") == 0)
-        own[len - 6] = '\0'; /* libtool's wrapper is the program to call */
+    job_env_own_directory(own);
     tool_path(path, "%s/capstan", own);
     fputs("program=", script);
     agent_quote(script, path);
     fprintf(script,
             "\ntest -x \"$program\" || program=capstan\nexec \"$program\" %s",
             command);
-}
-
-static void write_program(FILE *script)
-{
-    hosts_write_program(script, "part");
 }
 
 static void write_options(FILE *script, const struct hosts_task *task,
@@ -90,10 +82,8 @@ static int write_file(FILE *script, const char *root, const char *name)
 
     tool_path(path, "%s/%s", root, name);
     file = fopen(path, "re");
-    if (file == NULL) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (file == NULL)
+        return tool_fail(path, "%m");
     fprintf(script, "%s ", name);
     while ((c = getc(file)) != EOF)
         fprintf(script, "%02x", (unsigned)c);
@@ -113,7 +103,7 @@ static void write_map(FILE *script, const struct cluster *map)
 static int write_start(FILE *script, const struct hosts_task *task,
                        unsigned host, const struct cluster *map)
 {
-    write_program(script);
+    hosts_write_program(script, "part");
     write_options(script, task, host);
     if (task->cards != NULL)
         fputs(" --cards", script);
@@ -135,7 +125,7 @@ static int write_start(FILE *script, const struct hosts_task *task,
 static int write_stop(FILE *script, const struct hosts_task *task,
                       unsigned host)
 {
-    write_program(script);
+    hosts_write_program(script, "part");
     write_options(script, task, host);
     fprintf(script, " --wait %" PRIu64 " --stop%s", task->wait_sec,
             task->is_purge ? " --purge" : "");
@@ -290,7 +280,7 @@ int hosts_find_etcd(const struct deploy_shape *shape, uint64_t wait_sec)
     while (n < members &&
            agent_init(&agents[n],
                       hosts->list[deploy_etcd_host(shape, n)].name) == 0) {
-        write_program(agents[n].script);
+        hosts_write_program(agents[n].script, "part");
         fputs(" --find-etcd </dev/null\n", agents[n++].script);
     }
     if (n == members)
@@ -312,7 +302,7 @@ int hosts_find_cards(const struct hosts_task *task)
 
     while (agents != NULL && count < hosts->count &&
            agent_init(&agents[count], hosts->list[count].name) == 0) {
-        write_program(agents[count].script);
+        hosts_write_program(agents[count].script, "part");
         write_options(agents[count].script, task, count);
         fputs(" --find-cards ", agents[count].script);
         agent_quote(agents[count].script, task->shape->provider);
@@ -339,7 +329,7 @@ int hosts_check(const struct hosts *hosts, const char *file, uint64_t wait_sec,
 
     while (agents != NULL && count < hosts->count &&
            agent_init(&agents[count], hosts->list[count].name) == 0) {
-        write_program(agents[count].script);
+        hosts_write_program(agents[count].script, "part");
         fprintf(agents[count].script, " --wait %" PRIu64 " --check ", wait_sec);
         agent_quote(agents[count].script, file);
         fputs(" </dev/null\n", agents[count++].script);

@@ -291,14 +291,6 @@ void deploy_process_show_log(const char *root, const char *name)
             len > 0 && tail[len - 1] != '\n' ? "\n" : "");
 }
 
-void deploy_show_log(const char *root, unsigned server)
-{
-    char name[DEPLOY_NAME_MAX];
-
-    snprintf(name, sizeof(name), "s%u", server);
-    deploy_process_show_log(root, name);
-}
-
 void deploy_program_directory(char *directory)
 {
     ssize_t len = readlink("/proc/self/exe", directory, PATH_MAX - 1);
@@ -377,45 +369,59 @@ int deploy_find_program(const char *name, const char *variable,
     return -1;
 }
 
-static bool is_ready(const char *root, unsigned server)
+int deploy_find_server(char *path)
+{
+    return deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
+                               path);
+}
+
+bool deploy_process_has_said(const char *root, const char *name,
+                             const char *words)
 {
     static char head[LOG_HEAD + 1];
     char path[PATH_MAX];
     ssize_t len;
     int fd;
 
-    tool_path(path, "%s/s%u.log", root, server);
+    tool_path(path, "%s/%s.log", root, name);
     fd = open(path, O_RDONLY | O_CLOEXEC);
     len = fd >= 0 ? read(fd, head, LOG_HEAD) : 0;
     if (fd >= 0)
         close(fd);
     head[len > 0 ? len : 0] = '\0';
-    return strstr(head, " ready: ") != NULL;
+    return strstr(head, words) != NULL;
+}
+
+int deploy_check_child(const char *root, const char *name, pid_t *pid)
+{
+    int status;
+
+    if (waitpid(*pid, &status, WNOHANG) != *pid)
+        return 0;
+    *pid = 0;
+    if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_IN_USE)
+        return 1;
+    tool_error(name, "the server ended with %s %d",
+               WIFEXITED(status) ? "status" : "signal",
+               WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
+    deploy_process_show_log(root, name);
+    return -1;
 }
 
 int deploy_wait_ready(const char *root, unsigned server, pid_t *pid,
                       uint64_t deadline_ns)
 {
     char name[DEPLOY_NAME_MAX];
-    int status;
+    int rc;
 
     snprintf(name, sizeof(name), "s%u", server);
-    while (!is_ready(root, server)) {
-        if (waitpid(*pid, &status, WNOHANG) == *pid) {
-            *pid = 0;
-            if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_IN_USE)
-                return 1;
-            tool_error(name, "the server ended with %s %d",
-                       WIFEXITED(status) ? "status" : "signal",
-                       WIFEXITED(status) ? WEXITSTATUS(status)
-                                         : WTERMSIG(status));
-            deploy_show_log(root, server);
-            return -1;
-        }
+    while (!deploy_process_has_said(root, name, " ready: ")) {
+        if ((rc = deploy_check_child(root, name, pid)) != 0)
+            return rc;
         if (tool_interrupted() || tool_now_ns() > deadline_ns) {
             tool_error(name, tool_interrupted() ? "interrupted"
                                                 : "the server is not ready");
-            deploy_show_log(root, server);
+            deploy_process_show_log(root, name);
             return -1;
         }
         nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);

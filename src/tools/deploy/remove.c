@@ -27,8 +27,7 @@ static int remove_entry(const char *path, const struct stat *stat_buf, int type,
     if (remove(path) == 0 || errno == ENOENT ||
         (errno == EBUSY && ftw->level == 0)) /* a mount point stays */
         return 0;
-    tool_error(path, "cannot remove: %m");
-    return -1;
+    return tool_fail(path, "cannot remove: %m");
 }
 
 static int remove_tree(const char *path)

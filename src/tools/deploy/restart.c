@@ -26,13 +26,11 @@
 static int find_program(const struct restart *restart, char *program)
 {
     if (restart->program == NULL)
-        return deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                                   program);
+        return deploy_find_server(program);
     if (realpath(restart->program, program) != NULL &&
         access(program, X_OK) == 0)
         return 0;
-    tool_error(restart->program, "%m");
-    return -1;
+    return tool_fail(restart->program, "%m");
 }
 
 /* The release that `PROGRAM --version` prints; 0: it is no capstan-server. */
@@ -98,10 +96,8 @@ static int restart_there(const struct restart *restart,
     struct agent agent;
     int rc;
 
-    if (host == HOSTS_NONE) {
-        tool_error(restart->root, "no host has server s%u", server);
-        return -1;
-    }
+    if (host == HOSTS_NONE)
+        return tool_fail(restart->root, "no host has server s%u", server);
     if (agent_init(&agent, hosts->list[host].name) != 0)
         return -1;
     hosts_write_program(agent.script, "part --root ");

@@ -48,10 +48,9 @@ static bool default_root(char *root)
 
     if (job_root(root))
         return true;
-    if (home != NULL && *home != '\0')
-        tool_path(root, "%s/.capstan/local", home);
-    else
+    if (home == NULL || *home == '\0')
         return false;
+    tool_path(root, "%s/.capstan/local", home);
     return true;
 }
 
@@ -71,10 +70,8 @@ int deploy_root_spell(const char *option, char *root)
         cwd[0] = '\0';
     tool_path(root, "%s%s%s", cwd, given[0] != '/' ? "/" : "", given);
     for (const char *c = root; *c != '\0'; c++)
-        if ((unsigned char)*c < ' ' || strlen(root) > ROOT_LEN_MAX) {
-            tool_error("--root", "too long, or holds control characters");
-            return -1;
-        }
+        if ((unsigned char)*c < ' ' || strlen(root) > ROOT_LEN_MAX)
+            return tool_fail("--root", "too long, or holds control characters");
     return 0;
 }
 
@@ -88,8 +85,7 @@ int deploy_root(const char *option, char *root)
         tool_path(root, "%s", spelled);
     if (strlen(root) <= ROOT_LEN_MAX)
         return 0;
-    tool_error("--root", "too long, where its symlinks lead");
-    return -1;
+    return tool_fail("--root", "too long, where its symlinks lead");
 }
 
 static int make_directory(const char *path)
@@ -100,8 +96,7 @@ static int make_directory(const char *path)
         (errno == EEXIST && stat(path, &stat_buf) == 0 &&
          S_ISDIR(stat_buf.st_mode)))
         return 0;
-    tool_error(path, "cannot make directory: %m");
-    return -1;
+    return tool_fail(path, "cannot make directory: %m");
 }
 
 int deploy_directory_make(const char *name)
@@ -134,14 +129,11 @@ int deploy_root_check(const char *root)
     char path[PATH_MAX];
 
     tool_path(path, "%s/..", root);
-    if (stat(path, &above) != 0 || stat(root, &own) != 0) {
-        tool_error(root, "%m");
-        return -1;
-    }
+    if (stat(path, &above) != 0 || stat(root, &own) != 0)
+        return tool_fail(root, "%m");
     if (own.st_uid == geteuid() || !(above.st_mode & S_IWOTH))
         return 0;
-    tool_error(root, "belongs to another user; choose another --root");
-    return -1;
+    return tool_fail(root, "belongs to another user; choose another --root");
 }
 
 static int lock_file(const char *root, const char *path, uint64_t wait_sec)
@@ -153,10 +145,8 @@ static int lock_file(const char *root, const char *path, uint64_t wait_sec)
 
     do {
         fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0666);
-        if (fd < 0) {
-            tool_error(path, "%m");
-            return -1;
-        }
+        if (fd < 0)
+            return tool_fail(path, "%m");
         /* A purge may have removed the file that we now hold. */
         if (flock(fd, LOCK_EX | LOCK_NB) == 0 && fstat(fd, &held) == 0 &&
             stat(path, &named) == 0 && held.st_ino == named.st_ino)
@@ -164,8 +154,7 @@ static int lock_file(const char *root, const char *path, uint64_t wait_sec)
         close(fd);
         nanosleep(&pause, NULL);
     } while (tool_now_ns() < deadline_ns && !tool_interrupted());
-    tool_error(root, "another `capstan up` or `down` is at work here");
-    return -1;
+    return tool_fail(root, "another `capstan up` or `down` is at work here");
 }
 
 int deploy_lock(const char *root, uint64_t wait_sec)
@@ -217,8 +206,7 @@ int deploy_secret_make(const char *root)
     rc = auth_secret_make(path);
     if (rc == 0 || rc == -EEXIST)
         return 0;
-    tool_error(path, "cannot make it: %s", err_text(rc));
-    return -1;
+    return tool_fail(path, "cannot make it: %s", err_text(rc));
 }
 
 int deploy_directories_make(const char *root, unsigned first, unsigned servers,

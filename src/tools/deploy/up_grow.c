@@ -133,10 +133,8 @@ static int ask_cards(struct up *up, struct hosts *asked)
     task.cards = up->cards;
     if (hosts_find_cards(&task) != 0)
         return -1;
-    if (has_rdma && !cards_choose(&up->shape, asked, up->cards, why)) {
-        tool_error("RDMA", "%s", why);
-        return -1;
-    }
+    if (has_rdma && !cards_choose(&up->shape, asked, up->cards, why))
+        return tool_fail("RDMA", "%s", why);
     return 0;
 }
 
@@ -152,10 +150,8 @@ static int greet(struct up *up, const struct hosts *new)
         return -1;
     asked.count = 0;
     asked.list = calloc(hosts->count, sizeof(*asked.list));
-    if (asked.list == NULL) {
-        tool_error("up", "%m");
-        return -1;
-    }
+    if (asked.list == NULL)
+        return tool_fail("up", "%m");
     for (unsigned i = 0; i < hosts->count; i++)
         if (up->answers[i].is_up ||
             hosts_find(new, hosts->list[i].name) != HOSTS_NONE)
@@ -193,10 +189,8 @@ static int add_hosts(struct up *up, const struct hosts *new)
             rc = hosts_parse(new->list[i].name, hosts);
     }
     if (rc == 0 &&
-        (hosts->count + hosts->skipped) * hosts->each > DEPLOY_SERVERS_MAX) {
-        tool_error("--hosts", "more than %u servers", DEPLOY_SERVERS_MAX);
-        return -1;
-    }
+        (hosts->count + hosts->skipped) * hosts->each > DEPLOY_SERVERS_MAX)
+        return tool_fail("--hosts", "more than %u servers", DEPLOY_SERVERS_MAX);
     if (rc != 0 || greet(up, new) != 0 || hosts_write(up->root, hosts) != 0)
         return -1;
     for (unsigned i = 0; rc == 0 && i < new->count * hosts->each; i++) {
@@ -213,17 +207,12 @@ static int add_here(struct up *up, const char *name)
     int len = 0;
 
     sscanf(name, "s%2u%n", &server, &len);
-    if (name[len] != '\0' || server < 1 || server > DEPLOY_HERE_MAX) {
-        tool_error(name,
-                   "the cluster is on this machine alone, where servers "
-                   "are called s1 to s%d",
-                   DEPLOY_HERE_MAX);
-        return -1;
-    }
-    return deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                               up->program) == 0
-               ? add_server(up, server)
-               : -1;
+    if (name[len] != '\0' || server < 1 || server > DEPLOY_HERE_MAX)
+        return tool_fail(name,
+                         "the cluster is on this machine alone, where servers "
+                         "are called s1 to s%d",
+                         DEPLOY_HERE_MAX);
+    return deploy_find_server(up->program) == 0 ? add_server(up, server) : -1;
 }
 
 int up_grow(struct up *up, const struct up_options *options)
@@ -244,9 +233,9 @@ int up_grow(struct up *up, const struct up_options *options)
     renew_deadline(up);
     if (up_read_shape(up) == 0 && up_make_copies(up) == 0 && up_start(up) == 0)
         return (int)(deploy_count(&up->shape) - before);
-    tool_error("up", "the new servers are in the map, and have no copies: give "
+    return tool_fail("up",
+                     "the new servers are in the map, and have no copies: give "
                      "the command again, or `capstan server remove` them");
-    return -1;
 }
 
 /*
@@ -337,10 +326,9 @@ int up_shrink(struct up *up)
 
     for (unsigned i = 0; i < PULLS && rc != 0; i++)
         rc = copies_pull_map(up->root);
-    if (rc != 0 || up_read_shape(up) != 0) {
-        tool_error("etcd", "does not tell the map; give the command again");
-        return -1;
-    }
+    if (rc != 0 || up_read_shape(up) != 0)
+        return tool_fail("etcd",
+                         "does not tell the map; give the command again");
     if (drop_idle_hosts(up) != 0)
         return -1;
     renew_deadline(up);

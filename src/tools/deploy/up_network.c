@@ -56,8 +56,7 @@ static int demand_cards(struct up *up)
         return -1;
     if (cards_choose(&up->shape, &up->hosts, up->cards, why))
         return 0;
-    tool_error("RDMA", "%s", why);
-    return -1;
+    return tool_fail("RDMA", "%s", why);
 }
 
 /* Check --rdma against the provider. The option adds RDMA to TCP; with verbs,
@@ -69,9 +68,8 @@ static int check_rdma_option(const struct up *up,
         strcmp(up->shape.provider, "capstan-tcp") == 0 ||
         rdma_is_verbs(up->shape.provider) == (strcmp(options->rdma, "on") == 0))
         return 0;
-    tool_error("--rdma", "cannot be %s with provider '%s'", options->rdma,
-               up->shape.provider);
-    return -1;
+    return tool_fail("--rdma", "cannot be %s with provider '%s'", options->rdma,
+                     up->shape.provider);
 }
 
 int up_choose_network(struct up *up, const struct up_options *options)

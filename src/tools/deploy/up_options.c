@@ -13,12 +13,6 @@
 #define TARGETS_EACH 4   /* at least, where a cluster may grow */
 #define TARGETS_LEAST 12 /* of all: even on 2, 3, 4 and 6 servers */
 
-static int refuse(const char *option, const char *cause)
-{
-    tool_error(option, "%s", cause);
-    return TOOL_USAGE;
-}
-
 /* True if a provider's name is one word, as its line in the file needs it. */
 static bool is_provider(const char *provider)
 {
@@ -41,27 +35,25 @@ int up_options_check(const struct up_options *options)
 {
     enum auth_kind auth;
 
-    if (options->auth != NULL && !auth_kind_find(options->auth, &auth)) {
-        tool_error("--auth", "'%s' is neither none, secret nor munge",
-                   options->auth);
-        return TOOL_USAGE;
-    }
-    if (options->stripe_size % 4096 != 0) {
-        tool_error("--stripe-size", "%" PRIu64 " is not a multiple of 4096",
-                   options->stripe_size);
-        return TOOL_USAGE;
-    }
+    if (options->auth != NULL && !auth_kind_find(options->auth, &auth))
+        return tool_fail_usage(
+            "--auth", "'%s' is neither none, secret nor munge", options->auth);
+    if (options->stripe_size % 4096 != 0)
+        return tool_fail_usage("--stripe-size",
+                               "%" PRIu64 " is not a multiple of 4096",
+                               options->stripe_size);
     if (options->provider != NULL && !is_provider(options->provider))
-        return refuse("--provider", "not the name of a provider");
+        return tool_fail_usage("--provider", "not the name of a provider");
     if (options->rdma != NULL && strcmp(options->rdma, "on") != 0 &&
         strcmp(options->rdma, "off") != 0)
-        return refuse("--rdma", "is neither on nor off");
+        return tool_fail_usage("--rdma", "is neither on nor off");
     if (options->agent != NULL && !is_agent(options->agent))
-        return refuse("--agent", "not a command of one line");
+        return tool_fail_usage("--agent", "not a command of one line");
     if (options->servers != 0 &&
         (options->hosts != NULL || options->servers_each != 0))
-        return refuse("--servers", "is for this machine alone; on several "
-                                   "hosts it is --servers-each");
+        return tool_fail_usage("--servers",
+                               "is for this machine alone; on several "
+                               "hosts it is --servers-each");
     return TOOL_OK;
 }
 
@@ -87,25 +79,22 @@ static int compare_hosts(const struct up_options *options, const char *root,
 {
     const char *omitted = find_omitted(asked, has, there);
 
-    if (asked->count > 0 && (has->count == 0 || omitted != NULL)) {
-        tool_error(
+    if (asked->count > 0 && (has->count == 0 || omitted != NULL))
+        return tool_fail(
             root,
             "the cluster here is on %s%s%s; choose another --root, or "
             "`capstan down --purge` to start anew",
             has->count > 0 ? "other hosts, among them " : "this machine alone",
             has->count > 0 ? omitted : "",
             has->count > 0 ? ", which `capstan server remove` takes away" : "");
-        return -1;
-    }
     if (options->servers_each != 0 && has->count > 0 &&
-        options->servers_each != has->each) {
-        tool_error(root,
-                   "the cluster here has --servers-each %u, not %" PRIu64
-                   "; choose another --root, or `capstan down --purge` to "
-                   "start anew",
-                   has->each, options->servers_each);
-        return -1;
-    }
+        options->servers_each != has->each)
+        return tool_fail(
+            root,
+            "the cluster here has --servers-each %u, not %" PRIu64
+            "; choose another --root, or `capstan down --purge` to "
+            "start anew",
+            has->each, options->servers_each);
     return 0;
 }
 
@@ -126,8 +115,8 @@ static int describe(const struct up_options *options, struct hosts *hosts)
     hosts->each = options->servers_each ? (unsigned)options->servers_each : 1;
     if (hosts->count * hosts->each <= DEPLOY_SERVERS_MAX)
         return deploy_root_spell(options->root, hosts->root);
-    tool_error("--servers-each", "more than %u servers", DEPLOY_SERVERS_MAX);
-    return -1;
+    return tool_fail("--servers-each", "more than %u servers",
+                     DEPLOY_SERVERS_MAX);
 }
 
 int up_options_hosts(const struct up_options *options, const char *root,
@@ -180,8 +169,7 @@ int up_options_etcd(const struct up_options *options,
     hosts_destroy(&asked);
     if (shape->etcd_count == ETCD_MEMBERS_MAX)
         return 0;
-    tool_error("--etcd-hosts", "must name three of the cluster's hosts");
-    return -1;
+    return tool_fail("--etcd-hosts", "must name three of the cluster's hosts");
 }
 
 /* Choose the number of targets of each server. Only whole targets move to new
@@ -216,18 +204,14 @@ int up_options_shape(const struct up_options *options,
         auth_kind_find(options->auth, &shape->auth);
     snprintf(shape->provider, sizeof(shape->provider), "%s",
              options->provider != NULL ? options->provider : "capstan-tcp");
-    if (hosts->count > 0 && strcmp(shape->provider, "shm") == 0) {
-        tool_error("--provider", "shm does not leave a machine");
-        return -1;
-    }
+    if (hosts->count > 0 && strcmp(shape->provider, "shm") == 0)
+        return tool_fail("--provider", "shm does not leave a machine");
     if (deploy_copies_check(shape) != 0 || up_options_etcd(options, shape) != 0)
         return -1;
     while (shape->cluster_id == 0)
         if (getrandom(&shape->cluster_id, sizeof(shape->cluster_id), 0) !=
-            sizeof(shape->cluster_id)) {
-            tool_error("getrandom", "%m");
-            return -1;
-        }
+            sizeof(shape->cluster_id))
+            return tool_fail("getrandom", "%m");
     return 0;
 }
 
@@ -253,12 +237,11 @@ int up_options_compare(const struct up_options *options, const char *root,
         return other_shape(root, "stripe-size", shape->stripe_size,
                            options->stripe_size);
     if (options->provider != NULL &&
-        strcmp(options->provider, shape->provider) != 0) {
-        tool_error(root,
-                   "the cluster here has --provider '%s', not '%s'; choose "
-                   "another --root, or `capstan down --purge` to start anew",
-                   shape->provider, options->provider);
-        return -1;
-    }
+        strcmp(options->provider, shape->provider) != 0)
+        return tool_fail(
+            root,
+            "the cluster here has --provider '%s', not '%s'; choose "
+            "another --root, or `capstan down --purge` to start anew",
+            shape->provider, options->provider);
     return 0;
 }

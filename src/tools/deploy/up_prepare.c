@@ -92,20 +92,17 @@ static int make_record(struct up *up)
     char path[PATH_MAX];
     int fd;
 
-    if (deploy_has_servers(up->root)) {
-        tool_error(up->root, "holds data of servers, but no cluster file; "
-                             "choose another --root");
-        return -1;
-    }
+    if (deploy_has_servers(up->root))
+        return tool_fail(up->root,
+                         "holds data of servers, but no cluster file; "
+                         "choose another --root");
     if (deploy_root_check(up->root) != 0 ||
         hosts_write(up->root, &up->hosts) != 0)
         return -1;
     tool_path(path, "%s/new", up->root);
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0666);
-    if (fd < 0) {
-        tool_error(path, "%m");
-        return -1;
-    }
+    if (fd < 0)
+        return tool_fail(path, "%m");
     close(fd);
     return 0;
 }
@@ -156,11 +153,10 @@ static int check_copies(struct up *up, const struct up_options *options)
 
     if (options->copies == 0 || options->copies == copies)
         return check_etcd(up);
-    if (options->copies < copies) {
-        tool_error("--copies",
-                   "the cluster has %u; copies cannot be taken away", copies);
-        return -1;
-    }
+    if (options->copies < copies)
+        return tool_fail("--copies",
+                         "the cluster has %u; copies cannot be taken away",
+                         copies);
     up->shape.copies = (unsigned)options->copies;
     if (deploy_copies_check(&up->shape) != 0)
         return -1;

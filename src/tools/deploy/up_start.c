@@ -159,8 +159,7 @@ static enum up_outcome start_missing(struct up *up)
             deploy_pid(up->root, i + 1) != 0 || up_has_left(up, i + 1))
             continue;
         if (up->program[0] == '\0' && /* all ran when they were counted */
-            deploy_find_program("capstan-server", "CAPSTAN_SERVER", "server",
-                                up->program) != 0)
+            deploy_find_server(up->program) != 0)
             return UP_FAILED;
         up->pids[i] = deploy_start(up->root, i + 1, up->program);
         if (up->pids[i] < 0) {
@@ -241,6 +240,6 @@ int up_start(struct up *up)
         if (outcome == UP_FAILED || up_renumber(up) != 0)
             return -1;
     }
-    tool_error(up->root, "addresses were in use %d times running", ATTEMPTS);
-    return -1;
+    return tool_fail(up->root, "addresses were in use %d times running",
+                     ATTEMPTS);
 }

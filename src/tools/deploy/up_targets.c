@@ -30,10 +30,8 @@ int up_plan_targets(const struct cluster *cluster,
         rc =
             cluster_parse(text, strlen(text), "the grown map", next_out, error);
     free(text);
-    if (rc != 0) {
-        tool_error("target add", "%s", error);
-        return -1;
-    }
+    if (rc != 0)
+        return tool_fail("target add", "%s", error);
     for (unsigned i = cluster->ntargets; i < (*next_out)->ntargets; i++) {
         const struct cluster_target *target = (*next_out)->targets[i];
 
@@ -96,11 +94,9 @@ static int make_directories(struct up *up, const struct cluster *next,
     if (up->hosts.count > 0)
         return make_on_hosts(up, next, first);
     for (unsigned i = first; i < next->ntargets; i++)
-        if (mkdir(next->targets[i]->directory, 0777) != 0 && errno != EEXIST) {
-            tool_error(next->targets[i]->directory,
-                       "cannot make directory: %m");
-            return -1;
-        }
+        if (mkdir(next->targets[i]->directory, 0777) != 0 && errno != EEXIST)
+            return tool_fail(next->targets[i]->directory,
+                             "cannot make directory: %m");
     return 0;
 }
 

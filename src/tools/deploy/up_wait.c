@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,8 +18,7 @@
 #include "tools/deploy/raise.h"
 #include "tools/tool.h"
 
-#define EXIT_IN_USE 3 /* capstan-server: an address is in use */
-#define ASK_MS 500    /* patience with one target before looking around */
+#define ASK_MS 500 /* patience with one target before looking around */
 #define REFUSED_NS 3000000000u /* a stranger on our port is told of sooner */
 
 unsigned up_count_alive(const struct up *up, bool *alive)
@@ -47,26 +45,17 @@ bool up_has_left(struct up *up, unsigned server)
 static enum up_outcome check_servers(struct up *up)
 {
     char name[16];
-    int status;
+    int rc;
 
     for (unsigned i = 0; i < up->shape.servers && up->hosts.count == 0; i++) {
         snprintf(name, sizeof(name), "s%u", i + 1);
         if (up->pids[i] != 0 &&
-            waitpid(up->pids[i], &status, WNOHANG) == up->pids[i]) {
-            up->pids[i] = 0;
-            if (WIFEXITED(status) && WEXITSTATUS(status) == EXIT_IN_USE)
-                return UP_IN_USE;
-            tool_error(name, "the server ended with %s %d",
-                       WIFEXITED(status) ? "status" : "signal",
-                       WIFEXITED(status) ? WEXITSTATUS(status)
-                                         : WTERMSIG(status));
-            deploy_show_log(up->root, i + 1);
-            return UP_FAILED;
-        }
+            (rc = deploy_check_child(up->root, name, &up->pids[i])) != 0)
+            return rc > 0 ? UP_IN_USE : UP_FAILED;
         if (up->pids[i] == 0 && deploy_has(&up->shape, i + 1) &&
             deploy_pid(up->root, i + 1) == 0 && !up_has_left(up, i + 1)) {
             tool_error(name, "the server has ended");
-            deploy_show_log(up->root, i + 1);
+            deploy_process_show_log(up->root, name);
             return UP_FAILED;
         }
     }
@@ -84,11 +73,13 @@ static void ask_pause(uint64_t asked_ns)
 
 static void show_log(const struct up *up, const char *name)
 {
+    char own[DEPLOY_NAME_MAX];
     unsigned server = 1;
 
     sscanf(name, "s%u", &server);
+    snprintf(own, sizeof(own), "s%u", server);
     if (up->hosts.count == 0)
-        deploy_show_log(up->root, server);
+        deploy_process_show_log(up->root, own);
     else if (hosts_of_server(&up->hosts, server) != HOSTS_NONE)
         tool_error(up->hosts.list[hosts_of_server(&up->hosts, server)].name,
                    "runs there, but does not answer here; its log is "

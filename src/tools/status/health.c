@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -164,6 +165,18 @@ struct trouble *troubles_add(struct troubles *troubles, bool is_fault)
     return trouble;
 }
 
+void troubles_report(struct troubles *troubles, bool is_fault,
+                     const char *remedy, const char *format, ...)
+{
+    struct trouble *trouble = troubles_add(troubles, is_fault);
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(trouble->text, sizeof(trouble->text), format, args);
+    va_end(args);
+    snprintf(trouble->remedy, sizeof(trouble->remedy), "%s", remedy);
+}
+
 /* "target 3 (s1)" or "targets 3, 4 and 7 more (s1, ...)". */
 struct names {
     char ids[96];
@@ -245,7 +258,6 @@ static void check_full_copies(const struct health_target *targets, size_t count,
     struct names names = {.count = 0};
     const struct capstan_copy *copy;
     struct capstan_target where;
-    struct trouble *trouble;
     char who[400];
 
     for (size_t i = 0; i < count; i++) {
@@ -258,14 +270,13 @@ static void check_full_copies(const struct health_target *targets, size_t count,
     }
     if (names.count == 0)
         return;
-    trouble = troubles_add(troubles, true);
     print_names(who, sizeof(who), &names);
-    snprintf(trouble->text, sizeof(trouble->text),
-             "%s: the copy there is not in sync: " CAPSTAN_COPY_FULL, who);
-    snprintf(trouble->remedy, sizeof(trouble->remedy),
-             "make room on that device, and the copy is filled again within a "
-             "minute; or move it: capstan target replace ID --copy SERVER "
-             "--server OTHER");
+    troubles_report(
+        troubles, true,
+        "make room on that device, and the copy is filled again within a "
+        "minute; or move it: capstan target replace ID --copy SERVER "
+        "--server OTHER",
+        "%s: the copy there is not in sync: " CAPSTAN_COPY_FULL, who);
 }
 
 static void check_kind(const struct health_target *targets, size_t count,
@@ -273,7 +284,6 @@ static void check_kind(const struct health_target *targets, size_t count,
 {
     const char *what = kinds[health].what;
     struct names names = {.count = 0};
-    struct trouble *trouble;
     char who[400];
 
     for (size_t i = 0; i < count; i++) {
@@ -291,11 +301,9 @@ static void check_kind(const struct health_target *targets, size_t count,
     }
     if (names.count == 0)
         return;
-    trouble = troubles_add(troubles, kinds[health].is_fault);
     print_names(who, sizeof(who), &names);
-    snprintf(trouble->text, sizeof(trouble->text), "%s: %s", who, what);
-    snprintf(trouble->remedy, sizeof(trouble->remedy), "%s",
-             kinds[health].remedy);
+    troubles_report(troubles, kinds[health].is_fault, kinds[health].remedy,
+                    "%s: %s", who, what);
 }
 
 /* Report a target's misplaced disks. It gets no other advice, since its data
@@ -429,7 +437,6 @@ static void tell_server(const struct health_target *targets, size_t count,
 static void check_down(const struct health_target *targets, size_t count,
                        const char *root, struct troubles *troubles)
 {
-    struct trouble *trouble;
     size_t servers = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -440,12 +447,9 @@ static void check_down(const struct health_target *targets, size_t count,
     }
     if (servers <= SERVERS_MAX)
         return;
-    trouble = troubles_add(troubles, true);
-    snprintf(trouble->text, sizeof(trouble->text),
-             "%zu more servers have targets that are down",
-             servers - SERVERS_MAX);
-    snprintf(trouble->remedy, sizeof(trouble->remedy),
-             "capstan status --all names them");
+    troubles_report(troubles, true, "capstan status --all names them",
+                    "%zu more servers have targets that are down",
+                    servers - SERVERS_MAX);
 }
 
 /* Report a primary that cannot reach etcd; only the first, since the others
@@ -454,16 +458,13 @@ static void check_takeover(const struct health_target *targets, size_t count,
                            const char *root, struct troubles *troubles)
 {
     char text[COPIES_TEXT_MAX], remedy[COPIES_TEXT_MAX];
-    struct trouble *trouble;
 
     for (size_t i = 0; i < count; i++) {
         if (targets[i].copies == NULL ||
             !copies_say_unguarded(targets[i].copies, root, text, remedy))
             continue;
-        trouble = troubles_add(troubles, true);
-        snprintf(trouble->text, sizeof(trouble->text), "server %.80s: %s",
-                 targets[i].where.server, text);
-        snprintf(trouble->remedy, sizeof(trouble->remedy), "%s", remedy);
+        troubles_report(troubles, true, remedy, "server %.80s: %s",
+                        targets[i].where.server, text);
         return;
     }
 }
@@ -471,16 +472,13 @@ static void check_takeover(const struct health_target *targets, size_t count,
 static void check_etcd_space(const struct health_target *targets, size_t count,
                              struct troubles *troubles)
 {
-    struct trouble *trouble;
     size_t i = 0;
 
     while (i < count && look_value(targets[i].answer, "etcd_full") == 0)
         i++;
     if (i == count)
         return;
-    trouble = troubles_add(troubles, true);
-    snprintf(trouble->text, sizeof(trouble->text), COPIES_ETCD_FULL);
-    snprintf(trouble->remedy, sizeof(trouble->remedy), COPIES_ETCD_ROOM);
+    troubles_report(troubles, true, COPIES_ETCD_ROOM, COPIES_ETCD_FULL);
 }
 
 /* A server that answers here and that this target does not reach, or NULL. One

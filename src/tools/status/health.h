@@ -63,6 +63,11 @@ int troubles_init(struct troubles *troubles, size_t ntargets);
 /** Append a trouble, whose texts the caller writes. */
 struct trouble *troubles_add(struct troubles *troubles, bool is_fault);
 
+/** Append a trouble with this remedy and a formatted text. */
+void troubles_report(struct troubles *troubles, bool is_fault,
+                     const char *remedy, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+
 enum health health_of(const struct capstan_answer *answer);
 
 /** The name of a state: "up", "down", "nearly full", ... */

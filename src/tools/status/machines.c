@@ -33,7 +33,6 @@ void machines_check_clocks(const struct health_target *targets, size_t count,
 {
     const char *server = NULL;
     uint64_t most_ns = CLOCK_NS;
-    struct trouble *trouble;
 
     for (size_t i = 0; i < count; i++) {
         uint64_t apart_ns =
@@ -46,20 +45,17 @@ void machines_check_clocks(const struct health_target *targets, size_t count,
     }
     if (server == NULL)
         return;
-    trouble = troubles_add(troubles, false);
-    snprintf(trouble->text, sizeof(trouble->text),
-             "the clocks of server %.100s and of this host are %.0f s apart",
-             server, (double)most_ns / NS_PER_SEC);
-    snprintf(
-        trouble->remedy, sizeof(trouble->remedy),
-        "run NTP on all hosts; capstan check compares every server's clock");
+    troubles_report(
+        troubles, false,
+        "run NTP on all hosts; capstan check compares every server's clock",
+        "the clocks of server %.100s and of this host are %.0f s apart", server,
+        (double)most_ns / NS_PER_SEC);
 }
 
 void machines_check_members(const struct capstan_session *session,
                             struct troubles *troubles)
 {
     char names[NAMES_MAX] = "", text[ETCD_TEXT_MAX];
-    struct trouble *trouble;
     size_t count = 0, silent = 0;
     const char *place;
     bool is_open;
@@ -71,13 +67,12 @@ void machines_check_members(const struct capstan_session *session,
         }
     if (silent == 0)
         return;
-    trouble = troubles_add(troubles, false);
-    snprintf(trouble->text, sizeof(trouble->text),
-             "etcd: %zu of %zu members do not serve this host: %s", silent,
-             count, names);
-    snprintf(trouble->remedy, sizeof(trouble->remedy),
-             "start etcd there, since takeovers and moves need more than half; "
-             "see \"A lost member of etcd\" in doc/operations.md");
+    troubles_report(
+        troubles, false,
+        "start etcd there, since takeovers and moves need more than half; "
+        "see \"A lost member of etcd\" in doc/operations.md",
+        "etcd: %zu of %zu members do not serve this host: %s", silent, count,
+        names);
 }
 
 static bool is_spare(const struct cluster_server *server)
@@ -120,17 +115,15 @@ void machines_check_spares(struct capstan_session *session,
 {
     struct cluster *map = shared_map_of_session(session);
     char names[NAMES_MAX] = "";
-    struct trouble *trouble;
 
     if (map != NULL && may_call_roll(map))
         find_silent_spares(map, names);
     cluster_destroy(&map);
     if (names[0] == '\0')
         return;
-    trouble = troubles_add(troubles, false);
-    snprintf(trouble->text, sizeof(trouble->text),
-             "servers without copies do not answer: %s", names);
-    snprintf(trouble->remedy, sizeof(trouble->remedy),
-             "start them, or take them away by capstan server remove; balance "
-             "needs all servers");
+    troubles_report(
+        troubles, false,
+        "start them, or take them away by capstan server remove; balance "
+        "needs all servers",
+        "servers without copies do not answer: %s", names);
 }

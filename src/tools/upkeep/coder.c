@@ -31,7 +31,7 @@ struct coder {
     char said[CAPSTAN_ERROR_TEXT_MAX];
 };
 
-/* The old rate stays if the first target does not answer. */
+/* Read the repair rate. The old one stays if the first target is silent. */
 static void read_rate(struct coder *coder, struct capstan_session *session)
 {
     struct upkeep_state state;
@@ -78,7 +78,8 @@ static int work_a_while(struct coder *coder, struct capstan_session *session)
     return TOOL_OK;
 }
 
-/* A worker that cannot go on ends the process, and the server starts another. */
+/* Run one worker. If it cannot go on, it ends the process, and the server
+ * starts another. */
 static void *work(void *arg)
 {
     struct coder *coder = arg;
@@ -106,6 +107,6 @@ int coder_run(const struct tool_place *place, const char *server)
     }
     if (rc == 0)
         rc = pthread_join(thread, NULL);
-    tool_error("erasure coding", "cannot start a thread: %s", strerror(rc));
-    return TOOL_FAILED;
+    return tool_fail_command("erasure coding", "cannot start a thread: %s",
+                             strerror(rc));
 }

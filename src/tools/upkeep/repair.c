@@ -83,19 +83,6 @@ static uint64_t seconds_since(uint64_t ns)
     return ns != 0 ? (tool_now_ns() - ns) / 1000000000u : 0;
 }
 
-/* True if the server reports through etcd, as it does even when none of its
- * copies can start. */
-static bool server_answers(struct look *look, const char *name)
-{
-    const struct cluster *cluster = look->map->cluster;
-    const struct cluster_server *server = cluster_server(cluster, name);
-
-    if (look->survey.cluster == NULL)
-        survey_take(look->map, NULL, SURVEY_NS, &look->survey);
-    return server != NULL && look->survey.servers != NULL &&
-           look->survey.servers[server - cluster->servers].has_answered;
-}
-
 static const struct absence *note_absence(struct look *look, uint16_t target,
                                           const struct capstan_copy *copy)
 {
@@ -109,7 +96,7 @@ static const struct absence *note_absence(struct look *look, uint16_t target,
     if (absence->asked_ns != 0 && seconds_since(absence->asked_ns) < ASK_SEC)
         return absence;
     absence->asked_ns = tool_now_ns();
-    if (!server_answers(look, copy->server))
+    if (!survey_finds(look->map, &look->survey, copy->server))
         absence->alive_ns = 0;
     else if (absence->alive_ns == 0)
         absence->alive_ns = tool_now_ns();

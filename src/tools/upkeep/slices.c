@@ -108,21 +108,6 @@ static uint64_t seconds_away(const struct look *look, uint16_t id)
     return *since_ns != 0 ? (tool_now_ns() - *since_ns) / NS_PER_SEC : 0;
 }
 
-/* True if the server reports through etcd, as it does without any disk. */
-static bool server_answers(struct look *look, const char *name)
-{
-    const struct cluster_server *server;
-
-    if (look->survey.cluster == NULL)
-        survey_take(&look->map, NULL, SURVEY_NS, &look->survey);
-    server = look->survey.servers != NULL
-                 ? cluster_server(look->survey.cluster, name)
-                 : NULL;
-    return server != NULL &&
-           look->survey.servers[server - look->survey.cluster->servers]
-               .has_answered;
-}
-
 static bool are_many_away(struct look *look)
 {
     const struct cluster *map = look->targets.map;
@@ -139,8 +124,8 @@ static bool are_many_away(struct look *look)
                     ec_target_works(&look->targets, map->slice_targets[j].id);
             }
         hosts += is_first;
-        away +=
-            is_first && !works && !server_answers(look, target->server->name);
+        away += is_first && !works &&
+                !survey_finds(&look->map, &look->survey, target->server->name);
     }
     return away > SLICES_PARITY && away > hosts / HOSTS_SHARE;
 }
@@ -174,9 +159,10 @@ static enum slice_state judge(struct look *look,
     if (target->slice_state != SLICE_ACTIVE &&
         target->slice_state != SLICE_DRAINING)
         return target->slice_state;
-    if (seconds >= look->after ? !are_many_away(look)
-                               : seconds >= REPAIR_DISK_SEC &&
-                                     server_answers(look, target->server->name))
+    if (seconds >= look->after
+            ? !are_many_away(look)
+            : seconds >= REPAIR_DISK_SEC &&
+                  survey_finds(&look->map, &look->survey, target->server->name))
         return SLICE_LOST;
     return target->slice_state;
 }
