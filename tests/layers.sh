@@ -76,7 +76,6 @@ adio/coll/share    base adio/common adio/coll/core adio/coll/twophase adio/coll/
 adio/coll      base adio/common adio/coll/core adio/coll/share adio/coll/shm adio/coll/twophase adio/coll
 adio/file      base adio/common adio/coll adio/file
 adio/gpu       base adio/common adio/coll adio/gpu
-adio/ad_null   base adio/common adio/ad_null
 adio/ad_posix  base adio/common adio/ad_posix
 adio/ad_capstan base adio/common adio/ad_capstan capstan
 include/capstan capstan

@@ -161,8 +161,7 @@ static int check_writable(const struct capstan_place *place, const char *path,
     snprintf(copy, sizeof(copy), "%s", path);
     if ((errno == ENOENT && access(dirname(copy), W_OK) == 0) || errno != EROFS)
         return 0;
-    adio_error_set(error, -EROFS, "%s", path);
-    return -EROFS;
+    return adio_error_set(error, -EROFS, "%s", path);
 }
 
 /* Makes this node's mount drop what it has cached of the file. An open would do
@@ -182,12 +181,10 @@ static int open_any(find_fn *find, struct adio_file *file, const char *path,
     struct capstan_layout layout = layout_of(create);
     struct adc_opened *opened = mem_calloc(1, sizeof(*opened));
     struct capstan_place place;
-    int rc = -ENOMEM;
+    int rc;
 
-    if (opened == NULL) {
-        adio_error_set(error, rc, "%s: open", path);
-        return rc;
-    }
+    if (opened == NULL)
+        return adio_error_set(error, -ENOMEM, "%s: open", path);
     rc = place_of(find, path, &place, error);
     if (rc == 0 && (flags & ADIO_WRITE))
         rc = check_writable(&place, path, error);
@@ -221,10 +218,7 @@ static int ad_close(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
-    rc = capstan_file_close(&opened->file);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
+    rc = adc_leave_with(file, capstan_file_close(&opened->file), error);
     file->driver_data = NULL;
     free(opened->mount_path);
     free(opened);
@@ -298,40 +292,25 @@ static void ad_prefetch_mounted(const char *path)
 static int ad_get_size(struct adio_file *file, uint64_t *size_out,
                        struct adio_error *error)
 {
-    int rc;
-
     adc_enter();
-    rc = capstan_file_size(adc_file(file), size_out);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
-    return rc;
+    return adc_leave_with(
+        file, capstan_file_size(adc_file(file), size_out), error);
 }
 
 static int ad_resize(struct adio_file *file, uint64_t size,
                      struct adio_error *error)
 {
-    int rc;
-
     adc_enter();
-    rc = capstan_file_truncate(adc_file(file), size);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
-    return rc;
+    return adc_leave_with(
+        file, capstan_file_truncate(adc_file(file), size), error);
 }
 
 static int ad_allocate(struct adio_file *file, uint64_t size,
                        struct adio_error *error)
 {
-    int rc;
-
     adc_enter();
-    rc = capstan_file_allocate(adc_file(file), 0, size, 0);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
-    return rc;
+    return adc_leave_with(
+        file, capstan_file_allocate(adc_file(file), 0, size, 0), error);
 }
 
 static int ad_flush(struct adio_file *file, struct adio_error *error)
@@ -339,10 +318,7 @@ static int ad_flush(struct adio_file *file, struct adio_error *error)
     int rc;
 
     adc_enter();
-    rc = capstan_file_sync(adc_file(file));
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
+    rc = adc_leave_with(file, capstan_file_sync(adc_file(file)), error);
     refresh_mount(file);
     return rc;
 }
@@ -378,11 +354,10 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
     layout_out->large_piece = LARGE_PIECE;
 }
 
-#define DRIVER(name_, open_, delete_, prepare_, open_many_, prefetch_)         \
+#define DRIVER(open_, delete_, prepare_, open_many_, prefetch_)                \
     {                                                                          \
-        .name = name_,                                                         \
-        .features = ADIO_FEATURE_LIST_IO | ADIO_FEATURE_LOCKS |                \
-                    ADIO_FEATURE_SHARED_POINTER | ADIO_FEATURE_FLUSH_ALL,      \
+        .name = "capstan",                                                     \
+        .features = ADIO_FEATURE_SHARED_POINTER | ADIO_FEATURE_FLUSH_ALL,      \
         .prepare = prepare_, .open = open_, .close = ad_close,                 \
         .delete = delete_, .get_size = ad_get_size, .resize = ad_resize,       \
         .allocate = ad_allocate, .flush = ad_flush, .written = ad_written,     \
@@ -400,12 +375,9 @@ static void ad_layout(struct adio_file *file, struct adio_layout *layout_out)
 
 const struct adio_driver *ad_capstan(void)
 {
-    static struct adio_driver driver =
-        DRIVER("capstan", ad_open, ad_delete, ad_prepare, adc_open_many,
-               ad_prefetch);
+    static const struct adio_driver driver =
+        DRIVER(ad_open, ad_delete, ad_prepare, adc_open_many, ad_prefetch);
 
-    if (driver.readlist == NULL)
-        adio_driver_complete(&driver);
     return &driver;
 }
 
@@ -413,15 +385,13 @@ const struct adio_driver *ad_capstan(void)
  * there is neither mount nor preload library. */
 const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
 {
-    static struct adio_driver driver =
-        DRIVER("capstan", ad_open_mounted, ad_delete_mounted, ad_prepare_mounted,
-               NULL, ad_prefetch_mounted);
+    static const struct adio_driver driver =
+        DRIVER(ad_open_mounted, ad_delete_mounted, ad_prepare_mounted, NULL,
+               ad_prefetch_mounted);
     struct capstan_place place;
 
     if ((is_name ? capstan_place_find_name : capstan_place_find)(path,
                                                                  &place) != 0)
         return NULL;
-    if (driver.readlist == NULL)
-        adio_driver_complete(&driver);
     return &driver;
 }

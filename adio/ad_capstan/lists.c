@@ -41,25 +41,19 @@ static int start(struct adio_file *file, const struct run *runs, size_t nruns,
 
     if (io == NULL || list == NULL) {
         adio_error_set(error, rc, "%s: list of %zu runs", file->path, nruns);
-        goto err_memory;
+    } else {
+        adc_enter();
+        io->ticket = adc_plug_join();
+        rc = start_list(adc_file(file), list, nruns, &io->request);
+        if (rc != 0)
+            adc_plug_leave();
+        adc_leave_with(file, rc, error);
     }
-    adc_enter();
-    io->ticket = adc_plug_join();
-    rc = start_list(adc_file(file), list, nruns, &io->request);
-    if (rc != 0) {
-        adc_fail(file, rc, error);
-        adc_plug_leave();
-    }
-    adc_leave();
-    if (rc != 0)
-        goto err_memory;
     free(list);
-    *io_out = io;
-    return 0;
-
-err_memory:
-    free(list);
-    free(io);
+    if (rc == 0)
+        *io_out = io;
+    else
+        free(io);
     return rc;
 }
 

@@ -35,15 +35,10 @@ int adc_unlock(struct adio_file *file, struct adio_lock *lock,
                struct adio_error *error)
 {
     struct capstan_lock *held = lock->handle;
-    int rc;
 
     lock->handle = NULL;
     adc_enter();
-    rc = capstan_lock_end(&held);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
-    return rc;
+    return adc_leave_with(file, capstan_lock_end(&held), error);
 }
 
 int adc_lock(struct adio_file *file, struct adio_lock *lock,
@@ -57,10 +52,7 @@ int adc_lock(struct adio_file *file, struct adio_lock *lock,
     adc_enter();
     rc = capstan_file_lock_start(adc_file(file), lock->offset, lock->length,
                                  lock->is_shared, &wanted);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
-    if (rc != 0)
+    if (adc_leave_with(file, rc, error) != 0)
         return rc;
     lock->handle = wanted;
     while (rc == 0 && !is_held)
@@ -95,10 +87,7 @@ int adc_pointer_step(struct adio_file *file, bool is_set, int64_t value,
     else
         rc = capstan_file_pointer_add(adc_file(file), &pointer, value,
                                       before_out);
-    if (rc != 0)
-        adc_fail(file, rc, error);
-    adc_leave();
-    return rc;
+    return adc_leave_with(file, rc, error);
 }
 
 void adc_pointer_drop(struct adio_file *file)

@@ -94,10 +94,8 @@ int adc_igather(struct multifile_piece *pieces, size_t count, bool *is_taken,
     size_t taken = 0;
     int rc;
 
-    if (gather == NULL) {
-        adio_error_set(error, -ENOMEM, "a list of %zu pieces", count);
-        return -ENOMEM;
-    }
+    if (gather == NULL)
+        return adio_error_set(error, -ENOMEM, "a list of %zu pieces", count);
     *gather = (struct adio_gather){
         .given = pieces, .is_taken = is_taken, .ngiven = count};
     gather->sums = (struct capstan_piece_sum *)(gather->pieces + count);

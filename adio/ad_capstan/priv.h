@@ -57,6 +57,9 @@ int adc_fail_in(const struct capstan_session *session, const char *path,
                 int code, struct adio_error *error);
 int adc_fail(struct adio_file *file, int code, struct adio_error *error);
 
+/** Release the lock, after adc_fail() if code is a failure. @return code. */
+int adc_leave_with(struct adio_file *file, int code, struct adio_error *error);
+
 /* --- plug.c --- */
 
 void adc_plug(struct adio_file *file);

@@ -53,6 +53,14 @@ int adc_fail(struct adio_file *file, int code, struct adio_error *error)
     return adc_fail_in(adc_session(file), file->path, code, error);
 }
 
+int adc_leave_with(struct adio_file *file, int code, struct adio_error *error)
+{
+    if (code != 0)
+        adc_fail(file, code, error);
+    adc_leave();
+    return code;
+}
+
 static struct link *new_link(const char *cluster_file)
 {
     struct link *link = mem_calloc(1, sizeof(*link) + strlen(cluster_file) + 1);

@@ -14,7 +14,7 @@
 #include "adio/ad_posix/posix_fs.h"
 #include "adio/ad_posix/posix_io.h"
 #include "adio/ad_posix/posix_pipe.h"
-#include "adio/common/adio.h"
+#include "adio/common/pointer.h"
 #include "base/env.h"
 #include "base/mem.h"
 
@@ -52,6 +52,12 @@ static const struct posix_file *posix_of(const struct adio_file *file)
 static int fd_of(const struct adio_file *file)
 {
     return posix_of(file)->fd;
+}
+
+static int posix_prepare(const char *path, struct adio_place *place_out,
+                         struct adio_error *error)
+{
+    return 0;
 }
 
 static int open_flags(unsigned flags)
@@ -113,10 +119,8 @@ static int posix_open(struct adio_file *file, const char *path, unsigned flags,
     int rc;
 
     env_check();
-    if (posix == NULL) {
-        adio_error_set(error, -ENOMEM, "%s: open", path);
-        return -ENOMEM;
-    }
+    if (posix == NULL)
+        return adio_error_set(error, -ENOMEM, "%s: open", path);
     posix->fd = open_fd(file, path, open_flags(flags), mode, posix);
     if (posix->fd < 0) {
         rc = refuse_open(path, posix->fd, error);
@@ -132,39 +136,28 @@ static int posix_close(struct adio_file *file, struct adio_error *error)
 {
     struct posix_file *posix = file->driver_data;
     int fd = posix->fd;
-    int rc = 0;
 
     free(posix);
     file->driver_data = NULL;
-    if (close(fd) != 0) {
-        rc = -errno;
-        adio_error_set(error, rc, "%s: close", file->path);
-    }
-    return rc;
+    if (close(fd) != 0)
+        return adio_error_set(error, -errno, "%s: close", file->path);
+    return 0;
 }
 
 static int posix_delete(const char *path, struct adio_error *error)
 {
-    int rc;
-
     if (posix_pipe_is_own(path) || unlink(path) == 0)
         return 0;
-    rc = -errno;
-    adio_error_set(error, rc, "%s: delete", path);
-    return rc;
+    return adio_error_set(error, -errno, "%s: delete", path);
 }
 
 static int posix_get_size(struct adio_file *file, uint64_t *size_out,
                           struct adio_error *error)
 {
     struct stat st;
-    int rc;
 
-    if (fstat(fd_of(file), &st) != 0) {
-        rc = -errno;
-        adio_error_set(error, rc, "%s: size", file->path);
-        return rc;
-    }
+    if (fstat(fd_of(file), &st) != 0)
+        return adio_error_set(error, -errno, "%s: size", file->path);
     *size_out = (uint64_t)st.st_size;
     return 0;
 }
@@ -172,13 +165,10 @@ static int posix_get_size(struct adio_file *file, uint64_t *size_out,
 static int posix_resize(struct adio_file *file, uint64_t size,
                         struct adio_error *error)
 {
-    int rc;
-
     if (ftruncate(fd_of(file), (off_t)size) == 0)
         return 0;
-    rc = -errno;
-    adio_error_set(error, rc, "%s: resize to %" PRIu64, file->path, size);
-    return rc;
+    return adio_error_set(error, -errno, "%s: resize to %" PRIu64, file->path,
+                          size);
 }
 
 /* Where the file system cannot, the C library writes a byte to each block. */
@@ -198,14 +188,10 @@ static int posix_allocate(struct adio_file *file, uint64_t size,
 
 static int posix_flush(struct adio_file *file, struct adio_error *error)
 {
-    int rc;
-
     if (fdatasync(fd_of(file)) == 0 ||
         (posix_of(file)->is_pipe && errno == EINVAL)) /* nothing is kept */
         return 0;
-    rc = -errno;
-    adio_error_set(error, rc, "%s: sync", file->path);
-    return rc;
+    return adio_error_set(error, -errno, "%s: sync", file->path);
 }
 
 static int start_io(struct adio_file *file, bool is_write,
@@ -247,6 +233,10 @@ static int posix_iwritelist(struct adio_file *file, const struct run *runs,
                             struct adio_error *error)
 {
     return start_io(file, true, runs, nruns, io_out, error);
+}
+
+static void posix_plug(struct adio_file *file)
+{
 }
 
 static int move_on(struct posix_file *posix, struct adio_io *io, bool *done_out)
@@ -355,9 +345,9 @@ static void posix_idle(struct adio_file *file)
 
 const struct adio_driver *ad_posix(void)
 {
-    static struct adio_driver driver = {
+    static const struct adio_driver driver = {
         .name = "posix",
-        .features = ADIO_FEATURE_LIST_IO | ADIO_FEATURE_LOCKS,
+        .prepare = posix_prepare,
         .open = posix_open,
         .close = posix_close,
         .delete = posix_delete,
@@ -368,17 +358,14 @@ const struct adio_driver *ad_posix(void)
         .layout = posix_layout,
         .ireadlist = posix_ireadlist,
         .iwritelist = posix_iwritelist,
+        .plug = posix_plug,
         .test = posix_test,
         .idle = posix_idle,
         .advise = posix_advise,
         .lock = posix_lock,
         .unlock = posix_unlock,
+        .pointer_step = pointer_window_step,
     };
-    static bool is_complete;
 
-    if (!is_complete) {
-        adio_driver_complete(&driver);
-        is_complete = true;
-    }
     return &driver;
 }

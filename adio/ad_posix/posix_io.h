@@ -28,7 +28,6 @@ struct posix_io {
     bool is_write;
     bool is_pipe;    /* it cannot seek: offsets mean nothing */
     bool has_rivals; /* others write the same file at the same time */
-    bool is_long;    /* out of a mapping, and more than caches hold */
     const struct run *runs; /* borrowed */
     size_t nruns;
     uint64_t hole_max; /* reads go over holes of so many bytes at most */

@@ -109,7 +109,7 @@ static bool is_cheaper_than_hop(const struct coll_op *op)
                          ? all->remote_piece
                          : all->listed_piece;
 
-    if ((op->file->driver->features & ADIO_FEATURE_LIST_IO) && is_large(all))
+    if (is_large(all))
         return true;
     return least > 0 && all->bytes / all->blocks >= least &&
            (is_remote || (is_read && !coll_has_no_holes(all)));

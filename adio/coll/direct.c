@@ -9,18 +9,13 @@
 
 static bool start(struct coll_op *op)
 {
-    const struct adio_driver *driver = op->file->driver;
     struct adio_error error = {0};
     int rc;
 
     if (op->mine.n == 0)
         return false;
-    if (op->verb == COLL_READ)
-        rc = driver->ireadlist(op->file, op->mine.runs, op->mine.n, &op->io,
-                               &error);
-    else
-        rc = driver->iwritelist(op->file, op->mine.runs, op->mine.n, &op->io,
-                                &error);
+    rc = adio_start(op->file, op->verb, op->mine.runs, op->mine.n, &op->io,
+                    &error);
     if (rc != 0)
         coll_fail(op, &error);
     return rc == 0;

@@ -60,17 +60,11 @@ static void prepare(struct pass *pass, const struct run *runs, size_t nruns,
 static uint64_t move(struct pass *pass, const struct run *runs, size_t nruns,
                      struct adio_error *error)
 {
-    struct adio_file *file = pass->file;
     uint64_t bytes = 0;
-    int rc;
 
-    if (error->code != 0 || nruns == 0)
-        return 0;
-    rc = pass->is_write
-             ? file->driver->writelist(file, runs, nruns, &bytes, error)
-             : file->driver->readlist(file, runs, nruns, &bytes, error);
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: ordered access", file->display);
+    if (error->code == 0 && nruns > 0)
+        adio_move(pass->file, pass->is_write ? COLL_WRITE : COLL_READ, runs,
+                  nruns, &bytes, error);
     return error->code == 0 ? bytes : 0;
 }
 

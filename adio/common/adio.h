@@ -37,8 +37,8 @@ struct adio_error {
     char text[ADIO_ERROR_TEXT_MAX];
 };
 
-/** Fill an error: "<path>: <what>: <cause of code>". */
-void adio_error_set(struct adio_error *error, int code, const char *format, ...)
+/** Fill an error: "<path>: <what>: <cause of code>". @return code. */
+int adio_error_set(struct adio_error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 enum adio_open_flags {
@@ -50,11 +50,8 @@ enum adio_open_flags {
 };
 
 enum adio_feature {
-    ADIO_FEATURE_LIST_IO = 1,      /* a list costs what its bytes cost: no data
-                                      sieving, direct strategy worth while */
-    ADIO_FEATURE_LOCKS = 2,        /* byte-range locks */
-    ADIO_FEATURE_SHARED_POINTER = 4, /* pointer_step is the driver's own */
-    ADIO_FEATURE_FLUSH_ALL = 8, /* one rank's flush is for what any wrote */
+    ADIO_FEATURE_SHARED_POINTER = 1, /* pointer_step is the driver's own */
+    ADIO_FEATURE_FLUSH_ALL = 2, /* one rank's flush is for what any wrote */
 };
 
 /* Where bytes lie: for file realms. stripe_size 0: no preference. */
@@ -109,8 +106,8 @@ struct multifile_file {
 };
 
 /**
- * A storage driver. Every slot is filled: adio_driver_complete() puts a generic
- * default (-ENOTSUP, or built from the others) where a driver leaves NULL.
+ * A storage driver. A call that fails always fills its adio_error. Slots that
+ * name a feature are called only if the driver has it.
  *
  * Calls are local to the calling rank; opening collectively (create on one
  * rank, then open on all) is adio_open()'s work.
@@ -119,7 +116,7 @@ struct adio_driver {
     const char *name;
     unsigned features; /* enum adio_feature */
 
-    /** Get ready to open: all ranks at once, before one creates. Default: 0.
+    /** Get ready to open: all ranks at once, before one creates.
      *  @param place_out  set where the path lies in a cluster. */
     int (*prepare)(const char *path, struct adio_place *place_out,
                    struct adio_error *error);
@@ -134,15 +131,14 @@ struct adio_driver {
     int (*resize)(struct adio_file *file, uint64_t size,
                   struct adio_error *error);
     /** Make the file at least so long, with storage for its first `size` bytes;
-     *  what was written stays. Default -ENOTSUP. */
+     *  what was written stays. */
     int (*allocate)(struct adio_file *file, uint64_t size,
                     struct adio_error *error);
     int (*flush)(struct adio_file *file, struct adio_error *error);
     /** FLUSH_ALL: hand over what rank 0 has to know of this rank's writes when
-     *  it flushes; this rank forgets it. written_out is all 0; default: it
-     *  stays so. */
+     *  it flushes; this rank forgets it. written_out is all 0. */
     void (*written)(struct adio_file *file, struct adio_written *written_out);
-    /** Rank 0: know of what all ranks handed over. Default: nothing. */
+    /** FLUSH_ALL, on rank 0: know of what all ranks handed over. */
     void (*written_by)(struct adio_file *file,
                        const struct adio_written *written);
     void (*layout)(struct adio_file *file, struct adio_layout *layout_out);
@@ -159,7 +155,7 @@ struct adio_driver {
                       size_t nruns, struct adio_io **io_out,
                       struct adio_error *error);
     /** More may follow the next ireadlist or iwritelist: it may wait for them
-     *  for a millisecond at most. Default: nothing. */
+     *  for a millisecond at most. */
     void (*plug)(struct adio_file *file);
     /**
      * Move on; when *done_out is true the io is over and freed, *io_p is NULL,
@@ -167,39 +163,31 @@ struct adio_driver {
      */
     int (*test)(struct adio_file *file, struct adio_io **io_p, bool *done_out,
                 uint64_t *bytes_out, struct adio_error *error);
-    /** As ireadlist/iwritelist then test until done; generic default. */
-    int (*readlist)(struct adio_file *file, const struct run *runs,
-                    size_t nruns, uint64_t *bytes_out,
-                    struct adio_error *error);
-    int (*writelist)(struct adio_file *file, const struct run *runs,
-                     size_t nruns, uint64_t *bytes_out,
-                     struct adio_error *error);
     /** These runs will be read soon, whatever their memory: advice, to have them
-     *  in memory by then; default: nothing. */
+     *  in memory by then. Only for drivers without igather. */
     void (*advise)(struct adio_file *file, const struct run *runs,
                    size_t nruns);
-    /** Wait a little for something to move on; default: yields the core. */
+    /** Wait a little for something to move on. */
     void (*idle)(struct adio_file *file);
-    /** End what the process shares between files; none is open any more. */
-    void (*finalize)(void);
 
-    /** Wait for a lock on a byte range, and give it back; default -ENOTSUP.
+    /** Wait for a lock on a byte range, and give it back.
      *  unlock is -ESTALE when the lock was lost meanwhile. */
     int (*lock)(struct adio_file *file, struct adio_lock *lock,
                 struct adio_error *error);
     int (*unlock)(struct adio_file *file, struct adio_lock *lock,
                   struct adio_error *error);
     /**
-     * Shared pointer (pointer.h): add to it, or set it when is_set, once; the
-     * default is a window of MPI at rank 0.
+     * Shared pointer (pointer.h): add to it, or set it when is_set, once.
+     * Without SHARED_POINTER this is pointer_window_step().
      */
     int (*pointer_step)(struct adio_file *file, bool is_set, int64_t value,
                         int64_t *before_out, struct adio_error *error);
-    /** Nobody needs it any more; called by rank 0 alone. */
+    /** SHARED_POINTER: nobody needs it any more; called by rank 0 alone. */
     void (*pointer_drop)(struct adio_file *file);
 
     /*
-     * Many files at once. These stay NULL in drivers that would gain nothing.
+     * The rest, mostly for many files at once, stays NULL in drivers that would
+     * gain nothing.
      */
 
     /** Open files for reading, all or none; sets their driver_data. */
@@ -217,19 +205,27 @@ struct adio_driver {
     void (*progress)(void);
     /** Have a file fetched if it is absent; does not wait for that. */
     void (*prefetch)(const char *path);
+    /** End what the process shares between files; none is open any more. */
+    void (*finalize)(void);
 };
 
-/** Fill a driver's empty slots with the generic ones. */
-void adio_driver_complete(struct adio_driver *driver);
+/** Start a transfer: the driver's ireadlist or iwritelist. */
+int adio_start(struct adio_file *file, enum coll_verb verb,
+               const struct run *runs, size_t nruns, struct adio_io **io_out,
+               struct adio_error *error);
 
-/** The drivers, each completed at first use. */
+/** Start a transfer, and wait for its end. */
+int adio_move(struct adio_file *file, enum coll_verb verb,
+              const struct run *runs, size_t nruns, uint64_t *bytes_out,
+              struct adio_error *error);
+
+/** The drivers. */
 const struct adio_driver *ad_capstan(void);
 /** For an ordinary path: NULL if it does not lie on a Capstan mount nor below the
  *  preload library's prefix. @param is_name  to delete it: if it is a symbolic
  *  link, that counts and not where it leads. */
 const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name);
 const struct adio_driver *ad_posix(void);
-const struct adio_driver *ad_null(void);
 
 /* Hints: what is in force; hints.h parses and prints them. */
 enum adio_toggle { ADIO_AUTOMATIC, ADIO_ENABLE, ADIO_DISABLE };

@@ -40,20 +40,11 @@ static bool find_hull(const struct run *runs, size_t nruns,
     return true;
 }
 
-static int move(struct adio_file *file, bool is_write, const struct run *runs,
-                size_t nruns, uint64_t *bytes_out, struct adio_error *error)
+int atomic_move(struct adio_file *file, enum coll_verb verb,
+                const struct run *runs, size_t nruns, uint64_t *bytes_out,
+                struct adio_error *error)
 {
-    const struct adio_driver *driver = file->driver;
-
-    return is_write
-               ? driver->writelist(file, runs, nruns, bytes_out, error)
-               : driver->readlist(file, runs, nruns, bytes_out, error);
-}
-
-int atomic_move(struct adio_file *file, bool is_write, const struct run *runs,
-                size_t nruns, uint64_t *bytes_out, struct adio_error *error)
-{
-    struct adio_lock lock = {.is_shared = !is_write};
+    struct adio_lock lock = {.is_shared = verb == COLL_READ};
     struct adio_error lost = {0};
     int rc, unlocked;
 
@@ -64,7 +55,7 @@ int atomic_move(struct adio_file *file, bool is_write, const struct run *runs,
         rc = file->driver->lock(file, &lock, error);
         if (rc != 0)
             return rc;
-        rc = move(file, is_write, runs, nruns, bytes_out, error);
+        rc = adio_move(file, verb, runs, nruns, bytes_out, error);
         unlocked = file->driver->unlock(file, &lock, &lost);
         if (rc != 0 || unlocked != -ESTALE)
             return rc; /* a lock that cannot be given back ends by itself */

@@ -18,7 +18,8 @@
  *
  * @return 0, -EIO (the lock was lost each time), or the driver's.
  */
-int atomic_move(struct adio_file *file, bool is_write, const struct run *runs,
-                size_t nruns, uint64_t *bytes_out, struct adio_error *error);
+int atomic_move(struct adio_file *file, enum coll_verb verb,
+                const struct run *runs, size_t nruns, uint64_t *bytes_out,
+                struct adio_error *error);
 
 #endif

@@ -17,7 +17,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void adio_error_set(struct adio_error *error, int code, const char *format, ...)
+int adio_error_set(struct adio_error *error, int code, const char *format, ...)
 {
     va_list args;
     int used;
@@ -31,6 +31,7 @@ void adio_error_set(struct adio_error *error, int code, const char *format, ...)
     if (used < (int)sizeof(error->text))
         snprintf(error->text + used, sizeof(error->text) - (size_t)used, ": %s",
                  err_text(code));
+    return code;
 }
 
 int adio_agree(MPI_Comm comm, struct adio_error *error_inout)
@@ -43,10 +44,9 @@ int adio_agree(MPI_Comm comm, struct adio_error *error_inout)
     PMPI_Comm_rank(comm, &mine.rank);
     mine.is_fine = error_inout->code == 0;
     if (PMPI_Allreduce(&mine, &lowest, 1, MPI_2INT, MPI_MINLOC, comm) !=
-        MPI_SUCCESS) {
-        adio_error_set(error_inout, -EIO, "ranks cannot agree: Allreduce");
-        return -EIO;
-    }
+        MPI_SUCCESS)
+        return adio_error_set(error_inout, -EIO,
+                              "ranks cannot agree: Allreduce");
     if (lowest.is_fine)
         return 0;
     if (PMPI_Bcast(error_inout, (int)sizeof(*error_inout), MPI_BYTE,

@@ -21,7 +21,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define FLAT_ROOM_FIRST 4
 #define SINGLES 4 /* blocks of a vector pushed one by one */
 
 int flat_create(struct flat **flat_out)
@@ -55,25 +54,9 @@ static void settle(struct flat *flat)
     flat->nvecs--;
 }
 
-static int make_room(struct flat *flat)
-{
-    size_t room = flat->room == 0 ? FLAT_ROOM_FIRST : 2 * flat->room;
-    struct flat_vec *vecs;
-
-    if (flat->nvecs < flat->room)
-        return 0;
-    vecs = mem_grow(flat->vecs, room, sizeof(*vecs));
-    if (vecs == NULL)
-        return -ENOMEM;
-    flat->vecs = vecs;
-    flat->room = room;
-    return 0;
-}
-
 int flat_push(struct flat *flat, int64_t disp, uint64_t length)
 {
     struct flat_vec *open;
-    int rc;
 
     if (length == 0)
         return 0;
@@ -85,10 +68,11 @@ int flat_push(struct flat *flat, int64_t disp, uint64_t length)
         }
         settle(flat);
     }
-    rc = make_room(flat);
-    if (rc != 0) {
+    if (flat->nvecs == flat->room &&
+        mem_reserve(&flat->vecs, &flat->room, flat->nvecs + 1,
+                    sizeof(*flat->vecs)) != 0) {
         flat->has_open = false;
-        return rc;
+        return -ENOMEM;
     }
     flat->vecs[flat->nvecs++] =
         (struct flat_vec){.disp = disp, .length = length, .count = 1};

@@ -30,13 +30,9 @@ static uint64_t random_handle(void)
 void pointer_choose(struct adio_file *file, struct pointer_start *start_out,
                     struct adio_error *error)
 {
-    int rc = 0;
-
     *start_out = (struct pointer_start){.handle = random_handle()};
     if ((file->amode & MPI_MODE_APPEND) != 0)
-        rc = file->driver->get_size(file, &start_out->at, error);
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: open: size", file->display);
+        file->driver->get_size(file, &start_out->at, error);
 }
 
 void pointer_open(struct adio_file *file, const struct pointer_start *start,
@@ -78,7 +74,5 @@ int pointer_step(struct adio_file *file, bool is_set, int64_t value,
     int rc = file->driver->pointer_step(file, is_set, value, before_out, error);
 
     file->pointer.is_used = true;
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: shared file pointer", file->display);
     return rc;
 }

@@ -25,8 +25,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define RUNS_ROOM_FIRST 4
-
 struct side {
     const struct flat_vec *vecs;
     size_t nvecs;
@@ -186,19 +184,13 @@ static bool run_joins(struct run *last, const struct run *run)
 
 static int list_push(struct run_list *list, const struct run *run)
 {
-    size_t room = list->room == 0 ? RUNS_ROOM_FIRST : 2 * list->room;
-    struct run *runs;
-
     list->bytes += run_bytes(run);
     if (list->nruns > 0 && run_joins(&list->runs[list->nruns - 1], run))
         return 0;
-    if (list->nruns == list->room) {
-        runs = mem_grow(list->runs, room, sizeof(*runs));
-        if (runs == NULL)
-            return -ENOMEM;
-        list->runs = runs;
-        list->room = room;
-    }
+    if (list->nruns == list->room &&
+        mem_reserve(&list->runs, &list->room, list->nruns + 1,
+                    sizeof(*list->runs)) != 0)
+        return -ENOMEM;
     list->runs[list->nruns++] = *run;
     return 0;
 }

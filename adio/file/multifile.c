@@ -161,8 +161,8 @@ static void *read_rest(void *argument)
         struct run run = run_of(&read->pieces[i]);
 
         if (!read->is_gathered[i])
-            rc = adio.driver->readlist(&adio, &run, 1, &read->pieces[i].done,
-                                       &read->rest_error);
+            rc = adio_move(&adio, COLL_READ, &run, 1, &read->pieces[i].done,
+                           &read->rest_error);
     }
     __atomic_store_n(&read->is_rest_over, true, __ATOMIC_RELEASE);
     return NULL;
@@ -192,10 +192,8 @@ int multifile_start(struct multifile_piece *pieces, size_t count,
         mem_calloc(1, sizeof(*read) + count * sizeof(bool));
     int rc = 0;
 
-    if (read == NULL) {
-        adio_error_set(error, -ENOMEM, "a list of %zu pieces", count);
-        return -ENOMEM;
-    }
+    if (read == NULL)
+        return adio_error_set(error, -ENOMEM, "a list of %zu pieces", count);
     read->pieces = pieces;
     read->count = count;
     read->is_gathered = (bool *)(read + 1);

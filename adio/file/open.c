@@ -233,11 +233,9 @@ static void open_here(struct adio_file *file, unsigned flags,
         .striping_unit = file->hints.striping_unit,
         .striping_factor = file->hints.striping_factor,
     };
-    int rc = file->driver->open(file, file->path, flags, &create, error);
 
-    file->is_open = rc == 0;
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: open", file->display);
+    file->is_open =
+        file->driver->open(file, file->path, flags, &create, error) == 0;
 }
 
 /* Rank 0 opens first what may have to be created or unsealed, is opened in turn,
@@ -345,21 +343,16 @@ void adio_share_hints(struct adio_file *file)
     PMPI_Bcast(&file->hints, (int)sizeof(file->hints), MPI_BYTE, 0, file->comm);
 }
 
-static void flush_here(struct adio_file *file, struct adio_error *error)
+static bool flushes_for_all(const struct adio_file *file)
 {
-    bool is_mine = file->rank == 0 ||
-                   (file->driver->features & ADIO_FEATURE_FLUSH_ALL) == 0;
-    int rc = is_mine ? file->driver->flush(file, error) : 0;
-
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: flush", file->display);
+    return (file->driver->features & ADIO_FEATURE_FLUSH_ALL) != 0;
 }
 
 void adio_forget_written(struct adio_file *file)
 {
     struct adio_written written = {{0}};
 
-    if (file->rank != 0)
+    if (file->rank != 0 && flushes_for_all(file))
         file->driver->written(file, &written);
 }
 
@@ -368,8 +361,7 @@ static void gather_written(struct adio_file *file)
 {
     struct adio_written mine = {{0}}, all = {{0}};
 
-    if ((file->driver->features & ADIO_FEATURE_FLUSH_ALL) == 0 ||
-        file->size == 1)
+    if (!flushes_for_all(file) || file->size == 1)
         return;
     file->driver->written(file, &mine);
     PMPI_Reduce(mine.word, all.word, ADIO_WRITTEN_WORDS, MPI_UINT64_T, MPI_BOR,
@@ -390,7 +382,8 @@ int adio_sync(struct adio_file *file, struct adio_error *error)
     if ((any & DIRTY) == 0)
         return 0;
     gather_written(file);
-    flush_here(file, error);
+    if (file->rank == 0 || !flushes_for_all(file))
+        file->driver->flush(file, error);
     file->is_dirty = adio_agree(file->comm, error) != 0;
     return error->code;
 }

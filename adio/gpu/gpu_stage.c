@@ -117,18 +117,12 @@ static void copy(struct gpu_stage *stage, const struct chunk *chunk,
 static bool make_room(struct gpu_stage *stage, struct chunk *chunk)
 {
     struct run_list *list = &chunk->list;
-    struct run *runs;
 
     if (chunk->host == NULL)
         chunk->host = mem_pages(smaller(stage->chunk_bytes, stage->list.bytes));
-    if (list->nruns < list->room || chunk->host == NULL)
-        return chunk->host != NULL;
-    runs = mem_grow(list->runs, 2 * list->room + 4, sizeof(*runs));
-    if (runs == NULL)
-        return false;
-    list->runs = runs;
-    list->room = 2 * list->room + 4;
-    return true;
+    return chunk->host != NULL &&
+           mem_reserve(&list->runs, &list->room, list->nruns + 1,
+                       sizeof(*list->runs)) == 0;
 }
 
 /* Make the next chunk, filled for a write. It is empty after the last one and
@@ -210,14 +204,11 @@ struct gpu_stage *gpu_stage_create(struct adio_file *adio, enum coll_verb verb,
     return stage;
 }
 
+/* Keep a driver's failure, unless there is an earlier one. */
 static void note(struct gpu_stage *stage, int rc, const struct adio_error *why)
 {
-    if (rc == 0 || stage->error.code != 0)
-        return;
-    if (why->code != 0)
+    if (rc != 0 && stage->error.code == 0)
         stage->error = *why;
-    else
-        adio_error_set(&stage->error, rc, "%s: transfer", stage->adio->display);
 }
 
 bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
@@ -240,10 +231,8 @@ bool gpu_stage_step(struct gpu_stage *stage, uint64_t *bytes_out,
         return false;
     if (stage->error.code == 0 && next->list.nruns > 0)
         note(stage,
-             (stage->verb == COLL_READ
-                  ? driver->ireadlist
-                  : driver->iwritelist)(stage->adio, next->list.runs,
-                                        next->list.nruns, &stage->io, &why),
+             adio_start(stage->adio, stage->verb, next->list.runs,
+                        next->list.nruns, &stage->io, &why),
              &why);
     deliver(stage, now, bytes);
     stage->turn = !stage->turn;

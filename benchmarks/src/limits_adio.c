@@ -48,9 +48,9 @@ static void adio_layer_move(struct bench *bench, bool is_write, uint64_t at,
     int rc;
 
     if (is_write)
-        rc = file->driver->writelist(file, &run, 1, &bytes, &error);
+        rc = adio_move(file, COLL_WRITE, &run, 1, &bytes, &error);
     else
-        rc = file->driver->readlist(file, &run, 1, &bytes, &error);
+        rc = adio_move(file, COLL_READ, &run, 1, &bytes, &error);
     must(rc == 0 && bytes == size, is_write ? "writelist" : "readlist");
 }
 
@@ -89,7 +89,7 @@ static void adio_layer_list(struct bench *bench)
 
     for (unsigned i = 0; i < LIST; i++)
         runs[i] = run_at(bench, random_block(bench), SMALL);
-    must(file->driver->readlist(file, runs, LIST, &bytes, &error) == 0 &&
+    must(adio_move(file, COLL_READ, runs, LIST, &bytes, &error) == 0 &&
              bytes == (uint64_t)LIST * SMALL,
          "readlist");
 }

@@ -16,6 +16,8 @@
 #include "datarep.h"
 #include "datatype.h"
 
+#include "base/mem.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -110,15 +112,9 @@ static int push(struct signature *sig, const struct item *item, uint64_t times)
         last->count += item->count * times;
         return 0;
     }
-    if (sig->nitems == sig->room) {
-        size_t room = sig->room > 0 ? 2 * sig->room : 8;
-        struct item *items = realloc(sig->items, room * sizeof(*items));
-
-        if (items == NULL)
-            return -ENOMEM;
-        sig->items = items;
-        sig->room = room;
-    }
+    if (mem_reserve(&sig->items, &sig->room, sig->nitems + 1,
+                    sizeof(*sig->items)) != 0)
+        return -ENOMEM;
     sig->items[sig->nitems] = *item;
     sig->items[sig->nitems++].count = item->count * times;
     return 0;

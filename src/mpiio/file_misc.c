@@ -8,8 +8,8 @@
  * Possible failure modes are: sizes or flags that differ by rank (MPI_ERR_NOT_SAME); a
  * file opened for reading (MPI_ERR_READ_ONLY); no storage to set aside
  * (MPI_ERR_NO_SPACE); an offset below zero
- * (MPI_ERR_ARG); what MPI_MODE_SEQUENTIAL forbids, and atomic mode over a
- * driver without locks (MPI_ERR_UNSUPPORTED_OPERATION).
+ * (MPI_ERR_ARG); what MPI_MODE_SEQUENTIAL forbids
+ * (MPI_ERR_UNSUPPORTED_OPERATION).
  */
 #include "face.h"
 
@@ -48,18 +48,6 @@ static int agree_on_size(struct adio_file *adio, const char *what,
     return error->code;
 }
 
-static void resize_here(struct adio_file *adio, const char *what, uint64_t size,
-                        bool is_allocation, struct adio_error *error)
-{
-    const struct adio_driver *driver = adio->driver;
-    int rc = is_allocation ? driver->allocate(adio, size, error)
-                           : driver->resize(adio, size, error);
-
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: %s %llu", adio->display, what,
-                       (unsigned long long)size);
-}
-
 static int resize(MPI_File fh, const char *what, MPI_Offset size,
                   bool is_allocation)
 {
@@ -70,8 +58,10 @@ static int resize(MPI_File fh, const char *what, MPI_Offset size,
     face_drain(face);
     pthread_mutex_lock(&face->lock);
     if (agree_on_size(adio, what, size, &error) == 0) {
-        if (adio->rank == 0)
-            resize_here(adio, what, (uint64_t)size, is_allocation, &error);
+        if (adio->rank == 0 && is_allocation)
+            adio->driver->allocate(adio, (uint64_t)size, &error);
+        else if (adio->rank == 0)
+            adio->driver->resize(adio, (uint64_t)size, &error);
         adio->is_dirty = true;
         if (adio_agree(adio->comm, &error) == 0 && size == 0 && !is_allocation)
             adio_forget_written(adio);
@@ -90,16 +80,6 @@ int face_preallocate(MPI_File fh, MPI_Offset size)
     return resize(fh, "preallocate", size, true);
 }
 
-static int get_size(struct adio_file *adio, uint64_t *size_out,
-                    struct adio_error *error)
-{
-    int rc = adio->driver->get_size(adio, size_out, error);
-
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: get size", adio->display);
-    return rc;
-}
-
 int face_get_size(MPI_File fh, MPI_Offset *size_out)
 {
     struct face_file *face = face_of(fh);
@@ -107,7 +87,7 @@ int face_get_size(MPI_File fh, MPI_Offset *size_out)
     uint64_t size;
 
     pthread_mutex_lock(&face->lock);
-    if (get_size(face->adio, &size, &error) == 0)
+    if (face->adio->driver->get_size(face->adio, &size, &error) == 0)
         *size_out = (MPI_Offset)size;
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
@@ -126,7 +106,8 @@ int face_seek_to(struct adio_file *adio, MPI_Offset current, int whence,
     uint64_t etype = adio->view->etype_size, size;
     MPI_Offset from = whence == MPI_SEEK_CUR ? current : 0;
 
-    if (whence == MPI_SEEK_END && get_size(adio, &size, error) == 0)
+    if (whence == MPI_SEEK_END &&
+        adio->driver->get_size(adio, &size, error) == 0)
         from = (MPI_Offset)((view_bytes_below(adio->view, size) + etype - 1) /
                             etype);
     else if (whence != MPI_SEEK_SET && whence != MPI_SEEK_CUR && error->code == 0)
@@ -180,19 +161,6 @@ int face_get_byte_offset(MPI_File fh, MPI_Offset offset, MPI_Offset *disp_out)
     return face_code(&error);
 }
 
-static void set_atomicity(struct adio_file *adio, bool is_atomic,
-                          struct adio_error *error)
-{
-    if (!face_is_same(adio, is_atomic))
-        adio_error_set(error, -ENOTUNIQ, "%s: set atomicity: differs by rank",
-                       adio->display);
-    else if (is_atomic && (adio->driver->features & ADIO_FEATURE_LOCKS) == 0)
-        adio_error_set(error, -ENOTSUP, "%s: atomic mode (%s)", adio->display,
-                       adio->driver->name);
-    else
-        adio->is_atomic = is_atomic;
-}
-
 int face_set_atomicity(MPI_File fh, int is_atomic)
 {
     struct face_file *face = face_of(fh);
@@ -200,7 +168,11 @@ int face_set_atomicity(MPI_File fh, int is_atomic)
 
     face_drain(face);
     pthread_mutex_lock(&face->lock);
-    set_atomicity(face->adio, is_atomic != 0, &error);
+    if (face_is_same(face->adio, is_atomic != 0))
+        face->adio->is_atomic = is_atomic != 0;
+    else
+        adio_error_set(&error, -ENOTUNIQ, "%s: set atomicity: differs by rank",
+                       face->adio->display);
     pthread_mutex_unlock(&face->lock);
     return face_code(&error);
 }

@@ -182,10 +182,11 @@ int face_delete(const char *path)
     struct adio_error error = {0};
     const char *rest;
     const struct adio_driver *driver = face_driver_to_delete(path, &rest);
-    int rc = driver != NULL ? driver->delete(rest, &error) : -ENOENT;
 
-    if (rc != 0 && error.code == 0)
-        adio_error_set(&error, rc, "%s: delete", path);
+    if (driver != NULL)
+        driver->delete(rest, &error);
+    else
+        adio_error_set(&error, -ENOENT, "%s: delete", path);
     return face_code(&error);
 }
 

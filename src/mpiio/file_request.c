@@ -55,7 +55,6 @@ static bool step(struct face_pending *pending)
 {
     struct adio_file *adio = pending->face->adio;
     bool is_over = true;
-    int rc;
 
     if (pending->op != NULL) {
         if (!coll_step(pending->op))
@@ -66,10 +65,8 @@ static bool step(struct face_pending *pending)
         return gpu_stage_step(pending->stage.gpu, &pending->bytes,
                               &pending->error);
     } else if (pending->io != NULL) {
-        rc = adio->driver->test(adio, &pending->io, &is_over, &pending->bytes,
-                                &pending->error);
-        if (is_over && rc != 0 && pending->error.code == 0)
-            adio_error_set(&pending->error, rc, "%s: transfer", adio->display);
+        adio->driver->test(adio, &pending->io, &is_over, &pending->bytes,
+                           &pending->error);
     }
     return is_over;
 }
@@ -191,7 +188,6 @@ static struct face_pending *pending_new(MPI_File fh, const struct face_rw *rw,
 static void start_alone(struct face_pending *pending, struct adio_file *adio)
 {
     struct run_list *list = &pending->list;
-    int rc;
 
     if (gpu_stage_is_chunked(pending->stage.gpu))
         step(pending);
@@ -204,14 +200,8 @@ static void start_alone(struct face_pending *pending, struct adio_file *adio)
     }
     if (__atomic_load_n(&first, __ATOMIC_RELAXED) != NULL)
         adio->driver->plug(adio); /* one that is alone leaves at once */
-    if (pending->verb == COLL_READ)
-        rc = adio->driver->ireadlist(adio, list->runs, list->nruns,
-                                     &pending->io, &pending->error);
-    else
-        rc = adio->driver->iwritelist(adio, list->runs, list->nruns,
-                                      &pending->io, &pending->error);
-    if (rc != 0 && pending->error.code == 0)
-        adio_error_set(&pending->error, rc, "%s: transfer", adio->display);
+    adio_start(adio, pending->verb, list->runs, list->nruns, &pending->io,
+               &pending->error);
 }
 
 /* Under the file's lock. */

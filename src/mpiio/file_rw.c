@@ -187,21 +187,12 @@ void face_rw_move(struct adio_file *adio, enum coll_verb verb,
                   const struct run_list *list, uint64_t *bytes_out,
                   struct adio_error *error)
 {
-    const struct adio_driver *driver = adio->driver;
-    int rc;
-
     if (list->nruns == 0)
         return;
     if (adio->is_atomic)
-        rc = atomic_move(adio, verb == COLL_WRITE, list->runs, list->nruns,
-                         bytes_out, error);
-    else if (verb == COLL_READ)
-        rc = driver->readlist(adio, list->runs, list->nruns, bytes_out, error);
+        atomic_move(adio, verb, list->runs, list->nruns, bytes_out, error);
     else
-        rc = driver->writelist(adio, list->runs, list->nruns, bytes_out,
-                               error);
-    if (rc != 0 && error->code == 0)
-        adio_error_set(error, rc, "%s: %s", adio->display, verb_name(verb));
+        adio_move(adio, verb, list->runs, list->nruns, bytes_out, error);
 }
 
 /* In atomic mode each rank moves its own, and all agree how it went. */
@@ -210,19 +201,12 @@ static int move_together(struct adio_file *adio, enum coll_verb verb,
                          const struct adio_error *local, uint64_t *bytes_out,
                          struct adio_error *error)
 {
-    int rc;
-
     if (adio->pipe != 0)
         return coll_move_in_order(adio, verb == COLL_WRITE, list->runs,
                                  list->nruns, local, bytes_out, error);
-    if (!adio->is_atomic) {
-        rc = coll_run(adio, verb, list->runs, list->nruns,
-                      local->code != 0 ? local : NULL, bytes_out, error);
-        if (rc != 0 && error->code == 0)
-            adio_error_set(error, rc, "%s: collective %s", adio->display,
-                           verb_name(verb));
-        return rc;
-    }
+    if (!adio->is_atomic)
+        return coll_run(adio, verb, list->runs, list->nruns, local, bytes_out,
+                        error);
     *error = *local;
     if (local->code == 0)
         face_rw_move(adio, verb, list, bytes_out, error);

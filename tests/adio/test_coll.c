@@ -568,36 +568,6 @@ static void test_equal_writes_are_sent_once(void)
     file_close(&file);
 }
 
-/* The null driver: nothing moves, reads give zeros, sizes are kept. */
-static void test_null_driver_reads_zeros(void)
-{
-    struct adio_file file;
-    struct access access;
-    struct adio_error error;
-    uint64_t bytes, size;
-
-    test.what = "null driver";
-    file_fill(test.seed, 1);
-    file_open(&file);
-    file.driver->close(&file, &error);
-    file.driver = ad_null();
-    CHECK(file.driver->open(&file, "x", ADIO_READ | ADIO_WRITE, NULL, &error) ==
-          0);
-    file.hints.strategy = ADIO_STRATEGY_DIRECT;
-    access_init(&access, 5000);
-    access_add(&access, (unsigned)test.rank * 5000, 5000, 0, 1, 0, 0);
-    CHECK(coll_run(&file, COLL_WRITE, access.runs, 1, NULL, &bytes, &error) ==
-          0);
-    CHECK(bytes == 5000);
-    CHECK(file.driver->get_size(&file, &size, &error) == 0);
-    CHECK(size == ((unsigned)test.rank + 1) * 5000);
-    CHECK(coll_run(&file, COLL_READ, access.runs, 1, NULL, &bytes, &error) ==
-          0);
-    CHECK(bytes == 5000 && access.memory[0] == 0 && access.memory[4999] == 0);
-    access_fini(&access);
-    file_close(&file);
-}
-
 /* Aggregators of a machine that is not here: no rank twice, nodes in turn. */
 static void check_spread(const struct coll_nodes *nodes, uint32_t n)
 {
@@ -720,7 +690,6 @@ int main(int argc, char **argv)
     test_aggregators_spread_over_nodes();
     test_config_list_names_hosts_and_counts();
     test_candidates_begin_near_the_card();
-    test_null_driver_reads_zeros();
     test_alike_reads_leave_storage_once();
     test_alike_lists_leave_storage_once();
     test_agreement_takes_lowest_rank();
@@ -746,7 +715,8 @@ int main(int argc, char **argv)
         file_delete();
         printf("test_coll: %llu failures\n", (unsigned long long)failures);
     }
-    test.driver->finalize();
+    if (test.driver->finalize != NULL)
+        test.driver->finalize();
     MPI_Finalize();
     return failures != 0;
 }

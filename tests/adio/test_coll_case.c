@@ -79,7 +79,7 @@ static void plain_write(const void *all, uint64_t size)
 
     plain_open(&file);
     if (test.driver->resize(&file, 0, &error) != 0 ||
-        test.driver->writelist(&file, &run, 1, &bytes, &error) != 0 ||
+        adio_move(&file, COLL_WRITE, &run, 1, &bytes, &error) != 0 ||
         bytes != size)
         MPI_Abort(MPI_COMM_WORLD, 1);
     test.driver->close(&file, &error);
@@ -119,7 +119,7 @@ uint64_t file_read(void *all, uint64_t size)
     uint64_t bytes = 0;
 
     plain_open(&file);
-    CHECK(test.driver->readlist(&file, &run, 1, &bytes, &error) == 0);
+    CHECK(adio_move(&file, COLL_READ, &run, 1, &bytes, &error) == 0);
     test.driver->close(&file, &error);
     return bytes;
 }

@@ -12,6 +12,7 @@
  */
 #include "adio/coll/core/trace.h"
 
+#include "base/clock.h"
 #include "base/env.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -24,7 +25,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #define TAG_TRACE 1
@@ -50,14 +50,6 @@ static const char *const words[] = {
 #undef X
 };
 
-static uint64_t clock_now(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
-
 struct coll_trace *coll_trace_create(void)
 {
     return mem_calloc(1, sizeof(struct coll_trace));
@@ -65,7 +57,7 @@ struct coll_trace *coll_trace_create(void)
 
 uint64_t coll_trace_now(const struct coll_trace *trace)
 {
-    return trace == NULL ? 0 : clock_now();
+    return trace == NULL ? 0 : clock_wall(clock_real());
 }
 
 void coll_trace_span(struct coll_trace *trace, int track, enum trace_name name,

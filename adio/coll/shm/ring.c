@@ -77,9 +77,8 @@ static struct coll_ring *map(int fd)
 
     if (ring == NULL)
         return NULL;
-    ring->size = RING_FILE_BYTES;
     ring->shared =
-        mmap(NULL, ring->size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+        mmap(NULL, RING_FILE_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (ring->shared != MAP_FAILED)
         return ring;
     free(ring);
@@ -255,7 +254,7 @@ void coll_ring_free(struct coll_ring **ring_p)
 {
     if (*ring_p == NULL)
         return;
-    munmap((*ring_p)->shared, (*ring_p)->size);
+    munmap((*ring_p)->shared, RING_FILE_BYTES);
     free(*ring_p);
     *ring_p = NULL;
 }

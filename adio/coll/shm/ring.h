@@ -82,7 +82,6 @@ struct ring_shared {
 
 struct coll_ring {
     struct ring_shared *shared;
-    size_t size;
     uint64_t noperations;
     uint64_t nmeetings;
     uint32_t nseen; /* events before the present step */

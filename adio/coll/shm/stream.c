@@ -186,24 +186,20 @@ static void fail(struct coll_op *op, struct stream_io *io,
 static int start_io(struct coll_op *op, struct stream_io *io,
                     struct adio_error *error)
 {
-    const struct adio_driver *driver = op->file->driver;
     struct coll_stream *stream = op->stream;
     const struct run *run = &io->run;
     int rc;
 
-    if (!stream->is_packed && op->verb == COLL_WRITE)
-        return driver->iwritelist(op->file, run, 1, &io->io, error);
     if (!stream->is_packed)
-        return driver->ireadlist(op->file, run, 1, &io->io, error);
+        return adio_start(op->file, op->verb, run, 1, &io->io, error);
     rc = coll_packed_list(&op->mine, &stream->taken, run->offset,
                           run->offset + run->length,
                           (char *)(uintptr_t)run->mem, &io->packed);
-    if (rc != 0) {
-        adio_error_set(error, rc, "%s: a step of the ring", op->file->display);
-        return rc;
-    }
-    return driver->ireadlist(op->file, io->packed.runs, io->packed.n, &io->io,
-                             error);
+    if (rc != 0)
+        return adio_error_set(error, rc, "%s: a step of the ring",
+                              op->file->display);
+    return adio_start(op->file, COLL_READ, io->packed.runs, io->packed.n,
+                      &io->io, error);
 }
 
 static void start(struct coll_op *op, struct stream_io *io, uint64_t step,

@@ -210,19 +210,14 @@ static void trace(struct coll_op *op, const struct agg_slot *slot,
 /* Ask storage for slot->list. */
 static void start_io(struct coll_op *op, struct agg_slot *slot)
 {
-    const struct adio_driver *driver = op->file->driver;
     struct adio_error error = {0};
     int rc;
 
     slot->since = coll_trace_now(op->context->trace);
     if (op->verb == COLL_READ && op->agg->nrounds > 1)
         coll_list_halve(&slot->list);
-    if (op->verb == COLL_READ)
-        rc = driver->ireadlist(op->file, slot->list.runs, slot->list.n,
-                               &slot->io, &error);
-    else
-        rc = driver->iwritelist(op->file, slot->list.runs, slot->list.n,
-                                &slot->io, &error);
+    rc = adio_start(op->file, op->verb, slot->list.runs, slot->list.n,
+                    &slot->io, &error);
     slot->state = AGG_STORAGE;
     if (rc != 0) {
         slot->state = AGG_FREE;
