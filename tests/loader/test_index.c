@@ -41,13 +41,10 @@ static void test_comes_back_as_it_went(void)
     struct index index, back;
     void *data;
     size_t size;
-    uint64_t said;
 
     fill(&index);
     check(&index);
     CU_ASSERT_EQUAL_FATAL(index_encode(&index, &data, &size), 0);
-    CU_ASSERT_EQUAL(index_size(data, &said), 0);
-    CU_ASSERT_EQUAL(said, size);
     CU_ASSERT_EQUAL_FATAL(index_decode(data, size, &back), 0);
     check(&back);
     index_fini(&back);

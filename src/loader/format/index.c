@@ -104,24 +104,6 @@ void index_fini(struct index *index)
     *index = (struct index){.format = index->format};
 }
 
-static int have_room(char **text, uint64_t used, uint64_t *room_inout,
-                     uint64_t size)
-{
-    uint64_t room = *room_inout == 0 ? 4096 : *room_inout;
-    char *grown;
-
-    while (room - used < size)
-        room *= 2;
-    if (room == *room_inout)
-        return 0;
-    grown = mem_grow(*text, room, 1);
-    if (grown == NULL)
-        return -ENOMEM;
-    *text = grown;
-    *room_inout = room;
-    return 0;
-}
-
 int index_add_file(struct index *index, const char *name, uint64_t size)
 {
     size_t length = strlen(name);
@@ -131,17 +113,10 @@ int index_add_file(struct index *index, const char *name, uint64_t size)
     if (index->nfiles == INDEX_FILES_MAX ||
         index->names_size > UINT32_MAX - length - 1)
         return -E2BIG;
-    if (index->nfiles == index->files_room) {
-        uint32_t room = index->files_room == 0 ? 16 : index->files_room * 2;
-        void *grown = mem_grow(index->files, room, sizeof(*index->files));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        index->files = grown;
-        index->files_room = room;
-    }
-    if (have_room(&index->names, index->names_size, &index->names_room,
-                  length + 1) != 0)
+    if (mem_reserve(&index->files, &index->files_room, index->nfiles + 1,
+                    sizeof(*index->files)) != 0 ||
+        mem_reserve(&index->names, &index->names_room,
+                    index->names_size + length + 1, 1) != 0)
         return -ENOMEM;
     memcpy(index->names + index->names_size, name, length + 1);
     index->files[index->nfiles++] =
@@ -209,15 +184,9 @@ int index_set_type(struct index *index, const char *type)
 
 int index_add_row(struct index *index, const struct index_row *row)
 {
-    if (index->nrows == index->rows_room) {
-        uint64_t room = index->rows_room == 0 ? 256 : index->rows_room * 2;
-        void *grown = mem_grow(index->rows, room, sizeof(*index->rows));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        index->rows = grown;
-        index->rows_room = room;
-    }
+    if (mem_reserve(&index->rows, &index->rows_room, index->nrows + 1,
+                    sizeof(*index->rows)) != 0)
+        return -ENOMEM;
     index->rows[index->nrows++] = *row;
     return 0;
 }
@@ -226,15 +195,9 @@ int index_add_piece(struct index *index, const struct index_piece *piece)
 {
     if (index->npieces == UINT32_MAX)
         return -E2BIG;
-    if (index->npieces == index->pieces_room) {
-        uint64_t room = index->pieces_room == 0 ? 256 : index->pieces_room * 2;
-        void *grown = mem_grow(index->pieces, room, sizeof(*index->pieces));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        index->pieces = grown;
-        index->pieces_room = room;
-    }
+    if (mem_reserve(&index->pieces, &index->pieces_room, index->npieces + 1,
+                    sizeof(*index->pieces)) != 0)
+        return -ENOMEM;
     index->pieces[index->npieces++] = *piece;
     return 0;
 }
@@ -245,8 +208,8 @@ int index_add_text(struct index *index, const char *name, uint64_t size,
     uint64_t room = strlen(name) + 32;
     int length;
 
-    if (have_room(&index->texts, index->texts_size, &index->texts_room, room) !=
-        0)
+    if (mem_reserve(&index->texts, &index->texts_room, index->texts_size + room,
+                    1) != 0)
         return -ENOMEM;
     length = snprintf(index->texts + index->texts_size, room, "%" PRIu64 " %s",
                       size, name);
@@ -303,8 +266,8 @@ static int append_pieces(struct index *index, const struct index *from)
     int rc = 0;
 
     if (from->texts_size > 0) {
-        rc = have_room(&index->texts, texts, &index->texts_room,
-                       from->texts_size);
+        rc = mem_reserve(&index->texts, &index->texts_room,
+                         texts + from->texts_size, 1);
         if (rc != 0)
             return rc;
         memcpy(index->texts + texts, from->texts, from->texts_size);
@@ -484,16 +447,6 @@ static uint64_t body_size(const struct header *header)
     return header->files * sizeof(struct index_file) +
            header->samples * sizeof(struct index_row) +
            header->pieces * sizeof(struct index_piece) + header->names;
-}
-
-int index_size(const void *data, uint64_t *size_out)
-{
-    struct header header;
-    int rc = decode_header(data, &header);
-
-    if (rc == 0)
-        *size_out = sizeof(header) + body_size(&header);
-    return rc;
 }
 
 /* The arrays of a block. */

@@ -112,15 +112,15 @@ struct index {
     uint64_t record;
     uint64_t origin;
     uint32_t nfiles;
-    uint32_t files_room;
+    size_t files_room;
     uint64_t nrows;
-    uint64_t rows_room;
+    size_t rows_room;
     uint64_t npieces;
-    uint64_t pieces_room;
+    size_t pieces_room;
     uint64_t names_size;
-    uint64_t names_room;
+    size_t names_room;
     uint64_t texts_size;
-    uint64_t texts_room;
+    size_t texts_room;
     struct index_file *files;
     struct index_row *rows;
     struct index_piece *pieces;
@@ -205,10 +205,6 @@ static inline const char *index_sample_name(const struct index *index,
 
 /** Samples of a file. */
 uint64_t index_file_count(const struct index *index, uint32_t file);
-
-/** How many bytes an index has, from its header alone. @return 0, -EPROTO (not
- *  an index). */
-int index_size(const void *header, uint64_t *size_out);
 
 /** Write an index into fresh memory. @param data_out  ended with free(3).
  *  @return 0 or -ENOMEM. */

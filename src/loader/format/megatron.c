@@ -56,17 +56,13 @@ static int look(struct window *window, uint64_t base, uint64_t i, size_t size,
                 uint64_t *out)
 {
     const unsigned char *bytes;
-    uint32_t shorter;
+    uint64_t number = 0;
     int rc = window_look(window, base + i * size, size, &bytes);
 
     if (rc != 0)
         return rc;
-    if (size == 8) {
-        *out = number_at(bytes);
-        return 0;
-    }
-    memcpy(&shorter, bytes, 4);
-    *out = le32toh(shorter);
+    memcpy(&number, bytes, size);
+    *out = le64toh(number);
     return 0;
 }
 

@@ -5,6 +5,8 @@
  */
 #include "loader/format/npy.h"
 
+#include "base/utf8.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -84,17 +86,13 @@ static long take_escape(const char **at, const char *end)
 /* Print a character in UTF-8, so that names match across file versions. */
 static void print_character(FILE *json, unsigned long code)
 {
-    static const unsigned char leads[] = {0, 0xc0, 0xe0, 0xf0};
-    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+    char bytes[4];
 
     if (code < 0x20 || code == '"' || code == '\\' ||
-        (code >= 0xd800 && code <= 0xdfff)) {
+        (code >= 0xd800 && code <= 0xdfff))
         fprintf(json, "\\u%04lx", code);
-        return;
-    }
-    fputc((int)(leads[more] | code >> 6 * more), json);
-    while (more-- > 0)
-        fputc((int)(0x80 | (code >> 6 * more & 0x3f)), json);
+    else
+        fwrite(bytes, 1, utf8_encode(code, bytes), json);
 }
 
 /* Print a literal from take_string() as a JSON string. */

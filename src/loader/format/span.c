@@ -18,15 +18,9 @@ static int add(struct spans *spans, uint64_t from, uint64_t length, uint64_t to)
 {
     if (length == 0)
         return 0;
-    if (spans->count == spans->room) {
-        size_t room = spans->room == 0 ? 64 : spans->room * 2;
-        void *grown = mem_grow(spans->list, room, sizeof(*spans->list));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        spans->list = grown;
-        spans->room = room;
-    }
+    if (mem_reserve(&spans->list, &spans->room, spans->count + 1,
+                    sizeof(*spans->list)) != 0)
+        return -ENOMEM;
     spans->list[spans->count++] =
         (struct span){.from = from, .length = length, .to = to};
     return 0;

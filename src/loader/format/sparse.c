@@ -43,15 +43,9 @@ static int add(struct sparse *sparse, int64_t offset, int64_t length)
         return -EPROTO;
     if (length == 0)
         return 0;
-    if (sparse->count == sparse->room) {
-        size_t room = sparse->room == 0 ? 64 : sparse->room * 2;
-        void *grown = mem_grow(sparse->runs, room, sizeof(*sparse->runs));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        sparse->runs = grown;
-        sparse->room = room;
-    }
+    if (mem_reserve(&sparse->runs, &sparse->room, sparse->count + 1,
+                    sizeof(*sparse->runs)) != 0)
+        return -ENOMEM;
     sparse->runs[sparse->count++] = (struct sparse_run){
         .offset = (uint64_t)offset, .length = (uint64_t)length};
     return 0;

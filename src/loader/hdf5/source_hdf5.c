@@ -266,7 +266,6 @@ static int hdf5_read(struct source_file *file, const uint64_t *rows,
 }
 
 const struct source SOURCE_SYMBOL = {
-    .name = "hdf5",
     .open = hdf5_open,
     .size = hdf5_size,
     .read = hdf5_read,

@@ -232,18 +232,9 @@ static int by_place(const void *left, const void *right)
 static int add_extents(struct capstan_samples *samples, size_t *used,
                        const struct spans *spans, uint32_t file, void *memory)
 {
-    size_t need = *used + spans->count;
-
-    if (need > samples->room) {
-        size_t room = need * 2;
-        void *grown =
-            mem_grow(samples->extents, room, sizeof(*samples->extents));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        samples->extents = grown;
-        samples->room = room;
-    }
+    if (mem_reserve(&samples->extents, &samples->room, *used + spans->count,
+                    sizeof(*samples->extents)) != 0)
+        return -ENOMEM;
     for (size_t i = 0; i < spans->count; i++)
         samples->extents[(*used)++] = (struct capstan_extent){
             .offset = spans->list[i].from,

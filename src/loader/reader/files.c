@@ -79,16 +79,7 @@ static void make_room(struct open_files *files, uint32_t limit, uint64_t start)
 
 static int grow(struct open_files *files, uint32_t count)
 {
-    void *grown;
-
-    if (count <= files->room)
-        return 0;
-    grown = mem_grow(files->list, count, sizeof(*files->list));
-    if (grown == NULL)
-        return -ENOMEM;
-    files->list = grown;
-    files->room = count;
-    return 0;
+    return mem_reserve(&files->list, &files->room, count, sizeof(*files->list));
 }
 
 static int open_handle(struct open_files *files, const char *path,

@@ -362,9 +362,8 @@ void capstan_loader_close(struct capstan_loader **loader_p)
     if (loader->is_pumping)
         pump_stop(loader);
     for (uint32_t i = 0; i < loader->nslots; i++)
-        slot_fini(loader, &loader->slots[i]);
-    if (loader->has_plan)
-        plan_fini(&loader->plan);
+        slot_fini(&loader->slots[i]);
+    plan_fini(&loader->plan);
     file_cache_fini(loader);
     broadcast_fini(loader);
     load_fini(loader);

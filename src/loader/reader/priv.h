@@ -96,7 +96,7 @@ struct open_files {
     MPI_Info info;
     struct open_file *list;
     uint32_t count;
-    uint32_t room;
+    size_t room;
 };
 
 enum slot_state {
@@ -302,7 +302,7 @@ bool slot_test(struct capstan_loader *loader, struct slot *slot);
 /** Compare the samples of the good steps with their sums, unless the read has. */
 void slot_check(const struct capstan_loader *loader, struct slot *slot);
 
-void slot_fini(struct capstan_loader *loader, struct slot *slot);
+void slot_fini(struct slot *slot);
 
 /** Have room for so many, so that starting them cannot fail for want of it.
  *  @return 0 or -ENOMEM. */

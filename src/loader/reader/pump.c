@@ -350,8 +350,6 @@ void pump_stop(struct capstan_loader *loader)
 {
     unsigned idle = 0;
 
-    if (!loader->is_pumping)
-        return;
     tell_closing(loader);
     if (loader->has_thread)
         return;

@@ -26,7 +26,7 @@
 
 #define NO_STEP UINT32_MAX
 
-void slot_fini(struct capstan_loader *loader, struct slot *slot)
+void slot_fini(struct slot *slot)
 {
     files_close(&slot->files);
     files_close(&slot->alone);
@@ -37,7 +37,6 @@ void slot_fini(struct capstan_loader *loader, struct slot *slot)
     free(slot->uses);
     free(slot->steps);
     free(slot->memory);
-    loader->memory_used -= slot->memory_size;
     reads_fini(&slot->reads);
     independent_fini(&slot->independent);
 }

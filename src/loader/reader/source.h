@@ -21,7 +21,6 @@
 struct source_file;
 
 struct source {
-    const char *name;
     /** Open a file, "PATH#DATASET". Collective. @return 0, -ENOENT, -EIO. */
     int (*open)(MPI_Comm comm, MPI_Info info, const char *path,
                 struct source_file **file_out, char *text);

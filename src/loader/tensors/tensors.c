@@ -130,15 +130,9 @@ static bool check_entry(const struct capstan_tensors *file,
 static int add(struct capstan_tensors *file,
                const struct capstan_tensor *tensor)
 {
-    if (file->count == file->room) {
-        size_t room = file->room == 0 ? 16 : 2 * file->room;
-        void *grown = mem_grow(file->list, room, sizeof(*file->list));
-
-        if (grown == NULL)
-            return -ENOMEM;
-        file->list = grown;
-        file->room = room;
-    }
+    if (mem_reserve(&file->list, &file->room, file->count + 1,
+                    sizeof(*file->list)) != 0)
+        return -ENOMEM;
     file->list[file->count] = *tensor;
     file->list[file->count].name = mem_strdup(tensor->name);
     if (file->list[file->count].name == NULL)
