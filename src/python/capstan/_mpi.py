@@ -108,19 +108,6 @@ def loader() -> ctypes.CDLL | None:
     return None
 
 
-def check_launch(comm: Any = None, path: bytes | None = None) -> None:
-    """What capstan_launch_check() says of them, as an Error."""
-    from capstan import _lib
-
-    library, text = loader(), ctypes.create_string_buffer(_TEXT_MAX)
-    if library is None:
-        return
-    rc = library.capstan_launch_check(
-        handle(loaded().COMM_NULL if comm is None else comm), path, text)
-    if rc != 0:
-        raise _lib.Error(rc, text.value.decode("utf-8", "replace"))
-
-
 def _loads_component() -> bool:
     """A quick yes: capstan_launch_check() has Open MPI load all its components, which takes
     a quarter of a second. An open loads those for files alone."""
