@@ -43,7 +43,6 @@ typedef bool kv_each_fn(void *ctx, const void *key, size_t key_len,
                         const void *value, size_t value_len);
 
 struct kv_driver {
-    const char *name;
     int (*open)(const struct kv_config *config, struct kv **kv_out);
     void (*close)(struct kv *kv);
     int (*begin)(struct kv *kv);
@@ -134,6 +133,21 @@ static inline int kv_each(struct kv *kv, const void *from, size_t from_len,
                           kv_each_fn *each, void *ctx)
 {
     return kv->driver->each(kv, from, from_len, prefix, prefix_len, each, ctx);
+}
+
+static inline bool kv_note_any(void *ctx, const void *key, size_t key_len,
+                               const void *value, size_t value_len)
+{
+    *(bool *)ctx = true;
+    return false;
+}
+
+/** Tell whether any key begins with prefix. @return as kv_each(). */
+static inline int kv_has_any(struct kv *kv, const void *prefix, size_t len,
+                             bool *has_any_out)
+{
+    *has_any_out = false;
+    return kv_each(kv, prefix, len, prefix, len, kv_note_any, has_any_out);
 }
 
 /** Apply the transaction. @return 0; -EIO, -ENOSPC or -ENOMEM: nothing was

@@ -361,7 +361,6 @@ static int mem_sync(struct kv *kv)
 }
 
 const struct kv_driver kv_mem = {
-    .name = "mem",
     .open = mem_open,
     .close = mem_close,
     .begin = mem_begin,

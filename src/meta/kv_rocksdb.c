@@ -43,6 +43,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "meta/kv_mark.h"
+#include "meta/pairs_mem.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -508,14 +509,6 @@ static bool has_prefix(const char *key, size_t key_len, const void *prefix,
            (prefix_len == 0 || memcmp(key, prefix, prefix_len) == 0);
 }
 
-static bool is_below(const void *a, size_t a_len, const void *b, size_t b_len)
-{
-    size_t common = a_len < b_len ? a_len : b_len;
-    int order = common == 0 ? 0 : memcmp(a, b, common);
-
-    return order < 0 || (order == 0 && a_len < b_len);
-}
-
 static void visit(rocksdb_iterator_t *at, const void *prefix, size_t prefix_len,
                   kv_each_fn *each, void *ctx)
 {
@@ -547,7 +540,7 @@ static int rocks_each(struct kv *kv, const void *from, size_t from_len,
         return -EINVAL;
     if (rocks->db == NULL)
         return -EIO;
-    if (is_below(from, from_len, prefix, prefix_len)) {
+    if (pairs_compare(from, from_len, prefix, prefix_len) < 0) {
         from = prefix;
         from_len = prefix_len;
     }
@@ -570,7 +563,6 @@ static int rocks_each(struct kv *kv, const void *from, size_t from_len,
 }
 
 const struct kv_driver kv_rocksdb = {
-    .name = "rocksdb",
     .open = rocks_open,
     .close = rocks_close,
     .begin = rocks_begin,

@@ -66,6 +66,33 @@ int names_del(struct names *names, const struct names_key *key)
     return kv_del(names->kv, key->bytes, key->len);
 }
 
+int names_get_u64(struct names *names, const struct names_key *key,
+                  uint64_t *number_out)
+{
+    unsigned char value[8];
+    size_t len;
+    int rc = names_get(names, key, value, sizeof(value), &len);
+
+    if (rc == 0 && names_u64_decode(value, len, number_out) != 0)
+        return names_damaged(names, key->bytes, key->len);
+    return rc;
+}
+
+int names_each(struct names *names, const struct names_key *prefix,
+               kv_each_fn *each, void *ctx)
+{
+    return kv_each(names->kv, prefix->bytes, prefix->len, prefix->bytes,
+                   prefix->len, each, ctx);
+}
+
+int names_each_from(struct names *names, enum names_kind kind, uint64_t first,
+                    kv_each_fn *each, void *ctx)
+{
+    struct names_key from = names_key_number(kind, first);
+
+    return kv_each(names->kv, from.bytes, from.len, from.bytes, 1, each, ctx);
+}
+
 /*
  * Entries.
  */
@@ -79,11 +106,15 @@ int names_entry_put(struct names *names, const struct name *name, uint64_t ino,
     return names_put(names, &key, value, names_entry_encode(ino, type, value));
 }
 
-int names_entry_del(struct names *names, const struct name *name)
+int names_entry_del(struct names *names, const struct name *name,
+                    enum inode_type type, uint64_t now_ns)
 {
     struct names_key key = names_key_entry(name);
+    int rc = names_del(names, &key);
 
-    return names_del(names, &key);
+    if (rc != 0)
+        return rc;
+    return names_dir_touch(names, name->parent, type, -1, now_ns);
 }
 
 /* The inode behind an entry, as far as it is kept here. */
@@ -192,10 +223,7 @@ int names_unlink(struct names *names, const struct name *name,
         return -EISDIR;
     rc = names_lock_check(names, name);
     if (rc == 0)
-        rc = names_entry_del(names, name);
-    if (rc == 0)
-        rc = names_dir_touch(names, name->parent, inode.type, -1,
-                             gone->now_ns);
+        rc = names_entry_del(names, name, inode.type, gone->now_ns);
     if (rc == 0 && names_is_home(names, inode.ino))
         rc = names_inode_unlink(names, inode.ino, gone, &inode);
     if (rc == 0)

@@ -371,9 +371,6 @@ int names_lock_get(struct names *names, const struct name *name,
 int names_unlock(struct names *names, const struct name *name, uint64_t id);
 /** May it be changed? @return 0, -ERR_BUSY. */
 int names_lock_check(struct names *names, const struct name *name);
-/** All locks, for fsck. */
-typedef bool names_lock_fn(void *ctx, const struct name *name, uint64_t id);
-int names_locks(struct names *names, names_lock_fn *each, void *ctx);
 
 /** Lock the old name of a rename, which must stand for ino.
  *  @return 0, -ENOENT, and as names_lock(). */

@@ -58,13 +58,9 @@ int names_rename_from(struct names *names, const struct name *from,
     if (rc != 0 || other != id)
         return rc;
     rc = names_lookup(names, from, &old);
-    if (rc == 0 && ino != 0) {
-        rc = move_entry(names, from, ino, type, old.type, now_ns);
-    } else if (rc == 0) {
-        rc = names_entry_del(names, from);
-        if (rc == 0)
-            rc = names_dir_touch(names, from->parent, old.type, -1, now_ns);
-    }
+    if (rc == 0)
+        rc = ino != 0 ? move_entry(names, from, ino, type, old.type, now_ns)
+                      : names_entry_del(names, from, old.type, now_ns);
     return rc == 0 ? names_unlock(names, from, id) : rc;
 }
 
@@ -89,11 +85,7 @@ int names_link(struct names *names, const struct name *name, uint64_t ino,
 
 int names_rmdir(struct names *names, const struct name *name, uint64_t now_ns)
 {
-    int rc = names_entry_del(names, name);
-
-    return rc != 0 ? rc
-                   : names_dir_touch(names, name->parent, INODE_DIR, -1,
-                                     now_ns);
+    return names_entry_del(names, name, INODE_DIR, now_ns);
 }
 
 /*

@@ -104,25 +104,17 @@ static int put_frozen(struct names *names, uint64_t dir_ino,
     return names_dir_put(names, dir_ino, &state);
 }
 
-static bool note_entry(void *ctx, const void *key, size_t key_len,
-                       const void *value, size_t value_len)
-{
-    *(bool *)ctx = true;
-    return false;
-}
-
 int names_freeze(struct names *names, uint64_t dir_ino)
 {
     struct names_key prefix = names_key_number(NAMES_ENTRY, dir_ino);
     struct names_dir_state state;
-    bool has_entry = false;
+    bool has_entry;
     int rc;
 
     rc = names_dir_get(names, dir_ino, &state);
     if (rc != 0 || state.frozen != NAMES_ALIVE)
         return rc;
-    rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes, prefix.len,
-                 note_entry, &has_entry);
+    rc = kv_has_any(names->kv, prefix.bytes, prefix.len, &has_entry);
     if (rc != 0)
         return rc;
     return has_entry ? -ENOTEMPTY

@@ -31,13 +31,8 @@ int names_ec_get(struct names *names, uint64_t ino,
 int names_ec_owner(struct names *names, uint64_t object, uint64_t *ino_out)
 {
     struct names_key key = names_key_number(NAMES_SLICE, object);
-    unsigned char value[8];
-    size_t len;
-    int rc = names_get(names, &key, value, sizeof(value), &len);
 
-    if (rc == 0 && names_u64_decode(value, len, ino_out) != 0)
-        return names_damaged(names, key.bytes, key.len);
-    return rc;
+    return names_get_u64(names, &key, ino_out);
 }
 
 /*
@@ -192,8 +187,6 @@ static bool take_first(void *ctx, const void *key, size_t key_len,
 {
     struct names_key *first = ctx;
 
-    (void)value;
-    (void)value_len;
     if (key_len != JOB_KEY_LEN)
         return true;
     memcpy(first->bytes, key, key_len);
@@ -212,14 +205,12 @@ static bool is_due(uint64_t due_ns, uint64_t now_ns)
 static int find_first(struct names *names, unsigned priority,
                       struct names_key *key_out)
 {
-    struct names_key prefix = names_key_kind(NAMES_EC_JOB);
-    struct names_key from =
-        names_key_number(NAMES_EC_JOB, (uint64_t)priority << PRIORITY_SHIFT);
     int rc;
 
     key_out->len = 0;
-    rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                 take_first, key_out);
+    rc = names_each_from(names, NAMES_EC_JOB,
+                         (uint64_t)priority << PRIORITY_SHIFT, take_first,
+                         key_out);
     if (rc != 0)
         return rc;
     if (key_out->len != 0 &&
@@ -293,12 +284,9 @@ static bool visit(void *ctx, const void *key, size_t key_len, const void *value,
 int names_ec_records(struct names *names, uint64_t after, names_ec_fn *each,
                      void *ctx)
 {
-    struct names_key prefix = names_key_kind(NAMES_EC);
-    struct names_key from = names_key_number(NAMES_EC, after + 1);
     struct records records = {names, each, ctx};
 
-    return kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                   visit, &records);
+    return names_each_from(names, NAMES_EC, after + 1, visit, &records);
 }
 
 bool names_has_dropped(const struct names *names)

@@ -38,13 +38,6 @@
 #define COUNTER_JUMP ((uint64_t)1 << 24)
 #define COUNTER_MAX (((uint64_t)1 << 48) - 1)
 
-static bool note_any(void *ctx, const void *key, size_t key_len,
-                     const void *value, size_t value_len)
-{
-    *(bool *)ctx = true;
-    return false;
-}
-
 static int put_counter(struct names *names, uint64_t next)
 {
     struct names_key key = names_key_kind(NAMES_COUNTER);
@@ -68,10 +61,9 @@ static int put_format(struct names *names, unsigned level)
 
 static int make_new(struct names *names)
 {
-    bool has_any = false;
-    int rc;
+    bool has_any;
+    int rc = kv_has_any(names->kv, "", 0, &has_any);
 
-    rc = kv_each(names->kv, "", 0, "", 0, note_any, &has_any);
     if (rc != 0)
         return rc;
     if (has_any) {
@@ -86,13 +78,18 @@ static int make_new(struct names *names)
     return rc == 0 ? put_counter(names, 1) : rc;
 }
 
-static int check_format(struct names *names, const void *value, size_t len,
-                        uint32_t *version_out)
+/* Read and check the format record. @return 0, -ENOENT, -EINVAL or -EIO. */
+static int get_format(struct names *names, uint32_t *version_out)
 {
     struct names_key key = names_key_kind(NAMES_FORMAT);
+    unsigned char value[64];
     uint32_t version;
     uint16_t target;
+    size_t len;
+    int rc = names_get(names, &key, value, sizeof(value), &len);
 
+    if (rc != 0)
+        return rc;
     if (names_format_decode(value, len, &version, &target) != 0)
         return names_damaged(names, key.bytes, key.len);
     *version_out = version;
@@ -113,15 +110,10 @@ static int check_format(struct names *names, const void *value, size_t len,
 static int move_counter(struct names *names, uint64_t jump)
 {
     struct names_key key = names_key_kind(NAMES_COUNTER);
-    unsigned char value[8];
-    uint64_t next;
-    size_t len;
-    int rc;
+    uint64_t next = 0;
+    int rc = names_get_u64(names, &key, &next);
 
-    rc = names_get(names, &key, value, sizeof(value), &len);
-    if (rc == -ENOENT || (rc == 0 && names_u64_decode(value, len, &next) != 0))
-        return names_damaged(names, key.bytes, key.len);
-    if (rc != 0)
+    if (rc != 0 && rc != -ENOENT)
         return rc;
     if (next == 0 || next > COUNTER_MAX + 1)
         return names_damaged(names, key.bytes, key.len);
@@ -152,20 +144,14 @@ static int leave_copies(struct names *names)
 
 static int prepare(struct names *names, uint32_t *version_out)
 {
-    struct names_key key = names_key_kind(NAMES_FORMAT);
-    unsigned char value[64];
-    size_t len;
-    int rc;
+    int rc = leave_copies(names);
 
     *version_out = NAMES_FORMAT_LEVEL_0;
-    rc = leave_copies(names);
     if (rc != 0)
         return rc;
-    rc = names_get(names, &key, value, sizeof(value), &len);
+    rc = get_format(names, version_out);
     if (rc == -ENOENT)
         return make_new(names);
-    if (rc == 0)
-        rc = check_format(names, value, len, version_out);
     return rc == 0 ? move_counter(names, COUNTER_JUMP) : rc;
 }
 
@@ -250,14 +236,9 @@ int names_follow_restore(struct names *names, struct names_restore *restore)
 
 int names_level_get(struct names *names, unsigned *level_out)
 {
-    struct names_key key = names_key_kind(NAMES_FORMAT);
-    unsigned char value[64];
     uint32_t version;
-    size_t len;
-    int rc = names_get(names, &key, value, sizeof(value), &len);
+    int rc = get_format(names, &version);
 
-    if (rc == 0)
-        rc = check_format(names, value, len, &version);
     if (rc == 0)
         *level_out = version - NAMES_FORMAT_LEVEL_0;
     return rc;

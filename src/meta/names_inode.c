@@ -239,13 +239,10 @@ static bool visit_orphan(void *ctx, const void *key, size_t key_len,
 int names_orphans(struct names *names, uint64_t after, names_orphan_fn *each,
                   void *ctx)
 {
-    struct names_key prefix = names_key_kind(NAMES_ORPHAN);
-    struct names_key from = names_key_number(NAMES_ORPHAN, after + 1);
     struct orphans orphans = {.names = names, .each = each, .ctx = ctx};
-    int rc;
+    int rc =
+        names_each_from(names, NAMES_ORPHAN, after + 1, visit_orphan, &orphans);
 
-    rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                 visit_orphan, &orphans);
     return rc == 0 ? orphans.rc : rc;
 }
 

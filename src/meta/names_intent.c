@@ -133,8 +133,7 @@ int names_intents(struct names *names, names_intent_fn *each, void *ctx)
 {
     struct names_key prefix = names_key_kind(NAMES_CHANGE);
     struct intents intents = {.names = names, .each = each, .ctx = ctx};
-    int rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                     prefix.len, visit_intent, &intents);
+    int rc = names_each(names, &prefix, visit_intent, &intents);
 
     return rc == 0 ? intents.rc : rc;
 }
@@ -149,13 +148,11 @@ static bool note_first(void *ctx, const void *key, size_t key_len,
 
 int names_intent_floor(struct names *names, uint64_t *id_out)
 {
-    struct names_key prefix = names_key_kind(NAMES_CHANGE);
-    struct names_key from = names_key_number(NAMES_CHANGE, names->intents_from);
     int rc;
 
     *id_out = ino_make(names->target, names->next);
-    rc = kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                 note_first, id_out);
+    rc = names_each_from(names, NAMES_CHANGE, names->intents_from, note_first,
+                         id_out);
     if (rc == 0)
         names->intents_next = *id_out;
     return rc;

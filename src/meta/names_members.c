@@ -153,8 +153,7 @@ static int find_stranger(struct names *names, const struct members *members,
         struct names_key prefix = names_key_kind(kinds[i]);
 
         search.kind = kinds[i];
-        rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                     prefix.len, look, &search);
+        rc = names_each(names, &prefix, look, &search);
     }
     *stranger_out = search.stranger;
     return rc;

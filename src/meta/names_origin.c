@@ -49,10 +49,7 @@ static bool visit(void *ctx, const void *key, size_t key_len, const void *value,
 int names_origins(struct names *names, uint64_t after, names_origin_fn *each,
                   void *ctx)
 {
-    struct names_key prefix = names_key_kind(NAMES_ORIGIN);
-    struct names_key from = names_key_number(NAMES_ORIGIN, after + 1);
     struct origins origins = {names, each, ctx};
 
-    return kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                   visit, &origins);
+    return names_each_from(names, NAMES_ORIGIN, after + 1, visit, &origins);
 }

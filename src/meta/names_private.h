@@ -57,6 +57,18 @@ int names_put(struct names *names, const struct names_key *key,
               const void *value, size_t len);
 int names_del(struct names *names, const struct names_key *key);
 
+/** Read a value that is one number. @return as names_get(). */
+int names_get_u64(struct names *names, const struct names_key *key,
+                  uint64_t *number_out);
+
+/** Visit the pairs whose keys begin with `prefix`, as kv_each() does. */
+int names_each(struct names *names, const struct names_key *prefix,
+               kv_each_fn *each, void *ctx);
+
+/** Visit the pairs of a kind whose keys have a number of `first` or above. */
+int names_each_from(struct names *names, enum names_kind kind, uint64_t first,
+                    kv_each_fn *each, void *ctx);
+
 /** Log that the value of a key is damaged. @return -EIO. */
 int names_damaged(const struct names *names, const void *key, size_t len);
 
@@ -93,14 +105,15 @@ int names_xattr_forget(struct names *names, uint64_t ino);
 /** Does `special` tell whether it may have some? */
 bool names_xattr_is_marked(const struct inode *inode);
 
-/**
- * Make or remove an entry; nothing is judged.
- *
- * @param more  1 or -1: how the directory's counts change.
- */
+/** Write an entry, without any check. The caller calls names_dir_touch(). */
 int names_entry_put(struct names *names, const struct name *name, uint64_t ino,
                     enum inode_type type);
-int names_entry_del(struct names *names, const struct name *name);
+
+/** Remove an entry, without any check, and count that in its directory. */
+int names_entry_del(struct names *names, const struct name *name,
+                    enum inode_type type, uint64_t now_ns);
+
+/** Count an entry that comes or goes. @param more  1 or -1. */
 int names_dir_touch(struct names *names, uint64_t dir_ino,
                     enum inode_type type, int more, uint64_t now_ns);
 

@@ -70,9 +70,7 @@ int names_repair_entry(struct names *names, const struct name *name,
         (names_is_home(names, ino) &&
          names_inode_get(names, ino, &inode) != -ESTALE))
         return -ESTALE;
-    rc = names_entry_del(names, name);
-    return rc == 0 ? names_dir_touch(names, name->parent, type, -1, now_ns)
-                   : rc;
+    return names_entry_del(names, name, type, now_ns);
 }
 
 int names_repair_nlink(struct names *names, uint64_t ino, uint32_t nlink,
@@ -149,8 +147,7 @@ int names_repair_counts(struct names *names, uint64_t dir)
     int rc = names_dir_get(names, dir, &state);
 
     if (rc == 0)
-        rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                     prefix.len, count, &counts);
+        rc = names_each(names, &prefix, count, &counts);
     if (rc != 0)
         return rc;
     state.entries = counts.entries;

@@ -351,13 +351,6 @@ int names_trash_get(struct names *names, uint64_t ino,
                                                  : 0;
 }
 
-static bool note_any(void *ctx, const void *key, size_t key_len,
-                     const void *value, size_t value_len)
-{
-    *(bool *)ctx = true;
-    return false;
-}
-
 int names_is_trashed(struct names *names, uint64_t ino, bool *is_trashed_out)
 {
     struct names_key prefix = names_key_number(NAMES_TRASH_RECORD, ino);
@@ -367,8 +360,7 @@ int names_is_trashed(struct names *names, uint64_t ino, bool *is_trashed_out)
     *is_trashed_out = false;
     if (rc != 0 || state.keep_s == 0) /* a search costs more than that look */
         return rc;
-    return kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                   prefix.len, note_any, is_trashed_out);
+    return kv_has_any(names->kv, prefix.bytes, prefix.len, is_trashed_out);
 }
 
 /* Remove a record, and its place from any queue that it may be in. */

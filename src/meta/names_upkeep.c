@@ -102,9 +102,5 @@ int names_upkeep_put(struct names *names, uint64_t number, const void *value,
 int names_upkeep_each(struct names *names, uint64_t first, kv_each_fn *each,
                       void *ctx)
 {
-    struct names_key prefix = names_key_kind(NAMES_UPKEEP);
-    struct names_key from = names_key_number(NAMES_UPKEEP, first);
-
-    return kv_each(names->kv, from.bytes, from.len, prefix.bytes, prefix.len,
-                   each, ctx);
+    return names_each_from(names, NAMES_UPKEEP, first, each, ctx);
 }

@@ -64,8 +64,7 @@ static int each(struct names *names, uint64_t ino, struct list *list)
 {
     struct names_key prefix = names_key_number(NAMES_XATTR, ino);
 
-    return kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                   prefix.len, note, list);
+    return names_each(names, &prefix, note, list);
 }
 
 int names_xattr_list(struct names *names, uint64_t ino, char *texts,
@@ -190,8 +189,7 @@ int names_xattr_pack(struct names *names, uint64_t ino, void *bytes,
 {
     struct names_key prefix = names_key_number(NAMES_XATTR, ino);
     struct list list = {.at = bytes, .end = (char *)bytes + room};
-    int rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                     prefix.len, pack, &list);
+    int rc = names_each(names, &prefix, pack, &list);
 
     *len_out = (size_t)(list.at - (char *)bytes);
     return rc == 0 && list.is_full ? -ERANGE : rc;
@@ -243,8 +241,7 @@ int names_xattr_forget(struct names *names, uint64_t ino)
 
     do {
         drop.n = 0;
-        rc = kv_each(names->kv, prefix.bytes, prefix.len, prefix.bytes,
-                     prefix.len, collect, &drop);
+        rc = names_each(names, &prefix, collect, &drop);
         for (unsigned i = 0; rc == 0 && i < drop.n; i++)
             rc = names_del(names, &drop.keys[i]);
     } while (rc == 0 && drop.n == DROP_AT_ONCE);

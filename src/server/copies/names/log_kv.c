@@ -32,7 +32,7 @@
 
 #include <assert.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/eventfd.h>
 
 #define NRECENT 64
 
@@ -81,17 +81,6 @@ void names_entry_destroy(struct names_entry *entry)
  * Open and close.
  */
 
-static bool note_any(void *ctx, const void *key, size_t key_len,
-                     const void *value, size_t value_len)
-{
-    (void)key;
-    (void)key_len;
-    (void)value;
-    (void)value_len;
-    *(bool *)ctx = true;
-    return false;
-}
-
 /*
  * Read the store's position. One with names but no position gets a position
  * that matches no copy.
@@ -102,52 +91,39 @@ static int find_start(struct feeding_kv *self)
     int rc = names_position_get(self->below, &self->at);
 
     if (rc == 0 && self->at.run == 0)
-        rc = kv_each(self->below, "", 0, "", 0, note_any, &has_any);
+        rc = kv_has_any(self->below, "", 0, &has_any);
     if (has_any)
         self->at.run = self->feed->run;
     return rc;
 }
 
-static int feeding_open(struct names_feed *feed, const struct kv_driver *driver,
-                        const struct kv_config *config,
-                        struct feeding_kv **self_out)
+int names_kv_open(struct names_feed *feed, const struct kv_driver *driver,
+                  const struct kv_config *config, struct kv **kv_out)
 {
     struct feeding_kv *self = mem_calloc(1, sizeof(*self));
     int rc;
 
+    assert(feed->kv == NULL);
     if (self == NULL)
         return -ENOMEM;
     self->kv.driver = &feeding;
     self->feed = feed;
     rc = kv_open(driver, config, &self->below);
-    if (rc != 0) {
-        free(self);
-        return rc;
-    }
-    rc = find_start(self);
-    if (rc != 0) {
-        kv_close(self->below);
-        free(self);
-        return rc;
-    }
-    *self_out = self;
-    return 0;
-}
-
-int names_kv_open(struct names_feed *feed, const struct kv_driver *driver,
-                  const struct kv_config *config, struct kv **kv_out)
-{
-    struct feeding_kv *self;
-    int rc;
-
-    assert(feed->kv == NULL);
-    rc = feeding_open(feed, driver, config, &self);
     if (rc != 0)
-        return rc;
+        goto err_self;
+    rc = find_start(self);
+    if (rc != 0)
+        goto err_below;
     feed->start = self->at;
     feed->kv = &self->kv;
     *kv_out = feed->kv;
     return 0;
+
+err_below:
+    kv_close(self->below);
+err_self:
+    free(self);
+    return rc;
 }
 
 static void feeding_close(struct kv *kv)
@@ -175,18 +151,14 @@ static void hand_over(struct feeding_kv *self, struct names_entry *entry)
 {
     bool is_synced = entry->is_synced; /* the reactor may free it at once */
     struct names_feed *feed = self->feed;
-    uint64_t one = 1;
-    ssize_t written;
 
     self->at = (struct names_position){feed->run, entry->number, false};
     pthread_mutex_lock(&feed->mutex);
     names_entries_push(&feed->fresh, entry);
     pthread_mutex_unlock(&feed->mutex);
     atomic_store(&feed->has_fresh, true);
-    if (is_synced && feed->wake_fd >= 0) {
-        written = write(feed->wake_fd, &one, sizeof(one));
-        (void)written; /* room for 2^64 */
-    }
+    if (is_synced && feed->wake_fd >= 0)
+        eventfd_write(feed->wake_fd, 1);
 }
 
 /*
@@ -401,13 +373,10 @@ static int feeding_each(struct kv *kv, const void *from, size_t from_len,
 static int feeding_open_refused(const struct kv_config *config,
                                 struct kv **kv_out)
 {
-    (void)config;
-    (void)kv_out;
     return -ENOTSUP; /* names_kv_open() */
 }
 
 static const struct kv_driver feeding = {
-    .name = "feeding",
     .open = feeding_open_refused,
     .close = feeding_close,
     .begin = feeding_begin,
