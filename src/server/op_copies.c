@@ -55,6 +55,5 @@ void op_copy_lead(struct srv_target *target, struct rpc_request *request)
 /* Refuse a message from a copy that wrongly believes that it is the primary. */
 void op_copy_other(struct srv_target *target, struct rpc_request *request)
 {
-    (void)target;
     rpc_reply(request, -ERR_ELSEWHERE, NULL, "this copy serves the target");
 }

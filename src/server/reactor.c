@@ -26,6 +26,7 @@
 #include "server/target.h"
 #include "store/sums/sums.h"
 
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #define SPIN_NS (20 * NS_PER_US)
@@ -37,10 +38,7 @@
 
 void srv_target_wake(struct srv_target *target)
 {
-    uint64_t one = 1;
-    ssize_t written = write(target->wake_fd, &one, sizeof(one));
-
-    (void)written; /* a full counter is readable too */
+    eventfd_write(target->wake_fd, 1); /* a full counter is readable too */
 }
 
 static int watch(struct srv_target *target, int fd)
@@ -190,13 +188,11 @@ static bool is_told(const struct srv_target *target, const void *stop)
 
 static bool is_quiet(const struct srv_target *target, const void *ctx)
 {
-    (void)ctx;
     return srv_target_is_idle(target);
 }
 
 static bool is_synced(const struct srv_target *target, const void *ctx)
 {
-    (void)ctx;
     return !target->is_syncing && obj_pending(target->objects) == 0;
 }
 

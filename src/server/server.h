@@ -188,11 +188,10 @@ op_fn op_lock, op_unlock, op_renew;                           /* op_lock.c */
 op_fn op_counter_step, op_counter_drop;                      /* op_counter.c */
 op_fn op_copy_ask, op_copy_lead, op_copy_other;              /* op_copies.c */
 
-/* Make and end the tasks of a kind; fini allows what init never made. */
+/* Make and end the tasks of a kind; fini allows what init never made. Those
+ * without a fini are one allocation, which the target frees. */
 int names_tasks_init(struct srv_target *target);
-void names_tasks_fini(struct srv_target *target);
 int listings_init(struct srv_target *target);
-void listings_fini(struct srv_target *target);
 int object_tasks_init(struct srv_target *target);
 void object_tasks_fini(struct srv_target *target);
 int changes_init(struct srv_target *target);
@@ -200,7 +199,6 @@ void changes_fini(struct srv_target *target);
 int scrub_create(struct srv_target *target);
 void scrub_destroy(struct srv_target *target);
 int check_page_init(struct srv_target *target);
-void check_page_fini(struct srv_target *target);
 int lock_table_init(struct srv_target *target);
 
 /** Settle or undo the changes that a restart interrupted. */

@@ -561,14 +561,14 @@ static void close_parts(struct srv_target *target)
     verify_destroy(&target->verify);
     loss_destroy(&target->loss);
     orphans_destroy(&target->orphans);
-    check_page_fini(target);
+    free(target->check_page);
     locks_destroy(&target->locks);
     mounts_fini(&target->mounts);
     fetch_queue_destroy(&target->fetch_queue);
     changes_fini(target);
-    listings_fini(target);
+    free(target->listings_all);
     object_tasks_fini(target);
-    names_tasks_fini(target);
+    free(target->names_all);
     reply_cache_destroy(&target->replies);
     data_destroy(&target->data);
     close_fd(target->identity_fd);
@@ -763,8 +763,7 @@ uint64_t srv_target_next_timer(const struct srv_target *target)
     next = least(next, witness_next_timer(target->witness));
     next = least(next, loss_next_timer(target->loss));
     next = least(next, reaper_next_timer(target->reaper));
-    if (target->trash_due_ns < next)
-        next = target->trash_due_ns;
+    next = least(next, target->trash_due_ns);
     next = least(next, locks_next_timer(target->locks));
     next = least(next, mounts_next_timer(&target->mounts));
     next = least(next, fetch_queue_next_timer(target->fetch_queue));

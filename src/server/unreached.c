@@ -11,7 +11,6 @@ static void ended(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct unreached *self = call->ctx;
 
-    (void)rep;
     self->reached = rc == 0 ? call->target : 0;
     self->ncalls--;
 }

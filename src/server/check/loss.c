@@ -135,8 +135,7 @@ static void run_list(struct names_op *op, struct names *names)
 
 void op_list_columns(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_list,
-                                           .done = names_task_finish};
+    static const struct names_plan plan = {.run = run_list};
 
     names_task_submit(target, request, &plan);
 }

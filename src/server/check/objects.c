@@ -15,53 +15,42 @@
  * a directory that cannot be listed.
  */
 #include "base/err.h"
+#include "proto/wire.h"
 #include "server/check/page.h"
 #include "server/copies/data/forward.h"
 
 #include <assert.h>
-#include <endian.h>
 #include <stddef.h>
-#include <string.h>
 
 #define PLACE_LEN 12u
 #define BOOTS_INO 0 /* whose sums are the list of boots */
 
-static void place_encode(const struct check_place *place, uint8_t *at)
-{
-    uint32_t shard = htole32(place->shard);
-    uint64_t ino = htole64(place->ino);
-
-    memcpy(at, &shard, 4);
-    memcpy(at + 4, &ino, 8);
-}
-
 static int place_decode(const struct proto_bytes *key,
                         struct check_place *place)
 {
-    uint32_t shard;
-    uint64_t ino;
+    struct wire_in in = {key->data, key->data + key->len};
 
     *place = (struct check_place){0, 0};
     if (key->len == 0)
         return 0;
     if (key->len != PLACE_LEN)
         return -EINVAL;
-    memcpy(&shard, key->data, 4);
-    memcpy(&ino, key->data + 4, 8);
-    *place = (struct check_place){le32toh(shard), le64toh(ino)};
+    wire_get_u32(&in, &place->shard);
+    wire_get_u64(&in, &place->ino);
     return place->shard < OBJ_SHARDS ? 0 : -EINVAL;
 }
 
 static void add_object(struct check_page *page, uint64_t ino, uint8_t state)
 {
     uint8_t key[PLACE_LEN];
-    const struct check_place place = {page->place.shard, ino};
+    struct wire_out out = {key, key + PLACE_LEN};
     const struct proto_check record = {.kind = PROTO_CHECK_OBJECT,
                                        .state = state,
                                        .a = ino,
                                        .key = {key, PLACE_LEN}};
 
-    place_encode(&place, key);
+    wire_put_u32(&out, page->place.shard);
+    wire_put_u64(&out, ino);
     if (proto_check_encode(&record, &page->at,
                            page->bytes + sizeof(page->bytes)) == 0)
         page->count++;

@@ -32,11 +32,6 @@ int check_page_init(struct srv_target *target)
     return 0;
 }
 
-void check_page_fini(struct srv_target *target)
-{
-    free(target->check_page);
-}
-
 static bool layout_is_possible(const struct srv_target *target,
                                const struct inode *inode)
 {

@@ -106,6 +106,15 @@ static void extent_mended(struct mender *mender)
     read_on(of_mender(mender));
 }
 
+static void end_object(struct mender *mender)
+{
+    struct scrub *scrub = of_mender(mender);
+
+    scrub->objects++;
+    scrub->place.offset = 0;
+    next_object(scrub);
+}
+
 static void read_done(struct obj_io *io)
 {
     struct scrub *scrub = (struct scrub *)io;
@@ -121,9 +130,7 @@ static void read_done(struct obj_io *io)
         note_bad(scrub, io->offset);
     /* What an absent object holds is nobody's data yet. */
     if (io->result == -ERR_ABSENT || io->result == -ERR_LOST) {
-        scrub->objects++;
-        scrub->place.offset = 0;
-        next_object(scrub);
+        end_object(&scrub->mender);
         return;
     }
     if (io->result < 0 && io->length > BLOCK) {
@@ -140,15 +147,6 @@ static void read_done(struct obj_io *io)
     }
     scrub->mender.done = extent_mended;
     mend_extent(&scrub->mender, scrub->place.ino, io->offset, io->length);
-}
-
-static void end_object(struct mender *mender)
-{
-    struct scrub *scrub = of_mender(mender);
-
-    scrub->objects++;
-    scrub->place.offset = 0;
-    next_object(scrub);
 }
 
 static void read_on(struct scrub *scrub)

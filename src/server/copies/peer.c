@@ -40,7 +40,7 @@ static struct copy_state *state_of(const struct copies *copies)
     return &copies->record->state;
 }
 
-static struct dirty_map *missing_of(const struct peer *peer)
+struct dirty_map *peer_missing(const struct peer *peer)
 {
     return &peer->copies->record->lanes->of[peer->self->copy].missing;
 }
@@ -121,7 +121,7 @@ uint64_t peer_floor(const struct peer *peer)
 
 void peer_miss(struct peer *peer, unsigned lane)
 {
-    dirty_map_add(missing_of(peer), lane);
+    dirty_map_add(peer_missing(peer), lane);
     dirty_map_remove(&peer->nearly, lane);
     fill_again(peer->fill, lane);
 }
@@ -136,7 +136,7 @@ void peer_restore(struct peer *peer, uint64_t ino)
 
 bool peer_lacks_objects(const struct peer *peer)
 {
-    return dirty_map_any(missing_of(peer));
+    return dirty_map_any(peer_missing(peer));
 }
 
 static void begin_fill(struct peer *peer)
@@ -147,7 +147,7 @@ static void begin_fill(struct peer *peer)
     if (peer->fill != NULL)
         fill_progress_start(&peer->progress,
                             forward_below(copies->target->copied),
-                            missing_of(peer), now_of(copies));
+                            peer_missing(peer), now_of(copies));
 }
 
 static void end_fill(struct peer *peer)
@@ -181,7 +181,7 @@ void peer_leave(struct peer *peer, const char *why)
     peer->losses.can_restore = false;
     peer->control.due_ns = now_of(copies) + (lacks_names ? 0 : COPY_BEACON_NS);
     /* What was under way to it may or may not have arrived. */
-    in_flight_lanes(&copies->record->lanes->in_flight, missing_of(peer));
+    in_flight_lanes(&copies->record->lanes->in_flight, peer_missing(peer));
     peer_names_stop(peer);
     end_fill(peer);
     forward_drop(copies->target->copied, peer);
@@ -265,16 +265,16 @@ static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
 
     if (lanes->of[copy].id != rep->id || rep->is_crowded ||
         (lanes->of[copy].is_by_view && peer->past == PEER_HAD_GAPS)) {
-        dirty_map_fill(missing_of(peer));
+        dirty_map_fill(peer_missing(peer));
         dirty_map_clear(&peer->nearly);
     }
     lanes->of[copy].id = rep->id;
     lanes->of[copy].is_by_view = 0;
     while (wire_get_u32(&in, &lane) && lane < LANES) {
-        if (!dirty_map_has(missing_of(peer), lane) &&
+        if (!dirty_map_has(peer_missing(peer), lane) &&
             peer->past != PEER_LOST_OBJECT)
             dirty_map_add(&peer->nearly, lane);
-        dirty_map_add(missing_of(peer), lane);
+        dirty_map_add(peer_missing(peer), lane);
     }
 }
 
@@ -311,7 +311,6 @@ static void told(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct peer *peer = call->ctx;
 
-    (void)rep;
     end_control(peer, rc);
     if (!peer_has_joined(peer) || !peer_take(peer, rc, call->text))
         return;
@@ -451,7 +450,6 @@ static void send_beacon(struct peer *peer)
 
 static int no_work(struct peer *peer)
 {
-    (void)peer;
     return 0;
 }
 
@@ -499,8 +497,6 @@ static int poll_synced(struct peer *peer)
 
 static int no_call(struct peer *peer, uint64_t now)
 {
-    (void)peer;
-    (void)now;
     return 0;
 }
 
@@ -514,7 +510,6 @@ static int beacon_if_due(struct peer *peer, uint64_t now)
 
 static int tell_whole(struct peer *peer, uint64_t now)
 {
-    (void)now;
     tell(peer, true, told);
     return 1;
 }
@@ -579,7 +574,7 @@ void peer_init(struct copies *copies, const struct cluster_target *self)
                             */
         peer_names_start(peer);
         if (copies->record->lanes->of[self->copy].id == peer->id)
-            peer->nearly = *missing_of(peer);
+            peer->nearly = *peer_missing(peer);
     }
 }
 

@@ -169,6 +169,9 @@ void peer_confirm(struct peer *peer, uint64_t mark);
 /** Return the floor (record/in_flight.h) to send to the peer; 0: none. */
 uint64_t peer_floor(const struct peer *peer);
 
+/** Return the lanes that the peer may lack. */
+struct dirty_map *peer_missing(const struct peer *peer);
+
 /** Mark a lane dirty, because the peer misses a change in it. */
 void peer_miss(struct peer *peer, unsigned lane);
 

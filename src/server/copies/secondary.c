@@ -537,11 +537,10 @@ void secondary_follow(struct secondary *secondary)
     election_follow(&secondary->election);
 }
 
-int secondary_wait_fds(const struct secondary *secondary, int fds[2])
+void secondary_wait_fds(const struct secondary *secondary, int fds[2])
 {
     fds[0] = obj_wait_fd(secondary->objects);
     fds[1] = names_apply_wait_fd(secondary->names);
-    return 2;
 }
 
 void secondary_stop(struct secondary *secondary)

@@ -47,8 +47,8 @@ void secondary_destroy(struct secondary **secondary_p);
 /** Switch to the target's new map. */
 void secondary_follow(struct secondary *secondary);
 
-/** Get the descriptors that signal completed operations. @return how many. */
-int secondary_wait_fds(const struct secondary *secondary, int fds[2]);
+/** Get the descriptors that signal completed operations. */
+void secondary_wait_fds(const struct secondary *secondary, int fds[2]);
 
 /** Take a request: rpc's serve callback; ctx is the target. */
 void secondary_dispatch(void *ctx, struct rpc_request *request);

@@ -12,8 +12,6 @@ static int drop(const char *path, const struct stat *st, int type,
 {
     int fd;
 
-    (void)st;
-    (void)at;
     fd = type == FTW_F ? open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
     if (fd < 0)
         return 0;

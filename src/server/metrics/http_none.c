@@ -10,8 +10,6 @@ struct metrics *metrics_start(const struct cluster_server *server,
                               const struct metrics_source *sources,
                               unsigned count)
 {
-    (void)sources;
-    (void)count;
     if (server->metrics_port != NULL)
         log_error("no metrics: this server was built without libmicrohttpd");
     return NULL;

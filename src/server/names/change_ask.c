@@ -27,6 +27,7 @@
  */
 
 static void send(struct change_ask *ask, uint16_t id);
+static void walk_answered(struct change_task *task, int rc);
 
 /* FANOUT_MAX targets of a wide directory are asked at a time. The first failure
  * ends the freezing; all that answer are thawed, so that they take names again.
@@ -51,6 +52,10 @@ static void answered(struct change_ask *ask, int rc)
 {
     struct change_task *task = ask->task;
 
+    if (ask->opcode == PROTO_OP_getattr) {
+        walk_answered(task, rc);
+        return;
+    }
     if (task->step_rc == 0)
         task->step_rc = rc;
     if (!ask_next_of_fanout(ask) && --task->waiting == 0)
@@ -78,14 +83,6 @@ static void ask_op_done(struct names_op *op)
     answered(ask, op->rc);
 }
 
-static void note_silence(const struct rpc_call *call, int rc)
-{
-    struct change_task *task = ((struct change_ask *)call->ctx)->task;
-
-    if (rc == -ETIMEDOUT)
-        task->unreached = call->target;
-}
-
 static void ask_call_done(struct rpc_call *call, int rc,
                           const union proto_rep *rep)
 {
@@ -97,7 +94,8 @@ static void ask_call_done(struct rpc_call *call, int rc,
         send(ask, call->target);
         return;
     }
-    note_silence(call, rc);
+    if (rc == -ETIMEDOUT)
+        ask->task->unreached = call->target;
     if (rc == 0 && ask->opcode == PROTO_OP_getattr)
         ask->inode = rep->getattr.inode;
     answered(ask, rc);
@@ -133,20 +131,21 @@ static void ask_there(struct change_ask *ask, uint16_t id)
     rpc_call_start(target->rpc, &ask->call);
 }
 
-/* The next free ask of a state; send() it when its request is filled. */
-static struct change_ask *new_ask(struct change_task *task, uint16_t opcode)
+/* Take the state's next free ask, for target `id`. asks_end() sends it. */
+static struct change_ask *new_ask(struct change_task *task, uint16_t opcode,
+                                  uint16_t id)
 {
     struct change_ask *ask = &task->asks[task->waiting++];
 
     ask->task = task;
     ask->opcode = opcode;
+    ask->call.target = id;
     memset(&ask->req, 0, sizeof(ask->req));
     return ask;
 }
 
 static void run_nobody(struct names_op *op, struct names *names)
 {
-    (void)names;
     op->rc = -ESTALE;
 }
 
@@ -178,22 +177,12 @@ static void asks_begin(struct change_task *task)
 
 static void asks_end(struct change_task *task)
 {
-    unsigned i, n = task->waiting;
-    uint16_t ids[CHANGE_ASKS_MAX];
+    unsigned n = task->waiting;
 
-    if (n == 0) {
+    if (n == 0)
         change_leave(task);
-        return;
-    }
-    for (i = 0; i < n; i++)
-        ids[i] = task->asks[i].call.target;
-    for (i = 0; i < n; i++)
-        send(&task->asks[i], ids[i]);
-}
-
-static void address(struct change_ask *ask, uint16_t id)
-{
-    ask->call.target = id;
+    for (unsigned i = 0; i < n; i++)
+        send(&task->asks[i], task->asks[i].call.target);
 }
 
 static struct proto_bytes bytes_of(const struct name *name)
@@ -216,8 +205,9 @@ static void ask_lock(struct change_task *task, const struct name *name,
                      uint64_t ino)
 {
     bool is_leased = ino != 0 && entry_is_leased(task->intent.type);
-    struct change_ask *ask = new_ask(task, is_leased ? PROTO_OP_entry_lock_for
-                                                     : PROTO_OP_entry_lock);
+    struct change_ask *ask =
+        new_ask(task, is_leased ? PROTO_OP_entry_lock_for : PROTO_OP_entry_lock,
+                owner_of(task, name));
 
     ask->req.entry_lock = (struct proto_req_entry_lock_for){
         .holder = task->holder,
@@ -226,14 +216,14 @@ static void ask_lock(struct change_task *task, const struct name *name,
         .ino = ino,
         .id = task->intent.id,
     };
-    address(ask, owner_of(task, name));
 }
 
 static void ask_settle(struct change_task *task, const struct name *name)
 {
     const struct names_intent *intent = &task->intent;
     bool is_exchange = (intent->flags & NAMES_IS_EXCHANGE) != 0;
-    struct change_ask *ask = new_ask(task, PROTO_OP_entry_settle);
+    struct change_ask *ask =
+        new_ask(task, PROTO_OP_entry_settle, owner_of(task, name));
 
     ask->req.entry_settle = (struct proto_req_entry_settle){
         .parent = name->parent,
@@ -245,7 +235,6 @@ static void ask_settle(struct change_task *task, const struct name *name)
         .type = is_exchange ? (uint8_t)intent->victim_type : 0,
         .now_ns = intent->now_ns,
     };
-    address(ask, owner_of(task, name));
 }
 
 static void ask_inode(struct change_task *task, uint64_t ino,
@@ -254,7 +243,8 @@ static void ask_inode(struct change_task *task, uint64_t ino,
     const struct names_intent *intent = &task->intent;
     bool is_trash = (intent->flags & NAMES_IS_TRASH) && what != NAMES_MOVE;
     struct change_ask *ask =
-        new_ask(task, is_trash ? PROTO_OP_trash_settle : PROTO_OP_inode_settle);
+        new_ask(task, is_trash ? PROTO_OP_trash_settle : PROTO_OP_inode_settle,
+                ino_home(ino, task->target->cluster->target_ids));
 
     ask->req.inode_settle = (struct proto_req_trash_settle){
         .dir = intent->trash.dir,
@@ -271,7 +261,6 @@ static void ask_inode(struct change_task *task, uint64_t ino,
                       : 0,
         .is_replaced = what == NAMES_DROP && intent->kind == NAMES_RENAME,
     };
-    address(ask, ino_home(ino, task->target->cluster->target_ids));
 }
 
 static void ask_fanout(struct change_task *task, uint16_t opcode)
@@ -281,13 +270,13 @@ static void ask_fanout(struct change_task *task, uint16_t opcode)
 
     task->fanout_next = fanout.count < FANOUT_MAX ? fanout.count : FANOUT_MAX;
     for (unsigned i = 0; i < task->fanout_next; i++) {
-        struct change_ask *ask = new_ask(task, opcode);
+        struct change_ask *ask =
+            new_ask(task, opcode, fanout_target(&fanout, i));
 
         if (opcode == PROTO_OP_freeze)
             ask->req.freeze.dir = task->intent.victim;
         else
             ask->req.thaw.dir = task->intent.victim;
-        address(ask, fanout_target(&fanout, i));
     }
 }
 
@@ -384,33 +373,13 @@ static void walk_answered(struct change_task *task, int rc)
     change_leave(task);
 }
 
-static void walk_op_done(struct names_op *op)
-{
-    walk_answered(((struct change_ask *)op)->task, op->rc);
-}
-
-static void walk_call_done(struct rpc_call *call, int rc,
-                           const union proto_rep *rep)
-{
-    struct change_ask *ask = call->ctx;
-
-    note_silence(call, rc);
-    if (rc == 0)
-        ask->inode = rep->getattr.inode;
-    walk_answered(ask->task, rc);
-}
-
 static void walk_ask(struct change_task *task)
 {
     uint16_t id = ino_home(task->walk, task->target->cluster->target_ids);
-    struct change_ask *ask;
 
     asks_begin(task);
-    ask = new_ask(task, PROTO_OP_getattr);
-    ask->req.getattr.ino = task->walk;
-    send(ask, id);
-    ask->op.done = walk_op_done;
-    ask->call.done = walk_call_done;
+    new_ask(task, PROTO_OP_getattr, id)->req.getattr.ino = task->walk;
+    asks_end(task);
 }
 
 /* The other way of an exchange is walked when the first has ended well. */

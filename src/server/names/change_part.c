@@ -129,7 +129,6 @@ static void run_part(struct names_op *op, struct names *names)
 
     op->rc = change_part(task->target, names, task->request->opcode,
                          &task->request->body);
-    op->is_broken = false;
 }
 
 static void part_done(struct names_op *op)

@@ -53,6 +53,12 @@ struct names_op {
     uint64_t seen; /* the log's: the last batch committed when it had run */
 };
 
+/** The run() of an operation that only wants a sync. */
+static inline void names_run_nothing(struct names_op *op, struct names *names)
+{
+    op->rc = 0;
+}
+
 struct names_exec_config {
     const struct kv_driver *kv;
     struct kv_config kv_config;

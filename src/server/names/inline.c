@@ -65,7 +65,6 @@ static int inline_poll(struct names_exec *exec)
 
 static int inline_wait_fd(struct names_exec *exec)
 {
-    (void)exec;
     return -1;
 }
 

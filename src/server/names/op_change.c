@@ -192,15 +192,9 @@ static void enter_begin(struct change_task *task)
     submit_step(task, run_begin, begun, false);
 }
 
-static void run_nothing(struct names_op *op, struct names *names)
-{
-    (void)names;
-    op->rc = 0;
-}
-
 static void enter_sync(struct change_task *task)
 {
-    submit_step(task, run_nothing, step_done, true);
+    submit_step(task, names_run_nothing, step_done, true);
 }
 
 static void run_commit(struct names_op *op, struct names *names)

@@ -40,8 +40,7 @@ static void run_step(struct names_op *op, struct names *names)
 
 void op_counter_step(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {
-        .run = run_step, .done = names_task_finish, .is_write = true};
+    static const struct names_plan plan = {.run = run_step, .is_write = true};
 
     names_task_submit(target, request, &plan);
 }
@@ -57,8 +56,7 @@ static void run_drop(struct names_op *op, struct names *names)
 
 void op_counter_drop(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {
-        .run = run_drop, .done = names_task_finish, .is_write = true};
+    static const struct names_plan plan = {.run = run_drop, .is_write = true};
 
     names_task_submit(target, request, &plan);
 }

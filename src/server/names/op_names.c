@@ -47,11 +47,6 @@ int names_tasks_init(struct srv_target *target)
     return 0;
 }
 
-void names_tasks_fini(struct srv_target *target)
-{
-    free(target->names_all);
-}
-
 bool owns_name(const struct srv_target *target, uint64_t parent,
                const struct proto_bytes *text)
 {
@@ -106,7 +101,7 @@ struct names_task *names_task_take(struct srv_target *target,
         target->quota.len > 0 &&
         quota_is_over(&target->quota, user_of(request), PROTO_OVER_FILES);
     task->op.run = plan->run;
-    task->op.done = plan->done;
+    task->op.done = plan->done != NULL ? plan->done : names_task_finish;
     task->op.is_write = plan->is_write;
     task->op.wants_sync = plan->wants_sync;
     task->op.is_short = plan->is_short;
@@ -428,7 +423,7 @@ static void run_is_linked(struct names_op *op, struct names *names)
 void op_is_linked(struct srv_target *target, struct rpc_request *request)
 {
     static const struct names_plan plan = {
-        .run = run_is_linked, .done = names_task_finish, .is_short = true};
+        .run = run_is_linked, .is_short = true};
 
     names_task_submit_home(target, request, request->body.is_linked.ino, &plan);
 }
@@ -484,10 +479,8 @@ static void setattr_stated(struct obj_io *io)
 
 void op_setattr(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_setattr,
-                                           .done = names_task_finish,
-                                           .is_write = true,
-                                           .is_short = true};
+    static const struct names_plan plan = {
+        .run = run_setattr, .is_write = true, .is_short = true};
     uint64_t ino = request->body.setattr.ino;
 
     if (is_home(target, ino))
@@ -645,10 +638,8 @@ static void run_mkdir(struct names_op *op, struct names *names)
 
 void op_mkdir(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_mkdir,
-                                           .done = names_task_finish,
-                                           .is_write = true,
-                                           .is_short = true};
+    static const struct names_plan plan = {
+        .run = run_mkdir, .is_write = true, .is_short = true};
 
     if (request->opcode == PROTO_OP_mkdir_wide && target->level < LEVEL_1) {
         rpc_reply(request, -ENOTSUP, NULL,
@@ -711,10 +702,8 @@ static void run_make(struct names_op *op, struct names *names)
 
 void op_make(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_make,
-                                           .done = names_task_finish,
-                                           .is_write = true,
-                                           .is_short = true};
+    static const struct names_plan plan = {
+        .run = run_make, .is_write = true, .is_short = true};
 
     space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
     submit_owned(target, request, request->body.make.parent,
@@ -766,10 +755,8 @@ static void run_import(struct names_op *op, struct names *names)
 
 void op_import(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_import,
-                                           .done = names_task_finish,
-                                           .is_write = true,
-                                           .is_short = true};
+    static const struct names_plan plan = {
+        .run = run_import, .is_write = true, .is_short = true};
 
     space_take(&target->space, RECORD_BYTES, clock_now(target->clock));
     submit_owned(target, request, request->body.import.parent,
@@ -787,10 +774,7 @@ static void run_dir_state(struct names_op *op, struct names *names)
     struct proto_rep_dir_state *rep = &task->rep.dir_state;
     struct names_dir_state state;
 
-    if (req->is_reset)
-        op->rc = names_dir_reset(names, req->dir);
-    else
-        op->rc = 0;
+    op->rc = req->is_reset ? names_dir_reset(names, req->dir) : 0;
     if (op->rc == 0)
         op->rc = names_dir_get(names, req->dir, &state);
     if (op->rc != 0)
@@ -802,15 +786,12 @@ static void run_dir_state(struct names_op *op, struct names *names)
 
 void op_dir_state(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan look = {
-        .run = run_dir_state, .done = names_task_finish, .is_short = true};
-    static const struct names_plan reset = {.run = run_dir_state,
-                                            .done = names_task_finish,
-                                            .is_write = true};
+    bool is_reset = request->body.dir_state.is_reset;
+    const struct names_plan plan = {
+        .run = run_dir_state, .is_write = is_reset, .is_short = !is_reset};
 
     if (owns_directory(target, request->body.dir_state.dir))
-        names_task_submit(target, request,
-                          request->body.dir_state.is_reset ? &reset : &look);
+        names_task_submit(target, request, &plan);
     else
         rpc_reply(request, -ESTALE, NULL, NULL);
 }

@@ -37,7 +37,6 @@ struct listing {
     uint32_t count;
     bool is_end;
     bool has_attributes; /* else entries look like those kept elsewhere */
-    unsigned waiting;
     struct listing *next;
     struct listing_stat stats[STATS_MAX];
     struct listing_stat *stats_free[STATS_MAX];
@@ -58,11 +57,6 @@ int listings_init(struct srv_target *target)
         target->listings_free = &target->listings_all[i];
     }
     return 0;
-}
-
-void listings_fini(struct srv_target *target)
-{
-    free(target->listings_all);
 }
 
 static bool add_entry(void *ctx, const char *text, size_t len,
@@ -142,7 +136,6 @@ static void size_done(struct obj_io *io)
     if (io->result >= 0)
         set_size(listing, stat->at, io);
     listing->stats_free[listing->nstats_free++] = stat;
-    listing->waiting--;
     ask_sizes(listing);
 }
 
@@ -154,7 +147,6 @@ static void ask_size(struct listing *listing, uint8_t *at, uint64_t ino)
     stat->at = at;
     stat->io =
         (struct obj_io){.verb = OBJ_STAT, .ino = ino, .done = size_done};
-    listing->waiting++;
     obj_submit(listing->target->objects, &stat->io);
 }
 
@@ -177,7 +169,7 @@ static void ask_sizes(struct listing *listing)
             entry.inode.layout.targets[0] == listing->target->config.target)
             ask_size(listing, at, entry.inode.ino);
     }
-    if (listing->waiting == 0)
+    if (listing->nstats_free == STATS_MAX)
         finish(listing, 0);
 }
 
@@ -212,13 +204,9 @@ void op_readdir(struct srv_target *target, struct rpc_request *request)
     listing->is_end = false;
     listing->has_attributes =
         access_may_search(target->access, request, request->body.readdir.dir);
-    listing->waiting = 0;
     for (i = 0; i < STATS_MAX; i++)
         listing->stats_free[i] = &listing->stats[i];
     listing->nstats_free = STATS_MAX;
-    listing->op.run = run_page;
-    listing->op.done = page_done;
-    listing->op.is_write = false;
-    listing->op.wants_sync = false;
+    listing->op = (struct names_op){.run = run_page, .done = page_done};
     names_exec_submit(target->exec, &listing->op);
 }

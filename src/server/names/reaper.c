@@ -521,7 +521,6 @@ static void here_done(struct obj_io *io)
 static void there_done(struct rpc_call *call, int rc,
                        const union proto_rep *rep)
 {
-    (void)rep;
     asked(call->ctx, rc);
 }
 

@@ -4,12 +4,6 @@
  */
 #include "server/server.h"
 
-static void run_nothing(struct names_op *op, struct names *names)
-{
-    (void)names;
-    op->rc = 0;
-}
-
 static void synced(struct names_op *op)
 {
     struct srv_target *target =
@@ -26,7 +20,7 @@ void target_sync(struct srv_target *target)
     target->sync_due_ns = UINT64_MAX;
     target->is_syncing = true;
     target->sync_op = (struct names_op){
-        .run = run_nothing, .done = synced, .wants_sync = true};
+        .run = names_run_nothing, .done = synced, .wants_sync = true};
     names_exec_submit(target->exec, &target->sync_op);
 }
 

@@ -30,7 +30,7 @@ struct names_task {
 /* How a handler wants its operation run. */
 struct names_plan {
     names_run_fn *run;
-    names_done_fn *done; /* names_task_finish() answers with op->rc and rep */
+    names_done_fn *done; /* NULL: names_task_finish() */
     bool is_write;
     bool wants_sync;
     bool is_short;

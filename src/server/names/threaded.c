@@ -69,9 +69,6 @@ static bool take_batch(struct threaded_exec *self, struct names_queue *batch)
 
 static void give_back(struct threaded_exec *self, struct names_queue *batch)
 {
-    uint64_t one = 1;
-    ssize_t written;
-
     pthread_mutex_lock(&self->mutex);
     names_queue_move(batch, &self->ended, NAMES_BATCH_MAX);
     self->commits = self->batch.commits;
@@ -79,8 +76,7 @@ static void give_back(struct threaded_exec *self, struct names_queue *batch)
     pthread_mutex_unlock(&self->mutex);
     /* Before the write, whose edge is shown once: who wakes by it must see. */
     atomic_store(&self->has_ended, true);
-    written = write(self->event_fd, &one, sizeof(one));
-    (void)written; /* room for 2^64 */
+    eventfd_write(self->event_fd, 1);
 }
 
 static void *thread_main(void *arg)

@@ -432,13 +432,8 @@ static void go_by(struct host *host, struct cluster *next)
 static struct cluster *find_stored(const struct map *map)
 {
     const struct host *host = map->host;
-    const struct cluster_server *server =
-        cluster_server(host->cluster, host->name);
     const struct cluster_target *first =
-        server == NULL || server->targets_count + server->copies_count == 0
-            ? NULL
-        : server->targets_count > 0 ? server->targets
-                                    : server->copies;
+        cluster_entry(cluster_server(host->cluster, host->name), 0);
     struct cluster *stored;
     bool is_mounted = false;
 

@@ -56,7 +56,6 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct probe *probe = call->ctx;
 
-    (void)rep;
     probe->ended++;
     probe->confirmed += rc == 0;
     if (rc == -ERR_CLUSTER)

@@ -208,7 +208,6 @@ void op_tier_set(struct srv_target *target, struct rpc_request *request)
     const struct proto_req_tier_set *req = &request->body.tier_set;
     const struct fetch *fetch = fetch_queue_find(target->fetch_queue, req->ino);
     const struct names_plan plan = {.run = run_set,
-                                    .done = names_task_finish,
                                     .is_write = true,
                                     .wants_sync = req->what != PROTO_TIER_READ};
 
@@ -270,8 +269,7 @@ static void run_list(struct names_op *op, struct names *names)
 
 void op_tier_list(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_list,
-                                           .done = names_task_finish};
+    static const struct names_plan plan = {.run = run_list};
 
     names_task_submit(target, request, &plan);
 }

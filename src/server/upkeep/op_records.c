@@ -79,8 +79,7 @@ static void run_get(struct names_op *op, struct names *names)
 
 void op_record_get(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan plan = {.run = run_get,
-                                           .done = names_task_finish};
+    static const struct names_plan plan = {.run = run_get};
     const struct proto_req_record_get *req = &request->body.record_get;
 
     if (req->first == req->last && !may_see(request, req->first))

@@ -114,11 +114,9 @@ static void list_objects(struct names_op *op)
 
 void op_usage(struct srv_target *target, struct rpc_request *request)
 {
-    static const struct names_plan inodes = {.run = run_usage,
-                                             .done = names_task_finish};
-    static const struct names_plan objects = {.run = run_usage,
-                                              .done = list_objects};
+    const struct names_plan plan = {
+        .run = run_usage,
+        .done = request->body.usage.of_objects ? list_objects : NULL};
 
-    names_task_submit(target, request,
-                      request->body.usage.of_objects ? &objects : &inodes);
+    names_task_submit(target, request, &plan);
 }

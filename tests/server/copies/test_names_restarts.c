@@ -156,7 +156,6 @@ static void test_a_promoted_copy_goes_on(void)
 static void test_an_unfinished_copy_does_not_lead(void)
 {
     struct names_part part;
-    struct kv_config config;
 
     rng_init(&rng, unit_seed());
     set_up(1);
@@ -172,11 +171,6 @@ static void test_an_unfinished_copy_does_not_lead(void)
     swap_in(0);
     CU_ASSERT_EQUAL(try_start(&kv_mem, (struct kv_config){.disk = disk}),
                     -EINVAL);
-    config = (struct kv_config){.disk = disk};
-    CU_ASSERT_EQUAL(names_apply_accept(&kv_mem, &config), 0);
-    CU_ASSERT_EQUAL_FATAL(try_start(&kv_mem, (struct kv_config){.disk = disk}),
-                          0);
-    stop();
     tear_down();
 }
 

@@ -668,8 +668,6 @@ static void forward_close(struct obj_store *base)
 static int forward_open(const struct obj_config *config,
                         struct obj_store **store_out)
 {
-    (void)config;
-    (void)store_out;
     return -ENOTSUP;
 }
 

@@ -45,12 +45,10 @@ static struct peer *peer_at(const struct peer_io *peer_io, unsigned nth)
 bool peer_io_is_current(void *ctx, unsigned nth, uint64_t ino)
 {
     const struct peer *peer = peer_at(ctx, nth);
-    const struct dirty_map *missing;
 
     if (peer == NULL || !peer_has_joined(peer))
         return false;
-    missing = &peer->copies->record->lanes->of[peer->self->copy].missing;
-    return !dirty_map_has(missing, lane_of(ino)) ||
+    return !dirty_map_has(peer_missing(peer), lane_of(ino)) ||
            dirty_map_has(&peer->nearly, lane_of(ino));
 }
 
@@ -58,6 +56,21 @@ static void end(struct peer_io *peer_io, struct obj_io *io, int64_t result)
 {
     io->result = result;
     obj_line_add(&peer_io->ended, io);
+}
+
+/* Add a read for `io`. @return NULL without memory: `io` has failed then. */
+static struct peer_read *add_read(struct peer_io *peer_io, struct obj_io *io)
+{
+    struct peer_read *read = mem_calloc(1, sizeof(*read));
+
+    if (read == NULL) {
+        end(peer_io, io, -ENOMEM);
+        return NULL;
+    }
+    read->peer_io = peer_io;
+    read->io = io;
+    DL_APPEND(peer_io->reads, read);
+    return read;
 }
 
 static void end_read(struct peer_read *read, int64_t result)
@@ -132,13 +145,9 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io)
         end(peer_io, io, -ETIMEDOUT);
         return;
     }
-    read = mem_calloc(1, sizeof(*read));
-    if (read == NULL) {
-        end(peer_io, io, -ENOMEM);
+    read = add_read(peer_io, io);
+    if (read == NULL)
         return;
-    }
-    read->peer_io = peer_io;
-    read->io = io;
     read->nth = nth;
     read->was_current = peer_io_is_current(peer_io, nth, io->ino);
     read->req = (struct proto_req_copy_read){
@@ -160,7 +169,6 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io)
         .done = answered,
         .ctx = read,
     };
-    DL_APPEND(peer_io->reads, read);
     rpc_call_start(peer_io->target->rpc, &read->call);
 }
 
@@ -232,15 +240,10 @@ void peer_io_ask_home(struct peer_io *peer_io, struct obj_io *io)
         end(peer_io, io, -ETIMEDOUT);
         return;
     }
-    read = mem_calloc(1, sizeof(*read));
-    if (read == NULL) {
-        end(peer_io, io, -ENOMEM);
+    read = add_read(peer_io, io);
+    if (read == NULL)
         return;
-    }
-    read->peer_io = peer_io;
-    read->io = io;
     read->question.ino = io->ino;
-    DL_APPEND(peer_io->reads, read);
     put_question(read, home);
 }
 

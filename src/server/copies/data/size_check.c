@@ -17,9 +17,7 @@ static struct size_check *of_io(struct obj_io *io)
 
 static bool is_current(const struct size_check *check, const struct peer *peer)
 {
-    return !dirty_map_has(
-        &check->copies->record->lanes->of[peer->self->copy].missing,
-        lane_of(check->ino));
+    return !dirty_map_has(peer_missing(peer), lane_of(check->ino));
 }
 
 /* True if the object's size on this peer is evidence of a loss. */

@@ -182,13 +182,11 @@ static bool may_fill_this(const struct election *election,
 static bool may_hold_data(const struct election *election,
                           const struct vote *vote)
 {
-    (void)election;
     return !vote->has_answered || vote->said.id != 0;
 }
 
 static bool serves(const struct election *election, const struct vote *vote)
 {
-    (void)election;
     return vote->has_answered && vote->said.leads;
 }
 

@@ -12,13 +12,6 @@
 #include "proto/wire.h"
 #include "server/server.h"
 
-static struct dirty_map *missing(const struct fill *fill)
-{
-    const struct peer *peer = fill->peer;
-
-    return &peer->copies->record->lanes->of[peer->self->copy].missing;
-}
-
 /*
  * The walk: lists.
  */
@@ -85,7 +78,8 @@ static void begin_list(struct fill *fill, bool is_copying)
 static void next_shard(struct fill *fill)
 {
     while (fill->shard < OBJ_SHARDS &&
-           !dirty_map_merge_shard(&fill->wanted, missing(fill), fill->shard))
+           !dirty_map_merge_shard(&fill->wanted, peer_missing(fill->peer),
+                                  fill->shard))
         fill->shard++;
     begin_list(fill, fill->shard < fill->empty_until && !fill->has_missed);
 }
@@ -133,7 +127,8 @@ static int settle(struct fill *fill)
     for (; fill->settled < fill->shard; fill->settled++) {
         if (is_under_way(fill, fill->settled))
             break;
-        dirty_map_remove_shard(missing(fill), &fill->wanted, fill->settled);
+        dirty_map_remove_shard(peer_missing(fill->peer), &fill->wanted,
+                               fill->settled);
     }
     return (int)(fill->settled - before);
 }

@@ -116,7 +116,6 @@ static void answered(struct rpc_call *call, int rc, const union proto_rep *rep)
 {
     struct fill_step *step = call->ctx;
 
-    (void)rep;
     step->is_sending = false;
     if (rc == -ENOTSUP && step->req.verb == PROTO_COPY_ALLOCATE)
         rc = 0; /* its file system reserves nothing */

@@ -111,8 +111,6 @@ static bool look(void *ctx, const void *key, size_t key_len, const void *value,
     struct walk *walk = ctx;
     int order;
 
-    (void)value;
-    (void)value_len;
     if (names_position_is_key(key, key_len))
         return true;
     order = catch_up(walk, key, key_len);
@@ -240,7 +238,6 @@ static void run(struct names_op *op, struct names *names)
     struct names_apply_op *self = (struct names_apply_op *)op;
     struct part part;
 
-    (void)names;
     op->rc = part_open(self->bytes, self->len, &part);
     if (op->rc == 0) {
         op->wants_sync = part.head.wants_sync;
@@ -284,23 +281,6 @@ int names_apply_open(const struct kv_driver *driver,
     apply->is_whole = !at.is_partial;
     *apply_out = apply;
     return 0;
-}
-
-int names_apply_accept(const struct kv_driver *driver,
-                       const struct kv_config *config)
-{
-    struct kv *kv;
-    int rc = kv_open(driver, config, &kv);
-
-    if (rc != 0)
-        return rc;
-    rc = kv_begin(kv);
-    if (rc == 0)
-        rc = names_position_forget(kv);
-    if (rc == 0)
-        rc = kv_commit(kv, true);
-    kv_close(kv);
-    return rc;
 }
 
 void names_apply_close(struct names_apply **apply_p)

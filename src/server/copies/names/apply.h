@@ -49,17 +49,6 @@ int names_apply_open(const struct kv_driver *driver,
                      const struct kv_config *config, bool is_inline,
                      struct names_apply **apply_out);
 
-/**
- * Allow a half-refilled store to be opened as a primary's, although some pairs
- * are older than others. A last resort for administrators; run fsck afterwards.
- * The store must be closed. One that never was complete is still refused when
- * it is opened.
- *
- * @return as kv_open() and kv_commit().
- */
-int names_apply_accept(const struct kv_driver *driver,
-                       const struct kv_config *config);
-
 /** Close the store; pending parts get no done(). A NULL *apply_p is allowed. */
 void names_apply_close(struct names_apply **apply_p);
 

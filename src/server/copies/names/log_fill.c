@@ -83,7 +83,6 @@ static void run_step(struct names_op *op, struct names *names)
     struct kv *kv = step->log->feed.kv;
     struct names_entry *entry = names_kv_entry(kv);
 
-    (void)names;
     op->rc = entry == NULL
                  ? -ENOMEM
                  : read_range(step, kv, &entry->fill, &entry->ends_fill);

@@ -163,10 +163,16 @@ static void was_changed(struct registry_op *op)
     finish(store, rc);
 }
 
-static void put(struct view_store *store)
+static void change(struct view_store *store, const struct view *wanted,
+                   const uint64_t *marks, view_done_fn *done)
 {
     const char *expected = store->version != 0 ? store->found : NULL;
 
+    assert(!store->is_busy && store->is_known);
+    store->is_busy = true;
+    store->done = done;
+    store->wanted = *wanted;
+    write_text(wanted, marks, store->text);
     store->op = (struct registry_op){.verb = REGISTRY_PUT,
                                      .key = store->key,
                                      .value = store->text,
@@ -178,17 +184,6 @@ static void put(struct view_store *store)
                                      .done = was_changed,
                                      .ctx = store};
     registry_submit(store->registry, &store->op);
-}
-
-static void change(struct view_store *store, const struct view *wanted,
-                   const uint64_t *marks, view_done_fn *done)
-{
-    assert(!store->is_busy && store->is_known);
-    store->is_busy = true;
-    store->done = done;
-    store->wanted = *wanted;
-    write_text(wanted, marks, store->text);
-    put(store);
 }
 
 void view_store_claim(struct view_store *store, const struct view *wanted,
