@@ -78,16 +78,6 @@ static int read_all(int fd, char **data_out, size_t *len_out)
     return 0;
 }
 
-static void find_file(char *path)
-{
-    const char *named = env_text(ENV_CLUSTER);
-
-    if (named != NULL)
-        snprintf(path, PATH_MAX, "%s", named);
-    else if (!own_cluster_find(path))
-        snprintf(path, PATH_MAX, "%s", CLUSTER_FILE_SYSTEM);
-}
-
 /* The text ends with a zero: read_all() leaves a chunk of room. */
 static int read_file(const char *path, char **yaml_out, size_t *len_out, char *text)
 {
@@ -130,10 +120,12 @@ int cluster_deployment_load(const char *path, struct cluster_deployment *record_
 
 void cluster_path(const char *path, char *found)
 {
-    if (path != NULL)
-        snprintf(found, PATH_MAX, "%s", path);
-    else
-        find_file(found);
+    const char *named = path != NULL ? path : env_text(ENV_CLUSTER);
+
+    if (named != NULL)
+        snprintf(found, PATH_MAX, "%s", named);
+    else if (!own_cluster_find(found))
+        snprintf(found, PATH_MAX, "%s", CLUSTER_FILE_SYSTEM);
 }
 
 int cluster_load(const char *path, struct cluster **cluster_out, char *text)
@@ -143,7 +135,7 @@ int cluster_load(const char *path, struct cluster **cluster_out, char *text)
 
     if (path != NULL)
         return load(path, cluster_out, text);
-    find_file(found);
+    cluster_path(NULL, found);
     rc = load(found, cluster_out, text);
     if (rc == -ENOENT && strcmp(found, CLUSTER_FILE_SYSTEM) == 0)
         snprintf(text, CLUSTER_TEXT_MAX,
@@ -195,13 +187,9 @@ static void server_fini(struct cluster_server *server)
 {
     targets_fini(server->targets, server->targets_count);
     targets_fini(server->copies, server->copies_count);
-    for (unsigned i = 0; i < server->disks_count; i++)
-        free(server->disks[i]);
-    free(server->disks);
+    cluster_list_clear(&server->disks, &server->disks_count);
     free(server->slice_targets);
-    for (unsigned i = 0; i < server->discards_count; i++)
-        free(server->discards[i]);
-    free(server->discards);
+    cluster_list_clear(&server->discards, &server->discards_count);
     free(server->name);
     free(server->node);
     free(server->rdma);
@@ -225,9 +213,7 @@ void cluster_destroy(struct cluster **cluster_p)
     targets_fini(cluster->slice_targets, cluster->nslice_targets);
     free(cluster->provider);
     free(cluster->rdma_provider);
-    for (unsigned i = 0; i < cluster->etcd_count; i++)
-        free(cluster->etcd[i]);
-    free(cluster->etcd);
+    cluster_list_clear(&cluster->etcd, &cluster->etcd_count);
     free(cluster->auth.secret);
     free(cluster->auth.admins);
     free(cluster);

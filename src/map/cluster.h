@@ -169,7 +169,6 @@ struct cluster {
     unsigned etcd_count;
     uint32_t stripe_size;
     uint16_t width; /* resolved: 1 .. min(ntargets, LAYOUT_WIDTH_MAX) */
-    uint16_t replicas;
     uint32_t fill_mib_s; /* how fast a copy is filled, at most; 0: no limit */
     struct cluster_server *servers;
     unsigned servers_count;

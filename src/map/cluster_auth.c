@@ -19,15 +19,6 @@
 #define SECRET_DEFAULT "secret"
 #define USER_BYTES_MAX 16384u /* of one entry of the user database */
 
-static int check_kind(const struct cluster_source *source, const char *text,
-                      enum auth_kind *kind_out)
-{
-    if (auth_kind_find(text, kind_out))
-        return 0;
-    return cluster_refuse(source, "auth",
-                          "'%.64s' is neither none, secret nor munge", text);
-}
-
 /* Resolve the secret's path, relative to the cluster file's directory. */
 static int check_secret(const struct cluster_source *source, const char *path,
                         char **secret_out)
@@ -114,9 +105,11 @@ int cluster_check_auth(const struct cluster_source *source,
 
     if (raw->auth == NULL && raw->secret != NULL)
         return cluster_refuse(source, "secret", "has no effect without auth");
-    if (raw->auth != NULL)
-        rc = check_kind(source, raw->auth, &auth->kind);
-    if (rc == 0 && auth->kind != AUTH_NONE)
+    if (raw->auth != NULL && !auth_kind_find(raw->auth, &auth->kind))
+        return cluster_refuse(source, "auth",
+                              "'%.64s' is neither none, secret nor munge",
+                              raw->auth);
+    if (auth->kind != AUTH_NONE)
         rc = check_secret(source, secret, &auth->secret);
     if (rc == 0)
         rc = check_admins(source, raw, auth);

@@ -97,11 +97,13 @@ struct place {
     unsigned index;
 };
 
-static void target_path(char *path, const struct place *place,
-                        const char *field)
+/* Write the path of an entry's field. @return path. */
+static const char *target_path(char *path, const struct place *place,
+                               const char *field)
 {
     snprintf(path, CLUSTER_PATH_MAX, "servers[%u].%s[%u]%s%s", place->server,
              place->list, place->index, *field != '\0' ? "." : "", field);
+    return path;
 }
 
 static int check_device(const struct cluster_source *source,
@@ -141,10 +143,9 @@ static int check_target(const struct cluster_source *source,
 {
     char path[CLUSTER_PATH_MAX];
     uint64_t id;
-    int rc;
+    int rc = cluster_number(source, target_path(path, place, "id"), raw->id, 1,
+                            TARGETS_MAX, &id);
 
-    target_path(path, place, "id");
-    rc = cluster_number(source, path, raw->id, 1, TARGETS_MAX, &id);
     if (rc != 0)
         return rc;
     target->id = (uint16_t)id;
@@ -152,30 +153,26 @@ static int check_target(const struct cluster_source *source,
     if (rc == 0)
         rc = check_number(source, place, "replaces", raw->replaces,
                           &target->replaces);
-    if (rc == 0 && raw->discards != NULL) {
-        target_path(path, place, "discards");
-        rc = cluster_truth(source, path, raw->discards, &target->discards);
-    }
+    if (rc == 0 && raw->discards != NULL)
+        rc = cluster_truth(source, target_path(path, place, "discards"),
+                           raw->discards, &target->discards);
     if (rc == 0 && raw->fill_mib_s != NULL) {
         target_path(path, place, "fill_mib_s");
         rc = cluster_number(source, path, raw->fill_mib_s, 0, UINT32_MAX, &id);
         target->fill_mib_s = (uint32_t)id;
     }
-    if (rc != 0)
-        return rc;
-    target_path(path, place, "service");
-    rc = take(source, path, &raw->service, &target->service);
-    if (rc != 0)
-        return rc;
-    target_path(path, place, "directory");
-    rc = take(source, path, &raw->directory, &target->directory);
+    if (rc == 0)
+        rc = take(source, target_path(path, place, "service"), &raw->service,
+                  &target->service);
+    if (rc == 0)
+        rc = take(source, target_path(path, place, "directory"),
+                  &raw->directory, &target->directory);
     if (rc == 0)
         rc = check_device(source, place, raw, target);
     target->is_buffered = true;
-    if (rc == 0 && raw->buffered != NULL) {
-        target_path(path, place, "buffered");
-        rc = cluster_truth(source, path, raw->buffered, &target->is_buffered);
-    }
+    if (rc == 0 && raw->buffered != NULL)
+        rc = cluster_truth(source, target_path(path, place, "buffered"),
+                           raw->buffered, &target->is_buffered);
     if (rc != 0 || raw->plan_memory == NULL)
         return rc;
     target_path(path, place, "plan_memory"); /* without effect */
@@ -474,14 +471,9 @@ static int check_places(const struct cluster_source *source,
     if (places == NULL)
         return -ENOMEM;
     n = 0;
-    for (unsigned i = 0; i < cluster->servers_count; i++) {
-        const struct cluster_server *server = &cluster->servers[i];
-
-        for (unsigned j = 0; j < server->targets_count; j++)
-            places[n++] = &server->targets[j];
-        for (unsigned j = 0; j < server->copies_count; j++)
-            places[n++] = &server->copies[j];
-    }
+    for (unsigned i = 0; i < cluster->servers_count; i++)
+        for (unsigned j = 0; j < cluster_entries(&cluster->servers[i]); j++)
+            places[n++] = cluster_entry(&cluster->servers[i], j);
     rc = check_unique(source, cluster, places, n, "service", by_service);
     if (rc == 0)
         rc =
@@ -566,7 +558,6 @@ static int check_defaults(const struct cluster_source *source,
     /* More than there are means all of them, as in capstan_layout. */
     cluster->width =
         (uint16_t)(width < cluster->ntargets ? width : cluster->ntargets);
-    cluster->replicas = (uint16_t)replicas;
     cluster->fill_mib_s = (uint32_t)fill_mib_s;
     return 0;
 }

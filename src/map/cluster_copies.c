@@ -152,6 +152,14 @@ int cluster_list_add(char ***list, unsigned *count, const char *text)
     return 0;
 }
 
+void cluster_list_clear(char ***list, unsigned *count)
+{
+    while (*count > 0)
+        free((*list)[--*count]);
+    free(*list);
+    *list = NULL;
+}
+
 /*
  * Add a server's first disk for new copies: its `directory`, or else the parent
  * of its first entry's directory, unless that entry has a device.

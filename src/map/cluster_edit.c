@@ -45,24 +45,15 @@ refuse(struct cluster_editor *editor, const char *format, ...)
     return -EINVAL;
 }
 
+/* Set a field, or remove it if `text` is NULL. */
 static int set_text(char **at, const char *text)
 {
-    char *copy = mem_strdup(text);
+    char *copy = text != NULL ? mem_strdup(text) : NULL;
 
-    if (copy == NULL)
+    if (copy == NULL && text != NULL)
         return -ENOMEM;
     free(*at);
     *at = copy;
-    return 0;
-}
-
-/* Set a field, or remove it if `text` is NULL. */
-static int set_optional(char **at, const char *text)
-{
-    if (text != NULL)
-        return set_text(at, text);
-    free(*at);
-    *at = NULL;
     return 0;
 }
 
@@ -141,15 +132,12 @@ static int append(struct raw_target **list, unsigned *count,
 /* Remove an entry from its list. The caller owns its strings. */
 static struct raw_target cut(const struct spot *spot)
 {
-    struct raw_target *list =
-        spot->is_copy ? spot->server->copies : spot->server->targets;
+    struct raw_target *at = entry_at(spot), entry = *at;
     unsigned *count = spot->is_copy ? &spot->server->copies_count
                                     : &spot->server->targets_count;
-    struct raw_target entry = list[spot->index];
 
     (*count)--;
-    memmove(&list[spot->index], &list[spot->index + 1],
-            (*count - spot->index) * sizeof(*list));
+    memmove(at, at + 1, (*count - spot->index) * sizeof(*at));
     return entry;
 }
 
@@ -546,14 +534,6 @@ static int set_slice_ports(struct raw_cluster *raw, const char *server,
  * Servers.
  */
 
-static void clear_list(char ***list, unsigned *count)
-{
-    while (*count > 0)
-        free((*list)[--*count]);
-    free(*list);
-    *list = NULL;
-}
-
 static int add_server(struct cluster_editor *editor,
                       const struct cluster_edit *edit)
 {
@@ -571,8 +551,8 @@ static int add_server(struct cluster_editor *editor,
     if (rc == 0)
         rc = set_text(&server->node, edit->node);
     if (rc == 0)
-        rc = set_optional(&server->rdma, edit->rdma);
-    return rc == 0 ? set_optional(&server->directory, edit->directory) : rc;
+        rc = set_text(&server->rdma, edit->rdma);
+    return rc == 0 ? set_text(&server->directory, edit->directory) : rc;
 }
 
 static int set_ports(struct raw_target *list, unsigned count,
@@ -592,9 +572,9 @@ static int set_address(struct raw_cluster *raw, struct raw_server *server,
     int rc = set_text(&server->node, edit->node);
 
     if (rc == 0)
-        rc = set_optional(&server->rdma, edit->rdma);
+        rc = set_text(&server->rdma, edit->rdma);
     if (rc == 0 && edit->rdma == NULL)
-        rc = set_optional(&raw->rdma_provider, NULL);
+        rc = set_text(&raw->rdma_provider, NULL);
     if (rc != 0 || edit->ports == NULL)
         return rc;
     rc = set_ports(server->targets, server->targets_count, edit->ports);
@@ -619,8 +599,8 @@ static int remove_server(struct cluster_editor *editor,
         if (strcmp(raw->slice_targets[i].server, server->name) == 0)
             return refuse(editor, "server %.64s has slice targets",
                           server->name);
-    clear_list(&server->disks, &server->disks_count);
-    clear_list(&server->discards, &server->discards_count);
+    cluster_list_clear(&server->disks, &server->disks_count);
+    cluster_list_clear(&server->discards, &server->discards_count);
     free(server->name);
     free(server->node);
     free(server->rdma);
@@ -675,9 +655,8 @@ static int set_auth(struct raw_cluster *raw, const struct cluster_edit *edit)
 {
     int rc = set_text(&raw->auth, auth_kind_name(edit->auth));
 
-    return rc != 0
-               ? rc
-               : set_optional(&raw->secret,
+    return rc != 0 ? rc
+                   : set_text(&raw->secret,
                               edit->auth != AUTH_NONE ? edit->secret : NULL);
 }
 
@@ -721,7 +700,7 @@ static int edit_server(struct cluster_editor *editor,
                    : cluster_list_add(&server->disks, &server->disks_count,
                                       edit->directory);
     default:
-        clear_list(&server->discards, &server->discards_count);
+        cluster_list_clear(&server->discards, &server->discards_count);
         return 0;
     }
 }
@@ -762,7 +741,7 @@ static int apply_edit(struct cluster_editor *editor,
     case CLUSTER_EDIT_ETCD:
         if (!edit->is_removal)
             return cluster_list_add(&raw->etcd, &raw->etcd_count, edit->node);
-        clear_list(&raw->etcd, &raw->etcd_count);
+        cluster_list_clear(&raw->etcd, &raw->etcd_count);
         return 0;
     case CLUSTER_EDIT_SERVER:
         return edit->is_removal ? edit_server(editor, edit)
@@ -778,7 +757,7 @@ static int write_next(struct cluster_editor *editor, char **next_out)
     char *text;
     int rc = editor->version != 0
                  ? set_number(&editor->raw->version, editor->version)
-                 : set_optional(&editor->raw->version, NULL);
+                 : set_text(&editor->raw->version, NULL);
 
     if (rc == 0)
         rc = cluster_raw_write(

@@ -141,6 +141,7 @@ int cluster_check_disks(const struct cluster_source *source, unsigned index,
 
 /** Append a copy of a text. @return 0 or -ENOMEM. */
 int cluster_list_add(char ***list, unsigned *count, const char *text);
+void cluster_list_clear(char ***list, unsigned *count);
 
 /** Write a file that reads the same. Lines of `old` that begin with # come
  *  first. @return 0; -EINVAL: some text has a control character; -ENOMEM. */

@@ -26,23 +26,25 @@
 #include "base/mem.h"
 #include "map/cluster.h"
 
-#define TEXT_FIELD(key, flags, type, member)                                   \
-    CYAML_FIELD_STRING_PTR(key, CYAML_FLAG_POINTER | (flags), type, member, 0, \
-                           CYAML_UNLIMITED)
+/* Each field has the name of its member in the raw form. */
+#define TEXT_FIELD(type, member, flags)                                        \
+    CYAML_FIELD_STRING_PTR(#member, CYAML_FLAG_POINTER | (flags), struct type, \
+                           member, 0, CYAML_UNLIMITED)
+#define LIST_FIELD(type, member, flags, entry)                                 \
+    CYAML_FIELD_SEQUENCE(#member, CYAML_FLAG_POINTER | (flags), struct type,   \
+                         member, entry, 0, CYAML_UNLIMITED)
 
 static const cyaml_schema_field_t target_fields[] = {
-    TEXT_FIELD("id", 0, struct raw_target, id),
-    TEXT_FIELD("copy", CYAML_FLAG_OPTIONAL, struct raw_target, copy),
-    TEXT_FIELD("replaces", CYAML_FLAG_OPTIONAL, struct raw_target, replaces),
-    TEXT_FIELD("discards", CYAML_FLAG_OPTIONAL, struct raw_target, discards),
-    TEXT_FIELD("fill_mib_s", CYAML_FLAG_OPTIONAL, struct raw_target,
-               fill_mib_s),
-    TEXT_FIELD("service", 0, struct raw_target, service),
-    TEXT_FIELD("directory", 0, struct raw_target, directory),
-    TEXT_FIELD("device", CYAML_FLAG_OPTIONAL, struct raw_target, device),
-    TEXT_FIELD("buffered", CYAML_FLAG_OPTIONAL, struct raw_target, buffered),
-    TEXT_FIELD("plan_memory", CYAML_FLAG_OPTIONAL, struct raw_target,
-               plan_memory),
+    TEXT_FIELD(raw_target, id, 0),
+    TEXT_FIELD(raw_target, copy, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_target, replaces, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_target, discards, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_target, fill_mib_s, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_target, service, 0),
+    TEXT_FIELD(raw_target, directory, 0),
+    TEXT_FIELD(raw_target, device, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_target, buffered, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_target, plan_memory, CYAML_FLAG_OPTIONAL),
     CYAML_FIELD_END};
 
 static const cyaml_schema_value_t target_schema = {
@@ -53,59 +55,41 @@ static const cyaml_schema_value_t word_schema = {
     CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char, 0, CYAML_UNLIMITED)};
 
 static const cyaml_schema_field_t server_fields[] = {
-    TEXT_FIELD("name", 0, struct raw_server, name),
-    TEXT_FIELD("node", 0, struct raw_server, node),
-    TEXT_FIELD("rdma", CYAML_FLAG_OPTIONAL, struct raw_server, rdma),
-    TEXT_FIELD("metrics", CYAML_FLAG_OPTIONAL, struct raw_server, metrics),
-    TEXT_FIELD("directory", CYAML_FLAG_OPTIONAL, struct raw_server, directory),
-    CYAML_FIELD_SEQUENCE("disks", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
-                         struct raw_server, disks, &word_schema, 0,
-                         CYAML_UNLIMITED),
-    CYAML_FIELD_SEQUENCE("discards", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
-                         struct raw_server, discards, &word_schema, 0,
-                         CYAML_UNLIMITED),
-    CYAML_FIELD_SEQUENCE("targets", CYAML_FLAG_POINTER, struct raw_server,
-                         targets, &target_schema, 0, CYAML_UNLIMITED),
-    CYAML_FIELD_SEQUENCE("copies", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
-                         struct raw_server, copies, &target_schema, 0,
-                         CYAML_UNLIMITED),
+    TEXT_FIELD(raw_server, name, 0),
+    TEXT_FIELD(raw_server, node, 0),
+    TEXT_FIELD(raw_server, rdma, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_server, metrics, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_server, directory, CYAML_FLAG_OPTIONAL),
+    LIST_FIELD(raw_server, disks, CYAML_FLAG_OPTIONAL, &word_schema),
+    LIST_FIELD(raw_server, discards, CYAML_FLAG_OPTIONAL, &word_schema),
+    LIST_FIELD(raw_server, targets, 0, &target_schema),
+    LIST_FIELD(raw_server, copies, CYAML_FLAG_OPTIONAL, &target_schema),
     CYAML_FIELD_END};
 
 static const cyaml_schema_value_t server_schema = {
     CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct raw_server, server_fields)};
 
 static const cyaml_schema_field_t defaults_fields[] = {
-    TEXT_FIELD("stripe_size", CYAML_FLAG_OPTIONAL, struct raw_defaults,
-               stripe_size),
-    TEXT_FIELD("width", CYAML_FLAG_OPTIONAL, struct raw_defaults, width),
-    TEXT_FIELD("replicas", CYAML_FLAG_OPTIONAL, struct raw_defaults, replicas),
-    TEXT_FIELD("fill_mib_s", CYAML_FLAG_OPTIONAL, struct raw_defaults,
-               fill_mib_s),
+    TEXT_FIELD(raw_defaults, stripe_size, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_defaults, width, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_defaults, replicas, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_defaults, fill_mib_s, CYAML_FLAG_OPTIONAL),
     CYAML_FIELD_END};
 
 static const cyaml_schema_field_t cluster_fields[] = {
-    TEXT_FIELD("cluster", 0, struct raw_cluster, cluster),
-    TEXT_FIELD("version", CYAML_FLAG_OPTIONAL, struct raw_cluster, version),
-    TEXT_FIELD("provider", CYAML_FLAG_OPTIONAL, struct raw_cluster, provider),
-    TEXT_FIELD("rdma_provider", CYAML_FLAG_OPTIONAL, struct raw_cluster,
-               rdma_provider),
-    TEXT_FIELD("auth", CYAML_FLAG_OPTIONAL, struct raw_cluster, auth),
-    TEXT_FIELD("secret", CYAML_FLAG_OPTIONAL, struct raw_cluster, secret),
-    CYAML_FIELD_SEQUENCE("admins", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
-                         struct raw_cluster, admins, &word_schema, 0,
-                         CYAML_UNLIMITED),
-    TEXT_FIELD("root_squash", CYAML_FLAG_OPTIONAL, struct raw_cluster,
-               root_squash),
-    CYAML_FIELD_SEQUENCE("etcd", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
-                         struct raw_cluster, etcd, &word_schema, 0,
-                         CYAML_UNLIMITED),
-    CYAML_FIELD_SEQUENCE("generations", CYAML_FLAG_POINTER | CYAML_FLAG_OPTIONAL,
-                         struct raw_cluster, generations, &word_schema, 0,
-                         CYAML_UNLIMITED),
+    TEXT_FIELD(raw_cluster, cluster, 0),
+    TEXT_FIELD(raw_cluster, version, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_cluster, provider, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_cluster, rdma_provider, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_cluster, auth, CYAML_FLAG_OPTIONAL),
+    TEXT_FIELD(raw_cluster, secret, CYAML_FLAG_OPTIONAL),
+    LIST_FIELD(raw_cluster, admins, CYAML_FLAG_OPTIONAL, &word_schema),
+    TEXT_FIELD(raw_cluster, root_squash, CYAML_FLAG_OPTIONAL),
+    LIST_FIELD(raw_cluster, etcd, CYAML_FLAG_OPTIONAL, &word_schema),
+    LIST_FIELD(raw_cluster, generations, CYAML_FLAG_OPTIONAL, &word_schema),
     CYAML_FIELD_MAPPING("defaults", CYAML_FLAG_OPTIONAL, struct raw_cluster,
                         defaults, defaults_fields),
-    CYAML_FIELD_SEQUENCE("servers", CYAML_FLAG_POINTER, struct raw_cluster,
-                         servers, &server_schema, 0, CYAML_UNLIMITED),
+    LIST_FIELD(raw_cluster, servers, 0, &server_schema),
     CYAML_FIELD_END};
 
 static const cyaml_schema_value_t cluster_schema = {CYAML_VALUE_MAPPING(

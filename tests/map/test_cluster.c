@@ -85,7 +85,6 @@ static void test_good_file_is_read_whole(void)
     CU_ASSERT_STRING_EQUAL(cluster->provider, "shm");
     CU_ASSERT_EQUAL(cluster->stripe_size, 65536);
     CU_ASSERT_EQUAL(cluster->width, 2);
-    CU_ASSERT_EQUAL(cluster->replicas, 1);
     CU_ASSERT_EQUAL_FATAL(cluster->servers_count, 2);
     CU_ASSERT_EQUAL_FATAL(cluster->ntargets, 3);
     CU_ASSERT_STRING_EQUAL(cluster->servers[1].name, "s2");
@@ -178,7 +177,6 @@ static void test_defaults_are_filled_in(void)
     CU_ASSERT_STRING_EQUAL(cluster->provider, "capstan-tcp");
     CU_ASSERT_EQUAL(cluster->stripe_size, 1048576);
     CU_ASSERT_EQUAL(cluster->width, 2);
-    CU_ASSERT_EQUAL(cluster->replicas, 1);
     CU_ASSERT_EQUAL(cluster->fill_mib_s, 0);
     CU_ASSERT_EQUAL(cluster->auth.kind, AUTH_NONE);
     CU_ASSERT_PTR_NULL(cluster->auth.secret);
