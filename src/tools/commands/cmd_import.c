@@ -41,7 +41,7 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
 
     if (rc == OPTIONS_RUN &&
         (rc = mover_options_check(&mover)) == OPTIONS_RUN &&
-        (origin_repository(argv[first], mover.repository) != 0 ||
+        (origin_repository_name(argv[first], mover.repository) != 0 ||
          background_check(&options->place, mover.repository) != 0 ||
          patterns_anchor(&options->patterns, argv[first]) != 0))
         rc = TOOL_FAILED;

@@ -117,7 +117,7 @@ int cmd_tier(const struct tool_command *command, int argc, char **argv)
         errno == ENOENT)
         return tool_fail_command(to,
                                  "%m; mount it, or make it with `mkdir -p`");
-    if (to != NULL && (origin_repository(to, repository) != 0 ||
+    if (to != NULL && (origin_repository_name(to, repository) != 0 ||
                        background_check(&task.place, repository) != 0))
         return TOOL_FAILED;
     tool_catch_interrupts();
@@ -161,7 +161,7 @@ int cmd_mover(const struct tool_command *command, int argc, char **argv)
     if (rc != OPTIONS_RUN ||
         (rc = mover_options_check(&options)) != OPTIONS_RUN)
         return rc;
-    if (origin_repository(argv[first], options.repository) != 0)
+    if (origin_repository_name(argv[first], options.repository) != 0)
         return TOOL_FAILED;
     if (is_stop) {
         rc = background_stop(&options.place, options.repository);

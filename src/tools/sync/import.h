@@ -14,7 +14,8 @@
 #include "tools/sync/sync.h"
 
 struct import_options {
-    struct sync_options sync; /* its source as origin_repository() names it */
+    struct sync_options
+        sync; /* its source as origin_repository_name() names it */
     struct fs_options how;
     const char *typed;    /* the source */
     const char *manifest; /* may be NULL */

@@ -30,7 +30,7 @@ enum tier_action {
 struct tier_task {
     struct tool_place place;
     enum tier_action action;
-    const char *repository; /* ARCHIVE: as origin_repository() names it */
+    const char *repository; /* ARCHIVE: as origin_repository_name() names it */
     uint64_t older;         /* only files that were not used for so long */
     uint64_t jobs;
     struct fs_options how;

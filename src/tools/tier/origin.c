@@ -15,7 +15,7 @@
 #define HASH_DIGITS 16
 #define IMPORT_MAX (2 * HASH_DIGITS + 1)
 
-int origin_repository(const char *typed, char *name)
+int origin_repository_name(const char *typed, char *name)
 {
     char real[PATH_MAX];
     const char *path = typed;

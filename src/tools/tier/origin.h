@@ -38,7 +38,7 @@
  *  slash at its end, or a directory's real path.
  *  @param name  CAPSTAN_REPOSITORY_MAX bytes.
  *  @return 0 or -1 (printed). */
-int origin_repository(const char *typed, char *name);
+int origin_repository_name(const char *typed, char *name);
 
 /** Open s3://BUCKET/PREFIX or a directory. Neither is looked at yet.
  *  @param error  FS_ERROR_MAX bytes; NULL: said. @return NULL on failure. */
