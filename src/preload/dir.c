@@ -274,6 +274,11 @@ PX_EXPORT int scandirat(int dir_fd, const char *path, struct dirent ***list_out,
     DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
     long rc;
 
+    if (dir == NULL && fd >= 0) {
+        rc = -errno;
+        close(fd);
+        return (int)px_result(rc, saved_errno);
+    }
     if (dir == NULL)
         return -1;
     rc = scan(dir, &list, filter);

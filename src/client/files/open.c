@@ -327,6 +327,19 @@ int capstan_file_open(struct capstan_session *session, const char *path,
     return rc != 0 ? rc : open_path(session, path, flags, layout, file_out);
 }
 
+/* Close a file whose open has failed at its last step. The session keeps its text. */
+static int undo_open(struct capstan_session *session, int rc, struct capstan_file **file_p)
+{
+    char text[CAPSTAN_ERROR_TEXT_MAX];
+
+    if (rc == 0)
+        return 0;
+    memcpy(text, session->error, sizeof(text));
+    capstan_file_close(file_p);
+    memcpy(session->error, text, sizeof(text));
+    return rc;
+}
+
 int capstan_create_at(struct capstan_session *session, uint64_t dir,
                       const char *name, unsigned flags,
                       const struct capstan_layout *layout,
@@ -348,7 +361,7 @@ int capstan_create_at(struct capstan_session *session, uint64_t dir,
         cli_stat_set(stat_out, &args.found.inode, 0);
     else if (stat_out != NULL)
         rc = capstan_inode_stat(session, args.found.inode.ino, stat_out);
-    return rc;
+    return undo_open(session, rc, file_out);
 }
 
 int capstan_inode_open(struct capstan_session *session, uint64_t ino,
@@ -372,8 +385,10 @@ int capstan_inode_open(struct capstan_session *session, uint64_t ino,
     if (rc != 0 || stat_out == NULL)
         return rc;
     if (flags & CAPSTAN_OPEN_TRUNCATE)
-        return capstan_inode_stat(session, ino, stat_out);
-    return cli_stat_full(session, &args.found, deadline, "open", stat_out);
+        rc = capstan_inode_stat(session, ino, stat_out);
+    else
+        rc = cli_stat_full(session, &args.found, deadline, "open", stat_out);
+    return undo_open(session, rc, file_out);
 }
 
 /* Open a file whose inode is known, without a call.
