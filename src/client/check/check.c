@@ -456,7 +456,7 @@ static void judge_inode(struct check *check, const struct thing *inode)
         suspect(check, CAPSTAN_PROBLEM_LOST, inode, 0);
     else if (inode->type == INODE_DIR && names > 1)
         suspect(check, CAPSTAN_PROBLEM_DOUBLE, inode, names);
-    else if (inode->type == INODE_DIR && entry->a != inode->b)
+    else if (inode->type == INODE_DIR && names == 1 && entry->a != inode->b)
         suspect(check, CAPSTAN_PROBLEM_PARENT, inode, entry->a);
     else if (inode->type != INODE_DIR && names != inode->n)
         suspect(check, CAPSTAN_PROBLEM_NLINK, inode, names);
