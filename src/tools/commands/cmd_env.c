@@ -10,6 +10,7 @@
  * be evaluated twice. PATH keeps its order.
  */
 #include <dlfcn.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -349,7 +350,7 @@ static void print_cluster(const struct tool_place *place)
     }
     print_export("CAPSTAN_CLUSTER", file);
     print_export("OMPI_MCA_io_capstan_cluster", file);
-    tool_path(root, "%.*s", (int)(strrchr(file, '/') - file), file);
+    tool_path(root, "%s", dirname(file));
     tool_path(cluster, "%s/lock", root);
     if (access(cluster, F_OK) == 0 && deploy_shape_salvage(root, &shape) == 0)
         print_export("CAPSTAN_ROOT", root);

@@ -451,8 +451,11 @@ int cmd_status(const struct tool_command *command, int argc, char **argv)
         tool_error(status.file, "%s", capstan_strerror(rc));
     } else if (is_json) {
         print_json(&status);
-        if (status.troubles.faults > 0) /* which come first */
-            tool_error(status.file, "%s", status.troubles.list[0].text);
+        for (size_t i = 0; i < status.troubles.count; i++)
+            if (status.troubles.list[i].is_fault) {
+                tool_error(status.file, "%s", status.troubles.list[i].text);
+                break;
+            }
     } else {
         print_overview(&status, since_ns);
         fetches_print(&status.fetches);

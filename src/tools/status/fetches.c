@@ -33,7 +33,7 @@ void fetches_check(const struct capstan_tier_summary *fetches,
 
     if (fetches->unserved > 0 && (trouble = warn(troubles)) != NULL) {
         snprintf(trouble->text, HEALTH_TEXT_MAX,
-                 "no mover runs for %" PRIu64 "  queued file%s",
+                 "no mover runs for %" PRIu64 " queued file%s",
                  fetches->unserved, fetches->unserved == 1 ? "" : "s");
         snprintf(trouble->remedy, HEALTH_TEXT_MAX,
                  "as their owner: capstan mover --background '%.900s'",
