@@ -163,7 +163,8 @@ struct capstan_ec_worker;
 /**
  * Create a worker. It borrows the session, and changes its settings.
  *
- * @param server  whose homes it works for; borrowed. NULL: all homes.
+ * @param server  whose homes it always asks for jobs; borrowed. It asks the others
+ *                in turn. NULL: it always asks all homes.
  * @return 0 or -ENOMEM.
  */
 int capstan_ec_worker_create(struct capstan_session *session,

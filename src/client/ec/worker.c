@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The happy path: the worker asks all homes that have a copy on its server
- * whether a job is due. It claims one at a home that this server serves, runs
- * it, and ends the claim.
+ * The happy path: the worker asks homes whether a job is due. It claims one,
+ * runs it, and ends the claim. It asks all homes that have a copy on its server,
+ * and a few others in turn, so that idle servers help those with many jobs.
  *
  * No question to a home or a slice target is waited for long, so one that is
  * down delays no other one's jobs.
  *
  * Possible failure modes are: the job fails (the home gets the text, and queues
- * the job again); the claim is lost (nothing more is done).
+ * the job again; the fault may be this server's, so the worker leaves other
+ * servers' jobs alone for a while); the claim is lost (nothing more is done).
  */
 #include "client/ec/worker.h"
 
 #include "base/mem.h"
+#include "base/rng.h"
 #include "map/slices.h"
 #include "proto/counters.h"
 #include "proto/wire.h"
@@ -24,6 +26,9 @@
 
 #define IDLE_NS (250 * NS_PER_MS)
 #define RENEW_NS (5 * NS_PER_SEC)
+#define OTHERS_IDLE 1u  /* other servers' homes that a round asks */
+#define OTHERS_BUSY 16u /* the same, after a job */
+#define NO_HELP_NS (60 * NS_PER_SEC) /* after a failure */
 #define SURVEY_EVERY_NS (5 * NS_PER_SEC)
 #define SURVEY_STALE_NS (15 * NS_PER_SEC)
 #define SURVEY_DOUBT_NS NS_PER_SEC /* after a failure, it is stale so soon */
@@ -160,22 +165,35 @@ static bool is_ours(const struct capstan_ec_worker *worker,
            (copy != NULL && strcmp(copy->server->name, worker->server) == 0);
 }
 
-/* Ask each home that this server may serve, unless a question is under way. */
-static void start_looks(struct capstan_ec_worker *worker, unsigned priorities)
+/* True if the worker takes jobs of other servers' homes. */
+static bool may_help(const struct capstan_ec_worker *worker)
+{
+    return clock_now(worker->session->clock) >= worker->helps_from_ns;
+}
+
+/* Ask each home that this server may serve. With `others`, also ask the next so
+ * many, and all that had a job. A question that is under way is not repeated. */
+static void start_looks(struct capstan_ec_worker *worker, unsigned priorities,
+                        unsigned others)
 {
     struct capstan_session *session = worker->session;
+    unsigned n = session->cluster->ntargets;
 
-    for (unsigned i = 0; i < session->cluster->ntargets; i++) {
+    for (unsigned i = 0; i < n; i++) {
         const struct cluster_target *copy = session->cluster->targets[i];
         struct cli_call *look = &worker->looks[i];
+        bool had_job = look->rc == -EAGAIN && look->rep.ec_look.has_job;
+        bool is_next = (i + n - worker->next_other) % n < others;
 
         while (copy != NULL && !is_ours(worker, copy))
             copy = copy->next;
-        if (copy == NULL || !look->is_done)
+        if (!look->is_done ||
+            (copy == NULL && !is_next && !(others > 0 && had_job)))
             continue;
         look->req.ec_look.priorities = (uint8_t)priorities;
         cli_call_start(session, look, cli_deadline(session));
     }
+    worker->next_other = (worker->next_other + others) % n;
 }
 
 /* Take the next answer that tells of a job. @return its home, or 0. */
@@ -194,7 +212,8 @@ static uint16_t take_look(struct capstan_ec_worker *worker)
         if (rep.map_version > session->cluster->version)
             cli_await_map(session);
         if (rep.has_job &&
-            is_ours(worker, rpc_reached(session->rpc, look->target))) {
+            (may_help(worker) ||
+             is_ours(worker, rpc_reached(session->rpc, look->target)))) {
             worker->next_home = (worker->next_home + i + 1) % n;
             return look->target;
         }
@@ -206,14 +225,16 @@ static uint16_t find_home(struct capstan_ec_worker *worker, unsigned priorities)
 {
     struct capstan_session *session = worker->session;
     uint64_t until_ns = clock_now(session->clock) + IDLE_NS;
+    unsigned others = worker->was_busy ? OTHERS_BUSY : OTHERS_IDLE;
     uint16_t home = take_look(worker);
 
     if (home == 0)
-        start_looks(worker, priorities);
+        start_looks(worker, priorities, may_help(worker) ? others : 0);
     while (home == 0 && clock_now(session->clock) < until_ns) {
         cli_turn(session, until_ns);
         home = take_look(worker);
     }
+    worker->was_busy = home != 0;
     return home;
 }
 
@@ -268,7 +289,7 @@ void ec_claim_turn(struct ec_claim *claim, uint64_t until_ns)
 
     if (now >= claim->renew_ns) {
         claim->renew_ns = now + RENEW_NS;
-        start_looks(claim->worker, 0);
+        start_looks(claim->worker, 0, 0);
         if (claim->renewal.is_done && claim->renewal.rc != -ESTALE)
             cli_call_start(session, &claim->renewal, cli_deadline(session));
     }
@@ -298,6 +319,7 @@ static int fail(struct ec_claim *claim, int rc)
     if (call.rc == -ESTALE)
         return -ESTALE;
     claim->worker->has_failed = true;
+    claim->worker->helps_from_ns = clock_now(session->clock) + NO_HELP_NS;
     return rc == -ESTALE || rc == -EAGAIN ? -EIO : rc;
 }
 
@@ -352,6 +374,8 @@ int capstan_ec_worker_create(struct capstan_session *session,
         return cli_fail(session, -ENOMEM, "worker");
     worker->session = session;
     worker->server = server;
+    worker->next_other =
+        (unsigned)(rng_mix(clock_now(session->clock)) % cluster->ntargets);
     worker->looks = mem_calloc(cluster->ntargets, sizeof(*worker->looks));
     worker->buffers =
         mem_pages((size_t)(2 * ERASURE_SLICES_MAX + 2) * EC_CHUNK);

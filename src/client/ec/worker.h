@@ -23,6 +23,9 @@ struct capstan_ec_worker {
     const char *server;
     struct cli_call *looks; /* EC_LOOK, one for each member of the cluster */
     unsigned next_home;     /* homes take turns */
+    unsigned next_other;    /* the next of other servers' homes to ask */
+    uint64_t helps_from_ns; /* until then it takes no job of those */
+    bool was_busy;          /* the last round found a job */
     uint8_t *buffers; /* two chunks of each slice, and two for a comparison */
 
     /* The slice targets of one map, by their index there. */

@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define WORKERS 2
+#define WORKERS 3
 #define TIMEOUT_MS 20000
 #define RATE_TIMEOUT_MS 1000
 #define RATE_SEC 10      /* between looks at the setting */
