@@ -11,6 +11,8 @@
 #include "server/server.h"
 #include "tests/base/unit.h"
 
+#include <capstan/trash.h>
+
 #include <string.h>
 
 #define MACHINES 6
@@ -484,13 +486,7 @@ static void test_a_rebuild_keeps_its_rate_and_its_lease(void)
     init(2);
     stat = encode();
     program_stall(WORKER, 2 * NS_PER_SEC); /* then it would take the job over */
-    ec_must(root,
-            capstan_ec_worker_create(
-                root, ino_target(file.ino) == 1 ? "s2" : "s1", &slow),
-            "worker");
     CU_ASSERT_EQUAL(capstan_ec_replace(root, stat.slices[0].object, true), 0);
-    CU_ASSERT_EQUAL(capstan_ec_work(slow, &work), -EAGAIN);
-    capstan_ec_worker_destroy(&slow);
     ec_must(root, capstan_ec_worker_create(root, NULL, &slow), "worker");
     work.rate = stat.slice_bytes / 100;
     began_ns = sim.clock.now_ns;
@@ -499,6 +495,60 @@ static void test_a_rebuild_keeps_its_rate_and_its_lease(void)
     CU_ASSERT(sim.clock.now_ns - began_ns <= 102 * NS_PER_SEC);
     capstan_ec_worker_destroy(&slow);
     ec_check(&file);
+    fini();
+}
+
+/* @return the result of the first job that a worker finds within two turns of
+ * all homes, or -EAGAIN. */
+static int work_once(struct capstan_ec_worker *self)
+{
+    int rc = -EAGAIN;
+
+    for (unsigned round = 0; round < 2 * MACHINES && rc == -EAGAIN; round++)
+        rc = capstan_ec_work(self, &(struct capstan_ec_work){0});
+    return rc;
+}
+
+static void test_a_worker_helps_other_servers_unless_it_has_just_failed(void)
+{
+    struct capstan_ec_worker *other;
+    struct capstan_ec_file stat;
+
+    init(1);
+    stat = encode();
+    stop_worker();
+    ec_must(root,
+            capstan_ec_worker_create(
+                root, ino_target(file.ino) == 1 ? "s2" : "s1", &other),
+            "worker");
+    lose(&stat.slices[0]); /* no disk is left for its rebuild */
+    CU_ASSERT_EQUAL(capstan_ec_replace(root, stat.slices[0].object, true), 0);
+    CU_ASSERT_EQUAL(work_once(other), -ENOSPC);
+    bring_back(&stat.slices[0]);
+    run_for(20);
+    CU_ASSERT_EQUAL(work_once(other), -EAGAIN);
+    run_for(60);
+    CU_ASSERT_EQUAL(work_once(other), 0);
+    CU_ASSERT(ec_stat(&file).slices[0].object != stat.slices[0].object);
+    capstan_ec_worker_destroy(&other);
+    ec_check(&file);
+    start_worker();
+    fini();
+}
+
+static void test_a_disk_with_only_slices_gets_the_room_of_the_trash(void)
+{
+    init(0);
+    sim.config.disk_bytes = 10 * EC_FILE_MAX;
+    sim_enable_coding(&sim, MACHINES - 2, 1);
+    ec_must(root, capstan_trash_set(root, 86400), "trash");
+    for (unsigned i = 0; i < 50; i++) { /* each takes a 40th of every disk */
+        encode();
+        CU_ASSERT_EQUAL(capstan_unlink(owner, file.name), 0);
+        ec_write(owner, &file);
+        run_for(30);
+    }
+    CU_ASSERT(sim_counter(&sim, COUNTER_trash_files) > 0);
     fini();
 }
 
@@ -524,6 +574,8 @@ int main(void)
         UNIT_TEST(test_a_replaced_file_stays_while_it_is_read),
         UNIT_TEST(test_a_sparse_file_stays_sparse),
         UNIT_TEST(test_a_rebuild_keeps_its_rate_and_its_lease),
+        UNIT_TEST(test_a_worker_helps_other_servers_unless_it_has_just_failed),
+        UNIT_TEST(test_a_disk_with_only_slices_gets_the_room_of_the_trash),
     };
 
     setvbuf(stdout, NULL, _IOLBF, 0);

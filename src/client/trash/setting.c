@@ -7,13 +7,18 @@
  * Possible failure modes are: a target that does not answer (the others get the
  * setting, and upkeep gives it to that one later).
  */
+#include "base/mem.h"
 #include "client/session/call.h"
 
-static int ask(struct capstan_session *session, unsigned index,
+#include <stdlib.h>
+
+#define SLICES_WAIT_NS NS_PER_SEC
+
+static int ask(struct capstan_session *session, uint16_t target,
                const struct proto_req_trash_state *req,
                struct proto_req_trash_state *stored_out)
 {
-    struct cli_call call = {.target = session->cluster->target_ids[index],
+    struct cli_call call = {.target = target,
                             .opcode = PROTO_OP_trash_state,
                             .req.trash_state = *req};
     const struct proto_rep_trash_state *rep = &call.rep.trash_state;
@@ -35,21 +40,47 @@ static int read_first(struct capstan_session *session,
     int rc = cli_enter(session);
 
     *stored_out = (struct proto_req_trash_state){.serial = 0};
-    return rc != 0 ? rc : ask(session, 0, stored_out, stored_out);
+    return rc != 0 ? rc
+                   : ask(session, session->cluster->target_ids[0], stored_out,
+                         stored_out);
+}
+
+/* Send the setting to the slice targets. They have no trash, but their disks may
+ * need its room. One that is down is no failure, as no other copy takes over. */
+static void tell_slice_targets(struct capstan_session *session,
+                               const struct proto_req_trash_state *setting)
+{
+    unsigned n = session->cluster->nslice_targets;
+    struct cli_call *calls = mem_calloc(n + 1, sizeof(*calls));
+    uint64_t deadline = clock_now(session->clock) + SLICES_WAIT_NS;
+
+    if (calls == NULL)
+        return;
+    for (unsigned i = 0; i < n; i++) {
+        calls[i] =
+            (struct cli_call){.target = session->cluster->slice_targets[i].id,
+                              .opcode = PROTO_OP_trash_state,
+                              .req.trash_state = *setting};
+        cli_call_start(session, &calls[i], deadline);
+    }
+    cli_calls_wait(session, calls, n, deadline, NULL);
+    free(calls);
 }
 
 /* Send the setting to the other targets, even after one has failed. */
 static int tell_others(struct capstan_session *session,
                        const struct proto_req_trash_state *setting)
 {
+    const struct cluster *cluster = session->cluster;
     struct proto_req_trash_state stored;
     int rc = 0;
 
-    for (unsigned i = 1; i < session->cluster->ntargets; i++) {
-        int last = ask(session, i, setting, &stored);
+    for (unsigned i = 1; i < cluster->ntargets; i++) {
+        int last = ask(session, cluster->target_ids[i], setting, &stored);
 
         rc = last != 0 ? last : rc;
     }
+    tell_slice_targets(session, setting);
     return rc;
 }
 
@@ -65,7 +96,7 @@ int capstan_trash_set(struct capstan_session *session, uint64_t seconds)
     setting.serial = setting.serial < now_ns ? now_ns : setting.serial + 1;
     setting.keep_s = seconds != 0 ? seconds : setting.keep_s;
     setting.is_on = seconds != 0;
-    rc = ask(session, 0, &setting, &setting);
+    rc = ask(session, session->cluster->target_ids[0], &setting, &setting);
     return rc != 0 ? rc : tell_others(session, &setting);
 }
 

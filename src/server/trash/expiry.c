@@ -78,9 +78,9 @@ static int drop(const struct srv_target *target, struct names *names,
 }
 
 /*
- * Give an orphan to the reaper. The removal has told the reaper who has the
- * file open. A restart since then has lost that, so clients get time to say it
- * again.
+ * Give an orphan to the reaper. The server learned at the removal which clients
+ * have the file open. After a restart it no longer knows, so they get time to
+ * report it again.
  */
 static void reap(struct trash *trash, const struct names_queued *record,
                  const struct names_dropped *dropped)
