@@ -29,7 +29,15 @@ await() {
 }
 
 has_steps() {
-    [ "$(wc -l <"$work/steps")" -ge "$1" ]
+    steps=$(wc -l <"$work/steps")
+    echo "$(date +%s.%N) $steps" >>"$work/seen"
+    [ "$steps" -ge "$1" ]
+}
+
+# Print the longest time without a step since $work/seen was emptied.
+longest_pause() {
+    awk '$1 - since > most && NR > 1 { most = $1 - since } $2 != steps { since = $1; steps = $2 }
+        END { printf "%.1f", most }' "$work/seen"
 }
 
 # These are several times as many steps as the loader reads ahead.
@@ -87,13 +95,16 @@ for i, pair in enumerate(random.Random(sys.argv[1]).sample(pairs, int(sys.argv[2
     print("kill" if pair[1] <= 3 else ("cable", "crash")[i % 2], *pair)' "$seed" "$pairs" >"$work/pairs"
 while read -r how a b <&3; do
     await is_in_sync
-    began=$(date +%s)
+    : >"$work/seen"
+    has_steps 0
     take_away "$a"
     take_away "$b"
     await_steps
-    echo "$how h$a h$b: 60 steps in $(($(date +%s) - began)) s"
+    began=$(date +%s)
     "$hosts" run h11 "$capstan" get "/set/1$((a - 1))" - | cmp - "$work/set/1$((a - 1))" ||
         fail "a new reader"
+    echo "$how h$a h$b: the loader paused for $(longest_pause) s at most," \
+        "and a new reader took $(($(date +%s) - began)) s"
     bring_back "$a"
     bring_back "$b"
     [ "$how" = cable ] || cap up --wait 100
