@@ -3,7 +3,8 @@
 
     filesystems.py everyday|io500 FILE
 
-FILE has lines of JOB FIGURE SYSTEM. The first system is compared with the best peer.
+FILE has lines of JOB FIGURE SYSTEM. Of several figures the median counts. The first system is
+compared with the best peer.
 """
 import json
 import os
@@ -17,12 +18,13 @@ Figures = dict[str, dict[str, float]]  # by job and system
 
 
 def load(path: str) -> Figures:
-    figures: Figures = {}
+    turns: dict[str, dict[str, list[float]]] = {}
     with open(path, encoding="utf-8") as file:
         for line in file:
             job, figure, system = line.rstrip("\n").split(" ", 2)
-            figures.setdefault(job, {})[system] = float(figure)
-    return figures
+            turns.setdefault(job, {}).setdefault(system, []).append(float(figure))
+    return {job: {system: statistics.median(figures) for system, figures in row.items()}
+            for job, row in turns.items()}
 
 
 def multiples(figures: Figures, systems: list[str], are_rates: bool) -> dict[str, float]:
