@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Reads and writes: lists of runs go to the library as they are. */
+/* Nonblocking reads and writes: passes run lists to the library unchanged. */
 #include "adio/ad_capstan/priv.h"
 
 #include "base/mem.h"

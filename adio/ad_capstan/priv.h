@@ -43,7 +43,7 @@ void adc_progress(void);
 /** Unplug all sessions; locked. */
 void adc_unplug_sessions(void);
 
-/** Get the session of a cluster, and open it on first use; locked. */
+/** Get this process's session with a cluster, opened on first use; locked. */
 int adc_session_need(const char *path, const char *cluster_file,
                      struct capstan_session **session_out,
                      struct adio_error *error);
@@ -82,7 +82,7 @@ void adc_plug_leave(void);
  */
 bool adc_plug_holds(struct adc_ticket *ticket);
 
-/** End the timer's thread; not locked. */
+/** Stop and join the thread that ends overdue plugs; not locked. */
 void adc_plug_stop(void);
 
 /* --- lists.c --- */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Descriptors that we open do not block, so that a rank does other things while
- * a pipe is full or empty. The standard streams are used as they are, since
- * their mode and place belong to other processes too: output goes on where the
- * last one ended, and blocks.
+ * Opens pipes and streams, and queues accesses. Our descriptors do not block,
+ * so a rank works on while a pipe is full or empty. The standard streams are
+ * used as they are, since other processes share their mode and position: output
+ * goes on where the last one ended, and blocks.
  *
  * Possible failure modes are: the reader of a pipe has left: -EPIPE, without
  * the signal that would end the process. No process has opened the other end

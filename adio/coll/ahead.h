@@ -15,7 +15,7 @@
 /** True if this access continues the pattern of the previous ones. */
 bool coll_ahead_is_expected(const struct coll_op *op);
 
-/** The step of COLL_AHEAD. */
+/** Advance COLL_AHEAD: move this rank's own bytes, then go to COLL_CLASSIFY. */
 enum coll_state coll_ahead_step(struct coll_op *op);
 
 /** End an operation in which all ranks moved their bytes in COLL_AHEAD. */

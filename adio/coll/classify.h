@@ -12,15 +12,15 @@
 
 #include "adio/coll/core/op.h"
 
-/** Describe op->mine and this rank's hints, and choose the first state. */
+/** Summarize op->mine and the hints; start at COLL_AHEAD on a repeat. */
 void coll_classify_start(struct coll_op *op);
 
 /** The step of COLL_CLASSIFY: combine all summaries, and choose a strategy. */
 enum coll_state coll_classify_step(struct coll_op *op);
 
 /**
- * Choose how ranks exchange data if their own transfers do not suffice: through
- * shared memory, or by messages.
+ * Return the first state of a chosen share or two-phase strategy: COLL_COVER or
+ * COLL_STREAM if a node's ring can serve it, else one that uses messages.
  */
 enum coll_state coll_classify_way(struct coll_op *op);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Direct: each rank moves its own part by itself.
+ * Direct collective I/O: each rank gives its runs to the driver; no exchange.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -14,7 +14,7 @@
 /** Advance this rank's own transfer. @return true when it has ended. */
 bool coll_direct_move(struct coll_op *op);
 
-/** The step of COLL_DIRECT. */
+/** Advance COLL_DIRECT: run this rank's own transfer, then go to COLL_AGREE. */
 enum coll_state coll_direct_step(struct coll_op *op);
 
 #endif

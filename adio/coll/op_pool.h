@@ -14,8 +14,8 @@
 struct coll_op *coll_op_get(struct coll_context *context);
 
 /**
- * Allocate the state of every strategy. This precedes CLASSIFY, so that all
- * ranks learn there of a rank without memory.
+ * Allocate every strategy's state, if missing. This precedes CLASSIFY, so that
+ * all ranks learn there of a rank without memory.
  * @return false without memory.
  */
 bool coll_op_has_parts(struct coll_op *op);

@@ -73,7 +73,7 @@ static uint64_t part_of(uint64_t left)
     return left < PART ? left : PART;
 }
 
-/* Move the bytes of another rank, on rank 0. */
+/* On rank 0: receive and write, or read and send, another rank's bytes. */
 static void serve(struct pass *pass, int rank, struct adio_error *error)
 {
     MPI_Comm comm = pass->file->comm;

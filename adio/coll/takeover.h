@@ -11,7 +11,7 @@
 
 #include "adio/coll/core/op.h"
 
-/** The step of COLL_TAKEOVER. */
+/** Retry the missing bytes without the failed rank, once; else fail. */
 enum coll_state coll_takeover_step(struct coll_op *op);
 
 #endif

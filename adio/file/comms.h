@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Communicators for files. An open file has one of its own, and the collective
- * engine derives more from it. Making these takes several collective calls, so
- * a closed file leaves them for the next one that is opened on the same
- * communicator of the program.
+ * Caches the private communicator and collective state of a closed file, for
+ * the next file that is opened on the same communicator of the program. Making
+ * them anew takes several collective calls.
  *
  * Units    none.
  * Threads  any; files may be opened by several threads, on communicators of
@@ -36,16 +35,16 @@ struct comms_offer {
     uint64_t states[COMMS_KEPT];
 };
 
-/** Forget the attribute keys, which are invalid once the MPI has ended. */
+/** Mark the attribute keys invalid, after the MPI has ended. Frees nothing. */
 void comms_forget_keys(void);
 
-/** Offer all slots that are not busy, and reserve them until comms_accept(). */
+/** List this rank's unused slots in *offer, reserved until comms_accept(). */
 void comms_offer(MPI_Comm comm, struct comms_offer *offer);
 
 /**
- * Take a slot that every rank has offered.
+ * Take a slot that every rank has offered, and release the other reserved ones.
  *
- * @param states  the largest of all ranks' words, or NULL: no file is opened.
+ * @param states  MPI_MAX over all ranks' offer->states; NULL: the open failed.
  * @return the same slot on all ranks, perhaps an empty one; NULL: none is free.
  */
 struct comms_slot *comms_accept(struct comms_offer *offer,

@@ -168,7 +168,8 @@ static void *read_rest(void *argument)
     return NULL;
 }
 
-/* Start the thread for those pieces, with all signals blocked. */
+/* Read the ungathered pieces, if any, in a thread with signals blocked; inline
+ * if it cannot start. */
 static void start_rest(struct multifile_read *read)
 {
     sigset_t all, before;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Files of one process without a communicator, and reads of many of them at
- * once. base/multifile.h describes the calls.
+ * Opens many files without a communicator, and reads pieces of them in one
+ * nonblocking operation. base/multifile.h describes the calls.
  *
  * Units    bytes.
  * Threads  any; a file or read belongs to one thread at a time.

@@ -283,8 +283,8 @@ static int cuda_copy(const struct run *run, void *host, bool is_to_gpu)
                      : lib.cuMemcpyDtoH_v2(host, run->mem, run->length);
 }
 
-/* Copy a run, or wait if it is NULL. The calling thread may have no context,
- * or that of another GPU. */
+/* Copy a run, or wait for copies if it is NULL, in the memory's CUDA context.
+ * The calling thread may have no context, or that of another GPU. */
 static const char *cuda_call(const struct gpu_memory *memory,
                              const struct run *run, void *host, bool is_to_gpu)
 {

@@ -75,7 +75,7 @@ static struct run take(const struct run_list *list, struct cursor *at,
     return part;
 }
 
-/* Copy the first bytes of a chunk. Neighbours on the GPU go in one copy. */
+/* Copy a chunk's first bytes to or from the GPU, merging adjacent blocks. */
 static void copy(struct gpu_stage *stage, const struct chunk *chunk,
                  uint64_t bytes)
 {
@@ -125,8 +125,8 @@ static bool make_room(struct gpu_stage *stage, struct chunk *chunk)
                        sizeof(*list->runs)) == 0;
 }
 
-/* Make the next chunk, filled for a write. It is empty after the last one and
- * after an error. */
+/* Set up the next chunk in host memory; for a write, copy it from the GPU. It
+ * is empty after the last one and after an error. */
 static void cut(struct gpu_stage *stage, struct chunk *chunk)
 {
     struct run_list *list = &chunk->list;

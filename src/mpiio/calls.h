@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The functions of MPI that the shells serve, as lists; and the table by which
+ * X-macro lists of the MPI functions that we serve; and the table by which
  * libcapstan_mpi (library/dispatch.c), which knows no MPI, calls its backend.
  *
  * Units    none.

@@ -24,7 +24,7 @@ struct datatype_parts {
 int datatype_parts_init(struct datatype_parts *parts, MPI_Datatype type);
 void datatype_parts_fini(struct datatype_parts *parts);
 
-/** True if the type is never freed, which includes MPI_Type_create_f90_*. */
+/** True for named types and those of MPI_Type_create_f90_*; none is freed. */
 bool datatype_is_predefined(MPI_Datatype type);
 
 /** True if the type is predefined, and an array of it has no holes. */
@@ -35,7 +35,7 @@ bool datatype_is_committed(MPI_Datatype type, const struct adio_file *adio);
 
 uint64_t datatype_size(MPI_Datatype type);
 
-/** Keep a type that the program may free. On failure *kept_out is MPI_BYTE. */
+/** Retain a type that the program may free. *kept_out: MPI_BYTE on failure. */
 int datatype_hold(MPI_Datatype type, MPI_Datatype *kept_out);
 
 /** Release a held type; *kept becomes MPI_BYTE. */

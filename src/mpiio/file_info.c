@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Hints in, and what is in force out.
+ * Takes hints from an MPI_Info, and reports the effective ones back.
  *
  * Possible failure modes are: a hint whose value is no good is ignored, with one
  * warning.
@@ -44,7 +44,7 @@ int face_set_info(MPI_File fh, void *info)
     return MPI_SUCCESS;
 }
 
-/* The hints that are in force; what was left to us as what we chose. */
+/* Report the effective hints, automatic ones as chosen, unless unchanged. */
 static void put_hints(struct face_file *face, face_put_fn *put, void *info)
 {
     struct adio_file *adio = face->adio;

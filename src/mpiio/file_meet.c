@@ -64,7 +64,7 @@ static int keyval(void)
     return key;
 }
 
-/* Return the ways, or'ed, that were already checked on this communicator. */
+/* Return the enum face_way bits already checked on this communicator. */
 static uintptr_t recall(MPI_Comm comm, int key)
 {
     void *value = NULL;
@@ -156,7 +156,7 @@ void face_meet_progress(void)
     pthread_mutex_unlock(&meetings_lock);
 }
 
-/* Put a meeting into the list, or take it out. */
+/* Add a pending check to the list of face_meet_progress(), or remove it. */
 static void watch(struct meeting *meeting, bool is_watched)
 {
     struct meeting **link = &meetings;

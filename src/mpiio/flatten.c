@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * From an MPI datatype to struct flat, by its constructors (datatype.h).
+ * Flattens an MPI datatype into a struct flat by its constructors (datatype.h).
  *
  * The inner type is flattened once, and repeated as the constructor says.
  * Repeats of one block or one vector are a vector, so a vector of any length
@@ -40,7 +40,7 @@ static int push(struct flat *flat, const struct flat *inner, struct repeat r)
     return rc;
 }
 
-/* Push repeats of a block of `length` instances. */
+/* Append r.count blocks to flat, each of `length` consecutive `inner` types. */
 static int push_blocks(struct flat *flat, const struct flat *inner,
                        int64_t length, struct repeat r)
 {
@@ -98,7 +98,8 @@ static struct dimension subarray_dimension(const MPI_Aint *n, MPI_Aint d)
     return (struct dimension){size, n[1 + 2 * n[0] + d], n[1 + n[0] + d], size};
 }
 
-/* MPI-3.1, 4.1.4. The grid of processes is row-major in either order. */
+/* Compute the blocks that a darray's rank owns in dimension d (MPI-3.1, 4.1.4).
+ * The grid of processes is row-major in either order. */
 static struct dimension darray_dimension(const MPI_Aint *n, MPI_Aint d)
 {
     MPI_Aint ndims = n[2], rank = n[1], size = n[3 + d];
@@ -117,7 +118,7 @@ static struct dimension darray_dimension(const MPI_Aint *n, MPI_Aint d)
                               grid[d] * block};
 }
 
-/* Whole blocks, and then one that the end cuts. */
+/* Append one array dimension: its whole blocks, then any truncated last one. */
 static int push_dimension(struct flat *flat, const struct flat *inner,
                           struct dimension d)
 {
@@ -135,7 +136,7 @@ static int push_dimension(struct flat *flat, const struct flat *inner,
     return push(flat, inner, (struct repeat){rest * unit, unit, d.size - rest});
 }
 
-/* From the dimension whose elements are neighbours outward. */
+/* Flatten a subarray or darray, from the fastest-varying dimension outward. */
 static int push_array(struct flat *flat, struct flat *element, bool is_darray,
                       const MPI_Aint *n)
 {
@@ -163,7 +164,7 @@ static int push_array(struct flat *flat, struct flat *element, bool is_darray,
     return rc;
 }
 
-/* What the constructor makes of its i-th type, which is `inner`. */
+/* Append the blocks that a constructor lays out of its i-th type, `inner`. */
 static int push_part(struct flat *flat, const struct datatype_parts *parts,
                      size_t i, struct flat *inner)
 {
@@ -199,7 +200,8 @@ static int push_part(struct flat *flat, const struct datatype_parts *parts,
     }
 }
 
-/* Only a pair such as MPI_SHORT_INT has a hole: before its int. */
+/* Append a predefined type: one block, or two for a pair with a hole before its
+ * int, such as MPI_SHORT_INT. */
 static int push_predefined(struct flat *flat, MPI_Datatype type)
 {
     uint64_t size = datatype_size(type);
@@ -267,7 +269,7 @@ static int delete_attribute(MPI_Datatype type, int keyval, void *value,
     return MPI_SUCCESS;
 }
 
-/* Under face_process.lock. */
+/* Get a type's cached flat, or make and cache it; under face_process.lock. */
 static int find_or_make(MPI_Datatype type, struct flat **flat_out)
 {
     struct flat *flat = NULL;

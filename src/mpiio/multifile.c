@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The table of base/multifile.h. Paths have the drivers that MPI_File_open would
- * give them; local files that it would leave to the MPI have ad_posix.
+ * Implements struct multifile_ops. Paths get the drivers that MPI_File_open
+ * would give them; local files that it would leave to the MPI get ad_posix.
  *
  * Reads move on whenever a thread is inside MPI, as those of MPI_File do: a rank
  * that waits in a collective must not keep the servers' buffers occupied.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * MPI's reads and writes, as static functions for a shell's table:
- * file_read_at() for MPI_File_read_at(), and so on.
+ * Macros that define a static wrapper around face_rw_*() for each MPI read and
+ * write: file_read_at() for MPI_File_read_at(), and so on.
  *
  * They differ in four ways: read or write, how the offset is given, independent
  * or collective, and how the call returns. So macros make them from the list

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Combining a few words of all ranks, as an Allreduce does. Open MPI's
- * nonblocking one is a reduction followed by a broadcast: twice the latency of
- * the network. Up to COLL_FEW_RANKS get each other's words at once and combine
- * them themselves.
+ * A nonblocking Allreduce of a few words. Up to COLL_FEW_RANKS use an Allgather
+ * and reduce locally, because Open MPI's Iallreduce is a reduction followed by
+ * a broadcast: twice the latency of the network.
  *
  * Units    words of 64 bits.
  * Threads  as coll.h; one operation of a file at a time.

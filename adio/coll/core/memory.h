@@ -47,8 +47,8 @@ int coll_scratch_reserve(struct coll_scratch *scratch, size_t n);
 void coll_scratch_fini(struct coll_scratch *scratch);
 
 /**
- * Describe the memory that scratch->list names; blocks and counts are at most
- * COLL_PART_MAX. Many small pieces are sent from, and received into, a buffer.
+ * Build an MPI message buffer for the runs in scratch->list; blocks and counts
+ * are at most COLL_PART_MAX. Many small pieces go through a packing buffer.
  *
  * @return 0 or -ENOMEM; 0 if coll_scratch_reserve() has made room for the list.
  */

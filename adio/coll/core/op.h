@@ -113,7 +113,7 @@ void coll_count_message(struct coll_op *op, uint64_t bytes, bool is_other_node);
 /** Record this rank's peak allocation. A pass frees its memory at its end. */
 void coll_count_memory(struct coll_op *op);
 
-/** True once op->request is over. */
+/** Test op->request without blocking; true once it has completed. */
 bool coll_request_done(struct coll_op *op);
 
 /** True if all ranks read the same pieces, in order. */
@@ -122,7 +122,7 @@ bool coll_is_one_list(const struct coll_op *op);
 /** Divide bytes begin .. end - 1 among the aggregators, in op->realm. */
 void coll_lay_realm(struct coll_op *op, uint64_t begin, uint64_t end);
 
-/** The rank that moves the realm of an owner in this try. */
+/** Return the rank that acts as aggregator `owner`; a retry skips `avoided`. */
 int coll_owner_rank(const struct coll_op *op, uint32_t owner);
 
 /** Divide op->realm again, without a rank whose storage has failed. */

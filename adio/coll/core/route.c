@@ -86,8 +86,7 @@ static struct links links_of(const struct tree *tree, size_t vertex)
 
 typedef int rank_fn(const void *arg, size_t vertex);
 
-/* Add a vertex's links to a route. @param to  its two places for the children.
- */
+/* Set route->from to a vertex's parent rank, and to[0..1] to its children. */
 static void join(struct coll_route *route, int32_t *to, struct links links,
                  rank_fn *rank_of, const void *arg)
 {

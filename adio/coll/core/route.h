@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Routes: how bytes that several ranks want travel from the first of them to
- * the others. They enter each node once, at its head, and spread there by a
- * binary tree.
+ * Computes broadcast routes: each rank's parent and children for bytes that
+ * several ranks read. The bytes enter each node once, at its head rank, and
+ * spread there by a binary tree.
  *
  * Between nodes they follow a chain, so they leave each node at most once. A
  * chain of k nodes needs k chunk times to fill. Where that is much of the whole
@@ -72,7 +72,7 @@ struct coll_route coll_route_all(const struct coll_nodes *nodes, int rank,
                                  uint32_t n,
                                  const struct coll_traffic *traffic);
 
-/** coll_member.onward of this rank in that route. */
+/** Count the nodes after this one in coll_route_all()'s chain; 0 in a tree. */
 uint32_t coll_route_all_onward(const struct coll_nodes *nodes,
                                const struct coll_traffic *traffic);
 

@@ -49,15 +49,15 @@ struct coll_summary {
     uint64_t remote_piece;
 };
 
-/** Describe the access of one rank. @return its shape: coll_list_shape(). */
+/** Fill in the summary of one rank's runs. @return their coll_list_shape(). */
 uint64_t coll_summary_describe(struct coll_summary *sum,
                                const struct coll_list *mine);
 
-/** An MPI_User_function on summaries: associative, but not commutative. */
+/** Merge summaries, as an MPI_User_function: associative, not commutative. */
 void coll_summary_combine(void *left, void *right_inout, int *len,
                           MPI_Datatype *type);
 
-/** True if some rank accesses every byte from the first to the last. */
+/** True if one block spans the whole range, or all blocks tile it exactly. */
 bool coll_has_no_holes(const struct coll_summary *all);
 
 /** True if the summary alone proves that no byte is accessed twice. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A window: how many transfers of one kind a rank keeps under way.
+ * An adaptive limit on the transfers of one kind that a rank keeps in flight.
  *
  * Too few leave a link idle for part of each round trip. Too many only queue,
  * and starve the other traffic of that link. So the window is a multiple of the
@@ -40,8 +40,8 @@ struct coll_stamp {
     uint64_t ended_bytes;
 };
 
-/** Begin a series of transfers. What earlier series have measured stays if
- *  their unit was the same. */
+/** Set the limits for a series of transfers. Earlier measurements are kept if
+ *  unit_bytes is unchanged. */
 void coll_window_open(struct coll_window *window,
                       const struct coll_window_limits *limits);
 

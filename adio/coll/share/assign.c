@@ -28,7 +28,7 @@
 static_assert(sizeof(struct flow_spec) == sizeof(struct coll_wire_run),
               "an answer is a vector of context->run_type");
 
-/* Count the runs that a member gets for its set; 0 if that is all it wants. */
+/* Count the runs to send a member for a set; 0 if it is the whole request. */
 static size_t runs_told(const struct rank_set *set, uint64_t bytes,
                         const struct coll_peer_request *peer_request)
 {

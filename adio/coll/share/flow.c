@@ -100,7 +100,7 @@ static uint64_t most_chunks(const struct coll_op *op, uint64_t chunk_bytes)
     return n < FLOW_DEPTHS ? n : FLOW_DEPTHS;
 }
 
-/* Set each flow's depth by its fraction of all chunks that have messages. */
+/* Limit each flow's chunks in flight by its fraction of all relayed chunks. */
 static void set_depths(const struct coll_op *op, struct flows *flows)
 {
     uint64_t nchunks = 0;

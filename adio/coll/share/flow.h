@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Flows: bytes of the file that one set of ranks wants, and the route that they
- * take. The first rank of the route reads them (reader.c). Each rank receives
- * them into the program's memory and sends them on from there, chunk by chunk
- * (relay.c).
+ * Pipelined read and broadcast. A flow is the file bytes that one set of ranks
+ * wants, and their route. Its first rank reads them (reader.c). Each other rank
+ * receives them into the program's memory and sends them on from there, chunk
+ * by chunk (relay.c).
  *
  * Every chunk is one message on each link of the route, whatever happens. The
  * file's end or a failed read makes it short and all later ones empty. So no
@@ -123,7 +123,7 @@ struct flows {
 struct coll_traffic flow_traffic(const struct coll_op *op, size_t nnodes,
                                  uint32_t lane);
 
-/** Describe a member's part in such a flow, without runs. */
+/** Build the flow_spec that tells a member its route, tag and chunk size. */
 struct flow_spec flow_spec_make(const struct coll_member *member,
                                 const struct coll_traffic *traffic, int tag);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The messages of flows. Chunks wait in the program's memory, so receiving
- * never waits for sending, and chains that close a circle cannot block each
- * other.
+ * Receives and forwards the chunks of flows. They wait in the program's memory,
+ * so receiving never waits for sending, and chains that close a circle cannot
+ * block each other.
  *
  * Sends are synchronous, and a window limits those that leave the node. More
  * would only queue at the next node's link, and starve the reads that it makes
@@ -13,7 +13,7 @@
  */
 #include "adio/coll/share/flow.h"
 
-/* Describe the next bytes of a flow. */
+/* Build a transfer's MPI buffer for a flow's next bytes; advance the cursor. */
 static void describe(struct flows *flows, struct flow_transfer *transfer,
                      struct coll_cursor *cursor, uint64_t bytes)
 {

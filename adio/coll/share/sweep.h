@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Divides the bytes that ranks ask an aggregator for by the set of ranks that
- * wants them. Replicas give one set a group; halos give one for each rank's own
- * bytes and one for each border.
+ * Partitions the bytes requested from an aggregator by the exact set of ranks
+ * that wants them. Replicas give one set for each group; halos give one for
+ * each rank's own bytes and one for each border.
  *
  * Units    bytes. Runs have no memory address.
  * Threads  pure; any.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Cover: each rank writes a part of what all ranks write.
+ * Collective write for widely overlapping ranges on one node: each rank writes
+ * one disjoint part from its own memory, with no exchange.
  *
  * Units    bytes.
  * Threads  as coll.h.
@@ -11,13 +12,13 @@
 
 #include "adio/coll/core/op.h"
 
-/** True if each rank can write a part of the range from its own memory. */
+/** True if the write may use cover: each rank's one block spans its part. */
 bool coll_cover_is_possible(const struct coll_op *op);
 
-/** The step of COLL_COVER. */
+/** Advance COLL_COVER: write this rank's part, then go to COLL_AGREE. */
 enum coll_state coll_cover_step(struct coll_op *op);
 
-/** Switch all ranks to another strategy after a part has failed. */
+/** Forget a failed cover, so that the ring redoes the write. Does no I/O. */
 void coll_cover_undo(struct coll_op *op);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The pieces that all ranks read, laid end to end: a position means the same
- * bytes on every rank.
+ * Addresses a read's runs as one gapless stream, for the shared-memory ring.
+ * All ranks read the same pieces, so a position means the same bytes on each.
  *
  * Units    bytes; a position counts from the first piece.
  * Threads  pure; any.
@@ -27,7 +27,7 @@ int coll_packed_list(const struct coll_list *mine, struct packed_place *place,
                      uint64_t lo, uint64_t hi, char *data,
                      struct coll_list *out);
 
-/** Copy positions lo .. hi - 1 from data to where this rank wants them.
+/** Scatter positions lo .. hi - 1 from data to this rank's memory.
  *  @return bytes. */
 uint64_t coll_packed_copy(const struct coll_list *mine,
                           struct packed_place *place, uint64_t lo, uint64_t hi,

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Stream: the ranks of one node want a range of the file without holes, or all
- * read the same pieces. It goes through a ring of slots in memory that they
- * share, step after step: one rank reads a step, all copy out of it what they
- * want; or all copy into it, and one rank writes it. No messages; storage moves
- * each byte once, memory twice.
+ * Collective I/O on one node through a shared-memory ring buffer, for a range
+ * without holes or where all ranks read the same pieces. Step after step, one
+ * rank reads a slot and all copy their bytes out of it; or all copy into it,
+ * and one rank writes it. No messages; storage moves each byte once, memory
+ * twice.
  *
  * A step is a part of the range, or, where all read the same pieces, of what
  * these are when laid end to end (packed.c).
@@ -59,7 +59,7 @@ struct coll_stream {
 
 void coll_stream_free(struct coll_stream **stream_p);
 
-/** The step of COLL_STREAM. */
+/** Advance COLL_STREAM: move bytes between storage, ring and program memory. */
 enum coll_state coll_stream_step(struct coll_op *op);
 
 #endif

@@ -18,7 +18,7 @@
  */
 bool coll_twophase_goes_on(struct coll_op *op);
 
-/** The steps of COLL_REQUEST and COLL_MOVE. */
+/** Advance COLL_REQUEST (send runs to aggregators) or COLL_MOVE (the data). */
 enum coll_state coll_request_step(struct coll_op *op);
 enum coll_state coll_move_step(struct coll_op *op);
 

@@ -48,7 +48,7 @@ enum convert_cell {
 
 #pragma GCC visibility push(default)
 
-/** Join the segments of each row, and write the rows one behind the other.
+/** Concatenate each row's segments into data_out, row after row.
  *  @param rows_out  their entries for an index, little-endian. */
 void capstan_convert_join(const struct convert_batch *batch,
                           unsigned char *data_out, struct index_row *rows_out);
@@ -61,7 +61,7 @@ unsigned capstan_convert_kinds(const struct convert_segment *cells,
                                uint64_t count, const char *const *nulls,
                                unsigned kinds);
 
-/** Find the samples of a tar file or of JSON Lines.
+/** Scan a tar or JSON Lines file, and build an encoded index of its samples.
  *  @return as group_scan() and jsonl_scan(). */
 int capstan_convert_scan(const struct scan_source *source,
                          enum index_format format,
@@ -69,7 +69,7 @@ int capstan_convert_scan(const struct scan_source *source,
 
 void capstan_convert_free(void *index);
 
-/** As crc32c(). */
+/** Extend a CRC32C over `data`; exports crc32c() to Python. */
 uint32_t capstan_convert_sum(uint32_t crc, const void *data, size_t length);
 
 #pragma GCC visibility pop

@@ -160,8 +160,8 @@ static int add_sparse_pieces(struct group *g, const struct member *member,
     return rc != 0 ? rc : add_piece(g, INDEX_PIECE_ZEROS, 0, size - end);
 }
 
-/* Note that an entry is made of the pieces from `first` on. One that is too
- * long for a sample has none. */
+/* Record the `count` pieces from `first` on as the data of a sparse file or
+ * hard link. One that is too long for a sample has none. */
 static int note_made(struct group *g, const struct member *member,
                      struct entry *entry, uint64_t first, uint64_t count)
 {
@@ -380,7 +380,7 @@ static bool is_clash(const struct group *g, uint32_t older)
            g->samples.at[sample].archive != g->archive;
 }
 
-/* Put a field into the run of its key. */
+/* Add a member to the open run; if its key differs, start a new run first. */
 static int take_field(struct group *g, const struct members_name *name,
                       uint32_t number)
 {
@@ -464,7 +464,7 @@ static int write_made(struct group *g, struct splice *splice,
     return rc;
 }
 
-/* Add a member to a sample, without its padding. */
+/* Splice a member's header and data, without padding, into the index sample. */
 static int write_entry(struct group *g, struct splice *splice,
                        const struct entry *entry)
 {

@@ -42,8 +42,8 @@ struct group_keys {
 };
 
 /**
- * Add all samples to the last file of an index, in the order in which they
- * begin.
+ * Scan a tar file, and add its samples to the last file of an index, in the
+ * order in which they begin.
  *
  * @param keys    of all samples are added to it; its list is ended with
  * free(3).
@@ -53,7 +53,7 @@ int group_scan(const struct scan_source *source, struct index *index,
                struct group_counts *counts, struct group_keys *keys,
                uint64_t *at_out);
 
-/** Add a key. @return 0 or -ENOMEM. */
+/** Append a key to the list. @return 0 or -ENOMEM. */
 int group_add_key(struct group_keys *keys, const struct group_key *key);
 
 #endif

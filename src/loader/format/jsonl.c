@@ -30,7 +30,7 @@ struct line {
     uint64_t offset;
 };
 
-/* Find the end of the line that begins at lines->next, and move that on. */
+/* Find the end of the line at lines->next; advance next past the line break. */
 static int pass_line(struct lines *lines, uint64_t *end_out)
 {
     uint64_t size = lines->window.source->size, at = lines->next;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * JSON Lines (jsonlines.org): UTF-8 text with a JSON value a line. A sample is
- * a line without its end, which is LF, CR LF or CR, and without a byte-order
- * mark. Blank lines are no samples.
+ * Finds and validates the samples of a JSON Lines file (jsonlines.org): UTF-8,
+ * one JSON value a line. A sample is a line without its end (LF, CR LF or CR)
+ * or a byte-order mark. Blank lines are no samples.
  *
  * Units    bytes; lines, counted from 1.
  * Threads  no state.

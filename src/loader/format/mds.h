@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * MosaicML's shards (MDS, version 2):
+ * Finds the samples and column types of a MosaicML shard (MDS, version 2):
  *
  *     u32 samples, u32 offsets[samples + 1], a JSON object, the samples
  *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Token files of Megatron-LM: NAME.bin has the tokens of all documents, one
- * behind the other, NAME.idx says where they begin:
+ * Finds the documents in Megatron-LM's token files. NAME.bin has the tokens of
+ * all documents, back to back; NAME.idx says where they begin:
  *
  *     u8  magic[9] "MMIDIDX\0\0", u64 version 1, u8 type, u64 sequences,
  *     u64 documents + 1
@@ -30,11 +30,11 @@ struct megatron {
     uint64_t bytes;     /* of NAME.bin, up to the end of the last sequence */
 };
 
-/** Read the header of NAME.idx, and the ends of its arrays. */
+/** Read the type and counts from NAME.idx, and compute the size of NAME.bin. */
 int megatron_read(const struct scan_source *index, struct megatron *out);
 
-/** Call `found` for every document; a sequence that is in none is one
- * itself. @param why_out  set on failure: static, or NULL. */
+/** Call `found` for each document, and for each sequence outside any document.
+ *  @param why_out  set on failure: static, or NULL. */
 int megatron_scan(const struct scan_source *index,
                   const struct scan_source *tokens, scan_row_fn found,
                   void *context, uint64_t *at_out, const char **why_out);

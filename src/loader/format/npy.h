@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The header of a file of NumPy (numpy.lib.format):
+ * Parses .npy headers (numpy.lib.format), and handles Fortran-order arrays:
  *
  *     u8 magic[6] "\x93NUMPY", u8 major, u8 minor,
  *     u16 (major 1) or u32 length of the text, the text, the array's bytes
@@ -44,7 +44,7 @@ int npy_read(struct window *window, struct npy *npy_out, const char **why_out);
 int npy_scan_fortran(const struct scan_source *source, const struct npy *npy,
                      struct index *index);
 
-/** Put the bytes of an array that is_fortran into C's order.
+/** Return a copy of a Fortran-order array's bytes in C order.
  *  @return ended with free(3); NULL: no memory. */
 unsigned char *npy_from_fortran(const struct npy *npy,
                                 const unsigned char *stored);

@@ -100,9 +100,9 @@ static int by_place(const void *left, const void *right)
 }
 
 /*
- * Move the bytes of `span` that the first `count` spans cover to `copies`.
- * Those spans are sorted and disjoint, and have no gap between the start of
- * `span` and the end of the last one.
+ * Cut off the start of `span` that the first `count` spans already read, and
+ * list it in `copies`. Those spans are sorted and disjoint, and have no gap
+ * between the start of `span` and the end of the last one.
  */
 static int take_known(const struct spans *spans, size_t count,
                       struct span *span, struct spans *copies)

@@ -34,7 +34,7 @@ int splice_file(struct splice *splice, uint64_t offset, uint64_t length,
 
 int splice_zeros(struct splice *splice, uint64_t length);
 
-/** Add the header of a member, whose text is in the index. */
+/** Add a generated tar header; `text` is an offset from index_add_text(). */
 int splice_header(struct splice *splice, uint64_t text);
 
 /** Add the sample to the last file of the index. */

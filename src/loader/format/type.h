@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The type of a dataset's samples, as JSON (capstan_loader_type()):
+ * Parses a sample type, and formats it as JSON (capstan_loader_type()):
  *
  *     {"type": "<f4", "shape": [3, 224, 224]}
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A buffer that slides over a file which is read from its beginning to its end.
+ * A sliding read buffer for scanning a file: gives ranges and their CRC32C.
  *
  * Units    bytes.
  * Threads  one.

@@ -79,7 +79,7 @@ static void look_at_filters(hid_t set, const struct reason *reason)
         H5Pclose(plan);
 }
 
-/* Format the innermost entry of the error stack, which says most. */
+/* Format the innermost, most specific entry of the error stack; stop there. */
 static herr_t take(unsigned n, const H5E_error2_t *error, void *context)
 {
     const struct reason *reason = context;

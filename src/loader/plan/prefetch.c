@@ -70,8 +70,8 @@ static uint64_t least(uint64_t a, uint64_t b)
 }
 
 /*
- * Keep read-ahead within a quarter of a window, since the files of later
- * windows may have to be fetched first.
+ * Limit a read's steps by samples and files. Read-ahead also stays within a
+ * quarter of a window, since files of later windows may need fetching first.
  */
 uint32_t prefetch_steps_max(const struct plan *plan, uint32_t depth,
                             uint32_t files_max)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The plan and the index for processes that read by themselves. */
+/* capstan_samples_*: sample order and extents for callers that do the I/O. */
 #include "loader/plan/prefetch.h"
 
 #include "loader/format/span.h"
@@ -68,7 +68,7 @@ static int make_plan(struct capstan_samples *samples,
     return rc;
 }
 
-/* Create the samples of an index. Takes the index, also on failure. */
+/* Create a capstan_samples and its plan. Takes the index, also on failure. */
 static int create(struct index *index,
                   const struct capstan_loader_options *options, uint32_t rank,
                   uint32_t ranks, struct capstan_samples **samples_out)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Batches of a group, whose ranks want the same samples. The ranks take turns:
- * one reads a batch, as a rank without a group would, and broadcasts it. Samples
- * lie alike in the memory of all of them, so the batch is one block.
+ * Broadcasts batches in a group of ranks with the same samples. They take
+ * turns: one reads a batch, as a rank without a group would, and broadcasts it.
+ * Samples lie alike in the memory of all of them, so the batch is one block.
  *
  * The happy path, batch after batch on the group's communicator: a reduction
  * shows that the batch was read and that all have memory for it; the broadcast

@@ -34,15 +34,15 @@ struct cached_file {
     UT_hash_handle hh;
 };
 
-/* True unless a prefix, as in "ufs:/x", names a driver of another MPI-IO. */
+/* True if the path has the prefix "capstan:" or none; false for "ufs:/x". */
 static bool is_ours(const char *path)
 {
     return !index_has_prefix(path) || strncmp(path, "capstan:", 8) == 0;
 }
 
 /*
- * Find the table of base/multifile.h, or NULL if it cannot serve the dataset.
- * Open MPI keeps the component loaded until MPI_Finalize.
+ * Find Capstan's multifile operations, or NULL if they cannot serve the
+ * dataset. Open MPI keeps the component loaded until MPI_Finalize.
  */
 static const struct multifile_ops *find_ops(const struct capstan_loader *loader,
                                             const char *index_path)

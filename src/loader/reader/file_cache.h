@@ -30,8 +30,8 @@ struct file_cache {
     uint32_t batch_descriptors_max;        /* that one batch holds at a time */
 };
 
-/** Choose the way to read and the limits. Local; opens the index once more, for
- *  Open MPI loads its components at a rank's first open. */
+/** Choose multifile or MPI_File reads, and the cache limits. Local; opens the
+ *  index again, as Open MPI loads components at a rank's first open. */
 void file_cache_init(struct capstan_loader *loader, const char *index_path);
 
 void file_cache_fini(struct capstan_loader *loader);

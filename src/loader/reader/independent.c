@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The samples of a batch that this rank reads by itself.
+ * Reads this rank's samples of a batch without collective I/O.
  *
  * The happy path: they become one list of pieces, in the order of the files.
  * The files are got from the cache, and the list is read by one call of
@@ -98,7 +98,7 @@ void independent_add(struct capstan_loader *loader, struct slot *slot,
     }
 }
 
-/* Get the files of the pieces from own->past on, as many as may be held. */
+/* Open and hold the next pieces' files, up to the batch's descriptor limit. */
 static void get_files(struct capstan_loader *loader, struct slot *slot)
 {
     uint32_t most = loader->cache.batch_descriptors_max, descriptors = 0;

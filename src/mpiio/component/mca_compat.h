@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Open MPI's internals, as this component uses them, and the differences
- * between versions. No other file asks for a version.
+ * Includes Open MPI's internal headers, and hides the differences between their
+ * versions. No other file asks for a version.
  *
  * 4.1  io interface 2.0.0, int count, info entries are C strings.
  * 5.0  the same interface; info entries are reference-counted strings; threads

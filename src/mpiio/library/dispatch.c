@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * libcapstan_mpi: what a program links or preloads.
+ * libcapstan_mpi, linked or preloaded: routes MPI calls to Capstan or the MPI.
  *
  * It may be preloaded into any process, with any MPI or with none. So it needs
  * the C library alone, and does nothing until MPI is called. It defines the

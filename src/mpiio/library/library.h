@@ -82,7 +82,7 @@ void library_MPII_Errhandler_set_cxx(void (*next)(MPI_Errhandler,
 /** Detect whether this MPI has a progress hook. */
 void progress_init(void);
 
-/** The `wake` and `idle` operations of struct face_shell. */
+/** wake: start background progress. idle: run progress once, or yield. */
 void progress_wake(void);
 void progress_idle(void);
 
@@ -94,7 +94,7 @@ void progress_stop(void);
 
 /* requests.c */
 
-/** The `request` and `complete` operations of struct face_shell. */
+/** Start a generalized request, and complete it, for struct face_shell. */
 void *request_create(MPI_File fh, MPI_Request *request_out);
 void request_complete(void *state, uint64_t bytes, int code);
 

@@ -44,8 +44,8 @@ static void *find_from(const struct link_map *map, const char *name)
 }
 
 /*
- * Search the objects after us. Earlier ones are skipped: a tool there has
- * called us.
+ * Look a symbol up in the objects after us, else in the MPI. Other earlier ones
+ * are skipped: a tool there has called us.
  */
 void *linker_next(const char *name)
 {

@@ -15,7 +15,7 @@
 
 const struct link_map *linker_object_of(const void *address);
 
-/** libcapstan_mpi itself. */
+/** Return the link map of libcapstan_mpi itself. */
 const struct link_map *linker_self(void);
 
 /** Find the definition that the process would use without libcapstan_mpi's. */
