@@ -39,7 +39,7 @@ int names_ec_owner(struct names *names, uint64_t object, uint64_t *ino_out)
  * Slices come and go.
  */
 
-/* Return the slices of a layout that a record does not have. */
+/* Return a bit mask of the layout's slices that the record does not have. */
 static uint32_t missing_in(const struct ec_record *record,
                            const struct ec_layout *layout)
 {
@@ -116,7 +116,7 @@ static struct names_key job_key(uint64_t ino, const struct ec_record *record)
                              ino);
 }
 
-/* A claim is queued too, so that it ends if its worker does. */
+/* True if the record has a job or a claim: a claim must end with its worker. */
 static bool is_queued(const struct ec_record *record)
 {
     return ec_job_of(record) != EC_JOB_NONE || record->claim != 0;
@@ -172,7 +172,8 @@ int names_ec_put(struct names *names, uint64_t ino,
     return rc != 0 ? rc : replace(names, ino, &old, record);
 }
 
-/* A damaged record goes too. Its slices stay, and fsck reports them. */
+/* Remove the record. A damaged one goes too; fsck reports its leftover
+ * slices. */
 int names_ec_drop(struct names *names, uint64_t ino)
 {
     static const struct ec_record none;
@@ -194,7 +195,7 @@ static bool take_first(void *ctx, const void *key, size_t key_len,
     return false;
 }
 
-/* A time too far ahead is due as well: the clock was set back. */
+/* True if the time has come, or is so far ahead that the clock was set back. */
 static bool is_due(uint64_t due_ns, uint64_t now_ns)
 {
     return due_ns <= now_ns ||

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Stores the records of coded files (base/ec.h), the file of each slice, and
- * the queue of jobs. The last two follow from the records.
+ * Stores the records of erasure-coded files (base/ec.h), and two indexes
+ * derived from them: the file of each slice, and the queue of coding jobs.
  *
  * Units, threads and failure as names.h.
  */
@@ -25,13 +25,13 @@ int names_ec_get(struct names *names, uint64_t ino,
 int names_ec_put(struct names *names, uint64_t ino,
                  const struct ec_record *record);
 
-/** Remove a file's record, if it has one, likewise. */
+/** Remove a file's record, if any. Its slices and drafts get orphans. */
 int names_ec_drop(struct names *names, uint64_t ino);
 
 /** Find the file of a slice or draft. @return 0 or -ENOENT. */
 int names_ec_owner(struct names *names, uint64_t object, uint64_t *ino_out);
 
-/** Look for a job as below, and write nothing. @return 0 or -ENOENT. */
+/** Test, read-only, whether names_ec_next() has a job. @return 0 or -ENOENT. */
 int names_ec_look(struct names *names, unsigned priorities, uint64_t now_ns);
 
 /**
@@ -53,7 +53,7 @@ int names_ec_records(struct names *names, uint64_t after, names_ec_fn *each,
 /** True if slices have got orphans since the last names_take_dropped(). */
 bool names_has_dropped(const struct names *names);
 
-/** Take their objects; a 0 stands for many more. @return how many. */
+/** Return and clear their objects; a 0 stands for many more. @return count. */
 unsigned names_take_dropped(struct names *names,
                             uint64_t objects_out[NAMES_DROPPED_MAX]);
 

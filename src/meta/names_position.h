@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The position of a name store: the last batch that it got from a primary with
- * copies.
+ * The replication position of a name store: the last batch that it got from a
+ * primary with copies.
  *
  * Such a primary numbers its batches. It writes the number into its store in
  * the batch's own transaction, and so does every copy: two whole stores with

@@ -363,7 +363,7 @@ int names_is_trashed(struct names *names, uint64_t ino, bool *is_trashed_out)
     return kv_has_any(names->kv, prefix.bytes, prefix.len, is_trashed_out);
 }
 
-/* Remove a record, and its place from any queue that it may be in. */
+/* Remove a trash record, and its entry in whichever queue has it. */
 static int remove_record(struct names *names, uint64_t ino, uint64_t removed_ns)
 {
     struct names_key key =

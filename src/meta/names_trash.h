@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The trash in one target's name store.
+ * Stores one target's trash: the removed names and inodes that can be restored.
  *
  * A removed name leaves a *note* at the target that owned it, and a *trash
  * record* at the inode's home. Both carry the time of the removal. The record
@@ -47,7 +47,7 @@ struct names_note {
     uint64_t changed_ns; /* of the directory here, before the removal */
 };
 
-/** Store a note, before its entry goes. Fills in changed_ns. */
+/** Store and queue a note, before its entry is removed. Fills in changed_ns. */
 int names_note_put(struct names *names, struct names_note *note);
 
 /** Remove a note, if it is here. */
@@ -79,7 +79,7 @@ int names_trash_get(struct names *names, uint64_t ino,
 /** Tell whether an inode has any trash record. */
 int names_is_trashed(struct names *names, uint64_t ino, bool *is_trashed_out);
 
-/** Turn a trash record into a name of its inode.
+/** Undelete an inode: remove its trash record and raise its link count.
  *  @return 0, -ESTALE (no such record, or another type), -EMLINK. */
 int names_trash_link(struct names *names, uint64_t ino, enum inode_type type,
                      const struct names_removal *removal, uint64_t now_ns);
@@ -97,13 +97,14 @@ struct names_queued {
     uint64_t removed_ns;
 };
 
-/** Read the oldest of a queue, up to the time until_ns.
+/** Read a queue's oldest entries that were removed no later than until_ns.
  *  @param count_inout  the room; then how many were read. */
 int names_trash_oldest(struct names *names, enum names_queue_kind queue,
                        uint64_t until_ns, struct names_queued *items,
                        unsigned *count_inout);
 
-/** Count a file of the queue NAMES_UNMEASURED, if it is still there. */
+/** Store a trashed file's size, add it to the totals, and move it from
+ *  NAMES_UNMEASURED to NAMES_FILES. One that is gone is only dequeued. */
 int names_trash_measured(struct names *names, const struct names_queued *record,
                          uint64_t size, uint64_t bytes);
 

@@ -56,13 +56,14 @@ struct names_restore {
     uint64_t skip; /* inode numbers that an abandoned time may have used */
 };
 
-/** Skip inode numbers, once for each incarnation and generation, durably. Sets
- *  `incarnation` to the stored one if that is later. */
+/** Advance the inode counter by `skip` after a restore: durably, and once for
+ *  each incarnation and generation. Sets `incarnation` to the stored one if
+ *  that is later. */
 int names_follow_restore(struct names *names, struct names_restore *restore);
 
 /**
- * Load all fields but `room`, and the values of the wanted records, in a
- * transaction of its own.
+ * Load the stored state into `upkeep`: all fields but `room`, and the values of
+ * the wanted records, in a transaction of its own.
  */
 int names_upkeep_load(struct names *names, struct names_upkeep *upkeep);
 

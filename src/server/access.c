@@ -197,8 +197,8 @@ static void drop_foreign_set_gid(const struct rpc_request *request,
 }
 
 /*
- * True if a GETATTR says that its rights were checked, and has a pass with
- * them. Open files thus keep their rights, also in another process.
+ * True if a GETATTR claims checked rights, and a current pass grants them. Open
+ * files thus keep their rights, also in another process.
  */
 static bool has_checked(const struct access *access,
                         const struct rpc_request *request)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Access control: checks every request of an ordinary user, and adds passes
- * (auth/pass.h) to the answers, which the client presents at other targets.
+ * (signed access tokens, auth/pass.h) to the answers, which the client presents
+ * at other targets.
  *
  * Callers that may act for others (root, the servers' user, admins, everybody
  * in a cluster without authentication) bypass it. The identity that they state

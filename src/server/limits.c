@@ -39,8 +39,9 @@ static void set(unsigned *limit, uint64_t value)
         *limit = (unsigned)value;
 }
 
-/* Requests and buffers take their memory at once, so they grow in steps. Over
- * RDMA that memory is locked, and must stay within RDMA_PIN_TARGET. */
+/* Set each limit that is 0. Requests and buffers take their memory at once, so
+ * they grow in steps. Over RDMA that memory is locked, and must stay within
+ * RDMA_PIN_TARGET. */
 void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
                        const struct cluster *cluster)
 {

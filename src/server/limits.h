@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A target's limits, which follow from the memory that its server may use.
+ * Sizes a target's tables, buffers and caches from its server's memory.
  *
  * Units    bytes.
  * Threads  any.

@@ -78,7 +78,7 @@ struct witness {
 };
 
 /*
- * Return a record's number. A target's own has index 0; at witnesses, its id.
+ * Return the number of a lineage record: index 0 is our own, else a target id.
  */
 static uint64_t number_of(uint16_t index)
 {
@@ -109,7 +109,7 @@ static struct lineage decode(const uint8_t at[NAMES_SEED_SIZE])
 }
 
 /*
- * A later generation is numbered by the clock, so it needs no witness's answer.
+ * Build the seed. The clock numbers a later generation: no witness need answer.
  */
 void witness_seed(const struct srv_target *target, bool is_forced,
                   struct names_seed *seed_out)
@@ -281,7 +281,7 @@ static void say_wait(const struct witness *witness, char text[PROTO_TEXT_MAX])
                 ->server->name);
 }
 
-/* Return the target whose lineage a request brings, or 0. */
+/* Return the target whose lineage this RECORD_PUT stores; else 0. */
 static uint16_t told_by(const struct rpc_request *request)
 {
     const struct proto_bytes *put = &request->body.record_put.records;
@@ -294,8 +294,8 @@ static uint16_t told_by(const struct rpc_request *request)
 }
 
 /*
- * Ask a witness again that has sent its own lineage: a new store has lost its
- * record of ours.
+ * Schedule a new query of a witness that has sent its own lineage: a new store
+ * has lost its record of ours.
  */
 static void renew(struct witness *witness, uint16_t id)
 {

@@ -56,7 +56,8 @@ void witness_destroy(struct witness **witness_p);
 /** True if the target may serve, and fill copies. True for NULL. */
 bool witness_admits(const struct witness *witness);
 
-/** Answer a request that may not be served yet. @return false if it may be. */
+/** Refuse a request while the target may not serve; a forced COPY_LEAD
+ *  overrules the witnesses. @return false if it may be served. */
 bool witness_refuse(struct witness *witness, struct rpc_request *request);
 
 /** Choose the witnesses again, for a new map. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * For SCRUB and CHECK: list the objects of a shard that any copy has.
+ * Lists a shard's objects, merged from all copies, for SCRUB and CHECK.
  *
  * Threads  the target's reactor.
  * Failure  a copy that is away or does not answer is passed over.
@@ -26,7 +26,7 @@ struct census {
 };
 
 /**
- * List the shard's objects with numbers above `after`.
+ * List the shard's next CENSUS_INOS_MAX objects with numbers above `after`.
  * @return 0: the list is complete; 1: done() is called later; or as obj_list().
  */
 int census_start(struct census *census, unsigned shard, uint64_t after);

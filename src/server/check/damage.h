@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Tracks the damage that was found on a target. The counts are a record in its
- * name store, so they survive restarts and takeovers. They are cleared when a
- * scrub has read the whole target without finding any.
+ * Counts the damaged blocks and checksum headers found on a target. The counts
+ * are a record in its name store, so they survive restarts and takeovers. They
+ * are cleared when a scrub has read the whole target without finding any.
  *
  * Threads  the target's reactor.
  * Failure  a record that cannot be written holds until the process ends.
@@ -17,10 +17,10 @@ struct srv_target;
 /** Initialize the counts from the values of the stored record. */
 void damage_load(struct damage *damage, const uint64_t *values);
 
-/** Add what the store has found, and write the record if it has changed. */
+/** Add the object store's new checksum errors; store the counts if changed. */
 void damage_look(struct srv_target *target);
 
-/** Note that a scrub starts at the first object. */
+/** Restart the count of damaged headers for a scrub from the first object. */
 void damage_scrub_begins(struct srv_target *target);
 
 /**

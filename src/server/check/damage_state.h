@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The part of a target that damage.h works on.
+ * A target's counts of damaged blocks and checksum headers, for damage.h.
  */
 #ifndef CAPSTAN_SERVER_CHECK_DAMAGE_STATE_H
 #define CAPSTAN_SERVER_CHECK_DAMAGE_STATE_H

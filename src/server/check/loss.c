@@ -382,9 +382,7 @@ bool loss_refuse(const struct loss *loss, struct rpc_request *request)
  * Beginning and end.
  */
 
-/*
- * The time span ends at the promotion: files created since have lost nothing.
- */
+/* End the time span at the promotion: files created since have lost nothing. */
 struct names_wanted loss_record(const struct srv_target *target)
 {
     uint64_t now = clock_wall(target->clock);
@@ -397,8 +395,8 @@ struct names_wanted loss_record(const struct srv_target *target)
 }
 
 /*
- * Only other targets are asked: the objects of this target's own files are as
- * old as their inodes.
+ * List the homes to ask. This target is not one: the objects of its own files
+ * are as old as their inodes.
  */
 int loss_create(struct srv_target *target, const struct names_wanted *record,
                 struct loss **loss_out)

@@ -23,7 +23,7 @@ struct loss;
 struct rpc_request;
 struct srv_target;
 
-/** Return the record that orders the marking, for a copy promoted by force. */
+/** Build the record of the time span to mark, for a copy promoted by force. */
 struct names_wanted loss_record(const struct srv_target *target);
 
 /** Start marking, if the loaded record orders it. @return 0 or -ENOMEM. */
@@ -34,7 +34,7 @@ int loss_create(struct srv_target *target, const struct names_wanted *record,
 void loss_destroy(struct loss **loss_p);
 
 /**
- * Answer "busy" if the request's object is not decided yet.
+ * Answer "busy" if the request's object may yet be marked as lost.
  * @return false if the request may be served.
  */
 bool loss_refuse(const struct loss *loss, struct rpc_request *request);

@@ -22,7 +22,7 @@ static void start(struct mender *mender, uint64_t offset, size_t length,
     compare_start(&mender->compare);
 }
 
-/* Take the next block that differs. @return false: there is none. */
+/* Pop the offset of the next block that differs. @return false if none. */
 static bool take_block(struct mender *mender, uint64_t *offset_out)
 {
     struct compare *compare = &mender->compare;

@@ -120,7 +120,7 @@ static bool start_step(struct verify *verify, struct worker *worker)
     return true;
 }
 
-/* No step starts while a copy is being restored. */
+/* Start a step on each idle worker, unless a copy is being restored. */
 int verify_poll(struct verify *verify, uint64_t now)
 {
     const struct copies *copies;

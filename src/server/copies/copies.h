@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The copies of a target, seen by the one that serves it: the primary.
+ * The primary's side of replication: keeps a target's other copies in sync.
  *
  * Results are copied, not operations. Every change of an object reaches the
  * other copies before its operation ends (data/), and every committed batch of
@@ -104,7 +104,7 @@ void copies_destroy(struct copies **copies_p);
  * @param next  must outlive `copies`.
  */
 void copies_follow(struct copies *copies, const struct cluster *next);
-/** Add and remove peers for that map. @return things done. */
+/** Add and remove peers for the map of copies_follow(). @return things done. */
 int copies_poll_map(struct copies *copies);
 
 /** Cancel all calls and operations, before the store and rpc are closed. */
@@ -149,7 +149,8 @@ bool copies_are_settling(const struct copies *copies);
 bool copies_may_answer(const struct copies *copies);
 
 /**
- * True if no other copy can be serving. Also true while this one must yield.
+ * True if every listed copy is in sync and has answered within the lease, so
+ * that no other can be serving. Also true while this one must yield.
  */
 bool copies_hold_leases(const struct copies *copies);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * A new map adds and removes peers while the target is served. A removed peer
- * may begin to serve until the view has dropped it. Only then is it forgotten,
- * and its number free.
+ * Adds and removes peers for a new cluster map while the target is served. A
+ * removed peer may begin to serve until the view has dropped it. Only then is
+ * it forgotten, and its number free.
  */
 #include "server/copies/copies.h"
 #include "server/server.h"

@@ -78,8 +78,9 @@ void peer_confirm(struct peer *peer, uint64_t mark)
 }
 
 /*
- * A copy whose server stops stays in the view for a moment, unless a request
- * waits. If the whole cluster stops, any copy can then go on alone.
+ * Make the peer leave if rc is an error. A copy whose server stops stays in the
+ * view for a moment, unless a request waits. If the whole cluster stops, any
+ * copy can then go on alone.
  */
 bool peer_take(struct peer *peer, int rc, const char *text)
 {
@@ -107,9 +108,9 @@ bool peer_take(struct peer *peer, int rc, const char *text)
  */
 
 /*
- * A floor lets the peer forget changes in flight. It must keep them until it
- * has joined, when they enter its dirty map; a listed peer must keep them until
- * it is in sync, since it may begin to serve.
+ * Return the floor, or 0 while the peer must remember its changes in flight:
+ * until it has joined, when they enter its dirty map; if listed, until it is in
+ * sync, since it may begin to serve.
  */
 uint64_t peer_floor(const struct peer *peer)
 {
@@ -254,8 +255,8 @@ static void tell(struct peer *peer, bool is_whole, rpc_done_fn *done)
     start_control(peer, PROTO_OP_copy_tell, done);
 }
 
-/* Add to its dirty map the changes that it had in flight; or all lanes, if the
- * map is not about the data that the peer has now. */
+/* Add the peer's changes in flight to its dirty map; or all lanes, if the map
+ * does not describe the data that the peer has now. */
 static void take_lanes(struct peer *peer, const struct proto_rep_copy_tell *rep)
 {
     struct copy_lanes *lanes = peer->copies->record->lanes;
@@ -349,9 +350,7 @@ static void greet(struct peer *peer, const struct proto_rep_copy_ask *rep)
  * Beacons.
  */
 
-/*
- * True if the peer remembers a mark of this copy that this one does not have.
- */
+/* True if this copy is stale: the peer remembers a later mark of it. */
 static bool proves_stale(struct peer *peer,
                          const struct proto_rep_copy_ask *rep)
 {
@@ -558,8 +557,7 @@ int peer_poll(struct peer *peer, uint64_t now)
  * Beginning and end.
  */
 
-/* A peer that the view lists stays listed for a moment, in which it can join.
- */
+/* Set up a peer. One that the view lists stays listed for a moment, to join. */
 void peer_init(struct copies *copies, const struct cluster_target *self)
 {
     struct peer *peer = &copies->peers[self->copy];

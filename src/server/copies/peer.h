@@ -152,11 +152,11 @@ void peer_retire(struct peer *peer);
  */
 void peer_call(struct peer *peer, struct rpc_call *call, uint16_t opcode);
 
-/** Take the result of such a call. After a failure the peer has left, and the
+/** Handle the result of peer_call(): on failure the peer leaves, and the
  *  primary may be deposed. @return true if rc is 0. */
 bool peer_take(struct peer *peer, int rc, const char *text);
 
-/** Set the marks of a message to it (PROTO_MARKS). */
+/** Issue a message's mark, and give the peer's confirmed one (PROTO_MARKS). */
 void peer_stamp(struct peer *peer, uint64_t *mark_out, uint64_t *confirmed_out);
 
 /** Record that the peer has answered a message with this mark. */

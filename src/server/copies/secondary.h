@@ -33,7 +33,7 @@ int secondary_create(struct srv_target *target, struct copy_record *record,
  */
 void secondary_leave(struct secondary *secondary);
 
-/** True once the primary has been refused, or if there is none to refuse. */
+/** True once secondary_leave() is over: the primary was refused or silent. */
 bool secondary_has_left(const struct secondary *secondary);
 
 /** Close the stores, while rpc and net still live. */
@@ -44,13 +44,13 @@ void secondary_stop(struct secondary *secondary);
  */
 void secondary_destroy(struct secondary **secondary_p);
 
-/** Switch to the target's new map. */
+/** Update the election's list of copies from the target's new map. */
 void secondary_follow(struct secondary *secondary);
 
 /** Get the descriptors that signal completed operations. */
 void secondary_wait_fds(const struct secondary *secondary, int fds[2]);
 
-/** Take a request: rpc's serve callback; ctx is the target. */
+/** Dispatch a request by opcode: rpc's serve callback; ctx is the target. */
 void secondary_dispatch(void *ctx, struct rpc_request *request);
 
 int secondary_poll(struct secondary *secondary, uint64_t now);
@@ -67,7 +67,7 @@ unsigned secondary_pending(const struct secondary *secondary);
  */
 bool secondary_has_failed(const struct secondary *secondary);
 
-/** Take a store's result: after -EIO or -EROFS the device counts as failed. */
+/** Mark the device as failed if rc, a store's result, is -EIO or -EROFS. */
 void secondary_note_failure(struct secondary *secondary, int rc);
 
 /** True if this copy has won the election, and must be reopened as primary. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * What secondary.c, which takes terms, beacons and names, shares with
- * data/secondary_write.c, which takes the changes of objects.
+ * A secondary's private state, shared by secondary.c (terms, beacons, names)
+ * and data/secondary_write.c (changes of objects).
  *
  * Threads  the target's reactor.
  * Failure  as secondary.h.
@@ -61,7 +61,7 @@ void secondary_change_object(struct secondary *secondary,
 void secondary_list_objects(struct secondary *secondary,
                             struct rpc_request *request);
 
-/** Go on with changes that wait for a buffer or the net. @return how many. */
+/** Retry the writes that wait for a buffer or the net. @return how many. */
 int secondary_poll_objects(struct secondary *secondary);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * GATHER: extents of many objects into client memory, in one request.
+ * GATHER: reads extents of many objects into client memory, in one request.
  *
  * The happy path: each file is admitted as a READ of it would be; then the
  * extents go through slots as the pieces of a READ do. No size is asked for.
@@ -48,7 +48,7 @@ static int admit_file(struct access *access, const struct rpc_request *request,
     return access_admit(access, &read, text);
 }
 
-/* Check all extents, before the first is read. */
+/* Validate all extents and the caller's right to read them, before any read. */
 static int admit(const struct srv_target *target,
                  const struct rpc_request *request, char *text)
 {

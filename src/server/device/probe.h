@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Probe of a target's disk, so that one that dies while it is idle is noticed.
+ * Periodically reads and touches a file on a target's disk, to notice a disk
+ * that dies while it is idle.
  *
  * Units    nanoseconds.
  * Threads  one. A probe runs in a thread of its own, since a disk may hang.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Coded files at their home. op_ec.c serves readers, owners and
- * administrators, and op_look.c and op_claim.c serve workers
- * (client/ec/worker.h).
+ * Helpers for requests about erasure-coded files, at the file's home target.
+ * op_ec.c serves readers, owners and administrators, and op_look.c and
+ * op_claim.c serve workers (client/ec/worker.h).
  *
  * All state is in the file's record (base/ec.h), so a restart or a takeover
  * loses nothing.
@@ -30,7 +30,7 @@ static inline struct ec_task *ec_task_of(struct names_task *task)
     return (struct ec_task *)(void *)task->data;
 }
 
-/** Submit a request whose number must have been issued here. */
+/** Submit a names task; reply -ESTALE unless this target is `number`'s home. */
 void ec_task_submit(struct srv_target *target, struct rpc_request *request,
                     uint64_t number, const struct names_plan *plan);
 
@@ -47,7 +47,7 @@ void ec_task_reply(struct names_task *task);
 /** Answer a request that may have dropped slices, and wake the reaper. */
 void ec_task_finish(struct names_op *op);
 
-/** Order that slices be replaced, as lost ones or as moving ones. */
+/** Flag the slices in a bit mask as lost or moving, for a worker to replace. */
 void ec_order_replace(struct ec_record *record, uint32_t slices, bool is_lost);
 
 /** End the claim, if there is one, and drop its drafts. */

@@ -198,7 +198,7 @@ static void make_coded(struct ec_task *file)
     file->inode.turn++;
 }
 
-/* A repeat finds the slices in the layout, and succeeds. */
+/* Move the drafts into the layout, making the file coded. A repeat succeeds. */
 static int commit(struct names_task *task, const struct ec_layout *given)
 {
     struct ec_task *file = ec_task_of(task);
@@ -275,7 +275,8 @@ static void note_failure(struct names_task *task, struct ec_record *record)
         give_up(record, now_of(task));
 }
 
-/* The failure of an order that was given up stays until the next order or commit. */
+/* End the claim, and clear the tries and the failure text. That of an order
+ * which was given up stays until the next order or commit. */
 static void note_success(struct ec_record *record)
 {
     ec_end_claim(record);

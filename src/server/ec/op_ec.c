@@ -122,7 +122,7 @@ static void run_get(struct names_op *op, struct names *names)
         ec_task_reply(task);
 }
 
-/* The home sees no reads of slices, so this request counts as one. */
+/* Reply, and count a read of a coded file: its home sees no slice reads. */
 static void get_done(struct names_op *op)
 {
     struct names_task *task = (struct names_task *)op;
@@ -242,7 +242,8 @@ static void run_order(struct names_op *op, struct names *names)
         op->rc = ec_task_store(task, names, false);
 }
 
-/* Orders for slices need no sync: the next scrub or evacuation repeats them. */
+/* Serve EC_ORDER. Orders for slices are not synced: the next scrub or
+ * evacuation repeats them. */
 void op_ec_order(struct srv_target *target, struct rpc_request *request)
 {
     const struct proto_req_ec_order *req = &request->body.ec_order;

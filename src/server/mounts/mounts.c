@@ -79,7 +79,8 @@ static void change_mark(struct mounts *mounts, enum lease_mark mark)
 }
 
 /*
- * Extend the leases, and set the mark. @return true once the mark is durable.
+ * Note when a new lease ends, and set the mark. @return true once the mark is
+ * durable.
  */
 static bool begin_lease(struct mounts *mounts, uint64_t now)
 {
@@ -125,8 +126,9 @@ void op_keep_open(struct srv_target *target, struct rpc_request *request)
 }
 
 /*
- * Decide a FILE_LOCKS request. A set that is held already cannot conflict, so
- * of PROTO_LOCKS_KEEP only a reclaim is compared.
+ * Check a FILE_LOCKS request for conflicts and, unless it is a test, store its
+ * set if granted. A set that is held already cannot conflict, so of
+ * PROTO_LOCKS_KEEP only a reclaim is compared.
  * @return enum proto_locks_outcome, or a negative code.
  */
 static int find_conflict(struct mounts *mounts,

@@ -21,7 +21,7 @@
 void mounts_init(struct srv_target *target, bool has_mark);
 void mounts_fini(struct mounts *mounts);
 
-/** Record a request from a mount, which may be opening a file. */
+/** Count mounts as active for one lease period: one may be opening a file. */
 void mounts_see(struct mounts *mounts);
 
 /** True if mounts are active, so that a removed file needs a grace period. */

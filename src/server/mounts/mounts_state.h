@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The part of a target that mounts.h works on.
+ * A target's file locks and lease times for mounts, used by mounts.h.
  */
 #ifndef CAPSTAN_SERVER_MOUNTS_MOUNTS_STATE_H
 #define CAPSTAN_SERVER_MOUNTS_MOUNTS_STATE_H

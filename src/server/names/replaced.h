@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Files that a rename has replaced, during their grace period.
+ * In-memory table of the replaced or removed files in their grace period.
  *
  * Servers do not know which clients have a file open, and rename is the usual
  * way to save one. So the old inode and its data stay for REPLACED_GRACE_NS, in

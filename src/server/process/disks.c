@@ -146,7 +146,7 @@ static bool is_discarded_copy(const struct host *host, const char *directory)
 }
 
 /*
- * Delete the server's discards, within DELETE_NS.
+ * Delete the copies that have moved away, working for DELETE_NS at most.
  * @return true if all are done.
  */
 static bool delete_discards(const struct host *host,

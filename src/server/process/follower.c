@@ -56,8 +56,9 @@ int follower_start(struct follower *follower, struct host *host,
 }
 
 /*
- * Check for a roll call, then for a new map, so that the answer is based on a
- * map that is no older than the call. @return true if there is either.
+ * Check for a roll call, then switch to a new map if there is one, so that the
+ * answer is based on a map that is no older than the call. @return true if
+ * there is either.
  */
 static bool look(struct follower *follower)
 {

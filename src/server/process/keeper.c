@@ -35,7 +35,7 @@ static void find_program(char *path)
     snprintf(path, PATH_MAX, "capstan");
 }
 
-/* Start the keeper. Avoids fork(2), since memory may be registered for RDMA. */
+/* Spawn the keeper or coder. No fork(2): memory may be registered for RDMA. */
 static int spawn(struct keeper *keeper)
 {
     char path[PATH_MAX], pid[16], upkeep[] = "upkeep", run[8];

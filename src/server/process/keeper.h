@@ -33,7 +33,7 @@ struct keeper {
 };
 
 /**
- * Start or stop the keeper as needed. Call once a second, and with 0 at exit.
+ * Start, restart or kill the child. Call once a second, and with 0 at exit.
  * @param sign  the sum of the targets' UPKEEP_*.
  */
 void keeper_tend(struct keeper *keeper, unsigned sign);

@@ -138,7 +138,7 @@ static int put_if_confirmed(struct map *map)
 }
 
 /*
- * Resolve differing lists of targets in etcd and here, by asking the targets.
+ * Warn that etcd's map lists other targets; publish ours if targets confirm it.
  */
 static int dispute(struct map *map, const struct cluster *in_etcd)
 {
@@ -251,8 +251,8 @@ static bool has_grown(const struct map *map, const struct cluster *next)
 }
 
 /*
- * Compare etcd's map with ours. @return 1: switch to `next`; else as
- * map_look().
+ * Compare etcd's map with ours, and publish ours if it is newer and not
+ * refused. @return 1: switch to `next`; else as map_look().
  */
 static int compare(struct map *map, const struct cluster *next, char *text)
 {
@@ -470,9 +470,9 @@ static struct cluster *fetch(struct map *map, const struct cluster *by,
 }
 
 /*
- * Ask etcd to settle a conflict between the file and the stored map. The file
- * may be an old one with a raised version, or the result of commands that this
- * server has missed. @return as fetch().
+ * Fetch etcd's map, retrying for CONFLICT_NS, to settle a conflict between the
+ * file and the stored map. The file may be an old one with a raised version, or
+ * the result of commands that this server has missed. @return as fetch().
  */
 static struct cluster *ask_about_conflict(struct map *map,
                                           const struct cluster *stored)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Chooses the map that a server uses. There are three: its cluster file, the
- * one that it has stored (map/stored.h), and the key `map` of the registry,
- * which exists once a command or a raised `version` has changed the map.
+ * Chooses the cluster map that a server uses. There are three: its cluster
+ * file, the one that it has stored (map/stored.h), and the key `map` of the
+ * registry, which exists once a command or a raised `version` has changed the
+ * map.
  *
  * - Of the stored one and the registry's, the higher version counts; of one
  *   version, the registry's. An emptied registry gets the stored one.
@@ -77,11 +78,11 @@ int map_look(struct map *map, struct cluster **next_out);
  */
 void map_check_file(struct map *map);
 
-/** Let `capstan join` find the cluster (registry/entry.h), unless that was done
- *  within the last minute. map_look() repeats it. */
+/** Publish the entry by which `capstan join` finds the cluster
+ *  (registry/entry.h), at most once a minute. map_look() repeats it. */
 void map_offer_entry(struct map *map);
 
-/** Store the host's map with its copies, unless the cluster may yet refuse it. */
+/** Save the map in the server's directories, unless it may yet be refused. */
 void map_store(const struct map *map);
 
 #endif

@@ -406,7 +406,8 @@ static bool can_wait(const struct host *host,
            cluster_copies(cluster_target(cluster, thread->self->id)) > 1;
 }
 
-/* Return the result of target_threads_start(), once all threads have tried. */
+/* Return the error of a target that the server cannot start without, preferring
+ * -EADDRINUSE; else 0. */
 static int find_worst(const struct host *host)
 {
     const struct target_thread *thread;

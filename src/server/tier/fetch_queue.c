@@ -364,8 +364,9 @@ uint64_t fetch_queue_room_asked(const struct fetch_queue *queue)
 }
 
 /*
- * After the deadline, only a smaller request starts a new one. Movers are told
- * the smallest size, so that a request which can never fit hides no other.
+ * Record the request, and start the deadline for ENOSPC if none runs. After it,
+ * only a smaller request starts a new one. Movers are told the smallest size,
+ * so that a request which can never fit hides no other.
  */
 int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The queue of absent files to fetch, and the movers that serve it. It lives in
- * memory only: readers and movers repeat their requests, which rebuilds it
- * after a restart. Correctness rests on the turn in the inode, not on this
- * queue.
+ * The queue of absent files to fetch from their repositories, and the movers
+ * (fetching clients) that serve it. It lives in memory only: readers and movers
+ * repeat their requests, which rebuilds it after a restart. Correctness rests
+ * on the turn in the inode, not on this queue.
  *
  * A file is queued once for all readers. Files for which a reader waits go
  * before prefetches. A mover claims a file under a lease. A failure is kept for

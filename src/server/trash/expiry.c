@@ -48,7 +48,7 @@ void trash_destroy(struct trash **trash_p)
     *trash_p = NULL;
 }
 
-/* Begin the next look as soon as possible. */
+/* Schedule the next pass of measuring and expiry as soon as possible. */
 static void kick(struct trash *trash)
 {
     trash->look.is_kicked = true;
@@ -61,8 +61,8 @@ static void kick(struct trash *trash)
  * Dropping records.
  */
 
-/* Drop one record, on the names thread. A file that somebody may be using keeps
- * its inode for as long as its orphan. */
+/* Drop a trash record, on the names thread. A file that somebody may be using
+ * keeps its inode for as long as its orphan. */
 static int drop(const struct srv_target *target, struct names *names,
                 const struct names_queued *record, bool has_mounts,
                 struct names_dropped *dropped_out)

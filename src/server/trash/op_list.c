@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * TRASH_LIST and TRASH_STAT: what the trash has of a directory, and of one
- * removed name.
+ * TRASH_LIST lists a directory's removed names; TRASH_STAT describes one.
  *
  * The happy path: the notes of a directory are read in order of time. A note
  * whose inode is kept here is completed from its trash record, or left out if
@@ -25,7 +24,7 @@ struct page {
     unsigned nlooks;
 };
 
-/* The flags, size and owner of a trashed inode. */
+/* Fill in an entry's flags, size and owner from a trashed inode. */
 static void describe(const struct names_trashed *trashed,
                      struct proto_trash_entry *entry)
 {

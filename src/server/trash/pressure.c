@@ -29,8 +29,8 @@ struct disk {
     bool lacks_inodes;
 };
 
-/* Look at this copy's own disk. The store would tell the fullest copy's free
- * space, whose disk may have another size. */
+/* Return the size and free space of this copy's own disk. The store would tell
+ * the fullest copy's free space, whose disk may have another size. */
 static struct disk look_at_disk(struct srv_target *target)
 {
     struct disk disk = {0};
@@ -47,7 +47,7 @@ static struct disk look_at_disk(struct srv_target *target)
     return disk;
 }
 
-/* The bytes that the trash is to give back; 0: none. A small disk refuses data
+/* Return the bytes to evict from the trash, or 0. A small disk refuses data
  * before it is 90 % full. */
 static uint64_t excess(struct srv_target *target, const struct disk *disk)
 {
@@ -149,7 +149,7 @@ void trash_pressure_look(struct trash *trash, uint64_t now)
     }
 }
 
-/* True if the trash may still give room for so many bytes. */
+/* Record a request for room. @return true if the trash may yet free so much. */
 static bool may_give(struct trash *trash, uint64_t bytes)
 {
     struct trash_pressure *pressure = &trash->pressure;

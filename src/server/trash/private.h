@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The state that the files of the trash share.
+ * Private state of src/server/trash: expiry, measuring, eviction, undelete.
  *
  * Units, threads and failure as trash.h. A run() on the names thread uses only
  * the part that its operation belongs to.
@@ -118,11 +118,11 @@ static inline void trash_schedule(struct trash *trash)
 
 /** Find the files to measure, on the names thread. */
 int trash_measure_find(struct trash_look *look, struct names *names);
-/** Ask their columns, and then call trash_look_store(). */
+/** Get those files' sizes from their columns; then call trash_look_store(). */
 void trash_measure_start(struct trash *trash);
 void trash_look_store(struct trash *trash);
 
-/** Start a round if the disk is too full, or requests wait for room. */
+/** Send TRASH_EVICT to all homes if the disk is too full or requests wait. */
 void trash_pressure_look(struct trash *trash, uint64_t now);
 
 #endif

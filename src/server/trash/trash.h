@@ -20,7 +20,7 @@
 int trash_create(struct srv_target *target);
 void trash_destroy(struct trash **trash_p);
 
-/** Do what is due at target->trash_due_ns. @return things done. */
+/** Start the expiry pass and the disk check, if due. @return things done. */
 int trash_poll(struct srv_target *target, uint64_t now);
 
 /**

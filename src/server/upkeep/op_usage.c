@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * USAGE: a page of pairs for a quota scan. Either inodes that have a name, with
+ * USAGE: lists one page for a quota scan. Either inodes that have a name, with
  * their owners; or objects, with the bytes that they take on the device. These
  * are listed first and then looked at one after the other; unlike CHECK this
  * reads no header.

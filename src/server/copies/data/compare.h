@@ -38,7 +38,7 @@ struct compare {
     uint32_t there[COMPARE_BLOCKS];
 };
 
-/** Start the comparison. A target without copies is allowed. */
+/** Start comparing; done() gets `differs`. Allows a target without copies. */
 void compare_start(struct compare *compare);
 
 #endif

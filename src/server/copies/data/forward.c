@@ -368,7 +368,7 @@ static uint64_t *empty_slot(struct forwarder *self, uint64_t ino)
     return &self->empties[hash_ino(ino) % EMPTIES];
 }
 
-/* True if this STAT may be of an object that is lost here. */
+/* True for a STAT whose object may be lost here, so other copies are asked. */
 static bool may_find_loss(struct forwarder *self, const struct obj_io *io)
 {
     return io->verb == OBJ_STAT && io->part == 0 && self->copies != NULL &&

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Forwarding store: a store over the device's engine that sends each change to
- * the other copies of the target, and ends it when all that have joined have
- * it. The checksums lie above it, so their files are copied like the bytes.
+ * Forwarding store: an object store over the device's engine that replicates
+ * each change to the target's other copies, and completes it when all joined
+ * copies have it. The checksums lie above it, so their files are copied like
+ * the bytes.
  *
- * Objects share lanes by hash (record/record.h). Within a lane, changes run
- * together, as the checked store above keeps conflicting ones apart; a sync, a
- * cut, a removal or a step of a fill waits for what came before it and holds up
- * what comes after. So copies need not order anything.
+ * Objects hash into lanes (record/record.h), which act as locks here. Within a
+ * lane, changes run together, as the checked store above keeps conflicting ones
+ * apart; a sync, a cut, a removal or a step of a fill waits for what came
+ * before it and holds up what comes after. So copies need not order anything.
  *
  * A change that fails here may be on the other copies, or in part here alone.
  * Either way its object is filled again from here.

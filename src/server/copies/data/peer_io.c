@@ -58,7 +58,7 @@ static void end(struct peer_io *peer_io, struct obj_io *io, int64_t result)
     obj_line_add(&peer_io->ended, io);
 }
 
-/* Add a read for `io`. @return NULL without memory: `io` has failed then. */
+/* Allocate and list a read. Without memory, fail `io` and return NULL. */
 static struct peer_read *add_read(struct peer_io *peer_io, struct obj_io *io)
 {
     struct peer_read *read = mem_calloc(1, sizeof(*read));

@@ -59,7 +59,7 @@ void peer_io_read(void *ctx, unsigned nth, struct obj_io *io);
  */
 void peer_io_ask_home(struct peer_io *peer_io, struct obj_io *io);
 
-/** Report a failure of the local device that no other copy could mend. */
+/** Pass an unmended error of the local device to copies_note_failure(). */
 void peer_io_note_failure(void *ctx, int rc);
 
 /**

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Serves COPY_READ at a secondary. The primary compares the result with its own
- * checksums.
+ * Serves COPY_READ at a secondary: reads a range of an object, and returns its
+ * bytes, or a checksum or digest of each block. The primary compares the result
+ * with its own checksums.
  *
  * Threads  the target's reactor.
  * Failure  the request is answered with the device's code, or "busy" without
@@ -15,7 +16,7 @@
 
 struct srv_target;
 
-/** Answer the request, in a later poll of the objects. */
+/** Start the read; the reply is sent in a later poll of `objects`. */
 void secondary_read(struct srv_target *target, struct obj_store *objects,
                     struct rpc_request *request);
 

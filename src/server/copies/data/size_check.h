@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Compares the size of an object with that on the other copies. A file that a
- * file system has lost looks like one that was never written: only another copy
- * can tell. The shorter one is the damaged one.
+ * Detects a lost or truncated object by comparing its size among the copies. A
+ * file that a file system has lost looks like one that was never written: only
+ * another copy can tell. The shorter one is the damaged one.
  *
  * A copy that may have missed changes is ignored, unless the object has no file
  * here, or its header shows the loss. Then the names tell a loss from a

@@ -493,8 +493,8 @@ static void obey(struct election *election)
 }
 
 /*
- * True if the view shows another copy's term that is new to this one. That
- * counts as a beacon, since the new primary must first open the target.
+ * True if the view shows another copy's term that is new to this one. Records
+ * that as a beacon, since the new primary must first open the target.
  */
 static bool has_begun(struct election *election, uint64_t now)
 {
@@ -509,7 +509,7 @@ static bool has_begun(struct election *election, uint64_t now)
     return true;
 }
 
-/* Compare this copy with its mark in the view. */
+/* Mark this copy stale if it is behind its mark in the view. */
 static void verify_by_view(struct election *election)
 {
     const struct view_store *store = &election->store;
@@ -525,7 +525,7 @@ static void verify_by_view(struct election *election)
 }
 
 /*
- * Ask the others, and compare this copy with the marks that they remember.
+ * Ask the others, and mark this copy stale if it is behind what they remember.
  * @return true if the round is over.
  */
 static bool verify_by_votes(struct election *election)

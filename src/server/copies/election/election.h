@@ -94,7 +94,8 @@ uint64_t election_next_timer(const struct election *election);
 /** Record a beacon of the primary. @return true if it may be answered. */
 bool election_hear(struct election *election, uint64_t now);
 
-/** Take a COPY_LEAD: it is answered when this copy serves, or cannot. */
+/** Accept an order to serve (COPY_LEAD); reply once this copy does or
+ *  cannot. */
 void election_take_order(struct election *election,
                          struct rpc_request *request);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The primary steps down in these cases, so that a copy in sync takes over as
- * after a crash:
+ * Makes the primary step down, so that a copy in sync takes over as after a
+ * crash, in these cases:
  *
  * - Its device fails.
  *
@@ -38,8 +38,9 @@ bool copies_lack_device(const struct copies *copies)
 }
 
 /*
- * The object counts as in flight, so the next primary fills its lane. So does
- * this one if a holder leaves and comes back, and then finds the loss again.
+ * Record the object as in flight, so that the next primary fills its lane. So
+ * does this one if a holder leaves and comes back, and then finds the loss
+ * again.
  */
 void copies_note_lost(struct copies *copies, uint64_t ino, unsigned holders)
 {
@@ -79,8 +80,7 @@ bool copies_must_yield(const struct copies *copies)
 }
 
 /*
- * True if the peer can take over. One that has just got in sync is not in the
- * view yet.
+ * True if the peer can take over: it is in sync, and the view lists it by now.
  */
 static bool is_heir(const struct peer *peer)
 {

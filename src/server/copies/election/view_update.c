@@ -58,7 +58,8 @@ bool copies_view_is_confirmed(const struct copies *copies)
  */
 
 /*
- * Record whether the view lists a peer. One in sync counts as listed already.
+ * Record whether the view lists a peer; one in sync counts as listed already.
+ * Stop the names log for one that is neither listed nor joined.
  */
 static void note_listed(struct peer *peer, bool is_listed)
 {

@@ -36,7 +36,7 @@ struct votes {
     bool has_news; /* its last answer has come */
 };
 
-/** List the other copies that the target's map has. */
+/** Initialize `votes` with an entry for each other copy in the target's map. */
 void votes_open(struct votes *votes, struct srv_target *target);
 /** Cancel the pending calls. Zeroed votes are allowed. */
 void votes_close(struct votes *votes);

@@ -141,7 +141,7 @@ void fill_again(struct fill *fill, unsigned lane)
     fill->has_missed = true;
 }
 
-/* Take the next file of a lane that is to be filled into an idle item. */
+/* Assign the next listed file of a wanted lane to `idle`; NULL if none. */
 static struct fill_item *next_item(struct fill *fill, struct fill_item *idle)
 {
     uint64_t ino;

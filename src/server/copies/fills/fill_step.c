@@ -86,9 +86,7 @@ static void end_step(struct fill_step *step)
     fill_pace_end(fill, step);
 }
 
-/*
- * End the step, and with it the item; end_stage() moves on to the next stage.
- */
+/* End the step, and make its item idle: the file needs no further stage. */
 static void end_item(struct fill_step *step)
 {
     step->item->ino = 0;
@@ -378,9 +376,7 @@ static bool end_reading(struct fill_step *step)
     return false;
 }
 
-/*
- * Continue with the item's own part, still in the lane: the object is not lost.
- */
+/* Go on to FILL_BEGIN, still in the lane, once the object proves not lost. */
 static void begin_part(struct fill_step *step)
 {
     step->item->stage = FILL_BEGIN;

@@ -34,7 +34,7 @@ struct names_apply {
     size_t drop_len[DROP_AT_ONCE];
 };
 
-/* Count a write, and commit those so far if they are many. */
+/* Count a write; during a fill, commit after every WRITES_AT_ONCE of them. */
 static int count_write(struct names_apply *apply, int rc)
 {
     struct kv *kv = apply->exec->kv;

@@ -26,8 +26,8 @@ void names_gate_init(struct names_gate *gate, struct names_log *log,
 /** Let the copies start their sync early, for an operation just submitted. */
 void names_gate_expect(struct names_gate *gate);
 
-/** Take the operations of batches that have ended, in order, and empty the
- *  queue. @return how many. */
+/** Empty a queue of executed operations, in order: complete each, or hold it
+ *  until the copies have its batch. @return how many. */
 int names_gate_take(struct names_gate *gate, struct names_exec *exec,
                     struct names_queue *queue);
 

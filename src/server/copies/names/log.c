@@ -341,7 +341,7 @@ static uint8_t *append(uint8_t *at, const struct part_bytes *bytes)
     return at + bytes->len;
 }
 
-/* Put the entries into the part that was planned. */
+/* Move the copy's next entries into [at, end), whose size plan() gave. */
 static void fill_part(struct names_copy *copy, uint8_t *at, const uint8_t *end,
                       struct part_head *head)
 {
@@ -364,8 +364,8 @@ static void fill_part(struct names_copy *copy, uint8_t *at, const uint8_t *end,
 }
 
 /*
- * True if results begin to wait for the copy after this part, which must then
- * be durable.
+ * True if the copy catches up with this part, which must then be durable:
+ * results wait for the copy afterwards.
  */
 static bool completes(const struct names_log *log,
                       const struct names_copy *copy,

@@ -44,7 +44,7 @@
 struct names_log;
 
 /**
- * Make a log.
+ * Create an empty log, without copies.
  *
  * @param run  not 0, and never the same at two openings of a primary, of this
  *             target or another copy of it; such as a hash of term and boot.

@@ -59,7 +59,7 @@ static struct feeding_kv *feeding_of(struct kv *kv)
     return (struct feeding_kv *)kv;
 }
 
-/* Note a failure of the device below. */
+/* Return rc; on -EIO or -EROFS, flag the device as failed in the feed. */
 static int tell(struct feeding_kv *self, int rc)
 {
     self->kv.has_missed = self->kv.has_missed || self->below->has_missed;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Changes in flight: changes of objects that some copies of a target may have
- * and others not. If another copy begins to serve, it fills their objects anew.
+ * Tracks changes in flight: changes of objects that some copies of a target may
+ * have and others not. If another copy begins to serve, it fills their objects
+ * anew.
  *
  * The primary numbers the changes, and tells the others the floor: the number
  * below which all have ended. Each copy keeps those that it has seen from there

@@ -132,7 +132,7 @@ bool record_verify(struct copy_record *record, uint64_t confirmed,
  */
 bool record_verify_kept(struct copy_record *record, uint64_t confirmed);
 
-/** Record the mark of a message from the leader of the state's view. */
+/** Raise our own and the leader's confirmed mark to that of its message. */
 void record_receive(struct copy_record *record, uint64_t mark);
 
 /** The age (view_age()) of the newest view that this copy knows. */

@@ -81,8 +81,8 @@ static void finish(struct view_store *store, int rc)
 }
 
 /*
- * Adopt this version of the view. A change sent from an older one can no longer
- * take effect.
+ * Record the view's version, text and marks. A change sent from an older one
+ * can no longer take effect.
  */
 static void settle_on(struct view_store *store, uint64_t version,
                       const char *text)

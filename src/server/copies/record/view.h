@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * The view of a target: which copy serves it, and which others are in sync. It
- * lies in the registry as `targets/ID`, one line of text, and is changed only
- * from the version that was read.
+ * Reads and changes a target's view: which copy serves, and which are in sync.
+ * It lies in the registry as `targets/ID`, one line of text, and is changed
+ * only from the version that was read.
  *
  * A copy in sync has all that any client was told, unless it has lost its
  * memory since, or is stale. To tell that, the text ends with a mark (marks.h)
